@@ -13,7 +13,7 @@ func TestRegister(t *testing.T) {
 	c := found(t, 2)
 	moved := member(2)
 	moved.Peer, moved.Client, moved.Version = "elsewhere:1", "elsewhere:2", "1.1"
-	moved.Draining = true // is not its own to say
+	moved.Draining = true // registration ignores this field
 	c.do(RegisterBroker{Broker: moved})
 	got, _ := c.state.Broker("n2")
 	moved.Draining, moved.Joined = false, epoch
@@ -57,9 +57,8 @@ func TestRegisterRefuses(t *testing.T) {
 	c.do(RegisterBroker{Broker: member(MaxBrokers)})
 }
 
-// A volume that was wiped makes another instance. It is let in only in place
-// of the one that is meant, which then may not come back; what only the old one
-// had is not taken for an empty shard.
+// A wiped volume is a new instance. It is admitted only if it names the instance that it replaces, which then
+// cannot rejoin. The old instance's shards are not treated as empty.
 func TestReplacedInstance(t *testing.T) {
 	c := found(t, 2)
 	durable, memory := c.create("d", Durable, on(2), on(1)), c.create("m", Memory, on(1), on(2))
@@ -105,7 +104,7 @@ func TestRemove(t *testing.T) {
 	holds(1, []uint32{0, 1, 2}, 1)
 	holds(2, []uint32{1}, 0)
 	holds(3, []uint32{2}, 0)
-	holds(4, nil, 1) // that it learns the catalog does not count
+	holds(4, nil, 1) // being a metadata learner does not count
 
 	move := MoveShard{Name: name("s"), Incarnation: e.Incarnation, Epoch: 1, To: "n2"}
 	c.do(BeginMove{move})
@@ -115,8 +114,8 @@ func TestRemove(t *testing.T) {
 	if _, ok := c.state.Broker("n4"); ok || !c.state.WasRemoved("n4", "i4") {
 		t.Error("it is still there")
 	}
-	// It returns, and is told; with another volume it is welcome, and a late
-	// retry of the removal does not throw that one out.
+	// The removed instance is rejected. A new instance is admitted, and a late retry of the removal does not
+	// remove it.
 	c.refused(RegisterBroker{Broker: member(4)}, ErrRemoved)
 	back := member(4)
 	back.Instance = "fresh"

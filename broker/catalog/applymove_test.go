@@ -22,7 +22,7 @@ func TestMove(t *testing.T) {
 	}
 	c.refused(FinishMove{to(2, 1)}, ErrStale)
 	c.refused(BeginMove{to(2, 7)}, ErrStale)
-	c.do(BeginMove{to(1, 1)}) // it is there
+	c.do(BeginMove{to(1, 1)}) // already the owner
 	c.do(BeginMove{to(2, 1)})
 	if diff := cmp.Diff(ShardPlace{Owner: "n1", Instance: "i1", Epoch: 1, Moving: "n2"}, place()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -35,9 +35,9 @@ func TestMove(t *testing.T) {
 	if got := place(); got.Moving != "" || got.Owner != "n1" || got.Epoch != 2 {
 		t.Errorf("got %+v", got)
 	}
-	c.do(CancelMove{to(2, 1)}) // done before
+	c.do(CancelMove{to(2, 1)}) // already applied
 	c.refused(FinishMove{to(2, 1)}, ErrStale)
-	c.do(BeginMove{to(2, 2)}) // a move of its own: what was left of the first does not count
+	c.do(BeginMove{to(2, 2)}) // a new move, to which commands of the first do not apply
 	c.refused(FinishMove{to(2, 1)}, ErrStale)
 	c.do(CancelMove{to(2, 2)})
 	c.do(BeginMove{to(3, 3)})

@@ -25,7 +25,7 @@ func TestCreateInACluster(t *testing.T) {
 	encoded(t, c.state)
 }
 
-// In a cluster, too, a retry is success, whatever places it has chosen anew.
+// In a cluster, a retried creation succeeds even if it has different assignments.
 func TestCreateAgainInACluster(t *testing.T) {
 	c := found(t, 2)
 	e := c.create("s", Durable, on(1))
@@ -67,7 +67,7 @@ func TestCreateInAClusterRefuses(t *testing.T) {
 	if r := c.try(cmd); !errors.As(r.Err, &invalid) {
 		t.Errorf("request id: got %v", r.Err)
 	}
-	c.do(SetDraining{Node: "n1", Draining: true}) // then there is nobody else
+	c.do(SetDraining{Node: "n1", Draining: true}) // now every broker is draining
 	c.do(at(Durable, on(2)))
 }
 
@@ -101,8 +101,8 @@ func TestReserveInACluster(t *testing.T) {
 	}
 }
 
-// The next stream of the name starts beyond every end that was reported, and
-// nothing is tombstoned before all of them are known.
+// A recreated stream starts above every reported final offset, and no tombstone is written until all are
+// known.
 func TestSealAndTombstone(t *testing.T) {
 	c := found(t, 2)
 	e := c.create("s", Durable, on(1), on(2))
@@ -120,7 +120,7 @@ func TestSealAndTombstone(t *testing.T) {
 	c.refused(UpdateStream{Name: name("s"), Change: Change{Shards: &other}}, ErrDeleting)
 	c.refused(ends(ShardEnd{2, 5}), nil)
 	c.do(ends(ShardEnd{1, 70}))
-	c.do(ends(ShardEnd{1, 60})) // whoever saw less does not lower it
+	c.do(ends(ShardEnd{1, 60})) // a lower report has no effect
 	encoded(t, c.state)
 	if c.state.Buried(e.Incarnation) {
 		t.Fatal("buried, and an end is missing")
@@ -131,7 +131,7 @@ func TestSealAndTombstone(t *testing.T) {
 	if _, err := c.state.Get(name("s")); !errors.Is(err, ErrNotFound) || !c.state.Buried(e.Incarnation) {
 		t.Errorf("got %v", err)
 	}
-	// Who asks again is answered, also when the name lives again.
+	// A retried deletion succeeds, even after the name is reused.
 	c.do(seal)
 	again := c.create("s", Durable, on(1), on(2))
 	if diff := cmp.Diff([]uint64{51, 71}, again.FirstOffsets); diff != "" {
@@ -156,7 +156,7 @@ func TestSealEndsMoves(t *testing.T) {
 	}
 }
 
-// Whoever knew an end will never come back.
+// A stream can be deleted although a shard will never report its final offset.
 func TestDeleteByForce(t *testing.T) {
 	c := found(t, 2)
 	e := c.create("s", Durable, on(1), on(2))

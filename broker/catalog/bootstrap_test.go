@@ -11,7 +11,7 @@ import (
 
 const testPage = 1500
 
-// many is a single broker's catalog that does not fit one page of the tests.
+// many returns a standalone catalog that needs several import pages.
 func many(t *testing.T) *Catalog {
 	t.Helper()
 	cfg := testConfig(t)
@@ -31,8 +31,7 @@ func many(t *testing.T) *Catalog {
 	return c
 }
 
-// A single broker grows into a cluster: all its streams are there, with the offsets
-// that they had, and belong to it.
+// A standalone broker bootstraps a cluster. It owns all of its streams, with their offsets unchanged.
 func TestFounding(t *testing.T) {
 	single := many(t).State()
 	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Settings: Settings{MaxGraves: 2}, Founder: member(1)}, single, testPage)
@@ -76,7 +75,7 @@ func TestFounding(t *testing.T) {
 	encoded(t, c.state)
 }
 
-// The founder may fail anywhere, and starts again from the first command.
+// The bootstrap can fail at any point and restart from the first command.
 func TestFoundingIsResumed(t *testing.T) {
 	single := many(t).State()
 	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Founder: member(1)}, single, testPage)
@@ -91,7 +90,7 @@ func TestFoundingIsResumed(t *testing.T) {
 				t.Fatalf("stopped after %d: %T: %v", stop, cmd, r.Err)
 			}
 		}
-		c.state.index, c.state.version = 0, 0 // they tell how often it was tried
+		c.state.index, c.state.version = 0, 0 // these depend on the number of attempts
 		got := encoded(t, c.state)
 		if want == nil {
 			want = got
@@ -102,7 +101,7 @@ func TestFoundingIsResumed(t *testing.T) {
 	}
 }
 
-// However large a single broker's catalog is, every command can be proposed.
+// Every import command fits the size limit, however large the catalog is.
 func TestFoundingPagesAreBounded(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Random, cfg.InMemory, cfg.Path = nil, true, ""

@@ -13,7 +13,7 @@ import (
 
 var epoch = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// counter is a source of incarnations that can be told apart.
+// counter is a deterministic source of distinct incarnations.
 type counter struct{ n byte }
 
 func (c *counter) Read(p []byte) (int, error) {
@@ -58,7 +58,7 @@ func create(t *testing.T, c *Catalog, s StreamSpec) Entry {
 	return e
 }
 
-// same compares what two catalogs hold.
+// same compares the contents of two catalogs.
 func same(t *testing.T, got, want *Catalog) {
 	t.Helper()
 	if diff := cmp.Diff(got.current.Load(), want.current.Load(), equalStates); diff != "" {
@@ -119,7 +119,7 @@ func TestListIsOrdered(t *testing.T) {
 	}
 }
 
-// Readers see whole states, and a writer never holds them up.
+// Readers see consistent states, and a writer never blocks them.
 func TestReadersAndWriters(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
@@ -178,7 +178,7 @@ func TestInMemory(t *testing.T) {
 	first := create(t, open(t, cfg), memory("m", 1))
 	now = now.Add(time.Millisecond)
 	second := create(t, open(t, cfg), memory("m", 1))
-	// What was handed out before the restart is too old after it.
+	// Offsets assigned before the restart are too old after it.
 	if second.FirstOffsets[0] <= first.FirstOffsets[0]+100_000 {
 		t.Errorf("got %d after %d", second.FirstOffsets[0], first.FirstOffsets[0])
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// fellow is what a test and a property have in common.
+// reporter is the interface common to testing.T and rapid.T.
 type fellow interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -33,7 +33,7 @@ func member(i int) Broker {
 	}
 }
 
-// found makes a cluster of n brokers with small bounds.
+// found returns a cluster of n brokers with small limits.
 func found(t fellow, n int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, state: New()}
@@ -65,8 +65,7 @@ func (c *cluster) try(cmd Command) Result {
 	return r
 }
 
-// do applies a command that has to succeed, twice: whoever did not get the answer
-// asks again, and that is success without another change.
+// do applies a command that must succeed, and then checks that a retry succeeds without another change.
 func (c *cluster) do(cmd Command) Result {
 	c.t.Helper()
 	first := c.try(cmd)
@@ -79,7 +78,7 @@ func (c *cluster) do(cmd Command) Result {
 	return first
 }
 
-// refused applies a command that has to be refused with the given error.
+// refused applies a command that must be rejected with the given error.
 func (c *cluster) refused(cmd Command, want error) {
 	c.t.Helper()
 	r := c.try(cmd)
@@ -88,7 +87,7 @@ func (c *cluster) refused(cmd Command, want error) {
 	}
 }
 
-// made is the number of streams that tests have made: incarnations differ.
+// incarnation returns a distinct incarnation for each n.
 func incarnation(n int) string { return fmt.Sprintf("%032x", n) }
 
 func (c *cluster) create(s string, durability Durability, places ...ShardPlace) Entry {
@@ -103,15 +102,15 @@ func on(i int) ShardPlace { return ShardPlace{Owner: node(i)} }
 
 func in(group uint32) ShardPlace { return ShardPlace{Group: group} }
 
-// equalStates compares everything that two states have.
-// equalStates also compares the indexes, so it detects one that commands left out of date.
+// equalStates compares all fields of two states. It includes the indexes, so it detects one that commands left
+// out of date.
 var equalStates = cmp.Options{
 	cmp.Exporter(func(reflect.Type) bool { return true }), cmpopts.EquateEmpty(),
 	cmp.Transformer("tombstones", fifo[tombstone].list), cmp.Transformer("buried", fifo[string].list),
 	cmpopts.IgnoreFields(streamIndex{}, "byIncarnation"), // tests reuse incarnations across names
 }
 
-// encoded is the state's form; the state must be as it is read again.
+// encoded returns a state's encoding, and checks that it decodes to the same state.
 func encoded(t fellow, s *State) []byte {
 	t.Helper()
 	data, err := s.Encode()
@@ -153,7 +152,7 @@ func TestFoundCluster(t *testing.T) {
 			t.Errorf("%s: accepted", what)
 		}
 	}
-	encoded(t, empty.state) // refusals are counted, and kept
+	encoded(t, empty.state) // rejected commands advance the stored index
 }
 
 func TestWithoutACluster(t *testing.T) {
@@ -187,7 +186,7 @@ func TestSetSettings(t *testing.T) {
 	c.refused(SetSettings{Settings: Settings{Replicas: MaxReplicas + 1}}, nil)
 }
 
-// What was applied before is passed over: a log is replayed from before a snapshot.
+// Commands that were already applied are skipped, as when a log is replayed from before a snapshot.
 func TestReplay(t *testing.T) {
 	c := found(t, 1)
 	data, err := EncodeCommand(SetDraining{Node: "n1", Draining: true}, epoch)
@@ -203,7 +202,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// The state of a cluster is no single broker's to change.
+// A standalone broker cannot open a cluster's state.
 func TestOpenRefusesAClustersState(t *testing.T) {
 	cfg := testConfig(t)
 	writeFile(t, cfg.Path, encoded(t, found(t, 1).state))

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// everyCommand is one of each, with something in every field.
+// everyCommand returns one command of each kind, with every field set.
 func everyCommand() []Command {
 	shards, tail := uint32(3), int64(1<<20)
 	move := MoveShard{Name: name("s"), Incarnation: incarnation(1), Shard: 2, Epoch: 3, To: "n2"}
@@ -62,7 +62,7 @@ func TestCommandsGolden(t *testing.T) {
 	}
 }
 
-// What version 2 has added is in version 2, and nothing else is.
+// Exactly the commands that use version 2 features are encoded in version 2.
 func TestCommandsGoldenOfVersion2(t *testing.T) {
 	seen := golden(t, "testdata/commands-v2.jsonl", 2, everyLaterCommand())
 	if len(seen) != len(latestVersions) {
@@ -83,7 +83,7 @@ func everyLaterCommand() []Command {
 	}
 }
 
-// golden holds commands against what was written of them once.
+// golden checks the commands' encodings against a golden file.
 func golden(t *testing.T, file string, version int, all []Command) (seen map[Kind]bool) {
 	t.Helper()
 	var got []byte
@@ -119,7 +119,7 @@ func golden(t *testing.T, file string, version int, all []Command) (seen map[Kin
 	return seen
 }
 
-// Whatever a command is, it is applied by its value: a pointer would be another type.
+// Commands must be values, because a pointer would not match the type switches.
 func TestCommandsAreValues(t *testing.T) {
 	for _, cmd := range everyCommand() {
 		if reflect.TypeOf(cmd).Kind() != reflect.Struct {
@@ -128,7 +128,7 @@ func TestCommandsAreValues(t *testing.T) {
 	}
 }
 
-// An old broker in a newer cluster must notice, and must not go on.
+// An old broker must detect a command of a later release and stop.
 func TestCommandsOfALaterRelease(t *testing.T) {
 	st := found(t, 1).state
 	before := encoded(t, st)

@@ -21,7 +21,7 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// Whoever did not get the answer asks again, and that is success.
+// A retry after a lost response succeeds.
 func TestCreateCanBeRetried(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)

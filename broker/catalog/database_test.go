@@ -6,12 +6,13 @@ import (
 	"testing"
 )
 
-// inShop is a stream that is kept in a database.
+// inShop returns the spec of a Postgres stream.
 func inShop() StreamSpec {
 	return StreamSpec{Name: name("paid"), Durability: Postgres, Database: Database{DSNFile: "shop", Stream: "shop_paid"}}
 }
 
-// What version 3 has added is in version 3, and nothing else is: brokers of earlier releases serve no databases.
+// Exactly the commands with Postgres streams are encoded in version 3, because earlier releases cannot serve
+// them.
 func TestCommandsGoldenOfVersion3(t *testing.T) {
 	entry := Entry{Spec: inShop().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch, Owner: anna}
 	seen := golden(t, "testdata/commands-v3.jsonl", 3, []Command{
@@ -23,8 +24,8 @@ func TestCommandsGoldenOfVersion3(t *testing.T) {
 	}
 }
 
-// A file with a stream in a database is of version 4 as long as it has one: a release that would leave out where the
-// records are does not open it.
+// A file has version 4 while it contains a Postgres stream, so a release that would drop its settings cannot
+// open it.
 func TestGoldenOfVersion4(t *testing.T) {
 	const golden = "testdata/catalog-v4.json"
 	cfg := testConfig(t)
@@ -50,7 +51,7 @@ func TestGoldenClusterOfVersion4(t *testing.T) {
 	goldenCluster(t, golden, c.state)
 }
 
-// Every version that was ever written is read, and one that says that it is another is not.
+// Every released version can be read, and a file that declares the wrong version is rejected.
 func TestEveryVersionIsRead(t *testing.T) {
 	for file, version := range map[string]string{
 		"catalog-v1.json": "1", "catalog-v2.json": "2", "catalog-v3.json": "3", "catalog-v3-cluster.json": "3",

@@ -9,8 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Read to 50, delete, create again: 50 and everything before it is older
-// than the new stream.
+// After a stream is read to offset 50, deleted and recreated, offsets up to 50 are too old for the new stream.
 func TestRecreatedStreamStartsBeyondOldCursors(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
@@ -38,7 +37,7 @@ func TestRecreatedStreamStartsBeyondOldCursors(t *testing.T) {
 	}
 }
 
-// A shard that the new stream gets only later remembers as well.
+// A shard that is added to the new stream later also starts above the old offsets.
 func TestFloorsOutliveSmallerIncarnations(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
@@ -47,7 +46,7 @@ func TestFloorsOutliveSmallerIncarnations(t *testing.T) {
 		t.Fatal(err)
 	}
 	create(t, c, StreamSpec{Name: name("s"), Shards: 1})
-	if _, err := c.Delete(name("s"), []uint64{5}); err != nil { // a caller that is wrong cannot sink a floor
+	if _, err := c.Delete(name("s"), []uint64{5}); err != nil { // a wrong final offset cannot lower a floor
 		t.Fatal(err)
 	}
 	c = open(t, cfg)
@@ -78,11 +77,11 @@ func TestTombstonesAreBounded(t *testing.T) {
 		t.Errorf("got %d graves", got)
 	}
 	c = open(t, cfg)
-	// The forgotten ones share a floor beyond all of them, ...
+	// Evicted tombstones share a floor above all of them.
 	if e := create(t, c, spec("2")); e.FirstOffsets[0] <= 200 {
 		t.Errorf("got %d, an old cursor would be misread", e.FirstOffsets[0])
 	}
-	// ... new names as well, also for shards that come later, ...
+	// New names start at that floor too, including shards added later.
 	e := create(t, c, spec("new"))
 	shards := uint32(2)
 	e2, err := c.Update(name("new"), Change{Shards: &shards})
@@ -92,7 +91,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 	if e2.FirstOffsets[0] != e.FirstOffsets[0] || e2.FirstOffsets[1] != e.FirstOffsets[0] {
 		t.Errorf("got %v after %v", e2.FirstOffsets, e.FirstOffsets)
 	}
-	// ... and the remembered ones have their own.
+	// Retained tombstones have their own floors.
 	if e := create(t, c, spec("8")); e.FirstOffsets[0] <= 800 {
 		t.Errorf("got %d", e.FirstOffsets[0])
 	}

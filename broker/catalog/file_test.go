@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-// sample makes a catalog with something of everything.
+// sample returns a catalog that uses every feature.
 func sample(t *testing.T, cfg Config) *Catalog {
 	t.Helper()
 	c := open(t, cfg)
@@ -59,7 +59,7 @@ func TestEncodingIsStable(t *testing.T) {
 	}
 }
 
-// listing is every file under dir with its content.
+// listing returns the content of every file under dir.
 func listing(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -76,7 +76,7 @@ func listing(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// Damage is refused with a message that helps, and nothing is removed.
+// A corrupt file is rejected with a useful message, and nothing is removed.
 func TestDamagedFile(t *testing.T) {
 	cfg := testConfig(t)
 	sample(t, cfg)
@@ -116,7 +116,7 @@ func TestDamagedFile(t *testing.T) {
 			t.Errorf("%s: something changed on disk:\n%s", what, diff)
 		}
 	}
-	for n := range len(intact) - 1 { // without its last newline the file is whole
+	for n := range len(intact) - 1 { // the file is valid without its final newline
 		refused(fmt.Sprintf("cut to %d bytes", n), intact[:n])
 	}
 	for i := range intact {
@@ -124,8 +124,8 @@ func TestDamagedFile(t *testing.T) {
 			damaged := bytes.Clone(intact)
 			damaged[i] ^= bit
 			if _, err := decode(cfg.Path, damaged); err == nil && i != len(intact)-1 {
-				// A changed key of the envelope is a missing key, and white space
-				// does not carry anything: nothing else may pass.
+				// Only changes to white space or to an envelope key, which then counts as missing, may be
+				// accepted.
 				t.Errorf("bit %#x of byte %d flipped: accepted:\n%s", bit, i, damaged)
 			}
 		}
@@ -138,7 +138,7 @@ func TestDamagedFile(t *testing.T) {
 	refused("edited by hand", bytes.Replace(intact, []byte(`"shards":2`), []byte(`"shards":1`), 1))
 }
 
-// envelope wraps a body that nobody would write, with a good checksum.
+// envelope wraps an invalid body with a valid checksum.
 func envelope(version int, body string) []byte {
 	return fmt.Appendf(nil, `{"format":"felix-catalog","version":%d,"crc32c":"%s","body":%s}`, version, checksum([]byte(body)), body)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// sampleCluster is a state with something of everything.
+// sampleCluster returns a state that uses every feature.
 func sampleCluster(t *testing.T) *State {
 	t.Helper()
 	c := found(t, 3)
@@ -34,7 +34,7 @@ func TestGoldenCluster(t *testing.T) {
 	goldenCluster(t, golden, sampleCluster(t))
 }
 
-// goldenCluster holds what is written of a state against a golden file, and reads that.
+// goldenCluster checks a state's encoding against a golden file, and decodes that file.
 func goldenCluster(t *testing.T, golden string, st *State) {
 	t.Helper()
 	heldAgainst(t, golden, encoded(t, st))
@@ -51,8 +51,7 @@ func goldenCluster(t *testing.T, golden string, st *State) {
 	}
 }
 
-// A snapshot that is damaged is refused, whatever is damaged in it; nobody
-// takes it for a cluster with fewer streams.
+// Any corruption of a snapshot is rejected. It is never read as a cluster with fewer streams.
 func TestDamagedSnapshot(t *testing.T) {
 	intact := encoded(t, sampleCluster(t))
 	refused := func(what string, at int, data []byte) {
@@ -63,7 +62,7 @@ func TestDamagedSnapshot(t *testing.T) {
 			t.Fatalf("%s %d: got %v", what, at, err)
 		}
 	}
-	for n := range len(intact) - 1 { // without its last newline it is whole
+	for n := range len(intact) - 1 { // the file is valid without its final newline
 		refused("cut to", n, intact[:n])
 	}
 	for i := range len(intact) - 1 {

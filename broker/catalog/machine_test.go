@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// aCommand draws something that may or may not be possible.
+// aCommand draws a random command, which may be invalid.
 func aCommand(t *rapid.T, s *State) Command {
 	one := func(label string, upTo int) int { return rapid.IntRange(1, upTo).Draw(t, label) }
 	aNode := func() string { return node(one("node", 5)) }
@@ -71,14 +71,13 @@ func aCommand(t *rapid.T, s *State) Command {
 	}
 }
 
-// All brokers come to the same state, whether they have applied everything or
-// began with a snapshot; what was done may be asked again; and no offset of a
-// name is ever used twice.
+// All brokers reach the same state, with or without a snapshot. Commands are idempotent, and no offset is
+// reused under a name.
 func TestMachineProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := found(t, 3)
 		other := c.state
-		highest := map[string][]uint64{} // by name and shard: what may have been handed out
+		highest := map[string][]uint64{} // highest offset that may have been assigned, by name and shard
 		for range rapid.IntRange(1, 40).Draw(t, "commands") {
 			cmd := aCommand(t, c.state)
 			data, err := EncodeCommand(cmd, epoch)
@@ -105,7 +104,7 @@ func TestMachineProperties(t *testing.T) {
 				t.Fatalf("%T: the states differ", cmd)
 			}
 			if first.Err == nil {
-				// Asked again at once: nothing has happened in between.
+				// An immediate retry changes nothing.
 				if again, r := c.state.Apply(c.state.Index()+1, cmd, epoch); r.Err != nil || r.Changed || again.Version() != c.state.Version() {
 					t.Fatalf("%T asked again: %+v", cmd, r)
 				}
@@ -132,7 +131,7 @@ func bytesOf(t *rapid.T, s *State) []byte {
 	return data
 }
 
-// noteOffsets keeps the ends of what was tombstoned.
+// noteOffsets records the final offsets of deleted streams.
 func noteOffsets(highest map[string][]uint64, e *Entry, s *State) {
 	if s.Lookup(e.Spec.Name) != nil {
 		return
@@ -143,7 +142,7 @@ func noteOffsets(highest map[string][]uint64, e *Entry, s *State) {
 		seen = append(seen, 0)
 	}
 	for i, first := range e.FirstOffsets {
-		seen[i] = max(seen[i], max(first, 1)-1) // nothing at first, unless an end says so
+		seen[i] = max(seen[i], max(first, 1)-1) // nothing was assigned unless a final offset shows otherwise
 	}
 	for _, end := range e.Ends {
 		seen[end.Shard] = max(seen[end.Shard], end.End)

@@ -33,7 +33,7 @@ func TestOwnerValidate(t *testing.T) {
 	}
 }
 
-// Of two that want a stream, one gets it, whatever the order in which they ask.
+// Of two owners that claim a stream, exactly one succeeds, in either order.
 func TestOwnersExcludeEachOther(t *testing.T) {
 	c := found(t, 1)
 	made := CreateStream{Spec: spec("s"), Incarnation: incarnation(1), Owner: anna, Places: []ShardPlace{{Owner: "n1"}}}
@@ -55,7 +55,7 @@ func TestOwnersExcludeEachOther(t *testing.T) {
 	conflict("taken, as if it was nobody's", update(Change{Owner: &bruno, If: Condition{Owner: &Owner{}}}))
 	conflict("deleted by another", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &bruno}})
 	c.do(update(Change{Retention: bytes, If: Condition{Owner: &anna}}))
-	c.do(update(Change{Owner: &bruno, If: Condition{Owner: &anna}})) // twice: done already is done
+	c.do(update(Change{Owner: &bruno, If: Condition{Owner: &anna}})) // do applies it twice, and the retry succeeds
 	conflict("what it was before", update(Change{Owner: &anna, If: Condition{Owner: &Owner{}}}))
 	c.do(update(Change{Owner: &Owner{}, If: Condition{Owner: &bruno, Incarnation: incarnation(1)}}))
 	conflict("deleted by who let go of it", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &bruno}})
@@ -70,8 +70,8 @@ func TestOwnersExcludeEachOther(t *testing.T) {
 	c.do(SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &Owner{}}})
 }
 
-// A single broker's file with an owner is version 3: an earlier release would write it
-// again without.
+// A standalone file with an owner has version 3, because an earlier release would rewrite it without the
+// owner.
 func TestGoldenOwned(t *testing.T) {
 	const golden = "testdata/catalog-v3.json"
 	cfg := testConfig(t)
@@ -95,7 +95,7 @@ func TestGoldenClusterOfVersion3(t *testing.T) {
 	goldenCluster(t, golden, c.state)
 }
 
-// goldenFile holds the file of a broker that is alone against a golden one, and reads that.
+// goldenFile checks a standalone broker's file against a golden file, and opens that file.
 func goldenFile(t *testing.T, golden string, cfg Config, c *Catalog) {
 	t.Helper()
 	got, err := os.ReadFile(cfg.Path)
@@ -106,7 +106,7 @@ func goldenFile(t *testing.T, golden string, cfg Config, c *Catalog) {
 	same(t, open(t, Config{Path: golden}), c)
 }
 
-// isVersion1 is for a file without anything that earlier releases do not know.
+// isVersion1 checks that the file uses no feature unknown to earlier releases.
 func isVersion1(t *testing.T, cfg Config) {
 	t.Helper()
 	if got, err := os.ReadFile(cfg.Path); err != nil || !strings.Contains(string(got), `"version":1`) {
@@ -143,7 +143,7 @@ func TestVotersOnlyGrow(t *testing.T) {
 	if got := c.state.Settings().MetadataVoters(); got != 3 {
 		t.Errorf("%d voters", got)
 	}
-	// A cluster of before it could be said has 5, and what it writes stays as it was.
+	// A cluster that predates the setting has 5 voters, and its encoding is unchanged.
 	old := found(t, 1)
 	before := encoded(t, old.state)
 	if r := old.try(SetSettings{Settings{Voters: 3}}); r.Err == nil {

@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// failing is a file system whose n-th changing operation fails, and all of them
-// from there on if stays is set.
+// failing is a file system whose n-th mutating operation fails. If stays is set, all later ones fail too.
 type failing struct {
 	vfs.FS
 	err   error
@@ -35,7 +34,7 @@ func (f *failing) step() error {
 	return nil
 }
 
-// OpenFile fails for files that are to be written.
+// OpenFile fails on demand for files opened for writing.
 func (f *failing) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	if flag != os.O_RDONLY {
 		if err := f.step(); err != nil {
@@ -67,7 +66,7 @@ type failingFile struct {
 	fs *failing
 }
 
-// WriteAt writes half of what it is given before it fails.
+// WriteAt writes half of p before it fails.
 func (f *failingFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.fs.step(); err != nil {
 		n, _ := f.File.WriteAt(p[:len(p)/2], off)
@@ -84,8 +83,8 @@ func (f *failingFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// Whichever operation of a change fails, the change has not happened: not for
-// readers, not after a restart; and the next one succeeds.
+// If any file operation of a change fails, the change is visible neither to readers nor after a restart, and
+// the next change succeeds.
 func TestFailedChangeHasNotHappened(t *testing.T) {
 	changes := map[string]func(*Catalog) error{
 		"create":  func(c *Catalog) error { _, _, err := c.Create(spec("new"), "r"); return err },
@@ -125,8 +124,7 @@ func TestFailedChangeHasNotHappened(t *testing.T) {
 	}
 }
 
-// A disk that stays full or read-only stops changes and nothing else,
-// and they work again without a restart.
+// A full or read-only disk blocks only changes, and they resume without a restart.
 func TestDiskThatStaysFull(t *testing.T) {
 	cfg := testConfig(t)
 	disk := &failing{FS: vfs.OS, err: syscall.ENOSPC, n: -1}

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// watched calls a hook before every operation that changes something.
+// watched calls a hook before every mutating operation.
 type watched struct {
 	vfs.FS
 	hook func()
@@ -57,8 +57,8 @@ func (f *watchedFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// Whenever the power goes, the catalog opens with all that was acknowledged: the
-// state before the change under way or the one after it, whole.
+// After a power failure at any point, the catalog has every acknowledged change. The change in progress is
+// either complete or absent.
 func TestPowerLoss(t *testing.T) { testPowerLoss(t, 0) }
 
 // The catalog gets its journal during the test.
@@ -113,7 +113,7 @@ func testPowerLoss(t *testing.T, streams int) {
 	}
 }
 
-// randomChange creates, changes or deletes a stream, whatever is possible.
+// randomChange creates, updates or deletes a stream, depending on whether it exists.
 func randomChange(c *Catalog, rng *rand.Rand, s string) error {
 	e, err := c.Get(name(s))
 	if err != nil {

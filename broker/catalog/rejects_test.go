@@ -2,13 +2,13 @@ package catalog
 
 import "testing"
 
-// full is a stream that keeps what it has.
+// full returns the spec of a stream with RejectNew retention.
 func full() StreamSpec {
 	return StreamSpec{Name: name("ledger"), Durability: Durable, Retention: Retention{MaxBytes: 1 << 30, OnFull: RejectNew}}
 }
 
-// What version 4 has added is in version 4, and nothing else is: brokers of earlier releases would drop the oldest
-// records of such a stream.
+// Exactly the commands with RejectNew are encoded in version 4, because earlier releases would drop such a
+// stream's oldest records.
 func TestCommandsGoldenOfVersion4(t *testing.T) {
 	entry := Entry{Spec: full().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch}
 	seen := golden(t, "testdata/commands-v4.jsonl", 4, []Command{
@@ -30,8 +30,7 @@ func TestCommandsGoldenOfVersion4(t *testing.T) {
 	}
 }
 
-// A file is of version 5 as long as a stream refuses what it has no room for: a release that would leave that out
-// does not open it.
+// A file has version 5 while a stream uses RejectNew, so a release that would drop the setting cannot open it.
 func TestGoldenOfVersion5(t *testing.T) {
 	const golden = "testdata/catalog-v5.json"
 	cfg := testConfig(t)

@@ -52,7 +52,7 @@ func TestReserveSharesAWrite(t *testing.T) {
 		create(t, c, memory(fmt.Sprint(i), 2))
 	}
 	create(t, c, spec("durable"))
-	c = open(t, cfg) // every shard is at its mark now
+	c = open(t, cfg) // every shard now starts at its reservation
 	writes := 0
 	for i := range 50 {
 		for shard := range uint32(2) {

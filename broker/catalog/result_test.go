@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// travel is the result at whoever proposed the command.
+// travel returns a result as the proposer would decode it.
 func travel(t *testing.T, r Result) Result {
 	t.Helper()
 	data, err := json.Marshal(r)

@@ -30,7 +30,7 @@ func TestSpecValidate(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		change func(*StreamSpec)
-		want   string // part of the error; empty: accepted
+		want   string // part of the error; empty if the spec is valid
 	}{
 		{"defaults", func(*StreamSpec) {}, ""},
 		{"no namespace is the default one", func(s *StreamSpec) { s.Name.Namespace = "" }, ""},

@@ -65,8 +65,7 @@ func TestBookRemembers(t *testing.T) {
 	}
 }
 
-// What a broker says of itself counts before the catalog has it, and what the
-// catalog still says of the past does not undo it.
+// A reported address takes effect before the catalog has it, and an older catalog entry does not override it.
 func TestBookHears(t *testing.T) {
 	b := openBook(t, t.TempDir())
 	if err := b.setCluster("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
@@ -85,7 +84,7 @@ func TestBookHears(t *testing.T) {
 	b.resolves(t, "b", "b:1")
 	hear("2", "b:2", 20)
 	b.resolves(t, "b", "b:2")
-	hear("2", "b:1", 10) // somebody who knows less
+	hear("2", "b:1", 10) // a peer with older information
 	b.resolves(t, "b", "b:2")
 	record("2", "b:1")
 	b.resolves(t, "b", "b:2")
@@ -130,7 +129,7 @@ func TestBookIsDamaged(t *testing.T) {
 	}
 }
 
-// A disk that is full is said, and what was known stays known.
+// A disk error is returned, and the stored state is retained.
 func TestBookOnAFailingDisk(t *testing.T) {
 	disk := faultfs.New(1)
 	if err := disk.MkdirAll("/data", 0o700); err != nil {
@@ -168,7 +167,7 @@ func TestGoldenBook(t *testing.T) {
 	}
 }
 
-// A full disk keeps no broker from starting, and what could not be written is, later.
+// A full disk does not prevent a start, and the deferred change is written later.
 func TestBookOnAFullDisk(t *testing.T) {
 	disk := faultfs.New(1)
 	if err := disk.MkdirAll("/d", 0o700); err != nil {

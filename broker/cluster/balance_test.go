@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// balanceScene is groups with leaders, and a clock.
+// balanceScene is a set of groups with leaders, and a clock.
 type balanceScene struct {
 	now     time.Time
 	groups  []catalog.Group
@@ -33,7 +33,7 @@ func (s *balanceScene) next() (leaderTransfer, bool, bool) {
 	return s.b.next(s.now, s.groups, func(g uint32) string { return s.leaders[g] }, func(_ uint32, node string) bool { return !s.unfit[node] })
 }
 
-// after lets time pass in steps and returns what was handed over, and when.
+// after advances the clock in steps and returns the transfers and their times.
 func (s *balanceScene) after(d time.Duration) (moved []leaderTransfer, at []time.Duration) {
 	for past := time.Duration(0); past < d; past += time.Second {
 		if h, ok, _ := s.next(); ok {
@@ -70,7 +70,7 @@ func TestBalanceTakesWhoIsFit(t *testing.T) {
 	if moved, _ := s.after(30 * time.Second); len(moved) != 1 || moved[0].to != "c" {
 		t.Errorf("got %v", moved)
 	}
-	s.unfit["c"] = true // and nobody is better than who leads
+	s.unfit["c"] = true // no eligible broker is preferred to the current leader
 	s.leaders[1] = "a"
 	if moved, _ := s.after(30 * time.Second); len(moved) != 0 {
 		t.Errorf("got %v", moved)
@@ -82,8 +82,7 @@ func TestBalanceTakesWhoIsFit(t *testing.T) {
 	}
 }
 
-// TestBalanceBacksOff: a group that always comes back is handed over ever more
-// rarely, and at once when somebody asks for it.
+// A group that needs repeated transfers is backed off, except when a rebalance is requested.
 func TestBalanceBacksOff(t *testing.T) {
 	s := newBalanceScene("b a")
 	var tries []time.Duration
@@ -112,9 +111,8 @@ func TestBalanceBacksOff(t *testing.T) {
 	}
 }
 
-// All brokers are restarted one after the other, each as soon as the last one is back, as a
-// rolling update does. Two minutes after the last one leaders are where they belong, without
-// anybody asking for it; the placement has them spread evenly.
+// The brokers restart one after another, as in a rolling update. Two minutes after the last restart, the
+// leaders are evenly spread without a rebalance request.
 func TestBalanceAfterARoll(t *testing.T) {
 	nodes := []string{"a", "b", "c", "d", "e"}
 	for _, n := range []int{3, 5} {
@@ -131,7 +129,7 @@ func TestBalanceAfterARoll(t *testing.T) {
 			for _, g := range s.groups {
 				s.leaders[g.ID] = g.Target[0]
 			}
-			for range 3 { // updates follow each other
+			for range 3 { // consecutive updates
 				for _, node := range nodes[:n] {
 					s.unfit[node] = true
 					for i, g := range s.groups {

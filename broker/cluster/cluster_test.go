@@ -21,7 +21,7 @@ func TestFoundAlone(t *testing.T) {
 			t.Errorf("got %d groups", n)
 		}
 		a.stop()
-		a.must() // and nothing needs to be said any more
+		a.must() // a restart needs no bootstrap or join settings
 		if again := a.cluster.State(); again.Cluster() != st.Cluster() || again.Version() < st.Version() {
 			t.Errorf("after a restart: cluster %q, version %d", again.Cluster(), again.Version())
 		}
@@ -71,8 +71,7 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 	})
 }
 
-// Who closes without any time leaves no replica behind: its files may be opened again
-// at once.
+// Close with an expired context still closes every replica, so its files can be reopened immediately.
 func TestCloseWithoutTime(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -80,7 +79,7 @@ func TestCloseWithoutTime(t *testing.T) {
 		all := w.found(3)
 		over, cancel := context.WithCancel(t.Context())
 		cancel()
-		_ = all[1].cluster.Close(over) // that it was not in order is meant
+		_ = all[1].cluster.Close(over) // an unclean shutdown is expected
 		if n := all[1].machines.groups(); n != 0 {
 			t.Errorf("%d machines are left", n)
 		}

@@ -11,15 +11,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// kill ends a broker without letting it say goodbye: nobody reaches it any more, and
-// what it says reaches nobody.
+// kill stops a broker abruptly, after cutting it off from the network.
 func (h *house) kill() {
 	h.w.net.Host(h.node).Kill()
 	h.stop()
 }
 
-// A broker whose volume was wiped comes back as another server. The old one is
-// taken out of every group, the new one learns and votes once it has caught up.
+// A broker whose volume was wiped returns as a new server. The old server is removed from every group, and the
+// new one votes once it has caught up.
 func TestWipedVolume(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -51,7 +50,7 @@ func TestWipedVolume(t *testing.T) {
 		if b, ok := all[1].cluster.State().Broker("c"); !ok || b.Instance != all[2].instance {
 			t.Errorf("got %+v", b)
 		}
-		// What is left of the old one may not come back.
+		// The old instance cannot rejoin.
 		again := &house{w: w, node: "c", instance: old, disk: w.newDisk()}
 		all[2].stop()
 		if err := again.start(waitTimeout, joins(all[0])); !errors.Is(err, ErrRemoved) {
@@ -60,7 +59,7 @@ func TestWipedVolume(t *testing.T) {
 	})
 }
 
-// A node id is one broker's: another one is refused as long as the first lives.
+// A second broker with the same node id is rejected while the first is running.
 func TestNodeIDIsTaken(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -74,7 +73,7 @@ func TestNodeIDIsTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.mu.Lock()
-		w.names[b.name()] = addr // opening the twin took the name; it is still the other's
+		w.names[b.name()] = addr // opening the duplicate overwrote the first broker's address
 		w.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
@@ -97,8 +96,8 @@ func TestDrainAndRemove(t *testing.T) {
 		if err := all[0].cluster.SetDraining(ctx, "x", true); !errors.Is(err, ErrNotFound) {
 			t.Errorf("got %v", err)
 		}
-		// The one that leads the metadata group is the hard one.
-		for range 2 { // the second time it is so already
+		// Draining the metadata leader is the hardest case.
+		for range 2 { // the second call changes nothing
 			if err := all[3].cluster.SetDraining(ctx, "a", true); err != nil {
 				t.Fatal(err)
 			}
@@ -140,7 +139,7 @@ func TestDrainAndRemove(t *testing.T) {
 			t.Errorf("removed again: %v", err)
 		}
 		w.whole(all[1:]...)
-		// With its data it is refused, without it it is a new broker.
+		// The broker is rejected with its data, and joins as a new broker without it.
 		all[0].stop()
 		if err := all[0].start(waitTimeout, joins(all[1])); !errors.Is(err, ErrRemoved) {
 			t.Errorf("a comes back with its data: %v", err)
@@ -151,8 +150,7 @@ func TestDrainAndRemove(t *testing.T) {
 	})
 }
 
-// A broker that was away while it was removed comes back, learns that it was,
-// and unseats nobody.
+// A broker that was removed while it was down learns of it on its return, and deposes no leader.
 func TestRemovedWhileAway(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -181,7 +179,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	})
 }
 
-// Every broker comes back with another address behind its name, at once.
+// All brokers restart at once with new addresses behind their names.
 func TestAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -199,8 +197,8 @@ func TestAllAddressesChange(t *testing.T) {
 	})
 }
 
-// Brokers that register numbers come back on other ports: one of them, which
-// tells the others, and all of them, which need a list of where to ask.
+// Brokers that register numeric addresses restart on new ports. A single broker notifies the others. If all
+// move, they need a join list.
 func TestNewPorts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -255,7 +253,7 @@ func restartAll(t *testing.T, all []*house, change ...func(*Config)) {
 	}
 }
 
-// A broker that is cut off refuses changes and says why; the others go on.
+// An isolated broker rejects changes and gives the reason, while the others continue.
 func TestMinorityRefuses(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -8,8 +8,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A broker that was away knows that it lacks something until the leaders say
-// that it does not.
+// A restarted broker reports that it is out of sync until the leaders confirm that it has caught up.
 func TestLacks(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -43,7 +42,7 @@ func TestLacks(t *testing.T) {
 			if err := upToDate(all[2])(); err != nil {
 				return err
 			}
-			// What the leader takes for caught up lacks 128 entries at most.
+			// A member that counts as caught up lacks at most 128 entries.
 			if n := all[2].machines.sum(1); n < 300-128 {
 				t.Fatalf("it lacks nothing, and has counted %d", n)
 			}

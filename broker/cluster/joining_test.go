@@ -14,15 +14,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A broker with another cluster's data refuses to join, and says so.
+// A broker with another cluster's data fails to join, and reports why.
 func TestAnotherClustersData(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		a, x := w.house("a").must(founds), w.house("x").must(founds)
 		x.stop()
-		x.must(joins(a)) // it has its cluster, and needs nobody of the list
-		// As a member of a cluster that is away it asks the list.
+		x.must(joins(a)) // it has a cluster already and ignores the join list
+		// A member whose cluster is unreachable tries the join list.
 		y := w.house("y")
 		y.must(joins(x))
 		w.whole(x, y)
@@ -37,7 +37,7 @@ func TestAnotherClustersData(t *testing.T) {
 	})
 }
 
-// A broker with streams of its own does not join with them.
+// A broker with standalone streams cannot join an existing cluster.
 func TestStreamsOfItsOwn(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestStreamsOfItsOwn(t *testing.T) {
 	})
 }
 
-// A data directory keeps its node id.
+// The node id of a data directory cannot change.
 func TestAnotherNodesData(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -77,8 +77,7 @@ func TestAnotherNodesData(t *testing.T) {
 	})
 }
 
-// All brokers start at once with one configuration, of which one is to found: there
-// is one cluster in the end, whoever comes first.
+// Brokers that start at once with the same configuration form one cluster, in any order.
 func TestAllStartAtOnce(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -89,7 +88,7 @@ func TestAllStartAtOnce(t *testing.T) {
 		}
 		list := joins(all...)
 		for i, h := range all {
-			// Even two that are to found do not make two clusters.
+			// Even two bootstrap brokers do not create two clusters.
 			if err := h.open(list, func(c *Config) { c.Found = i < 2 }); err != nil {
 				t.Fatal(err)
 			}
@@ -109,8 +108,8 @@ func TestAllStartAtOnce(t *testing.T) {
 	})
 }
 
-// Who is to found does not while somebody of the list has not answered: that one
-// may belong to a cluster.
+// A broker does not bootstrap while a join address is unresponsive, because that address may belong to a
+// cluster.
 func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -126,7 +125,7 @@ func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
 	})
 }
 
-// A broker whose part of the metadata group is gone does not pretend to be new.
+// A broker that has lost its metadata group state does not rejoin as if it were new.
 func TestMetadataIsGone(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -146,8 +145,7 @@ func TestMetadataIsGone(t *testing.T) {
 	})
 }
 
-// Brokers are stopped and started one after the other, as an upgrade does, each
-// once the others are in sync; nothing that was counted is lost.
+// Brokers restart one at a time, each once the others are in sync. No applied entry is lost.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -189,8 +187,7 @@ func TestRollingRestart(t *testing.T) {
 	})
 }
 
-// A raft file that is damaged is said, and ends the broker; rebuilt from the
-// others it is whole again.
+// A corrupt Raft file is reported and stops the broker, which can then be rebuilt from the others.
 func TestDamagedRaftFiles(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// server of "a1" is node a with instance 1.
+// server parses "a1" as node a with instance 1.
 func server(text string) quorum.Server {
 	return quorum.Server{Node: text[:1], Instance: text[1:]}
 }
 
-// membersOf reads "a1 b1 c2+": + marks those that only learn.
+// membersOf parses "a1 b1 c2+", where + marks a learner.
 func membersOf(text string) []quorum.Member {
 	var out []quorum.Member
 	for f := range strings.FieldsSeq(text) {
@@ -31,8 +31,8 @@ func TestNextStep(t *testing.T) {
 		name       string
 		self       string
 		members    string
-		reported   string // empty: as the members are
-		voters     string // wanted
+		reported   string // empty means the same as members
+		voters     string // desired voters
 		learners   string
 		registered string
 		away       string // nodes
@@ -122,9 +122,8 @@ func tableView(self, members, reported, voters, learners, registered, away, behi
 	return v
 }
 
-// TestStepsArrive: whatever is wanted, and whoever is away for a while, the steps
-// arrive at it, never leave the group without a majority that is there, and never
-// let anybody vote who has not caught up.
+// For any desired membership and any temporary outage, the steps converge, always retain a reachable majority,
+// and never promote a learner that is behind.
 func TestStepsArrive(t *testing.T) {
 	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
@@ -153,7 +152,7 @@ func arrives(r *rand.Rand) error {
 			want.learners = append(want.learners, node)
 		}
 	}
-	if g.voters() > 2 && r.IntN(2) == 0 { // a volume is wiped that the group can spare
+	if g.voters() > 2 && r.IntN(2) == 0 { // wipe a volume that the group can spare
 		instance[g.members[len(g.members)-1].Node] = 1
 	}
 	at := func(node string) (quorum.Server, bool) {
@@ -177,7 +176,7 @@ func arrives(r *rand.Rand) error {
 	return fmt.Errorf("does not arrive at %v: %v", want, g.members)
 }
 
-// fakeGroup is a group as its leader changes it.
+// fakeGroup simulates a group whose leader changes its membership.
 type fakeGroup struct {
 	leader            quorum.Server
 	members, reported []quorum.Member
@@ -194,7 +193,7 @@ func (g *fakeGroup) voters() (n int) {
 	return n
 }
 
-// rest lets time pass: learners catch up; early on somebody is away.
+// rest advances time. Learners catch up, and a node is unreachable in the early rounds.
 func (g *fakeGroup) rest(r *rand.Rand, n int) {
 	if g.caught == nil {
 		g.caught = make(map[quorum.Server]bool)

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A replica goes where it is told to and stays there, and a leadership, too.
+// A moved replica stays at its destination, and so does a transferred leadership.
 func TestMoveAndTransfer(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestMoveAndTransfer(t *testing.T) {
 	})
 }
 
-// The metadata group's own leader can be moved like any other.
+// The metadata group's leadership can be transferred like any other.
 func TestTransferOfTheMetadataGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 			if h.node == leader {
 				continue
 			}
-			w.until("it leads", func() error { // and again, should it lose the leadership before anybody sees that
+			w.until("it leads", func() error { // repeat in case it loses the leadership before that is observed
 				if err := all[0].cluster.TransferLeader(t.Context(), catalog.MetadataGroup, h.node); err != nil {
 					return err
 				}
@@ -87,11 +87,11 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 			})
 			break
 		}
-		w.balanced(all...) // and it comes back
+		w.balanced(all...) // the balancer moves it back
 	})
 }
 
-// Groups shrink and grow while they are used, and nothing that was counted is lost.
+// Groups shrink and grow under load without losing entries.
 func TestReplicasAreChanged(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestReplicasAreChanged(t *testing.T) {
 		change(catalog.Settings{Replicas: 1}, 1, 1)
 		change(catalog.Settings{Replicas: 3}, 3, 1)
 		change(catalog.Settings{Voters: 3}, 3, 3)
-		change(catalog.Settings{Replicas: 5}, 3, 3) // as many as there are
+		change(catalog.Settings{Replicas: 5}, 3, 3) // limited by the number of brokers
 		for _, s := range []catalog.Settings{{Replicas: 2}, {Replicas: 9}, {Voters: 2}, {Voters: -1}} {
 			if err := all[0].cluster.SetSettings(ctx, s); !errors.Is(err, &Error{Code: CodeInvalid}) {
 				t.Errorf("%+v: got %v", s, err)

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Changes from every broker while the metadata leader is killed: each that is
-// answered is there, once, and each that is not says so.
+// Every broker proposes changes while the metadata leader is killed. Each acknowledged change is applied once,
+// and each other change returns an error.
 func TestChangesOverALeadersDeath(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestChangesOverALeadersDeath(t *testing.T) {
 						Spec: catalog.StreamSpec{Name: name, Durability: catalog.Memory}, Incarnation: fmt.Sprintf("%032x", i*each+n),
 						Places: []catalog.ShardPlace{{Owner: h.node}},
 					})
-					if err == nil && r.Err == nil { // a stream that is there when its change is answered
+					if err == nil && r.Err == nil { // the stream must be visible once the change is acknowledged
 						_, err = h.cluster.State().Get(name)
 					}
 					outcomes <- outcome{name, r, err}

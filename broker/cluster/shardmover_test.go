@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// mover notes what it is to bring, and fails the first time.
+// mover records the requested migrations, and fails the first attempt.
 type mover struct {
 	mu    sync.Mutex
 	asked []string
@@ -28,8 +28,8 @@ func (m *mover) move(_ context.Context, s ShardMove) error {
 	return nil
 }
 
-// Shards with one owner leave a broker that is drained: durable ones are brought by
-// their new owner, which tries again, those in memory just go.
+// Unreplicated shards leave a draining broker. The new owner copies durable shards, with retries, and Memory
+// shards move without a copy.
 func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

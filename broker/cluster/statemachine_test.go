@@ -16,7 +16,7 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// tape is a machine and the entries that it was given.
+// tape is a state machine and the entries applied to it.
 type tape struct {
 	t       *testing.T
 	m       *stateMachine
@@ -74,8 +74,7 @@ func (tp *tape) manifest() []byte {
 	return data
 }
 
-// TestMachineFollowsTheLog: from a snapshot at any point, with entries repeated from
-// any earlier one, the catalog is the same.
+// The catalog is the same after restoring any snapshot and replaying from any earlier entry.
 func TestMachineFollowsTheLog(t *testing.T) {
 	tp := newTape(t)
 	if r := tp.do(founding()); r.Err != nil {
@@ -103,7 +102,7 @@ func TestMachineFollowsTheLog(t *testing.T) {
 				}
 			}
 			if first > 2*from+3 {
-				continue // entries are missing, which never happens
+				continue // raft never leaves a gap after a snapshot
 			}
 			got, err := again.m.state.Load().Encode()
 			if diff := cmp.Diff(string(got), string(want)); diff != "" || err != nil {
@@ -123,8 +122,8 @@ func TestMachineFollowsTheLog(t *testing.T) {
 	}
 }
 
-// TestEntryIsAppliedOnce: an entry that was offered twice changes nothing the second
-// time, also across a snapshot, and whoever waits gets the first outcome.
+// An entry that is in the log twice is applied once, even across a snapshot, and its waiter receives the first
+// result.
 func TestEntryIsAppliedOnce(t *testing.T) {
 	tp := newTape(t)
 	tp.do(founding())
@@ -172,8 +171,8 @@ func TestMachineForgetsOldEntries(t *testing.T) {
 	}
 }
 
-// TestEntryOfALaterRelease: the machine stops there, keeps the entry out of
-// snapshots, and goes on from it when it is understood.
+// The state machine stops at an entry of a later release, takes no snapshot past it, and resumes there once it
+// can decode it.
 func TestEntryOfALaterRelease(t *testing.T) {
 	for _, tc := range []struct{ name, entry string }{
 		{"another version", `{"v":2,"id":"x","command":{}}`},
@@ -221,7 +220,7 @@ func TestDamagedManifest(t *testing.T) {
 	}
 }
 
-// TestGoldenEntries: what earlier releases wrote is read.
+// Entries written by earlier releases can be decoded.
 func TestGoldenEntries(t *testing.T) {
 	tp := newTape(t)
 	for _, name := range []string{"entry-1.json", "entry-2.json"} {

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// scene is a catalog with brokers a, b and c, group 1 on all of them led by a, and
-// what they have said.
+// scene is a catalog with brokers a, b and c, and their status reports. Group 1 is on all three and a leads
+// it.
 type scene struct {
 	st          *catalog.State
 	lastReports map[string]lastReport
@@ -65,7 +65,7 @@ func (s *scene) status() Status {
 	})
 }
 
-// briefly is who is up, in sync and may stop, and why not.
+// briefly summarizes whether each broker is up, in sync and can stop, with the reasons.
 func briefly(s Status) (lines []string) {
 	for _, b := range s.Brokers {
 		lines = append(lines, fmt.Sprintf("%s up=%v sync=%v stop=%v %+v %s", b.NodeID, b.Up, b.InSync, b.CanStop, b.Holds, strings.Join(b.Because, "; ")))
@@ -73,7 +73,7 @@ func briefly(s Status) (lines []string) {
 	return lines
 }
 
-// Who may be restarted next.
+// The status shows which broker can be restarted next.
 func TestStatusSaysWhoMayStop(t *testing.T) {
 	const (
 		one   = "{Replicas:1 Leads:0 Shards:0 Voter:true}"
@@ -182,7 +182,7 @@ func TestMinorityIsDescribed(t *testing.T) {
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("got %q", got)
 	}
-	// Who answers under that name was wiped, and has no vote.
+	// The broker that reports under this node id was wiped, and has no vote.
 	s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("with another c: got %q", got)

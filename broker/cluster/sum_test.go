@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// machines are the groups' machines of one broker.
+// machines are the state machines of one broker's groups.
 type machines struct {
 	mu      sync.Mutex
 	by      map[uint32]*sum
@@ -35,7 +35,7 @@ func (m *machines) stopped(_ context.Context, group uint32, removed bool) error 
 	return nil
 }
 
-// sum of a group; -1 if there is no replica.
+// sum returns a group's count, or -1 if there is no replica.
 func (m *machines) sum(group uint32) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,12 +53,12 @@ func (m *machines) groups() int {
 	return len(m.by)
 }
 
-// sum is a machine that counts what it applies. What is proposed again because nobody knows what became
-// of it counts once; an entry that is applied again counts as one too many.
+// sum is a state machine that counts entries. A proposal retried after an unknown outcome counts once. An
+// entry that is applied twice counts twice.
 type sum struct {
 	mu   sync.Mutex
 	seen map[string]bool
-	last uint64 // entry
+	last uint64 // last applied index
 }
 
 func (s *sum) set(index uint64, data []byte) error {

@@ -24,13 +24,13 @@ import (
 	"felix.dev/felix/internal/testkit/simpeer"
 )
 
-// waitTimeout is how long a test waits for what must happen.
+// waitTimeout limits the wait for an expected condition.
 const waitTimeout = 2 * time.Minute
 
 // dataDir is the data directory on each broker's disk.
 const dataDir = "/data"
 
-// testCluster is where brokers of a test live: a network, a CA and stable names.
+// testCluster provides the network, CA and stable host names of a test's brokers.
 type testCluster struct {
 	t   *testing.T
 	net *simpeer.Network
@@ -44,7 +44,7 @@ func newTestCluster(t *testing.T) *testCluster {
 	return &testCluster{t: t, net: simpeer.New(t), names: make(map[string]string)}
 }
 
-// dial knows the stable names, which it looks up each time, as a resolver does.
+// dial resolves the stable names on every call, as a DNS resolver does.
 func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn, error) {
 	host := w.net.Host(node)
 	return func(ctx context.Context, addr string) (net.Conn, error) {
@@ -57,13 +57,13 @@ func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn,
 	}
 }
 
-// house is a broker's place: its data directory outlives the broker.
+// testBroker is a broker whose data directory persists across restarts.
 type house struct {
 	w        *testCluster
 	node     string
 	instance string
 	disk     *simdisk.Disk
-	numbered bool // it registers its number instead of its name
+	numbered bool // it registers a numeric address instead of its name
 
 	cluster  *Cluster
 	machines *machines
@@ -94,7 +94,7 @@ func (h *house) wipe() {
 
 func (h *house) name() string { return h.node + ".test:1" }
 
-// open makes the broker, without starting it.
+// open creates the broker without starting it.
 func (h *house) open(change ...func(*Config)) error {
 	t := h.w.t
 	t.Helper()
@@ -162,7 +162,7 @@ func (h *house) open(change ...func(*Config)) error {
 	return nil
 }
 
-// start opens the broker and starts it, within a time.
+// start opens and starts the broker, with a timeout.
 func (h *house) start(within time.Duration, change ...func(*Config)) error {
 	h.w.t.Helper()
 	if err := h.open(change...); err != nil {
@@ -183,7 +183,7 @@ func joins(others ...*house) func(*Config) {
 	}
 }
 
-// must start a broker.
+// must starts a broker, or fails the test.
 func (h *house) must(change ...func(*Config)) *house {
 	h.w.t.Helper()
 	if err := h.start(waitTimeout, change...); err != nil {
@@ -192,7 +192,7 @@ func (h *house) must(change ...func(*Config)) *house {
 	return h
 }
 
-// found makes a cluster of brokers a, b, c and so on, and waits until it is whole.
+// bootstrap creates a cluster of brokers a, b, c and so on, and waits until it has converged.
 func (w *testCluster) found(n int, change ...func(*Config)) []*house {
 	w.t.Helper()
 	all := []*house{w.house("a").must(append(change, founds)...)}
@@ -203,7 +203,7 @@ func (w *testCluster) found(n int, change ...func(*Config)) []*house {
 	return all
 }
 
-// balanced is whole, without waiting for the cluster to balance itself.
+// balanced is like converged, but does not wait for automatic rebalancing.
 func (w *testCluster) balanced(all ...*house) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error {
@@ -217,8 +217,8 @@ func (w *testCluster) until(what string, check func() error) {
 	testkit.Retry(w.t, what, 100*time.Millisecond, func(context.Context) error { return check() })
 }
 
-// whole waits until these brokers are all that the cluster has, and every group is
-// where it is to be, led by who should lead it.
+// converged waits until the cluster has exactly these brokers, and every group has its target members and
+// preferred leader.
 func (w *testCluster) whole(all ...*house) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error { return isWhole(w.t.Context(), all) })
@@ -253,10 +253,10 @@ func isWhole(ctx context.Context, all []*house) error {
 	return nil
 }
 
-// added numbers what is counted.
+// added generates unique ids for proposals.
 var added atomic.Uint64
 
-// add has the leader of a group, wherever it is, count something, until one has.
+// add proposes an entry to a group's current leader, and retries until one accepts it.
 func add(ctx context.Context, all []*house, group uint32) error {
 	what := fmt.Append(nil, added.Add(1))
 	err := errors.New("nobody leads")
@@ -272,7 +272,7 @@ func add(ctx context.Context, all []*house, group uint32) error {
 	return err
 }
 
-// answer is what an operation says when it is not put off: a leader may have just been lost.
+// retry repeats an operation while it fails temporarily, as after a leader change.
 func (w *testCluster) answer(ask func() error) error {
 	w.t.Helper()
 	var err error

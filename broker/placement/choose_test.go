@@ -11,7 +11,7 @@ import (
 
 func TestGroupOf(t *testing.T) {
 	name := func(s string) catalog.Name { return catalog.Name{Tenant: "t", Namespace: "n", Stream: s} }
-	// It is recorded in the catalog; all the same it should not change by accident.
+	// The catalog stores the group, but the mapping still should not change by accident.
 	for s, want := range map[string]uint32{"orders": 3, "ticks": 1, "": 4} {
 		if got := GroupOf(name(s), 0, 8); got != want {
 			t.Errorf("%q: group %d, want %d", s, got, want)
@@ -59,7 +59,7 @@ func TestShards(t *testing.T) {
 	if diff := cmp.Diff([]string{"n1", "n1", "n1", "n1"}, owners(0)); diff != "" {
 		t.Errorf("one left (-want +got):\n%s", diff)
 	}
-	w.down[node(0)] = true // then one that is down, never one that drains
+	w.down[node(0)] = true // a broker that is down is chosen before one that is draining
 	if diff := cmp.Diff([]string{"n3", "n1", "n3", "n1"}, owners(0)); diff != "" {
 		t.Errorf("none left (-want +got):\n%s", diff)
 	}

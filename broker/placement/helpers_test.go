@@ -10,7 +10,7 @@ import (
 
 var epoch = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// reporter is what a test and a property have in common.
+// reporter is the interface common to testing.T and rapid.T.
 type reporter interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -59,7 +59,7 @@ func (w *testEnv) drain(i int) { w.do(catalog.SetDraining{Node: node(i), Drainin
 
 func (w *testEnv) view() View { return View{State: w.state, Down: w.down} }
 
-// follow puts a plan into the state, and finishes the moves.
+// follow applies a plan and finishes its moves.
 func (w *testEnv) follow(c Changes) {
 	w.t.Helper()
 	w.begin(c)
@@ -68,7 +68,7 @@ func (w *testEnv) follow(c Changes) {
 	}
 }
 
-// begin puts a plan into the state.
+// begin applies a plan.
 func (w *testEnv) begin(c Changes) {
 	w.t.Helper()
 	if len(c.Targets) > 0 {
@@ -82,7 +82,7 @@ func (w *testEnv) begin(c Changes) {
 	}
 }
 
-// settle plans until nothing changes; the first plan has to be enough.
+// settle applies a plan and checks that a second plan is empty.
 func (w *testEnv) settle() Changes {
 	w.t.Helper()
 	c := Plan(w.view())
@@ -104,8 +104,8 @@ func (w *testEnv) create(durability catalog.Durability, shards uint32) catalog.E
 	return *r.Entry
 }
 
-// replicas counts the groups of streams that each broker shall hold, and leaders
-// those that it should lead, the metadata group included.
+// counts returns each broker's number of data group replicas, and of preferred leaderships including the
+// metadata group's.
 func (w *testEnv) counts() (replicas, leaders map[string]int) {
 	replicas, leaders = map[string]int{}, map[string]int{}
 	for _, b := range w.state.Brokers() {
@@ -125,7 +125,7 @@ func (w *testEnv) counts() (replicas, leaders map[string]int) {
 	return replicas, leaders
 }
 
-// streamLeaders counts who is to lead groups of streams.
+// streamLeaders counts each broker's preferred leaderships of data groups.
 func (w *testEnv) streamLeaders() map[string]int {
 	_, out := w.counts()
 	for _, g := range w.state.Groups() {
@@ -136,7 +136,7 @@ func (w *testEnv) streamLeaders() map[string]int {
 	return out
 }
 
-// spread is the difference between who has most and who has least.
+// spread returns the difference between the highest and lowest counts.
 func spread(m map[string]int) int {
 	lo, hi := 1<<30, 0
 	for _, n := range m {
@@ -145,7 +145,7 @@ func spread(m map[string]int) int {
 	return max(0, hi-lo)
 }
 
-// moved counts the replicas of groups of streams that are new in a plan.
+// moved counts the new data group replicas in a plan.
 func moved(before []catalog.Group, c Changes) (n int, to []string) {
 	for _, target := range c.Targets {
 		for _, g := range before {

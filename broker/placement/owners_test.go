@@ -15,7 +15,7 @@ func owner(t *testing.T, w *testEnv, e *catalog.Entry) catalog.ShardPlace {
 	return now.Places[0]
 }
 
-// A move whose destination has to go as well is turned round.
+// A migration to a draining broker is cancelled and redirected.
 func TestDestinationThatIsDrained(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, "", "", "")
 	w.settle()
@@ -39,8 +39,8 @@ func TestDestinationThatIsDrained(t *testing.T) {
 	}
 }
 
-// What is lost with a volume is not moved: a durable shard would be empty on its
-// new owner, and its offsets would be used again. A memory shard is not lost.
+// A durable shard on a lost volume is not moved, because it would be empty on its new owner and reuse offsets.
+// A Memory shard is moved.
 func TestOwnerWithoutItsVolume(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, "", "")
 	w.settle()

@@ -10,11 +10,11 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// check is what holds of every plan that was followed.
+// check verifies the invariants that hold after any plan is applied.
 func check(w *testEnv) {
 	w.t.Helper()
 	stay := 0
-	zones := map[string]int{} // brokers that stay, by zone
+	zones := map[string]int{} // non-draining brokers, by zone
 	byNode := map[string]catalog.Broker{}
 	for _, b := range w.state.Brokers() {
 		byNode[b.NodeID] = b
@@ -113,7 +113,7 @@ func TestZones(t *testing.T) {
 	}
 }
 
-// A broker that joins takes its share and nothing else moves.
+// A new broker receives its share, and nothing else moves.
 func TestJoinMovesOnlyToTheNewBroker(t *testing.T) {
 	for n := 3; n < 9; n++ {
 		w := newTestEnv(t, catalog.Settings{}, make([]string, n)...)
@@ -172,8 +172,8 @@ func TestDrainOfAll(t *testing.T) {
 	}
 }
 
-// A broker that is down keeps what it has, and gets nothing. However long it is away,
-// and whoever was away to look, nobody is expired: a plan knows no time.
+// A broker that is down retains its assignments and receives no new ones. It never expires, because plans do
+// not depend on time.
 func TestDown(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()
@@ -194,7 +194,7 @@ func TestDown(t *testing.T) {
 	}
 }
 
-// Whatever happens to a cluster, its plans hold what they promise.
+// The invariants hold after any sequence of cluster changes.
 func TestPlanProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		zones := []string{"", "a", "b", "c"}[:rapid.IntRange(1, 4).Draw(t, "zones")]
@@ -240,7 +240,7 @@ func TestPlanProperties(t *testing.T) {
 		w.settle()
 		check(w)
 		replicas, leaders := w.counts()
-		apart := 2 // who leads the metadata group may have nobody to give another lead to
+		apart := 2 // the metadata leader may have no peer that can take another leadership
 		if settings.Replicas >= 3 && int(settings.Groups) >= len(replicas) && len(replicas) > 2 {
 			apart = 1
 		}
@@ -253,7 +253,7 @@ func TestPlanProperties(t *testing.T) {
 	})
 }
 
-// The same view gives the same plan, whatever order maps have.
+// The same view yields the same plan, regardless of map order.
 func TestPlanIsDeterministic(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, "a", "b", "b", "c", "c", "c", "a")
 	for range 20 {

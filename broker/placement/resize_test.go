@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Replicas that groups are to have more or less of: what stays, stays, and who leads.
+// Changing the replica count preserves the remaining replicas and the preferred leaders.
 func TestReplicasGrowAndShrink(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, make([]string, 5)...)
 	w.settle()

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestFollowersHearOfCommits: they apply the last entry soon, though nothing follows it.
+// Followers apply the last entry promptly, although no entry follows it.
 func TestFollowersHearOfCommits(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

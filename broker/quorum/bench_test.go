@@ -12,8 +12,7 @@ func (c *cluster) listenOnSocket(cfg peer.Config) *peer.Transport {
 	return c.nw.Listen(cfg)
 }
 
-// BenchmarkPropose is entries through three brokers of one process, whose disks are in
-// memory, with a number of them in flight.
+// BenchmarkPropose measures concurrent proposals to three in-process brokers with in-memory disks.
 func BenchmarkPropose(b *testing.B) {
 	for _, bench := range []struct {
 		name           string

@@ -23,8 +23,7 @@ func testGroup() *Group {
 	return g
 }
 
-// TestBoltDamage: whatever a file of bolt's has become, opening it says so or gives
-// what was written; it does not end the process.
+// Opening a corrupt bolt file either fails or returns the stored values. It never crashes the process.
 func TestBoltDamage(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "whole")
@@ -90,7 +89,7 @@ func TestBoltDamage(t *testing.T) {
 	if found < len(damages)/8 {
 		t.Errorf("only %d of %d damages were found", found, len(damages))
 	}
-	// bolt's pages have no checksum: a changed page number may lead to a page of the state before.
+	// bolt's pages have no checksum, so a changed page number may refer to a page of the previous state.
 	if stale > len(damages)/50 {
 		t.Errorf("%d of %d damages went back to an older state", stale, len(damages))
 	}
@@ -101,7 +100,7 @@ func TestBoltDamage(t *testing.T) {
 
 var errStale = errors.New("an older state")
 
-// tryBolt opens a state store, checks what it says and writes to it.
+// tryBolt opens a state store, checks its values and writes to it.
 func tryBolt(path string) error {
 	g := testGroup()
 	store, err := openBolt(path)
@@ -127,7 +126,7 @@ func tryBolt(path string) error {
 	return s.Set([]byte(keyVoted), []byte("n3.i1"))
 }
 
-// TestBoltStaysSmall: a thousand elections later the file is what it was.
+// The file does not grow over a thousand elections.
 func TestBoltStaysSmall(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	store, err := openBolt(path)
@@ -149,7 +148,7 @@ func TestBoltStaysSmall(t *testing.T) {
 	}
 }
 
-// TestStateOfAnother: a directory that belongs to another server is not used.
+// A directory that belongs to another server is rejected.
 func TestStateOfAnother(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	store, err := openBolt(path)

@@ -70,7 +70,7 @@ func TestCodec(t *testing.T) {
 	}
 }
 
-// TestEntriesThatRaftPanicsAt: they do not get as far.
+// Entries that would make raft panic are rejected during decoding.
 func TestEntriesThatRaftPanicsAt(t *testing.T) {
 	for name, e := range map[string]raft.Log{
 		"old format":        {Index: 1, Term: 1, Type: raft.LogAddPeerDeprecated},

@@ -29,7 +29,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestMetrics: each is told.
+// Every metrics callback is called.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -67,7 +67,8 @@ func TestMetrics(t *testing.T) {
 		c.settled()
 		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
 		p := leader.group.Propose([]byte("x"))
-		// It is given up a moment after the state says stuck: let the disk go on in between, and it is applied.
+		// The proposal expires shortly after the state reports stuck. If the disk resumed in between, it would
+		// be applied.
 		_, err := p.Wait(t.Context())
 		release()
 		if !errors.Is(err, ErrOutcomeUnknown) {
@@ -82,7 +83,7 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// TestNodeClosesWhileStuck: not for ever.
+// Closing a stuck node returns when its context ends.
 func TestNodeClosesWhileStuck(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestPowerCutOfAll: what was acknowledged survives all brokers losing power at once.
+// Acknowledged entries survive a simultaneous power failure of all brokers.
 func TestPowerCutOfAll(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -44,8 +44,7 @@ func TestPowerCutOfAll(t *testing.T) {
 	})
 }
 
-// TestDamageAtOpen: state that cannot be trusted is refused with one clear error, and
-// nothing is changed.
+// Corrupt state is rejected with one clear error, and nothing is changed.
 func TestDamageAtOpen(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -86,7 +85,7 @@ func TestDamageAtOpen(t *testing.T) {
 			}
 			h.stop()
 		}
-		// The replica is made anew from its peers, as another server.
+		// The replica is rebuilt from its peers, as a new server.
 		was := h.self()
 		h.wipe()
 		h.start()
@@ -115,7 +114,7 @@ func flip(fs *faultfs.FS, name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// TestRemove: nothing of a group is left, also when a crash comes between.
+// Remove leaves nothing of a group, even if a crash interrupts it.
 func TestRemove(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -128,7 +127,7 @@ func TestRemove(t *testing.T) {
 		if err := h.group.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		// As far as a crash right after the first step:
+		// Simulate a crash right after the first step.
 		if err := h.disk.Rename("/data/quorum/g1", "/data/quorum/g1"+removedSuffix); err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +146,7 @@ func TestRemove(t *testing.T) {
 	})
 }
 
-// TestPressure: an idle group lets go of what it holds when the write-ahead log is full.
+// An idle group releases its entries when the write-ahead log is full.
 func TestPressure(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -156,9 +155,9 @@ func TestPressure(t *testing.T) {
 			c.put(fmt.Sprint("entry ", i))
 		}
 		c.settled()
-		for range 2 { // the second time there is nothing new to take a snapshot of
+		for range 2 { // the second round has no new entries to snapshot
 			testkit.Eventually(t, "entries to go", func() bool {
-				for _, h := range c.hosts { // again and again, as the log does
+				for _, h := range c.hosts { // repeatedly, as the write-ahead log does
 					h.node.Pressure([]string{"somebody else", "raft/x", logKey(77), logKey(1)})
 				}
 				for _, h := range c.hosts {
@@ -178,7 +177,7 @@ func TestPressure(t *testing.T) {
 	})
 }
 
-// TestBoltAcrossRestarts: the file that brokers really keep their vote in.
+// The production bolt store retains the vote across restarts.
 func TestBoltAcrossRestarts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

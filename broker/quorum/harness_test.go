@@ -21,20 +21,20 @@ import (
 	"felix.dev/felix/internal/testkit/simpeer"
 )
 
-// patience is how long a test waits for what must happen.
+// waitTimeout limits the wait for an expected condition.
 const patience = 2 * time.Minute
 
 // fast are the default timings, with a shorter commit interval.
 var fast = Timings{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 500 * time.Millisecond, Commit: 250 * time.Millisecond}
 
-// cluster is some brokers of one test with one group, unless it opens more.
+// cluster is a test's brokers. They have one group, unless the test opens more.
 type cluster struct {
 	t      testing.TB
 	nw     *simpeer.Network
 	hosts  []*host
 	world  *world
 	tune   func(*NodeConfig)
-	first  []Server // the group's
+	first  []Server // the group's initial voters
 	listen func(peer.Config) *peer.Transport
 
 	mayDiverge bool
@@ -44,7 +44,7 @@ type cluster struct {
 type host struct {
 	c       *cluster
 	name    string
-	life    int // of its volume
+	life    int // incarnation of its volume
 	disk    *faultfs.FS
 	fs      vfs.FS // disk, with a sync latency in simulated time
 	peer    *peer.Transport
@@ -53,7 +53,7 @@ type host struct {
 	group   *Group
 	machine *machine
 
-	open atomic.Pointer[Group] // group, for those who don't run the test
+	open atomic.Pointer[Group] // group, for use by other goroutines
 }
 
 func newCluster(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
@@ -63,7 +63,7 @@ func newCluster(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	return c
 }
 
-// prepare makes a cluster that does not run yet.
+// prepare creates a cluster without starting it.
 func prepare(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, nw: simpeer.New(t), world: newWorld(t), tune: tune}
@@ -83,7 +83,7 @@ func (c *cluster) begin() {
 	}
 }
 
-// add makes a host that is not started.
+// add creates a host without starting it.
 func (c *cluster) add() *host {
 	c.t.Helper()
 	h := &host{c: c, name: "n" + strconv.Itoa(len(c.hosts)+1), disk: faultfs.New(1)}
@@ -107,7 +107,7 @@ func (h *host) config() NodeConfig {
 	return cfg
 }
 
-// start starts the broker with what is on its disk, without groups.
+// start starts the broker from its disk, without opening groups.
 func (h *host) start() {
 	h.c.t.Helper()
 	h.peer, h.fs = h.c.listen(h.c.nw.Config(h.name)), h.disk
@@ -143,7 +143,7 @@ func (h *host) join(bootstrap []Server) {
 	h.open.Store(h.group)
 }
 
-// leading is some group that leads, if one does.
+// leading returns a replica that leads, if there is one.
 func (c *cluster) leading(from int) *Group {
 	for i := range c.hosts {
 		if g := c.hosts[(from+i)%len(c.hosts)].open.Load(); g != nil && g.State().Leading {
@@ -155,7 +155,7 @@ func (c *cluster) leading(from int) *Group {
 
 func (h *host) up() bool { return h.node != nil }
 
-// stop ends the broker in order.
+// stop shuts the broker down cleanly.
 func (h *host) stop() { h.end(patience) }
 
 // kill closes the broker's sockets and then stops it. It also ends an isolation.
@@ -180,14 +180,14 @@ func (h *host) end(within time.Duration) {
 	h.node, h.group = nil, nil
 }
 
-// restart starts it again with its disk.
+// restart starts the broker again from its disk.
 func (h *host) restart() {
 	h.c.t.Helper()
 	h.start()
 	h.join(nil)
 }
 
-// wipe has it come back with an empty disk.
+// wipe gives the broker an empty disk.
 func (h *host) wipe() {
 	h.life++
 	h.disk = faultfs.New(1)
@@ -221,7 +221,7 @@ func (c *cluster) others(than ...*host) []*host {
 	return slices.DeleteFunc(slices.Clone(c.hosts), func(h *host) bool { return slices.Contains(than, h) })
 }
 
-// put proposes until it is applied, at whoever leads of the hosts.
+// put proposes an entry to the current leader among the hosts, until it is applied.
 func (c *cluster) put(text string, among ...*host) *host {
 	c.t.Helper()
 	var by *host
@@ -235,7 +235,7 @@ func (c *cluster) put(text string, among ...*host) *host {
 	return by
 }
 
-// settled waits until all hosts have applied the same, and everything.
+// settled waits until all hosts have applied every entry and have the same state.
 func (c *cluster) settled(hosts ...*host) {
 	c.t.Helper()
 	if hosts == nil {

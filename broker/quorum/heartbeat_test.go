@@ -81,7 +81,7 @@ func TestDeposedLeaderAppendsNothingInNewTerm(t *testing.T) {
 		sendHeartbeat(t, successor, old, term+1)
 		testkit.Eventually(t, "the new term", func() bool { return r.CurrentTerm() > term })
 
-		// This proposal passed Group.put's leadership check just before the heartbeat.
+		// This proposal passed Group.submit's leadership check just before the heartbeat.
 		if err := r.Apply([]byte("late"), 0).Error(); !errors.Is(err, raft.ErrNotLeader) {
 			t.Errorf("proposal returned %v, want ErrNotLeader", err)
 		}

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// BenchmarkIdle says what nine groups of three brokers that do nothing cost, in one
-// process and with the default timings: CPU seconds in a second. Run it with -benchtime 100x.
+// BenchmarkIdle measures the CPU seconds per second that nine idle groups on three in-process brokers use with
+// the default timings. Run it with -benchtime 100x.
 func BenchmarkIdle(b *testing.B) {
 	c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })
 	c.listen = c.listenOnSocket
@@ -31,7 +31,7 @@ func BenchmarkIdle(b *testing.B) {
 			return false
 		})
 	}
-	// Spread over all, as the owner of groups does.
+	// Spread the leaders over all brokers, as package cluster does.
 	for id := uint32(1); id <= 9; id++ {
 		to := c.hosts[id%3]
 		testkit.Eventually(b, "leadership to move", func() bool {
@@ -51,7 +51,7 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		return n
 	}
-	time.Sleep(2 * time.Second) // what was said last has been said
+	time.Sleep(2 * time.Second) // let the last messages drain
 	before, synced, began := cpuTime(b), syncs(), time.Now()
 	b.ResetTimer()
 	for range b.N {

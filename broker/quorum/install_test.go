@@ -11,11 +11,10 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// littleTrail has logs end right behind snapshots.
+// littleTrail makes compaction retain almost no entries before a snapshot.
 func littleTrail(cfg *NodeConfig) { cfg.TrailingBytes = 1 }
 
-// TestConflictingEntries: a follower with entries of its own, which its leader has
-// compacted past, is installed once and goes on.
+// A follower with conflicting entries that its leader has compacted past installs one snapshot and continues.
 func TestConflictingEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -80,8 +79,8 @@ func TestSnapshotEndsAtLastConflictingEntry(t *testing.T) {
 	})
 }
 
-// TestSlowRestore: while a follower fetches for long, its leader beats on, does not begin again although the
-// connection breaks, and keeps what comes after the snapshot.
+// During a long restore, the leader continues its heartbeats, does not restart the install after a broken
+// connection, and retains the entries after the snapshot.
 func TestSlowRestore(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -141,8 +140,7 @@ func TestSlowRestore(t *testing.T) {
 	})
 }
 
-// TestInstallInterrupted: a follower that dies in the middle of an install goes on
-// from the snapshot that it had, and is installed again.
+// A follower that crashes during an install resumes from its previous snapshot and installs again.
 func TestInstallInterrupted(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -185,7 +183,7 @@ func TestInstallInterrupted(t *testing.T) {
 	})
 }
 
-// TestFarBehindInLargeEntries: what a follower lacks comes in pieces.
+// A follower that is far behind receives its entries in several requests.
 func TestFarBehindInLargeEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -224,7 +222,7 @@ func TestSnapshotWaitsForOneInProgress(t *testing.T) {
 	})
 }
 
-// TestRestartFromSnapshot: what is before it is not applied again, what is after it is.
+// After a restart, only the entries after the snapshot are applied again.
 func TestRestartFromSnapshot(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -249,7 +247,7 @@ func TestRestartFromSnapshot(t *testing.T) {
 		for _, h := range c.hosts {
 			h.stop()
 		}
-		for _, h := range c.hosts { // all of them with other addresses
+		for _, h := range c.hosts { // all restart with new addresses
 			h.restart()
 		}
 		c.leader()
@@ -260,7 +258,7 @@ func TestRestartFromSnapshot(t *testing.T) {
 	})
 }
 
-// TestLogIsBounded: snapshots are taken by themselves, and entries go with them.
+// Snapshots are taken automatically, and the log is compacted after them.
 func TestLogIsBounded(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

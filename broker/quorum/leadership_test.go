@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestIsolatedNodeReturns: who was away does not unseat the leader.
+// A server that returns from isolation does not depose the leader.
 func TestIsolatedNodeReturns(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestIsolatedNodeReturns(t *testing.T) {
 		term := leader.group.State().Term
 		c.nw.Isolate(away.name)
 		testkit.Eventually(t, "it to miss its leader", func() bool { return !away.group.State().LeaderKnown })
-		// It stands for election over and over meanwhile, in vain and without a new term.
+		// Meanwhile it loses one pre-vote after another, without increasing its term.
 		for i := range 40 {
 			c.put(fmt.Sprint("while away ", i), leader, c.others(leader, away)[0])
 			time.Sleep(50 * time.Millisecond)
@@ -37,7 +37,7 @@ func TestIsolatedNodeReturns(t *testing.T) {
 	})
 }
 
-// TestRemovedNodeReturns: a member that was removed while it was away cannot disturb.
+// A member that was removed while it was unreachable cannot disrupt the group.
 func TestRemovedNodeReturns(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	})
 }
 
-// TestLearnerNeverLeads: not by transfer, not by itself.
+// A learner leads neither after a transfer nor by starting an election.
 func TestLearnerNeverLeads(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -79,7 +79,7 @@ func TestLearnerNeverLeads(t *testing.T) {
 			if err := leader.group.Transfer(t.Context(), learner.self()); !errors.Is(err, ErrNotVoter) {
 				t.Errorf("transfer to a learner: %v, want ErrNotVoter", err)
 			}
-			// A leader of another make might ask it all the same.
+			// Another implementation's leader might send TimeoutNow regardless.
 			err := leader.group.trans.TimeoutNow(raft.ServerID(learner.self().String()), raft.ServerAddress(learner.self().String()),
 				&raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{})
 			if err == nil {
@@ -96,7 +96,7 @@ func TestLearnerNeverLeads(t *testing.T) {
 		testkit.Eventually(t, "the learner to know the term", func() bool { return learner.group.State().Term == term })
 		c.nw.Isolate(learner.name)
 		testkit.Eventually(t, "it to miss its leader", func() bool { return !learner.group.State().LeaderKnown })
-		time.Sleep(3 * time.Second) // elections that it must not stand for
+		time.Sleep(3 * time.Second) // long enough for several election timeouts
 		if s := learner.group.State(); s.Term != term || s.Leading || s.Voter {
 			t.Errorf("the learner is %+v, the term was %d", s, term)
 		}
@@ -111,7 +111,7 @@ func TestLearnerNeverLeads(t *testing.T) {
 	})
 }
 
-// TestCloseGivesLeadershipAway: the others need no timeout to find out.
+// A closing leader transfers the leadership, so the others need not wait for a timeout.
 func TestCloseGivesLeadershipAway(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestCloseGivesLeadershipAway(t *testing.T) {
 	})
 }
 
-// TestTransfer: leadership goes where it is told to.
+// Transfer moves the leadership to the requested server.
 func TestTransfer(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -161,8 +161,8 @@ func TestTransfer(t *testing.T) {
 	})
 }
 
-// BenchmarkFailover says how long a dead leader is missed with the default timings:
-// from its death to the next entry that is applied, in milliseconds.
+// BenchmarkFailover measures the milliseconds from a leader's crash to the next applied entry, with the
+// default timings.
 func BenchmarkFailover(b *testing.B) {
 	faults := faultnet.New(b, testkit.Seed(b))
 	c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })

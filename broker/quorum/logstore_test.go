@@ -44,7 +44,7 @@ func store(t *testing.T, s *logStore, term uint64, from, to uint64) error {
 	return s.StoreLogs(logs)
 }
 
-// terms is what raft sees of a log.
+// terms returns the log's terms by index, as raft sees them.
 func terms(t *testing.T, s *logStore) map[uint64]uint64 {
 	t.Helper()
 	seen := map[uint64]uint64{}
@@ -86,7 +86,7 @@ func TestLogStore(t *testing.T) {
 	if err := s.GetLog(6, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("entry after the last: %v", err)
 	}
-	// A conflict: nothing is gone until what comes instead is there.
+	// Conflicting entries remain stored until their replacements are written.
 	if err := s.DeleteRange(4, 5); err != nil {
 		t.Fatal(err)
 	}
@@ -101,7 +101,7 @@ func TestLogStore(t *testing.T) {
 	if s.hasDeleted() {
 		t.Error("torn after it was mended")
 	}
-	// Compaction ends at the snapshot, whatever raft says.
+	// Compaction stops at the snapshot, even if raft requests more.
 	s.snapshotAt(2, 1)
 	if err := s.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestLogStore(t *testing.T) {
 	if n, _ := s.sinceSnapshot(); n != 2 {
 		t.Errorf("grown by %d entries", n)
 	}
-	// A snapshot was installed in the middle: what raft believes in beyond it is buried.
+	// A snapshot was installed in the middle of the log, so the entries after it are marked as deleted.
 	s.snapshotAt(3, 3)
 	if err := s.DeleteRange(3, 4); err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func TestLogStore(t *testing.T) {
 	}
 }
 
-// TestAppendThatFails: entries that were to be replaced are neither there nor taken for others.
+// After a failed append, the entries that it was to replace are absent and match no other entries.
 func TestAppendThatFails(t *testing.T) {
 	s, disk := testLog(t, 0)
 	if err := store(t, s, 1, 1, 5); err != nil {
@@ -153,7 +153,7 @@ func TestAppendThatFails(t *testing.T) {
 	wantTerms(t, s, map[uint64]uint64{1: 1, 2: 1, 3: 2, 4: 2})
 }
 
-// TestHolds: an install keeps the entries that follow it, until it has ended or the write-ahead log is full.
+// An install retains the entries that follow it, until it ends or the write-ahead log is full.
 func TestHolds(t *testing.T) {
 	s, _ := testLog(t, 0)
 	if err := store(t, s, 1, 1, 10); err != nil {
@@ -196,8 +196,8 @@ func TestLogWithAHole(t *testing.T) {
 	}
 }
 
-// TestLogBehindSnapshot: a crash, or a full disk, between an installed snapshot and the
-// emptying of the log leaves entries that end before it. The next ones come all the same.
+// A crash or a full disk between installing a snapshot and emptying the log leaves entries that end before the
+// snapshot. Later entries can still be appended.
 func TestLogBehindSnapshot(t *testing.T) {
 	s, _ := testLog(t, 0)
 	if err := store(t, s, 1, 1, 5); err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// world knows all machines of a test, and that they all apply the same.
+// machineSet tracks all state machines of a test, and checks that they apply the same entries.
 type world struct {
 	t        testing.TB
 	mu       sync.Mutex
@@ -36,7 +36,7 @@ func (w *world) knows(s Server) bool {
 	return w.machines[s] != nil
 }
 
-// applied checks an entry against what others have applied there.
+// applied checks an entry against those that other machines applied at the same index.
 func (w *world) applied(index uint64, data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -46,13 +46,13 @@ func (w *world) applied(index uint64, data []byte) {
 	w.at[index] = bytes.Clone(data)
 }
 
-// entry is what a machine remembers of one.
+// entry is a machine's record of one applied entry.
 type entry struct {
 	Index uint64
 	Text  string
 }
 
-// machine remembers the entries. Its manifest says how many; the rest is fetched.
+// machine records the applied entries. Its manifest has their count, and Restore fetches the entries.
 type machine struct {
 	w      *world
 	self   Server
@@ -66,13 +66,13 @@ type machine struct {
 	restores int
 	fetched  int
 	onApply  func(index uint64)      // may block
-	onFetch  func(entries int) error // before each is taken
-	forget   bool                    // what is applied: for benchmarks
+	onFetch  func(entries int) error // called before each entry is fetched
+	forget   bool                    // discard applied entries; for benchmarks
 }
 
 type manifest struct {
 	Index   uint64
-	Entries []entry // what its own storage would hold
+	Entries []entry // the content of its own storage
 }
 
 func (m *machine) Recover(b []byte) error {
@@ -137,7 +137,7 @@ func (m *machine) Restore(index uint64, b []byte, from Server) error {
 	if !m.w.knows(from) {
 		return fmt.Errorf("no machine of %s", from)
 	}
-	// What it has of a prefix it keeps; it has no entries that are not committed.
+	// The existing prefix is retained, because it contains only committed entries.
 	for i := len(have); i < len(f.Entries); i++ {
 		if hook != nil {
 			if err := hook(i); err != nil {

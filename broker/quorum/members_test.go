@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// change has whoever leads of the hosts change members, until it is done: leadership may move.
+// change retries a membership change on the current leader among the hosts until it succeeds.
 func (c *cluster) change(what string, change func(*Group) error, among ...*host) {
 	c.t.Helper()
 	testkit.Eventually(c.t, what, func() bool {
@@ -26,7 +26,7 @@ func (c *cluster) change(what string, change func(*Group) error, among ...*host)
 	})
 }
 
-// TestReplace: a group moves to another broker without a gap.
+// A group moves to another broker without losing entries.
 func TestReplace(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -73,21 +73,21 @@ func TestReplace(t *testing.T) {
 		c.put("after", rest...)
 		c.settled(rest...)
 
-		// And back again: it is empty, and learns all.
+		// Move it back. The replica is empty and receives every entry.
 		old.join(nil)
 		c.change("add it again", func(g *Group) error { return g.AddLearner(t.Context(), old.self()) }, rest...)
 		c.settled()
 	})
 }
 
-// TestLeaderRemovesItself: it is the last thing it does.
+// A leader that removes itself steps down.
 func TestLeaderRemovesItself(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		var leader *host
 		c.change("the leader to remove itself", func(*Group) error {
-			if leader != nil { // the answer to its first try is not known
+			if leader != nil { // the first attempt's outcome is unknown
 				return c.leader(c.others(leader)...).group.Remove(t.Context(), leader.self())
 			}
 			leader = c.put("before")
@@ -102,8 +102,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 	})
 }
 
-// TestWipedVolume: a broker whose volume was wiped is another server: it has no vote
-// until it has caught up.
+// A broker whose volume was wiped is a new server, and has no vote until it has caught up.
 func TestWipedVolume(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -117,7 +116,7 @@ func TestWipedVolume(t *testing.T) {
 		wiped.wipe()
 		wiped.start()
 		wiped.join(nil)
-		// The leader and it alone would be two of three, were it what it was.
+		// With its old identity, it would form a majority with the leader.
 		c.nw.Isolate(witness.name)
 		testkit.Eventually(t, "the leader to miss a majority", func() bool { return !leader.group.State().Leading })
 		time.Sleep(4 * fast.Election)
@@ -138,7 +137,7 @@ func TestWipedVolume(t *testing.T) {
 	})
 }
 
-// TestPromoteTooEarly: who lacks entries gets no vote.
+// A learner that is behind cannot be promoted.
 func TestPromoteTooEarly(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -175,7 +174,7 @@ func TestReaddedLearnerMustCatchUpAgain(t *testing.T) {
 	})
 }
 
-// TestOneChangeAtATime: changes wait for each other, and not for ever.
+// Membership changes are serialized, and the wait is limited.
 func TestOneChangeAtATime(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -202,7 +201,7 @@ func TestOneChangeAtATime(t *testing.T) {
 	})
 }
 
-// TestSlowFollower: it does not slow those who wait for a majority.
+// A slow follower does not delay commits.
 func TestSlowFollower(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

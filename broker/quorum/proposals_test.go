@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestRefusals: what is refused was not appended, and the error says why.
+// A rejected proposal was not appended, and the error gives the reason.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// TestOrder: entries are applied in the order of the calls.
+// Entries are applied in call order.
 func TestOrder(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// TestMinority: it refuses, and does not keep anybody waiting.
+// A minority rejects proposals without blocking the caller.
 func TestMinority(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestMinority(t *testing.T) {
 	})
 }
 
-// TestEndWith: raft's futures still have the field that ends the wait for them.
+// raft's futures still have the ShutdownCh field that setShutdownCh sets.
 func TestEndWith(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -13,9 +13,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestRandomFaults: whatever happens to a minority, what was acknowledged is there once,
-// what was refused is not, and all have applied the same. FELIX_SEED plays a run again,
-// as far as goroutines let it.
+// Under random faults of a minority, every acknowledged entry is applied once, no rejected entry is applied,
+// and all replicas agree. FELIX_SEED repeats a run, as far as goroutine scheduling allows.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
@@ -46,12 +45,12 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// chaos breaks things, of a minority at a time.
+// chaos injects faults into one minority at a time.
 type chaos struct {
 	c    *cluster
 	r    *rand.Rand
 	down []*host
-	held map[*host][]func() // disks that hang, and how to let them go
+	held map[*host][]func() // functions that release each host's blocked disk
 }
 
 func (x *chaos) pick() *host { return x.c.hosts[x.r.IntN(len(x.c.hosts))] }
@@ -76,7 +75,7 @@ func (x *chaos) step() {
 			return
 		}
 		x.down = append(x.down, a)
-		var image *faultfs.FS // of the disk as it would be after a power cut
+		var image *faultfs.FS // the disk's content after a power failure
 		if what == 9 {
 			image = a.disk.CrashImage(faultfs.Random, x.r.Uint64())
 		}
@@ -122,7 +121,7 @@ func (x *chaos) heal() {
 	x.down = nil
 }
 
-// writers propose and remember what came of it.
+// writers propose entries and record the outcomes.
 type writers struct {
 	c      *cluster
 	stopIt chan struct{}

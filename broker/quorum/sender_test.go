@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestWrongInstance: a connection that is meant for a server that was there before is refused.
+// A connection meant for a previous instance of the server is rejected.
 func TestWrongInstance(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestWrongInstance(t *testing.T) {
 	})
 }
 
-// TestUnknownGroup: requests for a group that is not open are answered.
+// A request for a group that is not open receives an error.
 func TestUnknownGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestUnknownGroup(t *testing.T) {
 		if a := l.heartbeats.send(77, 1, always{}, nil); !errors.Is(a.err, errGroupNotOpen) {
 			t.Errorf("heartbeat: %+v", a)
 		}
-		// What does not parse is refused too, and the connection goes on.
+		// A malformed request is rejected too, and the connection stays open.
 		for _, kind := range []frameKind{frameAppend, frameVote, frameInstall, 'x'} {
 			if _, err := l.senders[connControl].roundTrip(patience, kind, 1, []byte{0xff}); err == nil || errors.Is(err, errTimeout) {
 				t.Errorf("malformed request %c: %v", kind, err)
@@ -52,8 +52,7 @@ func TestUnknownGroup(t *testing.T) {
 	})
 }
 
-// TestStrandedConnections: those that died without a word are given up, and what was
-// dialed before is forgotten.
+// Connections that died silently are dropped and dialed again.
 func TestStrandedConnections(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -74,7 +73,7 @@ func TestStrandedConnections(t *testing.T) {
 	})
 }
 
-// TestHeartbeatsShareFrames: those of many groups go together, and no more often than they must.
+// The heartbeats of many groups share frames, which are sent no more often than necessary.
 func TestHeartbeatsShareFrames(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -104,7 +103,7 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		sender.mu.Lock()
 		frames := sender.lastID - before
 		sender.mu.Unlock()
-		// Goroutines that come late take the next frame; other groups' own frames are few.
+		// Late goroutines use the next frame, and other groups add only a few frames.
 		if most := uint64(took/l.node.cfg.Timings.tickInterval()) + 6; frames > most || frames < rounds {
 			t.Errorf("%d rounds of %d heartbeats took %d frames in %v, at most %d were to be", rounds, groups, frames, took, most)
 		}

@@ -19,7 +19,7 @@ func goldenHead() snapHeader {
 	return snapHeader{Index: 1234, Term: 7, Configuration: 1200, Servers: []snapMember{{ID: "n1.0a1b", Voter: true}, {ID: "n2.2c3d"}}}
 }
 
-// TestSnapshotGolden: files of this version stay readable for ever.
+// Files of this version must remain readable.
 func TestSnapshotGolden(t *testing.T) {
 	path := filepath.Join("testdata", "v1", snapName(1234, 7))
 	b, err := encodeSnap(goldenHead(), []byte("the manifest"))
@@ -63,7 +63,7 @@ func TestSnapshotGolden(t *testing.T) {
 	}
 }
 
-// TestReadSnaps: the newest counts, and what is left of others goes.
+// readSnaps returns the newest snapshot and removes the others.
 func TestReadSnaps(t *testing.T) {
 	disk := faultfs.New(1)
 	if err := vfs.MkdirAllSync(disk, "/g1", 0o700); err != nil {

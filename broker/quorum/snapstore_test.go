@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// TestOvertakenSnapshot: a snapshot of this server's own that was begun before one was
-// installed, and ends after it, does not take its place: the entries between are gone.
+// A local snapshot that finishes after a newer one was installed does not replace it, because the entries in
+// between are gone.
 func TestOvertakenSnapshot(t *testing.T) {
 	disk := faultfs.New(1)
 	if err := disk.MkdirAll("/g", 0o700); err != nil {
@@ -24,7 +24,7 @@ func TestOvertakenSnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k := sink.(*snapSink) //nolint:errcheck // it is what Create makes
+		k := sink.(*snapSink) //nolint:errcheck // Create returns a *snapSink
 		k.local = own
 		if _, err := k.Write([]byte{byte(index)}); err != nil {
 			t.Fatal(err)

@@ -19,8 +19,7 @@ func inWAL(name string) bool { return strings.Contains(name, "/wal/") }
 
 func quickToWorry(cfg *NodeConfig) { cfg.AppendTimeout = 300 * time.Millisecond }
 
-// TestDiskThatHangs: a leader whose log does not come back makes room for another, and
-// is well again when it does.
+// A leader whose log write hangs is replaced, and recovers when the write returns.
 func TestDiskThatHangs(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -62,7 +61,7 @@ func TestDiskThatHangs(t *testing.T) {
 	})
 }
 
-// TestCloseWhileStuck: closing does not wait for ever, and ends when the disk answers.
+// Close returns when its context ends, and the shutdown completes once the disk responds.
 func TestCloseWhileStuck(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -92,7 +91,7 @@ func TestCloseWhileStuck(t *testing.T) {
 	})
 }
 
-// TestFullDisk: a leader whose disk is full steps down, says why, and comes back.
+// A leader whose disk is full steps down, reports the cause, and recovers.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -103,7 +102,7 @@ func TestFullDisk(t *testing.T) {
 		big := make([]byte, 1<<20)
 		full := false
 		var last error
-		for range 40 { // the log has room in its file for some
+		for range 40 { // the log file has space for a few entries
 			_, err := leader.group.Propose(big).Wait(t.Context())
 			if errors.Is(err, wal.ErrDiskFull) {
 				full = errors.Is(err, ErrStuck) || errors.Is(err, ErrOutcomeUnknown) // the latter if it was sent ahead
@@ -128,7 +127,7 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// TestMachineThatHangs: a leader whose machine does not apply makes room for another.
+// A leader whose state machine hangs is replaced.
 func TestMachineThatHangs(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -163,7 +162,7 @@ func TestMachineThatHangs(t *testing.T) {
 	})
 }
 
-// TestProposalsAreBounded: also a leader that is heard but not obeyed answers in time.
+// Proposals time out even if followers acknowledge heartbeats but store no entries.
 func TestProposalsAreBounded(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -207,7 +206,7 @@ func TestProposalsAreBounded(t *testing.T) {
 	})
 }
 
-// TestPausesDoNotCount: a process that was stopped for an hour has not waited for its disk for an hour.
+// Time during which the process was paused does not count as waiting for the disk.
 func TestPausesDoNotCount(t *testing.T) {
 	t.Parallel()
 	g := testGroup()

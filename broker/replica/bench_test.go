@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// BenchmarkPublish publishes 256 B to a group of three brokers on this machine's disk,
-// all in this process; fsync is what one flush of that disk costs meanwhile.
+// BenchmarkPublish publishes 256 B to three in-process brokers on the host's disk. The fsync metric is the
+// cost of one flush of that disk.
 func BenchmarkPublish(b *testing.B) {
 	for _, publishers := range []int{1, 64} {
 		b.Run(fmt.Sprint(publishers), func(b *testing.B) {
@@ -65,7 +65,7 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// flushTime is the median of a small write and its flush.
+// flushTime returns the median duration of a small write and its flush.
 func flushTime(b *testing.B) time.Duration {
 	f, err := vfs.OS.OpenFile(b.TempDir()+"/f", os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {

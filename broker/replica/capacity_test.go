@@ -21,8 +21,8 @@ func numbered(sequence uint64, payload string) *stream.Publish {
 	return &stream.Publish{Records: region(payload), HasProducer: true, Producer: 7, Sequence: sequence}
 }
 
-// The leader refuses what a full shard has no room for, whoever leads; nothing is removed for its
-// size, and all of it once it is too old.
+// Every leader rejects publishes to a full shard. No records are removed for size, but they still expire by
+// age.
 func TestAFullShard(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestAFullShard(t *testing.T) {
 		for _, k := range b.nodes {
 			k.awaitLogBytes(t, key, 1<<10)
 		}
-		if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // behind the start of its term
+		if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // after the generation-start record
 			t.Errorf("with room: %+v", r)
 		}
 		b.settle()
@@ -90,7 +90,7 @@ func TestAFullShard(t *testing.T) {
 	})
 }
 
-// What is under way takes room, and gives it back if it is not written.
+// Pending publishes reserve capacity, and release it if they are not written.
 func TestRoomOfWhatIsUnderWay(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

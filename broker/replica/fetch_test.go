@@ -17,11 +17,11 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// countedConn counts what is read, and breaks after so many bytes.
+// countedConn counts the bytes read, and fails after a limit.
 type countedConn struct {
 	net.Conn
 	read  *atomic.Int64
-	limit int64 // 0: none
+	limit int64 // 0 means unlimited
 }
 
 func (c countedConn) Read(b []byte) (int, error) {
@@ -34,8 +34,8 @@ func (c countedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A follower that was away catches up in pages, goes on where it was when the line was
-// cut or it was ended, and is sent nothing twice.
+// A follower catches up in pages, resumes after a broken connection or a restart, and receives no record
+// twice.
 func TestCatchingUpIsResumed(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestCatchingUpIsResumed(t *testing.T) {
 			if tries++; tries > 20 {
 				t.Fatal(err)
 			}
-			if tries%2 == 1 { // it ends and begins again, with more in its logs than its manifest says
+			if tries%2 == 1 { // restart with logs that are ahead of the manifest
 				f.stop()
 				f.open()
 			}
@@ -91,8 +91,7 @@ func TestCatchingUpIsResumed(t *testing.T) {
 	})
 }
 
-// What retention has taken at the leader is not waited for; a follower that was away
-// for longer begins with what is left.
+// A follower that is behind the leader's retention starts at the leader's oldest record.
 func TestCatchingUpBehindRetention(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -117,7 +116,7 @@ func TestCatchingUpBehindRetention(t *testing.T) {
 		if _, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartOffset}}); !errors.As(err, &cursor) || cursor.Available != oldest {
 			t.Errorf("subscribe to what is gone: %v", err)
 		}
-		// Nothing was taken from the follower yet: it has not stored it.
+		// The follower has not trimmed anything, because it has not stored the trim entry.
 		if f.shard(key).Oldest() != 0 || f.shard(key).Mark() != 1 {
 			t.Errorf("the follower that is away has %d to %d", f.shard(key).Oldest(), f.shard(key).Mark())
 		}
@@ -135,8 +134,8 @@ func TestCatchingUpBehindRetention(t *testing.T) {
 	})
 }
 
-// A replica that lost the end of its logs in a power cut applies again what is missing;
-// what is there is skipped.
+// A replica that lost the end of its logs in a power failure reapplies the missing records and skips the
+// others.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -164,7 +163,7 @@ func TestPowerCuts(t *testing.T) {
 	})
 }
 
-// A replica whose logs are gone fetches them from others, before it leads.
+// A replica that lost its logs fetches them from others before it leads.
 func TestLostLogsAreFetched(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -189,8 +188,8 @@ func TestLostLogsAreFetched(t *testing.T) {
 	})
 }
 
-// A reader that meets damage makes its broker give leadership away and fetch the
-// shard anew, without a restart.
+// Corruption found by a reader makes the broker transfer its leadership and fetch the shard again, without a
+// restart.
 func TestDamageIsRepaired(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -203,7 +202,7 @@ func TestDamageIsRepaired(t *testing.T) {
 		b.settle()
 		damage(t, a, key, 0, 8000)
 		s := a.shard(key)
-		s.Unlead(stream.EndDeposed, nil) // the ring would hide it
+		s.Unlead(stream.EndDeposed, nil) // the tail ring would hide the corruption
 		s.Lead()
 		sub, err := s.Subscribe(stream.SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartEarliest}, Offsets: true})
 		if err != nil {
@@ -232,7 +231,7 @@ func TestDamageIsRepaired(t *testing.T) {
 	})
 }
 
-// damage spoils a segment of a shard, counted from the first or, negative, the last.
+// damage corrupts a shard's segment. A negative which counts from the last segment.
 func damage(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 	t.Helper()
 	entries, err := k.fs.ReadDir(shardPath(key))
@@ -258,8 +257,7 @@ func damage(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 	}
 }
 
-// Nobody is asked for what a broker has lost while it is the only one that has the
-// rest: what is there stays.
+// A corrupt log is retained while no other broker can supply its records.
 func TestDamageWithoutOthers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -282,7 +280,7 @@ func TestDamageWithoutOthers(t *testing.T) {
 	})
 }
 
-// Damage that is found as a broker starts is repaired as well, before it can lead.
+// Corruption found at start-up is repaired before the broker can lead.
 func TestDamageAtStart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -311,8 +309,8 @@ func TestDamageAtStart(t *testing.T) {
 	})
 }
 
-// A follower whose log is damaged and that was away catches up all the same; what the
-// leader cannot read itself comes from a third broker.
+// A follower with a corrupt log still catches up. Records that the leader cannot read come from a third
+// broker.
 func TestCatchingUpOverDamage(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -334,12 +332,12 @@ func TestCatchingUpOverDamage(t *testing.T) {
 		}
 		b.settle(a, b.nodes[2])
 		a.snapshot()
-		b.nodes[2].pause(true) // nobody may take over from the leader
+		b.nodes[2].pause(true) // prevent a leadership transfer
 		damage(t, a, key, 0, 8000)
 		if err := a.g.Drop(t.Context(), gone); err != nil { // after the snapshot
 			t.Fatal(err)
 		}
-		// The follower's own repair may come first; both end the same.
+		// The follower's own repair may run first, with the same result.
 		f.open()
 		f.pause(true)
 		if err := f.install(a); err != nil {
@@ -357,9 +355,8 @@ func TestCatchingUpOverDamage(t *testing.T) {
 	})
 }
 
-// A broker that does not have a shard yet, because it has just begun again, is not taken
-// for one that has dropped it: who catches up would begin the shard anew without its
-// records. One that has dropped it is.
+// A restarted broker that has not opened a shard yet must not be mistaken for one that dropped it, or the
+// follower would reset the shard without its records. A real drop is recognized.
 func TestCatchingUpFromOneThatBegins(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -406,7 +403,7 @@ func TestCatchingUpFromOneThatBegins(t *testing.T) {
 	})
 }
 
-// What a reader found damaged is fetched by catching up too, which calls the shard whole.
+// A snapshot install marks the shard as intact, so it must also fetch the records that a reader found corrupt.
 func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -23,21 +23,21 @@ import (
 
 const patience = 2 * time.Minute
 
-// fixture is a few brokers with a replica each. The log that they agree on is the test's:
-// what the leader proposes is an entry at once.
+// fixture is a few brokers with one replica each. The test owns their shared log, and every proposal is
+// committed immediately.
 type fixture struct {
 	t     *testing.T
 	nodes []*node
-	later atomic.Int64 // how far the clock is ahead
+	later atomic.Int64 // offset added to the clock
 
 	mu      sync.Mutex
 	cond    *sync.Cond
 	entries []logged
 	term    uint64
-	leader  int // -1: nobody
+	leader  int // -1 if there is no leader
 	over    bool
 	conns   sync.WaitGroup
-	taken   map[string]int // fetches by node asked
+	taken   map[string]int // number of fetches, by serving node
 }
 
 type logged struct {
@@ -56,7 +56,7 @@ type fakeProposal struct {
 func (p *fakeProposal) Done() <-chan struct{} { return p.done }
 func (p *fakeProposal) Result() (any, error)  { return p.result, p.err }
 
-// node is one broker: its disk outlives its group.
+// node is one broker. Its disk persists across restarts of its group.
 type node struct {
 	b       *fixture
 	name    string
@@ -66,7 +66,7 @@ type node struct {
 
 	g        *Group
 	applying iolock.Mutex // held for one call of the machine
-	applied  int          // guarded by bed.mu, as are the next three
+	applied  int          // guarded by fixture.mu, as are the next three fields
 	paused   bool
 	stopped  bool
 	loop     sync.WaitGroup
@@ -194,7 +194,7 @@ func testKey(n int) ShardKey {
 	return ShardKey{Incarnation: fmt.Sprintf("%032x", 0xf0+n), Shard: uint32(n)}
 }
 
-// openShard opens a shard on all and gives its key.
+// openShard opens a shard on all nodes and returns its key.
 func (b *fixture) openShard(k *node, n int, o Opening) ShardKey {
 	b.t.Helper()
 	o.Key = testKey(n)
@@ -213,7 +213,7 @@ func (k *node) shard(key ShardKey) *stream.Shard {
 	return s
 }
 
-// publish publishes and waits for the answer.
+// publish publishes and waits for the result.
 func (k *node) publish(key ShardKey, payloads ...string) stream.Result {
 	k.b.t.Helper()
 	return k.wait(k.begin(key, &stream.Publish{Records: region(payloads...)}))
@@ -230,7 +230,7 @@ func (k *node) must(key ShardKey, payloads ...string) uint64 {
 
 func (k *node) begin(key ShardKey, p *stream.Publish) <-chan stream.Result {
 	k.b.t.Helper()
-	c := make(chan stream.Result, 2) // a second answer would be seen
+	c := make(chan stream.Result, 2) // leaves space to detect a second result
 	p.Done = func(r stream.Result) { c <- r }
 	k.shard(key).Publish(p)
 	return c

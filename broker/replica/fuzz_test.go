@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// Whatever bytes come from a log of entries, a snapshot or another broker, reading them
-// ends, and takes no more memory than they have.
+// Decoding arbitrary entries, manifests and pages terminates, and allocates in proportion to the input.
 func FuzzReading(f *testing.F) {
 	m, err := goldenManifest().encode()
 	if err != nil {

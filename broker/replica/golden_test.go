@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// golden holds bytes against a file of hexadecimal digits.
+// golden checks bytes against a file of hexadecimal digits.
 func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name+".hex")
@@ -77,7 +77,7 @@ func goldenEntries(t *testing.T) map[string][]byte {
 	return out
 }
 
-// What is in a log of entries is read by every later release.
+// Every later release must be able to decode these entries.
 func TestGoldenEntries(t *testing.T) {
 	for name, b := range goldenEntries(t) {
 		golden(t, name, b)
@@ -126,7 +126,7 @@ func TestGoldenManifest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range got.shards { // nothing is nothing
+	for i := range got.shards { // treat nil and empty as equal
 		if got.shards[i].Spec == nil {
 			got.shards[i].Spec = []byte{}
 		}
@@ -139,7 +139,7 @@ func TestGoldenManifest(t *testing.T) {
 	}
 }
 
-// Whatever the bytes are, nothing panics, and damage is found.
+// Corrupt input is detected and never causes a panic.
 func TestDamagedBytesAreRefused(t *testing.T) {
 	m, err := goldenManifest().encode()
 	if err != nil {
@@ -182,7 +182,7 @@ func TestDamagedBytesAreRefused(t *testing.T) {
 	}
 }
 
-// Pages come through as they were sent, and damaged ones not at all.
+// A page decodes to what was sent, and a corrupt page is rejected.
 func TestPages(t *testing.T) {
 	want := page{status: statusOK, oldest: 3, next: 1 << 40, records: []seglog.Record{
 		{Kind: seglog.KindGenerationStart, Base: 7, Count: 1, TimeMicros: -1, Frame: []byte{1, 2}},

@@ -16,8 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// same holds all running nodes' shards against the first's, byte for byte of what they
-// say in a manifest, and record for record.
+// same checks that every running node has the same manifest bytes and records as the first.
 func (b *fixture) same(keys ...ShardKey) {
 	b.t.Helper()
 	b.settle()
@@ -53,8 +52,7 @@ func (b *fixture) same(keys ...ShardKey) {
 	}
 }
 
-// Publishes to many shards are answered with their offsets, in order, and all replicas
-// hold the same.
+// Publishes to many shards are acknowledged in order with their offsets, and all replicas agree.
 func TestPublishesOfManyShards(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -96,7 +94,7 @@ func TestPublishesOfManyShards(t *testing.T) {
 	})
 }
 
-// Whoever does not lead refuses in a way that says: nothing was written, ask another.
+// A follower's rejection reports that nothing was written and that another broker leads.
 func TestFollowersRefuse(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -118,7 +116,7 @@ func TestFollowersRefuse(t *testing.T) {
 	})
 }
 
-// Who is elected before it has applied everything serves nobody until it has.
+// A new leader serves no client until it has applied every entry.
 func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -160,8 +158,7 @@ func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 	})
 }
 
-// A new leader replays everything, not only what it has seen live; offsets go on behind
-// the hidden record of its term.
+// A new leader replays all entries, and offsets continue after the generation-start record of its term.
 func TestNewLeaderReplaysEverything(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -197,7 +194,7 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 	})
 }
 
-// Who asks for new records only gets none of those that are there, while others flow.
+// A subscription from the latest offset receives no existing records, even while publishes continue.
 func TestLatestWhileRecordsFlow(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -247,7 +244,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 	})
 }
 
-// readAll reads what there is, as "offset payload".
+// readAll returns the available records as "offset payload".
 func readAll(t *testing.T, sub *stream.Subscription) (out []string) {
 	t.Helper()
 	for {
@@ -260,8 +257,7 @@ func readAll(t *testing.T, sub *stream.Subscription) (out []string) {
 	}
 }
 
-// A reader that asked for new records only gets all of those that come after a change
-// of leader, from where it stood.
+// A subscription from the latest offset resumes at its position after a leader change, and misses no record.
 func TestNewOnlyAcrossFailover(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -294,8 +290,8 @@ func TestNewOnlyAcrossFailover(t *testing.T) {
 	})
 }
 
-// An idempotent batch that is sent again after a change of leader is answered with its
-// offset; other bytes under its sequence are refused.
+// An idempotent batch that is resent after a leader change is acknowledged with its original offset. Different
+// content under the same sequence is rejected.
 func TestIdempotenceAcrossFailover(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -336,7 +332,7 @@ func TestIdempotenceAcrossFailover(t *testing.T) {
 	})
 }
 
-// A shard is sealed, which gives its exact end, then dropped with its data on all.
+// Seal returns a shard's exact end, and Drop removes its data on all replicas.
 func TestSealAndDrop(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -344,7 +340,7 @@ func TestSealAndDrop(t *testing.T) {
 		a := b.lead(0)
 		key, other := b.openShard(a, 0, Opening{First: 5}), b.openShard(a, 1, Opening{})
 		a.must(key, "x", "y")
-		for range 2 { // it may be repeated
+		for range 2 { // Seal is idempotent
 			if end, err := a.g.Seal(t.Context(), key); err != nil || end != 7 {
 				t.Fatalf("sealed at %d: %v; want 7", end, err)
 			}

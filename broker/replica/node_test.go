@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// open starts a node from what its disk and its newest manifest say.
+// open starts a node from its disk and its newest manifest.
 func (k *node) open() {
 	k.b.t.Helper()
 	g, err := New(k.cfg)
@@ -29,7 +29,7 @@ func (k *node) open() {
 	k.loop.Go(func() { k.run(g) })
 }
 
-// run applies entries as they come.
+// run applies entries as they are committed.
 func (k *node) run(g *Group) {
 	b := k.b
 	for {
@@ -68,7 +68,7 @@ func (k *node) run(g *Group) {
 	}
 }
 
-// stop ends a node as a crash of its process would, but for its goroutines.
+// stop simulates a process crash, except that the node's goroutines exit cleanly.
 func (k *node) stop() {
 	k.b.t.Helper()
 	k.b.mu.Lock()
@@ -80,7 +80,7 @@ func (k *node) stop() {
 	if i := k.b.leader; i >= 0 && k.b.nodes[i] == k {
 		k.b.leader = -1
 	}
-	for i := range k.b.entries { // nobody hears of them any more
+	for i := range k.b.entries { // the node will not see the results of its proposals
 		if e := &k.b.entries[i]; e.by == k && e.done != nil {
 			e.done.err = quorum.ErrOutcomeUnknown
 			close(e.done.done)
@@ -176,7 +176,7 @@ func (k *node) Ready(ctx context.Context) error {
 	return nil
 }
 
-// Transfer implements raft: the next node that runs leads.
+// Transfer implements raft. The next running node becomes the leader.
 func (k *node) Transfer(context.Context, quorum.Server) error {
 	b := k.b
 	b.mu.Lock()
@@ -199,7 +199,7 @@ func (k *node) Transfer(context.Context, quorum.Server) error {
 	return nil
 }
 
-// snapshot takes and persists one.
+// snapshot takes and persists a snapshot.
 func (k *node) snapshot() {
 	k.b.t.Helper()
 	k.applying.Lock()
@@ -219,7 +219,7 @@ func (k *node) snapshot() {
 	k.manifest, k.manifestAt = m, at
 }
 
-// install has k catch up through the newest snapshot of another.
+// install makes k catch up from another node's newest snapshot.
 func (k *node) install(from *node) error {
 	k.applying.Lock()
 	defer k.applying.Unlock()

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// sizes are the numbers of batches in the entries of publishes.
+// sizes returns the number of batches in each batch entry.
 func (b *fixture) sizes() (out []int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,8 +32,8 @@ func (b *fixture) publishMany(k *node, key ShardKey, n, bytes int) (out []<-chan
 	return out
 }
 
-// A publish alone goes at once; what comes while one is under way shares the next
-// entry, unless it is a lot.
+// A single publish is proposed immediately. Publishes that arrive while an entry is in flight share the next
+// one, unless there are many.
 func TestPublishesShareEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPublishesShareEntries(t *testing.T) {
 	})
 }
 
-// What may be under way and what may wait is bounded; what is beyond is refused at once.
+// Entries in flight and queued publishes are limited, and any excess is rejected immediately.
 func TestProposerIsBounded(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -94,8 +94,8 @@ func TestProposerIsBounded(t *testing.T) {
 	})
 }
 
-// When leadership is lost, what was handed to the replicas has an unknown outcome, and
-// what was not has none: each is answered, once.
+// When the leadership is lost, proposed publishes have an unknown outcome and queued ones are rejected. Each
+// completes once.
 func TestLeadershipIsLostUnderPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestLeadershipIsLostUnderPublishes(t *testing.T) {
 	})
 }
 
-// A group that is closed answers everything.
+// Closing a group completes every publish.
 func TestCloseAnswersEverything(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -15,9 +15,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// While leaders are killed one after another, idempotent publishers lose nothing and
-// repeat nothing, a reader that follows sees every record once, and all replicas end
-// the same.
+// While leaders are killed one after another, idempotent publishers lose and duplicate nothing, a subscriber
+// sees every record once, and all replicas agree.
 func TestFailoversUnderLoad(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -68,8 +67,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 	})
 }
 
-// A follower that was away for longer than the leader keeps entries catches up through a
-// manifest and fetched records, once.
+// A follower that is behind the leader's compacted log catches up once, from a manifest and fetched records.
 func TestFollowerFarBehind(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -116,7 +114,7 @@ func TestFollowerFarBehind(t *testing.T) {
 	})
 }
 
-// A leader whose disk is full lets another lead; when there is room it goes on.
+// A leader whose disk is full is replaced, and resumes once there is free space.
 func TestLeaderWithAFullDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -140,7 +138,8 @@ func TestLeaderWithAFullDisk(t *testing.T) {
 	})
 }
 
-// A hand-over in order sends readers to the next leader, behind all that was committed.
+// A leadership transfer redirects subscribers to the next leader after they have received all committed
+// records.
 func TestTransferSendsReadersOn(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -186,7 +185,7 @@ func TestLargestPublish(t *testing.T) {
 		away.stop()
 		payload := strings.Repeat("x", wire.MaxRecord)
 		for i := range uint64(2) {
-			if at, err := r.send(key, 1, i, payload); err != nil || at < i { // a new leader's first record is hidden
+			if at, err := r.send(key, 1, i, payload); err != nil || at < i { // a new leader adds a generation-start record
 				t.Fatalf("publish %d: %d, %v", i, at, err)
 			}
 		}

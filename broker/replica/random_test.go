@@ -14,18 +14,18 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// history is one run of the model: what was acknowledged, and where.
+// history is one run of the model. It records the acknowledged publishes and their offsets.
 type history struct {
 	*fixture
 	rng   *rand.Rand
 	keys  []ShardKey
 	acked map[ShardKey]map[uint64]string
-	next  map[ShardKey]uint64 // sequence of its producer
-	last  map[ShardKey]string // its newest batch
+	next  map[ShardKey]uint64 // next producer sequence
+	last  map[ShardKey]string // newest batch
 }
 
-// Whatever happens to replicas, in whatever order, what was acknowledged is on all of
-// them at its offset, and they are the same.
+// After any sequence of faults, every acknowledged record is at its offset on all replicas, and the replicas
+// agree.
 func TestRandomHistories(t *testing.T) {
 	t.Parallel()
 	seed := testkit.Seed(t)
@@ -60,7 +60,7 @@ func (h *history) leading() *node {
 	return h.nodes[h.leader]
 }
 
-// other is a node that does not lead; others is how many run and are not paused.
+// other returns a node that does not lead.
 func (h *history) other() *node {
 	for {
 		if k := h.nodes[h.rng.IntN(len(h.nodes))]; k != h.leading() {
@@ -92,7 +92,7 @@ func (h *history) step() {
 		h.cutPower()
 	case n < 96:
 		h.settle(k)
-		if h.rng.IntN(2) == 0 { // all of the third shard gets too old
+		if h.rng.IntN(2) == 0 { // expire all records of the third shard
 			h.later.Add(int64(time.Hour))
 		}
 		k.g.proposeTrims()
@@ -107,7 +107,7 @@ func (h *history) write(k *node) {
 	text := string(p.Records.Bytes)
 	if h.rng.IntN(3) == 0 {
 		p.HasProducer, p.Producer, p.Sequence = true, 1, h.next[key]
-		if h.next[key] > 0 && h.rng.IntN(3) == 0 { // again
+		if h.next[key] > 0 && h.rng.IntN(3) == 0 { // resend the previous batch
 			p.Sequence--
 			text = h.last[key]
 			p.Records.Bytes = []byte(text)
@@ -126,7 +126,7 @@ func (h *history) write(k *node) {
 	h.acked[key][r.Offset] = text
 }
 
-// catchUp has one that is behind take over what the leader has.
+// catchUp makes a lagging node install the leader's snapshot.
 func (h *history) catchUp(k *node) {
 	f := h.other()
 	h.mu.Lock()
@@ -139,7 +139,7 @@ func (h *history) catchUp(k *node) {
 	}
 }
 
-// cutPower takes from one that does not lead what it has not flushed.
+// cutPower discards a follower's unflushed data.
 func (h *history) cutPower() {
 	f := h.other()
 	f.pause(false)
@@ -154,10 +154,10 @@ func (h *history) cutPower() {
 	f.open()
 }
 
-// spoil damages a log of one that does not lead, as a reader there would find.
+// spoil corrupts a follower's log and reports it as a reader would.
 func (h *history) spoil() {
 	f := h.other()
-	for _, k := range h.nodes { // somebody is to have all
+	for _, k := range h.nodes { // another node must have all records
 		k.pause(false)
 	}
 	h.settle()
@@ -180,7 +180,7 @@ func (h *history) spoil() {
 	h.whole(f)
 }
 
-// whole waits until nothing is being repaired: before, a node gives leadership away.
+// whole waits until a node has no repair in progress, during which it would give up the leadership.
 func (h *history) whole(k *node) {
 	h.until("all shards to be whole", func() bool { return k.g.Status().Repairing == 0 })
 }

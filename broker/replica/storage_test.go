@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// While storage refuses what was agreed on, the group is stuck and says so, publishes
-// are refused with nothing written, and it goes on without a restart.
+// While storage rejects committed entries, the group reports that it is stuck and rejects publishes unwritten.
+// It recovers without a restart.
 func TestStorageRefuses(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ fail, heal func(*faultfs.FS) }{
@@ -38,7 +38,7 @@ func TestStorageRefuses(t *testing.T) {
 				if r := a.publish(other, "no"); !errors.As(r.Err, &e) || e.Code != wire.CodeStorage || e.Retry != wire.RetryAfter {
 					t.Errorf("a publish meanwhile: %v", r)
 				}
-				b.settle(b.nodes[1], b.nodes[2]) // others go on
+				b.settle(b.nodes[1], b.nodes[2]) // the other replicas continue
 				c.heal(a.fs)
 				if r := a.wait(under); r.Err != nil || r.Offset != 1 {
 					t.Errorf("what was under way: %v", r)
@@ -51,7 +51,7 @@ func TestStorageRefuses(t *testing.T) {
 	}
 }
 
-// A shard that cannot be opened for want of room is opened when there is some.
+// A shard that cannot be opened on a full disk is opened once there is free space.
 func TestOpeningIsInsistedOn(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestOpeningIsInsistedOn(t *testing.T) {
 	})
 }
 
-// An entry that this release cannot read stops the replica; it is not passed over.
+// An entry that this release cannot decode stops the replica and is not skipped.
 func TestUnreadableEntryStops(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -83,8 +83,8 @@ func TestUnreadableEntryStops(t *testing.T) {
 	})
 }
 
-// Settings that cannot be used are refused, and if they come in an entry all the same,
-// as of another release, they do not stop the group.
+// Invalid settings are rejected. If they arrive in an entry, as from another release, they do not stop the
+// group.
 func TestImpossibleSettings(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -114,8 +114,8 @@ func TestImpossibleSettings(t *testing.T) {
 	})
 }
 
-// A flush that fails as a snapshot is taken is not the end of snapshots: the log is opened
-// anew, also if nothing is appended to it any more.
+// After a flush fails during a snapshot, the log is reopened so that later snapshots succeed, even without
+// further appends.
 func TestSnapshotAfterFailedFlush(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

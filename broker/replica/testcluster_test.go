@@ -26,7 +26,7 @@ import (
 	"felix.dev/felix/internal/testkit/simpeer"
 )
 
-// testCluster is three brokers with a group each over raft and a network that fails.
+// testCluster is a set of brokers with one group each, on real Raft and a network with injectable faults.
 type testCluster struct {
 	t     testing.TB
 	nw    *simpeer.Network
@@ -46,7 +46,7 @@ type host struct {
 	log     *wal.Log
 	node    *quorum.Node
 	fetches *Fetches
-	g       atomic.Pointer[Group] // nil: it is down
+	g       atomic.Pointer[Group] // nil while the broker is down
 	q       *quorum.Group
 }
 
@@ -184,7 +184,7 @@ func (h *host) stop() {
 	}
 }
 
-// kill ends it as far as others see.
+// kill stops the broker abruptly, as seen by the others.
 func (h *host) kill() {
 	h.r.nw.Host(h.name).Kill()
 	h.stop()
@@ -216,7 +216,7 @@ func (r *testCluster) leader() (found *host) {
 	return found
 }
 
-// open makes a shard at whoever leads.
+// open creates a shard on the current leader.
 func (r *testCluster) open(n int, o Opening) ShardKey {
 	r.t.Helper()
 	o.Key = testKey(n)
@@ -227,8 +227,8 @@ func (r *testCluster) open(n int, o Opening) ShardKey {
 	return o.Key
 }
 
-// send publishes at whoever serves, again and again until it is answered: with a
-// producer, so that it is there once.
+// send publishes to the serving leader until it is acknowledged. It uses a producer id, so the record is
+// stored once.
 func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload string) (uint64, error) {
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, h := range r.hosts {
@@ -258,7 +258,7 @@ func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload stri
 	return 0, errors.New("nobody took it")
 }
 
-// same waits until all brokers have the same, and compares.
+// same waits until all brokers have caught up, and compares their shards.
 func (r *testCluster) same(keys ...ShardKey) {
 	r.t.Helper()
 	r.until("all to have applied everything", func() bool {
@@ -302,7 +302,7 @@ func (r *testCluster) records(h *host, key ShardKey) []string {
 	return k.events(key, k.shard(key).Oldest())
 }
 
-// follow reads from whoever serves, resuming where it was ended.
+// follow reads from the serving leader, and resumes when the subscription ends.
 func (r *testCluster) follow(key ShardKey, n int) (out []string) {
 	next := uint64(0)
 	for end := time.Now().Add(3 * patience); len(out) < n && time.Now().Before(end); time.Sleep(time.Millisecond) {
