@@ -13,14 +13,14 @@ import (
 )
 
 // reporter is the interface common to testing.T and rapid.T.
-type fellow interface {
+type reporter interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
 // cluster is a state that commands are applied to.
 type cluster struct {
-	t     fellow
+	t     reporter
 	state *State
 }
 
@@ -34,7 +34,7 @@ func member(i int) Broker {
 }
 
 // found returns a cluster of n brokers with small limits.
-func found(t fellow, n int) *cluster {
+func found(t reporter, n int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, state: New()}
 	c.do(FoundCluster{Cluster: "c1", Settings: Settings{Groups: 2, ReserveBlock: 100, MaxStreams: 20}, Founder: member(1)})
@@ -111,7 +111,7 @@ var equalStates = cmp.Options{
 }
 
 // encoded returns a state's encoding, and checks that it decodes to the same state.
-func encoded(t fellow, s *State) []byte {
+func encoded(t reporter, s *State) []byte {
 	t.Helper()
 	data, err := s.Encode()
 	if err != nil {

@@ -12,7 +12,7 @@ func TestFoundAlone(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.found(1)[0]
+		a := w.bootstrap(1)[0]
 		st := a.cluster.State()
 		if st.Cluster() == "" || len(st.Brokers()) != 1 || st.Settings().Groups != 3 {
 			t.Errorf("got %q, %v, %v", st.Cluster(), st.Brokers(), st.Settings())
@@ -25,7 +25,7 @@ func TestFoundAlone(t *testing.T) {
 		if again := a.cluster.State(); again.Cluster() != st.Cluster() || again.Version() < st.Version() {
 			t.Errorf("after a restart: cluster %q, version %d", again.Cluster(), again.Version())
 		}
-		w.whole(a)
+		w.converged(a)
 	})
 }
 
@@ -33,7 +33,7 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		for range 10 {
 			for group := range uint32(3) {
 				if err := add(t.Context(), all, group+1); err != nil {
@@ -42,9 +42,9 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 			}
 		}
 		for _, node := range []string{"d", "e"} {
-			all = append(all, w.house(node).must(joins(all[1], all[2])))
+			all = append(all, w.newBroker(node).must(joins(all[1], all[2])))
 		}
-		w.whole(all...)
+		w.converged(all...)
 		for group := range uint32(3) {
 			w.until("every replica has what was counted", func() error {
 				for _, h := range all {
@@ -76,7 +76,7 @@ func TestCloseWithoutTime(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		over, cancel := context.WithCancel(t.Context())
 		cancel()
 		_ = all[1].cluster.Close(over) // an unclean shutdown is expected
@@ -90,6 +90,6 @@ func TestCloseWithoutTime(t *testing.T) {
 		}
 		all[1].stop()
 		all[1].must()
-		w.whole(all...)
+		w.converged(all...)
 	})
 }

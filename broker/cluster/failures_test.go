@@ -12,7 +12,7 @@ import (
 )
 
 // kill stops a broker abruptly, after cutting it off from the network.
-func (h *house) kill() {
+func (h *testBroker) kill() {
 	h.w.net.Host(h.node).Kill()
 	h.stop()
 }
@@ -23,7 +23,7 @@ func TestWipedVolume(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		for range 20 {
 			if err := add(t.Context(), all, 1); err != nil {
 				t.Fatal(err)
@@ -33,7 +33,7 @@ func TestWipedVolume(t *testing.T) {
 		all[2].kill()
 		all[2].wipe()
 		all[2].must(joins(all[0]))
-		w.whole(all...)
+		w.converged(all...)
 		for _, g := range all[0].cluster.State().Groups() {
 			for _, m := range g.Members {
 				if m.Instance == old || m.Node == "c" && m.Instance != all[2].instance {
@@ -51,7 +51,7 @@ func TestWipedVolume(t *testing.T) {
 			t.Errorf("got %+v", b)
 		}
 		// The old instance cannot rejoin.
-		again := &house{w: w, node: "c", instance: old, disk: w.newDisk()}
+		again := &testBroker{w: w, node: "c", instance: old, disk: w.newDisk()}
 		all[2].stop()
 		if err := again.start(waitTimeout, joins(all[0])); !errors.Is(err, ErrRemoved) {
 			t.Errorf("the old instance comes back: %v", err)
@@ -64,10 +64,10 @@ func TestNodeIDIsTaken(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, b := w.house("a").must(founds), w.house("b")
+		a, b := w.newBroker("a").must(founds), w.newBroker("b")
 		b.must(joins(a))
-		w.whole(a, b)
-		twin := &house{w: w, node: "b", instance: newInstance(), disk: w.newDisk(), numbered: true}
+		w.converged(a, b)
+		twin := &testBroker{w: w, node: "b", instance: newInstance(), disk: w.newDisk(), numbered: true}
 		addr := w.names[b.name()]
 		if err := twin.open(joins(a)); err != nil {
 			t.Fatal(err)
@@ -88,9 +88,9 @@ func TestDrainAndRemove(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(4)
+		all := w.bootstrap(4)
 		ctx := t.Context()
-		if err := w.answer(func() error { return all[0].cluster.Remove(ctx, "c", false) }); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "drain it") {
+		if err := w.retry(func() error { return all[0].cluster.Remove(ctx, "c", false) }); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "drain it") {
 			t.Errorf("a broker that holds something is removed: %v", err)
 		}
 		if err := all[0].cluster.SetDraining(ctx, "x", true); !errors.Is(err, ErrNotFound) {
@@ -122,7 +122,7 @@ func TestDrainAndRemove(t *testing.T) {
 		if err := all[1].cluster.SetDraining(ctx, "a", false); err != nil {
 			t.Fatal(err)
 		}
-		w.whole(all...)
+		w.converged(all...)
 		if err := all[1].cluster.SetDraining(ctx, "a", true); err != nil {
 			t.Fatal(err)
 		}
@@ -135,10 +135,10 @@ func TestDrainAndRemove(t *testing.T) {
 		if err := all[0].cluster.Err(); !errors.Is(err, ErrRemoved) {
 			t.Errorf("a says %v", err)
 		}
-		if err := w.answer(func() error { return all[2].cluster.Remove(ctx, "a", false) }); err != nil && !errors.Is(err, ErrNotFound) {
+		if err := w.retry(func() error { return all[2].cluster.Remove(ctx, "a", false) }); err != nil && !errors.Is(err, ErrNotFound) {
 			t.Errorf("removed again: %v", err)
 		}
-		w.whole(all[1:]...)
+		w.converged(all[1:]...)
 		// The broker is rejected with its data, and joins as a new broker without it.
 		all[0].stop()
 		if err := all[0].start(waitTimeout, joins(all[1])); !errors.Is(err, ErrRemoved) {
@@ -146,7 +146,7 @@ func TestDrainAndRemove(t *testing.T) {
 		}
 		all[0].wipe()
 		all[0].must(joins(all[1]))
-		w.whole(all...)
+		w.converged(all...)
 	})
 }
 
@@ -155,14 +155,14 @@ func TestRemovedWhileAway(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(4)
+		all := w.bootstrap(4)
 		ctx := t.Context()
 		w.net.Isolate("d")
 		if err := all[0].cluster.SetDraining(ctx, "d", true); err != nil {
 			t.Fatal(err)
 		}
 		w.until("d is removed", func() error { return all[0].cluster.Remove(ctx, "d", false) })
-		w.whole(all[:3]...)
+		w.converged(all[:3]...)
 		_, before, _ := all[0].cluster.Leader(catalog.MetadataGroup)
 		w.net.HealAll()
 		select {
@@ -184,10 +184,10 @@ func TestAllAddressesChange(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		version := all[0].cluster.State().Version()
 		restartAll(t, all)
-		w.whole(all...)
+		w.converged(all...)
 		if got := all[0].cluster.State().Version(); got < version {
 			t.Errorf("version %d became %d", version, got)
 		}
@@ -203,21 +203,21 @@ func TestNewPorts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.house("a")
-		b, c := w.house("b"), w.house("c")
-		all := []*house{a, b, c}
+		a := w.newBroker("a")
+		b, c := w.newBroker("b"), w.newBroker("c")
+		all := []*testBroker{a, b, c}
 		for _, h := range all {
 			h.numbered = true
 		}
 		a.must(founds)
 		b.must(joins(a))
 		c.must(joins(a))
-		w.whole(all...)
+		w.converged(all...)
 		b.stop()
 		b.must()
-		w.whole(all...)
+		w.converged(all...)
 		at, _ := b.cluster.State().Broker("b")
-		for _, h := range []*house{a, c} {
+		for _, h := range []*testBroker{a, c} {
 			w.until("the new port is known", func() error {
 				if addr, _ := h.cluster.Resolve("b"); addr != at.Peer {
 					return errAt(h, "thinks that b is at %s instead of %s", addr, at.Peer)
@@ -226,11 +226,11 @@ func TestNewPorts(t *testing.T) {
 			})
 		}
 		restartAll(t, all, joins(a, b, c))
-		w.whole(all...)
+		w.converged(all...)
 	})
 }
 
-func restartAll(t *testing.T, all []*house, change ...func(*Config)) {
+func restartAll(t *testing.T, all []*testBroker, change ...func(*Config)) {
 	t.Helper()
 	for _, h := range all {
 		h.stop()
@@ -258,7 +258,7 @@ func TestMinorityRefuses(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		w.net.Isolate("a")
 		w.until("the others go on", func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -284,7 +284,7 @@ func TestMinorityRefuses(t *testing.T) {
 			t.Errorf("the status says %q", s.Problem)
 		}
 		w.net.HealAll()
-		w.whole(all...)
+		w.converged(all...)
 		if got := all[0].cluster.State().Settings().MaxStreams; got != 77 {
 			t.Errorf("got %d", got)
 		}

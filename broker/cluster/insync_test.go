@@ -13,8 +13,8 @@ func TestLacks(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
-		upToDate := func(h *house) func() error {
+		all := w.bootstrap(3)
+		upToDate := func(h *testBroker) func() error {
 			return func() error {
 				if lacks := h.cluster.Lacks(); len(lacks) > 0 {
 					return errAt(h, "lacks %q", lacks)

@@ -19,13 +19,13 @@ func TestAnotherClustersData(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, x := w.house("a").must(founds), w.house("x").must(founds)
+		a, x := w.newBroker("a").must(founds), w.newBroker("x").must(founds)
 		x.stop()
 		x.must(joins(a)) // it has a cluster already and ignores the join list
 		// A member whose cluster is unreachable tries the join list.
-		y := w.house("y")
+		y := w.newBroker("y")
 		y.must(joins(x))
-		w.whole(x, y)
+		w.converged(x, y)
 		x.stop()
 		y.stop()
 		if err := y.start(waitTimeout, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
@@ -42,7 +42,7 @@ func TestStreamsOfItsOwn(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.house("a").must(founds)
+		a := w.newBroker("a").must(founds)
 		single, err := catalog.Open(catalog.Config{InMemory: true})
 		if err != nil {
 			t.Fatal(err)
@@ -52,10 +52,10 @@ func TestStreamsOfItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		own := func(c *Config) { c.Import = single.State() }
-		if err := w.house("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
+		if err := w.newBroker("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
 			t.Errorf("got %v", err)
 		}
-		c := w.house("c").must(founds, own)
+		c := w.newBroker("c").must(founds, own)
 		e, err := c.cluster.State().Get(name)
 		if err != nil || len(e.Places) != 1 || e.Places[0].Owner != "c" || c.cluster.State().Importing() {
 			t.Errorf("founding with streams: %+v, %v", e, err)
@@ -68,9 +68,9 @@ func TestAnotherNodesData(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.house("a").must(founds)
+		a := w.newBroker("a").must(founds)
 		a.stop()
-		b := &house{w: w, node: "b", instance: a.instance, disk: a.disk}
+		b := &testBroker{w: w, node: "b", instance: a.instance, disk: a.disk}
 		if err := b.start(waitTimeout); !errors.Is(err, ErrForeign) {
 			t.Errorf("got %v", err)
 		}
@@ -82,9 +82,9 @@ func TestAllStartAtOnce(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		var all []*house
+		var all []*testBroker
 		for _, node := range []string{"a", "b", "c"} {
-			all = append(all, w.house(node))
+			all = append(all, w.newBroker(node))
 		}
 		list := joins(all...)
 		for i, h := range all {
@@ -104,7 +104,7 @@ func TestAllStartAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.whole(all...)
+		w.converged(all...)
 	})
 }
 
@@ -114,7 +114,7 @@ func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, b := w.house("a"), w.house("b")
+		a, b := w.newBroker("a"), w.newBroker("b")
 		err := a.start(time.Second, founds, joins(a, b))
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "b.test:1") {
 			t.Errorf("got %v", err)
@@ -130,7 +130,7 @@ func TestMetadataIsGone(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		all[1].stop()
 		path := filepath.Join(dataDir, BookName)
 		book, err := vfs.ReadFile(all[1].disk, path)
@@ -150,7 +150,7 @@ func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		counted := 0
 		for _, h := range all {
 			for range 10 {
@@ -174,7 +174,7 @@ func TestRollingRestart(t *testing.T) {
 				return nil
 			})
 			h.must()
-			w.whole(all...)
+			w.converged(all...)
 		}
 		for _, h := range all {
 			w.until("everything is there", func() error {
@@ -192,7 +192,7 @@ func TestDamagedRaftFiles(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		for _, group := range []string{"g0", "g1"} {
 			all[2].stop()
 			file := filepath.Join(dataDir, "groups", group, "stable.bolt")
@@ -213,7 +213,7 @@ func TestDamagedRaftFiles(t *testing.T) {
 			all[2].stop()
 			all[2].wipe()
 			all[2].must(joins(all[0]))
-			w.whole(all...)
+			w.converged(all...)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, b := w.house("a"), w.house("b")
+		a, b := w.newBroker("a"), w.newBroker("b")
 		if err := errors.Join(a.open(founds), b.open(joins(a))); err != nil {
 			t.Fatal(err)
 		}

@@ -15,7 +15,7 @@ func TestMoveAndTransfer(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(4)
+		all := w.bootstrap(4)
 		ctx := t.Context()
 		c := all[1].cluster
 		g, _ := c.State().Group(1)
@@ -26,14 +26,14 @@ func TestMoveAndTransfer(t *testing.T) {
 				to = h.node
 			}
 		}
-		if err := w.answer(func() error { return c.TransferLeader(ctx, 1, to) }); !errors.Is(err, ErrRefused) {
+		if err := w.retry(func() error { return c.TransferLeader(ctx, 1, to) }); !errors.Is(err, ErrRefused) {
 			t.Errorf("a broker without a replica is to lead: %v", err)
 		}
 		w.until("it is moved", func() error { return c.Move(ctx, 1, from, to) })
-		if err := w.answer(func() error { return c.Move(ctx, 1, from, to) }); err != nil { // a repeated request succeeds
+		if err := w.retry(func() error { return c.Move(ctx, 1, from, to) }); err != nil { // a repeated request succeeds
 			t.Errorf("again: %v", err)
 		}
-		w.whole(all...)
+		w.converged(all...)
 		if g, _ := c.State().Group(1); !slices.Contains(g.Target, to) || slices.Contains(g.Target, from) || g.Has(from) || !g.Has(to) {
 			t.Errorf("got %+v", g)
 		}
@@ -41,10 +41,10 @@ func TestMoveAndTransfer(t *testing.T) {
 		if err := c.TransferLeader(ctx, 9, ""); !errors.Is(err, ErrNotFound) {
 			t.Errorf("got %v", err)
 		}
-		if err := w.answer(func() error { return c.Balance(ctx) }); err != nil {
+		if err := w.retry(func() error { return c.Balance(ctx) }); err != nil {
 			t.Fatal(err)
 		}
-		w.whole(all...)
+		w.converged(all...)
 		for _, tc := range []struct {
 			group    uint32
 			from, to string
@@ -55,11 +55,11 @@ func TestMoveAndTransfer(t *testing.T) {
 			{1, to, to, CodeInvalid},
 			{1, from, from, CodeInvalid},
 		} {
-			if err := w.answer(func() error { return c.Move(ctx, tc.group, tc.from, tc.to) }); !errors.Is(err, &Error{Code: tc.want}) {
+			if err := w.retry(func() error { return c.Move(ctx, tc.group, tc.from, tc.to) }); !errors.Is(err, &Error{Code: tc.want}) {
 				t.Errorf("group %d from %s to %s: got %v", tc.group, tc.from, tc.to, err)
 			}
 		}
-		if err := w.answer(func() error { return all[0].cluster.Remove(ctx, "nobody", false) }); !errors.Is(err, ErrNotFound) {
+		if err := w.retry(func() error { return all[0].cluster.Remove(ctx, "nobody", false) }); !errors.Is(err, ErrNotFound) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -70,7 +70,7 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3, func(c *Config) { c.Timings.Settle = time.Hour })
+		all := w.bootstrap(3, func(c *Config) { c.Timings.Settle = time.Hour })
 		leader, _ := all[0].cluster.metadataLeader()
 		for _, h := range all {
 			if h.node == leader {
@@ -97,9 +97,9 @@ func TestReplicasAreChanged(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		one := func(c *Config) { c.Settings.Voters = 1 }
-		all := []*house{w.house("a").must(founds, one)}
+		all := []*testBroker{w.newBroker("a").must(founds, one)}
 		for _, node := range []string{"b", "c"} {
-			all = append(all, w.house(node).must(joins(all[0]), one))
+			all = append(all, w.newBroker(node).must(joins(all[0]), one))
 		}
 		ctx := t.Context()
 		counted := 0

@@ -21,10 +21,10 @@ func TestChangesOverALeadersDeath(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		leader, _ := all[0].cluster.metadataLeader()
-		var alive []*house
-		var dies *house
+		var alive []*testBroker
+		var dies *testBroker
 		for _, h := range all {
 			if h.node == leader {
 				dies = h
@@ -78,7 +78,7 @@ func TestChangesOverALeadersDeath(t *testing.T) {
 			}
 		}
 		dies.must()
-		w.whole(all...)
+		w.converged(all...)
 	})
 }
 
@@ -86,14 +86,14 @@ func TestSync(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		for i := range 10 {
 			n := 100 + i
 			if _, err := all[i%3].cluster.Propose(t.Context(), catalog.SetSettings{Settings: catalog.Settings{MaxStreams: n}}); err != nil {
 				t.Fatal(err)
 			}
 			other := all[(i+1)%3].cluster
-			if err := w.answer(func() error { return other.Sync(t.Context()) }); err != nil {
+			if err := w.retry(func() error { return other.Sync(t.Context()) }); err != nil {
 				t.Fatal(err)
 			}
 			if got := other.State().Settings().MaxStreams; got != n {
@@ -158,7 +158,7 @@ func TestConfigIsChecked(t *testing.T) {
 func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newTestCluster(t).house("a").must(founds).cluster
+		c := newTestCluster(t).newBroker("a").must(founds).cluster
 		version := catalog.Knows()
 		if !c.AllSupport(version) || c.AllSupport(version+1) {
 			t.Error("a cluster of one must support exactly the versions of its broker")

@@ -13,14 +13,14 @@ import (
 
 func resumes(c *Config) { c.ResumeOffset = func(uint64) uint64 { return 1 << 50 } }
 
-func recovers(cluster string, survivor *house) func(*Config) {
+func recovers(cluster string, survivor *testBroker) func(*Config) {
 	return func(c *Config) {
 		resumes(c)
 		c.Recover = &Recovery{Cluster: cluster, Survivor: survivor.node}
 	}
 }
 
-func finishRecovery(t *testing.T, h *house) {
+func finishRecovery(t *testing.T, h *testBroker) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -40,7 +40,7 @@ func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		all := w.found(3)
+		all := w.bootstrap(3)
 		a, b, c := all[0], all[1], all[2]
 		old := a.cluster.State().Cluster()
 		request := recovers(old, b)
@@ -103,18 +103,18 @@ func TestForcedRecoveryFencesAPartitionedMajority(t *testing.T) {
 		w := newTestCluster(t)
 		// With one replica per group, the survivor has no state of two groups.
 		single := func(c *Config) { c.Settings.Replicas = 1 }
-		a := w.house("a").must(single, founds)
-		b, c := w.house("b").must(joins(a)), w.house("c").must(joins(a))
+		a := w.newBroker("a").must(single, founds)
+		b, c := w.newBroker("b").must(joins(a)), w.newBroker("c").must(joins(a))
 		c.stop()
 		w.net.Partition([]string{"a", "b"}, []string{"c"})
 		finishRecovery(t, c.must(recovers(a.cluster.State().Cluster(), c)))
 		for group := uint32(1); group <= 3; group++ {
-			if err := add(t.Context(), []*house{c}, group); err != nil {
+			if err := add(t.Context(), []*testBroker{c}, group); err != nil {
 				t.Fatalf("group %d: %v", group, err)
 			}
 		}
 		w.net.HealAll()
-		for _, h := range []*house{a, b} {
+		for _, h := range []*testBroker{a, b} {
 			w.until("the old member stops", func() error {
 				if h.cluster.Err() == nil {
 					return errAt(h, "is running")

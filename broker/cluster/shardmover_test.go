@@ -36,9 +36,9 @@ func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
 		w := newTestCluster(t)
 		movers := map[string]*mover{"a": {}, "b": {}}
 		moving := func(node string) func(*Config) { return func(c *Config) { c.MoveShard = movers[node].move } }
-		a := w.house("a").must(founds, moving("a"))
-		b := w.house("b").must(joins(a), moving("b"))
-		w.whole(a, b)
+		a := w.newBroker("a").must(founds, moving("a"))
+		b := w.newBroker("b").must(joins(a), moving("b"))
+		w.converged(a, b)
 		name := func(s string) catalog.Name { return catalog.Name{Tenant: "t", Namespace: "n", Stream: s} }
 		for i, d := range []catalog.Durability{catalog.Durable, catalog.Memory} {
 			r, err := b.cluster.Propose(t.Context(), catalog.CreateStream{

@@ -58,7 +58,7 @@ func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn,
 }
 
 // testBroker is a broker whose data directory persists across restarts.
-type house struct {
+type testBroker struct {
 	w        *testCluster
 	node     string
 	instance string
@@ -70,8 +70,8 @@ type house struct {
 	stop     func()
 }
 
-func (w *testCluster) house(node string) *house {
-	return &house{w: w, node: node, instance: newInstance(), disk: w.newDisk()}
+func (w *testCluster) newBroker(node string) *testBroker {
+	return &testBroker{w: w, node: node, instance: newInstance(), disk: w.newDisk()}
 }
 
 // newDisk returns a disk with an empty data directory.
@@ -88,14 +88,14 @@ func newInstance() string {
 }
 
 // wipe empties the data directory.
-func (h *house) wipe() {
+func (h *testBroker) wipe() {
 	h.instance, h.disk = newInstance(), h.w.newDisk()
 }
 
-func (h *house) name() string { return h.node + ".test:1" }
+func (h *testBroker) name() string { return h.node + ".test:1" }
 
 // open creates the broker without starting it.
-func (h *house) open(change ...func(*Config)) error {
+func (h *testBroker) open(change ...func(*Config)) error {
 	t := h.w.t
 	t.Helper()
 	book, err := OpenBook(h.disk, dataDir)
@@ -163,7 +163,7 @@ func (h *house) open(change ...func(*Config)) error {
 }
 
 // start opens and starts the broker, with a timeout.
-func (h *house) start(within time.Duration, change ...func(*Config)) error {
+func (h *testBroker) start(within time.Duration, change ...func(*Config)) error {
 	h.w.t.Helper()
 	if err := h.open(change...); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (h *house) start(within time.Duration, change ...func(*Config)) error {
 
 func founds(c *Config) { c.Found = true }
 
-func joins(others ...*house) func(*Config) {
+func joins(others ...*testBroker) func(*Config) {
 	return func(c *Config) {
 		for _, h := range others {
 			c.Join = append(c.Join, h.name())
@@ -184,7 +184,7 @@ func joins(others ...*house) func(*Config) {
 }
 
 // must starts a broker, or fails the test.
-func (h *house) must(change ...func(*Config)) *house {
+func (h *testBroker) must(change ...func(*Config)) *testBroker {
 	h.w.t.Helper()
 	if err := h.start(waitTimeout, change...); err != nil {
 		h.w.t.Fatalf("%s: %v", h.node, err)
@@ -193,18 +193,18 @@ func (h *house) must(change ...func(*Config)) *house {
 }
 
 // bootstrap creates a cluster of brokers a, b, c and so on, and waits until it has converged.
-func (w *testCluster) found(n int, change ...func(*Config)) []*house {
+func (w *testCluster) bootstrap(n int, change ...func(*Config)) []*testBroker {
 	w.t.Helper()
-	all := []*house{w.house("a").must(append(change, founds)...)}
+	all := []*testBroker{w.newBroker("a").must(append(change, founds)...)}
 	for i := 1; i < n; i++ {
-		all = append(all, w.house(string(rune('a'+i))).must(append(change, joins(all[0]))...))
+		all = append(all, w.newBroker(string(rune('a'+i))).must(append(change, joins(all[0]))...))
 	}
 	w.balanced(all...)
 	return all
 }
 
 // balanced is like converged, but does not wait for automatic rebalancing.
-func (w *testCluster) balanced(all ...*house) {
+func (w *testCluster) balanced(all ...*testBroker) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error {
 		return errors.Join(all[0].cluster.Balance(w.t.Context()), isWhole(w.t.Context(), all))
@@ -219,12 +219,12 @@ func (w *testCluster) until(what string, check func() error) {
 
 // converged waits until the cluster has exactly these brokers, and every group has its target members and
 // preferred leader.
-func (w *testCluster) whole(all ...*house) {
+func (w *testCluster) converged(all ...*testBroker) {
 	w.t.Helper()
 	w.until("the cluster is whole", func() error { return isWhole(w.t.Context(), all) })
 }
 
-func isWhole(ctx context.Context, all []*house) error {
+func isWhole(ctx context.Context, all []*testBroker) error {
 	for _, h := range all {
 		s := h.cluster.Status(ctx)
 		if len(s.Brokers) != len(all) {
@@ -257,7 +257,7 @@ func isWhole(ctx context.Context, all []*house) error {
 var added atomic.Uint64
 
 // add proposes an entry to a group's current leader, and retries until one accepts it.
-func add(ctx context.Context, all []*house, group uint32) error {
+func add(ctx context.Context, all []*testBroker, group uint32) error {
 	what := fmt.Append(nil, added.Add(1))
 	err := errors.New("nobody leads")
 	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
@@ -273,7 +273,7 @@ func add(ctx context.Context, all []*house, group uint32) error {
 }
 
 // retry repeats an operation while it fails temporarily, as after a leader change.
-func (w *testCluster) answer(ask func() error) error {
+func (w *testCluster) retry(ask func() error) error {
 	w.t.Helper()
 	var err error
 	w.until("there is an answer", func() error {
@@ -299,6 +299,6 @@ func testLog(t *testing.T, node string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: level})).With("at", node)
 }
 
-func errAt(h *house, format string, args ...any) error {
+func errAt(h *testBroker, format string, args ...any) error {
 	return fmt.Errorf("%s "+format, append([]any{h.node}, args...)...)
 }

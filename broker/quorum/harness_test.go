@@ -22,7 +22,7 @@ import (
 )
 
 // waitTimeout limits the wait for an expected condition.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // fast are the default timings, with a shorter commit interval.
 var fast = Timings{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 500 * time.Millisecond, Commit: 250 * time.Millisecond}
@@ -32,7 +32,7 @@ type cluster struct {
 	t      testing.TB
 	nw     *simpeer.Network
 	hosts  []*host
-	world  *world
+	world  *machineSet
 	tune   func(*NodeConfig)
 	first  []Server // the group's initial voters
 	listen func(peer.Config) *peer.Transport
@@ -156,12 +156,12 @@ func (c *cluster) leading(from int) *Group {
 func (h *host) up() bool { return h.node != nil }
 
 // stop shuts the broker down cleanly.
-func (h *host) stop() { h.end(patience) }
+func (h *host) stop() { h.end(waitTimeout) }
 
 // kill closes the broker's sockets and then stops it. It also ends an isolation.
 func (h *host) kill() {
 	h.c.nw.Host(h.name).Kill()
-	h.end(patience)
+	h.end(waitTimeout)
 	h.c.nw.Rejoin(h.name)
 }
 

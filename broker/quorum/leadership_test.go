@@ -185,7 +185,7 @@ func BenchmarkFailover(b *testing.B) {
 		began := time.Now()
 		c.put(fmt.Sprint("after ", i), c.others(old)...)
 		took = append(took, time.Since(began))
-		old.end(patience)
+		old.end(waitTimeout)
 		faults.Rejoin(old.name)
 		old.restart()
 		c.settled()

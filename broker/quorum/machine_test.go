@@ -11,18 +11,18 @@ import (
 )
 
 // machineSet tracks all state machines of a test, and checks that they apply the same entries.
-type world struct {
+type machineSet struct {
 	t        testing.TB
 	mu       sync.Mutex
 	at       map[uint64][]byte
 	machines map[Server]*machine
 }
 
-func newWorld(t testing.TB) *world {
-	return &world{t: t, at: map[uint64][]byte{}, machines: map[Server]*machine{}}
+func newWorld(t testing.TB) *machineSet {
+	return &machineSet{t: t, at: map[uint64][]byte{}, machines: map[Server]*machine{}}
 }
 
-func (w *world) machine(s Server) *machine {
+func (w *machineSet) machine(s Server) *machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m := &machine{w: w, self: s, closed: make(chan struct{})}
@@ -30,14 +30,14 @@ func (w *world) machine(s Server) *machine {
 	return m
 }
 
-func (w *world) knows(s Server) bool {
+func (w *machineSet) knows(s Server) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machines[s] != nil
 }
 
 // applied checks an entry against those that other machines applied at the same index.
-func (w *world) applied(index uint64, data []byte) {
+func (w *machineSet) applied(index uint64, data []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if before, ok := w.at[index]; ok && !bytes.Equal(before, data) {
@@ -54,7 +54,7 @@ type entry struct {
 
 // machine records the applied entries. Its manifest has their count, and Restore fetches the entries.
 type machine struct {
-	w      *world
+	w      *machineSet
 	self   Server
 	closed chan struct{}
 	once   sync.Once

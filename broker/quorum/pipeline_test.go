@@ -31,7 +31,7 @@ func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
 			last = leader.group.Propose(make([]byte, requestBytes*2/3))
 		}
 		release()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if _, err := last.Wait(ctx); err != nil {
 			t.Fatal(err)

@@ -31,7 +31,7 @@ func TestDiskThatHangs(t *testing.T) {
 
 		stuck := leader.group.Propose([]byte("into the void"))
 		c.put("by another", rest...)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if _, err := stuck.Wait(ctx); !errors.Is(err, ErrOutcomeUnknown) {
 			t.Errorf("proposal that hung: %v, want ErrOutcomeUnknown", err)
