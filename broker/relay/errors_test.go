@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Clients are told what upstream says, but for what it says of the relay.
+// Clients receive upstream's errors, except those that concern the relay itself.
 func TestRefusals(t *testing.T) {
 	unknown := &client.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}
 	for name, of := range map[string]struct {

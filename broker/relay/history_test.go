@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// frame holds n records from base on, each of which is its own offset.
+// frame returns n records starting at base, each with its offset as the payload.
 func frame(base uint64, n int) client.Frame {
 	f := client.Frame{Base: base}
 	for i := range n {
@@ -23,7 +23,7 @@ func frame(base uint64, n int) client.Frame {
 	return f
 }
 
-// shownPage is a page as "base+count" for each frame, with what comes next.
+// shownPage formats a page as "base+count" for each frame, followed by the next offset.
 func shownPage(t *testing.T, p seglog.Page) []string {
 	t.Helper()
 	var out []string
@@ -47,8 +47,7 @@ func shownPage(t *testing.T, p seglog.Page) []string {
 	return append(out, fmt.Sprintf("next %d", p.Next))
 }
 
-// A history ends at the mark, also within a frame and before it, and what lies in front
-// of a frame is hidden.
+// A page ends at the limit, even inside or before a frame, and the offsets before a frame are skipped.
 func TestPagesEndAtTheLimit(t *testing.T) {
 	h := &historySub{next: 10, frames: []client.Frame{frame(10, 5), frame(15, 5), frame(22, 8)}}
 	for _, step := range []struct {
@@ -76,7 +75,7 @@ func TestPagesEndAtTheLimit(t *testing.T) {
 	}
 }
 
-// A large frame is asked for first; a hole is not passed over.
+// A large frame requests memory first, and a gap is an error.
 func TestPageAsksForMemory(t *testing.T) {
 	large := client.Frame{Base: 3, Records: wire.RecordsOf(make([]byte, largeFrameBytes))}
 	h := &historySub{next: 3, frames: []client.Frame{large}}
@@ -93,8 +92,8 @@ func TestPageAsksForMemory(t *testing.T) {
 	}
 }
 
-// A reader of history hears that his position is gone; of all else that happens upstream,
-// that he is to come again, and nobody is told of a log that cannot be read.
+// A history reader reports a removed offset as too old. Any other upstream error asks the subscriber to resubscribe,
+// and none is reported as corruption.
 func TestWhatReadersOfHistoryAreTold(t *testing.T) {
 	var r historyReader
 	old, ok := errors.AsType[*seglog.TooOldError](r.readError(&client.CursorError{Reason: wire.CursorTooOld, Requested: 3, Available: 8}))

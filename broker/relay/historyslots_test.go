@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// waiter waits for a turn, and says when it came.
+// waiter waits for a slot and reports when it was granted.
 func waiter(ctx context.Context, ts *historySlots, tenant string) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- ts.acquire(ctx, tenant) }()
@@ -31,37 +31,37 @@ func TestHistorySlotsRotate(t *testing.T) {
 		first := ts.activate("t", func() { stopped++ })
 		second, third := waiter(t.Context(), ts, "t"), waiter(t.Context(), ts, "t")
 
-		// Who reads, however long a read takes, keeps his turn; who takes a breath as well.
+		// A slot is not preempted during a read of any length, or during a short pause.
 		time.Sleep(slotMaxTime - time.Second)
 		ts.markIdle(first)
 		time.Sleep(slotIdleTime / 2)
 		if !ts.markBusy(first) || came(second) {
 			t.Fatal("a reader lost his turn while he read")
 		}
-		// Who has had it for long gives it up at the end of a read.
+		// A slot that was used for slotMaxTime is released at the end of a read.
 		time.Sleep(time.Second)
 		ts.markIdle(first)
 		if ts.markBusy(first) || stopped != 1 || !came(second) || came(third) {
 			t.Fatalf("after a long turn: stopped %d times", stopped)
 		}
-		ts.release(first) // it is over
+		ts.release(first) // the slot was already released
 		if came(third) {
 			t.Fatal("a turn was given back twice")
 		}
 
-		// Who rests loses it to who waits.
+		// An idle slot is preempted by a waiter.
 		slow := ts.activate("t", func() { stopped++ })
 		ts.markIdle(slow)
 		time.Sleep(slotIdleTime + preemptInterval)
 		if !came(third) || ts.markBusy(slow) || stopped != 2 {
 			t.Fatal("who rests keeps others waiting")
 		}
-		ts.releaseUnused("t") // the third could not begin
+		ts.releaseUnused("t") // the third subscription could not start
 		if err := ts.acquire(t.Context(), "t"); err != nil {
 			t.Fatal(err)
 		}
 
-		// Who gives up waiting leaves the next one his place.
+		// A cancelled waiter makes way for the next one.
 		ctx, cancel := context.WithCancel(t.Context())
 		gone, last := waiter(ctx, ts, "t"), waiter(t.Context(), ts, "t")
 		cancel()
@@ -79,7 +79,7 @@ func TestHistorySlotsRotate(t *testing.T) {
 	})
 }
 
-// A tenant with many readers who wait does not keep the readers of others waiting.
+// A tenant with many waiters does not starve other tenants.
 func TestHistorySlotsAreSharedByTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ts := newHistorySlots(2)

@@ -7,8 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// What a stream has set counts here as it does upstream, and what it has not is the
-// relay's: but for who is held up by readers.
+// Upstream's queue settings override the relay's, and the relay's apply where upstream has none.
 func TestQueues(t *testing.T) {
 	own := stream.Queue{Entries: 10, Bytes: 20}
 	patient := stream.Queue{Entries: 10, Bytes: 20, OnFull: stream.CatchUp}

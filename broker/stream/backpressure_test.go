@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A publish behind others is held up as long as the first one, not once more: the
-// wait is counted from when it was handed in.
+// PublishWait counts from when each publish was queued, so the waits of queued publishes do not add up.
 func TestBlockedPublishesWaitSideBySide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const wait = 10 * time.Second
@@ -36,8 +35,7 @@ func TestBlockedPublishesWaitSideBySide(t *testing.T) {
 	})
 }
 
-// Who has read everything holds nobody up for good: while the log does not commit,
-// the publishers wait for the log, and the reader is not ended for it.
+// A subscriber that has read every committed record is not timed out while publishers wait for a slow log.
 func TestBlockDoesNotEndAReaderForASlowLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -46,7 +44,7 @@ func TestBlockDoesNotEndAReaderForASlowLog(t *testing.T) {
 		first := publish(s, "a")
 		synctest.Wait()
 		for range 10 {
-			for range maxGroupPublishes { // more than what waits for the sync under way
+			for range maxGroupPublishes { // more than shouldDefer holds back during a sync
 				publish(s, "b")
 			}
 			time.Sleep(10 * time.Second)
@@ -65,8 +63,7 @@ func TestBlockDoesNotEndAReaderForASlowLog(t *testing.T) {
 	})
 }
 
-// A reader that was given up and has caught up all the same makes publishers wait
-// again: it must not fall behind without bound.
+// A subscriber that timed out but then caught up blocks publishers again, so its lag stays limited.
 func TestAReaderThatCaughtUpBlocksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -80,8 +77,8 @@ func TestAReaderThatCaughtUpBlocksAgain(t *testing.T) {
 		commit()
 		publish(s, "b")
 		commit()
-		p, _ := sub.Next(1<<20, 1<<20) // both, in a write that takes its time
-		given := publish(s, "c")       // waits until the reader is given up, and is not committed yet
+		p, _ := sub.Next(1<<20, 1<<20) // both records, in a slow write
+		given := publish(s, "c")       // waits until the subscriber times out, and is not committed yet
 		time.Sleep(31 * time.Second)
 		synctest.Wait()
 		if l.Next() != 3 || s.Mark() != 2 || p.Records != 2 {
@@ -113,8 +110,7 @@ func TestAReaderThatCaughtUpBlocksAgain(t *testing.T) {
 	})
 }
 
-// Under Block a memory stream keeps what a reader still needs, however small its
-// ring is: the publishers wait, nothing is lost.
+// Under Block, a memory shard retains the records that a subscriber needs, however small its ring is.
 func TestBlockKeepsTheRingForItsReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{TailBytes: 64 << 10, Queue: Queue{OnFull: Block}}, nil)
@@ -154,8 +150,7 @@ func TestBlockKeepsTheRingForItsReaders(t *testing.T) {
 	})
 }
 
-// A log that fails holds nobody up behind what it lost: publishers are told why, at
-// once, also those that were waiting.
+// A poisoned log fails publishes immediately, including those that a subscriber was blocking.
 func TestAPoisonedLogDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -178,7 +173,7 @@ func TestAPoisonedLogDoesNotBlock(t *testing.T) {
 	})
 }
 
-// A reader that is over holds nobody up while its stream is being closed.
+// An ended subscription does not block publishers while its stream is being closed.
 func TestAnEndedReaderDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{Queue: Queue{Entries: 1, OnFull: Block}}, nil)
@@ -197,8 +192,7 @@ func TestAnEndedReaderDoesNotBlock(t *testing.T) {
 	})
 }
 
-// Under Block the publisher waits for room, is told after its own wait, and the
-// reader is ended after the block timeout; nothing waits for ever.
+// Under Block, a publish fails after PublishWait and the subscription ends after BlockTimeout.
 func TestBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{Queue: Queue{Entries: 8, OnFull: Block}, BlockTimeout: 30 * time.Second, PublishWait: 10 * time.Second}
@@ -241,7 +235,7 @@ func TestBlock(t *testing.T) {
 	})
 }
 
-// Leaving frees the publishers at once.
+// Closing the subscription unblocks publishers immediately.
 func TestBlockedPublisherIsFreedByAClosedReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{Queue: Queue{Entries: 2, OnFull: Block}}, nil)

@@ -10,23 +10,23 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// isFull says whether a publish was refused because the shard keeps what it has.
+// isFull reports whether a publish was rejected because of MaxBytes.
 func isFull(r Result) bool {
 	var e *Error
 	return errors.As(r.Err, &e) && e.Reason == ReasonStreamFull && e.Code == wire.CodeOverloaded && e.Retry == wire.RetryAfter && e.RetryAfter > 0
 }
 
-// sized is a payload that takes n bytes of room.
+// sized returns a payload that counts as n bytes against MaxBytes.
 func sized(n int) string {
 	empty := Publish{Records: records("")}
 	return strings.Repeat("x", n-int(empty.Room()))
 }
 
-// A full shard refuses what it has no room for, keeps all that it has, and takes what fits.
+// A full shard rejects the publishes that do not fit, accepts those that do, and evicts nothing.
 func TestAFullShardRefuses(t *testing.T) {
 	for name, l := range map[string]*fakeLog{"memory": nil, "log": {auto: true}} {
 		t.Run(name, func(t *testing.T) {
-			// The ring alone would hold none of it.
+			// The ring's own limit is too small for these records.
 			s := openShard(t, Config{MaxBytes: 1 << 20, TailBytes: 1}, l)
 			for i := range 15 {
 				if off := mustPublish(t, s, sized(64<<10)); off != uint64(i) {
@@ -47,7 +47,7 @@ func TestAFullShardRefuses(t *testing.T) {
 			if s.Oldest() != 0 || s.Mark() != 16 {
 				t.Errorf("it holds %d to %d", s.Oldest(), s.Mark())
 			}
-			if l == nil { // all of it can be read
+			if l == nil { // every record is readable
 				got, _ := drain(t, subscribe(t, s, from(1, offered(1), 0)))
 				if len(got) != 16 {
 					t.Errorf("%d records", len(got))
@@ -57,7 +57,7 @@ func TestAFullShardRefuses(t *testing.T) {
 	}
 }
 
-// What is in flight takes room like what is committed, and of one write group goes what fits.
+// Writes in flight count against the limit, and a write group is accepted in part.
 func TestRoomIsTakenInFlight(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{MaxBytes: 1000}, l)
@@ -78,7 +78,7 @@ func TestRoomIsTakenInFlight(t *testing.T) {
 	}
 }
 
-// A refused batch leaves its sequence free, and a repeat is answered though the shard is full.
+// A rejected batch does not use up its sequence number, and a full shard still acknowledges duplicates.
 func TestAFullShardKnowsItsProducers(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{MaxBytes: 1000}, l)
@@ -96,15 +96,14 @@ func TestAFullShardKnowsItsProducers(t *testing.T) {
 		t.Errorf("the third before the second: %v", r.Err)
 	}
 	l.mu.Lock()
-	l.oldest = l.next // retention has taken it
+	l.oldest = l.next // retention has removed the records
 	l.mu.Unlock()
 	if r := <-idempotent(s, 7, 1, "b", "c"); r.Err != nil || r.Offset != 1 {
 		t.Errorf("the second, with room: %+v", r)
 	}
 }
 
-// A log is asked to give up what is too old when there is no room, and not before. A start of
-// a generation needs none.
+// Expire is called only when a write does not fit. A generation-start record is exempt from the limit.
 func TestExpiryMakesRoom(t *testing.T) {
 	l := &fakeLog{auto: true}
 	asked, old := 0, false

@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A shard that is closed out of time answers what it had accepted and not written,
-// and starts nothing afterwards.
+// When Close times out, it fails the queued publishes and starts no further writes.
 func TestCloseOutOfTimeAnswersWhatWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -20,7 +19,7 @@ func TestCloseOutOfTimeAnswersWhatWaits(t *testing.T) {
 			t.Fatal(err)
 		}
 		written := publish(s, "written")
-		held := publish(s, "held") // for the sync under way
+		held := publish(s, "held") // waits for the sync in progress
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := s.Close(ctx, EndShutdown); !errors.Is(err, context.Canceled) {
@@ -45,7 +44,7 @@ func TestCloseOutOfTimeAnswersWhatWaits(t *testing.T) {
 	})
 }
 
-// A deadline that passes while Close waits for a commit does the same.
+// Close also returns if its deadline passes while it waits for a commit.
 func TestCloseWaitsForACommitAsLongAsItMay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}

@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// What a failed write leaves on the disk nobody knows: a publisher is not told that
-// sending again is safe.
+// A failed write leaves unknown contents on the disk, so the error must not report that a retry is safe.
 func TestAFailedWriteHasAnUnknownOutcome(t *testing.T) {
 	for name, tc := range map[string]struct {
 		err   error
@@ -43,8 +42,8 @@ func TestAFailedWriteHasAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// A failed sync answers what is in flight as unknown, refuses what comes, and lets
-// readers go on with what is committed.
+// After a failed sync, writes in flight have an unknown outcome, new ones are rejected, and committed records stay
+// readable.
 func TestAFailedSyncPoisonsTheShard(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A deleted stream's readers get what was committed before they end.
+// Subscribers of a deleted stream receive its committed records before they end.
 func TestDeletedStreamDeliversTheRest(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)
@@ -32,7 +32,7 @@ func TestDeletedStreamDeliversTheRest(t *testing.T) {
 	}
 }
 
-// An operator may end a subscription at any moment, also before its feeder runs.
+// An administrator may end a subscription at any time, even before its feeder runs.
 func TestStopBesideOnStop(t *testing.T) {
 	s := openShard(t, Config{}, nil)
 	for range 100 {

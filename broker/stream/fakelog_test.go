@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fakeLog keeps records in a slice and commits when told to: with auto at once, in
-// the appender's goroutine, otherwise when the test calls commit.
+// fakeLog stores records in a slice. With auto it commits during Append, and otherwise when the test calls commit.
 type fakeLog struct {
 	hooks Hooks
 	auto  bool
@@ -58,7 +57,7 @@ func (l *fakeLog) Append(rs []seglog.Record) error {
 	return nil
 }
 
-// release commits what is there and, from now on, whatever comes.
+// release commits the pending records and all later ones.
 func (l *fakeLog) release() {
 	l.mu.Lock()
 	l.auto = true
@@ -67,7 +66,7 @@ func (l *fakeLog) release() {
 }
 
 func (l *fakeLog) commit() {
-	l.committing.Lock() // as a log does, from one goroutine at a time
+	l.committing.Lock() // a real log calls back from one goroutine at a time
 	defer l.committing.Unlock()
 	l.mu.Lock()
 	n := l.next
@@ -167,7 +166,7 @@ func openShard(t *testing.T, cfg Config, l *fakeLog) *Shard {
 	return s
 }
 
-// closeShard closes s with patience: in a cleanup the test's own context is over.
+// closeShard closes s with its own timeout, because the test's context has ended during cleanup.
 func closeShard(t *testing.T, s *Shard, reason EndReason) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 30*time.Second)
@@ -194,7 +193,7 @@ func records(payloads ...string) wire.Records {
 	return wire.Records{Count: uint32(len(payloads)), Bytes: b}
 }
 
-// publish hands payloads in as one batch and gives its result's channel.
+// publish publishes payloads as one batch and returns a channel for the result.
 func publish(s *Shard, payloads ...string) <-chan Result {
 	c := make(chan Result, 1)
 	s.Publish(&Publish{Records: records(payloads...), Done: func(r Result) { c <- r }})
@@ -263,7 +262,7 @@ func decode(t *testing.T, b []byte) (out []event) {
 	return out
 }
 
-// drain reads until the subscription has nothing more to give.
+// drain reads until Next stops returning pieces.
 func drain(t *testing.T, sub *Subscription) (out []event, st Status) {
 	t.Helper()
 	for {

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// told is what the publishers of a shard were answered, by payload.
+// acknowledgements records the result of each publish, by payload.
 type told struct {
 	mu      sync.Mutex
 	offsets map[string]uint64
@@ -44,9 +44,8 @@ func (a *told) publish(t *testing.T, s *Shard, payload string, done func()) {
 	}})
 }
 
-// What publishers are told about a disk that fills up and fails is true when the log
-// is opened again: what was acknowledged is at its offset, what was refused is
-// nowhere, and only what has an unknown outcome may be there or not.
+// Publish results on a full or failing disk match the reopened log. Acknowledged records are at their offsets, rejected
+// ones are absent, and only those with an unknown outcome may be either.
 func TestWhatPublishersAreToldIsTrue(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range uint64(40) {
@@ -99,7 +98,7 @@ func runFaults(t *testing.T, seed uint64) {
 	if err := s.Close(context.Background(), EndShutdown); err != nil {
 		t.Error(err)
 	}
-	_ = log.Close() // it may be poisoned
+	_ = log.Close() // the log may be poisoned
 	fs.Heal()
 	fs.SetSpace(1 << 30)
 	fs.SetReadOnly(false)

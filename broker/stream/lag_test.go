@@ -10,14 +10,14 @@ import (
 // smallQueue holds 8 entries, so a stalled subscriber overflows it quickly.
 var smallQueue = Queue{Entries: 8, Bytes: 64 << 10}
 
-// DropNew: what was within the bound is delivered, then the exact offset is told.
+// Under DropNew, the records within the limit are delivered, and the end reports the first dropped offset.
 func TestDropNewEndsAtTheFirstDroppedOffset(t *testing.T) {
 	for name, l := range map[string]*fakeLog{"durable": {auto: true}, "memory": nil} {
 		t.Run(name, func(t *testing.T) {
 			s := openShard(t, Config{Queue: smallQueue}, l)
 			sub := subscribe(t, s, offered(1))
 			mustPublish(t, s, "0")
-			p, _ := sub.Next(1, 1) // a write under way
+			p, _ := sub.Next(1, 1) // a write in progress
 			for i := 1; i < 20; i++ {
 				mustPublish(t, s, fmt.Sprint(i))
 			}
@@ -40,7 +40,7 @@ func TestDropNewEndsAtTheFirstDroppedOffset(t *testing.T) {
 	}
 }
 
-// A client that cannot be told jumps to the tail: the jump is the drop, and counted.
+// A client without the lag notice jumps to the tail, and the dropped records are counted.
 func TestDropNewJumpsForOldClients(t *testing.T) {
 	s := openShard(t, Config{Queue: smallQueue}, nil)
 	sub := subscribe(t, s, SubscribeOptions{ID: 1, Offsets: true})
@@ -68,7 +68,7 @@ func TestDropNewJumpsForOldClients(t *testing.T) {
 	}
 }
 
-// The bound in bytes holds even when entries are few.
+// The byte limit applies even below the entry limit.
 func TestBoundInBytes(t *testing.T) {
 	s := openShard(t, Config{Queue: Queue{Entries: 1000, Bytes: 64 << 10}}, &fakeLog{auto: true})
 	sub := subscribe(t, s, offered(1))
@@ -85,7 +85,7 @@ func TestBoundInBytes(t *testing.T) {
 	}
 }
 
-// History below the live offset is never dropped, however small the bound.
+// History below the live offset is never dropped, however small the limit.
 func TestHistoryIsNeverDropped(t *testing.T) {
 	s := openShard(t, Config{Queue: smallQueue, TailBytes: 1}, &fakeLog{auto: true})
 	for i := range 500 {
@@ -111,7 +111,7 @@ func TestHistoryIsNeverDropped(t *testing.T) {
 	}
 }
 
-// CatchUp goes on from the log when it has left the ring, and drops nothing.
+// Under CatchUp, a subscriber that has left the ring continues from the log and loses nothing.
 func TestCatchUpReadsTheLogAndComesBack(t *testing.T) {
 	s := openShard(t, Config{Queue: Queue{Entries: 8, OnFull: CatchUp}, TailBytes: 64 << 10}, &fakeLog{auto: true})
 	sub := subscribe(t, s, offered(1))
@@ -141,7 +141,7 @@ func TestCatchUpReadsTheLogAndComesBack(t *testing.T) {
 	}
 }
 
-// A memory stream that pushes a reader out of its ring ends it where the ring did.
+// A subscription ends when a memory shard's ring evicts its next record.
 func TestMemoryReaderLeavesTheRing(t *testing.T) {
 	s := openShard(t, Config{TailBytes: 64 << 10}, nil)
 	sub := subscribe(t, s, offered(1))
@@ -157,7 +157,7 @@ func TestMemoryReaderLeavesTheRing(t *testing.T) {
 	}
 }
 
-// How full queues are is known of readers whose bound counts, by entries or bytes, whichever is nearer to its bound.
+// QueueFill covers subscriptions with an active lag limit, and uses the higher of entry and byte utilization.
 func TestQueueFill(t *testing.T) {
 	s := openShard(t, Config{Queue: smallQueue}, nil)
 	if filled, n := s.QueueFill(); filled != 0 || n != 0 {

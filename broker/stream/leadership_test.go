@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A replica that does not lead takes no subscription, and one that does counts from
-// what is there.
+// A follower rejects subscriptions. A leader accepts them at its committed mark.
 func TestOnlyALeaderTakesReaders(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	refused := func(when string) {
@@ -41,8 +40,8 @@ func TestOnlyALeaderTakesReaders(t *testing.T) {
 	}
 }
 
-// In an orderly hand-over a live reader gets what is committed by then and is told where
-// to go on; one that reads history goes on there at once.
+// In a leadership transfer, a live subscriber receives the committed records and is then redirected. A subscriber that
+// reads history is redirected immediately.
 func TestHandOverDeliversWhatIsCommitted(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	s.Lead()
@@ -65,8 +64,8 @@ func TestHandOverDeliversWhatIsCommitted(t *testing.T) {
 	}
 }
 
-// While leadership comes and goes and records are applied all the time, readers that
-// resume where they were ended see every record once, in order; none is left silent.
+// While leadership changes and records are applied concurrently, subscribers that resume at End.Next receive every
+// record once and in order, and none stalls.
 func TestReadersAcrossChangesOfLeader(t *testing.T) {
 	s := openReplica(t, Config{TailBytes: 64 << 10}, newReplicaLog(0), ReplicaState{}, nil)
 	const total = 3000
@@ -112,7 +111,7 @@ func TestReadersAcrossChangesOfLeader(t *testing.T) {
 	all.Wait()
 }
 
-// readUntilEnded reads on from next and gives where it is to go on.
+// readUntilEnded reads from next and returns the offset at which to resume.
 func readUntilEnded(t *testing.T, s *Shard, id, next, total uint64) uint64 {
 	sub, err := s.Subscribe(SubscribeOptions{ID: id, Start: at(next), Offsets: true, Skips: true})
 	if errors.Is(err, ErrNotLeader) {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// openMirror makes a mirror of a log that the test fills.
+// openMirror opens a mirror of a log that the test fills.
 func openMirror(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
 	t.Helper()
 	cfg.Name = Name{"t1", "default", "s"}
@@ -28,21 +28,20 @@ func openMirror(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
 	return s
 }
 
-// keep writes records where a mirror's are kept, perhaps after a hidden one, and gives what is
-// fed of them.
+// writeSource appends records to a mirror's source, optionally after a control record, and returns the arguments for
+// Feed.
 func keep(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (base uint64, fed []wire.Records) {
 	t.Helper()
 	whole := openReplica(t, Config{}, l, ReplicaState{First: l.Next(), Next: l.Next(), Oldest: l.Next(), Term: 1}, nil)
 	if hidden {
-		apply(t, whole, 2, batch(payloads...)) // of another term, so after a hidden record
+		apply(t, whole, 2, batch(payloads...)) // a new term starts with a control record
 	} else {
 		apply(t, whole, 1, batch(payloads...))
 	}
 	return l.Next() - uint64(len(payloads)), []wire.Records{records(payloads...)}
 }
 
-// A reader of a mirror gets every record once and in order, wherever it begins, while
-// the mirror is fed, loses touch and jumps, and its ring forgets.
+// A subscriber receives every record once and in order from any start, while the mirror is fed, jumps and evicts.
 func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -79,7 +78,7 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 		}
 		for range 60 {
 			base, fed := add(1 + rng.IntN(6))
-			if rng.IntN(5) == 0 { // it was away and does not know what it missed
+			if rng.IntN(5) == 0 { // the mirror was disconnected and missed records
 				err = s.Jump(log.Next())
 			} else {
 				err = s.Feed(base, 1, fed)
@@ -107,7 +106,7 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 	}
 }
 
-// A mirror that was fed is read from its ring: nobody asks for the history again.
+// Records that were fed are served from the ring without a history read.
 func TestMirrorServesLiveReadersFromItsRing(t *testing.T) {
 	log := newReplicaLog(7)
 	s := openMirror(t, Config{}, log, nil)
@@ -119,14 +118,14 @@ func TestMirrorServesLiveReadersFromItsRing(t *testing.T) {
 	if err := s.Feed(7, 1, []wire.Records{records("a", "b"), records("c")}); err != nil {
 		t.Fatal(err)
 	}
-	got, _ := drain(t, sub) // the log has nothing: it would fail there
+	got, _ := drain(t, sub) // the log is empty, so a history read would fail
 	if diff := cmp.Diff([]event{{Offset: 7, Payload: "a"}, {Offset: 8, Payload: "b"}, {Offset: 9, Payload: "c"}}, got); diff != "" {
 		t.Error(diff)
 	}
 }
 
-// A reader may begin where the records have their end and the mirror is not yet. Until it
-// is there he gets nothing, whoever looks after him, and is not behind.
+// A subscription may start at the source's committed mark, ahead of the mirror. Until the mirror reaches it, neither
+// Next nor Direct returns records, and it has no lag.
 func TestMirrorReadersWaitForTheMark(t *testing.T) {
 	for _, onFull := range []OnFull{DropNew, Block} {
 		s := openMirror(t, Config{Queue: Queue{Entries: 2, OnFull: onFull}}, newReplicaLog(0), nil)
@@ -157,7 +156,7 @@ func TestMirrorReadersWaitForTheMark(t *testing.T) {
 	}
 }
 
-// What was readable is never fed or jumped over again.
+// Feed and Jump reject offsets below the committed mark.
 func TestMirrorNeverGoesBack(t *testing.T) {
 	s := openMirror(t, Config{}, newReplicaLog(5), nil)
 	if err := s.Feed(5, 1, []wire.Records{records("a")}); err != nil {
@@ -174,7 +173,7 @@ func TestMirrorNeverGoesBack(t *testing.T) {
 	}
 }
 
-// A publish goes to where the records are kept, and nowhere else.
+// A mirror passes publishes to its proposer and does not store them.
 func TestMirrorPublishesThroughItsProposer(t *testing.T) {
 	to := &sink{}
 	s := openMirror(t, Config{}, newReplicaLog(0), to)

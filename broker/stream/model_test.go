@@ -10,15 +10,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// model is what a shard must have, kept in the simplest way: one entry an offset.
+// model is the expected content of a shard, with one entry per offset.
 type model struct {
 	t       *testing.T
 	rng     *rand.Rand
 	s       *Shard
-	l       *fakeLog // nil: memory
-	base    uint64   // of records[0]
-	records []string // by offset; hidden: ""
-	sent    int      // payloads, which say their number
+	l       *fakeLog // nil for a memory shard
+	base    uint64   // offset of records[0]
+	records []string // by offset; empty for a control record
+	sent    int      // payloads are numbered
 	readers []*modelReader
 	ids     uint64 // of subscriptions
 }
@@ -32,8 +32,7 @@ func (m *model) hiddenBetween(from, to uint64) bool {
 	return true
 }
 
-// publish hands in one to four batches, now and then a hidden record, and notes
-// what the shard must have taken.
+// publish publishes one to four batches, sometimes with a control record, and updates the model.
 func (m *model) publish() {
 	if m.l != nil {
 		m.l.fail = nil
@@ -61,7 +60,7 @@ func (m *model) publish() {
 	}
 }
 
-// answer takes the answers as they come: in the order of the offsets.
+// answer collects the results, which arrive in offset order.
 func (m *model) answer(c <-chan Result, payloads ...string) {
 	if m.l != nil && !m.l.auto {
 		m.l.commit()
@@ -84,7 +83,7 @@ type modelReader struct {
 	m    *model
 	o    SubscribeOptions
 	sub  *Subscription
-	next uint64 // first offset it has neither got nor been told to be without
+	next uint64 // first offset that was neither delivered nor reported as dropped
 }
 
 func (r *modelReader) subscribe() {
@@ -111,7 +110,7 @@ func (r *modelReader) step() {
 	for range m.rng.IntN(4) {
 		dropped := r.sub.Info().Dropped
 		p, st := r.sub.Next(1+m.rng.IntN(8<<10), 1+m.rng.IntN(32<<10))
-		if m.rng.IntN(4) == 0 { // as after a direct write that QUIC did not take
+		if m.rng.IntN(4) == 0 { // like a direct write that the transport did not accept
 			p, st = r.sub.Next(1+m.rng.IntN(8<<10), 1+m.rng.IntN(32<<10))
 		}
 		jumped := r.sub.Info().Dropped - dropped
@@ -162,12 +161,11 @@ func (r *modelReader) over() {
 	r.subscribe()
 }
 
-// check holds the events of a piece against the model; jumped is how many offsets
-// the subscription says to have dropped before it.
+// check compares the events of a piece with the model. jumped is the number of offsets reported as dropped before it.
 func (r *modelReader) check(events []event, jumped uint64) {
 	m, next := r.m, r.next
 	for i, e := range events {
-		if !r.o.Offsets { // told by their payloads
+		if !r.o.Offsets { // identified by their payloads
 			e.Offset = r.find(next, e.Payload)
 		}
 		switch {
@@ -201,7 +199,7 @@ func (r *modelReader) find(from uint64, payload string) uint64 {
 	return 0
 }
 
-// retain takes old records from the log, as retention does.
+// retain removes old records from the log, as retention does.
 func (m *model) retain() {
 	if m.l == nil || len(m.l.records) == 0 {
 		return
@@ -212,9 +210,8 @@ func (m *model) retain() {
 	m.l.mu.Unlock()
 }
 
-// Whatever publishers, readers, retention and a full disk do: offsets are dense and
-// never used twice, every reader gets each record from its start on once and in
-// order, hidden offsets are reported exactly, and what is not delivered is told.
+// Under random publishes, reads, retention and disk-full errors, offsets are contiguous and never reused. Every
+// subscriber receives each record once and in order, and skipped and dropped offsets are reported exactly.
 func TestShardAgainstAModel(t *testing.T) {
 	seeds := 60
 	if testing.Short() {
@@ -261,7 +258,7 @@ func runModel(t *testing.T, seed uint64) {
 			m.publish()
 		case n == 6 && rng.IntN(3) == 0:
 			m.retain()
-		case n == 7: // resume somewhere else, also inside a batch
+		case n == 7: // resume at another offset, possibly inside a batch
 			r := m.readers[rng.IntN(len(m.readers))]
 			r.sub.Close()
 			r.next = m.base + rng.Uint64N(uint64(len(m.records))+1)
@@ -270,7 +267,7 @@ func runModel(t *testing.T, seed uint64) {
 			m.readers[rng.IntN(len(m.readers))].step()
 		}
 	}
-	for _, r := range m.readers { // everybody comes to the end
+	for _, r := range m.readers { // every subscriber reaches the end
 		for range 100000 {
 			if m.hiddenBetween(r.next, m.s.Mark()) {
 				break

@@ -43,7 +43,7 @@ func TestIdempotentProducer(t *testing.T) {
 		t.Errorf("mark %d, want 74: nothing repeated", s.Mark())
 	}
 
-	// The state comes back from a snapshot and from the log's records.
+	// The state can be rebuilt from a snapshot and from the log's records.
 	live := durableOf(t, s).producers
 	state := live.snapshot()
 	again := newProducers()
@@ -68,8 +68,7 @@ func TestIdempotentProducer(t *testing.T) {
 	}
 }
 
-// A re-sent batch waits for the commit of the first one, and a refused append does
-// not burn its sequence.
+// A retry waits for the commit of the original, and a failed append does not use up its sequence number.
 func TestIdempotentResendWhileInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -105,7 +104,7 @@ func TestIdempotentResendWhileInFlight(t *testing.T) {
 	})
 }
 
-// A re-sent batch that is committed waits for no other.
+// A retry of a committed batch does not wait for other commits.
 func TestIdempotentResendOfACommittedBatch(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)

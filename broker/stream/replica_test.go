@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// sink is a proposer that keeps what it is given until the test applies it.
+// sink is a proposer that collects publishes until the test applies them.
 type sink struct{ got []*Publish }
 
 func (k *sink) Propose(_ *Shard, p *Publish) { k.got = append(k.got, p) }
@@ -38,7 +38,7 @@ func openReplica(t *testing.T, cfg Config, l *fakeLog, st ReplicaState, p Propos
 	return s
 }
 
-// apply applies batches and wants no error.
+// apply applies batches and fails the test on an error.
 func apply(t *testing.T, s *Shard, term uint64, batches ...Batch) []Result {
 	t.Helper()
 	results := make([]Result, len(batches))
@@ -90,7 +90,7 @@ func randomEntries(rng *rand.Rand, n int) (out []entryOf) {
 				b.Records.Bytes = wire.AppendRecord(b.Records.Bytes, fmt.Appendf(nil, "%d.%d.%d", i, j, k))
 				b.Records.Count++
 			}
-			if rng.IntN(3) == 0 { // right, repeated, wrong and unknown ones alike
+			if rng.IntN(3) == 0 { // a mix of valid, duplicate, out-of-sequence and unknown-producer batches
 				b.HasProducer, b.Producer, b.Sequence = true, uint64(rng.IntN(3)), uint64(rng.IntN(8))
 			}
 			e.batches = append(e.batches, b)
@@ -100,9 +100,8 @@ func randomEntries(rng *rand.Rand, n int) (out []entryOf) {
 	return out
 }
 
-// Two replicas that apply the same end the same, also when one of them begins again
-// from an older state over a log that is further, merges other batches into its
-// records, and leads meanwhile.
+// Replicas that apply the same entries end up identical, even if one restarts from an older state with a longer log,
+// merges batches into different frames, and leads at times.
 func TestReplicasEndIdentical(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -121,7 +120,7 @@ func TestReplicasEndIdentical(t *testing.T) {
 				saved = b.State()
 			}
 			if i == crash {
-				// Of the last record that was written a part may be all that there is.
+				// The log may contain only a part of the last record.
 				if n := len(log.records); n > 0 && log.next > saved.Next && rng.IntN(2) == 0 {
 					cutLast(t, log, saved.Next)
 				}
@@ -154,7 +153,7 @@ func TestReplicasEndIdentical(t *testing.T) {
 
 func at0(first uint64) wire.Start { return at(first) }
 
-// cutLast takes the end of the last record of a log away, down to an offset at least.
+// cutLast shortens the last record of a log, but not below a given offset.
 func cutLast(t *testing.T, l *fakeLog, least uint64) {
 	t.Helper()
 	n := len(l.records) - 1
@@ -187,8 +186,7 @@ func wireFlags(t *testing.T, frame []byte) wire.Flags {
 	return h.Flags
 }
 
-// The first record of a term is hidden: it takes an offset, a reader that begins at it
-// gets what follows, and the skip is told.
+// A term starts with a control record, which takes an offset and is reported to subscribers as skipped.
 func TestGenerationStartOfATerm(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	s.Lead()
@@ -211,7 +209,7 @@ func TestGenerationStartOfATerm(t *testing.T) {
 	}
 }
 
-// A log that refuses an entry leaves nothing behind, and the same entry is applied later.
+// A failed append changes nothing, and the same entry can be applied again.
 func TestApplyIsRefusedAndRepeated(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		log := newReplicaLog(0)
@@ -242,8 +240,7 @@ func TestApplyIsRefusedAndRepeated(t *testing.T) {
 	}
 }
 
-// Nobody sees a record before the replicas have agreed on it, and a reader gets records
-// in the order of their offsets.
+// Subscribers receive records only after they are applied, and in offset order.
 func TestNothingIsSeenBeforeItIsAgreedOn(t *testing.T) {
 	k := &sink{}
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, k)
@@ -256,7 +253,7 @@ func TestNothingIsSeenBeforeItIsAgreedOn(t *testing.T) {
 	if len(k.got) != 2 {
 		t.Fatalf("%d publishes were proposed, want 2", len(k.got))
 	}
-	// They are agreed on in the other order.
+	// The publishes commit in reverse order.
 	apply(t, s, 1, Batch{Records: k.got[1].Records}, Batch{Records: k.got[0].Records})
 	want := []event{{Payload: "two"}, {Offset: 1, Payload: "one"}}
 	got, _ := drain(t, sub)
@@ -270,7 +267,7 @@ func TestNothingIsSeenBeforeItIsAgreedOn(t *testing.T) {
 	}
 }
 
-// A sealed shard refuses, and its readers get the rest and the end.
+// A sealed shard rejects writes. Its subscribers receive the remaining records and then end.
 func TestSealedReplica(t *testing.T) {
 	log := newReplicaLog(0)
 	s := openReplica(t, Config{}, log, ReplicaState{}, nil)
@@ -294,8 +291,7 @@ func TestSealedReplica(t *testing.T) {
 	}
 }
 
-// Under Block publishers of a replicated shard wait for a reader's room as others do,
-// what is under way to the replicas included.
+// Under Block, a replica's publishers wait for subscribers, and proposals in flight count as lag.
 func TestReplicaBlocks(t *testing.T) {
 	got := make(chan *Publish, 64)
 	s := openReplica(t, Config{Queue: Queue{Entries: 2, OnFull: Block}}, newReplicaLog(0), ReplicaState{},
@@ -336,7 +332,7 @@ type proposerFunc func(*Shard, *Publish)
 
 func (f proposerFunc) Propose(s *Shard, p *Publish) { f(s, p) }
 
-// Settings change under a shard that goes on.
+// The settings of a running replica can be changed.
 func TestConfigureReplica(t *testing.T) {
 	s := openReplica(t, Config{Queue: Queue{Entries: 10}}, newReplicaLog(0), ReplicaState{}, nil)
 	s.Lead()

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// openSegments opens a durable shard over a real log in dir; close ends both.
+// openSegments opens a durable shard on a real log in dir, and returns a function that closes both.
 func openSegments(t *testing.T, dir string, cfg Config) (s *Shard, closeAll func()) {
 	t.Helper()
 	cfg.Name = Name{"t1", "default", "s"}
@@ -41,8 +41,7 @@ func openSegments(t *testing.T, dir string, cfg Config) (s *Shard, closeAll func
 	}
 }
 
-// Over a real log with small segments and a small ring: publishers at full speed,
-// readers that start anywhere, and everything again after reopening.
+// Subscribers read from any offset of a real log with small segments, during concurrent publishes and after reopening.
 func TestDurableShardOverSegments(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 2))
@@ -98,8 +97,7 @@ func TestProducersSurviveARestart(t *testing.T) {
 	}
 }
 
-// A reader that comes to damage gets everything before it and an end; who comes back
-// to that offset is refused for good, and does not come back for ever.
+// A subscriber receives every record before a corruption and then ends. Resubscribing at that offset is a fatal error.
 func TestDamageIsMetOnce(t *testing.T) {
 	dir := t.TempDir()
 	s, closeAll := openSegments(t, dir, Config{})

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// While a sync is under way, what arrives waits for it and then shares one append.
+// Publishes that arrive during a sync wait for it and then share one append.
 func TestPublishesShareTheNextAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
@@ -71,7 +71,7 @@ func TestFullWriteGroupIsPipelined(t *testing.T) {
 	}
 }
 
-// A refused append fails exactly its publishes; the next ones take its offsets.
+// A failed append fails only its own publishes, and the next ones reuse its offsets.
 func TestARefusedAppendLeavesNothing(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)
@@ -93,8 +93,7 @@ func TestARefusedAppendLeavesNothing(t *testing.T) {
 	}
 }
 
-// A log that fails while it is given a write group still reads it: the write group is not used
-// again before Append has returned.
+// A write group that fails during Append is not recycled until Append returns, because the log is still reading it.
 func TestWriteGroupIsRetainedDuringAppend(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)
@@ -111,8 +110,7 @@ func TestWriteGroupIsRetainedDuringAppend(t *testing.T) {
 	}
 }
 
-// On disk, an event waits for the flush under way and its own, however often
-// events come; nothing counts from the last one.
+// A durable record waits for at most the current flush and its own, whatever the arrival rate.
 func TestNoEventWaitsForTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every, flush = 190 * time.Microsecond, 250 * time.Microsecond
@@ -122,7 +120,7 @@ func TestNoEventWaitsForTheNext(t *testing.T) {
 		var flusher sync.WaitGroup
 		defer flusher.Wait()
 		defer close(stop)
-		flusher.Go(func() { // flushes whenever something is not flushed, as a log does
+		flusher.Go(func() { // flushes whenever records are pending, like a real log
 			for next := uint64(0); ; {
 				select {
 				case <-stop:
@@ -155,7 +153,7 @@ func TestNoEventWaitsForTheNext(t *testing.T) {
 	})
 }
 
-// A lone event is on its way at once; there is no timer to wait for.
+// A single record is written immediately, without a timer.
 func TestALoneEventDoesNotWait(t *testing.T) {
 	s := openShard(t, Config{}, nil)
 	for i := range 10 {
@@ -177,8 +175,7 @@ func idempotent(s *Shard, id, seq uint64, payloads ...string) <-chan Result {
 	return c
 }
 
-// Whatever the schedule, every reader sees start..end with no hole and no
-// repeat, or is told an exact offset to go on at.
+// Under any schedule, a subscriber receives each record from start to end once, or an exact offset at which to resume.
 func TestReadersSeeEveryRecordOnce(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -205,7 +202,7 @@ func TestReadersSeeEveryRecordOnce(t *testing.T) {
 	}
 }
 
-// readTo reads from start to end, resuming where it is told to.
+// readTo reads from start to end, and resubscribes at End.Next.
 func readTo(t *testing.T, s *Shard, id, start, end uint64) {
 	next, wake := start, make(waker, 1)
 	s.Watch(wake)
@@ -255,8 +252,7 @@ func (w waker) Wake() {
 	}
 }
 
-// A memory shard hands out no offset that is not reserved, so that offsets never
-// restart after a crash.
+// A memory shard assigns only reserved offsets, so that offsets are not reused after a crash.
 func TestMemoryOffsetsAreReserved(t *testing.T) {
 	mark, asked, fail := uint64(100), 0, error(nil)
 	s := openShard(t, Config{First: 100, Reserve: func(upTo uint64) (uint64, error) {

@@ -16,11 +16,10 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// asyncLog is a fakeLog that commits from a goroutine of its own, in its own time,
-// is full now and then, and may be poisoned.
+// asyncLog is a fakeLog that commits asynchronously, is sometimes full, and may be poisoned.
 type asyncLog struct {
 	fakeLog
-	rng  *rand.Rand // of the appender
+	rng  *rand.Rand // used by the appending goroutine
 	quit chan struct{}
 	done chan struct{}
 }
@@ -37,7 +36,7 @@ func newAsyncLog(seed uint64, poison bool) *asyncLog {
 				poisoned := errors.Is(l.fail, seglog.ErrPoisoned)
 				l.mu.Unlock()
 				if !poisoned {
-					l.commit() // as a log does when it is closed
+					l.commit() // a real log also does this when it closes
 				}
 				return
 			default:
@@ -86,14 +85,14 @@ func yieldSome(rng *rand.Rand, n int) {
 	}
 }
 
-// stress is one shard with everybody at once.
+// stress is one shard with concurrent publishers and subscribers.
 type stress struct {
 	t    *testing.T
 	seed uint64
 	s    *Shard
 
 	mu   sync.Mutex
-	got  map[uint64]string // what readers were given, by offset
+	got  map[uint64]string // delivered payloads by offset
 	ids  atomic.Uint64
 	acks []*stressPublish
 }
@@ -105,7 +104,7 @@ type stressPublish struct {
 	result  Result
 }
 
-// publisher hands in batches until it has enough or the shard is closed.
+// publisher publishes batches until it has sent enough or the shard is closed.
 func (x *stress) publisher(n uint64) {
 	rng := rand.New(rand.NewPCG(x.seed, 100+n))
 	burst := 1 + rng.IntN(60)
@@ -142,7 +141,7 @@ func (x *stress) publisher(n uint64) {
 	}
 }
 
-// reader follows the shard until it is closed, leaves and comes back on the way.
+// reader follows the shard until it is closed, and resubscribes at times.
 func (x *stress) reader(n uint64) {
 	rng := rand.New(rand.NewPCG(x.seed, 200+n))
 	wake := make(waker, 1)
@@ -215,9 +214,8 @@ func (x *stress) read(rng *rand.Rand, sub *Subscription, wake waker, next uint64
 	return next, false
 }
 
-// Everybody at once, with tiny rings and queues, until the shard is closed in the
-// middle: every publish is answered exactly once, no offset is given twice, and
-// readers see at each offset what its publisher was told is there.
+// With tiny rings and queues and a concurrent Close, every publish completes exactly once, no offset is assigned twice,
+// and subscribers receive each record at its acknowledged offset.
 func TestShardUnderStress(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range 12 {
@@ -253,7 +251,7 @@ func runStress(t *testing.T, seed uint64, kind int) {
 	for n := range uint64(6) {
 		all.Go(func() { x.reader(n) })
 	}
-	all.Go(func() { // an operator
+	all.Go(func() { // an administrator
 		rng := rand.New(rand.NewPCG(seed, 3))
 		for range 100 {
 			yieldSome(rng, 100)

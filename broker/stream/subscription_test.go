@@ -49,7 +49,7 @@ func TestReadsHistoryThenLive(t *testing.T) {
 	}
 }
 
-// What people are told a subscription is at, to identify slow subscribers.
+// The reported state identifies slow subscribers.
 func TestStates(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s := openShard(t, Config{TailBytes: 1, Now: func() time.Time { return now }}, &fakeLog{auto: true})
@@ -80,7 +80,7 @@ func TestStates(t *testing.T) {
 	}
 	want(Waiting)
 
-	// One that is over is blocked while its notice does not go out.
+	// A lagged subscription is Blocked while the write of its notice stalls.
 	mustPublish(t, s, "x")
 	p, _ = sub.Next(1, 1)
 	for range s.cfg.Queue.Entries + 2 {
@@ -127,7 +127,7 @@ func TestResumeInsideABatch(t *testing.T) {
 	}
 }
 
-// Both ends of the log refuse with what they have.
+// An offset beyond either end of the log is rejected with the nearest available offset.
 func TestCursorOutsideTheLog(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)
@@ -157,7 +157,7 @@ func TestCursorOutsideTheLog(t *testing.T) {
 	}
 }
 
-// Hidden records take an offset, are never delivered, and are reported.
+// Control records take an offset, are never delivered, and are reported as skipped.
 func TestHiddenRecords(t *testing.T) {
 	hide := func(t *testing.T, s *Shard) {
 		t.Helper()
@@ -206,8 +206,7 @@ func TestHiddenRecords(t *testing.T) {
 	}
 }
 
-// Hidden records before the first event of a memory stream, and between chunks
-// that are evicted, are no loss.
+// Control records before a memory shard's first event, or between evicted chunks, do not count as lost records.
 func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 	big := string(make([]byte, 100<<10))
 	hide := func(s *Shard) { s.StartGeneration([]byte("g"), func(Result) {}) }
@@ -237,7 +236,7 @@ func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 		mustPublish(t, s, big)
 		drain(t, sub)
 		hide(s)
-		mustPublish(t, s, "b") // evicts the chunk that the reader stands at the end of
+		mustPublish(t, s, "b") // evicts the chunk at whose end the cursor is
 		got, st := drain(t, sub)
 		if d := cmp.Diff([]event{{2, "b", 1}}, got); d != "" || st != Idle {
 			t.Errorf("status %v, end %+v, events (-want +got):\n%s", st, sub.End(), d)
@@ -248,7 +247,7 @@ func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 	})
 }
 
-// A log that was written by a cluster already has hidden records when it opens.
+// A log that a cluster wrote already contains control records when it opens.
 func TestOpensALogWithHiddenRecords(t *testing.T) {
 	old := &fakeLog{auto: true}
 	first, err := Open(Config{}, func(h Hooks) (Log, error) { old.hooks = h; return old, nil })
@@ -278,7 +277,7 @@ func TestOpensALogWithHiddenRecords(t *testing.T) {
 	}
 }
 
-// A reader of history whose segment went is told, never moved.
+// A subscription whose segment was removed ends. It does not skip ahead.
 func TestRetentionTakesWhatAReaderNeeds(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{TailBytes: 1}, l)
@@ -298,14 +297,14 @@ func TestRetentionTakesWhatAReaderNeeds(t *testing.T) {
 	}
 }
 
-// What a reader needed to read history or to convert it is not kept while it waits.
+// An idle subscription releases its history and conversion buffers.
 func TestAnIdleReaderHoldsNoBuffers(t *testing.T) {
 	old := &fakeLog{auto: true}
 	first := openShard(t, Config{}, old)
 	for range 10 {
 		mustPublish(t, first, string(make([]byte, 100<<10)))
 	}
-	s := openShard(t, Config{}, old) // nothing is in its ring
+	s := openShard(t, Config{}, old) // its ring is empty
 	o := SubscribeOptions{ID: 1, Start: earliest}
 	sub := subscribe(t, s, o)
 	if got, st := drain(t, sub); len(got) != 10 || st != Idle {
@@ -316,8 +315,8 @@ func TestAnIdleReaderHoldsNoBuffers(t *testing.T) {
 	}
 }
 
-// What a commit shows before it has moved the mark is not delivered yet: a client
-// that resumed behind it at once would be told that it is in the future.
+// Frames that a commit has exposed are not delivered until the mark moves. Otherwise a client that resumed after them
+// could receive an in_future error.
 func TestReadersStopAtTheMark(t *testing.T) {
 	for name, hidden := range map[string]uint64{"same chunk": 0, "behind a hidden record": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -333,7 +332,7 @@ func TestReadersStopAtTheMark(t *testing.T) {
 				publish(s, "b")
 			}
 			for _, c := range s.queue.inFlight {
-				for _, f := range c.frames { // the committer is on its way
+				for _, f := range c.frames { // simulate a commit in progress
 					s.tail.expose(f.chunk, f.upTo, f.entries)
 				}
 			}

@@ -13,7 +13,7 @@ type countingWaker struct{ n atomic.Int64 }
 
 func (w *countingWaker) Wake() { w.n.Add(1) }
 
-// A lost wake-up costs one poll interval; a shard that does not move costs nothing.
+// A lost wake-up costs one poll interval, and an idle shard causes no wake-ups.
 func TestPollIsTheSecondChance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{PollInterval: 5 * time.Second}, nil)
@@ -29,7 +29,7 @@ func TestPollIsTheSecondChance(t *testing.T) {
 		if n := w.n.Load(); n != 1 {
 			t.Fatalf("%d wake-ups for a commit, want 1", n)
 		}
-		time.Sleep(6 * time.Second) // the commit's own wake-up was lost, say
+		time.Sleep(6 * time.Second) // simulate a lost wake-up
 		synctest.Wait()
 		if n := w.n.Load(); n != 2 {
 			t.Errorf("%d wake-ups after a poll interval, want one more", n)
@@ -42,7 +42,7 @@ func TestPollIsTheSecondChance(t *testing.T) {
 	})
 }
 
-// markWaker notes the mark of each of its wake-ups.
+// markWaker records the committed mark at each wake-up.
 type markWaker struct {
 	s    *Shard
 	seen []uint64
@@ -50,7 +50,7 @@ type markWaker struct {
 
 func (w *markWaker) Wake() { w.seen = append(w.seen, w.s.Mark()) }
 
-// Who is woken finds the mark moved: who looks before it is woken again.
+// The committed mark advances before the wake-up, so a watcher cannot miss it.
 func TestTheMarkMovesBeforeTheWakeUp(t *testing.T) {
 	s := openShard(t, Config{}, &fakeLog{auto: true})
 	w := &markWaker{s: s}
