@@ -16,7 +16,7 @@ import (
 )
 
 // Clients receive upstream's errors, except those that concern the relay itself.
-func TestRefusals(t *testing.T) {
+func TestClientErrors(t *testing.T) {
 	unknown := &client.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}
 	for name, of := range map[string]struct {
 		from error

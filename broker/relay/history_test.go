@@ -94,7 +94,7 @@ func TestPageAsksForMemory(t *testing.T) {
 
 // A history reader reports a removed offset as too old. Any other upstream error asks the subscriber to resubscribe,
 // and none is reported as corruption.
-func TestWhatReadersOfHistoryAreTold(t *testing.T) {
+func TestHistoryReadErrors(t *testing.T) {
 	var r historyReader
 	old, ok := errors.AsType[*seglog.TooOldError](r.readError(&client.CursorError{Reason: wire.CursorTooOld, Requested: 3, Available: 8}))
 	if !ok || old.Requested != 3 || old.Oldest != 8 {

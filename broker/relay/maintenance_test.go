@@ -2,7 +2,7 @@ package relay
 
 import "testing"
 
-func TestLevel(t *testing.T) {
+func TestFairShare(t *testing.T) {
 	for _, of := range []struct {
 		sizes []int64
 		total int64

@@ -11,7 +11,7 @@ import (
 )
 
 // PublishWait counts from when each publish was queued, so the waits of queued publishes do not add up.
-func TestBlockedPublishesWaitSideBySide(t *testing.T) {
+func TestBlockedPublishesTimeOutTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const wait = 10 * time.Second
 		s := openShard(t, Config{Queue: Queue{Entries: 1, OnFull: Block}, PublishWait: wait, BlockTimeout: time.Hour}, nil)
@@ -64,7 +64,7 @@ func TestBlockDoesNotEndAReaderForASlowLog(t *testing.T) {
 }
 
 // A subscriber that timed out but then caught up blocks publishers again, so its lag stays limited.
-func TestAReaderThatCaughtUpBlocksAgain(t *testing.T) {
+func TestCaughtUpSubscriberBlocksAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
 		s := openShard(t, Config{Queue: Queue{Entries: 2, OnFull: Block}, BlockTimeout: 30 * time.Second, PublishWait: 40 * time.Second}, l)

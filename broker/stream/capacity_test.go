@@ -23,7 +23,7 @@ func sized(n int) string {
 }
 
 // A full shard rejects the publishes that do not fit, accepts those that do, and evicts nothing.
-func TestAFullShardRefuses(t *testing.T) {
+func TestFullShardRejectsPublishes(t *testing.T) {
 	for name, l := range map[string]*fakeLog{"memory": nil, "log": {auto: true}} {
 		t.Run(name, func(t *testing.T) {
 			// The ring's own limit is too small for these records.
@@ -58,7 +58,7 @@ func TestAFullShardRefuses(t *testing.T) {
 }
 
 // Writes in flight count against the limit, and a write group is accepted in part.
-func TestRoomIsTakenInFlight(t *testing.T) {
+func TestWritesInFlightCountTowardMaxBytes(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{MaxBytes: 1000}, l)
 	first := publish(s, sized(500))
@@ -79,7 +79,7 @@ func TestRoomIsTakenInFlight(t *testing.T) {
 }
 
 // A rejected batch does not use up its sequence number, and a full shard still acknowledges duplicates.
-func TestAFullShardKnowsItsProducers(t *testing.T) {
+func TestFullShardDeduplicates(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{MaxBytes: 1000}, l)
 	if r := <-idempotent(s, 7, 0, sized(990)); r.Err != nil {
@@ -104,7 +104,7 @@ func TestAFullShardKnowsItsProducers(t *testing.T) {
 }
 
 // Expire is called only when a write does not fit. A generation-start record is exempt from the limit.
-func TestExpiryMakesRoom(t *testing.T) {
+func TestExpiryFreesCapacity(t *testing.T) {
 	l := &fakeLog{auto: true}
 	asked, old := 0, false
 	s := openShard(t, Config{MaxBytes: 1000, Expire: func() {

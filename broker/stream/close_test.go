@@ -11,7 +11,7 @@ import (
 )
 
 // When Close times out, it fails the queued publishes and starts no further writes.
-func TestCloseOutOfTimeAnswersWhatWaits(t *testing.T) {
+func TestCloseTimeoutFailsQueuedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
 		s, err := Open(Config{}, func(h Hooks) (Log, error) { l.hooks = h; return l, nil })
@@ -45,7 +45,7 @@ func TestCloseOutOfTimeAnswersWhatWaits(t *testing.T) {
 }
 
 // Close also returns if its deadline passes while it waits for a commit.
-func TestCloseWaitsForACommitAsLongAsItMay(t *testing.T) {
+func TestCloseWaitsForCommitUntilDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &fakeLog{}
 		s, err := Open(Config{}, func(h Hooks) (Log, error) { l.hooks = h; return l, nil })

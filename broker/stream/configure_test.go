@@ -92,7 +92,7 @@ func TestMirrorReadsExpiredRecordsFromHistory(t *testing.T) {
 		log := newReplicaLog(0)
 		s := openMirror(t, Config{MaxAge: time.Minute}, log, nil)
 		sub := subscribe(t, s, offered(1))
-		base, _ := keep(t, log, false, "history")
+		base, _ := writeSource(t, log, false, "history")
 		if err := s.Feed(base, time.Now().UnixMicro(), []wire.Records{records("ring")}); err != nil {
 			t.Fatal(err)
 		}

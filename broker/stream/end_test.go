@@ -33,7 +33,7 @@ func TestDeletedStreamDeliversTheRest(t *testing.T) {
 }
 
 // An administrator may end a subscription at any time, even before its feeder runs.
-func TestStopBesideOnStop(t *testing.T) {
+func TestStopRacesWithOnStop(t *testing.T) {
 	s := openShard(t, Config{}, nil)
 	for range 100 {
 		sub := subscribe(t, s, offered(1))

@@ -16,14 +16,14 @@ import (
 )
 
 // acknowledgements records the result of each publish, by payload.
-type told struct {
+type acknowledgements struct {
 	mu      sync.Mutex
 	offsets map[string]uint64
 	unknown map[string]bool
 	refused map[string]bool
 }
 
-func (a *told) publish(t *testing.T, s *Shard, payload string, done func()) {
+func (a *acknowledgements) publish(t *testing.T, s *Shard, payload string, done func()) {
 	s.Publish(&Publish{Records: records(payload), Done: func(r Result) {
 		defer done()
 		a.mu.Lock()
@@ -46,7 +46,7 @@ func (a *told) publish(t *testing.T, s *Shard, payload string, done func()) {
 
 // Publish results on a full or failing disk match the reopened log. Acknowledged records are at their offsets, rejected
 // ones are absent, and only those with an unknown outcome may be either.
-func TestWhatPublishersAreToldIsTrue(t *testing.T) {
+func TestPublishResultsMatchReopenedLog(t *testing.T) {
 	first := testkit.Seed(t)
 	for i := range uint64(40) {
 		if !t.Run("", func(t *testing.T) { runFaults(t, first+i) }) {
@@ -74,7 +74,7 @@ func runFaults(t *testing.T, seed uint64) {
 		return s, log
 	}
 	s, log := open()
-	a := &told{offsets: map[string]uint64{}, unknown: map[string]bool{}, refused: map[string]bool{}}
+	a := &acknowledgements{offsets: map[string]uint64{}, unknown: map[string]bool{}, refused: map[string]bool{}}
 	var all sync.WaitGroup
 	for i := range 200 {
 		switch rng.IntN(60) {

@@ -69,7 +69,7 @@ func TestDropNewJumpsForOldClients(t *testing.T) {
 }
 
 // The byte limit applies even below the entry limit.
-func TestBoundInBytes(t *testing.T) {
+func TestLagLimitInBytes(t *testing.T) {
 	s := openShard(t, Config{Queue: Queue{Entries: 1000, Bytes: 64 << 10}}, &fakeLog{auto: true})
 	sub := subscribe(t, s, offered(1))
 	big := string(make([]byte, 10<<10))

@@ -11,7 +11,7 @@ import (
 )
 
 // A follower rejects subscriptions. A leader accepts them at its committed mark.
-func TestOnlyALeaderTakesReaders(t *testing.T) {
+func TestOnlyLeaderAcceptsSubscriptions(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	refused := func(when string) {
 		t.Helper()
@@ -42,7 +42,7 @@ func TestOnlyALeaderTakesReaders(t *testing.T) {
 
 // In a leadership transfer, a live subscriber receives the committed records and is then redirected. A subscriber that
 // reads history is redirected immediately.
-func TestHandOverDeliversWhatIsCommitted(t *testing.T) {
+func TestLeadershipTransferDeliversCommittedRecords(t *testing.T) {
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, nil)
 	s.Lead()
 	apply(t, s, 1, batch("0"))

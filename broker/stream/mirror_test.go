@@ -30,7 +30,7 @@ func openMirror(t *testing.T, cfg Config, l *fakeLog, p Proposer) *Shard {
 
 // writeSource appends records to a mirror's source, optionally after a control record, and returns the arguments for
 // Feed.
-func keep(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (base uint64, fed []wire.Records) {
+func writeSource(t *testing.T, l *fakeLog, hidden bool, payloads ...string) (base uint64, fed []wire.Records) {
 	t.Helper()
 	whole := openReplica(t, Config{}, l, ReplicaState{First: l.Next(), Next: l.Next(), Oldest: l.Next(), Term: 1}, nil)
 	if hidden {
@@ -53,7 +53,7 @@ func TestMirrorLosesAndRepeatsNothing(t *testing.T) {
 			for i := range payloads {
 				payloads[i] = fmt.Sprintf("%d.%d", len(want), i)
 			}
-			base, fed = keep(t, log, rng.IntN(2) == 0, payloads...)
+			base, fed = writeSource(t, log, rng.IntN(2) == 0, payloads...)
 			for i, p := range payloads {
 				want[base+uint64(i)] = p
 			}

@@ -210,7 +210,7 @@ func TestGenerationStartOfATerm(t *testing.T) {
 }
 
 // A failed append changes nothing, and the same entry can be applied again.
-func TestApplyIsRefusedAndRepeated(t *testing.T) {
+func TestFailedApplyCanBeRepeated(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		log := newReplicaLog(0)
 		s := openReplica(t, Config{}, log, ReplicaState{}, nil)
@@ -241,7 +241,7 @@ func TestApplyIsRefusedAndRepeated(t *testing.T) {
 }
 
 // Subscribers receive records only after they are applied, and in offset order.
-func TestNothingIsSeenBeforeItIsAgreedOn(t *testing.T) {
+func TestUncommittedRecordsAreNotDelivered(t *testing.T) {
 	k := &sink{}
 	s := openReplica(t, Config{}, newReplicaLog(0), ReplicaState{}, k)
 	s.Lead()

@@ -98,7 +98,7 @@ func TestProducersSurviveARestart(t *testing.T) {
 }
 
 // A subscriber receives every record before a corruption and then ends. Resubscribing at that offset is a fatal error.
-func TestDamageIsMetOnce(t *testing.T) {
+func TestResubscribingAtCorruptionIsFatal(t *testing.T) {
 	dir := t.TempDir()
 	s, closeAll := openSegments(t, dir, Config{})
 	for range 40 {

@@ -72,7 +72,7 @@ func TestFullWriteGroupIsPipelined(t *testing.T) {
 }
 
 // A failed append fails only its own publishes, and the next ones reuse its offsets.
-func TestARefusedAppendLeavesNothing(t *testing.T) {
+func TestFailedAppendIsRolledBack(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{}, l)
 	sub := subscribe(t, s, offered(1))

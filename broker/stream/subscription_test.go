@@ -158,7 +158,7 @@ func TestCursorOutsideTheLog(t *testing.T) {
 }
 
 // Control records take an offset, are never delivered, and are reported as skipped.
-func TestHiddenRecords(t *testing.T) {
+func TestControlRecords(t *testing.T) {
 	hide := func(t *testing.T, s *Shard) {
 		t.Helper()
 		c := make(chan Result, 1)
@@ -207,7 +207,7 @@ func TestHiddenRecords(t *testing.T) {
 }
 
 // Control records before a memory shard's first event, or between evicted chunks, do not count as lost records.
-func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
+func TestControlRecordsAtTheEdgesOfTheRing(t *testing.T) {
 	big := string(make([]byte, 100<<10))
 	hide := func(s *Shard) { s.StartGeneration([]byte("g"), func(Result) {}) }
 	t.Run("before the first event", func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestHiddenRecordsAtTheEdgesOfTheRing(t *testing.T) {
 }
 
 // A log that a cluster wrote already contains control records when it opens.
-func TestOpensALogWithHiddenRecords(t *testing.T) {
+func TestOpensLogWithControlRecords(t *testing.T) {
 	old := &fakeLog{auto: true}
 	first, err := Open(Config{}, func(h Hooks) (Log, error) { old.hooks = h; return old, nil })
 	if err != nil {
@@ -278,7 +278,7 @@ func TestOpensALogWithHiddenRecords(t *testing.T) {
 }
 
 // A subscription whose segment was removed ends. It does not skip ahead.
-func TestRetentionTakesWhatAReaderNeeds(t *testing.T) {
+func TestRetentionEndsSlowSubscription(t *testing.T) {
 	l := &fakeLog{auto: true}
 	s := openShard(t, Config{TailBytes: 1}, l)
 	for range 20 {

@@ -14,7 +14,7 @@ type countingWaker struct{ n atomic.Int64 }
 func (w *countingWaker) Wake() { w.n.Add(1) }
 
 // A lost wake-up costs one poll interval, and an idle shard causes no wake-ups.
-func TestPollIsTheSecondChance(t *testing.T) {
+func TestPollRecoversLostWakeUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := openShard(t, Config{PollInterval: 5 * time.Second}, nil)
 		w := new(countingWaker)
