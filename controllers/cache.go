@@ -27,14 +27,14 @@ func Scheme() (*runtime.Scheme, error) {
 	return scheme, nil
 }
 
-// appName is what pods are labelled with that desired.Selector selects.
+// appName is the value of the name label that desired.Selector matches.
 const appName = "felix"
 
-// ManagerCache says what the manager keeps in memory: what is in the given namespaces (none given: in all), and of the
-// kinds that others have too only what is the operator's. Everything else is read from the API server when it is needed.
+// ManagerCache returns the options of the manager's informer cache, limited to namespaces if there are any. For built-in
+// kinds, the cache stores only objects with the operator's labels. Other objects are read from the API server on demand.
 func ManagerCache(namespaces []string) cache.Options {
 	made := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelManagedBy: desired.FieldManager})}
-	// Pods and claims have the labels of the StatefulSet's selector, which do not say who manages them.
+	// Pods and PVCs carry the StatefulSet's selector labels, which do not include the managed-by label.
 	ours := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelName: appName})}
 	options := cache.Options{
 		ByObject: map[client.Object]cache.ByObject{
@@ -53,14 +53,14 @@ func ManagerCache(namespaces []string) cache.Options {
 	return options
 }
 
-// granted are the Secrets that people let FelixStreams use, by a label. They are kept apart from the operator's own: the
-// cache of a manager has one selector for a kind. No other Secret is ever in the operator's memory.
+// postgresSecretCache caches the Secrets that users have labelled for use by FelixStreams. It is separate from the
+// manager's cache, which supports only one selector per kind. The operator caches no other user Secrets.
 type granted struct{ cache.Cache }
 
-// GetCache has the manager start it with its own cache, before anything that reads it.
+// GetCache lets the manager start this cache together with its own, before any controller reads from it.
 func (g granted) GetCache() cache.Cache { return g.Cache }
 
-// grantedCache says what is kept of them: what is in the given namespaces; none given: in all.
+// postgresSecretCacheOptions selects the labelled Secrets in namespaces, or in all namespaces if there are none.
 func grantedCache(namespaces []string) cache.Options {
 	options := cache.Options{ByObject: map[client.Object]cache.ByObject{
 		&corev1.Secret{}: {Label: labels.SelectorFromSet(labels.Set{v1alpha1.LabelPostgres: "true"})},

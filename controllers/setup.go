@@ -20,36 +20,34 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// Config is what the controllers need to know. The zero value works.
+// Config configures the controllers. The zero value is valid.
 type Config struct {
-	// Clock is what the time is read from. Nil: the machine's.
+	// Clock provides the current time. Defaults to the system clock.
 	Clock clock.PassiveClock
-	// PollInterval is how often the brokers of a FelixBroker are asked how they are, when nothing else happens.
-	// 0: 5 s.
+	// PollInterval is the interval between status polls of an idle FelixBroker's brokers. Defaults to 5s.
 	PollInterval time.Duration
-	// StreamPollInterval is how often they are asked for their streams. 0: 30 s.
+	// StreamPollInterval is the interval between polls of the brokers' streams. Defaults to 30s.
 	StreamPollInterval time.Duration
-	// RotationHold is how long each state of the rotation of a certificate authority lasts at least.
-	// 0: pki.DefaultHold.
+	// RotationHold is the minimum duration of each CA rotation phase. Defaults to pki.DefaultHold.
 	RotationHold time.Duration
-	// Workers is how many FelixBrokers, and how many FelixStreams, are looked at at a time. 0: 8.
+	// Workers is the number of concurrent reconciles per controller. Defaults to 8.
 	Workers int
-	// Namespace is where the operator itself runs: the brokers' admin lets in who comes from there. Empty: it does not
-	// run in the cluster.
+	// Namespace is the operator's own namespace, from which the brokers' admin API accepts connections. It is empty if the
+	// operator runs outside the Kubernetes cluster.
 	Namespace string
-	// Namespaces are those that the manager's cache was made with. None: all.
+	// Namespaces must match the argument of ManagerCache. Empty means all namespaces.
 	Namespaces []string
-	// Dialer finds brokers. Nil: real ones, at the names of their pods.
+	// Dialer connects to brokers. Defaults to a dialer that uses the pods' DNS names.
 	Dialer fleet.Dialer
 	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.
 	ClusterDomain string
 	// PodMonitorLabels are added to the brokers' PodMonitors.
 	PodMonitorLabels map[string]string
-	// Registry shows the metrics. Nil: that of the manager's metrics server.
+	// Registry registers the controllers' metrics. Defaults to the registry of the manager's metrics server.
 	Registry prometheus.Registerer
 }
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var problems []error
 	if c.PollInterval < 0 || c.StreamPollInterval < 0 || c.RotationHold < 0 {
@@ -61,7 +59,7 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Setup registers the controllers with the manager, which must have been made with Scheme and ManagerCache.
+// Setup registers the controllers with the manager, which must have been created with Scheme and ManagerCache.
 func Setup(mgr ctrl.Manager, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("set up controllers: %w", err)
@@ -120,7 +118,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 	return felixstream.SetupCaches(mgr, streams, cmp.Or(cfg.Namespaces...))
 }
 
-// secretsFor gives the manager a cache of the Secrets that people let FelixStreams use.
+// addPostgresSecretCache creates a postgresSecretCache and adds it to the manager.
 func secretsFor(mgr ctrl.Manager, namespaces []string) (cache.Cache, error) {
 	options := grantedCache(namespaces)
 	options.Scheme, options.Mapper, options.HTTPClient = mgr.GetScheme(), mgr.GetRESTMapper(), mgr.GetHTTPClient()

@@ -7,19 +7,19 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Plan is what to do now.
+// Plan is the result of one planning step.
 type Plan struct {
-	// Replicas is what the StatefulSet is to have from now on. It differs from what it has only if Actions hold a
-	// SetReplicas.
+	// Replicas is the replica count to apply to the StatefulSet. It differs from the current count only if Actions contains
+	// a SetReplicas.
 	Replicas int32
-	// Actions are done in this order. The first that fails ends it; then, and afterwards in any case, everything is
-	// observed anew. Each can be done again.
+	// Actions are idempotent and run in order until one fails. The caller then observes the cluster again, whether or not
+	// an action failed.
 	Actions []Action
-	// Waits are what is under way, also because of Actions, and what that waits for. The first of a condition is the
-	// most important one. Empty: all is as it should be.
+	// Waits describe operations in progress, including those that Actions start, and their obstacles. The first Wait for
+	// each condition is the most important. Waits is empty if the cluster has converged.
 	Waits []Wait
-	// Look is when to observe again at the latest, because nothing may tell of the change that is waited for. 0: the
-	// usual time.
+	// Look is the maximum delay before the next observation, because the awaited change may trigger no watch event. Zero
+	// means the normal poll interval.
 	Look time.Duration
 	// InSync reports that any one pod may be evicted.
 	InSync bool
@@ -29,93 +29,92 @@ type Plan struct {
 	Pinned bool
 	// Drained lists the pods that may be evicted although InSync is false, because a user has drained their brokers.
 	Drained []string
-	// Memory is for the next Observed.
+	// Memory must be passed back in the next Observed.
 	Memory Memory
 }
 
-// Wait is something that is not as it should be yet, and why.
+// Wait explains one way in which the cluster has not converged yet.
 type Wait struct {
-	// Condition is the type of the condition that it belongs to, Reason the reason: constants of api/v1alpha1.
+	// Condition is the condition type and Reason the condition reason. Both are constants from api/v1alpha1.
 	Condition, Reason string
-	// Message tells a person.
+	// Message is the human-readable explanation.
 	Message string
-	// Stopped says that it does not go on by itself: a person has to do something, or something outside has to change.
+	// Stopped reports that progress requires user intervention or an external change.
 	Stopped bool
 }
 
-// Action is one thing to do: one of the types of this file.
+// Action is one step for the caller to execute. All implementations are in this file.
 type Action interface {
 	fmt.Stringer
 	action()
 }
 
-// SetReplicas sets spec.replicas of the StatefulSet, which is made if there is none. Why is empty when it is made for
-// the first time.
+// SetReplicas sets spec.replicas of the StatefulSet, creating the StatefulSet if necessary. Why is empty for the initial
+// creation.
 type SetReplicas struct {
 	From, To int32
 	Why      string
 }
 
-// DeletePod deletes the pod with this UID; another one of the name stays. That it is gone already is a success.
+// DeletePod deletes the pod with this UID, never a replacement with the same name. It succeeds if the pod no longer exists.
 type DeletePod struct {
 	Pod, UID string
 	Why      string
 }
 
-// TransferLeaders has other brokers lead what a broker leads. Group 0 is the metadata group, and comes last. What
-// cannot be handed over is left where it is: a broker that is stopped hands over by itself, only less gently.
+// TransferLeaders moves group leaderships off a broker. The metadata group (group 0) comes last. Transfers are best effort,
+// because a broker also transfers its leaderships at shutdown, although with more disruption.
 type TransferLeaders struct {
-	Node, Pod, UID string // the UID is the pod's
+	Node, Pod, UID string // UID identifies the pod
 	Transfers      []Transfer
 }
 
-// Transfer is one leadership and who is to have it.
+// Transfer names a group and its next leader.
 type Transfer struct {
 	Group uint32
 	To    string
 }
 
-// Drain has a broker give away everything that it holds.
+// Drain moves all leaderships, replicas and shards off a broker.
 type Drain struct{ Node, Pod string }
 
-// Undrain has a broker take part again.
+// Undrain returns a draining or drained broker to service.
 type Undrain struct{ Node, Pod string }
 
-// RemoveBroker takes a broker out of the cluster: it holds nothing, and its pod is gone. It is never forced.
+// RemoveBroker removes a drained broker from the cluster after its pod is deleted. Removal is never forced.
 type RemoveBroker struct{ Node, Pod string }
 
-// SetQuorum changes how many brokers hold each group, and how many vote in the metadata group; 0 leaves one as it is.
+// SetQuorum changes the replication factor and the number of metadata voters. Zero leaves a value unchanged.
 type SetQuorum struct {
 	Replicas, Voters int32
 }
 
-// Balance has leaders go where they belong.
+// Balance moves group leaderships to their preferred leaders.
 type Balance struct{}
 
-// ResizeClaim raises what a claim asks for.
+// ResizeClaim increases the storage request of a PVC.
 type ResizeClaim struct {
 	Claim, UID string
 	To         resource.Quantity
 }
 
-// MarkClaim notes on a claim, by AnnotationDrained, that its broker has given everything away, or that this is no
-// longer so. Only claims with the mark are ever deleted for having no broker.
+// MarkClaim sets or clears AnnotationDrained on a PVC. A scale-down deletes only PVCs with that annotation.
 type MarkClaim struct {
 	Claim, UID string
 	Drained    bool
 }
 
-// AnnotationDrained is the annotation of a claim that says that the broker that had it was drained before it left. Its value is "true".
+// AnnotationDrained has the value "true" on a PVC whose broker was drained before its pod was removed.
 const AnnotationDrained = "felix.dev/drained"
 
-// DeleteClaim deletes the claim with this UID.
+// DeleteClaim deletes the PVC with this UID.
 type DeleteClaim struct {
 	Claim, UID string
 	Why        string
 }
 
-// RecreateStatefulSet deletes the StatefulSet and orphans its pods; the next pass makes it again, with a claim template
-// that cannot be changed in place.
+// RecreateStatefulSet deletes the StatefulSet and orphans its pods. The next reconcile recreates it, which is the only way
+// to change its volume claim template.
 type RecreateStatefulSet struct{ Why string }
 
 func (SetReplicas) action()         {}

@@ -10,8 +10,8 @@ import (
 // balanceInterval is the minimum time between leader balancing requests.
 const balanceInterval = time.Minute
 
-// balance has leaders go where they belong, when they are piled up somewhere and nothing else is going on. Brokers do so
-// by themselves, only more gently; after a roll it is wanted sooner.
+// balance requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also
+// balance automatically, but too gradually after a rolling update.
 func (v *view) balance() verdict {
 	if _, bad := v.unsettled(); bad || !v.lopsided() || v.Now.Sub(v.Memory.Balanced) < balanceInterval {
 		return verdict{}
@@ -19,8 +19,8 @@ func (v *view) balance() verdict {
 	return verdict{actions: []Action{Balance{}}}
 }
 
-// lopsided says that brokers lead numbers of groups that differ by more than one, and that a group could be led by who
-// should: else asking would change nothing, and would be done again and again.
+// leadersUnbalanced reports whether the brokers' leader counts differ by more than one and some group can move to its
+// preferred leader. Without the second condition, a request that changes nothing would be repeated forever.
 func (v *view) lopsided() bool {
 	least, most := -1, 0
 	for i := range v.Cluster.Brokers {

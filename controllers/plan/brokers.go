@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// BrokerOf returns the broker that a pod runs, or nil. It goes by the address at which the others reach the broker, and
-// only if that says nothing by its node id: what a broker calls itself need not have the pod's ordinal in it.
+// BrokerOf returns the broker that runs in a pod, or nil. It matches by advertised address and falls back to the node ID,
+// because a node ID need not contain the pod's ordinal.
 func BrokerOf(c *admin.ClusterStatus, pod string) *admin.ClusterBroker {
 	if c == nil {
 		return nil
@@ -28,7 +28,7 @@ func BrokerOf(c *admin.ClusterStatus, pod string) *admin.ClusterBroker {
 	return found
 }
 
-// podOf is the pod of a StatefulSet that a broker is in; empty: none of its.
+// podOf returns the name of b's pod in the StatefulSet named set, or "" if b runs elsewhere.
 func podOf(b *admin.ClusterBroker, set string) string {
 	for _, address := range []string{b.Peer, b.Client} {
 		host, _, err := net.SplitHostPort(address)
@@ -46,7 +46,7 @@ func podOf(b *admin.ClusterBroker, set string) string {
 	return ""
 }
 
-// splitPod takes a pod's name apart.
+// splitPodName splits a pod name into the StatefulSet name and the ordinal.
 func splitPod(pod string) (set string, ordinal int32, ok bool) {
 	i := strings.LastIndexByte(pod, '-')
 	if i <= 0 {

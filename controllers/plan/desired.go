@@ -8,14 +8,14 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Desired is what is wanted, of a spec and with its defaults.
+// Desired is the desired state, derived from a FelixBroker spec with defaults applied.
 type Desired struct {
 	Replicas int32
-	// ReplicationFactor is how many brokers are to hold each group, Voters how many are to vote in the metadata group.
+	// ReplicationFactor is the number of replicas per group. Voters is the number of voters in the metadata group.
 	ReplicationFactor, Voters int32
-	// StorageSize is nil for brokers that keep everything in memory.
+	// StorageSize is nil if the brokers have no volumes.
 	StorageSize *resource.Quantity
-	// DeleteScaled says that the claim of a broker that has left goes too.
+	// DeleteScaled reports whether a scale-down deletes the PVCs of removed brokers.
 	DeleteScaled     bool
 	Update           v1alpha1.UpdateType
 	PerBrokerTimeout time.Duration
@@ -24,10 +24,10 @@ type Desired struct {
 	Survivor string
 }
 
-// defaultTimeout is spec.updateStrategy.perBrokerTimeout where it is absent.
+// defaultTimeout is the default of spec.updateStrategy.perBrokerTimeout.
 const defaultTimeout = 15 * time.Minute
 
-// DesiredOf is what a spec wants.
+// DesiredOf returns the desired state of b.
 func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 	d := Desired{
 		Replicas: b.Replicas(), ReplicationFactor: b.ReplicationFactor(), Voters: b.Voters(),
@@ -50,5 +50,5 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 	return d
 }
 
-// floor is the fewest brokers that can hold what is wanted.
+// minReplicas returns the number of brokers that the replication factor and the voter count require.
 func (d Desired) floor() int32 { return max(d.ReplicationFactor, d.Voters, 1) }

@@ -1,24 +1,23 @@
-// Package plan decides the operator's next actions on a broker cluster. [Next] compares the [Observed] and [Desired]
-// states and returns a [Plan] of actions to execute and conditions to wait for. [NextRelays] does the same for relay
-// pools.
+// Package plan decides the operator's next actions on a broker cluster. [Next] compares the [Observed] and [Desired] states
+// and returns a [Plan] of actions to execute and conditions to wait for. [NextRelays] does the same for relay pools.
 //
-// The package performs no I/O and starts no goroutines. Its only state is the timers in [Memory], which the caller
-// passes back. An operator that restarts between any two actions resumes the operation with those timers reset.
+// The package performs no I/O and starts no goroutines. Its only state is the timers in [Memory], which the caller passes
+// back. An operator that restarts between any two actions resumes the operation with those timers reset.
 //
 // # Planners, in order
 //
-//   - grow adds all missing pods at once, regardless of other operations.
+//   - scaleUp adds all missing pods at once, regardless of other operations.
 //   - undrain returns brokers to service when a scale-down is cancelled.
-//   - restore replaces a PVC whose volume is lost.
-//   - abandon removes a surplus pod that cannot run and never joined the cluster.
-//   - leavers removes scaled-down brokers from the cluster and, if configured, deletes their PVCs.
+//   - replaceLostVolume replaces a PVC whose volume is lost.
+//   - revertScaleUp removes a surplus pod that cannot run and never joined the cluster.
+//   - finishScaleDown removes scaled-down brokers from the cluster and, if configured, deletes their PVCs.
 //   - roll replaces outdated pods one at a time.
-//   - quorum changes the replication factor and the number of metadata voters.
-//   - shrink drains and removes one pod at a time.
+//   - changeQuorum changes the replication factor and the number of metadata voters.
+//   - scaleDown drains and removes one pod at a time.
 //   - balance moves leadership to the preferred leaders.
 //
-// The first planner that disrupts a broker, or is waiting to, ends the sequence, so only one disruptive operation runs
-// at a time. Hibernation replaces the whole sequence. Volume expansion is always planned, after all other actions.
+// The first planner that disrupts a broker, or is waiting to, ends the sequence, so only one disruptive operation runs at a
+// time. Hibernation replaces the whole sequence. Volume expansion is always planned, after all other actions.
 //
 // # Invariants
 //
@@ -29,8 +28,8 @@
 //   - A rolling update halts at the first updated pod that does not recover or cannot read a shard.
 //   - A scale-down lowers the replica count by one after each drain. Missing pods never lower the count.
 //   - A broker is removed from the cluster only after it is drained and its pod is deleted. Removal is never forced.
-//   - A PVC is deleted only if its broker was drained and removed, or if its volume is lost and held no last copy of
-//     any data.
+//   - A PVC is deleted only if its broker was drained and removed, or if its volume is lost and held no last copy of any
+//     data.
 //   - The planner never forces a new quorum. Without quorum, it replaces only pods that cannot run.
 //   - Every [Wait] has a reason from api/v1alpha1 and a message that does not depend on the current time.
 package plan

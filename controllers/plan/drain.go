@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// shrink goes one step towards fewer pods. Only the broker of the highest ordinal ever leaves: it gives away what it
-// holds, and only when it holds nothing its pod goes.
+// scaleDown plans one step of a scale-down. It drains the broker with the highest ordinal, and removes that broker's pod
+// only after the drain has finished.
 func (v *view) shrink() verdict {
 	have := v.replicas()
 	if have <= v.want.Replicas {
@@ -26,7 +26,7 @@ func (v *view) shrink() verdict {
 		return waiting(w)
 	}
 	if !v.left() {
-		return verdict{busy: true} // leavers say whom that waits for
+		return verdict{busy: true} // finishScaleDown reports the wait
 	}
 	last := have - 1
 	p, b := v.pods[last], v.brokers[last]
@@ -44,16 +44,16 @@ func (v *view) shrink() verdict {
 		return waiting(w, toGo, w.about(v1alpha1.ConditionScaleSafe))
 	}
 	if p != nil && !p.Terminating.IsZero() {
-		return waiting(v.terminating(p), toGo) // what comes back is drained still
+		return waiting(v.terminating(p), toGo) // the replacement pod's broker will still be drained
 	}
 	return v.stepDown(last, toGo, "broker "+b.Node+" is drained")
 }
 
-// stepDown takes the last pod away.
+// removeLastPod lowers the replica count by one, and first marks the pod's PVC if it is to be deleted.
 func (v *view) stepDown(last int32, toGo Wait, why string) verdict {
 	r := verdict{waits: []Wait{toGo}, busy: true}
-	// Of a pod that has no broker of this cluster nothing was given away: what is in its claim may be of another cluster,
-	// and is somebody's to look at. Only one without a volume holds nothing.
+	// A pod without a broker of this cluster was never drained. Its PVC may contain another cluster's data and is left for
+	// the user to inspect, unless it is unbound.
 	c := v.claim(last)
 	empty := c != nil && (v.brokers[last] != nil || c.Capacity.IsZero())
 	if empty && v.want.DeleteScaled && !c.Drained && !c.Terminating {
@@ -63,9 +63,9 @@ func (v *view) stepDown(last int32, toGo Wait, why string) verdict {
 	return r
 }
 
-// abandon takes back a scale-up that cannot work: the last pod cannot run, and has no broker of the cluster. It comes
-// before a roll, which would wait for that pod. If the newest template may be to blame the pod stays, as what keeps the
-// roll from trying that template on brokers that work.
+// revertScaleUp removes a surplus last pod that cannot run and is not a cluster member. It precedes roll, which would wait
+// for that pod. If the newest template may have caused the failure, the pod is kept, because it stops roll from applying
+// that template to healthy brokers.
 func (v *view) abandon() verdict {
 	last := v.replicas() - 1
 	if v.replicas() <= v.want.Replicas || v.tooFew() || len(v.strangers) > 0 || !v.left() || v.brokers[last] != nil {
@@ -83,7 +83,7 @@ func (v *view) abandon() verdict {
 	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods", last+1, v.want.Replicas), "the last pod cannot run and is not a cluster member")
 }
 
-// shrinkStranger is shrink where it is not known which broker the last pod runs: it may not have joined yet, or never.
+// scaleDownUnmatched continues scaleDown if no broker matches the last pod, which may still be joining the cluster.
 func (v *view) shrinkStranger(last int32, p *Pod) verdict {
 	name := v.podName(last)
 	if len(v.strangers) > 0 {
@@ -100,8 +100,8 @@ func (v *view) shrinkStranger(last int32, p *Pod) verdict {
 	return v.stepDown(last, waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods", last+1, v.want.Replicas), "the last pod is not a cluster member")
 }
 
-// stillHolds says what keeps a broker from leaving; nothing: it may. What the broker's own numbers say is checked
-// against the groups: they may be of different moments.
+// drainRemainder describes the roles and data that b still has, or returns "" if b is drained. It checks both the broker's
+// counters and the group memberships, because they may have been sampled at different times.
 func (v *view) stillHolds(b *admin.ClusterBroker) string {
 	var what []string
 	if b.Holds() {

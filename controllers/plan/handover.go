@@ -12,12 +12,12 @@ import (
 // transfers leadership at shutdown, and a failing transfer must not block a rolling update.
 const transferTimeout = 20 * time.Second
 
-// transferForgotten is when that is forgotten, of a pod that was not stopped then all the same: the next time is another
-// matter.
+// transferExpiry is how long the transfer timer of a pod that was not stopped is kept. A later restart of the pod then
+// starts with a new transferTimeout.
 const transferForgotten = 5 * time.Minute
 
-// handOver has others lead what the broker of a pod leads; false: there is nothing to hand over, nobody to take it, or
-// it has been tried for long enough.
+// transferLeaders returns the action that moves b's leaderships to other brokers. It returns false if b leads no group, no
+// successor is eligible or transferTimeout has expired.
 func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 	if since, ok := v.Memory.Transferred[p.UID]; ok && v.Now.Sub(since) > transferTimeout {
 		return nil, false
@@ -37,13 +37,13 @@ func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 			a.Transfers = append(a.Transfers, Transfer{Group: g.Group, To: to})
 		}
 	}
-	// The metadata group last: its leader is the one who answers for all the others.
+	// Transfer the metadata group last, because its leader reports the status of all other groups.
 	slices.SortStableFunc(a.Transfers, func(x, y Transfer) int { return cmp.Compare(y.Group, x.Group) })
 	return a, len(a.Transfers) > 0
 }
 
-// heir returns the caught-up voter that should lead a group instead of a broker. It prefers a broker without a clock
-// problem, then one that will not be restarted, then the one that leads the fewest groups.
+// successor returns the caught-up voter that should lead g instead of from. It prefers a broker without a clock problem,
+// then one that will not be restarted, then the one that leads the fewest groups.
 func (v *view) heir(g *admin.ClusterGroup, from string, led map[string]int) (string, bool) {
 	var fit []string
 	for i := range g.Members {
@@ -62,14 +62,14 @@ func (v *view) heir(g *admin.ClusterGroup, from string, led map[string]int) (str
 	}), true
 }
 
-// stays says that a node is up, takes part, and is in a pod that runs.
+// inService reports whether a broker is up, is not draining, and runs in a ready pod that is not terminating.
 func (v *view) stays(node string) bool {
 	i := slices.IndexFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node })
 	p := v.podOfNode(node)
 	return i >= 0 && v.Cluster.Brokers[i].Up && !v.Cluster.Brokers[i].Draining && p != nil && p.Ready && p.Terminating.IsZero()
 }
 
-// restarts is 1 for a node that is still to be restarted.
+// restartRank returns 1 for a broker that still has to be restarted, and otherwise 0.
 func (v *view) restarts(node string) int {
 	if p := v.podOfNode(node); p != nil && p.Revision == v.StatefulSet.UpdateRevision {
 		return 0

@@ -10,11 +10,11 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// unsettled is why not every pod is there, ready and in sync, apart from those with the given ordinals; false: all are.
-// What does not recover is told before what only takes its time.
+// syncProblem returns the most serious reason why the cluster is not fully in sync, ignoring the pods with the given
+// ordinals. It returns false if all other pods exist, are ready and are in sync.
 func (v *view) unsettled(apart ...int32) (Wait, bool) {
 	if w, ok := v.governed(); !ok {
-		// Which pod it is that does not come back says more than that nobody answers.
+		// Naming the failed pod is more useful than reporting that the cluster is unavailable.
 		if of, bad := v.worst(apart); bad {
 			return of, true
 		}
@@ -39,7 +39,7 @@ func (v *view) unsettled(apart ...int32) (Wait, bool) {
 			}
 			continue
 		}
-		// One that is to leave, and has nothing, is missed by nobody.
+		// A scaled-down broker without a pod is a problem only if it is not drained yet.
 		if ok && ordinal >= v.replicas() && !slices.Contains(apart, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
 			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, of), true
 		}
@@ -47,7 +47,7 @@ func (v *view) unsettled(apart ...int32) (Wait, bool) {
 	return Wait{}, false
 }
 
-// votesAlone reports whether the only voter of g is in one of the given pods. No other broker can lead such a group.
+// soleVoterIn reports whether the only voter of g is in one of the given pods. No other broker can lead such a group.
 func (v *view) votesAlone(g *admin.ClusterGroup, ordinals []int32) bool {
 	if _, voters := votersUp(g); voters != 1 {
 		return false
@@ -58,7 +58,7 @@ func (v *view) votesAlone(g *admin.ClusterGroup, ordinals []int32) bool {
 	})
 }
 
-// worst is what is the matter with the pods, apart from some.
+// worstPodProblem returns the most serious problem of any pod whose ordinal is not in except.
 func (v *view) worst(apart []int32) (Wait, bool) {
 	var found Wait
 	rank := 0
@@ -87,7 +87,7 @@ func rankOf(w Wait) int {
 	return 1
 }
 
-// trouble is what is the matter with the pod of an ordinal and with its broker; false: nothing.
+// podProblem returns the problem of the pod with an ordinal or of its broker, or false if both are healthy.
 func (v *view) trouble(ordinal int32) (Wait, bool) {
 	p := v.pods[ordinal]
 	name := v.podName(ordinal)
@@ -111,7 +111,7 @@ func (v *view) trouble(ordinal int32) (Wait, bool) {
 	return waitFor(v.comingReason(), "pod %s: %s", name, why), true
 }
 
-// comingReason is the reason for a pod that is on its way.
+// startingReason returns the condition reason for a pod that is starting.
 func (v *view) comingReason() string {
 	if v.ClusterID == "" && v.Cluster == nil {
 		return v1alpha1.ReasonCreating
@@ -119,8 +119,8 @@ func (v *view) comingReason() string {
 	return v1alpha1.ReasonWaitingForSync
 }
 
-// lacks says what a pod that runs still lacks; nothing if it is in sync. Without an answer of any broker only the
-// pod's own readiness is known.
+// unhealthyReason explains why a running pod is not in sync, or returns "" if it is. If no broker is reachable, only the
+// pod's readiness is considered.
 func (v *view) lacks(p *Pod) string {
 	b := v.brokers[p.Ordinal]
 	switch {
@@ -165,10 +165,10 @@ func (v *view) working(p *Pod) bool {
 	return !bad && v.healthy(p)
 }
 
-// late says that a pod has taken longer to come back than it may.
+// timedOut reports whether a pod has been unhealthy for longer than PerBrokerTimeout.
 func (v *view) late(p *Pod) bool { return v.Now.Sub(v.awaySince(p)) > v.want.PerBrokerTimeout }
 
-// awaySince is since when a pod is known not to be what it should be; Now: it is, or it was not known before.
+// unhealthySince returns when a pod was first seen unready or out of sync, or v.Now if no such time is recorded.
 func (v *view) awaySince(p *Pod) time.Time {
 	if !p.Ready {
 		return p.Since
@@ -179,11 +179,11 @@ func (v *view) awaySince(p *Pod) time.Time {
 	return v.Now
 }
 
-// slowToGo is how long after it should have been killed a pod is still thought to be on its way out.
+// terminationSlack is how long a pod may outlive its grace period before it is reported as stuck.
 const slowToGo = time.Minute
 
-// terminating is what is said of a pod that was asked to go. It is never forced: only a person can know that nothing
-// of it runs any more on a machine that does not answer.
+// podTerminatingWait returns the Wait for a terminating pod. The operator never force-deletes a pod, because only a user
+// can confirm that its containers have stopped on an unreachable node.
 func (v *view) terminating(p *Pod) Wait {
 	if v.Now.Sub(p.Terminating) <= slowToGo {
 		return waitFor(v1alpha1.ReasonTerminating, "pod %s is shutting down", p.Name)
@@ -195,17 +195,17 @@ func (v *view) terminating(p *Pod) Wait {
 	return stopped(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, clockTime(p.Terminating), where)
 }
 
-// healthy says that a pod is there, ready and in sync.
+// healthy reports whether a pod is ready and in sync.
 func (v *view) healthy(p *Pod) bool {
 	_, bad := v.trouble(p.Ordinal)
 	return !bad
 }
 
-// clockTime is a time that does not change as time goes by: a message that did would be written at each pass.
+// formatTime formats t as an absolute time. A relative time would change the status message in every reconcile.
 func clockTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC on January 2") }
 
-// withoutMajority lists the groups that would have no majority without a node. A group that is meant to have one
-// member goes away with that, whenever it is: excuse leaves those out.
+// withoutMajority returns the groups that would lose their majority without node. If exemptSingle is set, it omits groups
+// configured with one replica, which are unavailable during any restart of that replica.
 func withoutMajority(c *admin.ClusterStatus, node string, excuse bool) []uint32 {
 	var lost []uint32
 	for i := range c.Groups {

@@ -5,9 +5,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// hibernate stops all brokers, the one that leads the metadata group last: first everything but the pod of ordinal 0,
-// which leads by then if it can, and when the others are gone that one. They stay members, and are woken all at once
-// by grow.
+// hibernate stops all brokers, the metadata leader last. It transfers metadata leadership to pod 0 if possible, stops the
+// other pods, and then stops pod 0. The brokers remain cluster members, and scaleUp restarts them all at once.
 func (v *view) hibernate() verdict {
 	have := v.replicas()
 	if have == 0 {
@@ -38,7 +37,7 @@ func (v *view) hibernate() verdict {
 	return r
 }
 
-// stopping waits for the pods from an ordinal on to be gone.
+// awaitTermination waits until no pod with an ordinal of at least from exists.
 func (v *view) stopping(from int32) verdict {
 	beyond := v.beyond(from)
 	if len(beyond) == 0 {
@@ -55,8 +54,8 @@ func (v *view) stopping(from int32) verdict {
 	return waiting(w)
 }
 
-// leadFromFirst has the broker of ordinal 0 lead the metadata group, if it can and does not. If it cannot, brokers are
-// stopped all the same: somebody else leads until he is stopped too.
+// transferMetadataToFirst returns the action that transfers metadata leadership to the broker in pod 0. It returns false if
+// that broker already leads or cannot lead, in which case hibernation proceeds without a transfer.
 func (v *view) leadFromFirst() (Action, bool) {
 	if _, ok := v.governed(); !ok {
 		return nil, false
@@ -79,7 +78,7 @@ func (v *view) leadFromFirst() (Action, bool) {
 	return nil, false
 }
 
-// fitMember says that a node could lead a group now.
+// canLead reports whether node is currently eligible to lead g.
 func fitMember(g *admin.ClusterGroup, node string) bool {
 	for i := range g.Members {
 		if m := &g.Members[i]; m.Node == node {

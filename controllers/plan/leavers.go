@@ -6,12 +6,11 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// leavers finishes what a step down has begun: the broker whose pod is gone is taken out of the cluster, and then its
-// claim goes, if claims of those that leave are to go. A broker is not removed before its pod is gone: it would join
-// again by itself.
+// finishScaleDown removes a broker from the cluster after its pod is deleted, and then deletes its PVC if DeleteScaled is
+// set. A broker that was removed while its pod still ran would rejoin automatically.
 func (v *view) leavers() verdict {
 	if _, ok := v.governed(); !ok {
-		return verdict{} // the planners after this one say so
+		return verdict{} // later planners report the problem
 	}
 	var r verdict
 	if beyond := v.beyond(v.replicas()); len(beyond) > 0 {
@@ -22,11 +21,11 @@ func (v *view) leavers() verdict {
 		b := v.brokers[ordinal]
 		switch {
 		case !b.Draining && !b.Holds():
-			r.do(Drain{Node: b.Node, Pod: v.podName(ordinal)}) // so that it is given nothing
+			r.do(Drain{Node: b.Node, Pod: v.podName(ordinal)}) // prevents new assignments to the broker
 		case b.Draining && v.stillHolds(b) == "":
 			r.do(RemoveBroker{Node: b.Node, Pod: v.podName(ordinal)})
 		default:
-			continue // replicas are raised for it
+			continue // scaleUp restores its pod
 		}
 		r.busy = true
 		r.say(waitFor(v1alpha1.ReasonScalingDown, "removing scaled-down broker %s from the cluster", b.Node))
@@ -44,7 +43,7 @@ func (v *view) leavers() verdict {
 	return r
 }
 
-// leaving is what is said of a pod that is beyond the replicas.
+// surplusPodWait returns the Wait for a pod whose ordinal is outside the replica count.
 func (v *view) leaving(ordinal int32) Wait {
 	if p := v.pods[ordinal]; !p.Terminating.IsZero() {
 		return v.terminating(p)
@@ -52,10 +51,10 @@ func (v *view) leaving(ordinal int32) Wait {
 	return waitFor(v1alpha1.ReasonScalingDown, "waiting for pod %s to terminate", v.podName(ordinal))
 }
 
-// left says that nothing is left to do for those that have left.
+// scaleDownFinished reports whether no pod or cluster member remains outside the replica count.
 func (v *view) left() bool { return len(v.beyond(v.replicas())) == 0 && len(v.gone()) == 0 }
 
-// beyond are the ordinals of the pods from the given one on, in order.
+// podsFrom returns, in ascending order, the ordinals of existing pods that are at least from.
 func (v *view) beyond(from int32) []int32 {
 	var beyond []int32
 	for ordinal := range v.pods {
@@ -67,7 +66,8 @@ func (v *view) beyond(from int32) []int32 {
 	return beyond
 }
 
-// gone are the ordinals of brokers whose pods are beyond the replicas, and not there, the highest first.
+// scaledDownMembers returns, in descending order, the ordinals of cluster members that are outside the replica count and
+// have no pod.
 func (v *view) gone() []int32 {
 	var gone []int32
 	for ordinal := range v.brokers {

@@ -9,9 +9,8 @@ import (
 // lostVolumeGrace is how long a pod waits for a lost volume, because a node may register again under the same name.
 const lostVolumeGrace = time.Minute
 
-// restore replaces a claim whose volume is gone for good, with its pod, which would else wait for it for ever. It does
-// so for one at a time, and only if nothing is lost by it: every group has its majority without this broker, and no
-// shard is only there.
+// replaceLostVolume deletes a PVC whose volume is permanently lost, and the pod that would wait for it forever. It replaces
+// one PVC at a time, and only if every group has a majority without the broker and no shard is stored only there.
 func (v *view) restore() verdict {
 	for _, ordinal := range v.ordinals() {
 		c, p := v.claim(ordinal), v.pods[ordinal]

@@ -8,83 +8,83 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Observed is what there is. It is read anew for each decision, the pods before the cluster's status: a status that is
-// older than the pods could call a broker in sync that has been restarted since.
+// Observed is the observed state. The caller reads it again for each decision, and must read the pods before the cluster
+// status. An older status could report a broker as in sync although it has restarted since.
 type Observed struct {
 	Now time.Time
-	// Name is the StatefulSet's name, whether it is there or not.
+	// Name is the StatefulSet's name. It is set even if the StatefulSet does not exist.
 	Name string
 	// StatefulSet is nil when there is none.
 	StatefulSet *StatefulSet
-	// Pods are those of the StatefulSet, also those that are on their way out.
+	// Pods lists the StatefulSet's pods, including terminating ones.
 	Pods []Pod
-	// Claims are those of the StatefulSet's template, also of pods that are no more.
+	// Claims lists the PVCs created from the StatefulSet's template, including those of deleted pods.
 	Claims []Claim
 	// Missing lists the PVCs of stopped brokers that no longer exist.
 	Missing []MissingClaim
-	// Cluster is what the brokers say. Nil: none of them answers.
+	// Cluster is the status that the brokers report, or nil if no broker is reachable.
 	Cluster *admin.ClusterStatus
-	// ClusterID is that of status.clusterID: empty until a cluster was formed.
+	// ClusterID is status.clusterID, which is empty until the cluster has bootstrapped.
 	ClusterID string
-	// Memory is that of the last Plan; zero: there was none.
+	// Memory comes from the previous Plan, and is zero if there was none.
 	Memory Memory
 }
 
-// StatefulSet is the one that the pods come from.
+// StatefulSet is the observed state of the brokers' StatefulSet.
 type StatefulSet struct {
-	// Replicas is its spec's.
+	// Replicas is spec.replicas.
 	Replicas int32
-	// UpdateRevision is the revision of its newest template, or the one before while Synced is false.
+	// UpdateRevision is the revision of the newest pod template. It may be stale while Synced is false.
 	UpdateRevision string
-	// Synced says that its controller has seen its newest generation.
+	// Synced reports that the StatefulSet controller has observed the latest generation.
 	Synced bool
-	// ClaimSize is the storage that its claim template asks for; nil: it has none.
+	// ClaimSize is the storage request of the volume claim template, or nil if there is no template.
 	ClaimSize *resource.Quantity
 }
 
-// Pod is one pod. PodOf makes it of a real one.
+// Pod is the observed state of one pod. See PodOf.
 type Pod struct {
 	Name string
-	// UID is what the pod may be deleted by: never the one that has taken its name since.
+	// UID is the precondition for deleting the pod, which protects a replacement with the same name.
 	UID     string
 	Ordinal int32
-	// Revision is that of the template that it was made of.
+	// Revision identifies the template from which the pod was created.
 	Revision string
 	Created  time.Time
 	Ready    bool
-	// Since is when Ready last changed, and Created if it never did.
+	// Since is the time of the last change of Ready, or Created if Ready has never changed.
 	Since time.Time
-	// Stuck says why it cannot run, as it is, unless something outside of it changes; empty: it can, or it has only
-	// just failed for the first time.
+	// Stuck explains why the pod cannot run without an external change. It is empty if the pod can run or has only just
+	// started to fail.
 	Stuck string
-	// Unplaced says that there is no node for it.
+	// Unplaced reports that the pod is unschedulable.
 	Unplaced bool
-	// Terminating is when it is to be gone at the latest, if it was asked to go; zero: it was not.
+	// Terminating is the end of the pod's deletion grace period, or zero if the pod is not being deleted.
 	Terminating time.Time
-	// Host is the machine that it is on.
+	// Host is the name of the pod's Kubernetes node.
 	Host string
 }
 
-// Claim is one persistent volume claim.
+// Claim is the observed state of one PVC.
 type Claim struct {
 	Name    string
 	UID     string
 	Ordinal int32
-	// Requested is what its spec asks for, Capacity what the volume has; zero: it is not bound.
+	// Requested is the storage request. Capacity is the size of the volume, or zero if the PVC is unbound.
 	Requested, Capacity resource.Quantity
-	// Expandable says whether its storage class lets it grow.
+	// Expandable reports whether the StorageClass allows volume expansion.
 	Expandable bool
-	// Problem is why the last resize failed, or what it waits for; empty: nothing is known to be wrong.
+	// Problem explains why the last resize failed or why the PVC is pending. It is empty if no problem is known.
 	Problem string
-	// Lost says why its volume is gone for good ("it is on node n3, which is no more"); empty: it is not.
+	// Lost explains why the volume is permanently lost, such as a deleted node. It is empty if the volume exists.
 	Lost string
-	// Terminating says that it goes when its pod does.
+	// Terminating reports that the PVC was deleted and will disappear when its pod stops.
 	Terminating bool
 	// Volume is the name of the bound PersistentVolume, or "".
 	Volume string
 	// Retained reports that the volume of a terminating PVC is known to have the reclaim policy Retain.
 	Retained bool
-	// Drained says that MarkClaim has marked it: its broker had given everything away.
+	// Drained reports that the PVC has AnnotationDrained.
 	Drained bool
 }
 
@@ -98,12 +98,11 @@ type MissingClaim struct {
 	Retained bool
 }
 
-// Memory is what one pass leaves to the next. It may be forgotten at any time: only patience depends on it, which begins
-// anew then.
+// Memory carries timers from one reconcile to the next. It may be discarded at any time, which only resets the timers.
 type Memory struct {
-	// Transferred is when leaderships of the broker in a pod were first asked to go elsewhere, Lagging since when the
-	// broker in a ready pod is known not to be in sync; by the pods' UIDs.
+	// Both maps are keyed by pod UID. Transferred records the first leadership transfer away from the pod's broker. Lagging
+	// records when the broker of a ready pod was first seen out of sync.
 	Transferred, Lagging map[string]time.Time
-	// Balanced is when leaders were last asked to go where they belong.
+	// Balanced is the time of the last leader balancing request.
 	Balanced time.Time
 }

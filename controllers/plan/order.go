@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// order sorts pods by when they are to be restarted: those that do not work, those that do not vote, those that vote,
-// those that lead, the fewest groups first, and the one that leads the metadata group last. Among equals the highest
-// ordinal comes first, as people are used to.
+// restartOrder sorts pods by restartPriority, then by the number of groups they lead, fewest first. Ties are broken by
+// descending ordinal, as in a standard StatefulSet rollout.
 func (v *view) order(pods []*Pod) []*Pod {
 	sorted := slices.Clone(pods)
 	slices.SortStableFunc(sorted, func(a, b *Pod) int {
@@ -17,7 +16,7 @@ func (v *view) order(pods []*Pod) []*Pod {
 	return sorted
 }
 
-// Turns in a roll.
+// Restart priorities in a rolling update. Lower values restart first.
 const (
 	turnBroken = iota
 	turnUnreadable
@@ -53,7 +52,7 @@ func (v *view) leads(p *Pod) int {
 	return 0
 }
 
-// podNames lists pods for a person.
+// podNames returns a comma-separated list of the pods' names.
 func podNames(pods []*Pod) string {
 	names := make([]string, len(pods))
 	for i, p := range pods {

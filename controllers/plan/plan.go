@@ -7,15 +7,14 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// How soon to observe again: nothing tells of what changes inside the brokers.
+// Requeue delays. Changes inside the brokers trigger no watch events, so the operator has to poll.
 const (
-	lookSoon = time.Second     // something was done
-	lookOn   = 2 * time.Second // something is under way
+	lookSoon = time.Second     // the plan has actions
+	lookOn   = 2 * time.Second // an operation is in progress
 )
 
-// Next decides what is to be done now. Planners are asked in the order in which what they do must not wait for what the
-// next ones do; one that disrupts brokers, or is about to, ends that. As long as the spec says Paused there is nothing to
-// be done, and Replicas is 0 if there is no StatefulSet.
+// Next returns the plan that moves the cluster from o towards d. Planners are ordered so that none has to wait for a later
+// one. A paused cluster gets no actions, and its Replicas is 0 if there is no StatefulSet.
 func Next(o Observed, d Desired) Plan {
 	v := look(o, d)
 	var p Plan
@@ -43,8 +42,8 @@ func Next(o Observed, d Desired) Plan {
 	return p
 }
 
-// decide asks planners, until one is busy. Storage grows whatever they say, but the StatefulSet is only made again when
-// nothing else is done.
+// decide runs planners until one returns an exclusive decision. It always plans volume expansion, but recreates the
+// StatefulSet only if there is no other action.
 func (v *view) decide(planners ...func() verdict) Plan {
 	p := Plan{Replicas: v.replicas()}
 	for _, planner := range planners {
@@ -60,7 +59,7 @@ func (v *view) decide(planners ...func() verdict) Plan {
 			p.Replicas = set.To
 		}
 	}
-	// Last, since what fails ends a pass: a claim that cannot grow must not keep a broker from being repaired.
+	// Storage comes last because a failed action ends the reconcile. A PVC that cannot expand must not block a repair.
 	r := v.storage()
 	p.Waits = append(p.Waits, r.waits...)
 	for _, a := range r.actions {
@@ -81,7 +80,7 @@ func lookAgain(p Plan) time.Duration {
 	return 0
 }
 
-// remember is the memory after a plan.
+// nextMemory returns the timers to carry over to the reconcile after p.
 func (v *view) remember(p Plan) Memory {
 	m := Memory{Balanced: v.Memory.Balanced}
 	keep := func(into *map[string]time.Time, of map[string]time.Time, uid string, begins bool) {

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// PodOf is a pod as planners look at it; false: it is none of a StatefulSet's.
+// PodOf converts a Kubernetes pod. It returns false if the name does not end in a StatefulSet ordinal.
 func PodOf(pod *corev1.Pod) (Pod, bool) {
 	_, ordinal, ok := splitPod(pod.Name)
 	if !ok {
@@ -52,7 +52,7 @@ func PodOf(pod *corev1.Pod) (Pod, bool) {
 	return p, true
 }
 
-// stuckReasons are those for which a container waits that do not pass by themselves.
+// stuckReasons lists the container waiting reasons that do not resolve automatically.
 var stuckReasons = []string{
 	crashLoop, "ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError",
 	"CreateContainerConfigError", "CreateContainerError", "RunContainerError", "PreStartHookError", "PostStartHookError",
@@ -60,8 +60,8 @@ var stuckReasons = []string{
 
 const crashLoop = "CrashLoopBackOff"
 
-// A container that ends soon after each start crash-loops, also while it happens to run: from the restarts on of which
-// there are this many, if the last run was shorter than that.
+// A container counts as crash-looping, even while it is running, if it has restarted at least crashLoopRestarts times and
+// its last run was shorter than crashLoopRun.
 const (
 	crashLoopRestarts = 3
 	crashLoopRun      = time.Minute
@@ -78,7 +78,7 @@ func stuckContainer(c *corev1.ContainerStatus) string {
 	return ""
 }
 
-// lastWords is what a container that ended has left.
+// terminationMessage returns a terminated container's message or exit code, or "" if t is nil.
 func lastWords(t *corev1.ContainerStateTerminated) string {
 	if t == nil {
 		return ""
@@ -92,7 +92,7 @@ func withDetail(text string) string {
 		return ""
 	}
 	if runes := []rune(text); len(runes) > most {
-		text = string(runes[len(runes)-most:]) // the end says why
+		text = string(runes[len(runes)-most:]) // the cause is usually at the end
 	}
 	return ": " + text
 }

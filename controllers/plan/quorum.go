@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// quorum brings how many brokers hold each group, and how many vote, to what is wanted. More need brokers that are there
-// already, so a scale-up comes first; fewer come before brokers are taken away.
+// changeQuorum applies the desired replication factor and number of metadata voters. An increase waits for a scale-up to
+// provide enough brokers. A decrease precedes the scale-down.
 func (v *view) quorum() verdict {
 	if _, ok := v.governed(); !ok {
 		return verdict{}
@@ -19,7 +19,7 @@ func (v *view) quorum() verdict {
 	if has > 0 && want > 0 && has != want {
 		set.Replicas = want
 	}
-	if votes > 0 && wantVotes > votes { // they may only grow
+	if votes > 0 && wantVotes > votes { // the voter count can only increase
 		set.Voters = wantVotes
 	}
 	if set == (SetQuorum{}) {
@@ -44,7 +44,8 @@ func (v *view) quorum() verdict {
 	}
 }
 
-// surplus finds a group with a voter that it is not to have. Those of brokers that are drained are the drain's.
+// groupWithSurplusVoter returns a group that has a voter outside its target set. It ignores voters on draining brokers,
+// which the drain removes.
 func (v *view) surplus() (uint32, bool) {
 	for i := range v.Cluster.Groups {
 		g := &v.Cluster.Groups[i]
@@ -61,7 +62,7 @@ func (v *view) drains(node string) bool {
 	return slices.ContainsFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 
-// active is how many brokers are up, in sync and staying.
+// activeBrokers returns the number of brokers that are up, in sync and not draining.
 func (v *view) active() int32 {
 	var n int32
 	for i := range v.Cluster.Brokers {

@@ -7,10 +7,10 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// NextRelays decides what is to be done now about a pool of relays. They hold nothing: whichever is asked to go sends its
-// clients to the others and does, so that all that there is to decide is how many there are, and which one is next.
+// NextRelays returns the plan for a relay pool. Relays are stateless and redirect their clients at shutdown, so the plan
+// decides only the replica count and the next pod to restart.
 func NextRelays(o Observed, d Desired) Plan {
-	// What each of them says is of no matter here: it is ready, or it is not.
+	// Relays are judged by pod readiness alone.
 	o.Cluster, o.Claims = nil, nil
 	v := look(o, d)
 	n := d.Replicas
@@ -32,14 +32,14 @@ func NextRelays(o Observed, d Desired) Plan {
 	default:
 		p = v.decide(func() verdict { return v.poolSize(n) }, v.poolRoll)
 	}
-	p.InSync = true // whoever empties nodes may take one at a time
+	p.InSync = true // any one relay may be evicted
 	p.Look = lookAgain(p)
 	p.Memory = v.remember(p)
 	return p
 }
 
-// poolSize brings the pool to a size: more relays all at once, fewer one after the other, so that those that stay are
-// found by the clients of one at a time.
+// scaleRelays scales the pool to n pods. It adds pods all at once but removes them one at a time, so that the remaining
+// relays receive the clients of only one relay at a time.
 func (v *view) poolSize(n int32) verdict {
 	have := v.replicas()
 	var r verdict
@@ -64,8 +64,7 @@ func (v *view) poolSize(n int32) verdict {
 	return r
 }
 
-// poolRoll brings the pods to the newest template, as roll does: one after the other, and none after one that has not come
-// back.
+// rollRelays replaces outdated pods one at a time, like roll, and halts if an updated pod does not recover.
 func (v *view) poolRoll() verdict {
 	if !v.StatefulSet.Synced {
 		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))

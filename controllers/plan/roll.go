@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// roll brings the pods to the newest template, one after the other: the next one is stopped only when all are in sync
-// again, and none when one has not come back.
+// roll replaces outdated pods one at a time. It stops the next pod only when all pods are in sync again, and halts if an
+// updated pod does not recover.
 func (v *view) roll() verdict {
 	if !v.StatefulSet.Synced {
 		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
@@ -34,18 +34,18 @@ func (v *view) roll() verdict {
 	return v.rollNext(old)
 }
 
-// recovery is the verdict when no pod is of an old template: nothing is done, only waited for.
+// awaitHealthy returns a decision without actions that reports any unhealthy pod or unreadable shard.
 func (v *view) recovery() verdict {
 	if w, bad := v.unsettled(v.abandoned()...); bad {
 		return waiting(w)
 	}
-	if w, bad := v.anyUnreadable(); bad { // an update that ends like this is not complete
+	if w, bad := v.anyUnreadable(); bad { // an update is not complete while a shard is unreadable
 		return verdict{waits: []Wait{w}}
 	}
 	return verdict{}
 }
 
-// abandoned are the ordinals of pods that are to leave and that do not come back: nobody waits for them.
+// failedSurplus returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for them.
 func (v *view) abandoned() []int32 {
 	var ordinals []int32
 	for _, ordinal := range v.ordinals() {
@@ -59,8 +59,8 @@ func (v *view) abandoned() []int32 {
 	return ordinals
 }
 
-// outdated are the pods of an old template that are to be replaced. One that gives away what it holds because it is to
-// leave is not: it goes soon. One whose broker is away gives nothing away, and may need the newest template to do so.
+// outdated returns the pods that need replacing because their template is old. It omits a pod that is being drained for a
+// scale-down, unless its broker is down, because that broker may need the newest template to finish the drain.
 func (v *view) outdated() []*Pod {
 	var old []*Pod
 	for _, ordinal := range v.ordinals() {
@@ -76,9 +76,9 @@ func (v *view) outdated() []*Pod {
 	return old
 }
 
-// failedUpdate says which pod of the newest template does not work: no other may follow it, not even one that does not
-// work either. Going back is not held up by it, since then it is itself of an old template. An unreadable shard does
-// not count while dead pods await replacement: after a rollback, a pod that was never updated has the newest template too.
+// failedUpdate reports a failed pod of the newest template, which halts the update even for other failed pods. It does not
+// block a rollback, because the failed pod is then outdated itself. An unreadable shard does not count while dead pods
+// await replacement: after a rollback, a pod that was never updated has the newest template too.
 func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 	for _, ordinal := range v.ordinals() {
 		p := v.pods[ordinal]
@@ -98,10 +98,11 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 	return Wait{}, false
 }
 
-// dead are those of the given pods that cannot run, or that have not come up for long, and whose brokers do not answer
-// either: replacing them takes nothing from anybody.
+// deadPods returns the pods in old that are stuck or have timed out, and whose brokers are down. Replacing them does not
+// reduce availability.
 func (v *view) dead(old []*Pod) []*Pod {
-	// A minority is asked too: what is neither ready nor answers is of use to nobody, and may be what is missing.
+	// A status from a minority is sufficient. A pod that is unready and unreachable serves nothing, and replacing it may
+	// restore quorum.
 	told := v.Cluster != nil || !v.anyReady()
 	var dead []*Pod
 	for _, p := range old {
@@ -114,8 +115,7 @@ func (v *view) dead(old []*Pod) []*Pod {
 	return dead
 }
 
-// replaceDead replaces all of them at once: brokers that have to find each other to start would wait for one another
-// for ever.
+// replaceDead replaces all dead pods at once, because brokers that need each other to start would otherwise deadlock.
 func (v *view) replaceDead(dead []*Pod, old int) verdict {
 	r := verdict{busy: true}
 	for _, p := range dead {
@@ -136,7 +136,7 @@ func (v *view) anyReady() bool {
 	return slices.ContainsFunc(v.Pods, func(p Pod) bool { return p.Ready })
 }
 
-// rollNext stops the next pod, if it may be.
+// rollNext restarts the next outdated pod if that is safe.
 func (v *view) rollNext(old []*Pod) verdict {
 	next := v.order(old)[0]
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
@@ -161,8 +161,7 @@ func (v *view) rollNext(old []*Pod) verdict {
 	return verdict{actions: []Action{v.restart(next)}, waits: []Wait{progress}, busy: true}
 }
 
-// rollLone stops the only broker: there is no order, and nobody to be in sync with. It is away for as long as its
-// restart takes.
+// rollSingle restarts the only broker, without a sync check. The cluster is unavailable during the restart.
 func (v *view) rollLone(p *Pod, progress Wait) verdict {
 	switch {
 	case !p.Ready && !v.late(p):
@@ -202,7 +201,7 @@ func (v *view) supervised(p *Pod) Wait {
 	return stopped(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
 }
 
-// lone says that there is one broker, and that there is to be one.
+// singleBroker reports whether the StatefulSet has one replica and the cluster has no other member.
 func (v *view) lone() bool {
 	if v.replicas() != 1 || len(v.strangers) > 0 {
 		return false

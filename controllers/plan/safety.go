@@ -41,8 +41,8 @@ func (v *view) checkStop(kind stopKind, ordinal int32) (Wait, bool) {
 // CheckDeletion reports whether a FelixBroker that retains its volumes can be deleted, which stops all its pods.
 func CheckDeletion(o Observed) (Wait, bool) { return look(o, Desired{}).checkStop(stopAll, anyPod) }
 
-// repairs reports whether a stop affects only a broker that has failed or stores nothing. Problems of other brokers do
-// not block it, because two failed brokers would block each other's rollback.
+// isRepair reports whether a stop affects only a broker that has failed or stores nothing. Problems of other brokers do not
+// block it, because two failed brokers would block each other's rollback.
 func (v *view) repairs(kind stopKind, ordinal int32) bool {
 	switch kind {
 	case stopReplace, stopDiscard, stopEvictDrained:
@@ -114,7 +114,7 @@ func (v *view) mayRestart(ordinal int32) (Wait, bool) {
 	if w, ok := v.keepsQuorum(b, true); !ok {
 		return w, false
 	}
-	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 { // CanStop does not excuse single replicas
+	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 { // CanStop does not exempt single replicas
 		return Wait{}, true
 	}
 	return waitFor(v1alpha1.ReasonAtQuorumEdge, "broker %s cannot be stopped: %s", b.Node, strings.Join(b.Because, "; ")), false
@@ -152,7 +152,7 @@ func (v *view) mayEvict() (Wait, bool) {
 	return Wait{}, true
 }
 
-// keepsQuorum checks that all groups have a majority without b. See withoutMajority for excuse.
+// keepsQuorum checks that all groups have a majority without b. See withoutMajority for exemptSingle.
 func (v *view) keepsQuorum(b *admin.ClusterBroker, excuse bool) (Wait, bool) {
 	if lost := withoutMajority(v.Cluster, b.Node, excuse); len(lost) > 0 {
 		return waitFor(v1alpha1.ReasonAtQuorumEdge, "stopping broker %s would leave groups %v without quorum", b.Node, lost), false
@@ -187,7 +187,7 @@ func (v *view) dispensable(ordinal int32) (Wait, bool) {
 	return Wait{}, true
 }
 
-// survives checks that the other brokers have a copy of all data of a broker that is down.
+// checkDataSurvives checks that the other brokers have a copy of all data of a broker that is down.
 func (v *view) survives(ordinal int32) (Wait, bool) {
 	b := v.brokers[ordinal]
 	if w, ok := v.dispensable(ordinal); !ok || b == nil {

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// create is how many replicas a StatefulSet gets that is not there: enough for every pod that is, since it would stop
-// those beyond at once, drained or not.
+// create plans the creation of a missing StatefulSet. The replica count covers every existing pod, because the StatefulSet
+// controller would immediately delete surplus pods, drained or not.
 func (v *view) create() Plan {
 	n := v.want.Replicas
 	_, start := v.checkStart(maxReplicas)
@@ -35,8 +35,8 @@ func (v *view) create() Plan {
 	}
 }
 
-// grow raises the replicas to what is wanted, all at once, whatever else is going on: pods that come take nothing from
-// those that are there. It also undoes what somebody else has lowered.
+// scaleUp raises the replica count to the desired value in one step, regardless of other operations, because new pods
+// disrupt no broker. It also reverts an external scale-down of the StatefulSet.
 func (v *view) grow() verdict {
 	n, have := v.want.Replicas, v.replicas()
 	why := ""
@@ -60,11 +60,11 @@ func (v *view) grow() verdict {
 	return r
 }
 
-// maxReplicas is the most that a spec may ask for.
+// maxReplicas is the largest replica count that a spec allows.
 const maxReplicas = 99
 
-// needed is how many replicas it takes for every broker that holds something to have a pod, as far as that is more than
-// from: one whose pod somebody has scaled away is brought back, and drained in order.
+// requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if from is sufficient. A
+// broker whose pod was removed by an external scale-down is thereby restarted and then drained normally.
 func (v *view) needed(from int32) (n int32, who string) {
 	if _, ok := v.governed(); !ok {
 		return 0, ""
@@ -77,14 +77,14 @@ func (v *view) needed(from int32) (n int32, who string) {
 	return n, who
 }
 
-// undrain has brokers take part again that are to stay: it is how a scale-down is cancelled.
+// undrain returns draining brokers within the desired replica count to service, which cancels a scale-down.
 func (v *view) undrain() verdict {
 	if _, ok := v.governed(); !ok {
 		return verdict{}
 	}
 	stay := v.want.Replicas
 	if v.tooFew() {
-		stay = v.replicas() // nobody leaves
+		stay = v.replicas() // the scale-down is rejected
 	}
 	var r verdict
 	r.do(v.unmark(stay)...)
@@ -99,7 +99,7 @@ func (v *view) undrain() verdict {
 	return r
 }
 
-// unmark takes the marks off the claims of those ordinals that are to stay.
+// unmarkClaims returns the actions that clear AnnotationDrained from PVCs with ordinals below retained.
 func (v *view) unmark(stay int32) []Action {
 	var actions []Action
 	for i := range v.Claims {
@@ -110,5 +110,5 @@ func (v *view) unmark(stay int32) []Action {
 	return actions
 }
 
-// tooFew says that what is wanted cannot be held by as few brokers as are wanted.
+// belowMinReplicas reports whether the desired replica count is too low for the replication factor or the voter count.
 func (v *view) tooFew() bool { return v.want.Replicas < v.want.floor() }

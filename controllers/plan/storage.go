@@ -7,9 +7,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// storage grows claims to the wanted size, also while something else is going on: a broker that waits for room must not
-// wait for its own recovery. What is larger stays. The StatefulSet, whose claim template cannot be changed, is made
-// again without touching its pods, when all claims have been asked to grow.
+// expandStorage expands PVCs to the desired size and never shrinks them. It runs during other operations too, because a
+// broker with a full disk cannot recover without it. Once all PVCs request the new size, it recreates the StatefulSet,
+// whose volume claim template is immutable, without restarting pods.
 func (v *view) storage() verdict {
 	size := v.want.StorageSize
 	if size == nil {
@@ -25,7 +25,7 @@ func (v *view) storage() verdict {
 			rigid = append(rigid, c.Name)
 		case c.Capacity.IsZero():
 			if c.Requested.Cmp(*size) < 0 {
-				continue // it cannot be changed before it is bound
+				continue // an unbound PVC cannot be resized
 			}
 			r.say(storageWait(v1alpha1.ReasonClaimPending, "PVC %s is not bound yet: %s", c.Name, firstOf(c.Problem, "waiting for a volume to be provisioned")))
 		case c.Requested.Cmp(*size) < 0:
@@ -57,7 +57,7 @@ func (v *view) storage() verdict {
 	return v.template(r)
 }
 
-// template has the StatefulSet made again if its claim template asks for less than is wanted.
+// updateClaimTemplate recreates the StatefulSet if its volume claim template requests less than the desired size.
 func (v *view) template(r verdict) verdict {
 	has, size := v.StatefulSet.ClaimSize, v.want.StorageSize
 	if has == nil || has.Cmp(*size) == 0 {
@@ -71,7 +71,7 @@ func (v *view) template(r verdict) verdict {
 	}
 	w := storageWait(v1alpha1.ReasonResizing, "the StatefulSet will be recreated with a volume claim template of %s", size.String())
 	r.say(w)
-	// Without a StatefulSet no pod comes back: not while one is missing or on its way out.
+	// Wait while a pod is missing or terminating, because pods are not recreated without a StatefulSet.
 	for _, ordinal := range v.ordinals() {
 		if p := v.pods[ordinal]; p == nil || !p.Terminating.IsZero() {
 			return r

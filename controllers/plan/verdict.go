@@ -1,11 +1,10 @@
 package plan
 
-// verdict is what one planner decides.
+// decision is the result of one planner.
 type verdict struct {
 	actions []Action
 	waits   []Wait
-	// busy says that something disrupts brokers, or is about to: no planner after this one may begin anything that
-	// does.
+	// exclusive reports that the planner is disrupting brokers or waiting to, so later planners must not run.
 	busy bool
 }
 
@@ -13,5 +12,5 @@ func (r *verdict) do(actions ...Action) { r.actions = append(r.actions, actions.
 
 func (r *verdict) say(waits ...Wait) { r.waits = append(r.waits, waits...) }
 
-// waiting is a verdict that only waits, and lets nobody else begin.
+// blockedOn returns an exclusive decision without actions.
 func waiting(waits ...Wait) verdict { return verdict{waits: waits, busy: true} }

@@ -8,14 +8,14 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// view is what there is and what is wanted, with pods and brokers matched. It is never changed.
+// view combines the observed and desired states and matches pods with brokers. It is immutable.
 type view struct {
 	Observed
 
 	want Desired
 	pods map[int32]*Pod
-	// brokers are those of the cluster that are in a pod of the StatefulSet, by the pod's ordinal, whether the pod is
-	// there or not. strangers are in none.
+	// brokers maps pod ordinals to cluster members, whether or not the pod exists. unmatched lists the node IDs of members
+	// that belong to no pod of the StatefulSet.
 	brokers   map[int32]*admin.ClusterBroker
 	strangers []string
 }
@@ -41,13 +41,12 @@ func look(o Observed, d Desired) *view {
 	return v
 }
 
-// replicas is what the StatefulSet has.
+// replicas returns the StatefulSet's current spec.replicas.
 func (v *view) replicas() int32 { return v.StatefulSet.Replicas }
 
-// podName is the name of the pod with an ordinal.
 func (v *view) podName(ordinal int32) string { return fmt.Sprintf("%s-%d", v.Name, ordinal) }
 
-// claim is that of the pod with an ordinal, or nil.
+// claim returns the PVC of the pod with an ordinal, or nil.
 func (v *view) claim(ordinal int32) *Claim {
 	i := slices.IndexFunc(v.Claims, func(c Claim) bool { return c.Ordinal == ordinal })
 	if i < 0 {
@@ -56,7 +55,7 @@ func (v *view) claim(ordinal int32) *Claim {
 	return &v.Claims[i]
 }
 
-// ordinals are those of the pods that there should be now.
+// ordinals returns all ordinals within the current replica count.
 func (v *view) ordinals() []int32 {
 	all := make([]int32, v.replicas())
 	for i := range all {
@@ -65,7 +64,7 @@ func (v *view) ordinals() []int32 {
 	return all
 }
 
-// podOfNode is the pod that a node of the cluster is in, or nil.
+// podOfNode returns the pod of the broker with a node ID, or nil.
 func (v *view) podOfNode(node string) *Pod {
 	for ordinal, b := range v.brokers {
 		if b.Node == node {
@@ -75,7 +74,8 @@ func (v *view) podOfNode(node string) *Pod {
 	return nil
 }
 
-// governed says whether the cluster can decide anything; if not, why.
+// checkMetadataGroup reports whether the expected cluster is reachable and can commit metadata changes, and the obstacle if
+// it cannot.
 func (v *view) governed() (Wait, bool) {
 	switch {
 	case v.Cluster == nil && v.ClusterID == "":
@@ -112,19 +112,19 @@ func votersUp(g *admin.ClusterGroup) (up, voters int) {
 	return up, voters
 }
 
-// waitFor is a Wait that goes on by itself, about Progressing.
+// waitFor returns a Progressing Wait that resolves automatically.
 func waitFor(reason, format string, args ...any) Wait {
 	return Wait{Condition: v1alpha1.ConditionProgressing, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// stopped is a Wait that does not, about Progressing.
+// stalled returns a Progressing Wait that requires intervention.
 func stopped(reason, format string, args ...any) Wait {
 	w := waitFor(reason, format, args...)
 	w.Stopped = true
 	return w
 }
 
-// about is the same Wait for another condition.
+// forCondition returns a copy of w for another condition type.
 func (w Wait) about(condition string) Wait {
 	w.Condition = condition
 	return w

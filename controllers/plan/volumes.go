@@ -20,7 +20,7 @@ func (v *view) terminatingClaims() (claims []*Claim) {
 	return claims
 }
 
-// endangered returns the terminating PVCs that exist only because their pods have not been told to stop.
+// endangeredClaims returns the terminating PVCs that exist only because their pods have not been deleted.
 func (v *view) endangered() []*Claim {
 	return slices.DeleteFunc(v.terminatingClaims(), func(c *Claim) bool {
 		p := v.pods[c.Ordinal]
@@ -62,7 +62,7 @@ func (v *view) checkMissing(n int32) (Wait, bool) {
 		"missing PVCs with retained volumes: %s; the brokers do not start until you recreate the PVCs or delete the volumes; run 'kubectl felix recover' for the steps", names), false
 }
 
-// missing lists the missing PVCs that match, with their volumes.
+// missingClaimNames lists the missing PVCs that match, with their volumes.
 func (v *view) missing(match func(MissingClaim) bool) string {
 	var names []string
 	for _, c := range v.Missing {
