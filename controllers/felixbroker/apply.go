@@ -22,16 +22,17 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// fieldManager is whose the fields are that are applied.
+// fieldManager is the operator's server-side apply field manager.
 const fieldManager = desired.FieldManager
 
-// ConflictError says that an object that a FelixBroker needs belongs to somebody else. A retry helps once it is gone.
+// ConflictError reports that an object that a FelixBroker needs has another owner. A retry succeeds once that object is
+// deleted.
 type ConflictError struct {
 	Kind, Name string
-	Owner      string // who has it, as far as that is known
+	Owner      string // empty if the owner is unknown
 }
 
-// Error says who has what.
+// Error names the object and its owner.
 func (e *ConflictError) Error() string {
 	if e.Owner == "" {
 		return fmt.Sprintf("%s %s already exists and is not owned by this FelixBroker", e.Kind, e.Name)
@@ -44,8 +45,8 @@ type terminatingError struct{ kind, name string }
 
 func (e *terminatingError) Error() string { return e.kind + " " + e.name + " is being deleted" }
 
-// applyAll applies every object: one that cannot be applied keeps none of the others. It tells whether the
-// StatefulSet is another one since: what was seen of its pods says nothing about that one.
+// applyAll applies every object and continues after failures. It reports whether the StatefulSet was created or changed, in
+// which case the observed pod revisions are stale.
 func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, objects []client.Object) (another bool, err error) {
 	var problems []error
 	for _, object := range objects {
@@ -66,13 +67,13 @@ func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, obje
 	return another, errors.Join(problems...)
 }
 
-// apply has the API server hold what is wanted, and asks it for nothing if it does. It reports whether the object is
-// another one since: new, or of a new generation.
+// apply creates or updates an object, and sends no request if the object is up to date. It reports whether the object is
+// new or has a new generation.
 func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (bool, error) {
 	return r.write(ctx, b, wanted, true)
 }
 
-// write is apply. Unless create is set, a missing object is an error.
+// applyObject implements apply. Unless create is set, a missing object is an error.
 func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object, create bool) (bool, error) {
 	kind := wanted.GetObjectKind().GroupVersionKind()
 	live, err := r.cfg.Client.Scheme().New(kind)
@@ -87,8 +88,8 @@ func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	}
 	err = r.reader(wanted).Get(ctx, client.ObjectKeyFromObject(wanted), object)
 	if apierrors.IsNotFound(err) {
-		// The cache holds only what carries the operator's labels, and may not have heard: what is there is not taken
-		// from whoever has it.
+		// The cache may be stale and contains only objects with the operator's labels. Confirm with the API server, so that
+		// another owner's object is not taken over.
 		err = r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(wanted), object)
 	}
 	switch {
@@ -131,7 +132,7 @@ func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Obje
 	return same && err == nil
 }
 
-// send applies an object without looking at what there is, and returns the generation that it has then.
+// serverSideApply applies an object unconditionally and returns its resulting generation.
 func (r *Reconciler) send(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (generation int64, err error) {
 	kind := wanted.GetObjectKind().GroupVersionKind()
 	fields, err := plain(wanted)
@@ -172,8 +173,8 @@ func pollsBetweenReads(object client.Object) int {
 	}
 }
 
-// ours says whether an object may be written: it is the FelixBroker's, or was made by this operator for it where there
-// is nothing to own it.
+// checkOwnership returns a ConflictError unless b is the object's controller, or the object has no controller and carries
+// the operator's labels for b.
 func ours(b *v1alpha1.FelixBroker, kind string, object client.Object) error {
 	owner := metav1.GetControllerOf(object)
 	if owner != nil && owner.UID == b.UID {
@@ -193,10 +194,10 @@ func ours(b *v1alpha1.FelixBroker, kind string, object client.Object) error {
 	return nil
 }
 
-// prune deletes what the FelixBroker owns and no longer needs.
+// prune deletes objects that the FelixBroker owns but no longer needs.
 func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted []client.Object, set *appsv1.StatefulSet) error {
 	if len(wanted) == 0 || set == nil {
-		return nil // what is wanted is not known
+		return nil // the desired objects are unknown
 	}
 	keep := map[string]bool{}
 	for _, object := range wanted {
@@ -242,8 +243,8 @@ func (r *Reconciler) deleteBudget(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// pruneOptional deletes what is of kinds that other software has brought and is no longer wanted. Such objects are not
-// cached, so it runs only until it has succeeded for the current spec.
+// pruneOptional deletes PodMonitors and Certificates that are no longer needed. These kinds are not cached, so it runs only
+// until it has succeeded for the current generation.
 func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker, keep map[string]bool) error {
 	if b.Generation == r.pruned.of(b.UID) {
 		return nil

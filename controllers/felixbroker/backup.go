@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// polledJobs is the key of the Jobs in polled.readAt.
+// polledJobs is the key of the Jobs in pollState.readAt.
 const polledJobs = "Jobs"
 
 // reconcileJobs manages the backup CronJob and the restore Job. They are polled and not watched, so the operator needs

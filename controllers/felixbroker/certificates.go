@@ -33,7 +33,7 @@ type certificates struct {
 	public []byte
 }
 
-// secretOf names the Secret of a leaf.
+// leafSecretName returns the name of the Secret that stores a leaf certificate.
 func secretOf(b *v1alpha1.FelixBroker, leaf string) string {
 	switch leaf {
 	case pki.NameServer:
@@ -45,7 +45,7 @@ func secretOf(b *v1alpha1.FelixBroker, leaf string) string {
 	}
 }
 
-// identity is what the operator comes to brokers with; nil: there is none yet.
+// operatorIdentity returns the operator's client credentials for the brokers, or nil if they have not been issued yet.
 func (r *Reconciler) identity(ctx context.Context, b *v1alpha1.FelixBroker) (*fleet.Identity, error) {
 	data, err := r.secret(ctx, r.cfg.Client, b, desired.OperatorSecretName(b))
 	if err != nil || data == nil {
@@ -58,7 +58,7 @@ func identityOf(data pki.Data) *fleet.Identity {
 	return &fleet.Identity{CA: data[pki.KeyBundle], Certificate: data[pki.KeyCert], Key: data[pki.KeyKey]}
 }
 
-// secret is what a Secret holds; nil: it is not there.
+// secretData returns the data of a Secret, or nil if the Secret does not exist.
 func (r *Reconciler) secret(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, name string) (pki.Data, error) {
 	secret, err := readSecret(ctx, reader, b.Namespace, name)
 	if secret == nil {
@@ -67,7 +67,7 @@ func (r *Reconciler) secret(ctx context.Context, reader client.Reader, b *v1alph
 	return secret.Data, nil
 }
 
-// readSecret reads one; nil: there is none.
+// readSecret returns a Secret, or nil if it does not exist.
 func readSecret(ctx context.Context, reader client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	switch err := reader.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret); {
@@ -79,7 +79,7 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 	return secret, nil
 }
 
-// certify issues and renews certificates. brokers lists the running brokers, and is nil if their status is
+// reconcileCertificates issues and renews certificates. brokers lists the running brokers, and is nil if their status is
 // unavailable. A nil result means that nothing was stored and the existing certificates remain in use.
 func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
@@ -88,7 +88,7 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 		Duration: b.Spec.TLS.Duration.Duration, RenewBefore: b.Spec.TLS.RenewBefore.Duration,
 		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: brokers,
 	}
-	// Keys are read where they are kept: an authority that the cache has not heard of would be made a second time.
+	// Confirm a cache miss with the API server. A stale cache would otherwise cause a second CA to be generated.
 	ca, err := r.secret(ctx, r.cfg.Client, b, desired.CAName(b))
 	if err == nil && ca == nil {
 		ca, err = r.secret(ctx, r.cfg.Live, b, desired.CAName(b))
@@ -110,8 +110,8 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 	if err != nil {
 		return nil, fmt.Errorf("reconcile certificates: %w", err)
 	}
-	// First what signs: nobody is told to trust an authority whose key is kept nowhere, and nothing that it has signed is
-	// there before it is. A CA that was deleted since it was read must not return: its key may be compromised.
+	// Store the CA first, so that no bundle or certificate refers to a CA whose key was never saved. A CA that was deleted
+	// since it was read must not be recreated, because its key may be compromised.
 	if _, err := r.write(ctx, b, secretWith(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA), ca == nil); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 	return p, errors.Join(err, r.readPublic(ctx, b, p))
 }
 
-// foreignServer reads the certificate that clients see, where somebody else makes it.
+// readExternalServerCert reads a server certificate that the user or cert-manager provides, and adds its CA to the bundle.
 func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	name := desired.ServerSecretName(b)
 	data, err := r.secret(ctx, r.cfg.Live, b, name)
@@ -145,13 +145,13 @@ func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker,
 	return nil
 }
 
-// store writes the Secrets of what the authority has signed.
+// storeLeaves writes the Secrets of the leaf certificates.
 func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
 	for _, leaf := range r.leaves(b) {
 		data := p.out.Leaves[leaf.Name]
 		if leaf.Name == pki.NameOperator && !bytes.Equal(data[pki.KeyBundle], p.bundle) {
-			// The operator has to trust what brokers show it, whoever made that.
+			// The operator must also trust an externally issued server certificate.
 			data = pki.Data{pki.KeyCert: data[pki.KeyCert], pki.KeyKey: data[pki.KeyKey], pki.KeyBundle: p.bundle}
 			p.out.Leaves[leaf.Name] = data
 		}
@@ -173,7 +173,7 @@ func secretWith(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, da
 	}
 }
 
-// leaves are the certificates that the operator's authority is to sign.
+// leaves returns the certificates that the operator's CA has to issue.
 func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	names, addresses := desired.ServerNames(b)
 	names = desired.WithClusterDomain(names, r.cfg.ClusterDomain)
@@ -183,7 +183,7 @@ func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	return pki.Leaves(b.Namespace, desired.HeadlessServiceName(b), nil, names, b.Spec.TLS.Mode == v1alpha1.TLSManaged)
 }
 
-// until returns the time until the certificates must be checked again, or 0 if it is unknown.
+// untilNextCheck returns the time until the certificates must be checked again, or 0 if it is unknown.
 func (p *certificates) until(now time.Time) time.Duration {
 	if p == nil || p.out.Next.IsZero() {
 		return 0

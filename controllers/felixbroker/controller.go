@@ -31,40 +31,39 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// Config is what the controller needs. Client, Live, Dialer and Recorder are required.
+// Config configures the controller. Client, Live, Dialer and Recorder are required.
 type Config struct {
 	// Client reads from the manager's cache and writes to the API server.
 	Client client.Client
-	// Live reads from the API server: what is read before something is done that cannot be undone, and what is not worth
-	// keeping in memory.
+	// Live reads directly from the API server. It is used before irreversible actions and for kinds that are not cached.
 	Live client.Reader
-	// Secrets reads those that people let FelixStreams use: desired.DSN checks that again. Nil: Client.
+	// Secrets reads the Secrets labelled for use by FelixStreams. desired.DSN checks the label again. Defaults to Client.
 	Secrets client.Reader
-	// Dialer finds brokers.
+	// Dialer connects to brokers.
 	Dialer fleet.Dialer
-	// Forget is told of a FelixBroker that is no more. Nil: nobody is.
+	// Forget, if set, is called after a FelixBroker has been deleted.
 	Forget func(types.NamespacedName)
-	// Recorder is told what a person wants to know.
+	// Recorder records Kubernetes events.
 	Recorder events.EventRecorder
-	// Clock is what the time is read from. Nil: the machine's.
+	// Clock provides the current time. Defaults to the system clock.
 	Clock clock.PassiveClock
-	// PollInterval is how often brokers are asked how they are, when nothing else happens. 0: 5 s.
+	// PollInterval is the interval between status polls of idle brokers. Defaults to 5s.
 	PollInterval time.Duration
-	// RotationHold is how long each state of the rotation of a certificate authority lasts at least. 0: pki.DefaultHold.
+	// RotationHold is the minimum duration of each CA rotation phase. Defaults to pki.DefaultHold.
 	RotationHold time.Duration
-	// Workers is how many FelixBrokers are looked at at a time. 0: 4.
+	// Workers is the number of concurrent reconciles. Defaults to 4.
 	Workers int
-	// OperatorNamespace is where the operator runs. Empty: not in the cluster.
+	// OperatorNamespace is the operator's own namespace, or empty if it runs outside the Kubernetes cluster.
 	OperatorNamespace string
 	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.
 	ClusterDomain string
 	// PodMonitorLabels are added to the brokers' PodMonitors.
 	PodMonitorLabels map[string]string
-	// Registry shows the metrics. Nil: nobody does.
+	// Registry, if set, registers the controller's metrics.
 	Registry prometheus.Registerer
 }
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var problems []error
 	if c.Client == nil || c.Live == nil {
@@ -85,13 +84,13 @@ func (c Config) Validate() error {
 	return errors.Join(problems...)
 }
 
-// Reconciler looks after FelixBrokers.
+// Reconciler reconciles FelixBrokers.
 type Reconciler struct {
 	cfg     Config
 	metrics *instruments
 	memory  *stateCache[plan.Memory]
 	scalers *stateCache[scaler]
-	// leftovers are when brokers were asked last for connection strings that no FelixStream names.
+	// dsnCheckedAt records when the brokers were last asked whether they use unreferenced connection strings.
 	leftovers *stateCache[time.Time]
 	zones     *stateCache[zoneTable]
 	access    *stateCache[accessCheck]
@@ -103,7 +102,7 @@ type Reconciler struct {
 	kinds     *kinds
 }
 
-// New makes a Reconciler. SetupWithManager has it work.
+// New returns a Reconciler. Call SetupWithManager to register it.
 func New(cfg Config) (*Reconciler, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("felixbroker: %w", err)
@@ -138,16 +137,16 @@ func New(cfg Config) (*Reconciler, error) {
 	return r, nil
 }
 
-// passLimit is how long one look at a FelixBroker may take, whatever hangs.
+// reconcileTimeout limits the duration of one reconcile.
 const passLimit = 2 * time.Minute
 
-// SetupWithManager registers the controller. secrets holds the Secrets that people let FelixStreams use.
+// SetupWithManager registers the controller. secrets caches the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	changed := builder.WithPredicates(predicate.ResourceVersionChangedPredicate{})
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("felixbroker").
 		WithOptions(controller.Options{MaxConcurrentReconciles: r.cfg.Workers, ReconciliationTimeout: passLimit}).
-		// The status is the operator's own: its changes are nothing to look at.
+		// Ignore status updates, which the operator itself writes.
 		For(&v1alpha1.FelixBroker{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
 		Owns(&appsv1.StatefulSet{}, changed).
 		Owns(&corev1.Service{}, changed).
@@ -159,7 +158,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(byInstance), changed).
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(byInstance), changed).
 		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.bySource))).
-		// A stream that goes may be the last that kept a FelixBroker, and one that comes may be in a database.
+		// Deleting a FelixStream may unblock the FelixBroker's deletion. A new one may need a connection string.
 		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(byReference), builder.WithPredicates(predicate.Funcs{
 			CreateFunc:  func(e event.CreateEvent) bool { return inDatabase(e.Object) },
 			UpdateFunc:  func(event.UpdateEvent) bool { return false },
@@ -168,7 +167,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Complete(r)
 }
 
-// byInstance is the FelixBroker that an object is labelled with.
+// byInstance maps an object to the FelixBroker named by its instance label.
 func byInstance(_ context.Context, object client.Object) []reconcile.Request {
 	name := object.GetLabels()[desired.LabelInstance]
 	if name == "" {
@@ -177,7 +176,7 @@ func byInstance(_ context.Context, object client.Object) []reconcile.Request {
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: object.GetNamespace(), Name: name}}}
 }
 
-// byReference is the FelixBroker that a FelixStream refers to.
+// byReference maps a FelixStream to the FelixBroker that it references.
 func byReference(_ context.Context, object client.Object) []reconcile.Request {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	if !ok {
@@ -186,7 +185,7 @@ func byReference(_ context.Context, object client.Object) []reconcile.Request {
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: stream.Namespace, Name: stream.Spec.BrokerRef.Name}}}
 }
 
-// inDatabase says whether an object is a FelixStream that is kept in a database.
+// inDatabase reports whether object is a FelixStream stored in PostgreSQL.
 func inDatabase(object client.Object) bool {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	return ok && stream.InDatabase()

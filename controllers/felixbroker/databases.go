@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// leftoverInterval is how often brokers are asked whether they still use a connection string that no FelixStream names.
+// dsnCheckInterval is the minimum time between checks of whether brokers still use unreferenced connection strings.
 const leftoverInterval = time.Minute
 
 // A database's CA is copied next to its connection string, where brokers look for it.
@@ -28,8 +28,8 @@ const (
 	databaseCASuffix = "." + databaseCAKey
 )
 
-// databases has the brokers' Secret hold the connection strings of the FelixStreams that are in databases. It is written
-// here, and not by the controller of streams, so that it has one writer.
+// reconcileDSNSecret copies the connection strings of PostgreSQL FelixStreams into the brokers' Secret. The FelixStream
+// controller does not do this itself, so that the Secret has a single writer.
 func (r *Reconciler) databases(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster) error {
 	if b.IsRelay() {
 		return nil
@@ -47,7 +47,8 @@ func (r *Reconciler) databases(ctx context.Context, b *v1alpha1.FelixBroker, clu
 	if maps.EqualFunc(copies, held, bytes.Equal) {
 		return nil
 	}
-	// What the cache has not heard of may be all that a stream has whose object is gone.
+	// Read the Secret again without the cache. A stale version could lack the only copy of a connection string whose
+	// FelixStream was deleted.
 	if held, err = r.secret(ctx, r.cfg.Live, b, desired.DSNSecretName(b)); err != nil {
 		return err
 	}
@@ -59,8 +60,8 @@ func (r *Reconciler) databases(ctx context.Context, b *v1alpha1.FelixBroker, clu
 	return err
 }
 
-// sources are the connection strings that FelixStreams name, by the key of their copy; nil: the Secret has none now. What
-// cannot be copied is the stream's own condition.
+// dsnSources returns the connection strings that FelixStreams reference, keyed as in the brokers' Secret. A value is nil if
+// its source is currently unusable, which the FelixStream reports in its own conditions.
 func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[string][]byte, error) {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(b.Namespace)); err != nil {
@@ -76,7 +77,7 @@ func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[
 		if err != nil {
 			continue
 		}
-		// The namespace is the stream's own, whatever the spec says.
+		// Only Secrets in the FelixStream's own namespace may be used.
 		secret, err := readSecret(ctx, r.cfg.Secrets, s.Namespace, s.Spec.Postgres.SecretRef.Name)
 		if err != nil {
 			return nil, err
@@ -93,8 +94,8 @@ func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[
 	return out, nil
 }
 
-// inUse says of copies that no FelixStream names whether a stream of the brokers may need them. As long as brokers were
-// not asked, or did not answer, all may be needed.
+// dsnInUse returns a function that reports whether the brokers may still need a copied connection string that no
+// FelixStream references. Unless the brokers' streams were just listed, every copy counts as needed.
 func (r *Reconciler) inUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster, sources, held map[string][]byte) func(string) bool {
 	all := func(string) bool { return true }
 	left := false
@@ -124,11 +125,11 @@ func (r *Reconciler) inUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster
 	return func(key string) bool { return used[key] }
 }
 
-// bySource are the FelixBrokers whose streams name a Secret.
+// bySource maps a Secret to the FelixBrokers whose FelixStreams reference it.
 func (r *Reconciler) bySource(ctx context.Context, object client.Object) []reconcile.Request {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(object.GetNamespace())); err != nil {
-		return nil // the next pass of each FelixBroker, which is soon, looks at it anyway
+		return nil // each FelixBroker reads the Secret at its next poll anyway
 	}
 	var out []reconcile.Request
 	seen := map[string]bool{}

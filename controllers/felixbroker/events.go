@@ -17,9 +17,9 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// Reasons of events that are not those of a condition.
+// Event reasons other than condition reasons.
 const (
-	eventReplicasRestored = "ReplicasRestored" // somebody has scaled the StatefulSet itself
+	eventReplicasRestored = "ReplicasRestored" // the StatefulSet was scaled directly
 	eventConflict         = "NameConflict"
 	eventProtected        = "DeletionRefused"
 	eventScaledUp         = "ScaledUp" // by the autoscaler
@@ -74,7 +74,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 		deferred = slices.DeleteFunc(deferred, func(t string) bool { return t == c.Type })
 		switch c.Type {
 		case v1alpha1.ConditionReady, v1alpha1.ConditionHealthy, v1alpha1.ConditionQuorumHealthy:
-			// Not being so from the start is nothing new.
+			// The initial value of a condition is not a change.
 			if old.Type == "" || c.Status == metav1.ConditionUnknown {
 				continue
 			}
@@ -98,7 +98,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 	r.recordEvents(b, all)
 }
 
-// recordOverdueWarnings warns once of each False condition that was expected to pass and has not.
+// recordOverdueWarnings records one warning for each False condition that has outlasted its grace period.
 func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 	var all []pendingEvent
 	r.deferred.keep(b.UID, slices.DeleteFunc(slices.Clone(r.deferred.of(b.UID)), func(kind string) bool {
@@ -123,7 +123,7 @@ var electionReasons = map[string]bool{
 	v1alpha1.ReasonLeaderless: true, v1alpha1.ReasonAtQuorumEdge: true, v1alpha1.ReasonBrokerJoining: true, v1alpha1.ReasonUnderReplicated: true,
 }
 
-// mayPass reports whether a False condition is a normal part of starting a cluster or of changing a leader.
+// isTransient reports whether a False condition is a normal part of starting a cluster or of changing a leader.
 func (r *Reconciler) mayPass(b *v1alpha1.FelixBroker, c *metav1.Condition) bool {
 	if r.starting(b) && startupReasons[c.Reason] {
 		return true
@@ -158,7 +158,7 @@ var startupReasons = map[string]bool{
 	v1alpha1.ReasonIssuerNotReady: true,
 }
 
-// quiet are reasons of conditions that are False on a good day.
+// benignReasons are the reasons of False conditions that occur in normal operation.
 var quiet = map[string]bool{
 	v1alpha1.ReasonComplete: true, v1alpha1.ReasonOff: true, v1alpha1.ReasonReconciling: true, v1alpha1.ReasonHibernated: true,
 	v1alpha1.ReasonNotReplicated: true, v1alpha1.ReasonDraining: true, v1alpha1.ReasonResizing: true, v1alpha1.ReasonRotatingCA: true,
@@ -179,7 +179,7 @@ func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []p
 	r.recordEvents(b, all)
 }
 
-// maxNote is what the API server takes of an event's text.
+// maxNote is the API server's limit on the length of an event message, in bytes.
 const maxNote = 1024
 
 func (r *Reconciler) event(b *v1alpha1.FelixBroker, kind, reason, note string) {

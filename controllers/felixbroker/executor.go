@@ -31,7 +31,7 @@ type executor struct {
 // errNoBrokers means that an action needs the admin API before a client can be created.
 var errNoBrokers = errors.New("cannot call the admin API: no broker pod or usable operator client certificate exists yet")
 
-// act executes actions in order. It stops at the first failure, because later actions depend on earlier ones.
+// executeAll executes actions in order. It stops at the first failure, because later actions depend on earlier ones.
 func (e *executor) act(ctx context.Context, actions []plan.Action) error {
 	var done []pendingEvent
 	defer func() { e.recordEvents(e.broker, done) }()
@@ -71,7 +71,7 @@ func (e *executor) do(ctx context.Context, action plan.Action) error {
 	}
 }
 
-// ask does what brokers do. What is done already is a success.
+// callAdmin executes an action through the admin API. An action that has already taken effect succeeds.
 func (e *executor) ask(ctx context.Context, action plan.Action) error {
 	request := "felix-operator"
 	switch a := action.(type) {
@@ -91,7 +91,7 @@ func (e *executor) ask(ctx context.Context, action plan.Action) error {
 		return e.cluster.BalanceLeaders(ctx, request)
 	case plan.TransferLeaders:
 		for _, t := range a.Transfers {
-			// A leadership that stays is handed over when the broker stops: that is no reason to go on with nothing.
+			// A rejected transfer does not fail the action, because the broker transfers leadership again at shutdown.
 			if err := e.cluster.TransferLeader(ctx, t.Group, t.To, request); err != nil && unreachable(err) {
 				return err
 			}
@@ -102,7 +102,7 @@ func (e *executor) ask(ctx context.Context, action plan.Action) error {
 	}
 }
 
-// setReplicas has the StatefulSet have another number of pods. It is made if there is none.
+// setReplicas applies the StatefulSet with a new replica count, creating it if necessary.
 func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
 	if e.set == nil {
 		return errors.New("cannot build a StatefulSet from the FelixBroker spec")
@@ -113,13 +113,13 @@ func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
 	return err
 }
 
-// give has a StatefulSet have n replicas, and remember that it was the operator who said so.
+// assignReplicas sets a StatefulSet's replica count and records it in ReplicasAnnotation.
 func give(set *appsv1.StatefulSet, n int32) {
 	set.Spec.Replicas = &n
 	metav1.SetMetaDataAnnotation(&set.ObjectMeta, ReplicasAnnotation, fmt.Sprint(n))
 }
 
-// remove deletes the object with this UID. That it is gone, or another one, is a success: what was to go is gone.
+// deleteByUID deletes the object with this UID. It succeeds if the object was already deleted or replaced.
 func (e *executor) remove(ctx context.Context, object client.Object, uid string) error {
 	id := types.UID(uid)
 	err := e.cfg.Client.Delete(ctx, object, client.Preconditions{UID: &id})
@@ -129,12 +129,12 @@ func (e *executor) remove(ctx context.Context, object client.Object, uid string)
 	return client.IgnoreNotFound(err)
 }
 
-// resize raises what a claim asks for, and touches nothing else of it: its labels and annotations are others'.
+// resizeClaim patches only the storage request of a PVC, because other controllers own its labels and annotations.
 func (e *executor) resize(ctx context.Context, a plan.ResizeClaim) error {
 	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, a.To.String()))
 }
 
-// mark notes on a claim whether its broker has given everything away.
+// markClaim sets or clears plan.AnnotationDrained on a PVC.
 func (e *executor) mark(ctx context.Context, a plan.MarkClaim) error {
 	value := "null"
 	if a.Drained {
@@ -143,7 +143,7 @@ func (e *executor) mark(ctx context.Context, a plan.MarkClaim) error {
 	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%s}}}`, a.UID, plan.AnnotationDrained, value))
 }
 
-// patchClaim changes a claim, if it is still the one with the UID in the patch.
+// patchClaim applies a merge patch to a PVC. The UID in the patch protects a replacement with the same name.
 func (e *executor) patchClaim(ctx context.Context, name, patch string) error {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: name}}
 	err := e.cfg.Client.Patch(ctx, claim, client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner(fieldManager))

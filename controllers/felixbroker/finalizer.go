@@ -19,10 +19,11 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// Finalizer keeps a FelixBroker until what nobody else would remove is removed, and as long as it is protected.
+// Finalizer blocks the deletion of a FelixBroker while it is protected, and until the operator has deleted the objects that
+// the garbage collector would leave behind.
 const Finalizer = "felix.dev/broker"
 
-// hold has a FelixBroker not go without the operator.
+// addFinalizer adds Finalizer to b if it is missing.
 func (r *Reconciler) hold(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	before := b.DeepCopy()
 	if !controllerutil.AddFinalizer(b, Finalizer) {
@@ -35,9 +36,9 @@ func (r *Reconciler) hold(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	return nil
 }
 
-// finish lets a FelixBroker that is being deleted go. It returns why not: streams refer to it, or stopping its pods
-// would destroy volumes.
-// Nothing here waits for brokers, so that no namespace waits for them.
+// finalizeDeletion cleans up after a FelixBroker that is being deleted and removes its finalizer. If streams reference it
+// or stopping its pods would destroy volumes, it returns that reason instead. It never waits for brokers, so that they
+// cannot block namespace deletion.
 func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil
@@ -63,9 +64,9 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 		}
 	}
 	if !going {
-		// From here on things go that do not come back. The cache may hold one that is gone, whose name, and whose claims,
-		// another has by now. (Nobody makes one again in a namespace that goes; and where the operator has its rights by a
-		// RoleBinding that has gone already, it can read no more there.)
+		// The remaining steps are irreversible, so bypass the cache. It may contain a deleted FelixBroker whose name and
+		// PVCs now belong to a new one. This cannot happen in a terminating namespace, where the operator may also have
+		// lost the RoleBinding that permits the read.
 		uid := b.UID
 		if err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), b); err != nil || b.UID != uid {
 			return "", client.IgnoreNotFound(err)
@@ -97,8 +98,8 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 	return "", nil
 }
 
-// inBackground has the garbage collector not delete what a FelixBroker owns before the FelixBroker itself is gone: it
-// would do so again and again, since the operator makes all of that again as long as the FelixBroker is protected.
+// cancelForegroundDeletion removes the foregroundDeletion finalizer. Otherwise the garbage collector would repeatedly
+// delete the objects that the operator recreates for a protected FelixBroker.
 func (r *Reconciler) inBackground(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	before := b.DeepCopy()
 	if !controllerutil.RemoveFinalizer(b, metav1.FinalizerDeleteDependents) {
@@ -111,7 +112,7 @@ func (r *Reconciler) inBackground(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// namespaceGoes says whether a namespace is being deleted.
+// namespaceTerminating reports whether a namespace is being deleted or no longer exists.
 func (r *Reconciler) namespaceGoes(ctx context.Context, name string) (bool, error) {
 	var namespace corev1.Namespace
 	err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: name}, &namespace)
@@ -124,7 +125,8 @@ func (r *Reconciler) namespaceGoes(ctx context.Context, name string) (bool, erro
 	return namespace.DeletionTimestamp != nil, nil
 }
 
-// streamsOf are the FelixStreams that refer to a FelixBroker. The cache is believed only as far as it knows of some.
+// streamsOf returns the names of the FelixStreams that reference b. It confirms an empty result from the cache with the API
+// server.
 func (r *Reconciler) streamsOf(ctx context.Context, b *v1alpha1.FelixBroker) ([]string, error) {
 	for _, reader := range []client.Reader{r.cfg.Client, r.cfg.Live} {
 		var all v1alpha1.FelixStreamList
@@ -170,7 +172,7 @@ func inUse(kind string, streams []string) string {
 	return "deletion is blocked by " + kind + "s that reference this FelixBroker (" + names + "); delete them first, or set spec.deletionPolicy to Delete"
 }
 
-// deleteClaims is for storage.whenDeleted: Delete. Each goes when the pod that has it is gone.
+// deleteClaims implements storage.whenDeleted: Delete. Kubernetes removes each PVC after its pod has terminated.
 func (r *Reconciler) deleteClaims(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	var claims corev1.PersistentVolumeClaimList
 	if err := r.cfg.Live.List(ctx, &claims, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
@@ -188,7 +190,7 @@ func (r *Reconciler) deleteClaims(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// deleteBinding removes what lets the brokers ask the API server: as an object of the cluster it has no owner.
+// deleteBinding deletes the brokers' ClusterRoleBinding, which is cluster-scoped and so cannot have b as its owner.
 func (r *Reconciler) deleteBinding(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	var binding rbacv1.ClusterRoleBinding
 	err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: desired.ClusterRoleBindingName(b)}, &binding)

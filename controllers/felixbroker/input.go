@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// input is what was seen, in the planner's words.
+// planInput converts a snapshot to the planner's input.
 func (r *Reconciler) input(ctx context.Context, b *v1alpha1.FelixBroker, s *seen) (plan.Observed, error) {
 	o := plan.Observed{
 		Now: r.cfg.Clock.Now(), Name: desired.StatefulSetName(b),
@@ -53,7 +53,7 @@ func (r *Reconciler) input(ctx context.Context, b *v1alpha1.FelixBroker, s *seen
 	return o, err
 }
 
-// claimSize is what the claim template of a StatefulSet asks for; nil: it has none.
+// claimSize returns the storage request of a StatefulSet's volume claim template, or nil if it has none.
 func claimSize(set *appsv1.StatefulSet) *resource.Quantity {
 	for i := range set.Spec.VolumeClaimTemplates {
 		if t := &set.Spec.VolumeClaimTemplates[i]; t.Name == desired.DataClaim {
@@ -85,7 +85,7 @@ func (r *Reconciler) claim(ctx context.Context, b *v1alpha1.FelixBroker, s *seen
 	return out, err
 }
 
-// resizeProblem says why a claim did not grow.
+// resizeProblem returns why the expansion of a PVC failed, or "".
 func resizeProblem(c *corev1.PersistentVolumeClaim) string {
 	switch c.Status.AllocatedResourceStatuses[corev1.ResourceStorage] {
 	case corev1.PersistentVolumeClaimControllerResizeInfeasible, corev1.PersistentVolumeClaimNodeResizeInfeasible:
@@ -100,7 +100,8 @@ func resizeProblem(c *corev1.PersistentVolumeClaim) string {
 	}
 }
 
-// expandable says whether a claim's class lets it grow. Whoever may not look finds out by trying.
+// expandable reports whether a PVC's StorageClass allows expansion. If the operator may not read the class, it returns
+// true, so that the resize is attempted.
 func (r *Reconciler) expandable(ctx context.Context, c *corev1.PersistentVolumeClaim) (bool, error) {
 	if c.Spec.StorageClassName == nil || *c.Spec.StorageClassName == "" {
 		return false, nil
@@ -117,8 +118,8 @@ func (r *Reconciler) expandable(ctx context.Context, c *corev1.PersistentVolumeC
 	return class.AllowVolumeExpansion != nil && *class.AllowVolumeExpansion, nil
 }
 
-// lost says why a claim's volume is gone for good; empty: it is not, or it is not known. Only a claim whose pod finds no
-// node can be: what that is for is to have the broker start elsewhere, without its data.
+// lostReason returns why a PVC's volume is permanently lost, or "" if no loss is known. Unless the PVC's phase is Lost,
+// only the volume of an unschedulable pod counts, because the remedy is to start the broker elsewhere without its data.
 func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolumeClaim) (string, error) {
 	if c.Status.Phase == corev1.ClaimLost {
 		return "PersistentVolume " + c.Spec.VolumeName + " no longer exists", nil

@@ -8,16 +8,16 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// Kinds that other software may have brought.
+// Optional kinds, whose CRDs may not be installed.
 var (
 	podMonitorKind  = schema.GroupKind{Group: "monitoring.coreos.com", Kind: "PodMonitor"}
 	certificateKind = schema.GroupKind{Group: "cert-manager.io", Kind: "Certificate"}
 )
 
-// kindsFor is how long it is believed that a kind is there, or is not.
+// kindCacheTTL is how long the result of a kind lookup is reused.
 const kindsFor = time.Minute
 
-// kinds remembers which kinds the API server knows: each question about one that it does not know costs requests.
+// kindCache caches which kinds the API server serves, because each lookup of an unknown kind causes discovery requests.
 type kinds struct {
 	mapper meta.RESTMapper
 
@@ -34,7 +34,7 @@ func newKinds(mapper meta.RESTMapper) *kinds {
 	return &kinds{mapper: mapper, known: map[schema.GroupKind]knowledge{}}
 }
 
-// has says whether the API server knows a kind. What it cannot say is taken for what was so last.
+// has reports whether the API server serves a kind. If discovery fails, it returns the previous result.
 func (k *kinds) has(kind schema.GroupKind, now time.Time) bool {
 	k.mu.Lock()
 	last, asked := k.known[kind]

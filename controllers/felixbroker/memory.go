@@ -9,27 +9,26 @@ import (
 // stateCache stores per-FelixBroker state between reconciles. The state is lost when the operator restarts:
 // callers then restart their timers or recover the value from the status.
 type stateCache[T any] struct {
-	mu  sync.Mutex // guards all; held for no call
+	mu  sync.Mutex // guards entries; not held during I/O
 	all map[types.UID]T
 }
 
 func newStateCache[T any]() *stateCache[T] { return &stateCache[T]{all: map[types.UID]T{}} }
 
-// of is the memory of a FelixBroker. Nobody changes it.
+// get returns the state of a FelixBroker, or the zero value. Shared maps and slices in the state must not be modified.
 func (m *stateCache[T]) of(broker types.UID) T {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.all[broker]
 }
 
-// keep has it be another one.
 func (m *stateCache[T]) keep(broker types.UID, memory T) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.all[broker] = memory
 }
 
-// forget is for a FelixBroker that is no more.
+// forget discards the state of a deleted FelixBroker.
 func (m *stateCache[T]) forget(broker types.UID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// instruments are what is measured. They are counted per kind of thing, or per FelixBroker where somebody wants to be
-// told of one.
+// controllerMetrics are the controller's Prometheus metrics. Only the gauges, which alerts use, are labelled per
+// FelixBroker.
 type instruments struct {
 	applied    *prometheus.CounterVec
 	actions    *prometheus.CounterVec
@@ -64,7 +64,6 @@ func newInstruments() *instruments {
 	}
 }
 
-// register has a registry show them.
 func (m *instruments) register(registry prometheus.Registerer) error {
 	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statuses, m.conditions, m.brokers, m.calls, m.claimDeleted, m.backupTime, m.backupStale} {
 		if err := registry.Register(c); err != nil {
@@ -74,7 +73,7 @@ func (m *instruments) register(registry prometheus.Registerer) error {
 	return nil
 }
 
-// show has the numbers of a FelixBroker be those of its status.
+// update sets the gauges of a FelixBroker from its status.
 func (m *instruments) show(b *v1alpha1.FelixBroker) {
 	for i := range b.Status.Conditions {
 		c := &b.Status.Conditions[i]
@@ -117,7 +116,7 @@ func (m *instruments) showBackup(b *v1alpha1.FelixBroker) {
 	m.backupStale.WithLabelValues(b.Namespace, b.Name).Set(stale)
 }
 
-// forget ends the numbers of a FelixBroker that is no more.
+// forget deletes the gauges of a deleted FelixBroker.
 func (m *instruments) forget(namespace, name string) {
 	of := prometheus.Labels{"namespace": namespace, "name": name}
 	m.conditions.DeletePartialMatch(of)

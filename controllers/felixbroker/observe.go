@@ -22,27 +22,26 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// ReplicasAnnotation on the StatefulSet is how many replicas the operator has given it. Somebody who scales the
-// StatefulSet itself changes only its spec, and that is undone: what counts is what has been drained, or not.
+// ReplicasAnnotation records on the StatefulSet the replica count that the operator assigned. The operator reverts a direct
+// change of spec.replicas to this count, because such a change bypasses the drain.
 const ReplicasAnnotation = "felix.dev/replicas"
 
-// seen is what there is, read once for a decision.
+// snapshot is the observed state on which one decision is based.
 type seen struct {
-	set    *appsv1.StatefulSet // nil: there is none
-	pods   []corev1.Pod        // of the StatefulSet, or orphans of an earlier one, by ordinal
+	set    *appsv1.StatefulSet // nil if the StatefulSet does not exist
+	pods   []corev1.Pod        // pods of the StatefulSet and orphans of an earlier one, by ordinal
 	claims []corev1.PersistentVolumeClaim
-	// cluster is what the brokers say, nil if nobody answers; then trouble says why.
+	// cluster is the status that the brokers report. If it is nil, pollErr is the cause, unless no broker could be polled.
 	cluster *admin.ClusterStatus
 	trouble error
-	// silent says that of relays, which are asked one by one, some did not answer.
+	// partial reports that some relays did not respond. Relays are polled individually.
 	silent bool
-	// foreign is the id of a cluster that answers and is not the one that this FelixBroker has.
+	// foreignClusterID is the cluster ID that the brokers report, if it differs from status.clusterID.
 	foreign string
 }
 
-// observe reads the pods and their claims, then asks the brokers: a status that is older than the pods could call a
-// broker in sync that has been restarted since. The reader is the cache to see whether there is anything to do, and the
-// API server before it is done.
+// observe reads the pods and PVCs and then polls the brokers. A status older than the pods could report a broker as in sync
+// although it has restarted since. Callers pass the cache as reader to check for work, and the API server before they act.
 func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, identity *fleet.Identity) (*seen, error) {
 	s := &seen{}
 	var set appsv1.StatefulSet
@@ -53,8 +52,8 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 	case ours(b, "StatefulSet", &set) == nil:
 		s.set = &set
 	default:
-		// Somebody else's, or an earlier FelixBroker's that is still being cleared away: neither its pods nor the
-		// cluster that they form are this one's, and who makes a StatefulSet of the name is told whose it is.
+		// The StatefulSet has another owner, possibly a deleted FelixBroker of the same name. Ignore it and its pods. The
+		// attempt to create the StatefulSet reports the conflict.
 	}
 	var pods corev1.PodList
 	if err := reader.List(ctx, &pods, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
@@ -81,13 +80,13 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 	return s, nil
 }
 
-// has says whether a pod is the StatefulSet's, or nobody's: then the StatefulSet, once it is there, takes it in.
+// ownsPod reports whether a pod belongs to the StatefulSet, or is an orphan that the StatefulSet will adopt.
 func (s *seen) has(pod *corev1.Pod) bool {
 	owner := metav1.GetControllerOf(pod)
 	return owner == nil || s.set != nil && owner.UID == s.set.UID
 }
 
-// ask has the brokers say how they are.
+// pollBrokers reads the cluster status into s, trying ready pods first.
 func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, identity *fleet.Identity) {
 	var running, others []string
 	for i := range s.pods {
@@ -119,7 +118,7 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 		return
 	}
 	r.metrics.calls.WithLabelValues("answered").Inc()
-	// Brokers without volumes form another cluster each time that all of them have stopped.
+	// Brokers without volumes bootstrap a new cluster whenever all of them have stopped.
 	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() && !clusterid.Supersedes(status.Cluster, id) {
 		s.foreign = status.Cluster
 		s.trouble = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
@@ -128,10 +127,10 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 	s.cluster = &status
 }
 
-// maxReplicas is the most that a spec may ask for. More was never given to anybody.
+// maxReplicas is the largest replica count that a spec allows, so the operator never assigns more.
 const maxReplicas = 99
 
-// replicas is how many the operator has given the StatefulSet.
+// replicas returns the replica count that the operator assigned to the StatefulSet.
 func (s *seen) replicas() int32 { return given(s.set) }
 
 func given(set *appsv1.StatefulSet) int32 {
@@ -144,12 +143,12 @@ func given(set *appsv1.StatefulSet) int32 {
 	return min(*set.Spec.Replicas, maxReplicas)
 }
 
-// scaledByOther says that a StatefulSet's number is not the one that the operator has given it.
+// scaledExternally reports whether spec.replicas differs from the count that the operator assigned.
 func scaledByOther(set *appsv1.StatefulSet) bool {
 	return set != nil && set.Spec.Replicas != nil && *set.Spec.Replicas != given(set)
 }
 
-// ordinalOf is the number in a pod's name; -1: it is not one of this StatefulSet.
+// ordinalOf returns the ordinal in a pod's name, or -1 if the name does not belong to the StatefulSet.
 func ordinalOf(set, pod string) int32 {
 	text, found := strings.CutPrefix(pod, set+"-")
 	n, err := strconv.ParseInt(text, 10, 32)
@@ -173,7 +172,7 @@ func podReady(pod *corev1.Pod) bool {
 	})
 }
 
-// unreachable says whether an error means that nobody answered, rather than what somebody answered.
+// unreachable reports whether err is a failure to reach a broker, as opposed to an error response.
 func unreachable(err error) bool {
 	_, answered := errors.AsType[*admin.Error](err)
 	return err != nil && !answered

@@ -16,7 +16,7 @@ const (
 	bindingPolls = 24
 )
 
-// polled records a FelixBroker's last reads of unwatched objects. Only its reconcile uses it.
+// pollState records a FelixBroker's last reads of unwatched objects. Only that FelixBroker's reconcile uses it.
 type polled struct {
 	readAt map[string]time.Time
 	// nodeAddresses are the addresses at the last read of the nodes.
@@ -36,7 +36,7 @@ func (r *Reconciler) polledOf(b *v1alpha1.FelixBroker) *polled {
 	return p
 }
 
-// readRecently reports whether b is idle and markRead was called for what within the given number of poll intervals.
+// readRecently reports whether b is idle and markRead was called for key within the given number of poll intervals.
 func (r *Reconciler) readRecently(b *v1alpha1.FelixBroker, what string, polls int) bool {
 	at, ok := r.polledOf(b).readAt[what]
 	return ok && idle(b) && r.cfg.Clock.Since(at) < time.Duration(polls)*r.cfg.PollInterval

@@ -16,8 +16,7 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// reach finds out where clients can reach the brokers, for the status: Services as they are, and the nodes' addresses if
-// a listener is at them.
+// observeEndpoints collects the Services and, for NodePort listeners, the node addresses that the status reports.
 func (r *Reconciler) reach(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
 	var services corev1.ServiceList
 	if err := r.cfg.Client.List(ctx, &services, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
@@ -53,7 +52,7 @@ func (r *Reconciler) reach(ctx context.Context, b *v1alpha1.FelixBroker, o *outc
 	return nil
 }
 
-// addressOf is the address of a node that is likeliest to be reached from outside.
+// addressOf returns a node's external IP, its internal IP if it has none, or "".
 func addressOf(node *corev1.Node) string {
 	for _, kind := range []corev1.NodeAddressType{corev1.NodeExternalIP, corev1.NodeInternalIP} {
 		for _, a := range node.Status.Addresses {
@@ -65,7 +64,7 @@ func addressOf(node *corev1.Node) string {
 	return ""
 }
 
-// certificateIn is what a certificate in PEM says of itself.
+// parseCertificate returns the serial number and validity of the first certificate in a PEM file.
 func certificateIn(name string, text []byte) (pki.Certificate, bool) {
 	block, _ := pem.Decode(text)
 	if block == nil {

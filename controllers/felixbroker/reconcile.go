@@ -18,17 +18,17 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// fresh is how old a sight may be that something is done on: applying can take long with a slow API server.
+// maxSnapshotAge limits the age of the observation on which actions are based. Applying objects can take a long time if the
+// API server is slow.
 const fresh = 15 * time.Second
 
-// errStale ends a pass whose sight is too old to do anything on. The next one looks again.
+// errStale ends a reconcile whose observation is too old to act on. The next reconcile observes again.
 var errStale = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
-// soon is when to look again after something was done whose effect nobody may tell of: brokers are not watched.
+// actionRequeue is the requeue delay after an action, whose effect on the brokers triggers no watch event.
 const soon = time.Second
 
-// Reconcile looks at one FelixBroker: it observes once, has the objects be as they should, does what the plan says, and
-// writes the status.
+// Reconcile observes a FelixBroker, applies its objects, executes the plan and writes its status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var b v1alpha1.FelixBroker
 	if err := r.cfg.Client.Get(ctx, req.NamespacedName, &b); err != nil {
@@ -78,18 +78,18 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return r.next(ctx, o)
 }
 
-// next says when to look again.
+// requeue returns the result of a reconcile, including the delay until the next one.
 func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) {
-	// Brokers are asked how they are: nobody tells of a follower that falls behind, or of a drain that is done.
+	// Poll the brokers, because no watch event reports a lagging follower or a finished drain.
 	again := r.cfg.PollInterval
 	if o.plan.Look > 0 {
 		again = min(again, o.plan.Look)
 	}
-	// A certificate nears its end, or a state of a rotation is over.
+	// Wake up when a certificate is due for renewal or a rotation phase ends.
 	if until := o.certificates.until(r.cfg.Clock.Now()); until > 0 {
 		again = min(again, until)
 	}
-	// What was done has to be seen before the next thing is.
+	// The next step depends on observing the effect of this one.
 	if len(o.plan.Actions) > 0 || o.scaling != nil && o.scaling.Change != "" {
 		again = min(again, soon)
 	}
@@ -106,8 +106,8 @@ func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) 
 	return ctrl.Result{RequeueAfter: again}, nil
 }
 
-// look reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale one could allow an
-// eviction that loses quorum.
+// reconcilePaused reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale one could allow
+// an eviction that loses quorum.
 func (r *Reconciler) look(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
 	identity, err := r.identity(ctx, b)
 	o.failed(err)
@@ -131,7 +131,7 @@ func (r *Reconciler) look(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 
 func (o *outcome) saw(s *seen) { o.trouble, o.foreign = s.trouble, s.foreign }
 
-// work is the whole pass. Nothing in it keeps what comes after it from being tried, but for what relies on it.
+// reconcileActive reconciles a FelixBroker that is not paused. A failed step skips only the steps that depend on it.
 func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
 	identity, err := r.identity(ctx, b)
 	o.failed(err)
@@ -150,7 +150,7 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 		return
 	}
 	if s.set == nil || scaledByOther(s.set) || r.sent.newer(b.UID, s.set.Generation) || len(o.plan.Actions) > 0 {
-		// Something is going to be done: that is decided on what is, not on what the cache has heard of.
+		// Actions must not be based on a stale cache, so observe and decide again with uncached reads.
 		if s, err = r.observe(ctx, r.cfg.Live, b, identity); err == nil {
 			err = r.decide(ctx, b, o, s)
 		}
@@ -170,7 +170,7 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	another, err := r.applyAll(ctx, b, objects)
 	o.failed(err)
 	if another {
-		// All pods may be of the template that was, and all is well with them: what the status says is about the new one.
+		// The pods were compared with the previous template, so the status must not report the update as complete.
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonRolling, Message: "the StatefulSet was updated",
 		})
@@ -182,12 +182,12 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	o.failed(r.databases(ctx, b, cluster))
 	o.failed(r.reach(ctx, b, o))
 	if s.set != nil && s.set.DeletionTimestamp != nil {
-		// It is being made again; until it is gone nothing can be done to its pods.
+		// The StatefulSet is being recreated. Its pods must not be touched until the deletion completes.
 		o.plan.Actions = nil
 		o.failed(&terminatingError{kind: "StatefulSet", name: s.set.Name})
 		return
 	}
-	// The plan of this pass is done from here on, or was to be: the next is made with its memory.
+	// Save the timers only now that the plan is about to be executed.
 	r.memory.keep(b.UID, o.plan.Memory)
 	if len(o.plan.Actions) == 0 {
 		return
@@ -206,14 +206,14 @@ func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outco
 	o.failed(e.act(ctx, o.plan.Actions))
 }
 
-// decide has the planner say what to do about what was seen.
+// decide runs the planner on a snapshot and stores its input and plan in o.
 func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome, s *seen) error {
 	o.saw(s)
 	wanted := plan.DesiredOf(b)
 	wanted.Replicas = r.workedTo(b, s)
 	o.target = wanted.Replicas
 	in, err := r.input(ctx, b, s)
-	o.input = in // what was seen is so, whatever else could not be read
+	o.input = in // a partial observation is still valid for the status
 	if err != nil {
 		return err
 	}
@@ -230,8 +230,8 @@ func planFacts(p *plan.Plan) desired.Facts {
 	return desired.Facts{Replicas: p.Replicas, InSync: p.InSync, UnreadyEvictable: p.UnreadyEvictable, Pinned: p.Pinned, Drained: p.Drained}
 }
 
-// objects are all that are to be applied now, and the StatefulSet as it is to be. One that there is not yet is left to
-// the action that makes it.
+// desiredObjects returns the objects to apply and the desired StatefulSet. A StatefulSet that does not exist yet is omitted
+// from the objects, because the SetReplicas action creates it.
 func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]client.Object, *appsv1.StatefulSet, error) {
 	now := r.cfg.Clock.Now()
 	facts := planFacts(&o.plan)
@@ -246,7 +246,7 @@ func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]cl
 	}
 	if s.set != nil {
 		facts.ClaimSize = claimSize(s.set)
-		// Actions may have to be done before the number changes, and then it is one of them that changes it.
+		// Keep the current count. Only SetReplicas changes it, after the actions that must precede the change.
 		facts.Replicas = s.replicas()
 	}
 	all, problems, err := desired.Objects(b, facts)
@@ -266,7 +266,7 @@ func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]cl
 	return objects, set, err
 }
 
-// free says whether a StatefulSet that this FelixBroker has not got can be made: another's of the name is in the way.
+// checkNameAvailable returns a ConflictError if another owner's StatefulSet has the name of set.
 func (r *Reconciler) free(ctx context.Context, b *v1alpha1.FelixBroker, set *appsv1.StatefulSet) error {
 	var live appsv1.StatefulSet
 	err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(set), &live)
@@ -276,7 +276,7 @@ func (r *Reconciler) free(ctx context.Context, b *v1alpha1.FelixBroker, set *app
 	return ours(b, "StatefulSet", &live)
 }
 
-// running are the brokers that run, for the rotation of certificates: nil if some do and could not be asked.
+// runningBrokers returns the running brokers for CA rotation. It returns nil if pods exist but not all could be polled.
 func running(s *seen) []admin.ClusterBroker {
 	switch {
 	case s.silent:
@@ -290,7 +290,7 @@ func running(s *seen) []admin.ClusterBroker {
 	}
 }
 
-// dial finds the brokers, whichever pod answers; nil: there is nothing to come with.
+// dial returns an admin client that can use any of the pods, or nil if there is no pod or no usable client certificate.
 func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, identity *fleet.Identity) fleet.Cluster {
 	if identity == nil || len(s.pods) == 0 {
 		return nil

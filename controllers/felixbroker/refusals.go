@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// refusal returns why Kubernetes could not create a pod or Job for owner since the given time, or "". StatefulSets, Jobs
-// and CronJobs report admission errors only in events.
+// createFailure returns why Kubernetes could not create a pod or Job for owner since the given time, or "". StatefulSets,
+// Jobs and CronJobs report admission errors only in events.
 func (r *Reconciler) refusal(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
 	var events corev1.EventList
 	err := r.cfg.Live.List(ctx, &events, client.InNamespace(owner.GetNamespace()), client.MatchingFields{"reason": "FailedCreate"})
@@ -24,7 +24,7 @@ func (r *Reconciler) refusal(ctx context.Context, kind string, owner client.Obje
 	return status.Refusal(events.Items, kind, owner, since), nil
 }
 
-// refusedPods returns why the StatefulSet lacks pods, or "".
+// podCreateFailure returns why the StatefulSet lacks pods, or "".
 func (r *Reconciler) refusedPods(ctx context.Context, b *v1alpha1.FelixBroker, s *seen) (string, error) {
 	p := r.polledOf(b)
 	if s.set == nil {

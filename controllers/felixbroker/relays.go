@@ -18,14 +18,14 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// askedAtOnce is how many relays are asked at the same time.
+// relayPollConcurrency is the number of relays that are polled concurrently.
 const askedAtOnce = 8
 
-// askedWithin is how long that may take. Relays that were silent are asked again one by one, and not soon.
+// relayPollTimeout limits the time to poll all relays. Package fleet backs off from each unresponsive relay separately.
 const askedWithin = 10 * time.Second
 
-// askEach has each of the relays say how it is: they know nothing of each other. What they say becomes one status, in
-// which each is a broker.
+// pollRelays polls each relay, because relays do not know about each other. It merges the responses into one cluster status
+// that lists each relay as a broker.
 func (r *Reconciler) askEach(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, pods []string, identity *fleet.Identity) {
 	answers := make([]*admin.ClusterBroker, len(pods))
 	problems := make([]error, len(pods))
@@ -58,7 +58,7 @@ func (r *Reconciler) askEach(ctx context.Context, b *v1alpha1.FelixBroker, s *se
 	}
 }
 
-// askRelay has the relay in a pod say how it is.
+// pollRelay returns the status of the relay in a pod.
 func (r *Reconciler) askRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod string, identity *fleet.Identity) (*admin.ClusterBroker, error) {
 	relay, err := r.cfg.Dialer.Dial(ctx, fleet.Target{Broker: client.ObjectKeyFromObject(b), Pods: []string{pod}, Identity: *identity})
 	if err != nil {
@@ -74,7 +74,7 @@ func (r *Reconciler) askRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod 
 	return nil, fmt.Errorf("the status response from pod %s does not include its relay", pod)
 }
 
-// findUpstream finds the FelixBroker that relays refer to. Without it nothing is made of them, and what there is stays.
+// findUpstream resolves spec.upstream.brokerRef. If that FelixBroker does not exist, no relay pod is created or changed.
 func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
 	ref := b.Spec.Upstream.BrokerRef
 	if ref == nil {
@@ -85,7 +85,7 @@ func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, 
 	case apierrors.IsNotFound(err):
 	case err != nil:
 		return fmt.Errorf("read FelixBroker %s: %w", ref.Name, err)
-	case core.UID != b.UID: // not upstream of itself
+	case core.UID != b.UID: // a pool cannot be its own upstream
 		o.upstream = desired.QUICPort(&core)
 		o.failed(r.checkUpstreamAccess(ctx, b, o))
 		return nil

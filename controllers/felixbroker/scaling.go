@@ -11,15 +11,15 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// scaler is what a decision of the autoscaler has asked to be told the next time, and what it came to: the cache may not
-// have heard yet of a status that was just written.
+// scalerState carries the autoscaler's memory and last target to the next reconcile. The target is also in the status, but
+// the cache may not have the latest status yet.
 type scaler struct {
 	memory autoscale.Memory
-	target int32 // 0: none
+	target int32 // 0 if there is no decision
 }
 
-// workedTo is how many brokers are worked to: what the spec says, or what the autoscaler has decided. That is in the
-// status before anything is done about it, so that an operator that dies in between goes on where it was.
+// targetReplicas returns the replica count from the spec or the autoscaler. The autoscaler's decision is written to the
+// status before it is acted on, so it survives an operator restart.
 func (r *Reconciler) workedTo(b *v1alpha1.FelixBroker, s *seen) int32 {
 	rules := autoscale.RulesOf(b)
 	if rules.Mode != v1alpha1.AutoscalingInternal {
@@ -33,7 +33,7 @@ func (r *Reconciler) workedTo(b *v1alpha1.FelixBroker, s *seen) int32 {
 	}
 	begin := b.Replicas()
 	switch {
-	case b.Status.RecommendedReplicas != nil: // they were hibernated
+	case b.Status.RecommendedReplicas != nil: // waking from hibernation
 		begin = *b.Status.RecommendedReplicas
 	case s.set != nil:
 		begin = max(begin, s.replicas())
@@ -41,7 +41,7 @@ func (r *Reconciler) workedTo(b *v1alpha1.FelixBroker, s *seen) int32 {
 	return min(max(begin, rules.Min), rules.Max)
 }
 
-// autoscale has it decided how many brokers are to be worked to from the next pass on.
+// autoscale runs the autoscaler. Its decision takes effect in the next reconcile.
 func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *seen) {
 	rules := autoscale.RulesOf(b)
 	if rules.Off() || b.Spec.State == v1alpha1.StateHibernated {
@@ -59,7 +59,7 @@ func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *seen) {
 	o.scaling = &d
 }
 
-// scaled keeps what was decided, now that it is written down, and has people know of it.
+// commitScaling saves the autoscaler's decision after the status was written, and records an event for a change.
 func (r *Reconciler) scaled(b *v1alpha1.FelixBroker, o *outcome) {
 	if o.scaling == nil {
 		return
@@ -79,7 +79,7 @@ func (r *Reconciler) scaled(b *v1alpha1.FelixBroker, o *outcome) {
 	r.event(b, corev1.EventTypeNormal, reason, o.scaling.Change)
 }
 
-// busy is why no broker can be spared now; empty: one can.
+// scaleDownBlocker returns why no broker can be removed now, or "".
 func busy(o *outcome) string {
 	for _, w := range o.plan.Waits {
 		if w.Condition == v1alpha1.ConditionProgressing || w.Condition == v1alpha1.ConditionScaleSafe {
@@ -95,7 +95,7 @@ func busy(o *outcome) string {
 	return ""
 }
 
-// samples are what the brokers in ready pods say of their load.
+// loadSamples returns the names of the ready pods and the load that their brokers report.
 func samples(s *seen) (ready []string, said []autoscale.Sample) {
 	for i := range s.pods {
 		pod := &s.pods[i]

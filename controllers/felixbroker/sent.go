@@ -9,9 +9,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// sent remembers what this process has applied last, of each object of each FelixBroker.
+// appliedState records a digest of each object that this process last applied for each FelixBroker.
 type sent struct {
-	mu          sync.Mutex // guards the rest; held for no call
+	mu          sync.Mutex // guards the fields below; not held during I/O
 	all         map[types.UID]map[string][sha256.Size]byte
 	generations map[types.UID]int64
 }
@@ -20,22 +20,21 @@ func newSent() *sent {
 	return &sent{all: map[types.UID]map[string][sha256.Size]byte{}, generations: map[types.UID]int64{}}
 }
 
-// generationIs remembers the generation of the StatefulSet.
+// recordGeneration records the StatefulSet's generation after an apply.
 func (s *sent) generationIs(broker types.UID, generation int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.generations[broker] = generation
 }
 
-// newer says that this process has made the StatefulSet be of a newer generation than the given one: the cache has not
-// heard of it.
+// hasNewer reports whether this process has applied a later StatefulSet generation, which means that the cache is stale.
 func (s *sent) newer(broker types.UID, generation int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.generations[broker] > generation
 }
 
-// is says whether it was this.
+// matches reports whether object equals the last applied version.
 func (s *sent) is(broker types.UID, object client.Object) bool {
 	sum, ok := sumOf(object)
 	s.mu.Lock()
@@ -44,7 +43,7 @@ func (s *sent) is(broker types.UID, object client.Object) bool {
 	return ok && known && last == sum
 }
 
-// keep remembers that it is this from now on.
+// record saves object as the last applied version.
 func (s *sent) keep(broker types.UID, object client.Object) {
 	sum, ok := sumOf(object)
 	s.mu.Lock()
@@ -57,7 +56,7 @@ func (s *sent) keep(broker types.UID, object client.Object) {
 	}
 }
 
-// forget is for a FelixBroker that is no more.
+// forget discards the records of a deleted FelixBroker.
 func (s *sent) forget(broker types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +68,7 @@ func nameOf(object client.Object) string {
 	return object.GetObjectKind().GroupVersionKind().Kind + "/" + object.GetName()
 }
 
-// sumOf tells objects apart without keeping them: some hold keys.
+// digestOf hashes an object, so that the private keys in Secrets need not be retained for comparison.
 func sumOf(object client.Object) ([sha256.Size]byte, bool) {
 	text, err := json.Marshal(object)
 	return sha256.Sum256(text), err == nil

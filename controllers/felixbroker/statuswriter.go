@@ -20,16 +20,16 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// outcome is what a look at a FelixBroker has come to.
+// outcome collects the results of one reconcile for the status.
 type outcome struct {
 	input        plan.Observed
 	plan         plan.Plan
 	problems     []desired.Problem
 	certificates *certificates
 	trouble      error
-	target       int32               // how many brokers are worked to; it is known once there is an input
-	scaling      *autoscale.Decision // nil: nothing was decided about that
-	upstream     int32               // the QUIC port of the FelixBroker that relays refer to
+	target       int32               // desired replica count; valid once input is set
+	scaling      *autoscale.Decision // nil if the autoscaler did not run
+	upstream     int32               // QUIC port of a relay pool's upstream FelixBroker
 	foreign      string
 	services     []corev1.Service
 	nodes        []string
@@ -40,14 +40,14 @@ type outcome struct {
 	failures     []error
 }
 
-// failed keeps what could not be done, for the status and for another try.
+// addError records a non-nil error, which is reported in the status and retried.
 func (o *outcome) failed(err error) {
 	if err != nil {
 		o.failures = append(o.failures, err)
 	}
 }
 
-// observation is the outcome in the words of the status.
+// observation converts the outcome to the input of package status.
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreign,
@@ -80,7 +80,7 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 	return s
 }
 
-// said is what went wrong: objects that belong to others, and the rest.
+// errorMessages returns the ownership conflicts and the other failures, each joined into one message.
 func (o *outcome) said() (conflict, failure string) {
 	var conflicts, others []string
 	for _, err := range flat(o.failures) {
@@ -93,7 +93,7 @@ func (o *outcome) said() (conflict, failure string) {
 	return strings.Join(conflicts, "; "), strings.Join(others, "; ")
 }
 
-// flat takes joined errors apart.
+// flattenErrors recursively splits joined errors.
 func flat(errs []error) []error {
 	var out []error
 	for _, err := range errs {
@@ -106,7 +106,7 @@ func flat(errs []error) []error {
 	return out
 }
 
-// writeStatus writes the status if it is another one, and tells of what has become of it.
+// writeStatus writes the status if it has changed, and updates metrics and events.
 func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, is v1alpha1.FelixBrokerStatus) error {
 	was := b.DeepCopy()
 	b.Status = is
@@ -119,7 +119,7 @@ func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, i
 		return fmt.Errorf("write status: %w", err)
 	}
 	r.metrics.statuses.Inc()
-	// Only what is written is told: otherwise it would be told again.
+	// Record events only after a successful write. Otherwise the retry would duplicate them.
 	b.Status = is
 	r.recordConditionEvents(b, was.Status.Conditions)
 	r.recordBackupEvents(b, &was.Status)

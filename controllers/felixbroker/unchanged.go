@@ -12,11 +12,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// unchanged says whether applying wanted to live would change nothing, so that it need not be asked of the API server.
-// The API server keeps of every manager which fields it has applied; a field that somebody else has changed is no longer
-// among ours. So nothing changes if we own exactly the fields that are wanted, and they have the wanted values.
+// unchanged reports whether applying wanted to live would be a no-op, so that the request can be skipped. The API
+// server tracks the fields of each manager, and a field that another manager changes is no longer owned by the operator. An
+// apply is therefore a no-op if the operator owns exactly the desired fields and they have the desired values.
 //
-// When in doubt it says no: applying too often costs a request, applying too seldom leaves a drift.
+// When in doubt it returns false. A redundant apply costs one request, but a skipped one leaves drift.
 func unchanged(wanted, live client.Object) (bool, error) {
 	owned, err := ownedFields(live)
 	if err != nil || owned == nil {
@@ -37,11 +37,11 @@ func unchanged(wanted, live client.Object) (bool, error) {
 		delete(meta, "name")
 		delete(meta, "namespace")
 	}
-	delete(owned, "f:status") // nobody applies one
+	delete(owned, "f:status") // the status is never applied
 	return sameMap(want, is, owned), nil
 }
 
-// ownedFields is the tree of what we have applied to an object, in the form of a FieldsV1; nil: nothing.
+// ownedFields returns the FieldsV1 tree of the fields that the operator has applied, or nil if there are none.
 func ownedFields(live client.Object) (map[string]any, error) {
 	for _, entry := range live.GetManagedFields() {
 		if entry.Manager != fieldManager || entry.Operation != metav1.ManagedFieldsOperationApply || entry.Subresource != "" || entry.FieldsV1 == nil {
@@ -56,7 +56,7 @@ func ownedFields(live client.Object) (map[string]any, error) {
 	return nil, nil
 }
 
-// plain is an object as JSON has it, without nulls, which mean nothing.
+// toMap converts an object to its JSON form and drops null values.
 func plain(object client.Object) (map[string]any, error) {
 	var fields map[string]any
 	if u, ok := object.(runtime.Unstructured); ok {
@@ -91,7 +91,7 @@ func withoutNulls(m map[string]any) map[string]any {
 	return m
 }
 
-// sameMap: every wanted field is ours and has its value, and of ours there is no other.
+// sameMap reports whether the operator owns exactly the fields in want and they have the same values in live.
 func sameMap(want, is, owned map[string]any) bool {
 	for key, value := range want {
 		tree, ours := owned["f:"+key].(map[string]any)
@@ -112,7 +112,7 @@ func sameMap(want, is, owned map[string]any) bool {
 	return true
 }
 
-// same compares one value. One below which we own nothing is a leaf, or a list or map that is replaced as a whole.
+// sameValue compares one value. A value without owned children is a scalar, or an atomic list or map.
 func same(want, is any, owned map[string]any) bool {
 	children := len(owned)
 	if _, itself := owned["."]; itself {
@@ -133,8 +133,8 @@ func same(want, is any, owned map[string]any) bool {
 	}
 }
 
-// sameWhole compares what is replaced as a whole. The API server fills defaults into it, and leaves out what is empty;
-// maps of texts, like selectors, have no defaults.
+// sameAtomic compares an atomic value. It allows for the API server adding defaults and omitting empty values. String maps,
+// such as selectors, have no defaults and must match exactly.
 func sameWhole(want, is any) bool {
 	switch w := want.(type) {
 	case map[string]any:
@@ -148,7 +148,7 @@ func sameWhole(want, is any) bool {
 			return reflect.DeepEqual(w, i)
 		}
 		for key, value := range w {
-			// Some API servers keep the kind of an object that is part of another, and some do not.
+			// Only some API server versions preserve the apiVersion and kind of an embedded object.
 			if _, kept := i[key]; !kept && (key == "apiVersion" || key == "kind") {
 				continue
 			}
@@ -182,7 +182,7 @@ func texts(m map[string]any) bool {
 	return true
 }
 
-// sameList compares lists whose elements have an identity: by key fields ("k:") or, as sets, by value ("v:").
+// sameList compares lists whose elements are identified by key fields ("k:") or, in sets, by value ("v:").
 func sameList(want, is []any, owned map[string]any) bool {
 	found := 0
 	for path, subtree := range owned {
@@ -215,7 +215,8 @@ func sameList(want, is []any, owned map[string]any) bool {
 	return found == len(want)
 }
 
-// element is the one with the given keys. One that leaves a key to its default has it too.
+// findElement returns the list element with the given keys, or nil. An omitted key matches, because it has its default
+// value.
 func element(list []any, keys map[string]any) map[string]any {
 	for _, e := range list {
 		m, ok := e.(map[string]any)
@@ -235,7 +236,7 @@ func element(list []any, keys map[string]any) map[string]any {
 	return nil
 }
 
-// withKeys has an element name the keys that it left to their defaults.
+// withKeys returns a copy of e in which omitted keys are filled in.
 func withKeys(e, keys map[string]any) map[string]any {
 	out := make(map[string]any, len(e)+len(keys))
 	maps.Copy(out, keys)
@@ -252,7 +253,7 @@ func contains(list []any, value any) bool {
 	return false
 }
 
-// canonical has numbers be of one type, whichever decoder they came from.
+// canonical converts all integers to float64, so that values from different decoders compare equal.
 func canonical(value any) any {
 	switch v := value.(type) {
 	case int64:
