@@ -7,38 +7,38 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Input is what a decision is made on.
+// Input is the input of Decide.
 type Input struct {
 	Now   time.Time
 	Rules Rules
-	// Current is how many brokers are being worked to, or in the spec, if nothing is done about what is recommended.
+	// Current is the current target broker count. In Recommend mode it is spec.replicas.
 	Current int32
-	// Recommended is what was recommended last; 0: nothing was.
+	// Recommended is the previous recommendation, or 0 if there is none.
 	Recommended int32
-	// Ready are the pods that are ready, and Samples what they have said.
+	// Ready lists the ready pods, and Samples the load that their brokers report.
 	Ready   []string
 	Samples []Sample
-	// Busy is why there cannot be fewer brokers now; empty: there can. It says nothing that moves by itself.
+	// Busy explains why a scale-down must wait, or is empty. It must not contain values that vary over time.
 	Busy string
-	// Memory is that of the last Decision; zero: there was none.
+	// Memory comes from the previous Decision, and is zero if there was none.
 	Memory Memory
 }
 
-// Decision is how many brokers there are to be, and why.
+// Decision is the desired broker count and its explanation.
 type Decision struct {
-	// Target is what is to be worked to from now on, Recommended what the load asks for within the bounds, however large
-	// the step is.
+	// Target is the broker count to scale to now. Recommended is the count that the load requires, limited to the
+	// configured range but not by the step size.
 	Target, Recommended int32
-	// Active, Reason and Message are the condition AutoscalingActive.
+	// Active, Reason and Message form the AutoscalingActive condition.
 	Active          bool
 	Reason, Message string
-	// Change tells a person why Target is another one than Current; empty: it is not.
+	// Change explains why Target differs from Input.Current. It is empty if they are equal.
 	Change string
-	// Memory is for the next Input.
+	// Memory must be passed back in the next Input.
 	Memory Memory
 }
 
-// Decide says how many brokers there are to be. It is not to be asked when the rules say Off.
+// Decide computes the desired broker count. It must not be called if in.Rules.Off reports true.
 func Decide(in Input) Decision {
 	c := &choice{Input: &in, memory: in.Memory.hear(&in)}
 	c.figures = c.memory.measure(&in)
@@ -53,7 +53,7 @@ func Decide(in Input) Decision {
 	return d
 }
 
-// choice is a decision while it is made.
+// decider contains the working state of one call to Decide.
 type choice struct {
 	*Input
 	figures
@@ -64,7 +64,7 @@ type choice struct {
 func (c *choice) decide() Decision {
 	bounded := c.bounded(c.Current)
 	if bounded != c.Current {
-		// Whoever has changed the bounds has decided; how it comes about is still up to the planner.
+		// A changed range takes effect at once, regardless of load. The planner still scales safely.
 		d := c.active(directionOf(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
 		d.Target, d.Recommended = bounded, bounded
 		d.Change = fmt.Sprintf("scaling from %d to %d brokers: the autoscaling range is %d to %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
@@ -86,14 +86,16 @@ func (c *choice) decide() Decision {
 	return c.steady()
 }
 
-// recommend says what would be done, step by step: who does it has a pace of his own.
+// recommend returns the full recommendation. It ignores step sizes and cooldowns, because an external scaler applies its
+// own.
 func (c *choice) recommend(need int32) Decision {
 	d := c.active(directionOf(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need
 	return d
 }
 
-// blindness is why the load is not known; empty: it is, or will be in a moment.
+// missingMetricsReason returns why the load is unknown. It returns "" if the load is known or new brokers are still warming
+// up.
 func (c *choice) blindness() string {
 	switch {
 	case c.blind != "":
@@ -108,7 +110,7 @@ func (c *choice) blindness() string {
 	return ""
 }
 
-// unseen holds the number, or goes to the largest, if the spec says so. It never makes fewer of them.
+// decideWithoutMetrics keeps the current count, or scales towards the maximum if MissingMax is set. It never scales down.
 func (c *choice) unseen(why string) Decision {
 	c.memory.up, c.memory.down = nil, nil
 	if c.memory.missing.IsZero() {
@@ -131,8 +133,8 @@ func (c *choice) unseen(why string) Decision {
 	return d
 }
 
-// remember has the windows know what is asked for now. As long as a broker has not said what it has, the load is at least
-// what the others have: that is enough to ask for more, and not for fewer.
+// recordDemand adds the current demand to the stabilization windows. While a broker is warming up, the measured load is
+// only a lower bound, which can justify a scale-up but not a scale-down.
 func (c *choice) remember() {
 	if c.fresh > 0 {
 		c.memory.up = c.memory.up.add(c.Now, c.up, c.Rules.Up.Window, least)
@@ -195,7 +197,8 @@ func (c *choice) steady() Decision {
 	return c.active(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
 }
 
-// mayGrow says whether a step up may be made now: those of the last are there, or have had the time of a window to come.
+// mayScaleUp reports whether the cooldown has ended, and the brokers of the previous step are ready or have had a full
+// window to start.
 func (c *choice) mayGrow() bool {
 	if c.cooling(c.Rules.Up) {
 		return false
@@ -204,8 +207,8 @@ func (c *choice) mayGrow() bool {
 	return settled || c.memory.lastChange.IsZero() || c.Now.Sub(c.memory.lastChange) >= max(c.Rules.Up.Window, Period)
 }
 
-// cooling says that the last change was too short a time ago. One that nobody remembers was when the memory began, as far
-// as making fewer brokers is concerned.
+// inCooldown reports whether the last change is more recent than the cooldown of d. If no change is recorded, the
+// scale-down cooldown starts when the Memory was created.
 func (c *choice) cooling(d Direction) bool {
 	last := c.last(d)
 	return !last.IsZero() && c.Now.Sub(last) < d.Cooldown
@@ -218,7 +221,7 @@ func (c *choice) last(d Direction) time.Time {
 	return c.memory.lastChange
 }
 
-// until says when a cooldown is over, in words that do not change as time goes by.
+// cooldownMessage states the end of a cooldown as an absolute time, so that the message stays stable.
 func (c *choice) until(d Direction) string {
 	return "the cooldown ends at " + c.last(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2")
 }

@@ -5,38 +5,38 @@ import (
 	"time"
 )
 
-// Memory is what one decision leaves to the next. It may be forgotten at any time: only patience depends on it, which
-// begins anew then.
+// Memory carries samples and timers from one decision to the next. It may be discarded at any time, which only restarts the
+// stabilization windows and timers.
 type Memory struct {
 	brokers map[string]reading // by pod
-	// up has the least that was asked for, down the most.
+	// up records the lowest demand in each interval, and down the highest.
 	up, down window
-	// since is when the memory began, lastChange when the number was last changed.
+	// since is when the Memory was created. lastChange is when the broker count last changed.
 	since, lastChange time.Time
-	// missing is since when figures are missing; zero: they are not.
+	// missing is when metrics became unavailable, or zero if they are available.
 	missing time.Time
-	metrics []Metric // that the windows are about
+	metrics []Metric // the metrics for which the windows were recorded
 }
 
-// entry is what was asked for during a part of a window.
+// entry is the broker count required during one interval of a window.
 type entry struct {
 	from, to time.Time
 	need     int32
 }
 
-// window is what was asked for during some time without gaps, the oldest first. It is never changed in place.
+// window is a history of demand without gaps, oldest first. It is never modified in place.
 type window []entry
 
-// most entries a window has: what is asked for within a part of it is one number.
+// maxEntries limits the size of a window. Demand within one interval is merged into a single entry.
 const mostEntries = 240
 
-// add returns the window with what is asked for now, kept for the given length. A gap makes it begin anew.
+// add returns the window with the current demand appended and entries older than length dropped. A gap resets the window.
 func (w window) add(now time.Time, need int32, length time.Duration, worst func(...int32) int32) window {
 	last := len(w) - 1
 	if last >= 0 && (now.Sub(w[last].to) > staleAfter || now.Before(w[last].to)) {
 		w, last = nil, -1
 	}
-	// One older entry stays, so that it is known that the window is full.
+	// Keep one older entry to show that the window is full.
 	begin := 0
 	for begin < last && now.Sub(w[begin+1].from) >= length {
 		begin++
@@ -54,7 +54,7 @@ func (w window) add(now time.Time, need int32, length time.Duration, worst func(
 	return append(out, entry{from: now, to: now, need: need})
 }
 
-// over is the worst of what was asked for during the given time until now; false: that is not known for all of it.
+// aggregate combines the demand during the last length. It returns false if the window does not cover that whole period.
 func (w window) over(now time.Time, length time.Duration, worst func(...int32) int32) (int32, bool) {
 	if len(w) == 0 || now.Sub(w[0].from) < length {
 		return 0, false
@@ -75,7 +75,7 @@ func least(all ...int32) int32 { return slices.Min(all) }
 
 func most(all ...int32) int32 { return slices.Max(all) }
 
-// hear returns the memory after what the ready brokers have said.
+// withSamples returns the Memory updated with the samples of the ready brokers.
 func (m Memory) hear(in *Input) Memory {
 	brokers := make(map[string]reading, len(in.Ready))
 	for _, pod := range in.Ready {

@@ -7,27 +7,28 @@ import (
 	"strings"
 )
 
-// headroom is the share of its target that a broker may have after there is one less: without it a load at the edge
-// would make fewer brokers, and then more again.
+// headroom is the fraction of its target that a metric may reach after a scale-down. Without it, a load near the threshold
+// would cause the count to flap.
 const headroom = 0.9
 
-// figures are what is known of the load now.
+// demand summarizes the current load.
 type figures struct {
-	// up is how many brokers the load asks for, down with how many it would have headroom. Neither is bounded.
+	// up is the broker count that the load requires, and down the count that also leaves headroom. Neither is limited to
+	// the configured range.
 	up, down int32
-	// by is the metric that asks for most, value what a broker has of it on average.
+	// dominant is the metric that requires the most brokers, and value is its average per broker.
 	by    Metric
 	value float64
-	// fresh is how many brokers' loads are known; missing are the pods of those whose are not and should be, young says
-	// that there are some that have only just come.
+	// fresh counts the brokers with a current load. missing lists the pods whose load is overdue. warmingUp reports that
+	// some brokers are too new to have a load.
 	fresh   int
 	missing []string
 	young   bool
-	// blind is why a metric cannot be known however long one waits; empty: all can be.
+	// unmeasurable explains why a metric can never be computed, or is empty.
 	blind string
 }
 
-// measure adds the brokers' loads up.
+// measure sums the brokers' loads and computes the demand.
 func (m Memory) measure(in *Input) figures {
 	var f figures
 	var known []load
@@ -64,24 +65,24 @@ func (m Memory) measure(in *Input) figures {
 	return f
 }
 
-// mostBrokers is more than a spec may ask for.
+// maxDemand caps the computed broker count. It exceeds any count that a spec allows.
 const mostBrokers = 1000
 
-// brokers is how many it takes. What is a billionth above a whole number is that number: sums are not exact.
+// brokersFor rounds a fractional broker count up, tolerating a floating-point error of 1e-9.
 func brokers(shares float64) int32 {
 	n := math.Ceil(shares - 1e-9)
-	if !(n < mostBrokers) { // also what is no number
+	if !(n < mostBrokers) { // also true for NaN
 		return mostBrokers
 	}
 	return int32(max(n, 0))
 }
 
-// said is what a person is told of the figures.
+// describe formats the dominant metric for an event.
 func (f figures) said() string {
 	return fmt.Sprintf("%s is %s per broker (target %s)", f.by.Type, amount(f.value), amount(f.by.Target))
 }
 
-// amount is a number as people write it.
+// formatSI formats v with three significant digits and an SI suffix.
 func amount(v float64) string {
 	for _, unit := range []struct {
 		of   float64
@@ -94,7 +95,7 @@ func amount(v float64) string {
 	return fmt.Sprintf("%.3g", v)
 }
 
-// few names the first of many.
+// abridge joins the first few names.
 func few(names []string) string {
 	const shown = 4
 	if len(names) <= shown {

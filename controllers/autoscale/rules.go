@@ -8,11 +8,11 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Period is how far apart the figures of a broker are that a rate is made of. Figures that have not changed for two
-// periods are stale.
+// Period is the minimum interval between the two samples from which a rate is computed. A sample that is not updated for
+// two periods is stale.
 const Period = 10 * time.Second
 
-// Types of metrics, as specs have them.
+// Metric types, as written in a spec.
 const (
 	Ingress     = "IngressBytesPerSecond"
 	Egress      = "EgressBytesPerSecond"
@@ -22,36 +22,36 @@ const (
 	CPU         = "CPUUtilization"
 )
 
-// Rules are what a spec asks for, with its defaults.
+// Rules are the autoscaling settings of a spec, with defaults applied.
 type Rules struct {
 	Mode v1alpha1.AutoscalingMode
-	// Min and Max bound the number. Min is never less than can hold the replicas that are wanted.
+	// Min and Max limit the broker count. Min is at least the replication factor and the number of voters.
 	Min, Max int32
 	Metrics  []Metric
 	Up, Down Direction
-	// MissingMax says that Max brokers are wanted while nobody knows what the load is.
+	// MissingMax reports whether to scale to Max while metrics are unavailable.
 	MissingMax bool
-	// CPURequest is what a broker's container asks for, in cores; 0: it asks for none, and no share of it is known.
+	// CPURequest is the broker container's CPU request in cores. If it is 0, CPU utilization cannot be computed.
 	CPURequest float64
 }
 
-// Metric is something that is measured, and how much of it one broker is to have at most.
+// Metric is a metric type with its target average per broker.
 type Metric struct {
 	Type   string
 	Target float64
 }
 
-// Direction bounds changes to more brokers, or to fewer.
+// Direction limits the rate of scaling up or down.
 type Direction struct {
 	MaxStep int32
-	// Window is how long the need has to last, Cooldown how long nothing happens after a change.
+	// Window is how long the demand must persist. Cooldown is the minimum time since the previous change.
 	Window, Cooldown time.Duration
 }
 
-// Off says that nothing is to be decided.
+// Off reports whether autoscaling is disabled.
 func (r Rules) Off() bool { return r.Mode == "" || r.Mode == v1alpha1.AutoscalingOff }
 
-// RulesOf is what the spec of a FelixBroker asks for.
+// RulesOf returns the autoscaling rules of a FelixBroker.
 func RulesOf(b *v1alpha1.FelixBroker) Rules {
 	a := b.Spec.Autoscaling
 	if a == nil {
@@ -76,7 +76,7 @@ func RulesOf(b *v1alpha1.FelixBroker) Rules {
 	return r
 }
 
-// direction fills what is absent: the schema does so only for whoever leaves out all of it.
+// direction applies defaults to individual fields. The CRD schema applies them only if the whole object is omitted.
 func direction(s v1alpha1.ScaleRules, window, cooldown time.Duration) Direction {
 	d := Direction{MaxStep: 1, Window: window, Cooldown: cooldown}
 	if s.MaxStep != nil {
@@ -91,7 +91,7 @@ func direction(s v1alpha1.ScaleRules, window, cooldown time.Duration) Direction 
 	return d
 }
 
-// cpuRequest is what a container asks for: a limit without a request is one.
+// cpuRequest returns the CPU request in cores. As in Kubernetes, the request defaults to the limit.
 func cpuRequest(r *v1alpha1.Resources) float64 {
 	if q, ok := r.Requests[corev1.ResourceCPU]; ok {
 		return q.AsApproximateFloat64()

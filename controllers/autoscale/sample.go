@@ -2,40 +2,42 @@ package autoscale
 
 import "time"
 
-// Sample is what a broker has said of itself. Counters count from when it was started.
+// Sample is one load report of a broker. Counters are cumulative since the broker started.
 type Sample struct {
-	// Pod is the broker's.
+	// Pod is the name of the broker's pod.
 	Pod string
-	// At is when it said so, and Started when its process began, both by its own clock. Zero At: it says nothing.
+	// At is the time of the report and Started the process start time, both on the broker's clock. A sample with a zero At
+	// is ignored.
 	At, Started               time.Time
 	IngressBytes, EgressBytes uint64
 	CPUSeconds                float64
 	Connections               int
-	// QueueFill is the share of its readers' queues that is in use, StorageUsed that of its disk.
+	// QueueFill and StorageUsed are the used fractions of the subscriber queues and of the disk.
 	QueueFill, StorageUsed float64
 }
 
-// load is what one broker has, by type of metric: what it says, or what has come of two samples.
+// load contains one broker's metric values, which are either reported gauges or rates computed from two samples.
 type load struct{ ingress, egress, cpu, connections, queue, storage float64 }
 
-// reading is what is remembered of a broker.
+// reading is the sampling state of one broker.
 type reading struct {
 	seen time.Time // when its pod was first seen ready
-	// heard is when at was new. Clocks are never compared: a broker's says only in which order it has said things.
+	// received is when the sample with timestamp at first arrived. The broker's clock is never compared with the
+	// operator's.
 	heard time.Time
 	at    time.Time
-	base  Sample // what the next rate begins with
+	base  Sample // start of the next rate interval
 	load  load
-	rated bool // load is known
+	rated bool // load is valid
 }
 
-// next is the reading after a sample. Samples closer together than a period say too little about a rate.
+// next returns the reading updated with a sample. It computes a rate only from samples that are at least Period apart.
 func (r reading) next(now time.Time, s Sample) reading {
 	switch {
 	case s.At.IsZero() || s.At.Equal(r.at):
 		return r
 	case r.base.At.IsZero() || !s.Started.Equal(r.base.Started) || s.At.Before(r.base.At) || s.less(r.base):
-		// Another process, or another clock: what it has counted says nothing about what the last one has.
+		// This is the first sample, or the broker restarted or its clock went backwards. Start a new baseline.
 		return reading{seen: r.seen, heard: now, at: s.At, base: s}
 	}
 	apart := s.At.Sub(r.base.At)
@@ -54,29 +56,28 @@ func (r reading) next(now time.Time, s Sample) reading {
 	}}
 }
 
-// less says that something was counted backwards.
+// countersBelow reports whether any counter of s is lower than in base.
 func (s Sample) less(than Sample) bool {
 	return s.IngressBytes < than.IngressBytes || s.EgressBytes < than.EgressBytes || s.CPUSeconds < than.CPUSeconds
 }
 
-// Figures that have not changed for staleAfter do not count. A broker that has been ready for youngFor has had the time to
-// say something twice.
+// A load that is not updated for staleAfter is ignored. After warmupTime, a ready broker should have reported two samples.
 const (
 	staleAfter = 2 * Period
 	youngFor   = 3 * Period
 )
 
-// fresh says that the load is known, and is that of now.
+// fresh reports whether the load is known and current.
 func (r reading) fresh(now time.Time) bool {
 	return r.rated && now.Sub(r.heard) <= staleAfter
 }
 
-// young says that a broker has not been ready long enough for its load to be known.
+// warmingUp reports whether a broker became ready too recently for its load to be known.
 func (r reading) young(now time.Time) bool {
 	return !r.rated && now.Sub(r.seen) <= youngFor
 }
 
-// of is the load by one metric; false: it cannot be known.
+// value returns the load for one metric type, or false if it cannot be computed.
 func (l load) of(metric string, r Rules) (float64, bool) {
 	switch metric {
 	case Ingress:

@@ -9,11 +9,11 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// CertificateKind is cert-manager's kind.
+// CertificateKind is the kind of cert-manager's Certificate.
 var CertificateKind = schema.GroupVersionKind{Group: "cert-manager.io", Version: "v1", Kind: "Certificate"}
 
-// ServerSecretName names the Secret with the certificate that clients see: the user's, or one that the operator or
-// cert-manager makes.
+// ServerSecretName returns the name of the Secret with the client-facing certificate, which the user, the operator or
+// cert-manager provides.
 func ServerSecretName(b *v1alpha1.FelixBroker) string {
 	if b.Spec.TLS.Mode == v1alpha1.TLSSecret && b.Spec.TLS.SecretName != "" {
 		return b.Spec.TLS.SecretName
@@ -21,8 +21,8 @@ func ServerSecretName(b *v1alpha1.FelixBroker) string {
 	return b.Name + "-server-tls"
 }
 
-// Certificate asks cert-manager for the certificate that clients see; nil: nobody wants one from it, or there is no
-// cert-manager, and then the problem says so.
+// Certificate returns the cert-manager Certificate for the client-facing certificate, or nil if the spec requests none. It
+// returns a Problem instead if cert-manager is not installed.
 func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, *Problem) {
 	tls := &b.Spec.TLS
 	if tls.Mode != v1alpha1.TLSCertManager || tls.IssuerRef == nil {

@@ -15,18 +15,19 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// shutdownTimeout is what a broker is given to hand its leaderships over and to close its logs, and graceMargin what the
-// kubelet waits beyond it. A shutdown that has work left after that is one that hangs.
+// shutdownTimeout is the time a broker has to transfer its leaderships and close its logs. A longer shutdown is considered
+// hung. The kubelet waits graceMargin beyond it.
 const (
 	shutdownTimeout = 45 * time.Second
 	graceMargin     = 15 * time.Second
 )
 
-// maxBatchBytes is what fits a frame: brokers refuse a configuration with more. A test holds it to the wire's number.
+// maxBatchBytes is the largest batch that fits in a frame. Brokers reject a larger setting. A test checks the value against
+// package wire.
 const maxBatchBytes = 16<<20 - 20
 
-// The brokers' configuration, as far as the operator writes it. The names are those of docs/reference/configuration.md; a test has
-// the broker read the result.
+// These types are the part of the broker configuration that the operator writes. See docs/reference/configuration.md for
+// the keys. A test verifies that the broker can load the result.
 type (
 	configFile struct {
 		DataDir         string             `json:"data_dir,omitempty"`
@@ -112,7 +113,7 @@ type (
 	}
 )
 
-// configOf is the configuration that all brokers share; what differs between them is in the arguments of their pods.
+// configOf returns the configuration that all brokers share. Per-broker settings are container arguments.
 func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 	d := &b.Spec.Delivery
 	c := configFile{
@@ -121,7 +122,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		ShutdownTimeout: shutdownTimeout.String(),
 		TLS:             configTLS{CertFile: serverTLSDir + "/tls.crt", KeyFile: serverTLSDir + "/tls.key"},
 		Auth:            configAuth{Kubernetes: configKubernetes{Audience: Audience(b)}},
-		// The operator's certificate is always of the operator's authority, also when the server's is of another.
+		// The operator's client certificate is always signed by its own CA, even if the server certificate is external.
 		Admin:  configAdmin{Listen: port(PortAdmin), TLS: true, ClientCAFile: peerTLSDir + "/ca.crt"},
 		Health: configHealth{Listen: port(PortHealth)},
 		HTTP:   httpConfig(b.Spec.HTTP),
@@ -144,8 +145,8 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		Cluster: &configCluster{
 			Listen: port(PortPeer),
 			Join:   peers(b),
-			// A claim that outlives its broker's membership may come back under another one of that ordinal: what is in
-			// it is set aside then, and never served or voted with.
+			// A later broker with the same ordinal may reuse the PVC of a removed member. It then quarantines the stale
+			// data, and never serves it or votes with it.
 			Rejoin:   true,
 			CAFile:   peerTLSDir + "/ca.crt",
 			CertFile: peerTLSDir + "/tls.crt",
@@ -191,8 +192,9 @@ func mayBootstrap(b *v1alpha1.FelixBroker, f Facts) bool {
 	return f.ClusterID == "" || b.Spec.Storage == nil
 }
 
-// peers are the brokers that others ask to be let in: those that vote on the metadata, which are there as long as the
-// cluster is, and up to three of any. A single voter that has lost its volume asks the others before it founds anything.
+// joinAddresses returns the addresses that a broker contacts to join. They cover the metadata voters, which exist as long
+// as the cluster does, and at least three brokers if there are that many. A single voter that has lost its volume therefore
+// finds the existing cluster instead of bootstrapping a new one.
 func peers(b *v1alpha1.FelixBroker) []string {
 	addrs := make([]string, max(1, b.Voters(), min(b.Replicas(), 3)))
 	for i := range addrs {
@@ -201,7 +203,7 @@ func peers(b *v1alpha1.FelixBroker) []string {
 	return addrs
 }
 
-// text is the file.
+// marshal encodes the configuration as YAML.
 func (c configFile) text() ([]byte, error) {
 	out, err := yaml.Marshal(c)
 	if err != nil {
@@ -210,9 +212,8 @@ func (c configFile) text() ([]byte, error) {
 	return out, nil
 }
 
-// hash tells configurations apart for which a broker has to be restarted. Whom to ask to be let in, and who founds, are
-// only read by a broker that belongs to no cluster yet; how many replicas and voters there are is changed by the planner,
-// through the brokers' admin. Neither may restart anybody.
+// hash identifies the settings whose change requires a restart. It excludes Join and Founder, which only a broker outside a
+// cluster reads, and Replicas and Voters, which the planner changes through the admin API.
 func (c configFile) hash() (string, error) {
 	if c.Cluster != nil {
 		lasting := *c.Cluster
@@ -229,7 +230,7 @@ func (c configFile) hash() (string, error) {
 
 func port(p int32) string { return ":" + strconv.Itoa(int(p)) }
 
-// duration is empty for none, which leaves the field to the broker's default.
+// duration formats d. It returns "" for zero, which selects the broker's default.
 func duration(d metav1.Duration) string {
 	if d.Duration == 0 {
 		return ""

@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ConfigMap holds the brokers' configuration. The hash is for the pods: it changes when brokers have to be restarted to
-// take the configuration over.
+// ConfigMap returns the brokers' configuration, and a hash for the pod template that changes when a restart is required.
 func ConfigMap(b *v1alpha1.FelixBroker, f Facts) (cm *corev1.ConfigMap, hash string, err error) {
 	c := configOf(b, f)
 	text, err := c.text()
@@ -33,7 +32,7 @@ func ConfigMap(b *v1alpha1.FelixBroker, f Facts) (cm *corev1.ConfigMap, hash str
 	return cm, hash, nil
 }
 
-// CAConfigMap holds the certificates that clients trust; nil: there are none yet.
+// CAConfigMap returns the ConfigMap with the CA bundle for clients, or nil if there is no bundle yet.
 func CAConfigMap(b *v1alpha1.FelixBroker, f Facts) *corev1.ConfigMap {
 	if len(f.CABundle) == 0 {
 		return nil

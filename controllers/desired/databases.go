@@ -10,31 +10,31 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// dsnDir is where brokers find connection strings, beside each other as a Secret has them.
+// dsnDir is the flat directory in which the Secret with the connection strings is mounted.
 const dsnDir = "/etc/felix/postgres"
 
-// maxDSN bounds a connection string: brokers read no more.
+// maxDSN is the longest connection string that brokers read, in bytes.
 const maxDSN = 64 << 10
 
-// DSNSecretName names the Secret with the connection strings of a FelixBroker's streams that are in databases: copies of
-// what FelixStreams name. It is one, and always mounted, so that another stream restarts nobody.
+// DSNSecretName returns the name of the Secret into which the connection strings of PostgreSQL FelixStreams are copied.
+// This single Secret is always mounted, so adding a stream restarts no broker.
 func DSNSecretName(b *v1alpha1.FelixBroker) string { return b.Name + "-dsn" }
 
-// DSNName is what a FelixStream's stream calls its connection string in the catalog. Streams with the same Secret share
-// its connections. No Secret's name has an underscore.
+// DSNName returns the name of a FelixStream's connection string in the catalog. Streams with the same name share a
+// connection pool. The underscore is an unambiguous separator, because Secret names cannot contain one.
 func DSNName(s *v1alpha1.FelixStream) string {
 	ref := s.Spec.Postgres.SecretRef
 	return ref.Name + "_" + ref.KeyOr(v1alpha1.DefaultPostgresKey)
 }
 
-// DSNKey is where the copy is, and the name of the file that brokers make of DSNName. An error says that the names are
-// too long, or are none that a Secret and a key can have: no retry helps.
+// DSNKey returns the Secret key of the copied connection string, which is also the file name that brokers derive from
+// DSNName. An error means that the names are too long or invalid, and is permanent.
 func DSNKey(s *v1alpha1.FelixStream) (string, error) {
 	return admin.FlatDSNFile(s.WireName().Tenant, DSNName(s))
 }
 
-// DSN is the connection string that a Secret has for a FelixStream; nil: there is none, and reason and message say why.
-// A Secret without the label is none.
+// DSN returns a FelixStream's connection string from secret, or nil with a condition reason and message. A Secret without
+// the opt-in label is treated as missing.
 func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, message string) {
 	ref := s.Spec.Postgres.SecretRef
 	if secret == nil || secret.Labels[v1alpha1.LabelPostgres] != "true" {
@@ -52,9 +52,9 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 	return text, "", ""
 }
 
-// DSNs are the copies that there are to be. sources has what FelixStreams name, by key, nil for what their Secrets do not
-// have now; held are the copies that there are. A copy whose source is gone stays as it is, and so does one that no
-// FelixStream names as long as a stream of the brokers may use it: it outlives its object (Retain).
+// DSNs returns the desired contents of the brokers' Secret. sources maps each key that a FelixStream references to its
+// value, or to nil if the source is unavailable. current is the existing contents. A copy is kept if its source is
+// unavailable. It is also kept while inUse reports true, because a retained stream outlives its FelixStream.
 func DSNs(sources, held map[string][]byte, inUse func(key string) bool) map[string][]byte {
 	out := make(map[string][]byte, len(sources))
 	for key, text := range sources {
@@ -71,7 +71,8 @@ func DSNs(sources, held map[string][]byte, inUse func(key string) bool) map[stri
 	return out
 }
 
-// dsnVolume has the copies in the pod. It is optional, as most brokers have none; the kubelet brings what is new.
+// dsnVolume mounts the connection strings. The Secret is optional because most clusters have none, and the kubelet
+// propagates later changes.
 func dsnVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	v := secretVolume(volumeDSN, DSNSecretName(b))
 	v.Secret.Optional = new(true)

@@ -4,16 +4,15 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Facts is what the objects of a broker depend on beside its spec.
+// Facts are the inputs, other than the spec, on which a FelixBroker's objects depend.
 type Facts struct {
-	// ClusterID is the identity of the cluster that the brokers have formed. As long as it is empty one broker is told
-	// to found it; afterwards none is, so that a broker that has lost its volume can never form a second one.
+	// ClusterID identifies the bootstrapped cluster. A bootstrap broker is configured only while it is empty, so a broker
+	// that loses its volume can never start a second cluster.
 	ClusterID string
-	// Replicas is how many pods there are to be now. It is the planner's number, not the one of the spec: between the
-	// two lie drains.
+	// Replicas is the pod count that the planner chose. It exceeds the spec's count while brokers are being drained.
 	Replicas int32
-	// InSync says that everything is replicated as it should be, and that nobody disrupts a pod right now. The
-	// disruption budget lets a node be emptied only then.
+	// InSync reports that all groups are fully replicated and no pod is being disrupted. The disruption budget allows an
+	// eviction only then.
 	InSync bool
 	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
 	UnreadyEvictable bool
@@ -33,33 +32,31 @@ type Facts struct {
 	// PodMonitorLabels are additional labels of the PodMonitor.
 	PodMonitorLabels map[string]string
 
-	// ClaimSize is the size in the claim template of the StatefulSet that there is; nil: there is none. A claim template
-	// cannot be changed, so the old size stays in it until the planner has the StatefulSet made again.
+	// ClaimSize is the size in the existing StatefulSet's volume claim template, or nil if there is none. The template is
+	// immutable, so it keeps this size until the planner recreates the StatefulSet.
 	ClaimSize *resource.Quantity
-	// CABundle is the PEM of the certificates that clients are to trust; empty: there are none yet, and so there is no
-	// ConfigMap with them.
+	// CABundle contains the PEM certificates that clients must trust. If it is empty, no CA ConfigMap is built.
 	CABundle []byte
-	// OperatorNamespace is where the operator runs: the brokers' admin may be reached from there. Empty: the operator is
-	// not in the cluster, and the admin, which lets in nobody without a certificate or a token, may be reached from
-	// everywhere.
+	// OperatorNamespace is the namespace from which the NetworkPolicy admits admin API traffic. If it is empty, the
+	// operator runs outside the Kubernetes cluster and any source is admitted. The admin API still requires a certificate
+	// or token.
 	OperatorNamespace string
-	// UpstreamPort is the QUIC port of the FelixBroker that relays refer to. 0: it is not there, and the relays' objects
-	// cannot be built.
+	// UpstreamPort is the QUIC port of a relay pool's upstream FelixBroker. It is 0 if that FelixBroker does not exist, in
+	// which case the pool's objects cannot be built.
 	UpstreamPort int32
-	// PodMonitorKind and CertificateKind say that the API server knows the kinds of the Prometheus operator and of
-	// cert-manager.
+	// PodMonitorKind and CertificateKind report whether the CRDs of the Prometheus operator and cert-manager are installed.
 	PodMonitorKind, CertificateKind bool
 }
 
-// Problem is something in a spec that is not done as it says, or not done at all. The rest of the spec is honoured.
+// Problem describes a setting that is ignored or only partly applied. The rest of the spec still applies.
 type Problem struct {
-	// Condition is the type of the condition that says so: ConditionSupported or ConditionPodTemplateAccepted.
+	// Condition is the condition that reports the problem: ConditionSupported or ConditionPodTemplateAccepted.
 	Condition string
-	// Field is where in the object it is: "spec.podTemplate.spec.containers[felix].ports".
+	// Field is the path of the setting, such as "spec.podTemplate.spec.containers[felix].ports".
 	Field string
-	// Reason is one of the reasons of api/v1alpha1: ReasonNotSupported for what this version does not do, ReasonInvalid
-	// for what nobody could, ReasonRefused for what is left out of the pod template.
+	// Reason is ReasonNotSupported for a feature that this version lacks, ReasonInvalid for an unusable value, or
+	// ReasonRefused for an ignored pod template override.
 	Reason string
-	// Message says, to a person, what is the matter and what happens instead.
+	// Message explains the problem and the resulting behaviour to the user.
 	Message string
 }

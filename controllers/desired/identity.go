@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ServiceAccount is who the brokers are to the API server. Its token goes into no pod that does not ask for it.
+// ServiceAccount returns the brokers' ServiceAccount. Its token is mounted only in pods that request it.
 func ServiceAccount(b *v1alpha1.FelixBroker) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{
 		TypeMeta:                     metav1.TypeMeta{APIVersion: "v1", Kind: "ServiceAccount"},
@@ -17,7 +17,7 @@ func ServiceAccount(b *v1alpha1.FelixBroker) *corev1.ServiceAccount {
 	}
 }
 
-// ClusterRoleBinding lets the brokers ask the API server whose a token is, and what he may.
+// ClusterRoleBinding returns the binding that lets brokers authenticate and authorize clients through the API server.
 func ClusterRoleBinding(b *v1alpha1.FelixBroker) *rbacv1.ClusterRoleBinding {
 	return &rbacv1.ClusterRoleBinding{
 		TypeMeta:   metav1.TypeMeta{APIVersion: rbacv1.SchemeGroupVersion.String(), Kind: "ClusterRoleBinding"},

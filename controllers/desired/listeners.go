@@ -10,16 +10,16 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// What is replaced in advertised hosts and in annotations of Services.
+// Placeholders in advertised host templates and Service annotations.
 const (
 	podMark     = "{pod}"
 	ordinalMark = "{ordinal}"
 )
 
-// The ports that API servers give to Services of type NodePort, unless they are told otherwise.
+// The API server's default range of node ports.
 const firstNodePort, lastNodePort = 30000, 32767
 
-// listeners are those of the spec, and never none.
+// listeners returns the spec's listeners, or the default listener if there are none.
 func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 	if len(b.Spec.Listeners) > 0 {
 		return b.Spec.Listeners
@@ -27,8 +27,8 @@ func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 	return []v1alpha1.Listener{{Name: PortNameQUIC, Port: 5000, Type: v1alpha1.ListenerInternal}}
 }
 
-// first is the listener whose port the brokers listen on. Those of the others are ports of Services only, which lead to
-// the first one's.
+// primaryListener returns the listener whose port the brokers bind. Other listeners exist only as Service ports that
+// forward to it.
 func first(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
 
 // QUICPort is the UDP port that the brokers listen on.
@@ -44,14 +44,14 @@ func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
 	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
 }
 
-// PodHost is the name of a pod inside the cluster. It has no cluster domain: the resolvers' search list has it.
+// PodHost returns a pod's in-cluster DNS name. It omits the cluster domain, which the resolver's search list supplies.
 func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 	return pod + "." + HeadlessServiceName(b) + "." + b.Namespace + ".svc"
 }
 
-// advertised is what the pods' argument says that clients are told, with the pod's name and ordinal left to the kubelet.
-// Inside the cluster it is the pod's own name: the address of a Service could lead to any pod, and to another one after
-// kube-proxy has forgotten a flow.
+// advertisedAddress returns the --advertise argument, in which the kubelet expands the pod's name and ordinal. The
+// in-cluster address is the pod's own name, because a Service could route to any pod, and to a different one after
+// kube-proxy expires a flow.
 func advertised(b *v1alpha1.FelixBroker) string {
 	host := PodHost(b, "$("+envPodName+")")
 	if advertisesOutside(first(b)) {
@@ -60,23 +60,23 @@ func advertised(b *v1alpha1.FelixBroker) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(QUICPort(b))))
 }
 
-// external says that a listener can be reached from outside of the cluster.
+// external reports whether a listener is reachable from outside the Kubernetes cluster.
 func external(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerNodePort || l.Type == v1alpha1.ListenerLoadBalancer
 }
 
-// advertisesOutside says that a listener has an address for each broker that is of use outside of the cluster.
+// advertisesExternally reports whether a listener defines an external address for each broker.
 func advertisesOutside(l v1alpha1.Listener) bool {
 	return external(l) && l.AdvertisedHostTemplate != ""
 }
 
-// perPod says that a listener gets a Service for each pod: only load balancers do. A node port needs none, as the DNS
-// name of a pod can lead to its node, whose port is the same for all.
+// hasPodServices reports whether a listener needs a Service for each pod, which only load balancers do. With a node port,
+// each pod's DNS name can resolve to its node, and the port is the same on all nodes.
 func perPod(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerLoadBalancer && l.AdvertisedHostTemplate != ""
 }
 
-// nodePort is the port that nodes are to have for a listener; 0: any.
+// nodePort returns the node port to request for a listener, or 0 to let Kubernetes choose.
 func nodePort(l v1alpha1.Listener) int32 {
 	if l.Type == v1alpha1.ListenerNodePort && l.Port >= firstNodePort && l.Port <= lastNodePort {
 		return l.Port
@@ -84,7 +84,7 @@ func nodePort(l v1alpha1.Listener) int32 {
 	return 0
 }
 
-// expand replaces the marks of a template.
+// expand replaces the placeholders in a template.
 func expand(template, pod, ordinal string) string {
 	return strings.NewReplacer(podMark, pod, ordinalMark, ordinal).Replace(template)
 }
@@ -93,12 +93,11 @@ func marked(text string) bool {
 	return strings.Contains(text, podMark) || strings.Contains(text, ordinalMark)
 }
 
-// hasOwnService says that a listener gets a Service of its own. The first one needs it only when it can be reached from
-// outside; inside, the client Service is its.
+// hasOwnService reports whether listener i has its own Service. An internal first listener uses the client Service.
 func hasOwnService(i int, l v1alpha1.Listener) bool { return i > 0 || external(l) }
 
-// usable are the listeners that can be built, with their place in the spec; problems says which cannot, and which do
-// less than they seem to.
+// usableListeners returns the listeners that can be built, keyed by their index in the spec. It also returns problems for
+// those that are ignored or limited.
 func usable(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems []Problem) {
 	kept = map[int]v1alpha1.Listener{}
 	taken := []string{HeadlessServiceName(b), AdminServiceName(b)}
@@ -123,10 +122,10 @@ func usable(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems [
 	return kept, problems
 }
 
-// maxBrokers is one more than the highest ordinal that a broker can have.
+// maxBrokers is the largest replica count that a spec allows.
 const maxBrokers = 99
 
-// listenerProblem says what clients of a listener will miss.
+// listenerLimitation describes a limitation that affects the clients of a listener, or returns "".
 func listenerProblem(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
 	own := advertisesOutside(l)
 	// Every client that supports TCP can request proxying.

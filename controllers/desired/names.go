@@ -6,25 +6,25 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// FieldManager is who the operator says it is in server-side apply.
+// FieldManager is the operator's server-side apply field manager.
 const FieldManager = "felix-operator"
 
-// What every object of a broker is labelled with. Selectors use name, instance and component: none of them ever
-// changes for a broker.
+// Labels and annotations of a FelixBroker's objects. Selectors use the name, instance and component labels, whose values
+// never change.
 const (
 	LabelName      = "app.kubernetes.io/name"
 	LabelInstance  = "app.kubernetes.io/instance"
 	LabelComponent = "app.kubernetes.io/component"
 	LabelManagedBy = "app.kubernetes.io/managed-by"
 
-	// LabelPodName is what the StatefulSet controller labels each pod with: its own name.
+	// LabelPodName is set to the pod's name by the StatefulSet controller.
 	LabelPodName = "statefulset.kubernetes.io/pod-name"
-	// LabelListener names the listener that a Service is for.
+	// LabelListener names the listener that a Service exposes.
 	LabelListener = "felix.dev/listener"
-	// LabelPod names the pod that a Service is for; it is absent from those that are for all pods.
+	// LabelPod names the pod of a per-pod Service. Services for all pods do not have it.
 	LabelPod = "felix.dev/pod"
 
-	// AnnotationConfigHash, on the pods, is the hash of the configuration that needs a restart to be taken over.
+	// AnnotationConfigHash on a pod is the hash of the settings whose change requires a restart.
 	AnnotationConfigHash = "felix.dev/config-hash"
 )
 
@@ -36,7 +36,7 @@ const (
 // Container is the name of the broker's container in its pods.
 const Container = "felix"
 
-// Ports, and what they are called in pods and Services. The QUIC port is the first listener's: QUICPort.
+// Port numbers, and port names in pods and Services. The client port is configurable; see QUICPort.
 const (
 	PortAdmin  int32 = 5001
 	PortPeer   int32 = 5002
@@ -49,10 +49,10 @@ const (
 	PortNameHealth = "health"
 )
 
-// DataClaim is the name of the claim template and of the volume that holds a broker's data.
+// DataClaim is the name of the volume claim template and of the broker's data volume.
 const DataClaim = "data"
 
-// Where pods find things.
+// Mount paths and file names in the pods.
 const (
 	dataDir      = "/var/lib/felix"
 	configDir    = "/etc/felix/config"
@@ -66,76 +66,76 @@ const (
 	tokenKey     = "token"
 )
 
-// Labels are the labels of every object of the broker.
+// Labels returns the labels of every object of a FelixBroker.
 func Labels(b *v1alpha1.FelixBroker) map[string]string {
 	l := Selector(b)
 	l[LabelManagedBy] = FieldManager
 	return l
 }
 
-// Selector selects the broker's pods, and nothing else.
+// Selector returns the labels that select exactly the broker pods.
 func Selector(b *v1alpha1.FelixBroker) map[string]string {
 	return map[string]string{LabelName: appName, LabelInstance: b.Name, LabelComponent: component}
 }
 
-// StatefulSetName is also the name of the client Service, the disruption budget, the network policy and the service
-// account.
+// StatefulSetName returns the name of the StatefulSet, which the client Service, PodDisruptionBudget, NetworkPolicy and
+// ServiceAccount share.
 func StatefulSetName(b *v1alpha1.FelixBroker) string { return b.Name }
 
-// PodName is the name of the pod with an ordinal. It says nothing about which node of the cluster runs in it.
+// PodName returns the name of the pod with an ordinal. It may differ from the node ID of the pod's broker.
 func PodName(b *v1alpha1.FelixBroker, ordinal int32) string {
 	return b.Name + "-" + strconv.Itoa(int(ordinal))
 }
 
-// ClaimName is the name of the claim of the pod with an ordinal.
+// ClaimName returns the name of the PVC of the pod with an ordinal.
 func ClaimName(b *v1alpha1.FelixBroker, ordinal int32) string {
 	return DataClaim + "-" + PodName(b, ordinal)
 }
 
-// ClientServiceName names the Service by which clients inside the cluster find their first broker.
+// ClientServiceName returns the name of the bootstrap Service for in-cluster clients.
 func ClientServiceName(b *v1alpha1.FelixBroker) string { return b.Name }
 
-// HeadlessServiceName names the Service that gives each pod a name in DNS.
+// HeadlessServiceName returns the name of the Service that gives each pod a DNS name.
 func HeadlessServiceName(b *v1alpha1.FelixBroker) string { return b.Name + "-brokers" }
 
-// AdminServiceName names the Service of the admin and of the metrics.
+// AdminServiceName returns the name of the Service for the admin API and metrics.
 func AdminServiceName(b *v1alpha1.FelixBroker) string { return b.Name + "-admin" }
 
-// ListenerServiceName names the Service of a listener that is not served by the client Service.
+// ListenerServiceName returns the Service name for a listener that does not use the client Service.
 func ListenerServiceName(b *v1alpha1.FelixBroker, listener string) string {
 	return b.Name + "-" + listener
 }
 
-// PodServiceName names the Service of a listener for one pod.
+// PodServiceName returns the name of a listener's Service for one pod.
 func PodServiceName(b *v1alpha1.FelixBroker, listener string, ordinal int32) string {
 	return ListenerServiceName(b, listener) + "-" + strconv.Itoa(int(ordinal))
 }
 
-// ConfigMapName names the ConfigMap with the broker's configuration.
+// ConfigMapName returns the name of the ConfigMap with the brokers' configuration.
 func ConfigMapName(b *v1alpha1.FelixBroker) string { return b.Name + "-config" }
 
-// CAName names the Secret with the keys of the certificate authority, and the ConfigMap with what clients trust.
+// CAName returns the name of both the Secret with the CA's keys and the ConfigMap with the clients' CA bundle.
 func CAName(b *v1alpha1.FelixBroker) string { return b.Name + "-ca" }
 
-// PeerSecretName names the Secret with the certificate by which brokers know each other.
+// PeerSecretName returns the name of the Secret with the certificate that authenticates brokers to each other.
 func PeerSecretName(b *v1alpha1.FelixBroker) string { return b.Name + "-peer-tls" }
 
-// OperatorSecretName names the Secret with the operator's own certificate for the brokers' admin.
+// OperatorSecretName returns the name of the Secret with the operator's client certificate for the admin API.
 func OperatorSecretName(b *v1alpha1.FelixBroker) string { return b.Name + "-operator-tls" }
 
-// UpstreamName names the ConfigMap with what relays trust upstream, where the spec says so.
+// UpstreamName returns the name of the ConfigMap with a relay pool's spec.upstream.caBundle.
 func UpstreamName(b *v1alpha1.FelixBroker) string { return b.Name + "-upstream" }
 
-// ClusterRoleBindingName names the binding that lets the brokers ask who somebody is and what he may. It is an object of
-// the cluster, so it is found by this name alone.
+// ClusterRoleBindingName returns the name of the brokers' ClusterRoleBinding. It includes the namespace, because the
+// binding is cluster-scoped and is identified only by name.
 func ClusterRoleBindingName(b *v1alpha1.FelixBroker) string {
 	return "felix-broker:" + b.Namespace + ":" + b.Name
 }
 
-// ClusterRole is the role of that binding. It is installed with the operator.
+// ClusterRole is the role that the brokers' ClusterRoleBinding grants. It is installed with the operator.
 const ClusterRole = "felix-broker"
 
-// Audience is what tokens for this broker are made for.
+// Audience returns the audience that ServiceAccount tokens for this FelixBroker must have.
 func Audience(b *v1alpha1.FelixBroker) string { return audience(b.Namespace, b.Name) }
 
 func audience(namespace, broker string) string { return "felix.dev/" + namespace + "/" + broker }

@@ -11,9 +11,10 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// NetworkPolicy says who may reach what of the pods: clients their port, from anywhere, as they may be outside; the
-// brokers' own port only the same broker's pods; the admin those, backup Jobs and the operator's namespace; health, which says
-// nothing secret, anybody, as kubelets and Prometheus are not pods or not of a known namespace.
+// NetworkPolicy returns the ingress policy of the broker pods. Client ports are open to all sources, because clients may be
+// external. The peer port admits only this FelixBroker's pods. The admin port also admits backup Jobs and the operator's
+// namespace. The health port exposes no secrets and is open to all sources, because kubelets are not pods and Prometheus
+// may run in any namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
 	own := networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: Selector(b)}}
 	admin := ingress(corev1.ProtocolTCP, PortAdmin)
@@ -49,7 +50,7 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	}
 }
 
-// ingress lets in from the given peers, and from everywhere if there are none.
+// ingress returns a rule that admits the given peers, or all sources if there are none.
 func ingress(protocol corev1.Protocol, port int32, from ...networkingv1.NetworkPolicyPeer) networkingv1.NetworkPolicyIngressRule {
 	p := intstr.FromInt32(port)
 	return networkingv1.NetworkPolicyIngressRule{

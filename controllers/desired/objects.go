@@ -7,16 +7,13 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Objects are all objects of a broker, in the order in which they are best made, and what of the spec they leave out.
-// Each has its kind, the labels of the broker, and the broker as its owner, but for the ClusterRoleBinding: an object of
-// the cluster cannot belong to one of a namespace, and is removed by the finalizer. Whatever else carries the broker's
-// labels and belongs to it is of no use any more.
+// Objects returns the objects of a FelixBroker in creation order, and the settings that they do not apply. Each object has
+// its kind and the FelixBroker's labels and owner reference. The exception is the cluster-scoped ClusterRoleBinding, which
+// cannot have a namespaced owner and is deleted by the finalizer. Secrets, whose contents package pki generates, and Jobs
+// are not included. Any other object with these labels and this owner is obsolete.
 //
-// The Secrets are not among them: their content is controllers/pki's.
-//
-// Relays whose upstream is not there have none: their configuration needs its port.
-//
-// An error is a bug: no spec leads to one.
+// A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
+// port. No spec causes an error, so an error indicates a bug.
 func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, error) {
 	problems := unsupported(b)
 	if b.IsRelay() && !upstreamKnown(b, f) {
@@ -70,7 +67,7 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	return objects, problems, nil
 }
 
-// owned is the metadata of an object that belongs to the broker.
+// ownedMeta returns the metadata of an object that b owns.
 func owned(b *v1alpha1.FelixBroker, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Name:            name,

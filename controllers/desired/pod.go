@@ -17,10 +17,10 @@ import (
 // defaultFlushDelay is the default of both the CRD and the broker, so pods need no setting for it.
 const defaultFlushDelay = 200 * time.Microsecond
 
-// The user that brokers run as, which is the image's.
+// imageUID is the user and group ID of the broker image.
 const user int64 = 65532
 
-// Variables of the broker's container, and the volumes of its pod.
+// Names of the broker container's environment variables and of the pod's volumes.
 const (
 	envPodName  = "POD_NAME"
 	envPodIndex = "POD_INDEX"
@@ -35,11 +35,11 @@ const (
 	volumeDSN       = "postgres"
 )
 
-// goMemoryPercent is the share of the memory limit that the Go runtime is told to stay below. What is left is for what
-// it does not count: the kernel's buffers and the page cache that is charged to the container while it is dirty.
+// goMemoryPercent sets GOMEMLIMIT as a percentage of the memory limit. The remainder covers kernel buffers and dirty page
+// cache, which are charged to the container but not counted by the Go runtime.
 const goMemoryPercent = 85
 
-// basePod is the pod as it is before spec.podTemplate is merged into it.
+// basePod returns the pod template before spec.podTemplate is merged into it.
 func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec {
 	grace := int64((shutdownTimeout + graceMargin).Seconds())
 	pod := corev1.PodTemplateSpec{
@@ -75,7 +75,7 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 		c.RunAsUser, c.RunAsGroup, c.FSGroup = nil, nil, nil
 	}
 	if b.IsRelay() {
-		pod.Annotations[annotationSafeToEvict] = "true" // it keeps nothing, and sends its clients to the others
+		pod.Annotations[annotationSafeToEvict] = "true" // relays are stateless and redirect their clients at shutdown
 	}
 	return pod
 }
@@ -108,8 +108,8 @@ func container(b *v1alpha1.FelixBroker) corev1.Container {
 			{Name: volumePeerTLS, MountPath: peerTLSDir, ReadOnly: true},
 			{Name: volumeDSN, MountPath: dsnDir, ReadOnly: true},
 		},
-		// A broker that starts may have a log of any length to read, so it is given twenty minutes. Liveness never
-		// depends on other brokers.
+		// The startup probe allows twenty minutes, because a broker may have a long log to replay. Liveness never depends
+		// on other brokers.
 		StartupProbe:   probe("/healthz", 5, 240),
 		LivenessProbe:  probe("/healthz", 10, 6),
 		ReadinessProbe: probe("/readyz", 5, 2),
@@ -145,7 +145,7 @@ func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	return env
 }
 
-// goMemory is the share of a limit, in bytes.
+// goMemory returns goMemoryPercent of limit, in bytes.
 func goMemory(limit resource.Quantity) string {
 	bytes := new(big.Int).Mul(big.NewInt(v1alpha1.Bytes(limit)), big.NewInt(goMemoryPercent))
 	return bytes.Div(bytes, big.NewInt(100)).String()
@@ -171,8 +171,8 @@ func ports(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	return append(p, corev1.ContainerPort{Name: PortNameHealth, ContainerPort: PortHealth, Protocol: corev1.ProtocolTCP})
 }
 
-// volumes are those of the pod, but for the claim, which the StatefulSet adds. Brokers without storage still write their
-// identity and the cluster's: for them it is a folder that goes with the pod.
+// volumes returns the pod's volumes, except the PVC, which the StatefulSet adds. Brokers without storage get an emptyDir,
+// because they still write their own identity and the cluster's.
 func volumes(b *v1alpha1.FelixBroker) []corev1.Volume {
 	v := []corev1.Volume{
 		{Name: volumeConfig, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
@@ -198,7 +198,7 @@ func secretVolume(name, secret string) corev1.Volume {
 	}}
 }
 
-// probe asks the plain HTTP port, every so many seconds, and gives up after so many failures in a row.
+// probe returns an HTTP probe of the health port with the given period, in seconds, and failure threshold.
 func probe(path string, period, failures int32) *corev1.Probe {
 	return &corev1.Probe{
 		ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
@@ -208,7 +208,7 @@ func probe(path string, period, failures int32) *corev1.Probe {
 	}
 }
 
-// affinity keeps brokers on nodes of their own where there are enough.
+// affinity prefers a separate node for each broker.
 func affinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 	return &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{{
@@ -221,8 +221,8 @@ func affinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 	}}
 }
 
-// spread is what the spec says, where constraints that select nothing are about the brokers, and else over zones as far
-// as there are any.
+// spreadConstraints returns the spec's topology spread constraints, with missing selectors set to the broker pods. The
+// default is a best-effort spread across zones.
 func spread(b *v1alpha1.FelixBroker) []corev1.TopologySpreadConstraint {
 	own := &metav1.LabelSelector{MatchLabels: Selector(b)}
 	if len(b.Spec.TopologySpreadConstraints) == 0 {

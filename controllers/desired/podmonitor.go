@@ -10,10 +10,10 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// PodMonitorKind is the Prometheus operator's kind.
+// PodMonitorKind is the kind of the Prometheus operator's PodMonitor.
 var PodMonitorKind = schema.GroupVersionKind{Group: "monitoring.coreos.com", Version: "v1", Kind: "PodMonitor"}
 
-// PodMonitor has Prometheus find the brokers' metrics; nil: the API server does not know the kind.
+// PodMonitor returns the PodMonitor for the brokers' metrics, or nil if its CRD is not installed.
 func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 	if !f.PodMonitorKind {
 		return nil
@@ -28,7 +28,7 @@ func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 	return monitor
 }
 
-// untyped is an object of a kind that the operator has no types of.
+// newUnstructured returns an object owned by b, of a kind whose Go types the operator does not import.
 func untyped(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name string, spec map[string]any) *unstructured.Unstructured {
 	u := &unstructured.Unstructured{Object: map[string]any{"spec": spec}}
 	u.SetGroupVersionKind(kind)
@@ -40,7 +40,7 @@ func untyped(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name string,
 	return u
 }
 
-// fields are labels in the form in which untyped objects have them.
+// toAnyMap converts labels to the representation that unstructured objects use.
 func fields(labels map[string]string) map[string]any {
 	out := make(map[string]any, len(labels))
 	for k, v := range labels {

@@ -15,9 +15,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// podTemplate is the broker's pod with spec.podTemplate merged into it. What would keep the operator from finding the
-// pods, or a broker from finding its data, its peers and its clients, is put back as it was; a patch that cannot be
-// merged at all is left out whole. The problems say which.
+// podTemplate returns the pod template with spec.podTemplate merged into it. It reverts overrides that would hide the pods
+// from the operator, or cut a broker off from its data, peers or clients. A patch that cannot be merged is ignored
+// entirely. Each ignored override is returned as a Problem.
 func podTemplate(b *v1alpha1.FelixBroker, configHash string) (corev1.PodTemplateSpec, []Problem) {
 	base := basePod(b, configHash)
 	p := b.Spec.PodTemplate
@@ -45,7 +45,7 @@ func PodSpec(b *v1alpha1.FelixBroker) corev1.PodSpec {
 	return template.Spec
 }
 
-// merged adds labels or annotations, but for those that the operator gives.
+// mergeMetadata adds the user's labels or annotations to the operator's, and reports attempts to override the latter.
 func merged(field string, own, more map[string]string, problems []Problem) (map[string]string, []Problem) {
 	out := maps.Clone(own)
 	for _, k := range slices.Sorted(maps.Keys(more)) {
@@ -58,7 +58,7 @@ func merged(field string, own, more map[string]string, problems []Problem) (map[
 	return out, problems
 }
 
-// patched merges a patch into a pod's spec. The error says why it cannot be.
+// patchPodSpec applies a strategic merge patch to a pod spec and validates the result.
 func patched(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	original, err := json.Marshal(base)
 	if err != nil {
@@ -69,7 +69,7 @@ func patched(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 		return corev1.PodSpec{}, fmt.Errorf("strategic merge failed: %w", err)
 	}
 	var spec corev1.PodSpec
-	// A field that nobody knows would silently do nothing.
+	// Decode strictly, because an unknown field would otherwise be ignored silently.
 	if err := yaml.UnmarshalStrict(result, &spec); err != nil {
 		return corev1.PodSpec{}, fmt.Errorf("the result is not a valid pod spec: %w", err)
 	}
@@ -83,7 +83,7 @@ var errNoBroker = errors.New("container " + Container + " cannot be removed")
 
 func isBroker(c corev1.Container) bool { return c.Name == Container }
 
-// protect puts back what must stay, and says what it was.
+// protect reverts overrides of the fields that the operator depends on, and returns a Problem for each.
 func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	var problems []Problem
 	keep := func(field, why string) { problems = append(problems, refused("spec."+field, why)) }
@@ -120,7 +120,7 @@ func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	return problems
 }
 
-// protectVolumes puts the operator's volumes back, and takes away one that would be in the way of the claim.
+// protectVolumes restores the operator's volumes, and removes a volume whose name conflicts with the PVC's.
 func protectVolumes(spec *corev1.PodSpec, base corev1.PodSpec) (changed []string) {
 	for _, own := range base.Volumes {
 		if putBack(&spec.Volumes, own, func(v corev1.Volume) bool { return v.Name == own.Name }, atTheEnd) {
@@ -144,7 +144,7 @@ func protectMounts(c *corev1.Container, own corev1.Container) (changed []string)
 	return changed
 }
 
-// protectEnv puts back what the arguments are made of. Other variables, GOMEMLIMIT among them, may be anything.
+// protectEnv restores the variables that the arguments reference. Others, including GOMEMLIMIT, may be overridden.
 func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 	for _, e := range own.Env {
 		if e.ValueFrom == nil {
@@ -165,7 +165,8 @@ const (
 	atTheFront insertPosition = true
 )
 
-// putBack has the list hold own, as it is, where it has what is meant by same. It says whether that changed the list.
+// restoreElement replaces the element that matches with own, or inserts own if none does. It reports whether the list
+// changed.
 func putBack[T any](list *[]T, own T, same func(T) bool, missing insertPosition) bool {
 	i := slices.IndexFunc(*list, same)
 	switch {

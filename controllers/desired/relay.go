@@ -11,10 +11,10 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// annotationSafeToEvict lets autoscalers of clusters empty nodes: it is only where it is true.
+// annotationSafeToEvict lets the cluster autoscaler evict a pod. Only relays have it.
 const annotationSafeToEvict = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 
-// tokenSeconds is how long a relay's token upstream is good for; the kubelet replaces it long before.
+// tokenSeconds is the lifetime of a relay's upstream token. The kubelet renews the token well before it expires.
 const tokenSeconds = 3600
 
 type (
@@ -29,13 +29,13 @@ type (
 	}
 )
 
-// upstreamKnown says whether it is known where relays have to go.
+// upstreamKnown reports whether the address of a relay pool's upstream is known.
 func upstreamKnown(b *v1alpha1.FelixBroker, f Facts) bool {
 	return b.Spec.Upstream.BrokerRef == nil || f.UpstreamPort > 0
 }
 
-// relayConfig is where relays get the records, and where they find each other. The address of the Service is only where
-// they begin: from then on they go by the names of the brokers that it leads to.
+// relayConfig returns the relays' upstream and pool discovery settings. Relays use the upstream Service only to bootstrap,
+// and then connect to the brokers' advertised addresses.
 func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	u := b.Spec.Upstream
 	c := &configRelay{Upstream: configUpstream{
@@ -44,7 +44,7 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	if u.BrokerRef != nil {
 		c.Upstream.Addrs = []string{net.JoinHostPort(u.BrokerRef.Name+"."+b.Namespace+".svc", strconv.Itoa(int(f.UpstreamPort)))}
 	}
-	// The names in it are those inside the cluster: of no use to clients that are told others.
+	// SRV records contain in-cluster names, which external clients cannot resolve.
 	if !advertisesOutside(first(b)) {
 		c.PoolSRV = "_" + PortNameQUIC + "._udp." + HeadlessServiceName(b) + "." + b.Namespace + ".svc"
 	}
@@ -60,8 +60,8 @@ func relayOnFull(b *v1alpha1.FelixBroker) string {
 	return string(v1alpha1.QueueDropNew)
 }
 
-// upstreamVolume has the token that a relay comes upstream with, and what it trusts there. The token for a FelixBroker of
-// the same namespace is the relays' own ServiceAccount's: what that may do upstream is up to whoever gives it roles.
+// upstreamVolume returns the volume with a relay's upstream token and CA bundle. For an upstream FelixBroker, the token is
+// that of the relays' ServiceAccount, whose permissions the user grants.
 func upstreamVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	u := b.Spec.Upstream
 	ca, token := UpstreamName(b), corev1.VolumeProjection{}
@@ -86,8 +86,8 @@ func upstreamVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	}}}
 }
 
-// UpstreamConfigMap holds what relays trust upstream; nil: it is what a FelixBroker's ConfigMap holds, or there is no
-// upstream. It may change without a restart.
+// UpstreamConfigMap returns the ConfigMap with spec.upstream.caBundle, which can change without a restart. It returns nil
+// if b is not a relay pool, or uses the CA ConfigMap of an upstream FelixBroker.
 func UpstreamConfigMap(b *v1alpha1.FelixBroker) *corev1.ConfigMap {
 	if !b.IsRelay() || b.Spec.Upstream.BrokerRef != nil {
 		return nil
@@ -95,9 +95,8 @@ func UpstreamConfigMap(b *v1alpha1.FelixBroker) *corev1.ConfigMap {
 	return configMap(b, UpstreamName(b), caKey, []byte(b.Spec.Upstream.CABundle))
 }
 
-// relayContainer takes away what a broker that keeps records has: its data, its peers, and its zone, over which nothing is
-// spread. What its peers' certificate is
-// checked with stays, as the operator comes with one of the same authority.
+// relayContainer adapts the broker container for a relay, which has no data, peers or zone. The peer TLS mount remains,
+// because its CA verifies the operator's client certificate.
 func relayContainer(c *corev1.Container) {
 	c.Args = slices.DeleteFunc(c.Args, func(arg string) bool {
 		return strings.HasPrefix(arg, "--peer-advertise=") || strings.HasPrefix(arg, "--zone=")

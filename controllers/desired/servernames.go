@@ -8,9 +8,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ServerNames are the names and addresses that the certificate that clients see has to hold: those of the Services with
-// and without the usual cluster domain, those of all pods that there can be, and what is advertised outside. Addresses of
-// load balancers are those that the status has.
+// ServerNames returns the subject alternative names of the client-facing certificate. They cover the Services, with and
+// without cluster.local, all possible pods, the advertised external hosts, and the load balancer addresses in the status.
 func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	var n nameSet
 	n.dns("localhost") // kubectl port-forward
@@ -49,7 +48,7 @@ func WithClusterDomain(names []string, domain string) []string {
 	return n.names
 }
 
-// nameSet keeps what it is told, once, in the order in which it is told.
+// nameSet collects DNS names and IP addresses in insertion order, without duplicates.
 type nameSet struct {
 	names []string
 	addrs []netip.Addr
@@ -73,14 +72,14 @@ func (n *nameSet) dns(names ...string) {
 	}
 }
 
-// service adds the forms in which people write the name of a Service.
+// addService adds the short and qualified DNS names of a Service.
 func (n *nameSet) service(b *v1alpha1.FelixBroker, name string) {
 	in := name + "." + b.Namespace
 	n.dns(name, in, in+".svc", in+".svc.cluster.local")
 }
 
-// advertised adds the hosts of a template: with a wildcard where the pods differ in the first label only, so that a
-// certificate need not change with the number of brokers, and one by one otherwise.
+// addAdvertised adds the hosts of a template. If the hosts differ only in the first label, it adds a wildcard, so that
+// scaling does not change the certificate. Otherwise it adds each pod's host.
 func (n *nameSet) advertised(b *v1alpha1.FelixBroker, template string) {
 	head, rest, _ := strings.Cut(template, ".")
 	switch {
@@ -105,7 +104,7 @@ func (n *nameSet) host(host string) {
 	}
 }
 
-// addressesOf are the hosts at which a listener can be reached, as the status says.
+// addressesOf returns the hosts that the status reports for a listener.
 func addressesOf(b *v1alpha1.FelixBroker, listener string) []string {
 	var hosts []string
 	for _, l := range b.Status.Listeners {

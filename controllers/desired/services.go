@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// HeadlessService gives each pod a name of its own, also before it is ready: brokers find each other by it while they
-// start, and a client that is sent to a broker must reach that one.
+// HeadlessService returns the Service that gives each pod a DNS name. It includes unready pods, because brokers find each
+// other by name while they start, and a redirected client must reach a specific broker.
 func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := service(b, HeadlessServiceName(b))
 	s.Spec.ClusterIP = corev1.ClusterIPNone
@@ -25,8 +25,7 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 	return s
 }
 
-// ClientService is where clients inside the cluster find their first broker. From then on they go by the brokers' own
-// names.
+// ClientService returns the bootstrap Service for in-cluster clients, which then connect to the brokers' own names.
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := service(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
@@ -40,15 +39,15 @@ func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 	return s
 }
 
-// AdminService is where people and Prometheus find the brokers' HTTP.
+// AdminService returns the Service for the admin API and the health and metrics port.
 func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := service(b, AdminServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{tcpPort(PortNameAdmin, PortAdmin), tcpPort(PortNameHealth, PortHealth)}
 	return s
 }
 
-// ListenerServices are the Services of the listeners that have their own: for all pods, and where clients are told an
-// address for each broker, for each of the pods that there are to be now.
+// ListenerServices returns the Services of the listeners that have their own. Each gets one Service for all pods. A load
+// balancer with per-broker addresses also gets one for each of the f.Replicas pods.
 func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Problem) {
 	kept, problems := usable(b)
 	var services []*corev1.Service
@@ -77,7 +76,8 @@ func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Servi
 	return s
 }
 
-// podService leads to one pod, whether it is ready or not: who is sent to a broker can use no other.
+// podService returns a Service for one pod. It routes even to an unready pod, because a redirected client cannot use
+// another broker.
 func podService(b *v1alpha1.FelixBroker, l v1alpha1.Listener, ordinal int32) *corev1.Service {
 	pod := PodName(b, ordinal)
 	s := service(b, PodServiceName(b, l.Name, ordinal))
@@ -95,7 +95,7 @@ func podService(b *v1alpha1.FelixBroker, l v1alpha1.Listener, ordinal int32) *co
 	return s
 }
 
-// expose makes a Service of the listener's type.
+// expose sets a Service's type and traffic policy from a listener.
 func expose(s *corev1.Service, l v1alpha1.Listener) {
 	switch l.Type {
 	case v1alpha1.ListenerNodePort:
@@ -116,7 +116,8 @@ func expose(s *corev1.Service, l v1alpha1.Listener) {
 	}
 }
 
-// plain are the annotations that are of use on a Service for all pods: those with marks are for the pods' own.
+// sharedAnnotations returns the annotations for a Service that selects all pods. Those with placeholders apply only to
+// per-pod Services.
 func plain(annotations map[string]string) map[string]string {
 	var kept map[string]string
 	for k, v := range annotations {

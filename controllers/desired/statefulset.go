@@ -8,12 +8,11 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// StatefulSet makes the pods, all at once, and replaces none by itself: in which order brokers are restarted is the
-// planner's to say. It never deletes a claim either, not even when somebody deletes it: that is the finalizer's and the
-// planner's, who know whether the data is still needed.
+// StatefulSet returns the brokers' StatefulSet. It starts pods in parallel and never replaces them, because the planner
+// decides the restart order. It always retains PVCs, because only the planner and the finalizer know whether their data is
+// still needed.
 //
-// The pods' template depends on the spec and on the configuration's hash, and on nothing that another version of the
-// operator would have otherwise; a test holds it to that.
+// The pod template depends only on the spec and configHash, never on the operator's version. A test verifies this.
 func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.StatefulSet, []Problem) {
 	template, problems := podTemplate(b, configHash)
 	sts := &appsv1.StatefulSet{
@@ -38,8 +37,8 @@ func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.S
 	return sts, problems
 }
 
-// claimTemplate is what claims are made from; nil: brokers keep nothing. All of it but the size is fixed for ever, and
-// everything that the API server would fill in is written down, so that it has nothing to change.
+// claimTemplate returns the volume claim template, or nil if the brokers have no storage. Only its size ever changes. It
+// sets every field that the API server would default, so that the stored template equals the applied one.
 func claimTemplate(b *v1alpha1.FelixBroker, f Facts) *corev1.PersistentVolumeClaim {
 	s := b.Spec.Storage
 	if s == nil {

@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// Broker is the whole status of a FelixBroker. What was observed before and cannot be observed now (the cluster's id, who
-// holds what) stays where it is still true; b.Status is not changed.
+// Broker computes the status of a FelixBroker without modifying b.Status. Fields that cannot be observed now, such as the
+// cluster ID and the brokers' replica counts, keep their previous values.
 func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 	peers := peersOf(b, &o)
 	s := v1alpha1.FelixBrokerStatus{
@@ -46,7 +46,7 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 	return s
 }
 
-// Conditions are those of Broker.
+// Conditions returns the conditions of the status that Broker computes.
 func Conditions(b *v1alpha1.FelixBroker, o Observation) []metav1.Condition {
 	return conditions(b, &o, peersOf(b, &o))
 }

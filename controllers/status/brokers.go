@@ -11,20 +11,19 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// maxBrokers is how many the status lists, and one more than the highest ordinal that there can be.
+// maxBrokers limits the brokers listed in the status. It exceeds every valid ordinal.
 const maxBrokers = 100
 
-// peer is a pod and the broker in it: one of them may be missing.
+// member pairs a pod with the broker that runs in it. Either may be missing.
 type peer struct {
-	name   string // the pod's; of a broker that is in no pod, its node id
+	name   string // the pod's name, or the node ID of a broker that matches no pod
 	pod    *plan.Pod
 	broker *admin.ClusterBroker
-	wanted bool // there should be a pod
+	wanted bool // the ordinal is within the StatefulSet's replica count
 	phase  v1alpha1.BrokerPhase
 }
 
-// peersOf matches pods and brokers, by the address at which a broker says that it is and never by the ordinal in its
-// name.
+// membersOf matches pods with brokers, using plan.BrokerOf. Brokers that match no pod come last.
 func peersOf(b *v1alpha1.FelixBroker, o *Observation) []peer {
 	var wanted int32
 	if o.StatefulSet != nil {
@@ -60,15 +59,15 @@ func peersOf(b *v1alpha1.FelixBroker, o *Observation) []peer {
 	return peers
 }
 
-// phaseIn is where a broker is in its life. It is empty when nobody could be asked and the pod says that it is ready:
-// then it is not known.
+// computePhase returns a broker's lifecycle phase. It returns "" for unknown if the pod is ready but no broker is
+// reachable.
 func (p *peer) phaseIn(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerPhase {
 	m := p.broker
 	switch {
 	case b.IsRelay():
 		return p.phaseOfRelay()
 	case p.pod == nil && m == nil && (b.Status.ClusterID == "" || o.Cluster != nil):
-		return v1alpha1.PhaseJoining // a pod that is about to be made
+		return v1alpha1.PhaseJoining // the pod is about to be created
 	case m == nil && o.Cluster == nil && p.pod != nil && p.pod.Ready:
 		return ""
 	case m == nil && o.Cluster == nil && b.Status.ClusterID != "":
@@ -84,13 +83,13 @@ func (p *peer) phaseIn(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerP
 	case m.InSync && p.pod != nil && p.pod.Ready:
 		return v1alpha1.PhaseActive
 	case m.InSync && p.pod == nil:
-		return v1alpha1.PhaseActive // it answers, in a pod that is not ours
+		return v1alpha1.PhaseActive // the broker is up but runs outside this StatefulSet
 	}
 	return v1alpha1.PhaseJoining
 }
 
-// brokerStatuses are what the status says of each, with the names in order. As long as nobody can be asked, what a broker
-// is called and holds stays as it was heard last: only its phase is known to be another.
+// brokerStatuses returns status.brokers in the order of members. While no broker is reachable, each entry keeps its last
+// reported node ID, role and counts.
 func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1alpha1.BrokerStatus {
 	var out []v1alpha1.BrokerStatus
 	for _, p := range peers[:min(len(peers), maxBrokers)] {
@@ -109,7 +108,7 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1a
 			s.NodeID, s.Zone = m.Node, m.Zone
 			s.LeaderCount, s.ReplicaCount = int32(m.Leads), int32(m.Replicas)
 			switch {
-			case b.IsRelay(): // there is nothing to vote on
+			case b.IsRelay(): // relays have no role
 			case m.Voter:
 				s.Role = v1alpha1.RoleVoter
 			default:
@@ -121,7 +120,7 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1a
 	return out
 }
 
-// named are the names of those that are in a phase.
+// namesInPhase returns the names of the members in a phase.
 func named(peers []peer, phase v1alpha1.BrokerPhase) []string {
 	var names []string
 	for _, p := range peers {
@@ -132,7 +131,7 @@ func named(peers []peer, phase v1alpha1.BrokerPhase) []string {
 	return names
 }
 
-// distinct are the values that brokers have, sorted, each once.
+// distinct returns the sorted, distinct, non-empty values of a field of the brokers.
 func distinct(peers []peer, of func(*admin.ClusterBroker) string) []string {
 	var values []string
 	for _, p := range peers {

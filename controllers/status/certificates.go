@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// certificatesValid says whether every certificate is inside its window, also those that brokers still use.
+// certificatesValid reports whether all certificates are valid, including those that brokers have loaded.
 func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionCertificatesValid); ok {
 		return waiting(w)
@@ -48,20 +48,20 @@ func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, peers []peer) ve
 	return fine("all certificates are valid")
 }
 
-// renewalSlack is how long before its end a certificate is late: half of the time that there is to replace it.
+// renewalSlack returns the remaining lifetime below which a renewal is overdue, which is half of renewBefore.
 func renewalSlack(b *v1alpha1.FelixBroker) time.Duration { return b.Spec.TLS.RenewBefore.Duration / 2 }
 
-// used is a certificate, wherever it is known from.
+// certificateInfo describes a certificate in a Secret or in use by a broker.
 type used struct {
 	name, problem       string
 	notBefore, notAfter time.Time
 }
 
-// inUse are the certificates of the Secrets, and those that brokers say that they serve with: a broker that has not taken
-// a new one over is as late as a Secret that has none.
+// allCertificates returns the certificates in the Secrets and those that the brokers report. A broker that has not loaded a
+// renewed certificate is as overdue as a Secret that was not renewed.
 func inUse(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []used {
 	var all []used
-	if len(o.Certificates) == 0 { // they were not looked at, and are what they were
+	if len(o.Certificates) == 0 { // the Secrets were not read, so use the previous status
 		for _, c := range b.Status.Certificates {
 			all = append(all, used{name: "certificate " + c.Name, notAfter: c.NotAfter.Time})
 		}
@@ -82,7 +82,7 @@ func inUse(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []used {
 	return all
 }
 
-// certificateStatuses are those of the Secrets, by name; those that could not be read stay.
+// certificateStatuses returns the Secrets' certificates sorted by name, or the previous status if they were not read.
 func certificateStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.CertificateStatus {
 	if len(o.Certificates) == 0 {
 		return slices.Clone(b.Status.Certificates)
@@ -97,5 +97,5 @@ func certificateStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Cer
 	return out
 }
 
-// day is a time that a person can plan by.
+// formatDate formats t for a condition message.
 func day(t time.Time) string { return t.UTC().Format("2 January 2006 15:04 UTC") }

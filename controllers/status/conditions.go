@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// verdict is what is said of one condition, before it is known since when.
+// conditionState is a condition without its type, generation and transition time.
 type verdict struct {
 	status          metav1.ConditionStatus
 	reason, message string
@@ -25,10 +25,11 @@ func unknown(message string) verdict {
 	return verdict{metav1.ConditionUnknown, v1alpha1.ReasonUnknown, message}
 }
 
-// fine is what is said of a condition that holds and about which there is nothing to say.
+// asExpected returns a True state with reason AsExpected.
 func fine(message string) verdict { return yes(v1alpha1.ReasonAsExpected, message) }
 
-// waiting is what a wait makes of a condition. Progressing is the one that is true while something is waited for.
+// fromWait converts a Wait to a condition state. The state is False, except for Progressing while the wait resolves
+// automatically.
 func waiting(w plan.Wait) verdict {
 	if w.Condition == v1alpha1.ConditionProgressing && !w.Stopped {
 		return yes(w.Reason, w.Message)
@@ -36,7 +37,7 @@ func waiting(w plan.Wait) verdict {
 	return no(w.Reason, w.Message)
 }
 
-// waitOf is the first wait of a condition.
+// waitOf returns the first Wait for a condition type.
 func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 	i := slices.IndexFunc(waits, func(w plan.Wait) bool { return w.Condition == condition })
 	if i < 0 {
@@ -45,9 +46,8 @@ func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 	return waits[i], true
 }
 
-// merge makes conditions of verdicts, in the given order of types. The time of a condition's last transition moves only
-// when its status changes: a condition that says the same for another reason has not changed. Conditions of other
-// types are somebody else's, and stay behind ours.
+// merge builds conditions from states, in the given order of types. lastTransitionTime changes only when the status does,
+// not when the reason does. Conditions of other types belong to other controllers and are kept at the end.
 func merge(last []metav1.Condition, order []string, verdicts map[string]verdict, generation int64, now time.Time) []metav1.Condition {
 	out := make([]metav1.Condition, 0, len(order))
 	for _, t := range order {
@@ -58,7 +58,7 @@ func merge(last []metav1.Condition, order []string, verdicts map[string]verdict,
 		c := metav1.Condition{
 			Type: t, Status: v.status, Reason: v.reason, Message: clip(v.message),
 			ObservedGeneration: generation,
-			// The API keeps whole seconds: more would be another time after it was written.
+			// The API server stores whole seconds, so a more precise time would differ after a round trip.
 			LastTransitionTime: metav1.NewTime(now.UTC().Truncate(time.Second)),
 		}
 		if i := slices.IndexFunc(last, func(l metav1.Condition) bool { return l.Type == t }); i >= 0 && last[i].Status == c.Status {
@@ -74,19 +74,19 @@ func merge(last []metav1.Condition, order []string, verdicts map[string]verdict,
 	return out
 }
 
-// maxMessage keeps messages readable; the API takes 32768.
+// maxMessage keeps messages readable. The API server allows 32768 bytes.
 const maxMessage = 1024
 
-// localAddress is our end of a connection in an error of package net. Its port is another one each time.
+// localAddress matches the local address in an error from package net. Its port differs for each connection.
 var localAddress = regexp.MustCompile(`(\[[0-9a-fA-F:.]+\]|[0-9.]+):\d+->`)
 
-// clip makes a message of a text, without what changes from one pass to the next.
+// clip truncates a message and removes local addresses, which would change it in every reconcile.
 func clip(text string) string {
 	text = localAddress.ReplaceAllString(text, "")
 	return clipTo(text, maxMessage)
 }
 
-// clipTo cuts a text that is longer than the given number of bytes.
+// clipTo truncates text to length bytes, at a rune boundary.
 func clipTo(text string, length int) string {
 	if len(text) <= length {
 		return text
@@ -98,7 +98,7 @@ func clipTo(text string, length int) string {
 	return text[:end] + "..."
 }
 
-// few names the first of many.
+// abridge joins the first few names.
 func few(names []string) string {
 	const shown = 4
 	if len(names) <= shown {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// healthy says whether nothing is under-replicated and every broker is there and in sync. What is worst is said first.
+// healthy reports whether all brokers are in sync and all groups are fully replicated. It reports the most serious problem.
 func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return waiting(w)
@@ -56,7 +56,7 @@ func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	return fine("all brokers are active and all groups are fully replicated")
 }
 
-// disks are the brokers whose disk is full, and what the others say that cannot write for another reason.
+// diskProblems returns the names of brokers with a full disk, and a message for each broker with another write error.
 func disks(peers []peer) (full, broken []string) {
 	for _, p := range peers {
 		if p.broker == nil || p.broker.Facts == nil {
@@ -97,7 +97,8 @@ func replicaState(c *admin.ClusterStatus) string {
 	return ""
 }
 
-// udpBuffers says whether the kernel gives sockets what brokers want. It cannot be set from within a pod.
+// udpBuffers reports whether the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise the
+// kernel's limits.
 func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if b.Spec.State == v1alpha1.StateHibernated && len(o.Pods) == 0 {
 		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
@@ -136,7 +137,7 @@ func paused(b *v1alpha1.FelixBroker) verdict {
 	return no(v1alpha1.ReasonReconciling, "reconciliation is active")
 }
 
-// honoured says what of a spec is left out.
+// fromProblems returns a False state that lists the ignored settings for a condition, or a True state if there are none.
 func honoured(o *Observation, condition, all string) verdict {
 	var reason string
 	var messages []string

@@ -11,11 +11,11 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxAddresses is how many the status lists of one listener.
+// maxAddresses limits the addresses that the status lists for one listener.
 const maxAddresses = 100
 
-// listenerStatuses say where each listener can be reached: at a Service's name from inside, at what load balancers have
-// been given, and at the nodes. A load balancer that has no address yet has none here.
+// listenerStatuses returns the addresses of each listener: its Service name, load balancer addresses or node addresses. A
+// load balancer that is still being provisioned has none.
 func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.ListenerStatus {
 	var out []v1alpha1.ListenerStatus
 	for i, l := range b.Spec.Listeners {
@@ -40,7 +40,7 @@ func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Listen
 	return out
 }
 
-// balancers are the addresses of all Services of a listener: first the one that leads to all brokers.
+// loadBalancerAddresses returns the addresses of a listener's Services, starting with the Service for all brokers.
 func balancers(services []corev1.Service, l v1alpha1.Listener) []string {
 	var common, own []string
 	for i := range services {

@@ -12,54 +12,52 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// Observation is what is known of a FelixBroker. Whatever was not observed has its zero value.
+// Observation is the observed state of a FelixBroker. Fields that were not observed are zero.
 type Observation struct {
 	Now time.Time
 	// StatefulSet is nil when there is none.
 	StatefulSet *plan.StatefulSet
 	Pods        []plan.Pod
 	Claims      []plan.Claim
-	// Cluster is what the brokers say; nil: none of them answers, or they answer as another cluster than this one.
+	// Cluster is the status that the brokers report. It is nil if none is reachable or they belong to another cluster.
 	Cluster *admin.ClusterStatus
-	// Trouble is why none answers, as an error says it; empty: nobody was asked.
+	// Trouble is the error from polling the brokers. It is empty if the poll succeeded or was not attempted.
 	Trouble string
-	// Foreign is the id of another cluster as which they answer; empty: they do not.
+	// Foreign is the cluster ID that the brokers report, if it is not the expected one.
 	Foreign string
 
-	// Target is how many brokers are worked to; nil: as many as the spec says. Scaling is what the autoscaler has decided;
-	// nil: nothing yet, or it is off.
+	// Target is the desired replica count, or nil to use the spec's. Scaling is the autoscaler's decision, or nil if the
+	// autoscaler is disabled or has not run.
 	Target  *int32
 	Scaling *autoscale.Decision
 
-	// Waits are what the planner and the executor wait for. Of each condition the first one counts, and it counts for
-	// any condition that there is.
+	// Waits come from the planner and the controller. The first Wait for a condition determines that condition.
 	Waits []plan.Wait
-	// Problems are what desired.Objects says that it leaves out.
+	// Problems are the ignored settings that desired.Objects reports.
 	Problems []desired.Problem
-	// Conflict says which object of the same name belongs to somebody else; empty: none does.
+	// Conflict describes required objects that have another owner, or is empty.
 	Conflict string
-	// Failure is what the API server refused in this pass; empty: nothing.
+	// Failure describes the other errors of this reconcile, or is empty.
 	Failure string
 
 	// RefusedPods is the error with which the StatefulSet fails to create a missing pod, or "".
 	RefusedPods string
 
-	// Certificates are those that the Secrets hold, and Rotation the state of a change of the CA, with what that waits
-	// for.
+	// Certificates are the certificates in the Secrets. Rotation is the CA rotation phase, and RotationWaits explains why
+	// that phase has not ended.
 	Certificates  []pki.Certificate
 	Rotation      pki.Phase
 	RotationWaits string
-	// CertificateTrouble is what is the matter with a certificate that somebody else makes; nil: nothing is.
+	// CertificateTrouble is the problem with an externally issued certificate, or nil.
 	CertificateTrouble *Trouble
 
 	// Jobs is nil if the backup and restore Jobs were not read.
 	Jobs *Jobs
 
-	// Services are those of the FelixBroker, and NodeAddresses the addresses of the nodes that a client can reach a
-	// NodePort listener at.
+	// Services are the FelixBroker's Services. NodeAddresses are the node addresses for NodePort listeners.
 	Services      []corev1.Service
 	NodeAddresses []string
 }
 
-// Trouble is a reason of api/v1alpha1, and what a person is told.
+// Trouble is a condition reason from api/v1alpha1 with a message for the user.
 type Trouble struct{ Reason, Message string }

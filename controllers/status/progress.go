@@ -4,7 +4,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// progressing says whether something is under way. False and not Complete: something is wanted, and has stopped.
+// progressing reports whether an operation is in progress. False with a reason other than Complete means that an operation
+// has stalled.
 func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if b.Spec.State == v1alpha1.StatePaused {
 		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
@@ -18,7 +19,7 @@ func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionProgressing); ok {
 		return waiting(w)
 	}
-	// The planner has nothing to wait for, and yet a pod takes its time.
+	// A pod may be terminating even though the planner reports no wait.
 	for i := range o.Pods {
 		if !o.Pods[i].Terminating.IsZero() {
 			return yes(v1alpha1.ReasonTerminating, "pod "+o.Pods[i].Name+" is shutting down")
@@ -30,7 +31,7 @@ func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	return no(v1alpha1.ReasonComplete, "no operation is in progress")
 }
 
-// scaleSafe says whether the wanted size can be reached without losing a replica.
+// scaleSafe reports whether the desired broker count can be reached without losing a replica.
 func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionScaleSafe); ok {
 		return waiting(w)
@@ -41,7 +42,7 @@ func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	return fine("the desired broker count can be reached without losing replicas")
 }
 
-// storageReady says whether the volumes are as the spec says.
+// storageReady reports whether the volumes match the spec.
 func storageReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionStorageReady); ok {
 		return waiting(w)

@@ -27,7 +27,7 @@ func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time
 	return message
 }
 
-// explainRefusedPods replaces the verdicts that are only symptoms of a pod that cannot be created.
+// explainRefusedPods replaces the condition states that are only symptoms of a pod that cannot be created.
 func explainRefusedPods(verdicts map[string]verdict, o *Observation) {
 	if o.RefusedPods == "" {
 		return

@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ofRelays says of relays what is different: they form no cluster and keep nothing, and each of them serves by itself.
+// overrideForRelays replaces the condition states that differ for relays, which are stateless and independent.
 func ofRelays(verdicts map[string]verdict, b *v1alpha1.FelixBroker, o *Observation, peers []peer) {
 	verdicts[v1alpha1.ConditionReady] = relaysReady(b, o)
 	verdicts[v1alpha1.ConditionHealthy] = relaysHealthy(b, o, peers)
@@ -15,7 +15,8 @@ func ofRelays(verdicts map[string]verdict, b *v1alpha1.FelixBroker, o *Observati
 	verdicts[v1alpha1.ConditionStorageReady] = yes(v1alpha1.ReasonMemoryOnly, "relays have no volumes")
 }
 
-// relaysReady says whether clients are served. Those of a relay that cannot reach upstream are: they wait.
+// relaysReady reports whether any relay serves clients. A relay that cannot reach its upstream counts, because its clients
+// stay connected and wait.
 func relaysReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if o.Conflict != "" {
 		return no(v1alpha1.ReasonNameConflict, o.Conflict)
@@ -32,7 +33,7 @@ func relaysReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	return yes(v1alpha1.ReasonServing, "at least one relay is ready")
 }
 
-// relaysHealthy says whether every relay is there, ready, and has no trouble with upstream.
+// relaysHealthy reports whether every relay is ready and reports no upstream problem.
 func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return waiting(w)
@@ -57,7 +58,7 @@ func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdic
 	return fine("all relays are ready")
 }
 
-// phaseOfRelay goes by the pod alone.
+// relayPhase derives a relay's phase from its pod alone.
 func (p *peer) phaseOfRelay() v1alpha1.BrokerPhase {
 	switch {
 	case p.pod == nil:

@@ -8,16 +8,16 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// replication is how the groups of a cluster are: numbers of groups, in order. A group can be in several.
+// replication lists the groups in each degraded state, in ascending order. A group can be in several lists.
 type replication struct {
-	lost       []uint32 // no majority of the voters answers
+	lost       []uint32 // no majority of voters is reachable
 	leaderless []uint32
-	under      []uint32 // fewer replicas in sync than there should be
-	edge       []uint32 // one more voter may not fail
-	alone      []uint32 // nobody may fail, and one replica is all that is wanted
+	under      []uint32 // fewer replicas in sync than desired
+	edge       []uint32 // cannot tolerate another voter failure
+	alone      []uint32 // configured with a single replica
 }
 
-// replicationOf looks at all groups.
+// replicationOf classifies all groups of a cluster.
 func replicationOf(c *admin.ClusterStatus) replication {
 	var r replication
 	for i := range c.Groups {
@@ -74,7 +74,7 @@ func MayBeChangingLeader(c *admin.ClusterStatus) bool {
 	return len(r.leaderless)+len(r.under) > 0
 }
 
-// wantedReplicas is how many are to hold a group, or to vote in the metadata group.
+// wantedReplicas returns the desired number of replicas of a group, or of voters for the metadata group.
 func wantedReplicas(c *admin.ClusterStatus, g *admin.ClusterGroup) int {
 	switch {
 	case g.Group != 0 && c.Replicas > 0:
@@ -85,7 +85,7 @@ func wantedReplicas(c *admin.ClusterStatus, g *admin.ClusterGroup) int {
 	return max(1, len(g.Target))
 }
 
-// count says how many groups they are, and which.
+// describeGroups formats a list of groups for a condition message.
 func count(groups []uint32) string {
 	if len(groups) == 1 && groups[0] == 0 {
 		return "the metadata group"

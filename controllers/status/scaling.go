@@ -5,7 +5,7 @@ import (
 	"felix.dev/felix/controllers/autoscale"
 )
 
-// wantedBrokers is how many brokers are worked to, unless they are hibernated.
+// wantedBrokers returns the desired broker count, ignoring hibernation.
 func wantedBrokers(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	decides := b.Spec.Autoscaling != nil && b.Spec.Autoscaling.Mode == v1alpha1.AutoscalingInternal
 	switch {
@@ -14,12 +14,12 @@ func wantedBrokers(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	case o.Target != nil:
 		return *o.Target
 	case decides && b.Status.TargetReplicas > 0:
-		return b.Status.TargetReplicas // nothing could be looked at: it stays
+		return b.Status.TargetReplicas // nothing was observed, so keep the previous target
 	}
 	return b.Replicas()
 }
 
-// target is what the operator works to.
+// targetReplicas returns status.targetReplicas.
 func target(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	if b.Spec.State == v1alpha1.StateHibernated {
 		return 0
@@ -27,8 +27,8 @@ func target(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	return wantedBrokers(b, o)
 }
 
-// recommended is what the autoscaler would have; nil: it is off. It stays while nothing is decided. Of hibernated brokers
-// it is how many there were: as many are woken.
+// recommendedReplicas returns the autoscaler's latest recommendation, or nil if autoscaling is disabled. During hibernation
+// it returns the previous broker count, which is restored on waking.
 func recommended(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	switch {
 	case autoscale.RulesOf(b).Off():
@@ -41,7 +41,7 @@ func recommended(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	return b.Status.RecommendedReplicas
 }
 
-// autoscaling says whether the load is known and decisions are made by it.
+// autoscaling reports whether load metrics are available and the autoscaler acts on them.
 func autoscaling(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	switch {
 	case autoscale.RulesOf(b).Off():

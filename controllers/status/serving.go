@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ready says whether clients are served: a broker can be reached, and every group has somebody who takes records.
+// ready reports whether the cluster serves clients, which requires a ready broker and a leader for every group.
 func ready(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if o.Conflict != "" {
 		return no(v1alpha1.ReasonNameConflict, o.Conflict)
@@ -43,7 +43,7 @@ func ready(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	return yes(v1alpha1.ReasonServing, "every group has a leader")
 }
 
-// quorumHealthy says whether one more voter may fail.
+// quorumHealthy reports whether every group can tolerate another voter failure.
 func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionQuorumHealthy); ok {
 		return waiting(w)
@@ -56,8 +56,8 @@ func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	case o.Cluster == nil && b.Status.ClusterID == "":
 		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && pods < majority:
-		// Who is not ready has not been in all of its groups since it started: that is no majority. Nothing is formed
-		// anew because of it.
+		// An unready broker has not rejoined all its groups since it started, so too few ready pods mean no majority. The
+		// operator only reports this and never bootstraps again.
 		return no(v1alpha1.ReasonQuorumLost, withCause(
 			fmt.Sprintf("no broker is reachable and %d pods are ready, but quorum requires %d; the operator does not force a new quorum", pods, majority), o.Trouble))
 	case o.Cluster == nil:
@@ -79,7 +79,7 @@ func lostMessage(lost []uint32) string {
 	return count(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
 }
 
-// withCause adds a cause, if one is known.
+// withCause appends cause to message, unless cause is empty.
 func withCause(what, cause string) string {
 	if cause == "" {
 		return what

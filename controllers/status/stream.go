@@ -12,31 +12,31 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// StreamProblem is why something about a stream is not as its object says. The message must say the same as long as the
-// problem is the same: each other one is a write.
+// StreamProblem explains why a stream differs from its FelixStream. Message must be stable while the problem persists,
+// because each change causes a status write.
 type StreamProblem struct {
 	Reason  string
 	Message string
 }
 
-// StreamObservation is what is known of a FelixStream's stream.
+// StreamObservation is the observed state of a FelixStream's stream.
 type StreamObservation struct {
 	Now time.Time
-	// Unsupported is what of the spec this version does not do. Nil: it does all.
+	// Unsupported describes settings that this version does not support, or is nil.
 	Unsupported *StreamProblem
-	// Stopped is why there is nothing to say about the stream, or why there is none. Nil: Actual is set.
+	// Stopped explains why the stream does not exist or could not be observed, or is nil.
 	Stopped *StreamProblem
-	// Actual is the stream as the brokers have it.
+	// Actual is the stream that the brokers report.
 	Actual *admin.Stream
-	// Settings is why the brokers' settings are not those of the spec. Nil: they are.
+	// Settings explains why the brokers' settings differ from the spec, or is nil.
 	Settings *StreamProblem
-	// Replicas are how many brokers are to hold each shard.
+	// Replicas is the desired number of replicas of each shard.
 	Replicas int
-	// Applied is the hash of the settings that the brokers have confirmed; empty: none were now.
+	// Applied is the hash of the settings that the brokers confirmed in this reconcile, or empty.
 	Applied string
 }
 
-// Stream is the status of a FelixStream. What is not known now stays as it was said last.
+// Stream computes the status of a FelixStream. Fields that were not observed keep their previous values.
 func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamStatus {
 	out := *s.Status.DeepCopy()
 	out.ObservedGeneration = s.Generation
@@ -52,7 +52,7 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 	return out
 }
 
-// StreamConditions are a FelixStream's conditions. Those whose status stays have the time at which it came about.
+// StreamConditions computes a FelixStream's conditions. A condition whose status is unchanged keeps its transition time.
 func StreamConditions(s *v1alpha1.FelixStream, o StreamObservation) []metav1.Condition {
 	conditions := make([]metav1.Condition, 0, len(v1alpha1.StreamConditions()))
 	for _, kind := range v1alpha1.StreamConditions() {
@@ -69,7 +69,7 @@ func StreamConditions(s *v1alpha1.FelixStream, o StreamObservation) []metav1.Con
 	return conditions
 }
 
-// streamCondition is one condition, as far as it does not depend on what was said before.
+// streamCondition computes the status, reason and message of one condition.
 func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) metav1.Condition {
 	switch kind {
 	case v1alpha1.ConditionSupported:
@@ -96,7 +96,7 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 		return databaseReachable(o)
 	case v1alpha1.ConditionInSync:
 		if s.InDatabase() {
-			return well(v1alpha1.ReasonAsExpected, "") // the database's own business
+			return well(v1alpha1.ReasonAsExpected, "") // the database manages its own replication
 		}
 		return ofShards(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "are under-replicated or unavailable")
 	default: // v1alpha1.ConditionPlaced
@@ -138,7 +138,7 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 	return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoLeader, Message: short(message)}
 }
 
-// ofShards is a condition that is true when each shard is well.
+// allShardsCondition returns a condition that is True if ok reports true for every shard.
 func ofShards(s *admin.Stream, isWell func(*admin.Shard) bool, reason, what string) metav1.Condition {
 	bad := 0
 	for i := range s.Shards {
@@ -162,7 +162,7 @@ func well(reason, message string) metav1.Condition {
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: reason, Message: message}
 }
 
-// short keeps a message of somebody else's within what the API server takes, and on one line.
+// singleLine collapses the whitespace in a broker's message and truncates it to fit in a condition.
 func short(message string) string {
 	const most = 1024
 	message = strings.Join(strings.Fields(message), " ")

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// databaseReachable is whether the brokers can use the stream's database, as far as the one knows that was asked. What it
-// has to say since when is left out: each broker has another time.
+// databaseReachable reports whether the polled broker can use the stream's database. It omits the time of the failure,
+// which differs between brokers.
 func databaseReachable(o StreamObservation) metav1.Condition {
 	for i := range o.Actual.Shards {
 		if k := &o.Actual.Shards[i]; k.Error != "" {
@@ -22,12 +22,12 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 	}
 	note := ""
 	if len(o.Actual.Shards) > 0 {
-		note = o.Actual.Shards[0].Note // it works, and another password does not
+		note = o.Actual.Shards[0].Note // such as a new password that fails while the old one still works
 	}
 	return well(v1alpha1.ReasonAsExpected, short(localAddress.ReplaceAllString(note, "")))
 }
 
-// databaseReady is condition Ready of a stream that is in a database.
+// databaseReady returns the Ready condition of a PostgreSQL stream.
 func databaseReady(o StreamObservation) metav1.Condition {
 	if databaseReachable(o).Status == metav1.ConditionTrue {
 		return well(v1alpha1.ReasonServing, "")

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// shards writes down how a stream's shards stand: the first ones each, all of them in numbers.
+// setShardStatus lists the first MaxShardStatuses shards of a stream in out, and summarizes all of them.
 func shards(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	out.Shards, out.ReplicationFactor = nil, 0
 	summary := v1alpha1.ShardSummary{Total: int32(min(len(s.Shards), math.MaxInt32))}
@@ -43,13 +43,13 @@ func shards(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	out.Bytes = resource.NewQuantity(bytes, resource.BinarySI)
 }
 
-// SameButNumbers says whether two statuses differ at most in what moves with every record, so that writing the second
-// one can wait.
+// SameButNumbers reports whether two statuses differ only in offsets and byte counts. These change with every record, so
+// writing them can be deferred.
 func SameButNumbers(a, b *v1alpha1.FelixStreamStatus) bool {
 	return equalStatus(withoutNumbers(a), withoutNumbers(b))
 }
 
-// SameStream says whether two statuses are the same.
+// SameStream reports whether two statuses are equal.
 func SameStream(a, b *v1alpha1.FelixStreamStatus) bool { return equalStatus(a, b) }
 
 func withoutNumbers(s *v1alpha1.FelixStreamStatus) *v1alpha1.FelixStreamStatus {
@@ -61,7 +61,7 @@ func withoutNumbers(s *v1alpha1.FelixStreamStatus) *v1alpha1.FelixStreamStatus {
 	return out
 }
 
-// shardLeader is who takes a shard's records; empty: nobody.
+// shardLeader returns the broker that accepts writes for a shard, or "" if there is none.
 func shardLeader(k *admin.Shard) string {
 	if k.Group == 0 {
 		return k.Owner
@@ -69,12 +69,12 @@ func shardLeader(k *admin.Shard) string {
 	return k.Leader
 }
 
-// shardInSync says whether all who hold a shard have all of it.
+// shardInSync reports whether all replicas of a shard are in sync.
 func shardInSync(k *admin.Shard) bool {
 	return k.Error == "" && len(k.InSync) >= len(k.Replicas)
 }
 
-// shardPlaced says whether a shard is where it is to be. One that is not replicated is, unless it moves.
+// shardPlaced reports whether a shard is not being moved, and has an owner or the desired number of replicas.
 func shardPlaced(k *admin.Shard, o StreamObservation) bool {
 	if k.Moving != "" {
 		return false
@@ -82,5 +82,5 @@ func shardPlaced(k *admin.Shard, o StreamObservation) bool {
 	return k.Group == 0 && k.Owner != "" || k.Group != 0 && (len(k.Replicas) == 0 || len(k.Replicas) == o.Replicas)
 }
 
-// equalStatus compares quantities by what they are worth, not by how they are written.
+// equalStatus compares statuses semantically, so the notation of a quantity does not matter.
 func equalStatus(a, b *v1alpha1.FelixStreamStatus) bool { return equality.Semantic.DeepEqual(a, b) }
