@@ -33,43 +33,43 @@ const appName = "felix"
 // ManagerCache returns the options of the manager's informer cache, limited to namespaces if there are any. For built-in
 // kinds, the cache stores only objects with the operator's labels. Other objects are read from the API server on demand.
 func ManagerCache(namespaces []string) cache.Options {
-	made := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelManagedBy: desired.FieldManager})}
+	managed := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelManagedBy: desired.FieldManager})}
 	// Pods and PVCs carry the StatefulSet's selector labels, which do not include the managed-by label.
-	ours := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelName: appName})}
+	selected := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelName: appName})}
 	options := cache.Options{
 		ByObject: map[client.Object]cache.ByObject{
-			&appsv1.StatefulSet{}:           made,
-			&corev1.ConfigMap{}:             made,
-			&corev1.Secret{}:                made,
-			&corev1.Service{}:               made,
-			&corev1.ServiceAccount{}:        made,
-			&policyv1.PodDisruptionBudget{}: made,
-			&networkingv1.NetworkPolicy{}:   made,
-			&corev1.Pod{}:                   ours,
-			&corev1.PersistentVolumeClaim{}: ours,
+			&appsv1.StatefulSet{}:           managed,
+			&corev1.ConfigMap{}:             managed,
+			&corev1.Secret{}:                managed,
+			&corev1.Service{}:               managed,
+			&corev1.ServiceAccount{}:        managed,
+			&policyv1.PodDisruptionBudget{}: managed,
+			&networkingv1.NetworkPolicy{}:   managed,
+			&corev1.Pod{}:                   selected,
+			&corev1.PersistentVolumeClaim{}: selected,
 		},
 	}
-	inNamespaces(&options, namespaces)
+	restrictNamespaces(&options, namespaces)
 	return options
 }
 
 // postgresSecretCache caches the Secrets that users have labelled for use by FelixStreams. It is separate from the
 // manager's cache, which supports only one selector per kind. The operator caches no other user Secrets.
-type granted struct{ cache.Cache }
+type postgresSecretCache struct{ cache.Cache }
 
 // GetCache lets the manager start this cache together with its own, before any controller reads from it.
-func (g granted) GetCache() cache.Cache { return g.Cache }
+func (g postgresSecretCache) GetCache() cache.Cache { return g.Cache }
 
 // postgresSecretCacheOptions selects the labelled Secrets in namespaces, or in all namespaces if there are none.
-func grantedCache(namespaces []string) cache.Options {
+func postgresSecretCacheOptions(namespaces []string) cache.Options {
 	options := cache.Options{ByObject: map[client.Object]cache.ByObject{
 		&corev1.Secret{}: {Label: labels.SelectorFromSet(labels.Set{v1alpha1.LabelPostgres: "true"})},
 	}}
-	inNamespaces(&options, namespaces)
+	restrictNamespaces(&options, namespaces)
 	return options
 }
 
-func inNamespaces(options *cache.Options, namespaces []string) {
+func restrictNamespaces(options *cache.Options, namespaces []string) {
 	if len(namespaces) == 0 {
 		return
 	}

@@ -88,7 +88,7 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 		}
 		cfg.Dialer, forget = brokers, brokers.Forget
 	}
-	secrets, err := secretsFor(mgr, cfg.Namespaces)
+	secrets, err := addPostgresSecretCache(mgr, cfg.Namespaces)
 	if err != nil {
 		return err
 	}
@@ -119,14 +119,14 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 }
 
 // addPostgresSecretCache creates a postgresSecretCache and adds it to the manager.
-func secretsFor(mgr ctrl.Manager, namespaces []string) (cache.Cache, error) {
-	options := grantedCache(namespaces)
+func addPostgresSecretCache(mgr ctrl.Manager, namespaces []string) (cache.Cache, error) {
+	options := postgresSecretCacheOptions(namespaces)
 	options.Scheme, options.Mapper, options.HTTPClient = mgr.GetScheme(), mgr.GetRESTMapper(), mgr.GetHTTPClient()
 	secrets, err := cache.New(mgr.GetConfig(), options)
 	if err != nil {
 		return nil, fmt.Errorf("controllers: set up Secret cache: %w", err)
 	}
-	if err := mgr.Add(granted{secrets}); err != nil {
+	if err := mgr.Add(postgresSecretCache{secrets}); err != nil {
 		return nil, fmt.Errorf("controllers: set up Secret cache: %w", err)
 	}
 	return secrets, nil

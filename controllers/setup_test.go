@@ -51,7 +51,7 @@ func TestTheCacheHoldsWhatIsMade(t *testing.T) {
 
 // TestNoOtherSecretIsKept: of the Secrets of people, those with the label are in memory, and in the operator's namespaces.
 func TestNoOtherSecretIsKept(t *testing.T) {
-	options := grantedCache([]string{"ns"})
+	options := postgresSecretCacheOptions([]string{"ns"})
 	if _, only := options.DefaultNamespaces["ns"]; !only || len(options.DefaultNamespaces) != 1 || len(options.ByObject) != 1 {
 		t.Errorf("kept: %+v", options)
 	}

@@ -47,34 +47,34 @@ func (e *terminatingError) Error() string { return e.kind + " " + e.name + " is 
 
 // applyAll applies every object and continues after failures. It reports whether the StatefulSet was created or changed, in
 // which case the observed pod revisions are stale.
-func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, objects []client.Object) (another bool, err error) {
+func (r *Reconciler) applyAll(ctx context.Context, b *v1alpha1.FelixBroker, objects []client.Object) (setChanged bool, err error) {
 	var problems []error
 	for _, object := range objects {
 		polls := pollsBetweenReads(object)
-		if polls > 0 && r.readRecently(b, nameOf(object), polls) && r.sent.is(b.UID, object) {
+		if polls > 0 && r.readRecently(b, kindAndName(object), polls) && r.applied.matches(b.UID, object) {
 			continue
 		}
 		changed, err := r.apply(ctx, b, object)
 		if err != nil {
 			problems = append(problems, err)
 		} else if polls > 0 {
-			r.markRead(b, nameOf(object))
+			r.markRead(b, kindAndName(object))
 		}
 		if _, ok := object.(*appsv1.StatefulSet); ok && changed {
-			another = true
+			setChanged = true
 		}
 	}
-	return another, errors.Join(problems...)
+	return setChanged, errors.Join(problems...)
 }
 
 // apply creates or updates an object, and sends no request if the object is up to date. It reports whether the object is
 // new or has a new generation.
 func (r *Reconciler) apply(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (bool, error) {
-	return r.write(ctx, b, wanted, true)
+	return r.applyObject(ctx, b, wanted, true)
 }
 
 // applyObject implements apply. Unless create is set, a missing object is an error.
-func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object, create bool) (bool, error) {
+func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object, create bool) (bool, error) {
 	kind := wanted.GetObjectKind().GroupVersionKind()
 	live, err := r.cfg.Client.Scheme().New(kind)
 	if err != nil {
@@ -97,7 +97,7 @@ func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	case err != nil:
 		return false, fmt.Errorf("read %s %s: %w", kind.Kind, wanted.GetName(), err)
 	default:
-		if err := ours(b, kind.Kind, object); err != nil {
+		if err := checkOwnership(b, kind.Kind, object); err != nil {
 			return false, err
 		}
 		if object.GetDeletionTimestamp() != nil {
@@ -108,15 +108,15 @@ func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 		}
 	}
 	set, _ := object.(*appsv1.StatefulSet)
-	restores := scaledByOther(set) && !r.sent.newer(b.UID, set.Generation)
-	generation, err := r.send(ctx, b, wanted)
+	restores := scaledExternally(set) && !r.applied.hasNewer(b.UID, set.Generation)
+	generation, err := r.serverSideApply(ctx, b, wanted)
 	if err != nil {
 		return false, err
 	}
-	r.sent.keep(b.UID, wanted)
+	r.applied.record(b.UID, wanted)
 	if restores {
 		r.event(b, corev1.EventTypeWarning, eventReplicasRestored, fmt.Sprintf(
-			"the StatefulSet was scaled directly to %d replicas and has been reset to %d; scale the FelixBroker instead", *set.Spec.Replicas, given(set)))
+			"the StatefulSet was scaled directly to %d replicas and has been reset to %d; scale the FelixBroker instead", *set.Spec.Replicas, assignedReplicas(set)))
 	}
 	return generation != object.GetGeneration(), nil
 }
@@ -125,7 +125,7 @@ func (r *Reconciler) write(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 // because another operator version may have applied fields that must now be removed.
 func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Object) bool {
 	live.GetObjectKind().SetGroupVersionKind(wanted.GetObjectKind().GroupVersionKind())
-	if !r.sent.is(b.UID, wanted) {
+	if !r.applied.matches(b.UID, wanted) {
 		return false
 	}
 	same, err := unchanged(wanted, live)
@@ -133,9 +133,9 @@ func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Obje
 }
 
 // serverSideApply applies an object unconditionally and returns its resulting generation.
-func (r *Reconciler) send(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (generation int64, err error) {
+func (r *Reconciler) serverSideApply(ctx context.Context, b *v1alpha1.FelixBroker, wanted client.Object) (generation int64, err error) {
 	kind := wanted.GetObjectKind().GroupVersionKind()
-	fields, err := plain(wanted)
+	fields, err := toMap(wanted)
 	if err != nil {
 		return 0, err
 	}
@@ -147,7 +147,7 @@ func (r *Reconciler) send(ctx context.Context, b *v1alpha1.FelixBroker, wanted c
 	}
 	r.metrics.applied.WithLabelValues(kind.Kind).Inc()
 	if _, ok := wanted.(*appsv1.StatefulSet); ok {
-		r.sent.generationIs(b.UID, object.GetGeneration())
+		r.applied.recordGeneration(b.UID, object.GetGeneration())
 	}
 	return object.GetGeneration(), nil
 }
@@ -175,7 +175,7 @@ func pollsBetweenReads(object client.Object) int {
 
 // checkOwnership returns a ConflictError unless b is the object's controller, or the object has no controller and carries
 // the operator's labels for b.
-func ours(b *v1alpha1.FelixBroker, kind string, object client.Object) error {
+func checkOwnership(b *v1alpha1.FelixBroker, kind string, object client.Object) error {
 	owner := metav1.GetControllerOf(object)
 	if owner != nil && owner.UID == b.UID {
 		return nil
@@ -217,8 +217,8 @@ func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 			problems = append(problems, err)
 			continue
 		}
-		for _, each := range objects {
-			object, ok := each.(client.Object)
+		for _, item := range objects {
+			object, ok := item.(client.Object)
 			if !ok || keep[kind+"/"+object.GetName()] || object.GetDeletionTimestamp() != nil || !metav1.IsControlledBy(object, b) {
 				continue
 			}
@@ -246,7 +246,7 @@ func (r *Reconciler) deleteBudget(ctx context.Context, b *v1alpha1.FelixBroker) 
 // pruneOptional deletes PodMonitors and Certificates that are no longer needed. These kinds are not cached, so it runs only
 // until it has succeeded for the current generation.
 func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker, keep map[string]bool) error {
-	if b.Generation == r.pruned.of(b.UID) {
+	if b.Generation == r.pruned.get(b.UID) {
 		return nil
 	}
 	var problems []error
@@ -274,7 +274,7 @@ func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker,
 		}
 	}
 	if len(problems) == 0 {
-		r.pruned.keep(b.UID, b.Generation)
+		r.pruned.set(b.UID, b.Generation)
 	}
 	return errors.Join(problems...)
 }

@@ -33,8 +33,8 @@ func (r *Reconciler) reconcileJobs(ctx context.Context, b *v1alpha1.FelixBroker,
 	if err := r.cfg.Client.List(ctx, &pods, client.InNamespace(b.Namespace), client.MatchingLabels(desired.JobSelector(b))); err != nil {
 		return fmt.Errorf("list backup and restore pods: %w", err)
 	}
-	p, versions, paused := r.polledOf(b), podVersions(pods.Items), b.Spec.State == v1alpha1.StatePaused
-	applied := paused || b.Spec.Backup != nil && !restoreRemoved && r.sent.is(b.UID, desired.BackupCronJob(b))
+	p, versions, paused := r.pollStateOf(b), podVersions(pods.Items), b.Spec.State == v1alpha1.StatePaused
+	applied := paused || b.Spec.Backup != nil && !restoreRemoved && r.applied.matches(b.UID, desired.BackupCronJob(b))
 	if applied && p.jobPods == versions && r.readRecently(b, polledJobs, idlePolls) {
 		return nil
 	}
@@ -75,38 +75,38 @@ func (r *Reconciler) observeJobs(ctx context.Context, b *v1alpha1.FelixBroker, c
 	if err := r.cfg.Live.List(ctx, &jobs, client.InNamespace(b.Namespace), client.MatchingLabels(desired.JobSelector(b))); err != nil {
 		return nil, fmt.Errorf("list backup and restore Jobs: %w", err)
 	}
-	seen := &status.Jobs{Scheduled: metav1.IsControlledBy(cron, b)}
+	observed := &status.Jobs{Scheduled: metav1.IsControlledBy(cron, b)}
 	for i := range jobs.Items {
 		job := status.JobOf(&jobs.Items[i], pods)
 		if unfinished(job) && !job.HasPod {
-			refusal, err := r.refusal(ctx, "Job", job.Job, job.LastPodTime)
+			failure, err := r.createFailure(ctx, "Job", job.Job, job.LastPodTime)
 			if err != nil {
 				return nil, err
 			}
-			job.Problem = cmp.Or(refusal, job.Problem)
+			job.Problem = cmp.Or(failure, job.Problem)
 		}
 		switch {
 		case metav1.IsControlledBy(job, b):
-			seen.Restore = &job
-		case seen.Scheduled && metav1.IsControlledBy(job, cron):
-			seen.Backups = append(seen.Backups, job)
+			observed.Restore = &job
+		case observed.Scheduled && metav1.IsControlledBy(job, cron):
+			observed.Backups = append(observed.Backups, job)
 		}
 	}
-	slices.SortStableFunc(seen.Backups, func(x, y status.Job) int { return x.CreationTimestamp.Compare(y.CreationTimestamp.Time) })
-	if s := b.Status.Backup; seen.Scheduled && s != nil && s.Stale {
+	slices.SortStableFunc(observed.Backups, func(x, y status.Job) int { return x.CreationTimestamp.Compare(y.CreationTimestamp.Time) })
+	if s := b.Status.Backup; observed.Scheduled && s != nil && s.Stale {
 		var since time.Time
-		if n := len(seen.Backups); n > 0 {
-			since = seen.Backups[n-1].CreationTimestamp.Add(time.Second)
+		if n := len(observed.Backups); n > 0 {
+			since = observed.Backups[n-1].CreationTimestamp.Add(time.Second)
 		}
-		seen.RefusedBackup, err = r.refusal(ctx, "CronJob", cron, since)
+		observed.RefusedBackup, err = r.createFailure(ctx, "CronJob", cron, since)
 	}
 	if err == nil && b.Restoring() {
-		seen.RestoredEarlier, err = r.restoredEarlier(ctx, b)
+		observed.RestoredEarlier, err = r.restoredEarlier(ctx, b)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return seen, nil
+	return observed, nil
 }
 
 func (r *Reconciler) scheduleBackups(ctx context.Context, b *v1alpha1.FelixBroker, cron *batchv1.CronJob, jobs *status.Jobs) error {

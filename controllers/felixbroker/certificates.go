@@ -34,7 +34,7 @@ type certificates struct {
 }
 
 // leafSecretName returns the name of the Secret that stores a leaf certificate.
-func secretOf(b *v1alpha1.FelixBroker, leaf string) string {
+func leafSecretName(b *v1alpha1.FelixBroker, leaf string) string {
 	switch leaf {
 	case pki.NameServer:
 		return desired.ServerSecretName(b)
@@ -46,8 +46,8 @@ func secretOf(b *v1alpha1.FelixBroker, leaf string) string {
 }
 
 // operatorIdentity returns the operator's client credentials for the brokers, or nil if they have not been issued yet.
-func (r *Reconciler) identity(ctx context.Context, b *v1alpha1.FelixBroker) (*fleet.Identity, error) {
-	data, err := r.secret(ctx, r.cfg.Client, b, desired.OperatorSecretName(b))
+func (r *Reconciler) operatorIdentity(ctx context.Context, b *v1alpha1.FelixBroker) (*fleet.Identity, error) {
+	data, err := r.secretData(ctx, r.cfg.Client, b, desired.OperatorSecretName(b))
 	if err != nil || data == nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func identityOf(data pki.Data) *fleet.Identity {
 }
 
 // secretData returns the data of a Secret, or nil if the Secret does not exist.
-func (r *Reconciler) secret(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, name string) (pki.Data, error) {
+func (r *Reconciler) secretData(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, name string) (pki.Data, error) {
 	secret, err := readSecret(ctx, reader, b.Namespace, name)
 	if secret == nil {
 		return nil, err
@@ -81,7 +81,7 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 
 // reconcileCertificates issues and renews certificates. brokers lists the running brokers, and is nil if their status is
 // unavailable. A nil result means that nothing was stored and the existing certificates remain in use.
-func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
+func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
 		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: r.leaves(b),
@@ -89,16 +89,16 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: brokers,
 	}
 	// Confirm a cache miss with the API server. A stale cache would otherwise cause a second CA to be generated.
-	ca, err := r.secret(ctx, r.cfg.Client, b, desired.CAName(b))
+	ca, err := r.secretData(ctx, r.cfg.Client, b, desired.CAName(b))
 	if err == nil && ca == nil {
-		ca, err = r.secret(ctx, r.cfg.Live, b, desired.CAName(b))
+		ca, err = r.secretData(ctx, r.cfg.Live, b, desired.CAName(b))
 	}
 	if err != nil {
 		return nil, err
 	}
 	in.CA = ca
 	for _, leaf := range in.Wanted {
-		data, err := r.secret(ctx, r.cfg.Client, b, secretOf(b, leaf.Name))
+		data, err := r.secretData(ctx, r.cfg.Client, b, leafSecretName(b, leaf.Name))
 		if err != nil {
 			return nil, err
 		}
@@ -112,25 +112,25 @@ func (r *Reconciler) certify(ctx context.Context, b *v1alpha1.FelixBroker, broke
 	}
 	// Store the CA first, so that no bundle or certificate refers to a CA whose key was never saved. A CA that was deleted
 	// since it was read must not be recreated, because its key may be compromised.
-	if _, err := r.write(ctx, b, secretWith(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA), ca == nil); err != nil {
+	if _, err := r.applyObject(ctx, b, newSecret(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA), ca == nil); err != nil {
 		return nil, err
 	}
 	r.recordCertificateEvents(b, out.Events)
 	p := &certificates{out: out, bundle: out.Bundle}
 	if !managed {
-		if err := r.foreignServer(ctx, b, p); err != nil {
+		if err := r.readExternalServerCert(ctx, b, p); err != nil {
 			return p, err
 		}
 	}
 	// Store first, so that the operator itself does not trust the public issuer.
-	err = r.store(ctx, b, p)
+	err = r.storeLeaves(ctx, b, p)
 	return p, errors.Join(err, r.readPublic(ctx, b, p))
 }
 
 // readExternalServerCert reads a server certificate that the user or cert-manager provides, and adds its CA to the bundle.
-func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
+func (r *Reconciler) readExternalServerCert(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	name := desired.ServerSecretName(b)
-	data, err := r.secret(ctx, r.cfg.Live, b, name)
+	data, err := r.secretData(ctx, r.cfg.Live, b, name)
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (r *Reconciler) foreignServer(ctx context.Context, b *v1alpha1.FelixBroker,
 }
 
 // storeLeaves writes the Secrets of the leaf certificates.
-func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
+func (r *Reconciler) storeLeaves(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
 	for _, leaf := range r.leaves(b) {
 		data := p.out.Leaves[leaf.Name]
@@ -155,14 +155,14 @@ func (r *Reconciler) store(ctx context.Context, b *v1alpha1.FelixBroker, p *cert
 			data = pki.Data{pki.KeyCert: data[pki.KeyCert], pki.KeyKey: data[pki.KeyKey], pki.KeyBundle: p.bundle}
 			p.out.Leaves[leaf.Name] = data
 		}
-		if _, err := r.apply(ctx, b, secretWith(b, secretOf(b, leaf.Name), corev1.SecretTypeTLS, data)); err != nil {
+		if _, err := r.apply(ctx, b, newSecret(b, leafSecretName(b, leaf.Name), corev1.SecretTypeTLS, data)); err != nil {
 			problems = append(problems, err)
 		}
 	}
 	return errors.Join(problems...)
 }
 
-func secretWith(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, data pki.Data) *corev1.Secret {
+func newSecret(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, data pki.Data) *corev1.Secret {
 	return &corev1.Secret{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
 		ObjectMeta: metav1.ObjectMeta{
@@ -184,7 +184,7 @@ func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 }
 
 // untilNextCheck returns the time until the certificates must be checked again, or 0 if it is unknown.
-func (p *certificates) until(now time.Time) time.Duration {
+func (p *certificates) untilNextCheck(now time.Time) time.Duration {
 	if p == nil || p.out.Next.IsZero() {
 		return 0
 	}

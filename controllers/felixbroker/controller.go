@@ -87,19 +87,19 @@ func (c Config) Validate() error {
 // Reconciler reconciles FelixBrokers.
 type Reconciler struct {
 	cfg     Config
-	metrics *instruments
+	metrics *controllerMetrics
 	memory  *stateCache[plan.Memory]
-	scalers *stateCache[scaler]
+	scalers *stateCache[scalerState]
 	// dsnCheckedAt records when the brokers were last asked whether they use unreferenced connection strings.
-	leftovers *stateCache[time.Time]
-	zones     *stateCache[zoneTable]
-	access    *stateCache[accessCheck]
-	pruned    *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
-	formed    *stateCache[bool]  // whether the FelixBroker has been healthy
-	polled    *stateCache[*polled]
-	deferred  *stateCache[[]string] // the types of False conditions whose warning is postponed
-	sent      *sent
-	kinds     *kinds
+	dsnCheckedAt *stateCache[time.Time]
+	zones        *stateCache[zoneTable]
+	access       *stateCache[accessCheck]
+	pruned       *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
+	wasHealthy   *stateCache[bool]  // whether the FelixBroker has been healthy
+	pollStates   *stateCache[*pollState]
+	deferred     *stateCache[[]string] // the types of False conditions whose warning is postponed
+	applied      *appliedState
+	kinds        *kindCache
 }
 
 // New returns a Reconciler. Call SetupWithManager to register it.
@@ -123,10 +123,10 @@ func New(cfg Config) (*Reconciler, error) {
 		cfg.Forget = func(types.NamespacedName) {}
 	}
 	r := &Reconciler{
-		cfg: cfg, metrics: newInstruments(), memory: newStateCache[plan.Memory](), scalers: newStateCache[scaler](),
-		leftovers: newStateCache[time.Time](), sent: newSent(), kinds: newKinds(cfg.Client.RESTMapper()),
-		polled: newStateCache[*polled](),
-		zones:  newStateCache[zoneTable](), access: newStateCache[accessCheck](), pruned: newStateCache[int64](), formed: newStateCache[bool](),
+		cfg: cfg, metrics: newControllerMetrics(), memory: newStateCache[plan.Memory](), scalers: newStateCache[scalerState](),
+		dsnCheckedAt: newStateCache[time.Time](), applied: newAppliedState(), kinds: newKindCache(cfg.Client.RESTMapper()),
+		pollStates: newStateCache[*pollState](),
+		zones:      newStateCache[zoneTable](), access: newStateCache[accessCheck](), pruned: newStateCache[int64](), wasHealthy: newStateCache[bool](),
 		deferred: newStateCache[[]string](),
 	}
 	if cfg.Registry != nil {
@@ -138,14 +138,14 @@ func New(cfg Config) (*Reconciler, error) {
 }
 
 // reconcileTimeout limits the duration of one reconcile.
-const passLimit = 2 * time.Minute
+const reconcileTimeout = 2 * time.Minute
 
 // SetupWithManager registers the controller. secrets caches the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	changed := builder.WithPredicates(predicate.ResourceVersionChangedPredicate{})
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("felixbroker").
-		WithOptions(controller.Options{MaxConcurrentReconciles: r.cfg.Workers, ReconciliationTimeout: passLimit}).
+		WithOptions(controller.Options{MaxConcurrentReconciles: r.cfg.Workers, ReconciliationTimeout: reconcileTimeout}).
 		// Ignore status updates, which the operator itself writes.
 		For(&v1alpha1.FelixBroker{}, builder.WithPredicates(predicate.Or(predicate.GenerationChangedPredicate{}, predicate.AnnotationChangedPredicate{}))).
 		Owns(&appsv1.StatefulSet{}, changed).

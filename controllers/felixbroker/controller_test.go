@@ -60,19 +60,19 @@ func (m *mapper) RESTMapping(schema.GroupKind, ...string) (*meta.RESTMapping, er
 
 func TestKindsAreAskedForOnceInAWhile(t *testing.T) {
 	m := &mapper{err: &meta.NoKindMatchError{}}
-	k := newKinds(m)
+	k := newKindCache(m)
 	now := time.Now()
 	if k.has(podMonitorKind, now) || k.has(podMonitorKind, now.Add(time.Second)) || m.asked != 1 {
 		t.Errorf("asked %d times", m.asked)
 	}
 	m.err = nil
-	now = now.Add(2 * kindsFor)
+	now = now.Add(2 * kindCacheTTL)
 	if !k.has(podMonitorKind, now) {
 		t.Error("it is there by now")
 	}
 	// What cannot be found out is as it was.
 	m.err = errors.New("the API server is away")
-	if !k.has(podMonitorKind, now.Add(2*kindsFor)) || k.has(certificateKind, now) {
+	if !k.has(podMonitorKind, now.Add(2*kindCacheTTL)) || k.has(certificateKind, now) {
 		t.Error("an error is taken for an answer")
 	}
 }

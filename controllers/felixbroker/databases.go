@@ -20,7 +20,7 @@ import (
 )
 
 // dsnCheckInterval is the minimum time between checks of whether brokers still use unreferenced connection strings.
-const leftoverInterval = time.Minute
+const dsnCheckInterval = time.Minute
 
 // A database's CA is copied next to its connection string, where brokers look for it.
 const (
@@ -30,39 +30,39 @@ const (
 
 // reconcileDSNSecret copies the connection strings of PostgreSQL FelixStreams into the brokers' Secret. The FelixStream
 // controller does not do this itself, so that the Secret has a single writer.
-func (r *Reconciler) databases(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster) error {
+func (r *Reconciler) reconcileDSNSecret(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster) error {
 	if b.IsRelay() {
 		return nil
 	}
-	held, err := r.secret(ctx, r.cfg.Client, b, desired.DSNSecretName(b))
+	current, err := r.secretData(ctx, r.cfg.Client, b, desired.DSNSecretName(b))
 	if err != nil {
 		return err
 	}
-	sources, err := r.sources(ctx, b)
-	if err != nil || len(sources) == 0 && held == nil {
+	sources, err := r.dsnSources(ctx, b)
+	if err != nil || len(sources) == 0 && current == nil {
 		return err
 	}
-	inUse := r.inUse(ctx, b, cluster, sources, held)
-	copies := desired.DSNs(sources, held, inUse)
-	if maps.EqualFunc(copies, held, bytes.Equal) {
+	inUse := r.dsnInUse(ctx, b, cluster, sources, current)
+	copies := desired.DSNs(sources, current, inUse)
+	if maps.EqualFunc(copies, current, bytes.Equal) {
 		return nil
 	}
 	// Read the Secret again without the cache. A stale version could lack the only copy of a connection string whose
 	// FelixStream was deleted.
-	if held, err = r.secret(ctx, r.cfg.Live, b, desired.DSNSecretName(b)); err != nil {
+	if current, err = r.secretData(ctx, r.cfg.Live, b, desired.DSNSecretName(b)); err != nil {
 		return err
 	}
-	copies = desired.DSNs(sources, held, inUse)
-	if held == nil && len(copies) == 0 {
+	copies = desired.DSNs(sources, current, inUse)
+	if current == nil && len(copies) == 0 {
 		return nil
 	}
-	_, err = r.apply(ctx, b, secretWith(b, desired.DSNSecretName(b), corev1.SecretTypeOpaque, copies))
+	_, err = r.apply(ctx, b, newSecret(b, desired.DSNSecretName(b), corev1.SecretTypeOpaque, copies))
 	return err
 }
 
 // dsnSources returns the connection strings that FelixStreams reference, keyed as in the brokers' Secret. A value is nil if
 // its source is currently unusable, which the FelixStream reports in its own conditions.
-func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[string][]byte, error) {
+func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (map[string][]byte, error) {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(b.Namespace)); err != nil {
 		return nil, fmt.Errorf("list FelixStreams: %w", err)
@@ -96,18 +96,18 @@ func (r *Reconciler) sources(ctx context.Context, b *v1alpha1.FelixBroker) (map[
 
 // dsnInUse returns a function that reports whether the brokers may still need a copied connection string that no
 // FelixStream references. Unless the brokers' streams were just listed, every copy counts as needed.
-func (r *Reconciler) inUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster, sources, held map[string][]byte) func(string) bool {
+func (r *Reconciler) dsnInUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster, sources, current map[string][]byte) func(string) bool {
 	all := func(string) bool { return true }
-	left := false
-	for key := range held {
-		_, named := sources[key]
-		left = left || !named
+	unreferenced := false
+	for key := range current {
+		_, referenced := sources[key]
+		unreferenced = unreferenced || !referenced
 	}
 	now := r.cfg.Clock.Now()
-	if !left || cluster == nil || now.Sub(r.leftovers.of(b.UID)) < leftoverInterval {
+	if !unreferenced || cluster == nil || now.Sub(r.dsnCheckedAt.get(b.UID)) < dsnCheckInterval {
 		return all
 	}
-	r.leftovers.keep(b.UID, now)
+	r.dsnCheckedAt.set(b.UID, now)
 	streams, err := cluster.Streams(ctx, "", "")
 	if err != nil {
 		return all
@@ -117,7 +117,7 @@ func (r *Reconciler) inUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster
 		s := &streams[i].Spec
 		if key, err := admin.FlatDSNFile(s.Tenant, s.Database.DSNFile); err == nil {
 			used[key] = true
-			if _, named := sources[key]; !named {
+			if _, referenced := sources[key]; !referenced {
 				used[key+databaseCASuffix] = true
 			}
 		}

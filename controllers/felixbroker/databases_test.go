@@ -128,11 +128,11 @@ func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
 	}
 	sim.Drop(name)
 	b.wantCopies("asked not long ago", has)
-	b.clock.SetTime(b.clock.Now().Add(leftoverInterval))
+	b.clock.SetTime(b.clock.Now().Add(dsnCheckInterval))
 	sim.Refuse("Streams", &admin.Error{Code: admin.CodeNoLeader})
 	b.wantCopies("brokers do not say", has)
 	sim.Refuse("Streams", nil)
-	b.clock.SetTime(b.clock.Now().Add(leftoverInterval))
+	b.clock.SetTime(b.clock.Now().Add(dsnCheckInterval))
 	b.wantCopies("nobody needs it", map[string]string{})
 }
 
@@ -168,7 +168,7 @@ func TestASecretQueuesTheBrokersOfItsStreams(t *testing.T) {
 	if !inDatabase(third) || inDatabase(&v1alpha1.FelixStream{}) || inDatabase(&corev1.Pod{}) {
 		t.Error("which streams queue their broker")
 	}
-	if leftoverInterval > 10*time.Minute {
+	if dsnCheckInterval > 10*time.Minute {
 		t.Error("a password stays for long")
 	}
 }

@@ -49,22 +49,22 @@ func (r *Reconciler) recordEvents(b *v1alpha1.FelixBroker, all []pendingEvent) {
 // actionEvent returns the event for a completed action.
 func actionEvent(action plan.Action) pendingEvent {
 	kind := corev1.EventTypeNormal
-	if _, takes := action.(plan.DeleteClaim); takes {
+	if _, destructive := action.(plan.DeleteClaim); destructive {
 		kind = corev1.EventTypeWarning
 	}
 	return pendingEvent{kind, strings.TrimPrefix(fmt.Sprintf("%T", action), "plan."), action.String()}
 }
 
 // recordConditionEvents records events for notable changes in a condition's status or reason.
-func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1.Condition) {
+func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []metav1.Condition) {
 	before := map[string]metav1.Condition{}
-	for _, c := range was {
+	for _, c := range previous {
 		before[c.Type] = c
 	}
 	if meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy) {
-		r.formed.keep(b.UID, true)
+		r.wasHealthy.set(b.UID, true)
 	}
-	deferred := slices.Clone(r.deferred.of(b.UID))
+	deferred := slices.Clone(r.deferred.get(b.UID))
 	var all []pendingEvent
 	for _, c := range b.Status.Conditions {
 		old := before[c.Type]
@@ -79,7 +79,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 				continue
 			}
 		default:
-			if c.Status != metav1.ConditionFalse || quiet[c.Reason] {
+			if c.Status != metav1.ConditionFalse || benignReasons[c.Reason] {
 				continue
 			}
 		}
@@ -87,26 +87,26 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, was []metav1
 		switch {
 		case c.Status != metav1.ConditionFalse, c.Reason == v1alpha1.ReasonNotReplicated:
 		case c.Reason == v1alpha1.ReasonKernelLimit: // tuning advice: the default limits of Linux are below the requested sizes
-		case r.mayPass(b, &c):
+		case r.isTransient(b, &c):
 			deferred = append(deferred, c.Type)
 		default:
 			kind = corev1.EventTypeWarning
 		}
 		all = append(all, pendingEvent{kind, c.Reason, c.Type + ": " + c.Message})
 	}
-	r.deferred.keep(b.UID, deferred)
+	r.deferred.set(b.UID, deferred)
 	r.recordEvents(b, all)
 }
 
 // recordOverdueWarnings records one warning for each False condition that has outlasted its grace period.
 func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 	var all []pendingEvent
-	r.deferred.keep(b.UID, slices.DeleteFunc(slices.Clone(r.deferred.of(b.UID)), func(kind string) bool {
+	r.deferred.set(b.UID, slices.DeleteFunc(slices.Clone(r.deferred.get(b.UID)), func(kind string) bool {
 		c := meta.FindStatusCondition(b.Status.Conditions, kind)
 		if c == nil || c.Status != metav1.ConditionFalse {
 			return true
 		}
-		if r.mayPass(b, c) {
+		if r.isTransient(b, c) {
 			return false
 		}
 		all = append(all, pendingEvent{corev1.EventTypeWarning, c.Reason, c.Type + ": " + c.Message})
@@ -124,7 +124,7 @@ var electionReasons = map[string]bool{
 }
 
 // isTransient reports whether a False condition is a normal part of starting a cluster or of changing a leader.
-func (r *Reconciler) mayPass(b *v1alpha1.FelixBroker, c *metav1.Condition) bool {
+func (r *Reconciler) isTransient(b *v1alpha1.FelixBroker, c *metav1.Condition) bool {
 	if r.starting(b) && startupReasons[c.Reason] {
 		return true
 	}
@@ -133,11 +133,11 @@ func (r *Reconciler) mayPass(b *v1alpha1.FelixBroker, c *metav1.Condition) bool 
 }
 
 // recordBackupEvents warns when backups begin to fail and when a forced recovery changes its phase.
-func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, was *v1alpha1.FelixBrokerStatus) {
-	if s := b.Status.Backup; s != nil && s.Error != "" && (was.Backup == nil || was.Backup.Error == "") {
+func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, previous *v1alpha1.FelixBrokerStatus) {
+	if s := b.Status.Backup; s != nil && s.Error != "" && (previous.Backup == nil || previous.Backup.Error == "") {
 		r.event(b, corev1.EventTypeWarning, "BackupFailed", s.Error)
 	}
-	if s := b.Status.Recovery; s != nil && (was.Recovery == nil || *was.Recovery != *s) {
+	if s := b.Status.Recovery; s != nil && (previous.Recovery == nil || *previous.Recovery != *s) {
 		r.event(b, corev1.EventTypeWarning, "ForcedRecovery", s.Message)
 	}
 }
@@ -147,7 +147,7 @@ const startupGrace = 5 * time.Minute
 
 // starting reports whether a FelixBroker is new and has not been healthy yet.
 func (r *Reconciler) starting(b *v1alpha1.FelixBroker) bool {
-	return !r.formed.of(b.UID) && r.cfg.Clock.Since(b.CreationTimestamp.Time) < startupGrace
+	return !r.wasHealthy.get(b.UID) && r.cfg.Clock.Since(b.CreationTimestamp.Time) < startupGrace
 }
 
 // startupReasons are the states that a cluster passes through while its volumes are provisioned and its brokers join.
@@ -159,7 +159,7 @@ var startupReasons = map[string]bool{
 }
 
 // benignReasons are the reasons of False conditions that occur in normal operation.
-var quiet = map[string]bool{
+var benignReasons = map[string]bool{
 	v1alpha1.ReasonComplete: true, v1alpha1.ReasonOff: true, v1alpha1.ReasonReconciling: true, v1alpha1.ReasonHibernated: true,
 	v1alpha1.ReasonNotReplicated: true, v1alpha1.ReasonDraining: true, v1alpha1.ReasonResizing: true, v1alpha1.ReasonRotatingCA: true,
 	v1alpha1.ReasonClaimPending: true, v1alpha1.ReasonMemoryOnly: true, v1alpha1.ReasonCooldown: true, v1alpha1.ReasonHeld: true,

@@ -32,12 +32,12 @@ type executor struct {
 var errNoBrokers = errors.New("cannot call the admin API: no broker pod or usable operator client certificate exists yet")
 
 // executeAll executes actions in order. It stops at the first failure, because later actions depend on earlier ones.
-func (e *executor) act(ctx context.Context, actions []plan.Action) error {
+func (e *executor) executeAll(ctx context.Context, actions []plan.Action) error {
 	var done []pendingEvent
 	defer func() { e.recordEvents(e.broker, done) }()
 	for _, action := range actions {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", action), "plan.")
-		if err := e.do(ctx, action); err != nil {
+		if err := e.execute(ctx, action); err != nil {
 			e.metrics.actions.WithLabelValues(name, "failed").Inc()
 			return fmt.Errorf("%s: %w", action, err)
 		}
@@ -47,19 +47,19 @@ func (e *executor) act(ctx context.Context, actions []plan.Action) error {
 	return nil
 }
 
-func (e *executor) do(ctx context.Context, action plan.Action) error {
+func (e *executor) execute(ctx context.Context, action plan.Action) error {
 	switch a := action.(type) {
 	case plan.SetReplicas:
 		return e.setReplicas(ctx, a)
 	case plan.DeletePod:
-		return e.remove(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: a.Pod}}, a.UID)
+		return e.deleteByUID(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: a.Pod}}, a.UID)
 	case plan.DeleteClaim:
 		claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: a.Claim}}
-		return e.remove(ctx, claim, a.UID)
+		return e.deleteByUID(ctx, claim, a.UID)
 	case plan.ResizeClaim:
-		return e.resize(ctx, a)
+		return e.resizeClaim(ctx, a)
 	case plan.MarkClaim:
-		return e.mark(ctx, a)
+		return e.markClaim(ctx, a)
 	case plan.RecreateStatefulSet:
 		set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: desired.StatefulSetName(e.broker)}}
 		return client.IgnoreNotFound(e.cfg.Client.Delete(ctx, set, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
@@ -67,12 +67,12 @@ func (e *executor) do(ctx context.Context, action plan.Action) error {
 		if e.cluster == nil {
 			return errNoBrokers
 		}
-		return e.ask(ctx, action)
+		return e.callAdmin(ctx, action)
 	}
 }
 
 // callAdmin executes an action through the admin API. An action that has already taken effect succeeds.
-func (e *executor) ask(ctx context.Context, action plan.Action) error {
+func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 	request := "felix-operator"
 	switch a := action.(type) {
 	case plan.Drain:
@@ -108,19 +108,19 @@ func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
 		return errors.New("cannot build a StatefulSet from the FelixBroker spec")
 	}
 	set := e.set.DeepCopy()
-	give(set, a.To)
-	_, err := e.send(ctx, e.broker, set)
+	assignReplicas(set, a.To)
+	_, err := e.serverSideApply(ctx, e.broker, set)
 	return err
 }
 
 // assignReplicas sets a StatefulSet's replica count and records it in ReplicasAnnotation.
-func give(set *appsv1.StatefulSet, n int32) {
+func assignReplicas(set *appsv1.StatefulSet, n int32) {
 	set.Spec.Replicas = &n
 	metav1.SetMetaDataAnnotation(&set.ObjectMeta, ReplicasAnnotation, fmt.Sprint(n))
 }
 
 // deleteByUID deletes the object with this UID. It succeeds if the object was already deleted or replaced.
-func (e *executor) remove(ctx context.Context, object client.Object, uid string) error {
+func (e *executor) deleteByUID(ctx context.Context, object client.Object, uid string) error {
 	id := types.UID(uid)
 	err := e.cfg.Client.Delete(ctx, object, client.Preconditions{UID: &id})
 	if apierrors.IsConflict(err) {
@@ -130,12 +130,12 @@ func (e *executor) remove(ctx context.Context, object client.Object, uid string)
 }
 
 // resizeClaim patches only the storage request of a PVC, because other controllers own its labels and annotations.
-func (e *executor) resize(ctx context.Context, a plan.ResizeClaim) error {
+func (e *executor) resizeClaim(ctx context.Context, a plan.ResizeClaim) error {
 	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, a.To.String()))
 }
 
 // markClaim sets or clears plan.AnnotationDrained on a PVC.
-func (e *executor) mark(ctx context.Context, a plan.MarkClaim) error {
+func (e *executor) markClaim(ctx context.Context, a plan.MarkClaim) error {
 	value := "null"
 	if a.Drained {
 		value = `"true"`

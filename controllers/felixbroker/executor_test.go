@@ -18,7 +18,7 @@ import (
 // executor returns an executor for the fixture's ready FelixBroker.
 func (b *bench) executor() *executor {
 	b.Helper()
-	identity, err := b.r.identity(b.Context(), b.broker())
+	identity, err := b.r.operatorIdentity(b.Context(), b.broker())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestActionsOnBrokers(t *testing.T) {
 		plan.Undrain{Node: "fx-3", Pod: "fx-3"},
 		plan.RemoveBroker{Node: "nobody"},
 	}
-	if err := h.act(t.Context(), actions); err != nil {
+	if err := h.executeAll(t.Context(), actions); err != nil {
 		t.Fatal(err)
 	}
 	for _, call := range []string{"SetCluster", "BalanceLeaders", "TransferLeader", "DrainBroker", "UndrainBroker", "RemoveBroker"} {
@@ -56,16 +56,16 @@ func TestActionsOnBrokers(t *testing.T) {
 	refused := &admin.Error{Code: admin.CodeRefused, Message: "not now"}
 	sim.Refuse("DrainBroker", refused)
 	sim.ResetCounts()
-	err := h.act(t.Context(), []plan.Action{plan.Drain{Node: "fx-3"}, plan.Balance{}})
+	err := h.executeAll(t.Context(), []plan.Action{plan.Drain{Node: "fx-3"}, plan.Balance{}})
 	if !errors.Is(err, refused) || sim.Counts().Calls["BalanceLeaders"] > 0 || !strings.Contains(err.Error(), "drain broker fx-3") {
 		t.Errorf("%v; %v", err, sim.Counts().Calls)
 	}
 	sim.SetUnreachable(true)
-	if err := h.act(t.Context(), actions[2:3]); err == nil {
+	if err := h.executeAll(t.Context(), actions[2:3]); err == nil {
 		t.Error("nobody answers, and that is no error")
 	}
 	h.cluster = nil
-	if err := h.act(t.Context(), actions[:1]); !errors.Is(err, errNoBrokers) {
+	if err := h.executeAll(t.Context(), actions[:1]); !errors.Is(err, errNoBrokers) {
 		t.Errorf("without certificates: %v", err)
 	}
 }
@@ -74,7 +74,7 @@ func TestActionsOnObjects(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	h := b.executor()
-	err := h.act(t.Context(), []plan.Action{
+	err := h.executeAll(t.Context(), []plan.Action{
 		plan.SetReplicas{From: 3, To: 2},
 		plan.DeletePod{Pod: "fx-2", UID: "fx-2"},
 		plan.DeletePod{Pod: "fx-2", UID: "fx-2"},
@@ -105,7 +105,7 @@ func TestActionsOnObjects(t *testing.T) {
 	if err := get("data-fx-1"); err != nil || claim.Annotations[plan.AnnotationDrained] != "true" {
 		t.Errorf("%v: %v", claim.Annotations, err)
 	}
-	if err := h.act(t.Context(), []plan.Action{plan.MarkClaim{Claim: "data-fx-1", UID: "claim-1"}, plan.RecreateStatefulSet{Why: "x"}}); err != nil {
+	if err := h.executeAll(t.Context(), []plan.Action{plan.MarkClaim{Claim: "data-fx-1", UID: "claim-1"}, plan.RecreateStatefulSet{Why: "x"}}); err != nil {
 		t.Fatal(err)
 	}
 	claim = corev1.PersistentVolumeClaim{}
@@ -116,7 +116,7 @@ func TestActionsOnObjects(t *testing.T) {
 		t.Error("the claim is there")
 	}
 	h.set = nil
-	if err := h.act(t.Context(), []plan.Action{plan.SetReplicas{To: 1}}); err == nil {
+	if err := h.executeAll(t.Context(), []plan.Action{plan.SetReplicas{To: 1}}); err == nil {
 		t.Error("a StatefulSet that cannot be made is no error")
 	}
 }

@@ -24,7 +24,7 @@ import (
 const Finalizer = "felix.dev/broker"
 
 // addFinalizer adds Finalizer to b if it is missing.
-func (r *Reconciler) hold(ctx context.Context, b *v1alpha1.FelixBroker) error {
+func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	before := b.DeepCopy()
 	if !controllerutil.AddFinalizer(b, Finalizer) {
 		return nil
@@ -39,15 +39,15 @@ func (r *Reconciler) hold(ctx context.Context, b *v1alpha1.FelixBroker) error {
 // finalizeDeletion cleans up after a FelixBroker that is being deleted and removes its finalizer. If streams reference it
 // or stopping its pods would destroy volumes, it returns that reason instead. It never waits for brokers, so that they
 // cannot block namespace deletion.
-func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
+func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil
 	}
-	going, err := r.namespaceGoes(ctx, b.Namespace)
+	terminating, err := r.namespaceTerminating(ctx, b.Namespace)
 	if err != nil {
 		return "", err
 	}
-	if b.Spec.DeletionPolicy != v1alpha1.BrokerDelete && !going {
+	if b.Spec.DeletionPolicy != v1alpha1.BrokerDelete && !terminating {
 		streams, err := r.streamsOf(ctx, b)
 		if err != nil {
 			return "", err
@@ -60,10 +60,10 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 			}
 		}
 		if len(streams) > 0 {
-			return inUse(kind, streams), r.inBackground(ctx, b)
+			return inUseMessage(kind, streams), r.cancelForegroundDeletion(ctx, b)
 		}
 	}
-	if !going {
+	if !terminating {
 		// The remaining steps are irreversible, so bypass the cache. It may contain a deleted FelixBroker whose name and
 		// PVCs now belong to a new one. This cannot happen in a terminating namespace, where the operator may also have
 		// lost the RoleBinding that permits the read.
@@ -75,13 +75,13 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 			return "", err
 		}
 		if protected != "" {
-			return protected, r.inBackground(ctx, b)
+			return protected, r.cancelForegroundDeletion(ctx, b)
 		}
 		if err := r.recordRestoreBeforeDeletion(ctx, b); err != nil {
 			return "", err
 		}
 	}
-	if b.HasStorage() && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete && !going {
+	if b.HasStorage() && b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete && !terminating {
 		if err := r.deleteClaims(ctx, b); err != nil {
 			return "", err
 		}
@@ -100,7 +100,7 @@ func (r *Reconciler) finish(ctx context.Context, b *v1alpha1.FelixBroker) (prote
 
 // cancelForegroundDeletion removes the foregroundDeletion finalizer. Otherwise the garbage collector would repeatedly
 // delete the objects that the operator recreates for a protected FelixBroker.
-func (r *Reconciler) inBackground(ctx context.Context, b *v1alpha1.FelixBroker) error {
+func (r *Reconciler) cancelForegroundDeletion(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	before := b.DeepCopy()
 	if !controllerutil.RemoveFinalizer(b, metav1.FinalizerDeleteDependents) {
 		return nil
@@ -113,7 +113,7 @@ func (r *Reconciler) inBackground(ctx context.Context, b *v1alpha1.FelixBroker) 
 }
 
 // namespaceTerminating reports whether a namespace is being deleted or no longer exists.
-func (r *Reconciler) namespaceGoes(ctx context.Context, name string) (bool, error) {
+func (r *Reconciler) namespaceTerminating(ctx context.Context, name string) (bool, error) {
 	var namespace corev1.Namespace
 	err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: name}, &namespace)
 	switch {
@@ -163,7 +163,7 @@ func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (nam
 	return names, nil
 }
 
-func inUse(kind string, streams []string) string {
+func inUseMessage(kind string, streams []string) string {
 	const shown = 3
 	names := strings.Join(streams[:min(shown, len(streams))], ", ")
 	if more := len(streams) - shown; more > 0 {
@@ -194,7 +194,7 @@ func (r *Reconciler) deleteClaims(ctx context.Context, b *v1alpha1.FelixBroker) 
 func (r *Reconciler) deleteBinding(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	var binding rbacv1.ClusterRoleBinding
 	err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: desired.ClusterRoleBindingName(b)}, &binding)
-	if err == nil && ours(b, "ClusterRoleBinding", &binding) == nil {
+	if err == nil && checkOwnership(b, "ClusterRoleBinding", &binding) == nil {
 		err = r.cfg.Client.Delete(ctx, &binding, client.Preconditions{UID: &binding.UID})
 	}
 	if client.IgnoreNotFound(err) != nil {

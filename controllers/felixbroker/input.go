@@ -22,10 +22,10 @@ import (
 )
 
 // planInput converts a snapshot to the planner's input.
-func (r *Reconciler) input(ctx context.Context, b *v1alpha1.FelixBroker, s *seen) (plan.Observed, error) {
+func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (plan.Observed, error) {
 	o := plan.Observed{
 		Now: r.cfg.Clock.Now(), Name: desired.StatefulSetName(b),
-		Cluster: s.cluster, ClusterID: b.Status.ClusterID, Memory: r.memory.of(b.UID),
+		Cluster: s.cluster, ClusterID: b.Status.ClusterID, Memory: r.memory.get(b.UID),
 	}
 	if s.cluster != nil && clusterid.Supersedes(s.cluster.Cluster, o.ClusterID) {
 		o.ClusterID = s.cluster.Cluster
@@ -42,7 +42,7 @@ func (r *Reconciler) input(ctx context.Context, b *v1alpha1.FelixBroker, s *seen
 		}
 	}
 	for i := range s.claims {
-		claim, err := r.claim(ctx, b, s, &s.claims[i])
+		claim, err := r.planClaim(ctx, b, s, &s.claims[i])
 		if err != nil {
 			return o, err
 		}
@@ -64,7 +64,7 @@ func claimSize(set *appsv1.StatefulSet) *resource.Quantity {
 	return nil
 }
 
-func (r *Reconciler) claim(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, c *corev1.PersistentVolumeClaim) (plan.Claim, error) {
+func (r *Reconciler) planClaim(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, c *corev1.PersistentVolumeClaim) (plan.Claim, error) {
 	out := plan.Claim{
 		Name: c.Name, UID: string(c.UID), Ordinal: claimOrdinal(b, c.Name),
 		Requested: c.Spec.Resources.Requests[corev1.ResourceStorage], Capacity: c.Status.Capacity[corev1.ResourceStorage],
@@ -80,7 +80,7 @@ func (r *Reconciler) claim(ctx context.Context, b *v1alpha1.FelixBroker, s *seen
 		out.Expandable, err = r.expandable(ctx, c)
 	}
 	if err == nil {
-		out.Lost, err = r.lost(ctx, s, c)
+		out.Lost, err = r.lostReason(ctx, s, c)
 	}
 	return out, err
 }
@@ -120,7 +120,7 @@ func (r *Reconciler) expandable(ctx context.Context, c *corev1.PersistentVolumeC
 
 // lostReason returns why a PVC's volume is permanently lost, or "" if no loss is known. Unless the PVC's phase is Lost,
 // only the volume of an unschedulable pod counts, because the remedy is to start the broker elsewhere without its data.
-func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolumeClaim) (string, error) {
+func (r *Reconciler) lostReason(ctx context.Context, s *snapshot, c *corev1.PersistentVolumeClaim) (string, error) {
 	if c.Status.Phase == corev1.ClaimLost {
 		return "PersistentVolume " + c.Spec.VolumeName + " no longer exists", nil
 	}
@@ -144,8 +144,8 @@ func (r *Reconciler) lost(ctx context.Context, s *seen, c *corev1.PersistentVolu
 	if len(hosts) == 0 {
 		return "", nil
 	}
-	there, err := r.hasNode(ctx, hosts, selector)
-	if err != nil || there {
+	exists, err := r.hasNode(ctx, hosts, selector)
+	if err != nil || exists {
 		return "", err
 	}
 	return "the volume is on node " + strings.Join(hosts, " or ") + ", which no longer exists", nil
@@ -176,7 +176,7 @@ func hostAffinity(volume *corev1.PersistentVolume) (hosts []string, selector *co
 
 // hasNode reports whether a node matches selector or is named after one of hosts. If that is unknown, it returns true.
 func (r *Reconciler) hasNode(ctx context.Context, hosts []string, selector *corev1.NodeSelector) (bool, error) {
-	nodes, err := r.nodes(ctx)
+	nodes, err := r.listNodes(ctx)
 	if errors.Is(err, errNodesForbidden) {
 		return true, nil
 	}
@@ -189,7 +189,7 @@ func (r *Reconciler) hasNode(ctx context.Context, hosts []string, selector *core
 
 var errNodesForbidden = errors.New("the operator lacks permission to list nodes")
 
-func (r *Reconciler) nodes(ctx context.Context) ([]corev1.Node, error) {
+func (r *Reconciler) listNodes(ctx context.Context) ([]corev1.Node, error) {
 	var nodes corev1.NodeList
 	err := r.cfg.Live.List(ctx, &nodes)
 	if apierrors.IsForbidden(err) {

@@ -60,12 +60,12 @@ func TestLostClaims(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newBench(t, interceptor.Funcs{}, tt.objects...)
-			s := &seen{pods: []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "fx-0"}, Status: tt.pod}}}
+			s := &snapshot{pods: []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "fx-0"}, Status: tt.pod}}}
 			claim := &corev1.PersistentVolumeClaim{
 				ObjectMeta: metav1.ObjectMeta{Name: "data-fx-0"}, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"},
 				Status: corev1.PersistentVolumeClaimStatus{Phase: tt.phase},
 			}
-			got, err := b.r.lost(t.Context(), s, claim)
+			got, err := b.r.lostReason(t.Context(), s, claim)
 			if err != nil || (got != "") != tt.lost {
 				t.Errorf("lost: %q, %v", got, err)
 			}
@@ -82,7 +82,7 @@ func TestClaimsThatCanGrow(t *testing.T) {
 		claim := &corev1.PersistentVolumeClaim{
 			ObjectMeta: metav1.ObjectMeta{Name: "data-fx-3"}, Spec: corev1.PersistentVolumeClaimSpec{StorageClassName: &class},
 		}
-		got, err := b.r.claim(t.Context(), broker, &seen{}, claim)
+		got, err := b.r.planClaim(t.Context(), broker, &snapshot{}, claim)
 		if err != nil || got.Expandable != want || got.Ordinal != 3 {
 			t.Errorf("%s: %+v, %v", class, got, err)
 		}

@@ -15,37 +15,37 @@ var (
 )
 
 // kindCacheTTL is how long the result of a kind lookup is reused.
-const kindsFor = time.Minute
+const kindCacheTTL = time.Minute
 
 // kindCache caches which kinds the API server serves, because each lookup of an unknown kind causes discovery requests.
-type kinds struct {
+type kindCache struct {
 	mapper meta.RESTMapper
 
 	mu    sync.Mutex // guards known
-	known map[schema.GroupKind]knowledge
+	known map[schema.GroupKind]kindLookup
 }
 
-type knowledge struct {
-	is bool
-	at time.Time
+type kindLookup struct {
+	served bool
+	at     time.Time
 }
 
-func newKinds(mapper meta.RESTMapper) *kinds {
-	return &kinds{mapper: mapper, known: map[schema.GroupKind]knowledge{}}
+func newKindCache(mapper meta.RESTMapper) *kindCache {
+	return &kindCache{mapper: mapper, known: map[schema.GroupKind]kindLookup{}}
 }
 
 // has reports whether the API server serves a kind. If discovery fails, it returns the previous result.
-func (k *kinds) has(kind schema.GroupKind, now time.Time) bool {
+func (k *kindCache) has(kind schema.GroupKind, now time.Time) bool {
 	k.mu.Lock()
-	last, asked := k.known[kind]
+	last, cached := k.known[kind]
 	k.mu.Unlock()
-	if asked && now.Sub(last.at) < kindsFor {
-		return last.is
+	if cached && now.Sub(last.at) < kindCacheTTL {
+		return last.served
 	}
 	_, err := k.mapper.RESTMapping(kind)
-	is := err == nil || !meta.IsNoMatchError(err) && last.is
+	served := err == nil || !meta.IsNoMatchError(err) && last.served
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.known[kind] = knowledge{is: is, at: now}
-	return is
+	k.known[kind] = kindLookup{served: served, at: now}
+	return served
 }

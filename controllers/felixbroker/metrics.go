@@ -10,21 +10,21 @@ import (
 
 // controllerMetrics are the controller's Prometheus metrics. Only the gauges, which alerts use, are labelled per
 // FelixBroker.
-type instruments struct {
-	applied    *prometheus.CounterVec
-	actions    *prometheus.CounterVec
-	statuses   prometheus.Counter
-	conditions *prometheus.GaugeVec
-	brokers    *prometheus.GaugeVec
-	calls      *prometheus.CounterVec
+type controllerMetrics struct {
+	applied      *prometheus.CounterVec
+	actions      *prometheus.CounterVec
+	statusWrites prometheus.Counter
+	conditions   *prometheus.GaugeVec
+	brokers      *prometheus.GaugeVec
+	polls        *prometheus.CounterVec
 
 	backupTime, backupStale *prometheus.GaugeVec
 	claimDeleted            *prometheus.GaugeVec
 }
 
-func newInstruments() *instruments {
+func newControllerMetrics() *controllerMetrics {
 	broker := []string{"namespace", "name"}
-	return &instruments{
+	return &controllerMetrics{
 		applied: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "felix_operator_applied_objects_total",
 			Help: "Kubernetes objects written with server-side apply, by kind.",
@@ -33,7 +33,7 @@ func newInstruments() *instruments {
 			Name: "felix_operator_actions_total",
 			Help: "Operator actions on brokers, StatefulSets, pods and PVCs, by action and result (done or failed).",
 		}, []string{"action", "result"}),
-		statuses: prometheus.NewCounter(prometheus.CounterOpts{
+		statusWrites: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "felix_operator_status_writes_total",
 			Help: "FelixBroker status updates written to the API server.",
 		}),
@@ -45,7 +45,7 @@ func newInstruments() *instruments {
 			Name: "felix_operator_broker_replicas",
 			Help: "Number of pods of each FelixBroker, by state (target, current or ready).",
 		}, append([]string{"which"}, broker...)),
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
+		polls: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "felix_operator_broker_polls_total",
 			Help: "Status polls of broker clusters and relays, by result (answered or failed).",
 		}, []string{"result"}),
@@ -64,8 +64,8 @@ func newInstruments() *instruments {
 	}
 }
 
-func (m *instruments) register(registry prometheus.Registerer) error {
-	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statuses, m.conditions, m.brokers, m.calls, m.claimDeleted, m.backupTime, m.backupStale} {
+func (m *controllerMetrics) register(registry prometheus.Registerer) error {
+	for _, c := range []prometheus.Collector{m.applied, m.actions, m.statusWrites, m.conditions, m.brokers, m.polls, m.claimDeleted, m.backupTime, m.backupStale} {
 		if err := registry.Register(c); err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func (m *instruments) register(registry prometheus.Registerer) error {
 }
 
 // update sets the gauges of a FelixBroker from its status.
-func (m *instruments) show(b *v1alpha1.FelixBroker) {
+func (m *controllerMetrics) update(b *v1alpha1.FelixBroker) {
 	for i := range b.Status.Conditions {
 		c := &b.Status.Conditions[i]
 		value := -1.0
@@ -87,10 +87,10 @@ func (m *instruments) show(b *v1alpha1.FelixBroker) {
 		}
 		m.conditions.WithLabelValues(c.Type, b.Namespace, b.Name).Set(value)
 	}
-	for which, n := range map[string]int32{
+	for state, n := range map[string]int32{
 		"target": b.Status.TargetReplicas, "current": b.Status.Replicas, "ready": b.Status.ReadyReplicas,
 	} {
-		m.brokers.WithLabelValues(which, b.Namespace, b.Name).Set(float64(n))
+		m.brokers.WithLabelValues(state, b.Namespace, b.Name).Set(float64(n))
 	}
 	deleted := 0.0
 	storage := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionStorageReady)
@@ -98,10 +98,10 @@ func (m *instruments) show(b *v1alpha1.FelixBroker) {
 		deleted = 1
 	}
 	m.claimDeleted.WithLabelValues(b.Namespace, b.Name).Set(deleted)
-	m.showBackup(b)
+	m.updateBackup(b)
 }
 
-func (m *instruments) showBackup(b *v1alpha1.FelixBroker) {
+func (m *controllerMetrics) updateBackup(b *v1alpha1.FelixBroker) {
 	s := b.Status.Backup
 	if s == nil {
 		m.backupTime.DeleteLabelValues(b.Namespace, b.Name)
@@ -117,11 +117,11 @@ func (m *instruments) showBackup(b *v1alpha1.FelixBroker) {
 }
 
 // forget deletes the gauges of a deleted FelixBroker.
-func (m *instruments) forget(namespace, name string) {
-	of := prometheus.Labels{"namespace": namespace, "name": name}
-	m.conditions.DeletePartialMatch(of)
-	m.brokers.DeletePartialMatch(of)
-	m.claimDeleted.DeletePartialMatch(of)
-	m.backupTime.DeletePartialMatch(of)
-	m.backupStale.DeletePartialMatch(of)
+func (m *controllerMetrics) forget(namespace, name string) {
+	labels := prometheus.Labels{"namespace": namespace, "name": name}
+	m.conditions.DeletePartialMatch(labels)
+	m.brokers.DeletePartialMatch(labels)
+	m.claimDeleted.DeletePartialMatch(labels)
+	m.backupTime.DeletePartialMatch(labels)
+	m.backupStale.DeletePartialMatch(labels)
 }

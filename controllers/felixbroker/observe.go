@@ -27,29 +27,29 @@ import (
 const ReplicasAnnotation = "felix.dev/replicas"
 
 // snapshot is the observed state on which one decision is based.
-type seen struct {
+type snapshot struct {
 	set    *appsv1.StatefulSet // nil if the StatefulSet does not exist
 	pods   []corev1.Pod        // pods of the StatefulSet and orphans of an earlier one, by ordinal
 	claims []corev1.PersistentVolumeClaim
 	// cluster is the status that the brokers report. If it is nil, pollErr is the cause, unless no broker could be polled.
 	cluster *admin.ClusterStatus
-	trouble error
+	pollErr error
 	// partial reports that some relays did not respond. Relays are polled individually.
-	silent bool
+	partial bool
 	// foreignClusterID is the cluster ID that the brokers report, if it differs from status.clusterID.
-	foreign string
+	foreignClusterID string
 }
 
 // observe reads the pods and PVCs and then polls the brokers. A status older than the pods could report a broker as in sync
 // although it has restarted since. Callers pass the cache as reader to check for work, and the API server before they act.
-func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, identity *fleet.Identity) (*seen, error) {
-	s := &seen{}
+func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, identity *fleet.Identity) (*snapshot, error) {
+	s := &snapshot{}
 	var set appsv1.StatefulSet
 	switch err := reader.Get(ctx, types.NamespacedName{Namespace: b.Namespace, Name: desired.StatefulSetName(b)}, &set); {
 	case apierrors.IsNotFound(err):
 	case err != nil:
 		return nil, fmt.Errorf("read StatefulSet: %w", err)
-	case ours(b, "StatefulSet", &set) == nil:
+	case checkOwnership(b, "StatefulSet", &set) == nil:
 		s.set = &set
 	default:
 		// The StatefulSet has another owner, possibly a deleted FelixBroker of the same name. Ignore it and its pods. The
@@ -60,7 +60,7 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 		return nil, fmt.Errorf("list pods: %w", err)
 	}
 	for i := range pods.Items {
-		if pod := &pods.Items[i]; s.has(pod) && ordinalOf(b.Name, pod.Name) >= 0 {
+		if pod := &pods.Items[i]; s.ownsPod(pod) && ordinalOf(b.Name, pod.Name) >= 0 {
 			s.pods = append(s.pods, *pod)
 		}
 	}
@@ -76,18 +76,18 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 			}
 		}
 	}
-	r.ask(ctx, b, s, identity)
+	r.pollBrokers(ctx, b, s, identity)
 	return s, nil
 }
 
 // ownsPod reports whether a pod belongs to the StatefulSet, or is an orphan that the StatefulSet will adopt.
-func (s *seen) has(pod *corev1.Pod) bool {
+func (s *snapshot) ownsPod(pod *corev1.Pod) bool {
 	owner := metav1.GetControllerOf(pod)
 	return owner == nil || s.set != nil && owner.UID == s.set.UID
 }
 
 // pollBrokers reads the cluster status into s, trying ready pods first.
-func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, identity *fleet.Identity) {
+func (r *Reconciler) pollBrokers(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, identity *fleet.Identity) {
 	var running, others []string
 	for i := range s.pods {
 		switch pod := &s.pods[i]; {
@@ -103,25 +103,25 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 		return
 	}
 	if b.IsRelay() {
-		r.askEach(ctx, b, s, running, identity)
+		r.pollRelays(ctx, b, s, running, identity)
 		return
 	}
 	cluster, err := r.cfg.Dialer.Dial(ctx, fleet.Target{Broker: client.ObjectKeyFromObject(b), Pods: names, Identity: *identity})
 	if err != nil {
-		s.trouble = err
+		s.pollErr = err
 		return
 	}
 	status, err := r.settledStatus(ctx, b, cluster)
 	if err != nil {
-		r.metrics.calls.WithLabelValues("failed").Inc()
-		s.trouble = err
+		r.metrics.polls.WithLabelValues("failed").Inc()
+		s.pollErr = err
 		return
 	}
-	r.metrics.calls.WithLabelValues("answered").Inc()
+	r.metrics.polls.WithLabelValues("answered").Inc()
 	// Brokers without volumes bootstrap a new cluster whenever all of them have stopped.
 	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() && !clusterid.Supersedes(status.Cluster, id) {
-		s.foreign = status.Cluster
-		s.trouble = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
+		s.foreignClusterID = status.Cluster
+		s.pollErr = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
 		return
 	}
 	s.cluster = &status
@@ -131,9 +131,9 @@ func (r *Reconciler) ask(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, 
 const maxReplicas = 99
 
 // replicas returns the replica count that the operator assigned to the StatefulSet.
-func (s *seen) replicas() int32 { return given(s.set) }
+func (s *snapshot) replicas() int32 { return assignedReplicas(s.set) }
 
-func given(set *appsv1.StatefulSet) int32 {
+func assignedReplicas(set *appsv1.StatefulSet) int32 {
 	if n, err := strconv.ParseInt(set.Annotations[ReplicasAnnotation], 10, 32); err == nil && n >= 0 && n <= maxReplicas {
 		return int32(n)
 	}
@@ -144,8 +144,8 @@ func given(set *appsv1.StatefulSet) int32 {
 }
 
 // scaledExternally reports whether spec.replicas differs from the count that the operator assigned.
-func scaledByOther(set *appsv1.StatefulSet) bool {
-	return set != nil && set.Spec.Replicas != nil && *set.Spec.Replicas != given(set)
+func scaledExternally(set *appsv1.StatefulSet) bool {
+	return set != nil && set.Spec.Replicas != nil && *set.Spec.Replicas != assignedReplicas(set)
 }
 
 // ordinalOf returns the ordinal in a pod's name, or -1 if the name does not belong to the StatefulSet.
@@ -174,6 +174,6 @@ func podReady(pod *corev1.Pod) bool {
 
 // unreachable reports whether err is a failure to reach a broker, as opposed to an error response.
 func unreachable(err error) bool {
-	_, answered := errors.AsType[*admin.Error](err)
-	return err != nil && !answered
+	_, isResponse := errors.AsType[*admin.Error](err)
+	return err != nil && !isResponse
 }

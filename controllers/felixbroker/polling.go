@@ -17,7 +17,7 @@ const (
 )
 
 // pollState records a FelixBroker's last reads of unwatched objects. Only that FelixBroker's reconcile uses it.
-type polled struct {
+type pollState struct {
 	readAt map[string]time.Time
 	// nodeAddresses are the addresses at the last read of the nodes.
 	nodeAddresses []string
@@ -27,23 +27,23 @@ type polled struct {
 	podsExistedAt time.Time
 }
 
-func (r *Reconciler) polledOf(b *v1alpha1.FelixBroker) *polled {
-	p := r.polled.of(b.UID)
+func (r *Reconciler) pollStateOf(b *v1alpha1.FelixBroker) *pollState {
+	p := r.pollStates.get(b.UID)
 	if p == nil {
-		p = &polled{readAt: map[string]time.Time{}}
-		r.polled.keep(b.UID, p)
+		p = &pollState{readAt: map[string]time.Time{}}
+		r.pollStates.set(b.UID, p)
 	}
 	return p
 }
 
 // readRecently reports whether b is idle and markRead was called for key within the given number of poll intervals.
-func (r *Reconciler) readRecently(b *v1alpha1.FelixBroker, what string, polls int) bool {
-	at, ok := r.polledOf(b).readAt[what]
+func (r *Reconciler) readRecently(b *v1alpha1.FelixBroker, key string, polls int) bool {
+	at, ok := r.pollStateOf(b).readAt[key]
 	return ok && idle(b) && r.cfg.Clock.Since(at) < time.Duration(polls)*r.cfg.PollInterval
 }
 
-func (r *Reconciler) markRead(b *v1alpha1.FelixBroker, what string) {
-	r.polledOf(b).readAt[what] = r.cfg.Clock.Now()
+func (r *Reconciler) markRead(b *v1alpha1.FelixBroker, key string) {
+	r.pollStateOf(b).readAt[key] = r.cfg.Clock.Now()
 }
 
 // idle reports whether the last reconcile of the current spec had nothing to do.

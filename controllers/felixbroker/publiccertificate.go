@@ -18,7 +18,7 @@ func (r *Reconciler) readPublic(ctx context.Context, b *v1alpha1.FelixBroker, p 
 	if name == "" {
 		return nil
 	}
-	data, err := r.secret(ctx, r.cfg.Live, b, name)
+	data, err := r.secretData(ctx, r.cfg.Live, b, name)
 	if err != nil {
 		p.bundle = nil // leaves the published bundle unchanged
 		return err

@@ -20,13 +20,13 @@ import (
 
 // maxSnapshotAge limits the age of the observation on which actions are based. Applying objects can take a long time if the
 // API server is slow.
-const fresh = 15 * time.Second
+const maxSnapshotAge = 15 * time.Second
 
 // errStale ends a reconcile whose observation is too old to act on. The next reconcile observes again.
 var errStale = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
 // actionRequeue is the requeue delay after an action, whose effect on the brokers triggers no watch event.
-const soon = time.Second
+const actionRequeue = time.Second
 
 // Reconcile observes a FelixBroker, applies its objects, executes the plan and writes its status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
@@ -41,30 +41,30 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	var protected string
 	if b.DeletionTimestamp != nil {
 		var err error
-		if protected, err = r.finish(ctx, &b); err != nil || protected == "" {
+		if protected, err = r.finalizeDeletion(ctx, &b); err != nil || protected == "" {
 			r.memory.forget(b.UID)
 			r.scalers.forget(b.UID)
-			r.leftovers.forget(b.UID)
+			r.dsnCheckedAt.forget(b.UID)
 			r.zones.forget(b.UID)
 			r.access.forget(b.UID)
 			r.pruned.forget(b.UID)
-			r.formed.forget(b.UID)
-			r.polled.forget(b.UID)
+			r.wasHealthy.forget(b.UID)
+			r.pollStates.forget(b.UID)
 			r.deferred.forget(b.UID)
-			r.sent.forget(b.UID)
+			r.applied.forget(b.UID)
 			return ctrl.Result{}, err
 		}
-	} else if err := r.hold(ctx, &b); err != nil {
+	} else if err := r.addFinalizer(ctx, &b); err != nil {
 		return ctrl.Result{}, err
 	}
 	o := &outcome{}
 	if b.Spec.State == v1alpha1.StatePaused {
-		r.look(ctx, &b, o)
+		r.reconcilePaused(ctx, &b, o)
 	} else {
-		r.work(ctx, &b, o)
-		o.failed(r.recordRestore(ctx, &b))
+		r.reconcileActive(ctx, &b, o)
+		o.addError(r.recordRestore(ctx, &b))
 	}
-	o.failed(r.reconcileJobs(ctx, &b, o))
+	o.addError(r.reconcileJobs(ctx, &b, o))
 	if protected != "" {
 		o.plan.Waits = append([]plan.Wait{{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonDeleting, Message: protected, Stopped: true,
@@ -74,145 +74,147 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 		return ctrl.Result{}, err
 	}
 	r.recordOverdueWarnings(&b)
-	r.scaled(&b, o)
-	return r.next(ctx, o)
+	r.commitScaling(&b, o)
+	return r.requeue(ctx, o)
 }
 
 // requeue returns the result of a reconcile, including the delay until the next one.
-func (r *Reconciler) next(ctx context.Context, o *outcome) (ctrl.Result, error) {
+func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, error) {
 	// Poll the brokers, because no watch event reports a lagging follower or a finished drain.
-	again := r.cfg.PollInterval
+	delay := r.cfg.PollInterval
 	if o.plan.Look > 0 {
-		again = min(again, o.plan.Look)
+		delay = min(delay, o.plan.Look)
 	}
 	// Wake up when a certificate is due for renewal or a rotation phase ends.
-	if until := o.certificates.until(r.cfg.Clock.Now()); until > 0 {
-		again = min(again, until)
+	if until := o.certificates.untilNextCheck(r.cfg.Clock.Now()); until > 0 {
+		delay = min(delay, until)
 	}
 	// The next step depends on observing the effect of this one.
 	if len(o.plan.Actions) > 0 || o.scaling != nil && o.scaling.Change != "" {
-		again = min(again, soon)
+		delay = min(delay, actionRequeue)
 	}
 	err := errors.Join(o.failures...)
 	if apierrors.IsConflict(err) {
 		return ctrl.Result{}, err
 	}
 	if err != nil {
-		if _, going := errors.AsType[*terminatingError](err); going {
-			again = min(again, soon)
+		if _, terminating := errors.AsType[*terminatingError](err); terminating {
+			delay = min(delay, actionRequeue)
 		}
 		logIncomplete(ctx, err)
 	}
-	return ctrl.Result{RequeueAfter: again}, nil
+	return ctrl.Result{RequeueAfter: delay}, nil
 }
 
 // reconcilePaused reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale one could allow
 // an eviction that loses quorum.
-func (r *Reconciler) look(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
-	identity, err := r.identity(ctx, b)
-	o.failed(err)
+func (r *Reconciler) reconcilePaused(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
+	identity, err := r.operatorIdentity(ctx, b)
+	o.addError(err)
 	s, err := r.observe(ctx, r.cfg.Client, b, identity)
 	if err != nil {
-		o.failed(err)
+		o.addError(err)
 		return
 	}
 	err = r.decide(ctx, b, o, s)
 	o.plan.Actions = nil
 	if err != nil { // without a plan, the current budget stays
-		o.failed(err)
+		o.addError(err)
 	} else if budget := desired.DisruptionBudget(b, planFacts(&o.plan)); budget != nil {
 		_, err := r.apply(ctx, b, budget)
-		o.failed(err)
+		o.addError(err)
 	} else if s.set != nil {
-		o.failed(r.deleteBudget(ctx, b))
+		o.addError(r.deleteBudget(ctx, b))
 	}
-	o.failed(r.reach(ctx, b, o))
+	o.addError(r.observeEndpoints(ctx, b, o))
 }
 
-func (o *outcome) saw(s *seen) { o.trouble, o.foreign = s.trouble, s.foreign }
+func (o *outcome) recordPoll(s *snapshot) {
+	o.pollErr, o.foreignClusterID = s.pollErr, s.foreignClusterID
+}
 
 // reconcileActive reconciles a FelixBroker that is not paused. A failed step skips only the steps that depend on it.
-func (r *Reconciler) work(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
-	identity, err := r.identity(ctx, b)
-	o.failed(err)
+func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
+	identity, err := r.operatorIdentity(ctx, b)
+	o.addError(err)
 	s, err := r.observe(ctx, r.cfg.Client, b, identity)
 	if err != nil {
-		o.failed(err)
+		o.addError(err)
 		return
 	}
-	o.certificates, err = r.certify(ctx, b, running(s))
-	o.failed(err)
+	o.certificates, err = r.reconcileCertificates(ctx, b, runningBrokers(s))
+	o.addError(err)
 	if o.certificates != nil {
 		identity = identityOf(o.certificates.out.Leaves["operator"])
 	}
 	if err := r.decide(ctx, b, o, s); err != nil {
-		o.failed(err)
+		o.addError(err)
 		return
 	}
-	if s.set == nil || scaledByOther(s.set) || r.sent.newer(b.UID, s.set.Generation) || len(o.plan.Actions) > 0 {
+	if s.set == nil || scaledExternally(s.set) || r.applied.hasNewer(b.UID, s.set.Generation) || len(o.plan.Actions) > 0 {
 		// Actions must not be based on a stale cache, so observe and decide again with uncached reads.
 		if s, err = r.observe(ctx, r.cfg.Live, b, identity); err == nil {
 			err = r.decide(ctx, b, o, s)
 		}
 		if err != nil {
 			o.plan.Actions = nil
-			o.failed(err)
+			o.addError(err)
 			return
 		}
 	}
-	o.refusedPods, err = r.refusedPods(ctx, b, s)
-	o.failed(err)
+	o.podCreateFailure, err = r.podCreateFailure(ctx, b, s)
+	o.addError(err)
 	r.autoscale(b, o, s)
 	o.zones, err = r.nodeZones(ctx, b, s.pods)
-	o.failed(err)
-	objects, set, err := r.objects(b, o, s)
-	o.failed(err)
-	another, err := r.applyAll(ctx, b, objects)
-	o.failed(err)
-	if another {
+	o.addError(err)
+	objects, set, err := r.desiredObjects(b, o, s)
+	o.addError(err)
+	setChanged, err := r.applyAll(ctx, b, objects)
+	o.addError(err)
+	if setChanged {
 		// The pods were compared with the previous template, so the status must not report the update as complete.
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonRolling, Message: "the StatefulSet was updated",
 		})
 	}
-	o.failed(r.prune(ctx, b, objects, set))
-	o.failed(r.excludeFromPruning(ctx, s.claims))
+	o.addError(r.prune(ctx, b, objects, set))
+	o.addError(r.excludeFromPruning(ctx, s.claims))
 	cluster := r.dial(ctx, b, s, identity)
 	o.cluster = cluster
-	o.failed(r.databases(ctx, b, cluster))
-	o.failed(r.reach(ctx, b, o))
+	o.addError(r.reconcileDSNSecret(ctx, b, cluster))
+	o.addError(r.observeEndpoints(ctx, b, o))
 	if s.set != nil && s.set.DeletionTimestamp != nil {
 		// The StatefulSet is being recreated. Its pods must not be touched until the deletion completes.
 		o.plan.Actions = nil
-		o.failed(&terminatingError{kind: "StatefulSet", name: s.set.Name})
+		o.addError(&terminatingError{kind: "StatefulSet", name: s.set.Name})
 		return
 	}
 	// Save the timers only now that the plan is about to be executed.
-	r.memory.keep(b.UID, o.plan.Memory)
+	r.memory.set(b.UID, o.plan.Memory)
 	if len(o.plan.Actions) == 0 {
 		return
 	}
-	if r.cfg.Clock.Since(o.input.Now) > fresh {
-		o.failed(errStale)
+	if r.cfg.Clock.Since(o.input.Now) > maxSnapshotAge {
+		o.addError(errStale)
 		return
 	}
 	e := &executor{Reconciler: r, broker: b, set: set, cluster: cluster}
 	if set != nil && s.set == nil {
-		if err := r.free(ctx, b, set); err != nil {
-			o.failed(err)
+		if err := r.checkNameAvailable(ctx, b, set); err != nil {
+			o.addError(err)
 			return
 		}
 	}
-	o.failed(e.act(ctx, o.plan.Actions))
+	o.addError(e.executeAll(ctx, o.plan.Actions))
 }
 
 // decide runs the planner on a snapshot and stores its input and plan in o.
-func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome, s *seen) error {
-	o.saw(s)
+func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome, s *snapshot) error {
+	o.recordPoll(s)
 	wanted := plan.DesiredOf(b)
-	wanted.Replicas = r.workedTo(b, s)
+	wanted.Replicas = r.targetReplicas(b, s)
 	o.target = wanted.Replicas
-	in, err := r.input(ctx, b, s)
+	in, err := r.planInput(ctx, b, s)
 	o.input = in // a partial observation is still valid for the status
 	if err != nil {
 		return err
@@ -232,7 +234,7 @@ func planFacts(p *plan.Plan) desired.Facts {
 
 // desiredObjects returns the objects to apply and the desired StatefulSet. A StatefulSet that does not exist yet is omitted
 // from the objects, because the SetReplicas action creates it.
-func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]client.Object, *appsv1.StatefulSet, error) {
+func (r *Reconciler) desiredObjects(b *v1alpha1.FelixBroker, o *outcome, s *snapshot) ([]client.Object, *appsv1.StatefulSet, error) {
 	now := r.cfg.Clock.Now()
 	facts := planFacts(&o.plan)
 	facts.ClusterID, facts.UpstreamPort, facts.NodeZones = b.Status.ClusterID, o.upstream, o.zones
@@ -254,9 +256,9 @@ func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]cl
 	var objects []client.Object
 	var set *appsv1.StatefulSet
 	for _, object := range all {
-		if each, ok := object.(*appsv1.StatefulSet); ok {
-			give(each, facts.Replicas)
-			set = each
+		if item, ok := object.(*appsv1.StatefulSet); ok {
+			assignReplicas(item, facts.Replicas)
+			set = item
 			if s.set == nil {
 				continue
 			}
@@ -267,19 +269,19 @@ func (r *Reconciler) objects(b *v1alpha1.FelixBroker, o *outcome, s *seen) ([]cl
 }
 
 // checkNameAvailable returns a ConflictError if another owner's StatefulSet has the name of set.
-func (r *Reconciler) free(ctx context.Context, b *v1alpha1.FelixBroker, set *appsv1.StatefulSet) error {
+func (r *Reconciler) checkNameAvailable(ctx context.Context, b *v1alpha1.FelixBroker, set *appsv1.StatefulSet) error {
 	var live appsv1.StatefulSet
 	err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(set), &live)
 	if err != nil {
 		return client.IgnoreNotFound(err)
 	}
-	return ours(b, "StatefulSet", &live)
+	return checkOwnership(b, "StatefulSet", &live)
 }
 
 // runningBrokers returns the running brokers for CA rotation. It returns nil if pods exist but not all could be polled.
-func running(s *seen) []admin.ClusterBroker {
+func runningBrokers(s *snapshot) []admin.ClusterBroker {
 	switch {
-	case s.silent:
+	case s.partial:
 		return nil
 	case s.cluster != nil:
 		return s.cluster.Brokers
@@ -291,7 +293,7 @@ func running(s *seen) []admin.ClusterBroker {
 }
 
 // dial returns an admin client that can use any of the pods, or nil if there is no pod or no usable client certificate.
-func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, identity *fleet.Identity) fleet.Cluster {
+func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, identity *fleet.Identity) fleet.Cluster {
 	if identity == nil || len(s.pods) == 0 {
 		return nil
 	}

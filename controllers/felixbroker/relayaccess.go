@@ -16,8 +16,8 @@ import (
 
 const (
 	// How long the result of a relay pool's access check is reused.
-	accessAllowedFor = time.Minute
-	accessDeniedFor  = 10 * time.Second
+	accessAllowedTTL = time.Minute
+	accessDeniedTTL  = 10 * time.Second
 	// maxAccessStreams limits the FelixStreams that one check reviews by name.
 	maxAccessStreams = 100
 )
@@ -30,17 +30,17 @@ type accessCheck struct {
 
 // checkUpstreamAccess marks a relay pool unhealthy if it may use no stream. A pool that may use only some is healthy.
 func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
-	check, now := r.access.of(b.UID), r.cfg.Clock.Now()
+	check, now := r.access.get(b.UID), r.cfg.Clock.Now()
 	if !now.Before(check.until) {
 		denied, err := r.upstreamDenied(ctx, b)
 		if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
 			return fmt.Errorf("check the relays' permissions: %w", err)
 		}
-		check = accessCheck{denied: denied, until: now.Add(accessAllowedFor)}
+		check = accessCheck{denied: denied, until: now.Add(accessAllowedTTL)}
 		if denied {
-			check.until = now.Add(accessDeniedFor)
+			check.until = now.Add(accessDeniedTTL)
 		}
-		r.access.keep(b.UID, check)
+		r.access.set(b.UID, check)
 	}
 	if check.denied {
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{

@@ -19,47 +19,47 @@ import (
 )
 
 // relayPollConcurrency is the number of relays that are polled concurrently.
-const askedAtOnce = 8
+const relayPollConcurrency = 8
 
 // relayPollTimeout limits the time to poll all relays. Package fleet backs off from each unresponsive relay separately.
-const askedWithin = 10 * time.Second
+const relayPollTimeout = 10 * time.Second
 
 // pollRelays polls each relay, because relays do not know about each other. It merges the responses into one cluster status
 // that lists each relay as a broker.
-func (r *Reconciler) askEach(ctx context.Context, b *v1alpha1.FelixBroker, s *seen, pods []string, identity *fleet.Identity) {
-	answers := make([]*admin.ClusterBroker, len(pods))
+func (r *Reconciler) pollRelays(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot, pods []string, identity *fleet.Identity) {
+	responses := make([]*admin.ClusterBroker, len(pods))
 	problems := make([]error, len(pods))
-	ctx, cancel := context.WithTimeout(ctx, askedWithin)
+	ctx, cancel := context.WithTimeout(ctx, relayPollTimeout)
 	defer cancel()
-	slots := make(chan struct{}, askedAtOnce)
-	var all sync.WaitGroup
+	slots := make(chan struct{}, relayPollConcurrency)
+	var wg sync.WaitGroup
 	for i, pod := range pods {
-		all.Go(func() {
+		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			answers[i], problems[i] = r.askRelay(ctx, b, pod, identity)
+			responses[i], problems[i] = r.pollRelay(ctx, b, pod, identity)
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	for i := range pods {
-		if answers[i] == nil {
-			r.metrics.calls.WithLabelValues("failed").Inc()
-			s.silent = true
+		if responses[i] == nil {
+			r.metrics.polls.WithLabelValues("failed").Inc()
+			s.partial = true
 			continue
 		}
-		r.metrics.calls.WithLabelValues("answered").Inc()
+		r.metrics.polls.WithLabelValues("answered").Inc()
 		if s.cluster == nil {
 			s.cluster = &admin.ClusterStatus{}
 		}
-		s.cluster.Brokers = append(s.cluster.Brokers, *answers[i])
+		s.cluster.Brokers = append(s.cluster.Brokers, *responses[i])
 	}
 	if s.cluster == nil {
-		s.trouble = errors.Join(problems...)
+		s.pollErr = errors.Join(problems...)
 	}
 }
 
 // pollRelay returns the status of the relay in a pod.
-func (r *Reconciler) askRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod string, identity *fleet.Identity) (*admin.ClusterBroker, error) {
+func (r *Reconciler) pollRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod string, identity *fleet.Identity) (*admin.ClusterBroker, error) {
 	relay, err := r.cfg.Dialer.Dial(ctx, fleet.Target{Broker: client.ObjectKeyFromObject(b), Pods: []string{pod}, Identity: *identity})
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, 
 		return fmt.Errorf("read FelixBroker %s: %w", ref.Name, err)
 	case core.UID != b.UID: // a pool cannot be its own upstream
 		o.upstream = desired.QUICPort(&core)
-		o.failed(r.checkUpstreamAccess(ctx, b, o))
+		o.addError(r.checkUpstreamAccess(ctx, b, o))
 		return nil
 	}
 	o.plan.Actions = nil

@@ -13,62 +13,62 @@ import (
 
 // scalerState carries the autoscaler's memory and last target to the next reconcile. The target is also in the status, but
 // the cache may not have the latest status yet.
-type scaler struct {
+type scalerState struct {
 	memory autoscale.Memory
 	target int32 // 0 if there is no decision
 }
 
 // targetReplicas returns the replica count from the spec or the autoscaler. The autoscaler's decision is written to the
 // status before it is acted on, so it survives an operator restart.
-func (r *Reconciler) workedTo(b *v1alpha1.FelixBroker, s *seen) int32 {
+func (r *Reconciler) targetReplicas(b *v1alpha1.FelixBroker, s *snapshot) int32 {
 	rules := autoscale.RulesOf(b)
 	if rules.Mode != v1alpha1.AutoscalingInternal {
 		return b.Replicas()
 	}
-	if target := r.scalers.of(b.UID).target; target > 0 {
+	if target := r.scalers.get(b.UID).target; target > 0 {
 		return target
 	}
 	if b.Status.TargetReplicas > 0 {
 		return b.Status.TargetReplicas
 	}
-	begin := b.Replicas()
+	initial := b.Replicas()
 	switch {
 	case b.Status.RecommendedReplicas != nil: // waking from hibernation
-		begin = *b.Status.RecommendedReplicas
+		initial = *b.Status.RecommendedReplicas
 	case s.set != nil:
-		begin = max(begin, s.replicas())
+		initial = max(initial, s.replicas())
 	}
-	return min(max(begin, rules.Min), rules.Max)
+	return min(max(initial, rules.Min), rules.Max)
 }
 
 // autoscale runs the autoscaler. Its decision takes effect in the next reconcile.
-func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *seen) {
+func (r *Reconciler) autoscale(b *v1alpha1.FelixBroker, o *outcome, s *snapshot) {
 	rules := autoscale.RulesOf(b)
 	if rules.Off() || b.Spec.State == v1alpha1.StateHibernated {
 		r.scalers.forget(b.UID)
 		return
 	}
 	in := autoscale.Input{
-		Now: r.cfg.Clock.Now(), Rules: rules, Current: o.target, Busy: busy(o), Memory: r.scalers.of(b.UID).memory,
+		Now: r.cfg.Clock.Now(), Rules: rules, Current: o.target, Busy: scaleDownBlocker(o), Memory: r.scalers.get(b.UID).memory,
 	}
 	if n := b.Status.RecommendedReplicas; n != nil {
 		in.Recommended = *n
 	}
-	in.Ready, in.Samples = samples(s)
+	in.Ready, in.Samples = loadSamples(s)
 	d := autoscale.Decide(in)
 	o.scaling = &d
 }
 
 // commitScaling saves the autoscaler's decision after the status was written, and records an event for a change.
-func (r *Reconciler) scaled(b *v1alpha1.FelixBroker, o *outcome) {
+func (r *Reconciler) commitScaling(b *v1alpha1.FelixBroker, o *outcome) {
 	if o.scaling == nil {
 		return
 	}
-	is := scaler{memory: o.scaling.Memory}
+	state := scalerState{memory: o.scaling.Memory}
 	if b.Spec.Autoscaling.Mode == v1alpha1.AutoscalingInternal {
-		is.target = o.scaling.Target
+		state.target = o.scaling.Target
 	}
-	r.scalers.keep(b.UID, is)
+	r.scalers.set(b.UID, state)
 	if o.scaling.Change == "" {
 		return
 	}
@@ -80,7 +80,7 @@ func (r *Reconciler) scaled(b *v1alpha1.FelixBroker, o *outcome) {
 }
 
 // scaleDownBlocker returns why no broker can be removed now, or "".
-func busy(o *outcome) string {
+func scaleDownBlocker(o *outcome) string {
 	for _, w := range o.plan.Waits {
 		if w.Condition == v1alpha1.ConditionProgressing || w.Condition == v1alpha1.ConditionScaleSafe {
 			return fmt.Sprintf("another operation is in progress (%s)", w.Reason)
@@ -96,7 +96,7 @@ func busy(o *outcome) string {
 }
 
 // loadSamples returns the names of the ready pods and the load that their brokers report.
-func samples(s *seen) (ready []string, said []autoscale.Sample) {
+func loadSamples(s *snapshot) (ready []string, samples []autoscale.Sample) {
 	for i := range s.pods {
 		pod := &s.pods[i]
 		if !podReady(pod) || pod.DeletionTimestamp != nil {
@@ -115,8 +115,8 @@ func samples(s *seen) (ready []string, said []autoscale.Sample) {
 		if d := m.Facts.Disk; d.Total > 0 {
 			sample.StorageUsed = 1 - float64(d.Free)/float64(d.Total)
 		}
-		said = append(said, sample)
+		samples = append(samples, sample)
 	}
 	slices.Sort(ready)
-	return ready, said
+	return ready, samples
 }

@@ -132,11 +132,11 @@ func TestAnOperatorThatDiesGoesOnWithTheNumber(t *testing.T) {
 	b.ready()
 	b.loaded(2*time.Minute, 600)
 	b.brokers(5)
-	b.r.scalers, b.r.memory = newStateCache[scaler](), newStateCache[plan.Memory]()
+	b.r.scalers, b.r.memory = newStateCache[scalerState](), newStateCache[plan.Memory]()
 	b.loaded(20*time.Second, 0)
 	b.brokers(5)
 	// The status is lost too: what there is stays until the load is known for a window.
-	b.r.scalers = newStateCache[scaler]()
+	b.r.scalers = newStateCache[scalerState]()
 	is := b.broker()
 	is.Status.TargetReplicas, is.Status.RecommendedReplicas = 0, nil
 	if err := b.api.Status().Update(t.Context(), is); err != nil {

@@ -22,26 +22,26 @@ import (
 
 // outcome collects the results of one reconcile for the status.
 type outcome struct {
-	input        plan.Observed
-	plan         plan.Plan
-	problems     []desired.Problem
-	certificates *certificates
-	trouble      error
-	target       int32               // desired replica count; valid once input is set
-	scaling      *autoscale.Decision // nil if the autoscaler did not run
-	upstream     int32               // QUIC port of a relay pool's upstream FelixBroker
-	foreign      string
-	services     []corev1.Service
-	nodes        []string
-	zones        map[string]string // by node
-	jobs         *status.Jobs
-	refusedPods  string
-	cluster      fleet.Cluster // nil while paused, or without pods
-	failures     []error
+	input            plan.Observed
+	plan             plan.Plan
+	problems         []desired.Problem
+	certificates     *certificates
+	pollErr          error
+	target           int32               // desired replica count; valid once input is set
+	scaling          *autoscale.Decision // nil if the autoscaler did not run
+	upstream         int32               // QUIC port of a relay pool's upstream FelixBroker
+	foreignClusterID string
+	services         []corev1.Service
+	nodes            []string
+	zones            map[string]string // by node
+	jobs             *status.Jobs
+	podCreateFailure string
+	cluster          fleet.Cluster // nil while paused, or without pods
+	failures         []error
 }
 
 // addError records a non-nil error, which is reported in the status and retried.
-func (o *outcome) failed(err error) {
+func (o *outcome) addError(err error) {
 	if err != nil {
 		o.failures = append(o.failures, err)
 	}
@@ -50,15 +50,15 @@ func (o *outcome) failed(err error) {
 // observation converts the outcome to the input of package status.
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
-		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreign,
+		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreignClusterID,
 		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodes, Jobs: o.jobs,
-		RefusedPods: o.refusedPods,
+		RefusedPods: o.podCreateFailure,
 	}
 	if o.input.Name != "" {
 		s.Target, s.Scaling = new(o.target), o.scaling
 	}
-	if o.trouble != nil {
-		s.Trouble = o.trouble.Error()
+	if o.pollErr != nil {
+		s.Trouble = o.pollErr.Error()
 	}
 	if p := o.certificates; p != nil {
 		s.Certificates, s.Rotation, s.RotationWaits = p.out.Certificates, p.out.Phase, p.out.Waits
@@ -69,24 +69,24 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 			}
 			s.CertificateTrouble = &status.Trouble{Reason: reason, Message: p.missing}
 		}
-		if c, ok := certificateIn(pki.NameServer, p.server); ok {
+		if c, ok := parseCertificate(pki.NameServer, p.server); ok {
 			s.Certificates = append(s.Certificates, c)
 		}
-		if c, ok := certificateIn("public", p.public); ok {
+		if c, ok := parseCertificate("public", p.public); ok {
 			s.Certificates = append(s.Certificates, c)
 		}
 	}
-	s.Conflict, s.Failure = o.said()
+	s.Conflict, s.Failure = o.errorMessages()
 	return s
 }
 
 // errorMessages returns the ownership conflicts and the other failures, each joined into one message.
-func (o *outcome) said() (conflict, failure string) {
+func (o *outcome) errorMessages() (conflict, failure string) {
 	var conflicts, others []string
-	for _, err := range flat(o.failures) {
+	for _, err := range flattenErrors(o.failures) {
 		if c, ok := errors.AsType[*ConflictError](err); ok {
 			conflicts = append(conflicts, c.Error())
-		} else if _, going := errors.AsType[*terminatingError](err); !going {
+		} else if _, terminating := errors.AsType[*terminatingError](err); !terminating {
 			others = append(others, err.Error())
 		}
 	}
@@ -94,11 +94,11 @@ func (o *outcome) said() (conflict, failure string) {
 }
 
 // flattenErrors recursively splits joined errors.
-func flat(errs []error) []error {
+func flattenErrors(errs []error) []error {
 	var out []error
 	for _, err := range errs {
 		if joined, ok := err.(interface{ Unwrap() []error }); ok {
-			out = append(out, flat(joined.Unwrap())...)
+			out = append(out, flattenErrors(joined.Unwrap())...)
 		} else if err != nil {
 			out = append(out, err)
 		}
@@ -107,21 +107,21 @@ func flat(errs []error) []error {
 }
 
 // writeStatus writes the status if it has changed, and updates metrics and events.
-func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, is v1alpha1.FelixBrokerStatus) error {
-	was := b.DeepCopy()
-	b.Status = is
-	defer r.metrics.show(b)
-	if equality.Semantic.DeepEqual(was.Status, is) {
+func (r *Reconciler) writeStatus(ctx context.Context, b *v1alpha1.FelixBroker, updated v1alpha1.FelixBrokerStatus) error {
+	previous := b.DeepCopy()
+	b.Status = updated
+	defer r.metrics.update(b)
+	if equality.Semantic.DeepEqual(previous.Status, updated) {
 		return nil
 	}
-	err := r.cfg.Client.Status().Patch(ctx, b, client.MergeFrom(was), client.FieldOwner(fieldManager))
+	err := r.cfg.Client.Status().Patch(ctx, b, client.MergeFrom(previous), client.FieldOwner(fieldManager))
 	if client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("write status: %w", err)
 	}
-	r.metrics.statuses.Inc()
+	r.metrics.statusWrites.Inc()
 	// Record events only after a successful write. Otherwise the retry would duplicate them.
-	b.Status = is
-	r.recordConditionEvents(b, was.Status.Conditions)
-	r.recordBackupEvents(b, &was.Status)
+	b.Status = updated
+	r.recordConditionEvents(b, previous.Status.Conditions)
+	r.recordBackupEvents(b, &previous.Status)
 	return nil
 }

@@ -15,12 +15,12 @@ import (
 
 func TestWhatWentWrongIsSaidApart(t *testing.T) {
 	o := &outcome{}
-	o.failed(nil)
-	o.failed(errors.Join(
+	o.addError(nil)
+	o.addError(errors.Join(
 		&ConflictError{Kind: "Service", Name: "fx"}, fmt.Errorf("apply: %w", &ConflictError{Kind: "Secret", Name: "s", Owner: "FelixBroker g"}),
 	))
-	o.failed(errors.Join(errors.New("first"), errors.Join(errors.New("second"), &terminatingError{kind: "StatefulSet", name: "fx"})))
-	conflict, failure := o.said()
+	o.addError(errors.Join(errors.New("first"), errors.Join(errors.New("second"), &terminatingError{kind: "StatefulSet", name: "fx"})))
+	conflict, failure := o.errorMessages()
 	if conflict != "Service fx already exists and is not owned by this FelixBroker; Secret s is owned by FelixBroker g" || failure != "first; second" {
 		t.Errorf("%q; %q", conflict, failure)
 	}
@@ -30,7 +30,7 @@ func TestACertificateThatIsNotThereIsSaid(t *testing.T) {
 	for mode, want := range map[v1alpha1.TLSMode]string{
 		v1alpha1.TLSSecret: v1alpha1.ReasonSecretMissing, v1alpha1.TLSCertManager: v1alpha1.ReasonIssuerNotReady,
 	} {
-		o := &outcome{certificates: &certificates{missing: "there is none"}, trouble: errors.New("nobody")}
+		o := &outcome{certificates: &certificates{missing: "there is none"}, pollErr: errors.New("nobody")}
 		b := newBroker(func(b *brokerObject) { b.Spec.TLS.Mode = mode })
 		if got := o.observation(b, metav1.Now().Time); got.CertificateTrouble == nil || got.CertificateTrouble.Reason != want || got.Trouble != "nobody" {
 			t.Errorf("%s: %+v", mode, got.CertificateTrouble)

@@ -22,11 +22,11 @@ func unchanged(wanted, live client.Object) (bool, error) {
 	if err != nil || owned == nil {
 		return false, err
 	}
-	is, err := plain(live)
+	got, err := toMap(live)
 	if err != nil {
 		return false, err
 	}
-	want, err := plain(wanted)
+	want, err := toMap(wanted)
 	if err != nil {
 		return false, err
 	}
@@ -38,7 +38,7 @@ func unchanged(wanted, live client.Object) (bool, error) {
 		delete(meta, "namespace")
 	}
 	delete(owned, "f:status") // the status is never applied
-	return sameMap(want, is, owned), nil
+	return sameMap(want, got, owned), nil
 }
 
 // ownedFields returns the FieldsV1 tree of the fields that the operator has applied, or nil if there are none.
@@ -57,7 +57,7 @@ func ownedFields(live client.Object) (map[string]any, error) {
 }
 
 // toMap converts an object to its JSON form and drops null values.
-func plain(object client.Object) (map[string]any, error) {
+func toMap(object client.Object) (map[string]any, error) {
 	var fields map[string]any
 	if u, ok := object.(runtime.Unstructured); ok {
 		fields = runtime.DeepCopyJSON(u.UnstructuredContent())
@@ -92,13 +92,13 @@ func withoutNulls(m map[string]any) map[string]any {
 }
 
 // sameMap reports whether the operator owns exactly the fields in want and they have the same values in live.
-func sameMap(want, is, owned map[string]any) bool {
+func sameMap(want, got, owned map[string]any) bool {
 	for key, value := range want {
-		tree, ours := owned["f:"+key].(map[string]any)
-		if !ours {
+		tree, isOwned := owned["f:"+key].(map[string]any)
+		if !isOwned {
 			return false
 		}
-		if !same(value, is[key], tree) {
+		if !sameValue(value, got[key], tree) {
 			return false
 		}
 	}
@@ -113,20 +113,20 @@ func sameMap(want, is, owned map[string]any) bool {
 }
 
 // sameValue compares one value. A value without owned children is a scalar, or an atomic list or map.
-func same(want, is any, owned map[string]any) bool {
+func sameValue(want, got any, owned map[string]any) bool {
 	children := len(owned)
-	if _, itself := owned["."]; itself {
+	if _, ownsSelf := owned["."]; ownsSelf {
 		children--
 	}
 	if children == 0 {
-		return sameWhole(want, is)
+		return sameAtomic(want, got)
 	}
 	switch w := want.(type) {
 	case map[string]any:
-		i, ok := is.(map[string]any)
+		i, ok := got.(map[string]any)
 		return ok && sameMap(w, i, owned)
 	case []any:
-		i, ok := is.([]any)
+		i, ok := got.([]any)
 		return ok && sameList(w, i, owned)
 	default:
 		return false
@@ -135,16 +135,16 @@ func same(want, is any, owned map[string]any) bool {
 
 // sameAtomic compares an atomic value. It allows for the API server adding defaults and omitting empty values. String maps,
 // such as selectors, have no defaults and must match exactly.
-func sameWhole(want, is any) bool {
+func sameAtomic(want, got any) bool {
 	switch w := want.(type) {
 	case map[string]any:
-		i, ok := is.(map[string]any)
+		i, ok := got.(map[string]any)
 		switch {
 		case len(w) == 0:
-			return is == nil || ok
+			return got == nil || ok
 		case !ok:
 			return false
-		case texts(w) && texts(i):
+		case allStrings(w) && allStrings(i):
 			return reflect.DeepEqual(w, i)
 		}
 		for key, value := range w {
@@ -152,30 +152,30 @@ func sameWhole(want, is any) bool {
 			if _, kept := i[key]; !kept && (key == "apiVersion" || key == "kind") {
 				continue
 			}
-			if !sameWhole(value, i[key]) {
+			if !sameAtomic(value, i[key]) {
 				return false
 			}
 		}
 		return true
 	case []any:
-		i, ok := is.([]any)
+		i, ok := got.([]any)
 		if !ok || len(w) != len(i) {
-			return len(w) == 0 && is == nil
+			return len(w) == 0 && got == nil
 		}
 		for n := range w {
-			if !sameWhole(w[n], i[n]) {
+			if !sameAtomic(w[n], i[n]) {
 				return false
 			}
 		}
 		return true
 	default:
-		return reflect.DeepEqual(canonical(want), canonical(is))
+		return reflect.DeepEqual(canonical(want), canonical(got))
 	}
 }
 
-func texts(m map[string]any) bool {
+func allStrings(m map[string]any) bool {
 	for _, value := range m {
-		if _, is := value.(string); !is {
+		if _, got := value.(string); !got {
 			return false
 		}
 	}
@@ -183,7 +183,7 @@ func texts(m map[string]any) bool {
 }
 
 // sameList compares lists whose elements are identified by key fields ("k:") or, in sets, by value ("v:").
-func sameList(want, is []any, owned map[string]any) bool {
+func sameList(want, got []any, owned map[string]any) bool {
 	found := 0
 	for path, subtree := range owned {
 		tree, ok := subtree.(map[string]any)
@@ -192,7 +192,7 @@ func sameList(want, is []any, owned map[string]any) bool {
 		}
 		if text, isSet := strings.CutPrefix(path, "v:"); isSet {
 			var value any
-			if json.Unmarshal([]byte(text), &value) != nil || !contains(want, value) || !contains(is, value) {
+			if json.Unmarshal([]byte(text), &value) != nil || !contains(want, value) || !contains(got, value) {
 				return false
 			}
 			found++
@@ -206,8 +206,8 @@ func sameList(want, is []any, owned map[string]any) bool {
 		if json.Unmarshal([]byte(text), &keys) != nil {
 			return false
 		}
-		w, i := element(want, keys), element(is, keys)
-		if w == nil || i == nil || !same(withKeys(w, keys), i, tree) {
+		w, i := findElement(want, keys), findElement(got, keys)
+		if w == nil || i == nil || !sameValue(withKeys(w, keys), i, tree) {
 			return false
 		}
 		found++
@@ -217,7 +217,7 @@ func sameList(want, is []any, owned map[string]any) bool {
 
 // findElement returns the list element with the given keys, or nil. An omitted key matches, because it has its default
 // value.
-func element(list []any, keys map[string]any) map[string]any {
+func findElement(list []any, keys map[string]any) map[string]any {
 	for _, e := range list {
 		m, ok := e.(map[string]any)
 		if !ok {
@@ -225,7 +225,7 @@ func element(list []any, keys map[string]any) map[string]any {
 		}
 		matches := true
 		for key, value := range keys {
-			if is, has := m[key]; has && !reflect.DeepEqual(canonical(is), canonical(value)) {
+			if got, has := m[key]; has && !reflect.DeepEqual(canonical(got), canonical(value)) {
 				matches = false
 			}
 		}

@@ -136,7 +136,7 @@ func TestUnchangedParts(t *testing.T) {
 
 func TestPlainLeavesOutNulls(t *testing.T) {
 	service := &corev1.Service{Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 1, TargetPort: intstr.FromInt32(1)}}}}
-	fields, err := plain(service)
+	fields, err := toMap(service)
 	if err != nil {
 		t.Fatal(err)
 	}

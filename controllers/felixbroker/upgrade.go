@@ -29,7 +29,7 @@ func (r *Reconciler) finalizeAndReport(ctx context.Context, b *v1alpha1.FelixBro
 	}
 	v, err := upgrades.Finalize(ctx, "felix-operator")
 	if err != nil {
-		o.failed(fmt.Errorf("finalize the upgrade: %w", err))
+		o.addError(fmt.Errorf("finalize the upgrade: %w", err))
 		return status.Broker(b, o.observation(b, observed.Now))
 	}
 	r.event(b, corev1.EventTypeNormal, "Finalized", fmt.Sprintf("finalized format version %d; earlier releases can no longer start", v.Finalized))

@@ -30,7 +30,7 @@ func (r *Reconciler) retained(ctx context.Context, name string) (bool, error) {
 }
 
 // missingClaims returns the PVCs in status.volumes that no longer exist and that the StatefulSet does not recreate now.
-func (r *Reconciler) missingClaims(ctx context.Context, b *v1alpha1.FelixBroker, s *seen) (missing []plan.MissingClaim, _ error) {
+func (r *Reconciler) missingClaims(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (missing []plan.MissingClaim, _ error) {
 	for _, v := range b.Status.Volumes {
 		ordinal := claimOrdinal(b, v.Claim)
 		exists := slices.ContainsFunc(s.claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == v.Claim })
@@ -74,7 +74,7 @@ func (r *Reconciler) endangersVolumes(ctx context.Context, b *v1alpha1.FelixBrok
 	if err != nil {
 		return "", err
 	}
-	in, err := r.input(ctx, b, s)
+	in, err := r.planInput(ctx, b, s)
 	if err != nil {
 		return "", err
 	}

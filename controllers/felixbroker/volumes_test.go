@@ -94,7 +94,7 @@ func TestPausedBrokerKeepsItsBudgetWhenAReadFails(t *testing.T) {
 	b.do(b.api.Status().Update(b.Context(), &stored))
 	failing = true
 	var o outcome
-	b.r.look(b.Context(), &stored, &o)
+	b.r.reconcilePaused(b.Context(), &stored, &o)
 	if !b.hasObject("fx", &policyv1.PodDisruptionBudget{}) {
 		t.Error("the budget was deleted")
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// zonesFor is how long a zone table is reused while it covers all pods.
-	zonesFor = 10 * time.Minute
+	// zoneTableTTL is how long a zone table is reused while it covers all pods.
+	zoneTableTTL = 10 * time.Minute
 	// maxSpareNodes limits the nodes without a broker in a zone table. A broker that is scheduled to one of them finds its
 	// zone at once. On another node it waits for the kubelet to update the ConfigMap volume.
 	maxSpareNodes = 256
@@ -30,9 +30,9 @@ type zoneTable struct {
 // nodeZones returns the zone of each node that runs or may run a broker. Kubernetes copies the zone label to pods only
 // from 1.35, and brokers have no permission to read Nodes. With an error, it returns the previous table.
 func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
-	last := r.zones.of(b.UID)
+	last := r.zones.get(b.UID)
 	next := zoneTable{label: desired.ZoneLabel(b), at: r.cfg.Clock.Now(), zones: map[string]string{}}
-	current := last.label == next.label && next.at.Sub(last.at) < zonesFor
+	current := last.label == next.label && next.at.Sub(last.at) < zoneTableTTL
 	for i := range pods {
 		if node := pods[i].Spec.NodeName; node != "" {
 			zone, known := last.zones[node]
@@ -42,7 +42,7 @@ func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pod
 	if current || b.IsRelay() {
 		return last.zones, nil
 	}
-	nodes, err := r.nodes(ctx)
+	nodes, err := r.listNodes(ctx)
 	if err != nil && !errors.Is(err, errNodesForbidden) {
 		return last.zones, fmt.Errorf("list nodes: %w", err)
 	}
@@ -51,6 +51,6 @@ func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pod
 			next.zones[nodes[i].Name] = nodes[i].Labels[next.label]
 		}
 	}
-	r.zones.keep(b.UID, next)
+	r.zones.set(b.UID, next)
 	return next.zones, nil
 }

@@ -131,9 +131,9 @@ func (DeleteClaim) action()         {}
 func (RecreateStatefulSet) action() {}
 
 func (a SetReplicas) String() string {
-	return because(fmt.Sprintf("set replicas from %d to %d", a.From, a.To), a.Why)
+	return withReason(fmt.Sprintf("set replicas from %d to %d", a.From, a.To), a.Why)
 }
-func (a DeletePod) String() string { return because("delete pod "+a.Pod, a.Why) }
+func (a DeletePod) String() string { return withReason("delete pod "+a.Pod, a.Why) }
 func (a TransferLeaders) String() string {
 	return fmt.Sprintf("transfer leadership of %d groups from broker %s", len(a.Transfers), a.Node)
 }
@@ -148,14 +148,14 @@ func (a ResizeClaim) String() string { return "resize PVC " + a.Claim + " to " +
 func (a MarkClaim) String() string {
 	return fmt.Sprintf("mark PVC %s as drained=%t", a.Claim, a.Drained)
 }
-func (a DeleteClaim) String() string { return because("delete PVC "+a.Claim, a.Why) }
+func (a DeleteClaim) String() string { return withReason("delete PVC "+a.Claim, a.Why) }
 func (a RecreateStatefulSet) String() string {
-	return because("recreate the StatefulSet without restarting its pods", a.Why)
+	return withReason("recreate the StatefulSet without restarting its pods", a.Why)
 }
 
-func because(what, why string) string {
-	if why == "" {
-		return what
+func withReason(action, cause string) string {
+	if cause == "" {
+		return action
 	}
-	return what + ": " + why
+	return action + ": " + cause
 }

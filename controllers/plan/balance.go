@@ -12,16 +12,16 @@ const balanceInterval = time.Minute
 
 // balance requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also
 // balance automatically, but too gradually after a rolling update.
-func (v *view) balance() verdict {
-	if _, bad := v.unsettled(); bad || !v.lopsided() || v.Now.Sub(v.Memory.Balanced) < balanceInterval {
-		return verdict{}
+func (v *view) balance() decision {
+	if _, bad := v.syncProblem(); bad || !v.leadersUnbalanced() || v.Now.Sub(v.Memory.Balanced) < balanceInterval {
+		return decision{}
 	}
-	return verdict{actions: []Action{Balance{}}}
+	return decision{actions: []Action{Balance{}}}
 }
 
 // leadersUnbalanced reports whether the brokers' leader counts differ by more than one and some group can move to its
 // preferred leader. Without the second condition, a request that changes nothing would be repeated forever.
-func (v *view) lopsided() bool {
+func (v *view) leadersUnbalanced() bool {
 	least, most := -1, 0
 	for i := range v.Cluster.Brokers {
 		b := &v.Cluster.Brokers[i]
@@ -34,6 +34,6 @@ func (v *view) lopsided() bool {
 		most = max(most, b.Leads)
 	}
 	return most-max(least, 0) > 1 && slices.ContainsFunc(v.Cluster.Groups, func(g admin.ClusterGroup) bool {
-		return g.Group != 0 && len(g.Target) > 0 && g.Leader != g.Target[0] && fitMember(&g, g.Target[0])
+		return g.Group != 0 && len(g.Target) > 0 && g.Leader != g.Target[0] && canLead(&g, g.Target[0])
 	})
 }

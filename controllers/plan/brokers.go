@@ -14,7 +14,7 @@ func BrokerOf(c *admin.ClusterStatus, pod string) *admin.ClusterBroker {
 	if c == nil {
 		return nil
 	}
-	set, _, ok := splitPod(pod)
+	set, _, ok := splitPodName(pod)
 	if !ok {
 		return nil
 	}
@@ -36,18 +36,18 @@ func podOf(b *admin.ClusterBroker, set string) string {
 			continue
 		}
 		label, _, _ := strings.Cut(host, ".")
-		if s, _, ok := splitPod(label); ok && s == set {
+		if s, _, ok := splitPodName(label); ok && s == set {
 			return label
 		}
 	}
-	if s, _, ok := splitPod(b.Node); ok && s == set {
+	if s, _, ok := splitPodName(b.Node); ok && s == set {
 		return b.Node
 	}
 	return ""
 }
 
 // splitPodName splits a pod name into the StatefulSet name and the ordinal.
-func splitPod(pod string) (set string, ordinal int32, ok bool) {
+func splitPodName(pod string) (set string, ordinal int32, ok bool) {
 	i := strings.LastIndexByte(pod, '-')
 	if i <= 0 {
 		return "", 0, false

@@ -51,4 +51,4 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 }
 
 // minReplicas returns the number of brokers that the replication factor and the voter count require.
-func (d Desired) floor() int32 { return max(d.ReplicationFactor, d.Voters, 1) }
+func (d Desired) minReplicas() int32 { return max(d.ReplicationFactor, d.Voters, 1) }

@@ -217,7 +217,7 @@ func (w *testEnv) observe(memory Memory) Observed {
 func revision(template int) string { return fmt.Sprintf("r%d", template) }
 
 func ordinalOf(name string) int32 {
-	_, ordinal, ok := splitPod(name)
+	_, ordinal, ok := splitPodName(name)
 	if !ok {
 		panic("no ordinal in " + name)
 	}

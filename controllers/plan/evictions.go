@@ -12,7 +12,7 @@ func (v *view) allowEvictions(p *Plan) {
 	if unready := slices.DeleteFunc(slices.Clone(v.Pods), func(p Pod) bool { return p.Ready }); len(unready) == 1 {
 		_, p.UnreadyEvictable = v.checkStop(stopEvictUnready, unready[0].Ordinal)
 	}
-	if _, ok := v.governed(); !ok || p.InSync || v.want.State != v1alpha1.StatePaused {
+	if _, ok := v.checkMetadataGroup(); !ok || p.InSync || v.want.State != v1alpha1.StatePaused {
 		return
 	}
 	for _, ordinal := range v.ordinals() {

@@ -12,43 +12,43 @@ import (
 
 // syncProblem returns the most serious reason why the cluster is not fully in sync, ignoring the pods with the given
 // ordinals. It returns false if all other pods exist, are ready and are in sync.
-func (v *view) unsettled(apart ...int32) (Wait, bool) {
-	if w, ok := v.governed(); !ok {
+func (v *view) syncProblem(except ...int32) (Wait, bool) {
+	if w, ok := v.checkMetadataGroup(); !ok {
 		// Naming the failed pod is more useful than reporting that the cluster is unavailable.
-		if of, bad := v.worst(apart); bad {
-			return of, true
+		if pod, bad := v.worstPodProblem(except); bad {
+			return pod, true
 		}
 		return w, true
 	}
-	if w, bad := v.worst(apart); bad {
+	if w, bad := v.worstPodProblem(except); bad {
 		return w, true
 	}
 	for i := range v.Cluster.Groups {
-		if g := &v.Cluster.Groups[i]; g.Leader == "" && !v.votesAlone(g, apart) {
+		if g := &v.Cluster.Groups[i]; g.Leader == "" && !v.soleVoterIn(g, except) {
 			return waitFor(v1alpha1.ReasonLeaderless, "group %d has no leader", g.Group), true
 		}
 	}
 	for i := range v.Cluster.Brokers {
 		b := &v.Cluster.Brokers[i]
-		of := podOf(b, v.Name)
-		_, ordinal, ok := splitPod(of)
-		if slices.Contains(v.strangers, b.Node) {
+		pod := podOf(b, v.Name)
+		_, ordinal, ok := splitPodName(pod)
+		if slices.Contains(v.unmatched, b.Node) {
 			if !b.Up || !b.InSync {
-				return stopped(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
+				return stalled(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
 					b.Node), true
 			}
 			continue
 		}
 		// A scaled-down broker without a pod is a problem only if it is not drained yet.
-		if ok && ordinal >= v.replicas() && !slices.Contains(apart, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
-			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, of), true
+		if ok && ordinal >= v.replicas() && !slices.Contains(except, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
+			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, pod), true
 		}
 	}
 	return Wait{}, false
 }
 
 // soleVoterIn reports whether the only voter of g is in one of the given pods. No other broker can lead such a group.
-func (v *view) votesAlone(g *admin.ClusterGroup, ordinals []int32) bool {
+func (v *view) soleVoterIn(g *admin.ClusterGroup, ordinals []int32) bool {
 	if _, voters := votersUp(g); voters != 1 {
 		return false
 	}
@@ -59,25 +59,25 @@ func (v *view) votesAlone(g *admin.ClusterGroup, ordinals []int32) bool {
 }
 
 // worstPodProblem returns the most serious problem of any pod whose ordinal is not in except.
-func (v *view) worst(apart []int32) (Wait, bool) {
+func (v *view) worstPodProblem(except []int32) (Wait, bool) {
 	var found Wait
 	rank := 0
 	for _, ordinal := range v.ordinals() {
-		if slices.Contains(apart, ordinal) {
+		if slices.Contains(except, ordinal) {
 			continue
 		}
-		w, bad := v.trouble(ordinal)
+		w, bad := v.podProblem(ordinal)
 		if !bad {
 			continue
 		}
-		if r := rankOf(w); r > rank {
+		if r := severity(w); r > rank {
 			found, rank = w, r
 		}
 	}
 	return found, rank > 0
 }
 
-func rankOf(w Wait) int {
+func severity(w Wait) int {
 	switch {
 	case w.Stopped:
 		return 3
@@ -88,31 +88,31 @@ func rankOf(w Wait) int {
 }
 
 // podProblem returns the problem of the pod with an ordinal or of its broker, or false if both are healthy.
-func (v *view) trouble(ordinal int32) (Wait, bool) {
+func (v *view) podProblem(ordinal int32) (Wait, bool) {
 	p := v.pods[ordinal]
 	name := v.podName(ordinal)
 	if p == nil {
-		return waitFor(v.comingReason(), "pod %s does not exist yet", name), true
+		return waitFor(v.startingReason(), "pod %s does not exist yet", name), true
 	}
 	if !p.Terminating.IsZero() {
-		return v.terminating(p), true
+		return v.podTerminatingWait(p), true
 	}
 	if p.Stuck != "" {
-		return stopped(v1alpha1.ReasonBrokerNotRecovering, "pod %s cannot run: %s", name, p.Stuck), true
+		return stalled(v1alpha1.ReasonBrokerNotRecovering, "pod %s cannot run: %s", name, p.Stuck), true
 	}
-	why := v.lacks(p)
-	if why == "" {
+	cause := v.unhealthyReason(p)
+	if cause == "" {
 		return Wait{}, false
 	}
-	if v.late(p) {
-		return stopped(v1alpha1.ReasonBrokerNotRecovering, "pod %s has been unhealthy since %s, longer than perBrokerTimeout (%s): %s",
-			name, clockTime(v.awaySince(p)), v.want.PerBrokerTimeout, why), true
+	if v.timedOut(p) {
+		return stalled(v1alpha1.ReasonBrokerNotRecovering, "pod %s has been unhealthy since %s, longer than perBrokerTimeout (%s): %s",
+			name, formatTime(v.unhealthySince(p)), v.want.PerBrokerTimeout, cause), true
 	}
-	return waitFor(v.comingReason(), "pod %s: %s", name, why), true
+	return waitFor(v.startingReason(), "pod %s: %s", name, cause), true
 }
 
 // startingReason returns the condition reason for a pod that is starting.
-func (v *view) comingReason() string {
+func (v *view) startingReason() string {
 	if v.ClusterID == "" && v.Cluster == nil {
 		return v1alpha1.ReasonCreating
 	}
@@ -121,7 +121,7 @@ func (v *view) comingReason() string {
 
 // unhealthyReason explains why a running pod is not in sync, or returns "" if it is. If no broker is reachable, only the
 // pod's readiness is considered.
-func (v *view) lacks(p *Pod) string {
+func (v *view) unhealthyReason(p *Pod) string {
 	b := v.brokers[p.Ordinal]
 	switch {
 	case !p.Ready && (b == nil || !b.Up || b.InSync):
@@ -146,7 +146,7 @@ func (v *view) unreadable(ordinal int32) (Wait, bool) {
 	if b == nil || !b.Up || b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unreadable == 0 {
 		return Wait{}, false
 	}
-	return stopped(v1alpha1.ReasonShardUnavailable, "pod %s cannot read %d of its shards: %s",
+	return stalled(v1alpha1.ReasonShardUnavailable, "pod %s cannot read %d of its shards: %s",
 		v.podName(ordinal), b.Facts.Shards.Unreadable, b.Facts.Shards.Problem), true
 }
 
@@ -166,10 +166,10 @@ func (v *view) working(p *Pod) bool {
 }
 
 // timedOut reports whether a pod has been unhealthy for longer than PerBrokerTimeout.
-func (v *view) late(p *Pod) bool { return v.Now.Sub(v.awaySince(p)) > v.want.PerBrokerTimeout }
+func (v *view) timedOut(p *Pod) bool { return v.Now.Sub(v.unhealthySince(p)) > v.want.PerBrokerTimeout }
 
 // unhealthySince returns when a pod was first seen unready or out of sync, or v.Now if no such time is recorded.
-func (v *view) awaySince(p *Pod) time.Time {
+func (v *view) unhealthySince(p *Pod) time.Time {
 	if !p.Ready {
 		return p.Since
 	}
@@ -180,33 +180,33 @@ func (v *view) awaySince(p *Pod) time.Time {
 }
 
 // terminationSlack is how long a pod may outlive its grace period before it is reported as stuck.
-const slowToGo = time.Minute
+const terminationSlack = time.Minute
 
 // podTerminatingWait returns the Wait for a terminating pod. The operator never force-deletes a pod, because only a user
 // can confirm that its containers have stopped on an unreachable node.
-func (v *view) terminating(p *Pod) Wait {
-	if v.Now.Sub(p.Terminating) <= slowToGo {
+func (v *view) podTerminatingWait(p *Pod) Wait {
+	if v.Now.Sub(p.Terminating) <= terminationSlack {
 		return waitFor(v1alpha1.ReasonTerminating, "pod %s is shutting down", p.Name)
 	}
-	where := "the pod is not assigned to a node"
+	hint := "the pod is not assigned to a node"
 	if p.Host != "" {
-		where = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost", p.Host)
+		hint = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost", p.Host)
 	}
-	return stopped(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, clockTime(p.Terminating), where)
+	return stalled(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, formatTime(p.Terminating), hint)
 }
 
 // healthy reports whether a pod is ready and in sync.
 func (v *view) healthy(p *Pod) bool {
-	_, bad := v.trouble(p.Ordinal)
+	_, bad := v.podProblem(p.Ordinal)
 	return !bad
 }
 
 // formatTime formats t as an absolute time. A relative time would change the status message in every reconcile.
-func clockTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC on January 2") }
+func formatTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC on January 2") }
 
 // withoutMajority returns the groups that would lose their majority without node. If exemptSingle is set, it omits groups
 // configured with one replica, which are unavailable during any restart of that replica.
-func withoutMajority(c *admin.ClusterStatus, node string, excuse bool) []uint32 {
+func withoutMajority(c *admin.ClusterStatus, node string, exemptSingle bool) []uint32 {
 	var lost []uint32
 	for i := range c.Groups {
 		g := &c.Groups[i]
@@ -224,8 +224,8 @@ func withoutMajority(c *admin.ClusterStatus, node string, excuse bool) []uint32 
 				others++
 			}
 		}
-		excused := excuse && voters == 1 && len(g.Target) == 1
-		if votes && others < voters/2+1 && !excused {
+		exempt := exemptSingle && voters == 1 && len(g.Target) == 1
+		if votes && others < voters/2+1 && !exempt {
 			lost = append(lost, g.Group)
 		}
 	}

@@ -8,44 +8,44 @@ import (
 
 // restartOrder sorts pods by restartPriority, then by the number of groups they lead, fewest first. Ties are broken by
 // descending ordinal, as in a standard StatefulSet rollout.
-func (v *view) order(pods []*Pod) []*Pod {
+func (v *view) restartOrder(pods []*Pod) []*Pod {
 	sorted := slices.Clone(pods)
 	slices.SortStableFunc(sorted, func(a, b *Pod) int {
-		return cmp.Or(cmp.Compare(v.turn(a), v.turn(b)), cmp.Compare(v.leads(a), v.leads(b)), cmp.Compare(b.Ordinal, a.Ordinal))
+		return cmp.Or(cmp.Compare(v.restartPriority(a), v.restartPriority(b)), cmp.Compare(v.leaderCount(a), v.leaderCount(b)), cmp.Compare(b.Ordinal, a.Ordinal))
 	})
 	return sorted
 }
 
 // Restart priorities in a rolling update. Lower values restart first.
 const (
-	turnBroken = iota
-	turnUnreadable
-	turnNonVoter
-	turnVoter
-	turnLeader
-	turnMetadataLeader
+	priorityUnhealthy = iota
+	priorityUnreadable
+	priorityNonVoter
+	priorityVoter
+	priorityLeader
+	priorityMetadataLeader
 )
 
-func (v *view) turn(p *Pod) int {
+func (v *view) restartPriority(p *Pod) int {
 	b := v.brokers[p.Ordinal]
 	switch {
 	case !v.healthy(p): // even the metadata leader, because no other pod may stop before it has recovered
-		return turnBroken
+		return priorityUnhealthy
 	case !v.working(p):
-		return turnUnreadable
+		return priorityUnreadable
 	case v.Cluster != nil && b != nil && b.Node == v.Cluster.Leader:
-		return turnMetadataLeader
+		return priorityMetadataLeader
 	case b == nil:
-		return turnNonVoter
+		return priorityNonVoter
 	case b.Leads > 0:
-		return turnLeader
+		return priorityLeader
 	case b.Voter:
-		return turnVoter
+		return priorityVoter
 	}
-	return turnNonVoter
+	return priorityNonVoter
 }
 
-func (v *view) leads(p *Pod) int {
+func (v *view) leaderCount(p *Pod) int {
 	if b := v.brokers[p.Ordinal]; b != nil {
 		return b.Leads
 	}

@@ -9,14 +9,14 @@ import (
 
 // Requeue delays. Changes inside the brokers trigger no watch events, so the operator has to poll.
 const (
-	lookSoon = time.Second     // the plan has actions
-	lookOn   = 2 * time.Second // an operation is in progress
+	requeueAfterAction = time.Second     // the plan has actions
+	requeueInProgress  = 2 * time.Second // an operation is in progress
 )
 
 // Next returns the plan that moves the cluster from o towards d. Planners are ordered so that none has to wait for a later
 // one. A paused cluster gets no actions, and its Replicas is 0 if there is no StatefulSet.
 func Next(o Observed, d Desired) Plan {
-	v := look(o, d)
+	v := newView(o, d)
 	var p Plan
 	switch {
 	case d.State == v1alpha1.StatePaused:
@@ -24,33 +24,33 @@ func Next(o Observed, d Desired) Plan {
 			p.Replicas = o.StatefulSet.Replicas
 			v.allowEvictions(&p)
 		}
-		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "reconciliation is paused")}
+		p.Waits = []Wait{stalled(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
 		p = v.create()
 	case d.State == v1alpha1.StateHibernated:
 		p = v.decide(v.hibernate)
 	case d.Survivor != "":
-		p = v.decide(v.grow, v.forceRecovery)
+		p = v.decide(v.scaleUp, v.forceRecovery)
 	default:
-		p = v.decide(v.grow, v.undrain, v.restore, v.abandon, v.leavers, v.roll, v.quorum, v.shrink, v.balance)
+		p = v.decide(v.scaleUp, v.undrain, v.replaceLostVolume, v.revertScaleUp, v.finishScaleDown, v.roll, v.changeQuorum, v.scaleDown, v.balance)
 		v.allowEvictions(&p)
 	}
-	p.Pinned = len(v.endangered()) > 0
+	p.Pinned = len(v.endangeredClaims()) > 0
 	v.reportVolumes(&p)
-	p.Look = lookAgain(p)
-	p.Memory = v.remember(p)
+	p.Look = requeueDelay(p)
+	p.Memory = v.nextMemory(p)
 	return p
 }
 
 // decide runs planners until one returns an exclusive decision. It always plans volume expansion, but recreates the
 // StatefulSet only if there is no other action.
-func (v *view) decide(planners ...func() verdict) Plan {
+func (v *view) decide(planners ...func() decision) Plan {
 	p := Plan{Replicas: v.replicas()}
 	for _, planner := range planners {
 		r := planner()
 		p.Actions = append(p.Actions, r.actions...)
 		p.Waits = append(p.Waits, r.waits...)
-		if r.busy {
+		if r.exclusive {
 			break
 		}
 	}
@@ -60,55 +60,55 @@ func (v *view) decide(planners ...func() verdict) Plan {
 		}
 	}
 	// Storage comes last because a failed action ends the reconcile. A PVC that cannot expand must not block a repair.
-	r := v.storage()
+	r := v.expandStorage()
 	p.Waits = append(p.Waits, r.waits...)
 	for _, a := range r.actions {
-		if _, again := a.(RecreateStatefulSet); !again || len(p.Actions) == 0 {
+		if _, recreate := a.(RecreateStatefulSet); !recreate || len(p.Actions) == 0 {
 			p.Actions = append(p.Actions, a)
 		}
 	}
 	return p
 }
 
-func lookAgain(p Plan) time.Duration {
+func requeueDelay(p Plan) time.Duration {
 	if len(p.Actions) > 0 {
-		return lookSoon
+		return requeueAfterAction
 	}
 	if slices.ContainsFunc(p.Waits, func(w Wait) bool { return !w.Stopped }) {
-		return lookOn
+		return requeueInProgress
 	}
 	return 0
 }
 
 // nextMemory returns the timers to carry over to the reconcile after p.
-func (v *view) remember(p Plan) Memory {
+func (v *view) nextMemory(p Plan) Memory {
 	m := Memory{Balanced: v.Memory.Balanced}
-	keep := func(into *map[string]time.Time, of map[string]time.Time, uid string, begins bool) {
-		since, ok := of[uid]
+	carryOver := func(dst *map[string]time.Time, src map[string]time.Time, uid string, start bool) {
+		since, ok := src[uid]
 		if !ok {
-			if !begins {
+			if !start {
 				return
 			}
 			since = v.Now
 		}
-		if *into == nil {
-			*into = make(map[string]time.Time)
+		if *dst == nil {
+			*dst = make(map[string]time.Time)
 		}
-		(*into)[uid] = since
+		(*dst)[uid] = since
 	}
 	for i := range v.Pods {
 		pod := &v.Pods[i]
-		if v.Now.Sub(v.Memory.Transferred[pod.UID]) < transferForgotten {
-			keep(&m.Transferred, v.Memory.Transferred, pod.UID, false)
+		if v.Now.Sub(v.Memory.Transferred[pod.UID]) < transferExpiry {
+			carryOver(&m.Transferred, v.Memory.Transferred, pod.UID, false)
 		}
-		if pod.Ready && (v.Cluster == nil || v.lacks(pod) != "") {
-			keep(&m.Lagging, v.Memory.Lagging, pod.UID, v.Cluster != nil)
+		if pod.Ready && (v.Cluster == nil || v.unhealthyReason(pod) != "") {
+			carryOver(&m.Lagging, v.Memory.Lagging, pod.UID, v.Cluster != nil)
 		}
 	}
 	for _, a := range p.Actions {
 		switch a := a.(type) {
 		case TransferLeaders:
-			keep(&m.Transferred, v.Memory.Transferred, a.UID, true)
+			carryOver(&m.Transferred, v.Memory.Transferred, a.UID, true)
 		case Balance:
 			m.Balanced = v.Now
 		}

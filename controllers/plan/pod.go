@@ -11,7 +11,7 @@ import (
 
 // PodOf converts a Kubernetes pod. It returns false if the name does not end in a StatefulSet ordinal.
 func PodOf(pod *corev1.Pod) (Pod, bool) {
-	_, ordinal, ok := splitPod(pod.Name)
+	_, ordinal, ok := splitPodName(pod.Name)
 	if !ok {
 		return Pod{}, false
 	}
@@ -40,12 +40,12 @@ func PodOf(pod *corev1.Pod) (Pod, bool) {
 		return p, true
 	}
 	if pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded {
-		p.Stuck = "terminated: " + firstOf(pod.Status.Message, pod.Status.Reason, string(pod.Status.Phase))
+		p.Stuck = "terminated: " + firstNonEmpty(pod.Status.Message, pod.Status.Reason, string(pod.Status.Phase))
 		return p, true
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if why := stuckContainer(&c); why != "" {
-			p.Stuck = fmt.Sprintf("container %s: %s", c.Name, why)
+		if cause := stuckContainer(&c); cause != "" {
+			p.Stuck = fmt.Sprintf("container %s: %s", c.Name, cause)
 			break
 		}
 	}
@@ -71,33 +71,33 @@ func stuckContainer(c *corev1.ContainerStatus) string {
 	last := c.LastTerminationState.Terminated
 	switch {
 	case c.State.Waiting != nil && slices.Contains(stuckReasons, c.State.Waiting.Reason):
-		return c.State.Waiting.Reason + withDetail(firstOf(lastWords(last), c.State.Waiting.Message))
+		return c.State.Waiting.Reason + withDetail(firstNonEmpty(terminationMessage(last), c.State.Waiting.Message))
 	case !c.Ready && last != nil && c.RestartCount >= crashLoopRestarts && last.FinishedAt.Sub(last.StartedAt.Time) < crashLoopRun:
-		return crashLoop + withDetail(lastWords(last)) // the same text as while it waits for its next start
+		return crashLoop + withDetail(terminationMessage(last)) // the same text as while it waits for its next start
 	}
 	return ""
 }
 
 // terminationMessage returns a terminated container's message or exit code, or "" if t is nil.
-func lastWords(t *corev1.ContainerStateTerminated) string {
+func terminationMessage(t *corev1.ContainerStateTerminated) string {
 	if t == nil {
 		return ""
 	}
-	return firstOf(t.Message, fmt.Sprintf("exit code %d (%s)", t.ExitCode, t.Reason))
+	return firstNonEmpty(t.Message, fmt.Sprintf("exit code %d (%s)", t.ExitCode, t.Reason))
 }
 
 func withDetail(text string) string {
-	const most = 200
+	const maxRunes = 200
 	if text == "" {
 		return ""
 	}
-	if runes := []rune(text); len(runes) > most {
-		text = string(runes[len(runes)-most:]) // the cause is usually at the end
+	if runes := []rune(text); len(runes) > maxRunes {
+		text = string(runes[len(runes)-maxRunes:]) // the cause is usually at the end
 	}
 	return ": " + text
 }
 
-func firstOf(texts ...string) string {
+func firstNonEmpty(texts ...string) string {
 	for _, t := range texts {
 		if t != "" {
 			return t

@@ -32,7 +32,7 @@ func nothingIsMadeWorse(t *rapid.T) {
 	if !w.memory {
 		d.StorageSize = new(resource.MustParse("1Gi"))
 	}
-	d.Replicas = rapid.Int32Range(d.floor(), 5).Draw(t, "replicas")
+	d.Replicas = rapid.Int32Range(d.minReplicas(), 5).Draw(t, "replicas")
 	w.cluster.rf, w.cluster.voters = int(rf), int(d.Voters)
 	s := newSimOperator(w, d)
 	defer func() {
@@ -119,14 +119,14 @@ var events = []event{
 	{"a template that crashes", func(_ *rapid.T, s *simOperator) { change(s, template{bad: true}) }},
 	{"a template that hangs", func(_ *rapid.T, s *simOperator) { change(s, template{hangs: true}) }},
 	{"another number of brokers", func(t *rapid.T, s *simOperator) {
-		s.want.Replicas = rapid.Int32Range(s.want.floor(), 6).Draw(t, "replicas")
+		s.want.Replicas = rapid.Int32Range(s.want.minReplicas(), 6).Draw(t, "replicas")
 	}},
 	{"another replication factor, and another number of brokers", func(t *rapid.T, s *simOperator) {
 		s.want.ReplicationFactor = rapid.SampledFrom([]int32{3, 5, 1}).Draw(t, "replication factor")
 		if s.w.memory {
 			s.want.ReplicationFactor = max(s.want.ReplicationFactor, 3)
 		}
-		s.want.Replicas = rapid.Int32Range(s.want.floor(), 6).Draw(t, "replicas")
+		s.want.Replicas = rapid.Int32Range(s.want.minReplicas(), 6).Draw(t, "replicas")
 	}},
 	{"more voters", func(_ *rapid.T, s *simOperator) {
 		s.want.Voters = 3

@@ -8,10 +8,10 @@ import (
 
 // RecoveryRejection returns why a forced recovery must not start, or "".
 func RecoveryRejection(o Observed, d Desired, request v1alpha1.Recovery) string {
-	v := look(o, d)
-	_, ordinal, ok := splitPod(request.Survivor)
+	v := newView(o, d)
+	_, ordinal, ok := splitPodName(request.Survivor)
 	claim := v.claim(ordinal)
-	wait, governed := v.governed()
+	wait, hasQuorum := v.checkMetadataGroup()
 	switch {
 	case request.ClusterID != o.ClusterID:
 		return "clusterID does not match status.clusterID"
@@ -21,7 +21,7 @@ func RecoveryRejection(o Observed, d Desired, request v1alpha1.Recovery) string 
 		return request.Survivor + " is not a pod of this FelixBroker"
 	case claim == nil || claim.Lost != "" || claim.Terminating || claim.Drained:
 		return "the volume of " + request.Survivor + " is lost, drained or being deleted"
-	case governed || o.Cluster != nil && wait.Reason != v1alpha1.ReasonQuorumLost:
+	case hasQuorum || o.Cluster != nil && wait.Reason != v1alpha1.ReasonQuorumLost:
 		return "the cluster has not lost quorum"
 	case o.Cluster == nil && slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Ready }):
 		return "the ready brokers could not be queried, so the cluster may have quorum"
@@ -44,14 +44,14 @@ func (v *view) checkRecovery() (Wait, bool) {
 
 // forceRecovery restarts all brokers at once with the recovery setting, which changes the pod template's hash. There is
 // no quorum to protect, and the survivor refuses to recover while another member runs without the setting.
-func (v *view) forceRecovery() verdict {
+func (v *view) forceRecovery() decision {
 	if w, ok := v.checkRecovery(); !ok {
-		return waiting(w)
+		return blockedOn(w)
 	}
-	r := waiting(waitFor(v1alpha1.ReasonRestoring, "forced recovery from %s is in progress; if it does not finish, check that pod's log", v.want.Survivor))
+	r := blockedOn(waitFor(v1alpha1.ReasonRestoring, "forced recovery from %s is in progress; if it does not finish, check that pod's log", v.want.Survivor))
 	for i := range v.Pods {
 		if p := &v.Pods[i]; v.StatefulSet.Synced && p.Revision != v.StatefulSet.UpdateRevision && p.Terminating.IsZero() {
-			r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "forced recovery from " + v.want.Survivor})
+			r.addActions(DeletePod{Pod: p.Name, UID: p.UID, Why: "forced recovery from " + v.want.Survivor})
 		}
 	}
 	return r

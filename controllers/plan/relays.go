@@ -12,7 +12,7 @@ import (
 func NextRelays(o Observed, d Desired) Plan {
 	// Relays are judged by pod readiness alone.
 	o.Cluster, o.Claims = nil, nil
-	v := look(o, d)
+	v := newView(o, d)
 	n := d.Replicas
 	if d.State == v1alpha1.StateHibernated {
 		n = 0
@@ -23,78 +23,78 @@ func NextRelays(o Observed, d Desired) Plan {
 		if o.StatefulSet != nil {
 			p.Replicas = o.StatefulSet.Replicas
 		}
-		p.Waits = []Wait{stopped(v1alpha1.ReasonPaused, "reconciliation is paused")}
+		p.Waits = []Wait{stalled(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
 		p = Plan{
 			Replicas: n, Actions: []Action{SetReplicas{To: n}},
 			Waits: []Wait{waitFor(v1alpha1.ReasonCreating, "creating the StatefulSet with %d pods", n)},
 		}
 	default:
-		p = v.decide(func() verdict { return v.poolSize(n) }, v.poolRoll)
+		p = v.decide(func() decision { return v.scaleRelays(n) }, v.rollRelays)
 	}
 	p.InSync = true // any one relay may be evicted
-	p.Look = lookAgain(p)
-	p.Memory = v.remember(p)
+	p.Look = requeueDelay(p)
+	p.Memory = v.nextMemory(p)
 	return p
 }
 
 // scaleRelays scales the pool to n pods. It adds pods all at once but removes them one at a time, so that the remaining
 // relays receive the clients of only one relay at a time.
-func (v *view) poolSize(n int32) verdict {
-	have := v.replicas()
-	var r verdict
-	switch beyond := v.beyond(have); {
-	case n > have:
+func (v *view) scaleRelays(n int32) decision {
+	current := v.replicas()
+	var r decision
+	switch surplus := v.podsFrom(current); {
+	case n > current:
 		reason := v1alpha1.ReasonScalingUp
-		if have == 0 {
+		if current == 0 {
 			reason = v1alpha1.ReasonWaking
 		}
-		r.do(SetReplicas{From: have, To: n})
-		r.say(waitFor(reason, "scaling from %d to %d pods", have, n))
-	case n == 0 && have > 0 && v.want.State == v1alpha1.StateHibernated:
-		r.do(SetReplicas{From: have, To: 0, Why: "spec.state is Hibernated"})
-		r.say(waitFor(v1alpha1.ReasonHibernating, "stopping all relays"))
-	case len(beyond) > 0:
-		return waiting(v.leaving(beyond[0]))
-	case n < have:
-		r.do(SetReplicas{From: have, To: have - 1, Why: "relays are removed one at a time so that their clients can reconnect to the remaining relays"})
-		r.say(waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods, one at a time", have, n))
+		r.addActions(SetReplicas{From: current, To: n})
+		r.addWaits(waitFor(reason, "scaling from %d to %d pods", current, n))
+	case n == 0 && current > 0 && v.want.State == v1alpha1.StateHibernated:
+		r.addActions(SetReplicas{From: current, To: 0, Why: "spec.state is Hibernated"})
+		r.addWaits(waitFor(v1alpha1.ReasonHibernating, "stopping all relays"))
+	case len(surplus) > 0:
+		return blockedOn(v.surplusPodWait(surplus[0]))
+	case n < current:
+		r.addActions(SetReplicas{From: current, To: current - 1, Why: "relays are removed one at a time so that their clients can reconnect to the remaining relays"})
+		r.addWaits(waitFor(v1alpha1.ReasonScalingDown, "scaling from %d to %d pods, one at a time", current, n))
 	}
-	r.busy = len(r.actions) > 0
+	r.exclusive = len(r.actions) > 0
 	return r
 }
 
 // rollRelays replaces outdated pods one at a time, like roll, and halts if an updated pod does not recover.
-func (v *view) poolRoll() verdict {
+func (v *view) rollRelays() decision {
 	if !v.StatefulSet.Synced {
-		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
+		return blockedOn(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
 	old := v.outdated()
-	var r verdict
+	var r decision
 	if len(old) == 0 || v.want.Update == v1alpha1.UpdateOnDelete {
-		if w, bad := v.worst(nil); bad {
-			r.say(w)
+		if w, bad := v.worstPodProblem(nil); bad {
+			r.addWaits(w)
 		}
 		if len(old) > 0 {
-			r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
+			r.addWaits(stalled(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		}
 		return r
 	}
 	if w, bad := v.failedUpdate(old, false); bad {
-		return waiting(w)
+		return blockedOn(w)
 	}
-	r.busy = true
-	dead := slices.DeleteFunc(slices.Clone(old), func(p *Pod) bool { return p.Ready || p.Stuck == "" && !v.late(p) })
+	r.exclusive = true
+	dead := slices.DeleteFunc(slices.Clone(old), func(p *Pod) bool { return p.Ready || p.Stuck == "" && !v.timedOut(p) })
 	for _, p := range dead {
-		r.do(DeletePod{Pod: p.Name, UID: p.UID, Why: "the pod is outdated and unhealthy"})
+		r.addActions(DeletePod{Pod: p.Name, UID: p.UID, Why: "the pod is outdated and unhealthy"})
 	}
 	if len(dead) == 0 {
-		if w, bad := v.worst(nil); bad {
-			return waiting(w)
+		if w, bad := v.worstPodProblem(nil); bad {
+			return blockedOn(w)
 		}
 		next := slices.MaxFunc(old, func(a, b *Pod) int { return cmp.Compare(a.Ordinal, b.Ordinal) })
-		r.do(DeletePod{Pod: next.Name, UID: next.UID, Why: "the pod is outdated"})
+		r.addActions(DeletePod{Pod: next.Name, UID: next.UID, Why: "the pod is outdated"})
 	}
-	r.say(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated", len(old)))
+	r.addWaits(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated", len(old)))
 	return r
 }

@@ -8,25 +8,25 @@ import (
 
 // roll replaces outdated pods one at a time. It stops the next pod only when all pods are in sync again, and halts if an
 // updated pod does not recover.
-func (v *view) roll() verdict {
+func (v *view) roll() decision {
 	if !v.StatefulSet.Synced {
-		return waiting(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
+		return blockedOn(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
 	old := v.outdated()
 	if len(old) == 0 {
-		return v.recovery()
+		return v.awaitHealthy()
 	}
 	if v.want.Update == v1alpha1.UpdateOnDelete {
 		if w, ok := v.checkVolumes(stopEvict, anyPod); !ok {
-			return waiting(w)
+			return blockedOn(w)
 		}
-		r := v.recovery()
-		r.say(stopped(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
+		r := v.awaitHealthy()
+		r.addWaits(stalled(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		return r
 	}
-	dead := v.dead(old)
+	dead := v.deadPods(old)
 	if w, bad := v.failedUpdate(old, len(dead) > 0); bad {
-		return waiting(w)
+		return blockedOn(w)
 	}
 	if len(dead) > 0 {
 		return v.replaceDead(dead, len(old))
@@ -35,24 +35,24 @@ func (v *view) roll() verdict {
 }
 
 // awaitHealthy returns a decision without actions that reports any unhealthy pod or unreadable shard.
-func (v *view) recovery() verdict {
-	if w, bad := v.unsettled(v.abandoned()...); bad {
-		return waiting(w)
+func (v *view) awaitHealthy() decision {
+	if w, bad := v.syncProblem(v.failedSurplus()...); bad {
+		return blockedOn(w)
 	}
 	if w, bad := v.anyUnreadable(); bad { // an update is not complete while a shard is unreadable
-		return verdict{waits: []Wait{w}}
+		return decision{waits: []Wait{w}}
 	}
-	return verdict{}
+	return decision{}
 }
 
 // failedSurplus returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for them.
-func (v *view) abandoned() []int32 {
+func (v *view) failedSurplus() []int32 {
 	var ordinals []int32
 	for _, ordinal := range v.ordinals() {
-		if ordinal < v.want.Replicas || v.tooFew() {
+		if ordinal < v.want.Replicas || v.belowMinReplicas() {
 			continue
 		}
-		if w, bad := v.trouble(ordinal); bad && w.Stopped {
+		if w, bad := v.podProblem(ordinal); bad && w.Stopped {
 			ordinals = append(ordinals, ordinal)
 		}
 	}
@@ -85,7 +85,7 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 		if p == nil || slices.Contains(old, p) || !p.Terminating.IsZero() {
 			continue
 		}
-		w, bad := v.trouble(ordinal)
+		w, bad := v.podProblem(ordinal)
 		if !w.Stopped {
 			w, bad = v.unreadable(ordinal)
 			bad = bad && !replacingDead
@@ -100,15 +100,15 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 
 // deadPods returns the pods in old that are stuck or have timed out, and whose brokers are down. Replacing them does not
 // reduce availability.
-func (v *view) dead(old []*Pod) []*Pod {
+func (v *view) deadPods(old []*Pod) []*Pod {
 	// A status from a minority is sufficient. A pod that is unready and unreachable serves nothing, and replacing it may
 	// restore quorum.
-	told := v.Cluster != nil || !v.anyReady()
+	statusKnown := v.Cluster != nil || !v.anyReady()
 	var dead []*Pod
 	for _, p := range old {
 		b := v.brokers[p.Ordinal]
-		silent := b == nil || !b.Up
-		if !p.Ready && silent && (p.Stuck != "" || told && v.late(p)) {
+		down := b == nil || !b.Up
+		if !p.Ready && down && (p.Stuck != "" || statusKnown && v.timedOut(p)) {
 			dead = append(dead, p)
 		}
 	}
@@ -116,18 +116,18 @@ func (v *view) dead(old []*Pod) []*Pod {
 }
 
 // replaceDead replaces all dead pods at once, because brokers that need each other to start would otherwise deadlock.
-func (v *view) replaceDead(dead []*Pod, old int) verdict {
-	r := verdict{busy: true}
+func (v *view) replaceDead(dead []*Pod, old int) decision {
+	r := decision{exclusive: true}
 	for _, p := range dead {
 		if w, ok := v.checkStop(stopReplace, p.Ordinal); !ok {
 			w.Message = "pod " + p.Name + " is not replaced because its data could be lost: " + w.Message
-			r.say(w)
+			r.addWaits(w)
 			continue
 		}
-		r.do(v.restart(p))
+		r.addActions(v.restartAction(p))
 	}
 	if len(r.actions) > 0 {
-		r.say(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated; replacing the failed pods first: %s", old, podNames(dead)))
+		r.addWaits(waitFor(v1alpha1.ReasonRolling, "%d pods are outdated; replacing the failed pods first: %s", old, podNames(dead)))
 	}
 	return r
 }
@@ -137,39 +137,39 @@ func (v *view) anyReady() bool {
 }
 
 // rollNext restarts the next outdated pod if that is safe.
-func (v *view) rollNext(old []*Pod) verdict {
-	next := v.order(old)[0]
+func (v *view) rollNext(old []*Pod) decision {
+	next := v.restartOrder(old)[0]
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
-	if w, bad := v.trouble(next.Ordinal); bad && !w.Stopped && !v.lone() && !v.superseded(next) { // it may still recover
-		return waiting(w, progress)
+	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.singleBroker() && !v.superseded(next) { // it may still recover
+		return blockedOn(w, progress)
 	}
 	if w, ok := v.checkStop(stopRestart, next.Ordinal); !ok {
-		return waiting(w, progress)
+		return blockedOn(w, progress)
 	}
-	if v.lone() {
-		return v.rollLone(next, progress)
+	if v.singleBroker() {
+		return v.rollSingle(next, progress)
 	}
 	if b := v.brokers[next.Ordinal]; b != nil && b.Up {
 		if v.want.Update == v1alpha1.UpdateSupervised && b.Node == v.Cluster.Leader {
-			return waiting(v.supervised(next), progress)
+			return blockedOn(v.supervisedWait(next), progress)
 		}
-		if a, ok := v.handOver(next, b); ok {
-			return verdict{actions: []Action{a}, waits: []Wait{progress}, busy: true}
+		if a, ok := v.transferLeaders(next, b); ok {
+			return decision{actions: []Action{a}, waits: []Wait{progress}, exclusive: true}
 		}
 	}
-	return verdict{actions: []Action{v.restart(next)}, waits: []Wait{progress}, busy: true}
+	return decision{actions: []Action{v.restartAction(next)}, waits: []Wait{progress}, exclusive: true}
 }
 
 // rollSingle restarts the only broker, without a sync check. The cluster is unavailable during the restart.
-func (v *view) rollLone(p *Pod, progress Wait) verdict {
+func (v *view) rollSingle(p *Pod, progress Wait) decision {
 	switch {
-	case !p.Ready && !v.late(p):
-		return waiting(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s: not ready yet", p.Name), progress)
+	case !p.Ready && !v.timedOut(p):
+		return blockedOn(waitFor(v1alpha1.ReasonWaitingForSync, "pod %s: not ready yet", p.Name), progress)
 	case p.Ready && v.want.Update == v1alpha1.UpdateSupervised:
-		return waiting(v.supervised(p), progress)
+		return blockedOn(v.supervisedWait(p), progress)
 	}
-	return verdict{actions: []Action{v.restart(p)}, waits: []Wait{progress}, busy: true}
+	return decision{actions: []Action{v.restartAction(p)}, waits: []Wait{progress}, exclusive: true}
 }
 
 // superseded reports whether the template of an unhealthy, outdated pod was probably replaced because of that pod, so
@@ -189,21 +189,21 @@ func (v *view) superseded(p *Pod) bool {
 	return untried
 }
 
-func (v *view) restart(p *Pod) Action {
-	why := "the pod is outdated"
-	if w, bad := v.trouble(p.Ordinal); bad {
-		why += "; " + w.Message
+func (v *view) restartAction(p *Pod) Action {
+	cause := "the pod is outdated"
+	if w, bad := v.podProblem(p.Ordinal); bad {
+		cause += "; " + w.Message
 	}
-	return DeletePod{Pod: p.Name, UID: p.UID, Why: why}
+	return DeletePod{Pod: p.Name, UID: p.UID, Why: cause}
 }
 
-func (v *view) supervised(p *Pod) Wait {
-	return stopped(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
+func (v *view) supervisedWait(p *Pod) Wait {
+	return stalled(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
 }
 
 // singleBroker reports whether the StatefulSet has one replica and the cluster has no other member.
-func (v *view) lone() bool {
-	if v.replicas() != 1 || len(v.strangers) > 0 {
+func (v *view) singleBroker() bool {
+	if v.replicas() != 1 || len(v.unmatched) > 0 {
 		return false
 	}
 	for ordinal := range v.brokers {

@@ -39,11 +39,11 @@ func (v *view) checkStop(kind stopKind, ordinal int32) (Wait, bool) {
 }
 
 // CheckDeletion reports whether a FelixBroker that retains its volumes can be deleted, which stops all its pods.
-func CheckDeletion(o Observed) (Wait, bool) { return look(o, Desired{}).checkStop(stopAll, anyPod) }
+func CheckDeletion(o Observed) (Wait, bool) { return newView(o, Desired{}).checkStop(stopAll, anyPod) }
 
 // isRepair reports whether a stop affects only a broker that has failed or stores nothing. Problems of other brokers do not
 // block it, because two failed brokers would block each other's rollback.
-func (v *view) repairs(kind stopKind, ordinal int32) bool {
+func (v *view) isRepair(kind stopKind, ordinal int32) bool {
 	switch kind {
 	case stopReplace, stopDiscard, stopEvictDrained:
 		return true
@@ -56,10 +56,10 @@ func (v *view) repairs(kind stopKind, ordinal int32) bool {
 
 // checkVolumes blocks stops while a PVC is terminating. Kubernetes removes such a PVC as soon as its pod has stopped.
 func (v *view) checkVolumes(kind stopKind, ordinal int32) (Wait, bool) {
-	own := v.repairs(kind, ordinal)
-	claims := slices.DeleteFunc(v.endangered(), func(c *Claim) bool {
+	repair := v.isRepair(kind, ordinal)
+	claims := slices.DeleteFunc(v.endangeredClaims(), func(c *Claim) bool {
 		// A retained volume survives, but only stopAll keeps the StatefulSet from creating an empty PVC in its place.
-		return own && c.Ordinal != ordinal || kind == stopAll && c.Retained
+		return repair && c.Ordinal != ordinal || kind == stopAll && c.Retained
 	})
 	if len(claims) > 0 {
 		return terminatingWait(claims), false
@@ -70,7 +70,7 @@ func (v *view) checkVolumes(kind stopKind, ordinal int32) (Wait, bool) {
 // checkShards keeps working brokers running while another broker cannot read a shard. The cause may be the new image, and
 // the working brokers may have the only readable copy.
 func (v *view) checkShards(kind stopKind, ordinal int32) (Wait, bool) {
-	if kind == stopAll || kind == stopEvictUnready || v.repairs(kind, ordinal) {
+	if kind == stopAll || kind == stopEvictUnready || v.isRepair(kind, ordinal) {
 		return Wait{}, true
 	}
 	w, bad := v.anyUnreadable()
@@ -82,29 +82,29 @@ func (v *view) checkShards(kind stopKind, ordinal int32) (Wait, bool) {
 func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 	switch kind {
 	case stopRestart:
-		return v.mayRestart(ordinal)
+		return v.checkRestart(ordinal)
 	case stopReplace:
 		if v.keepsOnlyInMemory(ordinal) {
-			return v.survives(ordinal)
+			return v.checkDataSurvives(ordinal)
 		}
 	case stopDiscard:
-		return v.survives(ordinal)
+		return v.checkDataSurvives(ordinal)
 	case stopDrain, stopRemove:
-		return v.mayLeave(kind, ordinal)
+		return v.checkRemoval(kind, ordinal)
 	case stopEvict:
-		return v.mayEvict()
+		return v.checkEviction()
 	case stopEvictUnready:
-		return v.dispensable(ordinal)
+		return v.checkDispensable(ordinal)
 	case stopEvictDrained, stopAll:
 	}
 	return Wait{}, true
 }
 
-func (v *view) mayRestart(ordinal int32) (Wait, bool) {
-	if v.lone() {
+func (v *view) checkRestart(ordinal int32) (Wait, bool) {
+	if v.singleBroker() {
 		return Wait{}, true
 	}
-	if w, bad := v.unsettled(ordinal); bad {
+	if w, bad := v.syncProblem(ordinal); bad {
 		return w, false
 	}
 	b := v.brokers[ordinal]
@@ -120,24 +120,24 @@ func (v *view) mayRestart(ordinal int32) (Wait, bool) {
 	return waitFor(v1alpha1.ReasonAtQuorumEdge, "broker %s cannot be stopped: %s", b.Node, strings.Join(b.Because, "; ")), false
 }
 
-func (v *view) mayLeave(kind stopKind, ordinal int32) (Wait, bool) {
+func (v *view) checkRemoval(kind stopKind, ordinal int32) (Wait, bool) {
 	if b := v.brokers[ordinal]; b != nil && kind == stopRemove {
-		if still := v.stillHolds(b); still != "" {
-			return waitFor(v1alpha1.ReasonDraining, "draining broker %s; remaining: %s", b.Node, still), false
+		if remaining := v.drainRemainder(b); remaining != "" {
+			return waitFor(v1alpha1.ReasonDraining, "draining broker %s; remaining: %s", b.Node, remaining), false
 		}
 	}
-	w, bad := v.unsettled(append(v.abandoned(), ordinal)...)
+	w, bad := v.syncProblem(append(v.failedSurplus(), ordinal)...)
 	return w, !bad
 }
 
-// mayEvict checks that every group keeps its quorum, whichever broker is evicted. Being in sync is not enough: draining
+// checkEviction checks that every group keeps its quorum, whichever broker is evicted. Being in sync is not enough: draining
 // one of three brokers leaves groups with two voters.
-func (v *view) mayEvict() (Wait, bool) {
-	if w, bad := v.unsettled(); bad {
+func (v *view) checkEviction() (Wait, bool) {
+	if w, bad := v.syncProblem(); bad {
 		return w, false
 	}
-	if beyond := v.beyond(v.replicas()); len(beyond) > 0 {
-		return v.leaving(beyond[0]), false
+	if surplus := v.podsFrom(v.replicas()); len(surplus) > 0 {
+		return v.surplusPodWait(surplus[0]), false
 	}
 	draining := slices.ContainsFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Draining })
 	for i := range v.Cluster.Brokers {
@@ -153,8 +153,8 @@ func (v *view) mayEvict() (Wait, bool) {
 }
 
 // keepsQuorum checks that all groups have a majority without b. See withoutMajority for exemptSingle.
-func (v *view) keepsQuorum(b *admin.ClusterBroker, excuse bool) (Wait, bool) {
-	if lost := withoutMajority(v.Cluster, b.Node, excuse); len(lost) > 0 {
+func (v *view) keepsQuorum(b *admin.ClusterBroker, exemptSingle bool) (Wait, bool) {
+	if lost := withoutMajority(v.Cluster, b.Node, exemptSingle); len(lost) > 0 {
 		return waitFor(v1alpha1.ReasonAtQuorumEdge, "stopping broker %s would leave groups %v without quorum", b.Node, lost), false
 	}
 	return Wait{}, true
@@ -166,35 +166,35 @@ func (v *view) keepsOnlyInMemory(ordinal int32) bool {
 	return v.want.StorageSize == nil && v.anyReady() && b != nil && !b.Joined.Before(v.pods[ordinal].Created)
 }
 
-// dispensable checks that the other brokers are in sync and that every group has a quorum among them.
-func (v *view) dispensable(ordinal int32) (Wait, bool) {
-	if w, ok := v.governed(); !ok {
+// checkDispensable checks that the other brokers are in sync and that every group has a quorum among them.
+func (v *view) checkDispensable(ordinal int32) (Wait, bool) {
+	if w, ok := v.checkMetadataGroup(); !ok {
 		return w, false
 	}
-	if w, bad := v.unsettled(ordinal); bad {
+	if w, bad := v.syncProblem(ordinal); bad {
 		return w, false
 	}
 	b := v.brokers[ordinal]
 	if b == nil {
-		if len(v.strangers) > 0 {
-			return stopped(v1alpha1.ReasonBrokerDown, "the pod may belong to one of these brokers, which could not be matched to a pod: %v", v.strangers), false
+		if len(v.unmatched) > 0 {
+			return stalled(v1alpha1.ReasonBrokerDown, "the pod may belong to one of these brokers, which could not be matched to a pod: %v", v.unmatched), false
 		}
 		return Wait{}, true
 	}
 	if lost := withoutMajority(v.Cluster, b.Node, false); len(lost) > 0 {
-		return stopped(v1alpha1.ReasonAtQuorumEdge, "without broker %s, groups %v have no quorum", b.Node, lost), false
+		return stalled(v1alpha1.ReasonAtQuorumEdge, "without broker %s, groups %v have no quorum", b.Node, lost), false
 	}
 	return Wait{}, true
 }
 
 // checkDataSurvives checks that the other brokers have a copy of all data of a broker that is down.
-func (v *view) survives(ordinal int32) (Wait, bool) {
+func (v *view) checkDataSurvives(ordinal int32) (Wait, bool) {
 	b := v.brokers[ordinal]
-	if w, ok := v.dispensable(ordinal); !ok || b == nil {
+	if w, ok := v.checkDispensable(ordinal); !ok || b == nil {
 		return w, ok
 	}
 	if b.Shards > 0 {
-		return stopped(v1alpha1.ReasonBrokerDown, "%d shards are stored only on broker %s", b.Shards, b.Node), false
+		return stalled(v1alpha1.ReasonBrokerDown, "%d shards are stored only on broker %s", b.Shards, b.Node), false
 	}
 	for i := range v.Cluster.Moves {
 		if m := &v.Cluster.Moves[i]; m.From == b.Node || m.To == b.Node {

@@ -10,79 +10,79 @@ import (
 // expandStorage expands PVCs to the desired size and never shrinks them. It runs during other operations too, because a
 // broker with a full disk cannot recover without it. Once all PVCs request the new size, it recreates the StatefulSet,
 // whose volume claim template is immutable, without restarting pods.
-func (v *view) storage() verdict {
+func (v *view) expandStorage() decision {
 	size := v.want.StorageSize
 	if size == nil {
-		return verdict{}
+		return decision{}
 	}
-	var r verdict
-	var rigid, growing []string
+	var r decision
+	var notExpandable, expanding []string
 	for _, ordinal := range v.ordinals() {
 		c := v.claim(ordinal)
 		switch {
 		case c == nil || c.Lost != "" || c.Terminating:
 		case c.Requested.Cmp(*size) < 0 && !c.Expandable:
-			rigid = append(rigid, c.Name)
+			notExpandable = append(notExpandable, c.Name)
 		case c.Capacity.IsZero():
 			if c.Requested.Cmp(*size) < 0 {
 				continue // an unbound PVC cannot be resized
 			}
-			r.say(storageWait(v1alpha1.ReasonClaimPending, "PVC %s is not bound yet: %s", c.Name, firstOf(c.Problem, "waiting for a volume to be provisioned")))
+			r.addWaits(storageWait(v1alpha1.ReasonClaimPending, "PVC %s is not bound yet: %s", c.Name, firstNonEmpty(c.Problem, "waiting for a volume to be provisioned")))
 		case c.Requested.Cmp(*size) < 0:
-			r.do(ResizeClaim{Claim: c.Name, UID: c.UID, To: *size})
-			growing = append(growing, c.Name)
+			r.addActions(ResizeClaim{Claim: c.Name, UID: c.UID, To: *size})
+			expanding = append(expanding, c.Name)
 		case c.Capacity.Cmp(c.Requested) < 0:
 			w := storageWait(v1alpha1.ReasonResizing, "PVC %s is expanding from %s to %s", c.Name, c.Capacity.String(), c.Requested.String())
 			if c.Problem != "" {
 				w.Message += ": " + c.Problem
 			}
-			r.say(w)
+			r.addWaits(w)
 		}
 	}
-	if len(rigid) > 0 {
+	if len(notExpandable) > 0 {
 		w := storageWait(v1alpha1.ReasonClassCannotExpand, "cannot resize PVCs to %s because their StorageClass does not allow volume expansion: %s",
-			size.String(), strings.Join(rigid, ", "))
+			size.String(), strings.Join(notExpandable, ", "))
 		w.Stopped = true
 		r.waits = append([]Wait{w}, r.waits...)
 		return r
 	}
-	if len(growing) > 0 {
-		w := storageWait(v1alpha1.ReasonResizing, "expanding PVCs to %s: %s", size.String(), strings.Join(growing, ", "))
-		r.say(w, w.about(v1alpha1.ConditionProgressing))
+	if len(expanding) > 0 {
+		w := storageWait(v1alpha1.ReasonResizing, "expanding PVCs to %s: %s", size.String(), strings.Join(expanding, ", "))
+		r.addWaits(w, w.forCondition(v1alpha1.ConditionProgressing))
 		return r
 	}
 	if len(v.terminatingClaims()) > 0 { // they cannot grow, so the template must wait
 		return r
 	}
-	return v.template(r)
+	return v.updateClaimTemplate(r)
 }
 
 // updateClaimTemplate recreates the StatefulSet if its volume claim template requests less than the desired size.
-func (v *view) template(r verdict) verdict {
-	has, size := v.StatefulSet.ClaimSize, v.want.StorageSize
-	if has == nil || has.Cmp(*size) == 0 {
+func (v *view) updateClaimTemplate(r decision) decision {
+	current, size := v.StatefulSet.ClaimSize, v.want.StorageSize
+	if current == nil || current.Cmp(*size) == 0 {
 		return r
 	}
-	if has.Cmp(*size) > 0 {
-		w := storageWait(v1alpha1.ReasonInvalid, "the StatefulSet's volume claim template requests %s, and volumes cannot shrink to %s", has.String(), size.String())
+	if current.Cmp(*size) > 0 {
+		w := storageWait(v1alpha1.ReasonInvalid, "the StatefulSet's volume claim template requests %s, and volumes cannot shrink to %s", current.String(), size.String())
 		w.Stopped = true
-		r.say(w)
+		r.addWaits(w)
 		return r
 	}
 	w := storageWait(v1alpha1.ReasonResizing, "the StatefulSet will be recreated with a volume claim template of %s", size.String())
-	r.say(w)
+	r.addWaits(w)
 	// Wait while a pod is missing or terminating, because pods are not recreated without a StatefulSet.
 	for _, ordinal := range v.ordinals() {
 		if p := v.pods[ordinal]; p == nil || !p.Terminating.IsZero() {
 			return r
 		}
 	}
-	if v.StatefulSet.Synced && len(v.beyond(v.replicas())) == 0 {
-		r.do(RecreateStatefulSet{Why: fmt.Sprintf("its immutable volume claim template requests %s instead of %s", has.String(), size.String())})
+	if v.StatefulSet.Synced && len(v.podsFrom(v.replicas())) == 0 {
+		r.addActions(RecreateStatefulSet{Why: fmt.Sprintf("its immutable volume claim template requests %s instead of %s", current.String(), size.String())})
 	}
 	return r
 }
 
 func storageWait(reason, format string, args ...any) Wait {
-	return waitFor(reason, format, args...).about(v1alpha1.ConditionStorageReady)
+	return waitFor(reason, format, args...).forCondition(v1alpha1.ConditionStorageReady)
 }

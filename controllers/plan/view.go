@@ -17,10 +17,10 @@ type view struct {
 	// brokers maps pod ordinals to cluster members, whether or not the pod exists. unmatched lists the node IDs of members
 	// that belong to no pod of the StatefulSet.
 	brokers   map[int32]*admin.ClusterBroker
-	strangers []string
+	unmatched []string
 }
 
-func look(o Observed, d Desired) *view {
+func newView(o Observed, d Desired) *view {
 	v := &view{Observed: o, want: d, pods: make(map[int32]*Pod), brokers: make(map[int32]*admin.ClusterBroker)}
 	for i := range o.Pods {
 		v.pods[o.Pods[i].Ordinal] = &o.Pods[i]
@@ -31,9 +31,9 @@ func look(o Observed, d Desired) *view {
 	for i := range o.Cluster.Brokers {
 		b := &o.Cluster.Brokers[i]
 		pod := podOf(b, o.Name)
-		_, ordinal, ok := splitPod(pod)
+		_, ordinal, ok := splitPodName(pod)
 		if !ok || BrokerOf(o.Cluster, pod) != b {
-			v.strangers = append(v.strangers, b.Node)
+			v.unmatched = append(v.unmatched, b.Node)
 			continue
 		}
 		v.brokers[ordinal] = b
@@ -76,14 +76,14 @@ func (v *view) podOfNode(node string) *Pod {
 
 // checkMetadataGroup reports whether the expected cluster is reachable and can commit metadata changes, and the obstacle if
 // it cannot.
-func (v *view) governed() (Wait, bool) {
+func (v *view) checkMetadataGroup() (Wait, bool) {
 	switch {
 	case v.Cluster == nil && v.ClusterID == "":
 		return waitFor(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping and no broker is reachable yet"), false
 	case v.Cluster == nil:
 		return waitFor(v1alpha1.ReasonNoBroker, "no broker is reachable"), false
 	case v.ClusterID != "" && v.Cluster.Cluster != "" && v.Cluster.Cluster != v.ClusterID && v.want.StorageSize != nil:
-		return stopped(v1alpha1.ReasonForeignCluster, "brokers report cluster ID %s, expected %s; cluster operations are suspended",
+		return stalled(v1alpha1.ReasonForeignCluster, "brokers report cluster ID %s, expected %s; cluster operations are suspended",
 			v.Cluster.Cluster, v.ClusterID), false
 	case v.Cluster.Problem == "":
 		return Wait{}, true
@@ -91,7 +91,7 @@ func (v *view) governed() (Wait, bool) {
 	for i := range v.Cluster.Groups {
 		if g := &v.Cluster.Groups[i]; g.Group == 0 {
 			if up, voters := votersUp(g); voters > 0 && up < voters/2+1 {
-				return stopped(v1alpha1.ReasonQuorumLost,
+				return stalled(v1alpha1.ReasonQuorumLost,
 					"the metadata group has lost quorum: %d of %d voters are reachable (%s); bring the unavailable brokers back, because the operator does not force a new quorum",
 					up, voters, v.Cluster.Problem), false
 			}
@@ -118,14 +118,14 @@ func waitFor(reason, format string, args ...any) Wait {
 }
 
 // stalled returns a Progressing Wait that requires intervention.
-func stopped(reason, format string, args ...any) Wait {
+func stalled(reason, format string, args ...any) Wait {
 	w := waitFor(reason, format, args...)
 	w.Stopped = true
 	return w
 }
 
 // forCondition returns a copy of w for another condition type.
-func (w Wait) about(condition string) Wait {
+func (w Wait) forCondition(condition string) Wait {
 	w.Condition = condition
 	return w
 }

@@ -21,7 +21,7 @@ func (v *view) terminatingClaims() (claims []*Claim) {
 }
 
 // endangeredClaims returns the terminating PVCs that exist only because their pods have not been deleted.
-func (v *view) endangered() []*Claim {
+func (v *view) endangeredClaims() []*Claim {
 	return slices.DeleteFunc(v.terminatingClaims(), func(c *Claim) bool {
 		p := v.pods[c.Ordinal]
 		return p == nil || !p.Terminating.IsZero()
@@ -33,7 +33,7 @@ func terminatingWait(claims []*Claim) Wait {
 	for i, c := range claims {
 		names[i] = c.Name
 	}
-	return stopped(v1alpha1.ReasonClaimTerminating,
+	return stalled(v1alpha1.ReasonClaimTerminating,
 		"terminating PVCs: %s; stopping a pod destroys its volume, so do not delete these pods; run 'kubectl felix recover' to see how to save the volumes", abridge(names))
 }
 
@@ -54,16 +54,16 @@ func (v *view) checkStart(n int32) (Wait, bool) {
 }
 
 func (v *view) checkMissing(n int32) (Wait, bool) {
-	names := v.missing(func(c MissingClaim) bool { return c.Retained && c.Ordinal < n })
+	names := v.missingClaimNames(func(c MissingClaim) bool { return c.Retained && c.Ordinal < n })
 	if names == "" {
 		return Wait{}, true
 	}
-	return stopped(v1alpha1.ReasonClaimMissing,
+	return stalled(v1alpha1.ReasonClaimMissing,
 		"missing PVCs with retained volumes: %s; the brokers do not start until you recreate the PVCs or delete the volumes; run 'kubectl felix recover' for the steps", names), false
 }
 
 // missingClaimNames lists the missing PVCs that match, with their volumes.
-func (v *view) missing(match func(MissingClaim) bool) string {
+func (v *view) missingClaimNames(match func(MissingClaim) bool) string {
 	var names []string
 	for _, c := range v.Missing {
 		if match(c) {
@@ -78,14 +78,14 @@ func (v *view) reportVolumes(p *Plan) {
 	var waits []Wait
 	if claims := v.terminatingClaims(); len(claims) > 0 {
 		w := terminatingWait(claims)
-		waits = append(waits, w.about(v1alpha1.ConditionStorageReady), w.about(v1alpha1.ConditionHealthy))
+		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady), w.forCondition(v1alpha1.ConditionHealthy))
 	}
 	if w, ok := v.checkMissing(maxReplicas); !ok {
-		waits = append(waits, w.about(v1alpha1.ConditionStorageReady))
+		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady))
 	}
-	if names := v.missing(func(c MissingClaim) bool { return !c.Retained }); names != "" {
-		w := stopped(v1alpha1.ReasonClaimLost, "deleted PVCs: %s; their brokers will start with empty volumes unless you restore the PVCs", names)
-		waits = append(waits, w.about(v1alpha1.ConditionStorageReady))
+	if names := v.missingClaimNames(func(c MissingClaim) bool { return !c.Retained }); names != "" {
+		w := stalled(v1alpha1.ReasonClaimLost, "deleted PVCs: %s; their brokers will start with empty volumes unless you restore the PVCs", names)
+		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady))
 	}
 	i := slices.IndexFunc(p.Waits, func(w Wait) bool { return w.Condition == v1alpha1.ConditionStorageReady })
 	if i < 0 {

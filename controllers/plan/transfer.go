@@ -14,17 +14,17 @@ const transferTimeout = 20 * time.Second
 
 // transferExpiry is how long the transfer timer of a pod that was not stopped is kept. A later restart of the pod then
 // starts with a new transferTimeout.
-const transferForgotten = 5 * time.Minute
+const transferExpiry = 5 * time.Minute
 
 // transferLeaders returns the action that moves b's leaderships to other brokers. It returns false if b leads no group, no
 // successor is eligible or transferTimeout has expired.
-func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
+func (v *view) transferLeaders(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 	if since, ok := v.Memory.Transferred[p.UID]; ok && v.Now.Sub(since) > transferTimeout {
 		return nil, false
 	}
-	led := make(map[string]int)
+	leaderCounts := make(map[string]int)
 	for i := range v.Cluster.Brokers {
-		led[v.Cluster.Brokers[i].Node] = v.Cluster.Brokers[i].Leads
+		leaderCounts[v.Cluster.Brokers[i].Node] = v.Cluster.Brokers[i].Leads
 	}
 	a := TransferLeaders{Node: b.Node, Pod: p.Name, UID: p.UID}
 	for i := range v.Cluster.Groups {
@@ -32,8 +32,8 @@ func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 		if g.Leader != b.Node {
 			continue
 		}
-		if to, ok := v.heir(g, b.Node, led); ok {
-			led[to]++
+		if to, ok := v.successor(g, b.Node, leaderCounts); ok {
+			leaderCounts[to]++
 			a.Transfers = append(a.Transfers, Transfer{Group: g.Group, To: to})
 		}
 	}
@@ -44,33 +44,33 @@ func (v *view) handOver(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 
 // successor returns the caught-up voter that should lead g instead of from. It prefers a broker without a clock problem,
 // then one that will not be restarted, then the one that leads the fewest groups.
-func (v *view) heir(g *admin.ClusterGroup, from string, led map[string]int) (string, bool) {
-	var fit []string
+func (v *view) successor(g *admin.ClusterGroup, from string, leaderCounts map[string]int) (string, bool) {
+	var candidates []string
 	for i := range g.Members {
-		if m := &g.Members[i]; m.Node != from && m.Voter && m.Up && m.CaughtUp && m.State == "" && v.stays(m.Node) {
-			fit = append(fit, m.Node)
+		if m := &g.Members[i]; m.Node != from && m.Voter && m.Up && m.CaughtUp && m.State == "" && v.inService(m.Node) {
+			candidates = append(candidates, m.Node)
 		}
 	}
-	if len(fit) == 0 {
+	if len(candidates) == 0 {
 		return "", false
 	}
-	return slices.MinFunc(fit, func(x, y string) int {
+	return slices.MinFunc(candidates, func(x, y string) int {
 		return cmp.Or(
-			cmp.Compare(v.clockRank(x), v.clockRank(y)), cmp.Compare(v.restarts(x), v.restarts(y)),
-			cmp.Compare(led[x], led[y]), cmp.Compare(x, y),
+			cmp.Compare(v.clockRank(x), v.clockRank(y)), cmp.Compare(v.restartRank(x), v.restartRank(y)),
+			cmp.Compare(leaderCounts[x], leaderCounts[y]), cmp.Compare(x, y),
 		)
 	}), true
 }
 
 // inService reports whether a broker is up, is not draining, and runs in a ready pod that is not terminating.
-func (v *view) stays(node string) bool {
+func (v *view) inService(node string) bool {
 	i := slices.IndexFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node })
 	p := v.podOfNode(node)
 	return i >= 0 && v.Cluster.Brokers[i].Up && !v.Cluster.Brokers[i].Draining && p != nil && p.Ready && p.Terminating.IsZero()
 }
 
 // restartRank returns 1 for a broker that still has to be restarted, and otherwise 0.
-func (v *view) restarts(node string) int {
+func (v *view) restartRank(node string) int {
 	if p := v.podOfNode(node); p != nil && p.Revision == v.StatefulSet.UpdateRevision {
 		return 0
 	}

@@ -14,15 +14,15 @@ func (v *view) create() Plan {
 	if start = start && v.want.State != v1alpha1.StateHibernated; !start {
 		n = 0
 	}
-	why := ""
+	cause := ""
 	for ordinal, p := range v.pods {
 		if p.Terminating.IsZero() && ordinal >= n {
-			n, why = ordinal+1, "pod "+p.Name+" still exists"
+			n, cause = ordinal+1, "pod "+p.Name+" still exists"
 		}
 	}
 	if start {
-		if need, who := v.needed(0); need > n {
-			n, why = need, who
+		if need, needCause := v.requiredReplicas(0); need > n {
+			n, cause = need, needCause
 		}
 	}
 	reason := v1alpha1.ReasonCreating
@@ -30,33 +30,33 @@ func (v *view) create() Plan {
 		reason = v1alpha1.ReasonRestoring
 	}
 	return Plan{
-		Replicas: n, Actions: []Action{SetReplicas{To: n, Why: why}},
+		Replicas: n, Actions: []Action{SetReplicas{To: n, Why: cause}},
 		Waits: []Wait{waitFor(reason, "creating the StatefulSet with %d pods", n)},
 	}
 }
 
 // scaleUp raises the replica count to the desired value in one step, regardless of other operations, because new pods
 // disrupt no broker. It also reverts an external scale-down of the StatefulSet.
-func (v *view) grow() verdict {
-	n, have := v.want.Replicas, v.replicas()
-	why := ""
-	if need, who := v.needed(have); need > n {
-		n, why = need, who
+func (v *view) scaleUp() decision {
+	n, current := v.want.Replicas, v.replicas()
+	cause := ""
+	if need, needCause := v.requiredReplicas(current); need > n {
+		n, cause = need, needCause
 	}
-	if n <= have {
-		return verdict{}
+	if n <= current {
+		return decision{}
 	}
 	if w, ok := v.checkStart(n); !ok {
-		return waiting(w)
+		return blockedOn(w)
 	}
-	r := verdict{busy: true}
-	r.do(v.unmark(n)...)
-	r.do(SetReplicas{From: have, To: n, Why: why})
+	r := decision{exclusive: true}
+	r.addActions(v.unmarkClaims(n)...)
+	r.addActions(SetReplicas{From: current, To: n, Why: cause})
 	reason := v1alpha1.ReasonScalingUp
-	if have == 0 {
+	if current == 0 {
 		reason = v1alpha1.ReasonWaking
 	}
-	r.say(waitFor(reason, "scaling from %d to %d pods", have, n))
+	r.addWaits(waitFor(reason, "scaling from %d to %d pods", current, n))
 	return r
 }
 
@@ -65,45 +65,45 @@ const maxReplicas = 99
 
 // requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if from is sufficient. A
 // broker whose pod was removed by an external scale-down is thereby restarted and then drained normally.
-func (v *view) needed(from int32) (n int32, who string) {
-	if _, ok := v.governed(); !ok {
+func (v *view) requiredReplicas(from int32) (n int32, needCause string) {
+	if _, ok := v.checkMetadataGroup(); !ok {
 		return 0, ""
 	}
 	for ordinal, b := range v.brokers {
 		if ordinal >= max(from, n) && ordinal < maxReplicas && b.Holds() {
-			n, who = ordinal+1, fmt.Sprintf("broker %s has no pod but still has replicas, leader or voter roles, or shards", b.Node)
+			n, needCause = ordinal+1, fmt.Sprintf("broker %s has no pod but still has replicas, leader or voter roles, or shards", b.Node)
 		}
 	}
-	return n, who
+	return n, needCause
 }
 
 // undrain returns draining brokers within the desired replica count to service, which cancels a scale-down.
-func (v *view) undrain() verdict {
-	if _, ok := v.governed(); !ok {
-		return verdict{}
+func (v *view) undrain() decision {
+	if _, ok := v.checkMetadataGroup(); !ok {
+		return decision{}
 	}
-	stay := v.want.Replicas
-	if v.tooFew() {
-		stay = v.replicas() // the scale-down is rejected
+	retained := v.want.Replicas
+	if v.belowMinReplicas() {
+		retained = v.replicas() // the scale-down is rejected
 	}
-	var r verdict
-	r.do(v.unmark(stay)...)
+	var r decision
+	r.addActions(v.unmarkClaims(retained)...)
 	for _, ordinal := range v.ordinals() {
 		b := v.brokers[ordinal]
-		if b == nil || !b.Draining || ordinal >= stay {
+		if b == nil || !b.Draining || ordinal >= retained {
 			continue
 		}
-		r.do(Undrain{Node: b.Node, Pod: v.podName(ordinal)})
-		r.say(waitFor(v1alpha1.ReasonScalingUp, "returning broker %s to service because no scale-down is removing it", b.Node))
+		r.addActions(Undrain{Node: b.Node, Pod: v.podName(ordinal)})
+		r.addWaits(waitFor(v1alpha1.ReasonScalingUp, "returning broker %s to service because no scale-down is removing it", b.Node))
 	}
 	return r
 }
 
 // unmarkClaims returns the actions that clear AnnotationDrained from PVCs with ordinals below retained.
-func (v *view) unmark(stay int32) []Action {
+func (v *view) unmarkClaims(retained int32) []Action {
 	var actions []Action
 	for i := range v.Claims {
-		if c := &v.Claims[i]; c.Drained && c.Ordinal < stay && !c.Terminating {
+		if c := &v.Claims[i]; c.Drained && c.Ordinal < retained && !c.Terminating {
 			actions = append(actions, MarkClaim{Claim: c.Name, UID: c.UID, Drained: false})
 		}
 	}
@@ -111,4 +111,4 @@ func (v *view) unmark(stay int32) []Action {
 }
 
 // belowMinReplicas reports whether the desired replica count is too low for the replication factor or the voter count.
-func (v *view) tooFew() bool { return v.want.Replicas < v.want.floor() }
+func (v *view) belowMinReplicas() bool { return v.want.Replicas < v.want.minReplicas() }

@@ -17,7 +17,7 @@ import (
 )
 
 // observeEndpoints collects the Services and, for NodePort listeners, the node addresses that the status reports.
-func (r *Reconciler) reach(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
+func (r *Reconciler) observeEndpoints(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
 	var services corev1.ServiceList
 	if err := r.cfg.Client.List(ctx, &services, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
 		return fmt.Errorf("list Services: %w", err)
@@ -33,9 +33,9 @@ func (r *Reconciler) reach(ctx context.Context, b *v1alpha1.FelixBroker, o *outc
 		return nil
 	}
 	const key = "Nodes"
-	p := r.polledOf(b)
+	p := r.pollStateOf(b)
 	if !r.readRecently(b, key, idlePolls) {
-		nodes, err := r.nodes(ctx)
+		nodes, err := r.listNodes(ctx)
 		if err != nil && !errors.Is(err, errNodesForbidden) {
 			return err
 		}
@@ -65,7 +65,7 @@ func addressOf(node *corev1.Node) string {
 }
 
 // parseCertificate returns the serial number and validity of the first certificate in a PEM file.
-func certificateIn(name string, text []byte) (pki.Certificate, bool) {
+func parseCertificate(name string, text []byte) (pki.Certificate, bool) {
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return pki.Certificate{}, false

@@ -10,66 +10,66 @@ import (
 )
 
 // appliedState records a digest of each object that this process last applied for each FelixBroker.
-type sent struct {
+type appliedState struct {
 	mu          sync.Mutex // guards the fields below; not held during I/O
-	all         map[types.UID]map[string][sha256.Size]byte
+	digests     map[types.UID]map[string][sha256.Size]byte
 	generations map[types.UID]int64
 }
 
-func newSent() *sent {
-	return &sent{all: map[types.UID]map[string][sha256.Size]byte{}, generations: map[types.UID]int64{}}
+func newAppliedState() *appliedState {
+	return &appliedState{digests: map[types.UID]map[string][sha256.Size]byte{}, generations: map[types.UID]int64{}}
 }
 
 // recordGeneration records the StatefulSet's generation after an apply.
-func (s *sent) generationIs(broker types.UID, generation int64) {
+func (s *appliedState) recordGeneration(broker types.UID, generation int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.generations[broker] = generation
 }
 
 // hasNewer reports whether this process has applied a later StatefulSet generation, which means that the cache is stale.
-func (s *sent) newer(broker types.UID, generation int64) bool {
+func (s *appliedState) hasNewer(broker types.UID, generation int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.generations[broker] > generation
 }
 
 // matches reports whether object equals the last applied version.
-func (s *sent) is(broker types.UID, object client.Object) bool {
-	sum, ok := sumOf(object)
+func (s *appliedState) matches(broker types.UID, object client.Object) bool {
+	sum, ok := digestOf(object)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last, known := s.all[broker][nameOf(object)]
+	last, known := s.digests[broker][kindAndName(object)]
 	return ok && known && last == sum
 }
 
 // record saves object as the last applied version.
-func (s *sent) keep(broker types.UID, object client.Object) {
-	sum, ok := sumOf(object)
+func (s *appliedState) record(broker types.UID, object client.Object) {
+	sum, ok := digestOf(object)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.all[broker] == nil {
-		s.all[broker] = map[string][sha256.Size]byte{}
+	if s.digests[broker] == nil {
+		s.digests[broker] = map[string][sha256.Size]byte{}
 	}
 	if ok {
-		s.all[broker][nameOf(object)] = sum
+		s.digests[broker][kindAndName(object)] = sum
 	}
 }
 
 // forget discards the records of a deleted FelixBroker.
-func (s *sent) forget(broker types.UID) {
+func (s *appliedState) forget(broker types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.all, broker)
+	delete(s.digests, broker)
 	delete(s.generations, broker)
 }
 
-func nameOf(object client.Object) string {
+func kindAndName(object client.Object) string {
 	return object.GetObjectKind().GroupVersionKind().Kind + "/" + object.GetName()
 }
 
 // digestOf hashes an object, so that the private keys in Secrets need not be retained for comparison.
-func sumOf(object client.Object) ([sha256.Size]byte, bool) {
+func digestOf(object client.Object) ([sha256.Size]byte, bool) {
 	text, err := json.Marshal(object)
 	return sha256.Sum256(text), err == nil
 }

@@ -15,7 +15,7 @@ import (
 
 // createFailure returns why Kubernetes could not create a pod or Job for owner since the given time, or "". StatefulSets,
 // Jobs and CronJobs report admission errors only in events.
-func (r *Reconciler) refusal(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
+func (r *Reconciler) createFailure(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
 	var events corev1.EventList
 	err := r.cfg.Live.List(ctx, &events, client.InNamespace(owner.GetNamespace()), client.MatchingFields{"reason": "FailedCreate"})
 	if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
@@ -25,20 +25,20 @@ func (r *Reconciler) refusal(ctx context.Context, kind string, owner client.Obje
 }
 
 // podCreateFailure returns why the StatefulSet lacks pods, or "".
-func (r *Reconciler) refusedPods(ctx context.Context, b *v1alpha1.FelixBroker, s *seen) (string, error) {
-	p := r.polledOf(b)
+func (r *Reconciler) podCreateFailure(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (string, error) {
+	p := r.pollStateOf(b)
 	if s.set == nil {
 		return "", nil
 	}
-	var have int32
+	var existing int32
 	for i := range s.pods {
 		if ordinalOf(b.Name, s.pods[i].Name) < s.replicas() {
-			have++
+			existing++
 		}
 	}
-	if have == s.replicas() {
+	if existing == s.replicas() {
 		p.podsExistedAt = r.cfg.Clock.Now()
 		return "", nil
 	}
-	return r.refusal(ctx, "StatefulSet", s.set, p.podsExistedAt)
+	return r.createFailure(ctx, "StatefulSet", s.set, p.podsExistedAt)
 }

@@ -9,28 +9,28 @@ import (
 // stateCache stores per-FelixBroker state between reconciles. The state is lost when the operator restarts:
 // callers then restart their timers or recover the value from the status.
 type stateCache[T any] struct {
-	mu  sync.Mutex // guards entries; not held during I/O
-	all map[types.UID]T
+	mu      sync.Mutex // guards entries; not held during I/O
+	entries map[types.UID]T
 }
 
-func newStateCache[T any]() *stateCache[T] { return &stateCache[T]{all: map[types.UID]T{}} }
+func newStateCache[T any]() *stateCache[T] { return &stateCache[T]{entries: map[types.UID]T{}} }
 
 // get returns the state of a FelixBroker, or the zero value. Shared maps and slices in the state must not be modified.
-func (m *stateCache[T]) of(broker types.UID) T {
+func (m *stateCache[T]) get(broker types.UID) T {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.all[broker]
+	return m.entries[broker]
 }
 
-func (m *stateCache[T]) keep(broker types.UID, memory T) {
+func (m *stateCache[T]) set(broker types.UID, state T) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.all[broker] = memory
+	m.entries[broker] = state
 }
 
 // forget discards the state of a deleted FelixBroker.
 func (m *stateCache[T]) forget(broker types.UID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.all, broker)
+	delete(m.entries, broker)
 }
