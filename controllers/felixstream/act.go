@@ -14,8 +14,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// act makes the call that was decided on. What the cluster answers becomes part of the situation, and what it means part
-// of the decision.
+// act makes the admin API call of a decision. It updates the snapshot from the response and returns the updated decision.
 func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster fleet.Cluster) decision {
 	var err error
 	switch d.call {
@@ -51,17 +50,17 @@ func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster 
 	return d
 }
 
-// failed is a decision whose call has failed.
+// handleCallError returns the decision that replaces d after its call has failed.
 func failed(s *situation, d decision, v verdict) decision {
 	d.event = nil
 	switch {
 	case d.call == callDelete && v.gone:
-		return decision{} // there is nothing of this FelixStream to delete
+		return decision{} // this FelixStream has no stream left to delete
 	case d.call == callDelete:
 		s.silent = v.problem
 		return end(s)
 	case d.call == callUpdate && d.change.Owner == nil && !v.gone:
-		// The stream is there and works with the settings that it had.
+		// The stream still works with its previous settings.
 		d.settings, d.waits = v.problem, !v.final
 		return d
 	default:
@@ -71,10 +70,10 @@ func failed(s *situation, d decision, v verdict) decision {
 	}
 }
 
-// requestID names the making of a FelixStream's stream in the brokers' logs, and makes a second attempt the same one.
+// requestID identifies the creation of a FelixStream's stream in the brokers' logs, and makes retries idempotent.
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
 
-// warn adds the brokers' warnings to n, which may be nil.
+// addWarnings adds the brokers' warnings to n, which may be nil.
 func (n *pendingEvent) warn(warnings []string) {
 	if n != nil && len(warnings) > 0 {
 		n.warning = true
@@ -94,13 +93,13 @@ func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	r.cfg.Recorder.Eventf(r.kind.object(s), nil, kind, r.kind.reword(n.reason), n.action, "%s", r.kind.reword(n.text))
 }
 
-// finalize has the finalizer be on the object, or not.
+// setFinalizer adds or removes Finalizer.
 func (r *Reconciler) finalize(ctx context.Context, s *v1alpha1.FelixStream, wanted bool) error {
 	if controllerutil.ContainsFinalizer(s, Finalizer) == wanted {
 		return nil
 	}
 	if wanted && s.DeletionTimestamp != nil {
-		return nil // the API server takes none any more
+		return nil // the API server rejects new finalizers during deletion
 	}
 	before, after := r.kind.object(s), r.kind.object(s)
 	if wanted {
@@ -108,7 +107,7 @@ func (r *Reconciler) finalize(ctx context.Context, s *v1alpha1.FelixStream, want
 	} else {
 		controllerutil.RemoveFinalizer(after, Finalizer)
 	}
-	// Finalizers are one list for all who have some: it is only replaced if it is the one that was seen.
+	// The patch replaces the whole list, so use optimistic locking to preserve other controllers' finalizers.
 	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
 	if err := r.cfg.Client.Patch(ctx, after, patch, client.FieldOwner(fieldManager)); err != nil {
 		return fmt.Errorf("felixstream: update finalizers of %s: %w", s.Name, err)

@@ -12,33 +12,33 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// Finalizer is on a FelixStream while its deletion deletes a stream.
+// Finalizer is set on a FelixStream whose deletion also deletes its stream.
 const Finalizer = "felix.dev/stream"
 
-// Config is what the controller needs. Client and Dialer are required.
+// Config configures the controller. Client and Dialer are required.
 type Config struct {
 	// Client reads from the manager's cache and writes to the API server.
 	Client client.Client
-	// Secrets reads those that people let FelixStreams use: desired.DSN checks that again. Nil: Client.
+	// Secrets reads the Secrets labelled for use by FelixStreams. desired.DSN checks the label again. Defaults to Client.
 	Secrets client.Reader
-	// Dialer finds brokers.
+	// Dialer connects to brokers.
 	Dialer fleet.Dialer
-	// Recorder is told what a person wants to know. Nil: nobody is.
+	// Recorder, if set, records Kubernetes events.
 	Recorder events.EventRecorder
-	// Clock is what the time is read from. Nil: the machine's.
+	// Clock provides the current time. Defaults to the system clock.
 	Clock clock.PassiveClock
-	// PollInterval is how often a FelixStream is compared with what its cluster has, when nothing else happens:
-	// hand-made changes are seen and corrected within it. 0: 30 s.
+	// PollInterval is the interval at which an idle FelixStream is compared with its stream, and so limits how long drift
+	// goes undetected. Defaults to 30s.
 	PollInterval time.Duration
-	// RetryInterval is how long a FelixStream waits that waits for its cluster, or whose stream is not yet as it is to be. 0: 5 s.
+	// RetryInterval is the requeue delay while the brokers are unavailable or the stream has not converged. Defaults to 5s.
 	RetryInterval time.Duration
-	// NumbersInterval is how often bytes and sequences in a status are brought up to date. 0: 5 min.
+	// NumbersInterval is the interval at which byte counts and offsets in the status are refreshed. Defaults to 5m.
 	NumbersInterval time.Duration
-	// Workers is how many FelixStreams are looked at at a time. 0: 4.
+	// Workers is the number of concurrent reconciles. Defaults to 4.
 	Workers int
 }
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var problems []error
 	if c.Client == nil {
@@ -90,7 +90,7 @@ type Reconciler struct {
 	numbers *numbers
 }
 
-// New makes a Reconciler. SetupWithManager has it work.
+// New returns a Reconciler for FelixStreams. Call SetupWithManager to register it.
 func New(cfg Config) (*Reconciler, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("felixstream: %w", err)

@@ -16,18 +16,18 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// database is what is known of the connection string of a stream that is in a database. The brokers' copy is made by the
-// controller of FelixBrokers; what is in it is compared here, and nothing more.
+// dsnState is the observed state of a PostgreSQL stream's connection string. The FelixBroker controller writes the brokers'
+// copy, and this controller only compares it with the source.
 type database struct {
-	// invalid is why there can be no copy, whatever the Secret holds.
+	// invalid explains why no copy can exist, regardless of the Secret's contents.
 	invalid *status.StreamProblem
-	// absent is why the Secret has no connection string.
+	// absent explains why the source Secret provides no connection string.
 	absent *status.StreamProblem
-	// copied says that the brokers have one, and current that it is what the Secret says.
+	// copied reports that the brokers have a copy, and current that the copy equals the source.
 	copied, current bool
 }
 
-// readDatabase reads the Secret that a FelixStream names and the brokers' copy of it. Nil: it is in no database.
+// readDSNState reads a FelixStream's source Secret and the brokers' copy. It returns nil for a stream without PostgreSQL.
 func (r *Reconciler) readDatabase(ctx context.Context, s *v1alpha1.FelixStream, b *v1alpha1.FelixBroker) (*database, error) {
 	if s.Spec.Postgres == nil {
 		return nil, nil
@@ -60,7 +60,7 @@ func (r *Reconciler) readDatabase(ctx context.Context, s *v1alpha1.FelixStream, 
 	return out, nil
 }
 
-// readSecret reads one; nil: there is none.
+// readSecret returns a Secret, or nil if it does not exist.
 func readSecret(ctx context.Context, from client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	err := from.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret)
@@ -73,7 +73,7 @@ func readSecret(ctx context.Context, from client.Reader, namespace, name string)
 	return secret, nil
 }
 
-// missing is why a stream cannot be made: brokers would not find its database; nil: they would.
+// missingProblem returns why the stream cannot be created for lack of a connection string, or nil.
 func (d *database) missing() *status.StreamProblem {
 	switch {
 	case d == nil:
@@ -87,7 +87,7 @@ func (d *database) missing() *status.StreamProblem {
 	}
 }
 
-// behind is why brokers may go on with another connection string than the Secret has; nil: they do not.
+// staleProblem returns why the brokers' connection string may differ from the source Secret's, or nil.
 func (d *database) behind() *status.StreamProblem {
 	switch {
 	case d == nil:
@@ -103,7 +103,7 @@ func (d *database) behind() *status.StreamProblem {
 	}
 }
 
-// handed says what is to be said of a stream that is there beside its settings.
+// withDSNProblem reports a stale connection string in d, unless d already reports a problem with the settings.
 func handed(s *situation, d decision) decision {
 	if d.settings == nil {
 		d.settings = s.database.behind()
@@ -112,7 +112,7 @@ func handed(s *situation, d decision) decision {
 	return d
 }
 
-// namedBy are the FelixStreams that name a Secret.
+// streamsUsingSecret maps a Secret to the FelixStreams that reference it.
 func (r *Reconciler) namedBy(ctx context.Context, o client.Object) []reconcile.Request {
 	return requests(r.list(ctx, o.GetNamespace(), indexSecret, o.GetName()), "")
 }

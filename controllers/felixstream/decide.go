@@ -10,22 +10,22 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// situation is all that a decision depends on.
+// snapshot is the observed state on which one decision is based.
 type situation struct {
 	now    time.Time
 	stream *v1alpha1.FelixStream
-	broker *v1alpha1.FelixBroker // nil: there is none of that name
-	// database is nil of a stream that is in none.
+	broker *v1alpha1.FelixBroker // nil if the FelixBroker does not exist
+	// database is nil unless the stream is stored in PostgreSQL.
 	database *database
-	// rivals are all living FelixStreams that want the name, this one among them.
+	// contenders are the FelixStreams that use this stream name. They include this one unless it is being deleted.
 	rivals []v1alpha1.FelixStream
-	// silent is why the cluster was not asked, or did not answer. Nil: actual is the stream as the cluster has it, and
-	// nil if it has none.
+	// brokerProblem explains why the brokers could not be queried. If it is nil, actual is the stream in the catalog, or
+	// nil if there is none.
 	silent *status.StreamProblem
 	actual *admin.Stream
 }
 
-// call is what is to be done to the cluster.
+// call is the admin API operation that a decision requires.
 type call int
 
 const (
@@ -35,18 +35,18 @@ const (
 	callDelete
 )
 
-// decision is what is to be done and said about a FelixStream.
+// decision specifies the changes and the status that a reconcile produces.
 type decision struct {
-	finalizer bool // is to be on the object
+	finalizer bool // whether the object needs Finalizer
 	call      call
-	spec      admin.StreamSpec      // of callCreate
-	change    admin.StreamChange    // of callUpdate
-	only      admin.StreamCondition // of callDelete
-	event     *pendingEvent         // told once the call has succeeded
+	spec      admin.StreamSpec      // for callCreate
+	change    admin.StreamChange    // for callUpdate
+	only      admin.StreamCondition // for callDelete
+	event     *pendingEvent         // recorded after the call succeeds
 
 	stopped  *status.StreamProblem // see status.StreamObservation
 	settings *status.StreamProblem
-	waits    bool // for the cluster, or for somebody else: it is looked at again soon
+	waits    bool // requeue after RetryInterval
 }
 
 // pendingEvent is a Kubernetes event that has not been recorded yet.
@@ -57,7 +57,7 @@ type pendingEvent struct {
 	text    string
 }
 
-// decide says what to do about a FelixStream that is to live.
+// decide returns the decision for a FelixStream that is not being deleted.
 func decide(s *situation) decision {
 	d := decision{finalizer: s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete}
 	if d.stopped = impediment(s); d.stopped != nil {
@@ -89,7 +89,7 @@ func decide(s *situation) decision {
 	}
 }
 
-// impediment is why there is nothing to ask the cluster for, by what the API server knows; nil: there is nothing.
+// precheck returns a problem in the Kubernetes objects that makes calling the brokers pointless, or nil.
 func impediment(s *situation) *status.StreamProblem {
 	name := s.stream.Spec.BrokerRef.Name
 	switch {
@@ -121,7 +121,7 @@ func awaitedRestore(s *situation) *status.StreamProblem {
 	return nil
 }
 
-// create decides about a stream that is not there.
+// decideCreate returns the decision for a stream that does not exist.
 func create(s *situation, d decision) decision {
 	switch {
 	case s.broker.DeletionTimestamp != nil:
@@ -149,7 +149,7 @@ func create(s *situation, d decision) decision {
 	return d
 }
 
-// correct decides about a stream that is this FelixStream's.
+// decideUpdate returns the decision for an existing stream that this FelixStream owns.
 func correct(s *situation, d decision) decision {
 	want := wanted(s.stream)
 	if what := unsupported(s.stream); what != "" {
@@ -163,7 +163,7 @@ func correct(s *situation, d decision) decision {
 	if len(words) == 0 {
 		return d
 	}
-	// The cluster had confirmed this very spec: what differs now was changed there by somebody else.
+	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
 	drifted := s.stream.Status.Applied == hash(want)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
 		d.settings = stop(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(words, "; "))
@@ -178,7 +178,6 @@ func correct(s *situation, d decision) decision {
 	return d
 }
 
-// stop makes a problem.
 func stop(reason, format string, args ...any) *status.StreamProblem {
 	return &status.StreamProblem{Reason: reason, Message: fmt.Sprintf(format, args...)}
 }

@@ -17,7 +17,7 @@ const (
 	slowRetryInterval = time.Minute
 )
 
-// end says what to do about a FelixStream that is being deleted.
+// decideDeletion returns the decision for a FelixStream that is being deleted.
 func end(s *situation) decision {
 	left := func(why string, args ...any) decision {
 		return decision{event: &pendingEvent{
@@ -31,7 +31,7 @@ func end(s *situation) decision {
 	case s.broker == nil:
 		return left("FelixBroker %s no longer exists", s.stream.Spec.BrokerRef.Name)
 	case s.broker.IsRelay():
-		return decision{} // there never was one
+		return decision{} // a relay pool stores no streams
 	case s.broker.Spec.State == v1alpha1.StateHibernated:
 		return left("FelixBroker %s is hibernated; after it resumes, delete the stream manually or adopt it with another FelixStream", s.broker.Name)
 	case s.silent != nil && s.broker.DeletionTimestamp != nil:
@@ -48,12 +48,12 @@ func end(s *situation) decision {
 	}
 }
 
-// deleting is a problem that keeps a FelixStream from going.
+// deletionBlocked wraps the problem that delays the deletion of a FelixStream.
 func deleting(why *status.StreamProblem) *status.StreamProblem {
 	return stop(v1alpha1.ReasonDeleting, "waiting for the brokers to delete the stream: %s", why.Message)
 }
 
-// waited is how long a FelixStream has been deleted.
+// terminatingFor returns the time since the deletion of a FelixStream was requested.
 func waited(s *situation) time.Duration {
 	if s.stream.DeletionTimestamp == nil {
 		return 0

@@ -27,13 +27,12 @@ func unavailable(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
 	}
 }
 
-// verdict is what the error of a call that changes something means.
+// callError classifies the error of a mutating admin API call.
 type verdict struct {
 	problem *status.StreamProblem
-	// gone says that the stream that was meant is not there, or is somebody else's by now: what was seen is not so
-	// any more.
+	// stale reports that the stream was deleted, created or given another owner since it was observed.
 	gone bool
-	// final says that the same call fails again until the spec or the cluster has changed.
+	// permanent reports that retrying cannot succeed until the spec or the cluster changes.
 	final bool
 }
 
@@ -42,7 +41,7 @@ func classifyError(b *v1alpha1.FelixBroker, err error) verdict {
 	if !answered {
 		return verdict{problem: unavailable(b, err)}
 	}
-	if answer.Detail != nil && answer.Detail.Reason == "not_finalized" { // finalizing changes no spec
+	if answer.Detail != nil && answer.Detail.Reason == "not_finalized" { // not permanent, because finalizing the upgrade resolves it without a spec change
 		return verdict{problem: stop(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", answer.Message)}
 	}
 	switch answer.Code {

@@ -7,10 +7,10 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// take decides about a stream that is there, and whose owner is not this FelixStream.
+// decideAdoption returns the decision for an existing stream that this FelixStream does not own.
 func take(s *situation, d decision) decision {
 	me, owner, name := ownerOf(s.stream), s.actual.Spec.Owner, wireName(s.stream)
-	// It was made for a FelixStream of this very name, which is no more: objects of one name are never there together.
+	// An owner with the same namespace and name is a deleted predecessor, because two such objects cannot coexist.
 	returns := owner.Namespace == me.Namespace && owner.Name == me.Name
 	if !returns && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
 		d.stopped = stop(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
@@ -37,7 +37,7 @@ func take(s *situation, d decision) decision {
 	return d
 }
 
-// whose says to whom a stream belongs.
+// describeOwner formats a stream's owner for a message.
 func whose(owner admin.Owner) string {
 	if owner == (admin.Owner{}) {
 		return "not owned by any FelixStream"

@@ -11,39 +11,39 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// How long what a cluster said is good for. Many streams look at one time, and what is sent is sent on condition that
-// the stream is still the one that was seen.
+// How long a cached stream list or error is reused. Stale data is safe, because every change is conditional on the observed
+// stream.
 const (
 	freshAnswer  = 3 * time.Second
 	freshSilence = 3 * time.Second
-	// staleAnswer is how old an answer may be that is used while a newer one is being waited for.
+	// staleListTTL is the maximum age of a cached result that is used while a refresh is in flight.
 	staleAnswer = 30 * time.Second
 )
 
-// polls are the streams of each FelixBroker's cluster, as it said last.
+// listCache caches the stream list of each FelixBroker, so that its FelixStreams share one request.
 type polls struct {
 	clock clock.PassiveClock
 
-	mu  sync.Mutex // guards all; held for no call
+	mu  sync.Mutex // guards entries; not held during I/O
 	all map[types.NamespacedName]*poll
 }
 
-// poll is what one cluster said last.
+// cachedList is the last stream list or error of one cluster.
 type poll struct {
-	asking sync.Mutex // held while the cluster is asked; taken before mu
+	asking sync.Mutex // held during the request; acquired before mu
 
-	mu      sync.Mutex // guards what follows; held for no call
-	at      time.Time  // zero: it was not asked yet, or what it said is not to be used
+	mu      sync.Mutex // guards the fields below; not held during I/O
+	at      time.Time  // time of the result; zero if there is none or it was invalidated
 	streams map[admin.Name]admin.Stream
 	err     error
-	changes int // how often streams was changed since it was said
+	changes int // counts the controller's changes, to detect one during a request
 }
 
 func newPolls(c clock.PassiveClock) *polls {
 	return &polls{clock: c, all: map[types.NamespacedName]*poll{}}
 }
 
-// look returns a stream as its cluster has it, nil if it has none, and the error of a cluster that does not answer.
+// get returns a stream, or nil if it does not exist. It calls fetch if the cached list has expired.
 func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admin.Name,
 	ask func(context.Context) ([]admin.Stream, error),
 ) (*admin.Stream, error) {
@@ -52,7 +52,7 @@ func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admi
 		return s, err
 	}
 	if !o.asking.TryLock() {
-		// Somebody asks. Not everybody has to wait for a cluster that may be silent.
+		// A refresh is in flight. Use older data, so that an unresponsive cluster blocks only one worker.
 		if s, ok, err := o.last(name, p.clock.Now(), staleAnswer, staleAnswer); ok {
 			return s, err
 		}
@@ -60,7 +60,7 @@ func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admi
 	}
 	defer o.asking.Unlock()
 	if s, ok, err := o.last(name, p.clock.Now(), freshAnswer, freshSilence); ok {
-		return s, err // whoever asked meanwhile has it
+		return s, err // another worker refreshed the list meanwhile
 	}
 	before := o.changed()
 	streams, err := ask(ctx)
@@ -73,7 +73,7 @@ func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admi
 	return nil, err
 }
 
-// last is what a cluster said, if that is not too long ago.
+// lookup returns the cached stream or error. It returns false if the cached result has expired.
 func (o *poll) last(name admin.Name, now time.Time, answer, silence time.Duration) (*admin.Stream, bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -90,7 +90,7 @@ func (o *poll) last(name admin.Name, now time.Time, answer, silence time.Duratio
 	return nil, true, o.err
 }
 
-// said keeps an answer, unless streams were changed since it was asked for: it may not have them yet.
+// store caches a result. If a stream was changed during the request, the result may be stale and expires immediately.
 func (o *poll) said(streams []admin.Stream, err error, before int, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -110,7 +110,7 @@ func (o *poll) changed() int {
 	return o.changes
 }
 
-// made notes a stream that was made or changed; nil: one that is no longer there, or of which nothing is known.
+// recordChange caches a created or updated stream. A nil stream, after a deletion or an error, invalidates the list.
 func (p *polls) made(broker types.NamespacedName, s *admin.Stream) {
 	o := p.of(broker)
 	o.mu.Lock()
@@ -134,7 +134,7 @@ func (p *polls) of(broker types.NamespacedName) *poll {
 	return o
 }
 
-// forget is for a FelixBroker that is no more.
+// forget discards the list of a deleted FelixBroker.
 func (p *polls) forget(broker types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

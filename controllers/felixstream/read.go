@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// read reads what the API server has about a FelixStream. What the cluster has is read by ask.
+// read builds a snapshot from the Kubernetes objects. fetchStream adds the brokers' state.
 func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*situation, error) {
 	out := &situation{now: r.cfg.Clock.Now(), stream: s}
 	broker := &v1alpha1.FelixBroker{}
@@ -39,7 +39,7 @@ func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*situat
 			out.rivals = append(out.rivals, named[i])
 		}
 	}
-	// The others count until they are gone: as long as one may still delete the stream, nobody else has it.
+	// Other FelixStreams contend even while they are terminating, because they may still delete the stream.
 	if s.DeletionTimestamp == nil {
 		out.rivals = append(out.rivals, *s)
 	}
@@ -50,7 +50,7 @@ func brokerKey(s *v1alpha1.FelixStream) types.NamespacedName {
 	return types.NamespacedName{Namespace: s.Namespace, Name: s.Spec.BrokerRef.Name}
 }
 
-// dial finds the cluster of a FelixBroker. It speaks to nobody yet.
+// dial returns an admin client for a FelixBroker without connecting yet.
 func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker) (fleet.Cluster, error) {
 	secret := &corev1.Secret{}
 	key := types.NamespacedName{Namespace: b.Namespace, Name: desired.OperatorSecretName(b)}
@@ -66,7 +66,7 @@ func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker) (fleet.C
 	})
 }
 
-// ask reads what the cluster has of a stream.
+// fetchStream reads the stream from the brokers, or from the cached list, into s.
 func (r *Reconciler) ask(ctx context.Context, s *situation, cluster fleet.Cluster) {
 	actual, err := r.polls.look(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
 		return cluster.Streams(ctx, "", "")

@@ -18,7 +18,7 @@ import (
 
 var _ reconcile.Reconciler = (*Reconciler)(nil)
 
-// Reconcile looks at one FelixStream. Errors are the API server's; what the brokers do not do is in the status.
+// Reconcile reconciles one FelixStream. It returns only API server errors, and reports broker errors in the status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	object := r.kind.newObject()
 	if err := r.cfg.Client.Get(ctx, req.NamespacedName, object); err != nil {
@@ -38,7 +38,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	}
 	cluster := r.reach(ctx, s)
 	d := decide(s)
-	// The finalizer first: a stream that is made must not outlive an object that says that it should not.
+	// Add the finalizer first, so that a new stream cannot outlive a FelixStream with deletionPolicy Delete.
 	if err := r.finalize(ctx, stream, d.finalizer); err != nil {
 		return ctrl.Result{}, err
 	}
@@ -51,7 +51,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return ctrl.Result{RequeueAfter: r.next(s, d)}, nil
 }
 
-// reach finds the cluster and asks it, if there is one to ask. Why it cannot be asked becomes part of the situation.
+// connect returns an admin client and, unless the FelixStream is being deleted, fetches its stream. It returns nil if
+// precheck fails or no client can be created, and records the latter in s.
 func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
 	if impediment(s) != nil {
 		return nil
@@ -71,7 +72,7 @@ func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
 	return cluster
 }
 
-// end looks at a FelixStream that is being deleted.
+// reconcileDeletion reconciles a FelixStream that is being deleted.
 func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error) {
 	if !controllerutil.ContainsFinalizer(s.stream, Finalizer) {
 		return ctrl.Result{}, nil
@@ -82,7 +83,7 @@ func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error)
 	}
 	d := end(s)
 	if d.call == callDelete && cluster == nil {
-		// There is nothing that it could be deleted from: brokers without volumes had no such stream to begin with.
+		// precheck failed, so the stream cannot exist. For example, brokers without volumes have no Durable streams.
 		d = decision{}
 	}
 	d = r.act(ctx, s, d, cluster)
@@ -97,7 +98,7 @@ func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error)
 	return ctrl.Result{RequeueAfter: r.next(s, d)}, nil
 }
 
-// ignoreGone takes an object that is no more for one whose finalizer is gone.
+// ignoreNotFound drops a wrapped NotFound error, because a deleted object has no finalizer left to remove.
 func ignoreGone(err error) error {
 	if cause := errors.Unwrap(err); apierrors.IsNotFound(cause) {
 		return nil
@@ -105,9 +106,8 @@ func ignoreGone(err error) error {
 	return err
 }
 
-// next is when a FelixStream is to be looked at again, although nothing has happened to it: nobody tells the operator
-// that a cluster answers by now, nor that somebody has changed a stream there. Each FelixStream has an interval a little
-// different from the others', so that they do not all come at one time.
+// requeueDelay returns the time until the next reconcile. Polling is needed because no watch event reports a recovered
+// cluster or an externally changed stream. The interval has a per-object jitter, which spreads the reconciles.
 func (r *Reconciler) next(s *situation, d decision) time.Duration {
 	switch {
 	case s.stream.DeletionTimestamp != nil && waited(s) > fastRetryPeriod:
@@ -115,7 +115,7 @@ func (r *Reconciler) next(s *situation, d decision) time.Duration {
 	case d.waits:
 		return r.cfg.RetryInterval
 	case impediment(s) != nil:
-		return 0 // a spec has to change first, and a spec that changes queues
+		return 0 // only a spec change helps, and that triggers a reconcile
 	default:
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(s.stream.UID))

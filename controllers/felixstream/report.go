@@ -18,7 +18,7 @@ import (
 
 const fieldManager = desired.FieldManager
 
-// observation is what there is to say after a decision was carried out.
+// observation builds the input of package status after a decision was executed.
 func observation(s *situation, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.stopped, Settings: d.settings}
 	if what := unsupported(s.stream); what != "" {
@@ -43,7 +43,7 @@ func observation(s *situation, d decision) status.StreamObservation {
 	return o
 }
 
-// report writes the status if it says something new. It tells whether everything is as it is to be.
+// writeStatus writes the status if it has changed. It reports whether the stream has converged.
 func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (settled bool, err error) {
 	next := status.Stream(s.stream, observation(s, d))
 	if name := wireName(s.stream); name.IsCache() {
@@ -70,7 +70,7 @@ func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (sett
 	return settled, nil
 }
 
-// isSettled says whether nothing is under way that ends by itself.
+// isSettled reports whether the stream is ready, in sync and placed, and no settings are being applied.
 func isSettled(conditions []metav1.Condition) bool {
 	for _, kind := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionInSync, v1alpha1.ConditionPlaced} {
 		if !meta.IsStatusConditionTrue(conditions, kind) {
@@ -81,9 +81,9 @@ func isSettled(conditions []metav1.Condition) bool {
 	return c != nil && c.Reason != v1alpha1.ReasonApplying
 }
 
-// numbers are when the status of each FelixStream was written last. They may be lost: then one is written earlier.
+// statusThrottle records when each FelixStream's status was last written. Losing it only causes an earlier write.
 type numbers struct {
-	mu   sync.Mutex // guards last; held for no call
+	mu   sync.Mutex // guards last; not held during I/O
 	last map[types.NamespacedName]time.Time
 }
 
@@ -101,7 +101,7 @@ func (n *numbers) wrote(stream types.NamespacedName, now time.Time) {
 	n.last[stream] = now
 }
 
-// forget is for a FelixStream that is no more.
+// forget discards the record of a deleted FelixStream.
 func (n *numbers) forget(stream types.NamespacedName) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// first is who of several FelixStreams with one name on the wire has it: the oldest. Those of one second are told apart
-// by whom the catalog names, then by their names: whoever looks, in whatever order they came, sees the same one first.
+// nameWinner returns the oldest of several FelixStreams that use one stream name. Within the same second, the owner in the
+// catalog wins, and then the lowest object name. The result is therefore independent of reconcile order.
 func first(streams []v1alpha1.FelixStream, ownerUID string) *v1alpha1.FelixStream {
 	var best *v1alpha1.FelixStream
 	for i := range streams {

@@ -16,18 +16,18 @@ import (
 // The range of tail ring sizes that brokers accept for a stream.
 const minTailBytes, maxTailBytes = 64 << 10, 16 << 30
 
-// wireName is a FelixStream's name in the catalog.
+// wireName returns a FelixStream's name in the catalog.
 func wireName(s *v1alpha1.FelixStream) admin.Name {
 	n := s.WireName()
 	return admin.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
 }
 
-// ownerOf is what the catalog calls a FelixStream.
+// ownerOf returns the owner record that identifies a FelixStream in the catalog.
 func ownerOf(s *v1alpha1.FelixStream) admin.Owner {
 	return admin.Owner{Namespace: s.Namespace, Name: s.Name, UID: string(s.UID)}
 }
 
-// wanted is the stream that a FelixStream asks for. A setting that it leaves out is the broker's.
+// desiredSpec converts a FelixStream to a stream spec. Omitted settings use the broker's defaults.
 func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
 	spec := admin.StreamSpec{
 		Name: wireName(s), Owner: ownerOf(s), Shards: uint32(max(s.Spec.Shards, 1)), Durability: string(durability(s)),
@@ -45,7 +45,7 @@ func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
 	if d := s.Spec.Retention.MaxAge; d != nil {
 		spec.Retention.MaxAge = admin.Duration(d.Duration)
 	}
-	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && s.Spec.Retention.MaxBytes != nil { // without, nothing is ever full
+	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && s.Spec.Retention.MaxBytes != nil { // without a size limit, the stream is never full
 		spec.Retention.OnFull = string(v1alpha1.RetentionRejectNew)
 	}
 	if q := s.Spec.ReplayRingMaxBytes; q != nil {
@@ -73,14 +73,14 @@ func durability(s *v1alpha1.FelixStream) v1alpha1.Durability {
 	return s.Spec.Durability
 }
 
-// onDisks says whether a stream's records are on the brokers' disks.
+// needsStorage reports whether a stream's records are stored on the brokers' volumes.
 func onDisks(s *v1alpha1.FelixStream) bool {
 	d := durability(s)
 	return d == v1alpha1.DurabilityDurable || d == v1alpha1.DurabilityQuorum
 }
 
-// difference is what has to be changed of a stream so that it is as wanted, and in words. Shards only grow; what is not
-// a FelixStream's business (routing, fsync) stays.
+// diffSpec returns the change that turns have into want, and a description of each difference. It never reduces the shard
+// count, and ignores settings that a FelixStream does not manage, such as routing and fsync.
 func difference(want, have admin.StreamSpec) (change admin.StreamChange, words []string) {
 	note := func(what string, want, have any) {
 		words = append(words, fmt.Sprintf("%s %v instead of %v", what, have, want))
@@ -112,7 +112,7 @@ func difference(want, have admin.StreamSpec) (change admin.StreamChange, words [
 	return change, words
 }
 
-// impossible is what of a stream can never become what is wanted; empty: nothing.
+// immutableDiff describes the differences that no update can resolve, or returns "".
 func impossible(want, have admin.StreamSpec) string {
 	var words []string
 	if want.Durability != have.Durability {
@@ -143,7 +143,7 @@ func queue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
-// hash returns the value of status.applied. It is stored, so the text that retention and queue return must not
+// specHash returns the value of status.applied. It is stored, so the output of formatRetention and formatQueue must not
 // change.
 func hash(want admin.StreamSpec) string {
 	text := fmt.Sprintf("%d %s %s %d", want.Shards, retention(want.Retention), queue(want.Queue), want.TailBytes)
@@ -154,7 +154,7 @@ func hash(want admin.StreamSpec) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// unsupported is what of a spec this version does not do; empty: nothing.
+// unsupported describes a setting that this version does not support, or returns "".
 func unsupported(s *v1alpha1.FelixStream) string {
 	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && durability(s) == v1alpha1.DurabilityPostgres {
 		return "retention.onFull RejectNew on a PostgreSQL stream (which applications can append to directly)"

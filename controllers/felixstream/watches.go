@@ -21,18 +21,17 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Indexes of FelixStreams: by the FelixBroker that they are of, by their name there, and by the Secret that they name.
+// Field indexes of FelixStreams: by FelixBroker, by stream name within that FelixBroker, and by PostgreSQL Secret.
 const (
 	indexBroker = "felixstream.broker"
 	indexName   = "felixstream.name"
 	indexSecret = "felixstream.secret"
 )
 
-// slowestRetry bounds the time between attempts of what the API server refuses.
+// maxRetryDelay limits the exponential backoff after API server errors.
 const slowestRetry = 30 * time.Second
 
-// SetupWithManager registers the controller and the indexes that it needs. secrets holds the Secrets that people let
-// FelixStreams use.
+// SetupWithManager registers the controller and its indexes. secrets caches the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
 	for field, of := range indexes() {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, of); err != nil {
@@ -46,7 +45,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 	return b.Named(r.kind.name()).
 		For(r.kind.newObject(), builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Watches(r.kind.newObject(), handler.EnqueueRequestsFromMapFunc(r.rivals), builder.WithPredicates(comeOrGone())).
-		// A deletion and each change of a spec is another generation; a change of the status alone is none.
+		// The generation changes on deletion and on spec changes, but not on status updates.
 		Watches(&v1alpha1.FelixBroker{}, handler.EnqueueRequestsFromMapFunc(r.streamsOf),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WithOptions(controller.Options{
@@ -80,12 +79,12 @@ func indexes() map[string]client.IndexerFunc {
 	}
 }
 
-// nameKey is what FelixStreams of one namespace have in common that want one name.
+// nameKey returns the index key shared by the FelixStreams of a namespace that use the same stream.
 func nameKey(s *v1alpha1.FelixStream) string {
 	return s.Spec.BrokerRef.Name + "/" + s.WireName().String()
 }
 
-// comeOrGone lets through what may decide who of several has a name: neither a spec nor a status does.
+// createdOrDeleted passes only creations and deletions, the events that can change the winner of a stream name.
 func comeOrGone() predicate.Predicate {
 	return predicate.Funcs{
 		UpdateFunc: func(e event.UpdateEvent) bool {
@@ -94,7 +93,7 @@ func comeOrGone() predicate.Predicate {
 	}
 }
 
-// rivals are the other FelixStreams that want the name of one.
+// contendersOf maps a FelixStream to the others that use the same stream name.
 func (r *Reconciler) rivals(ctx context.Context, o client.Object) []reconcile.Request {
 	s := viewOf(o)
 	if s == nil {
@@ -104,13 +103,13 @@ func (r *Reconciler) rivals(ctx context.Context, o client.Object) []reconcile.Re
 	return requests(all, s.Name)
 }
 
-// streamsOf are the FelixStreams of a FelixBroker.
+// streamsOf maps a FelixBroker to its FelixStreams.
 func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile.Request {
 	return requests(r.list(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
 }
 
-// list reads from the cache. An error cannot happen there but before it is filled, and then every FelixStream is queued
-// anyway.
+// list reads FelixStreams from the cache and only logs errors. They occur only before the cache has synced, after which
+// every FelixStream is enqueued anyway.
 func (r *Reconciler) list(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
 	views, err := r.listViews(ctx, namespace, field, value)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 // pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy every worker for longer than
 // fastTimeout.
 
-// kind selects the pool of slots that a call uses.
+// callKind selects the pool of slots that a call uses.
 type kind int
 
 const (
@@ -43,7 +43,7 @@ type backoffState struct {
 // free.
 func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 
-// key identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
+// backoffKey identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
 // changes time out.
 func (c *caller) key(k kind) string {
 	if k == changing {
@@ -52,7 +52,7 @@ func (c *caller) key(k kind) string {
 	return strings.Join(c.target.Pods, " ")
 }
 
-// begin returns the last error while the call is in backoff, and nil otherwise.
+// checkBackoff returns the last error while the call is in backoff, and nil otherwise.
 func (c *caller) begin(k kind, now time.Time) error {
 	l := c.link
 	l.mu.Lock()
@@ -63,7 +63,7 @@ func (c *caller) begin(k kind, now time.Time) error {
 	return nil
 }
 
-// enter acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
+// acquireSlot acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
 func (c *caller) enter(k kind) bool {
 	l := c.link
 	l.mu.Lock()

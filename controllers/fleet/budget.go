@@ -16,7 +16,7 @@ import (
 // smaller.
 const (
 	byteCost   = 2
-	valueCost  = 16 // of what follows a comma
+	valueCost  = 16 // per comma, which precedes another value
 	objectCost = 64
 )
 
@@ -80,7 +80,7 @@ func (t countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// CloseIdleConnections is what http.Client looks for.
+// CloseIdleConnections lets http.Client close the idle connections of the wrapped transport.
 func (t countingTransport) CloseIdleConnections() {
 	if c, ok := t.RoundTripper.(interface{ CloseIdleConnections() }); ok {
 		c.CloseIdleConnections()
@@ -117,7 +117,7 @@ func (b *countingBody) count(p []byte) int64 {
 			b.inText = true
 		case c == ',':
 			cost += valueCost
-		case c == '{' && b.depth == 2: // of the list in the answer
+		case c == '{' && b.depth == 2: // an entry of the top-level list
 			cost += entryCost
 			b.depth++
 		case c == '{':

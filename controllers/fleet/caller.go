@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// caller asks the pods of one target.
+// caller implements Cluster by calling the pods of one Target.
 type caller struct {
 	cfg       Config
 	target    Target
@@ -19,10 +19,10 @@ type caller struct {
 	freeBytes *atomic.Int64
 }
 
-// call is what is asked of one broker.
+// call is one admin API request to one broker.
 type call func(context.Context, *admin.Client) error
 
-// ask asks a question: for a moment, and then for longer, if that may be.
+// read performs a read-only call. It first uses the fast timeout, and retries with the full timeout if a slot is free.
 func (c *caller) ask(ctx context.Context, question call) error {
 	began := time.Now()
 	if err := c.begin(asking, began); err != nil {
@@ -37,13 +37,13 @@ func (c *caller) ask(ctx context.Context, question call) error {
 			again.Attempts = append(first.Attempts, again.Attempts...)
 		}
 	}
-	if ctx.Err() == nil { // else it says nothing about the brokers
+	if ctx.Err() == nil { // a cancelled call is not the brokers' failure
 		c.recordResult(asking, began, time.Now(), err)
 	}
 	return err
 }
 
-// change makes a call that changes something.
+// change performs a mutating call, which always needs a slot.
 func (c *caller) change(ctx context.Context, change call) error {
 	began := time.Now()
 	if err := c.begin(changing, began); err != nil {
@@ -60,8 +60,8 @@ func (c *caller) change(ctx context.Context, change call) error {
 	return err
 }
 
-// tryEach makes a call at one pod after the other until it is answered. An answer that is a broker's own trouble counts
-// only if no other has a better one.
+// tryEach tries the pods in turn until one responds. An error that is specific to one broker is returned only if no other
+// pod gives a better response.
 func (c *caller) tryEach(ctx context.Context, call call, one, all time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, all)
 	defer cancel()
@@ -79,10 +79,10 @@ func (c *caller) tryEach(ctx context.Context, call call, one, all time.Duration)
 			trouble = err
 		case !answered:
 			unreachable.Attempts = append(unreachable.Attempts, Attempt{Pod: pod, Err: err})
-		default: // the first trouble stands for all
+		default: // keep only the first broker error
 		}
 		if ctx.Err() != nil {
-			// There was no time for the others, who may be well: they come first the next time.
+			// The remaining pods were not tried and may be healthy, so the next call starts with them.
 			c.link.beginWith(pods[(i+1)%len(pods)])
 			break
 		}
@@ -93,7 +93,7 @@ func (c *caller) tryEach(ctx context.Context, call call, one, all time.Duration)
 	return unreachable
 }
 
-// attempt makes a call at one pod.
+// attempt sends a call to one pod.
 func (c *caller) attempt(ctx context.Context, pod string, call call, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -102,7 +102,7 @@ func (c *caller) attempt(ctx context.Context, pod string, call call, within time
 	return call(ctx, &admin.Client{BaseURL: c.target.url(pod), HTTP: c.link.http})
 }
 
-// pods are the target's, from the one on that is to be asked first.
+// pods returns the target's pods, rotated to start with the preferred one.
 func (c *caller) pods() []string {
 	i := max(0, slices.Index(c.target.Pods, c.link.first()))
 	return slices.Concat(c.target.Pods[i:], c.target.Pods[:i])

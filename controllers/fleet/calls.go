@@ -8,7 +8,7 @@ import (
 
 var _ Cluster = (*caller)(nil)
 
-// ClusterStatus returns what a broker says that is in touch with the majority; if none is, what the first says.
+// ClusterStatus returns the status from a broker that can reach the majority or, failing that, the first response.
 func (c *caller) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
 	var best *admin.ClusterStatus
 	err := c.ask(ctx, func(ctx context.Context, a *admin.Client) error {
@@ -96,8 +96,7 @@ func (c *caller) UpdateStream(ctx context.Context, name admin.Name, change admin
 	return s, err
 }
 
-// DeleteStreamIf removes a stream. The answer of whoever is asked again may be that it is not there, which is a success
-// to the caller.
+// DeleteStreamIf deletes a stream. A retried request may return not-found, which the caller should treat as success.
 func (c *caller) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
 	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteStreamIf(ctx, name, only) })
 }

@@ -6,23 +6,23 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Dialer finds the brokers of a FelixBroker. *Fleet is the real one, fleettest.World a simulated one.
+// Dialer creates admin clients for FelixBrokers. It is implemented by *Fleet and, for tests, by fleettest.World.
 type Dialer interface {
-	// Dial returns the cluster at target. It speaks to nobody yet: an error says that the target's certificates cannot
-	// be used, and a retry does not help before they change.
+	// Dial returns a client for target without connecting yet. An error means that the target or its certificates are
+	// invalid, and is permanent until they change.
 	Dial(ctx context.Context, target Target) (Cluster, error)
 }
 
-// Cluster is all that the controllers ask of brokers. The methods are those of *admin.Client and mean what they mean
-// there; whichever broker answers. Errors are *admin.Error (an answer) or *UnreachableError (none; a retry may help).
+// Cluster is the part of the admin API that the controllers use. The methods behave like those of *admin.Client, and any
+// broker may serve them. An error is either a broker's *admin.Error or a retryable *UnreachableError.
 type Cluster interface {
 	Members
 	Streams
 }
 
-// Members looks after the brokers of a cluster.
+// Members manages the brokers of a cluster.
 type Members interface {
-	// ClusterStatus is the cluster as a broker sees it, if there is one that is in touch with the majority.
+	// ClusterStatus returns the cluster's status, preferably from a broker that can reach the majority.
 	ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 	DrainBroker(ctx context.Context, node, requestID string) error
 	UndrainBroker(ctx context.Context, node, requestID string) error
@@ -33,9 +33,9 @@ type Members interface {
 	SetCluster(ctx context.Context, change admin.ClusterChange, requestID string) error
 }
 
-// Streams looks after the streams of a cluster.
+// Streams manages the streams of a cluster.
 type Streams interface {
-	// Streams returns all streams of a tenant and namespace; empty: of all.
+	// Streams lists the streams of a tenant and namespace. An empty argument matches all.
 	Streams(ctx context.Context, tenant, namespace string) ([]admin.Stream, error)
 	Stream(ctx context.Context, name admin.Name) (admin.Stream, error)
 	CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (s admin.Stream, created bool, err error)

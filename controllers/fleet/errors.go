@@ -10,20 +10,20 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// UnreachableError says that no broker of a cluster answered. A retry may help.
+// UnreachableError reports that no broker of a cluster responded. A retry may succeed.
 type UnreachableError struct {
 	Broker   types.NamespacedName
-	Attempts []Attempt // what came of each, in order
-	Because  error     // why none was asked; nil: some were
+	Attempts []Attempt // failed attempts, in order
+	Because  error     // why no request was sent, or nil
 }
 
-// Attempt is one pod that was asked in vain.
+// Attempt is a failed request to one pod.
 type Attempt struct {
 	Pod string
 	Err error
 }
 
-// Error names the first attempts only: a hundred pods fail for one reason as a rule.
+// Error lists only the first few attempts, because all pods usually fail for the same reason.
 func (e *UnreachableError) Error() string {
 	const shown = 3
 	var b strings.Builder
@@ -44,7 +44,7 @@ func (e *UnreachableError) Error() string {
 	return b.String()
 }
 
-// Unwrap returns what came of each attempt.
+// Unwrap returns Because and the error of each attempt.
 func (e *UnreachableError) Unwrap() []error {
 	errs := make([]error, 0, len(e.Attempts)+1)
 	if e.Because != nil {
@@ -56,13 +56,13 @@ func (e *UnreachableError) Unwrap() []error {
 	return errs
 }
 
-// IsUnreachable says whether no broker answered.
+// IsUnreachable reports whether err is or wraps an *UnreachableError.
 func IsUnreachable(err error) bool {
 	_, ok := errors.AsType[*UnreachableError](err)
 	return ok
 }
 
-// anotherMayKnow says whether an answer is this broker's own trouble, so that another may do better.
+// brokerSpecific reports whether an error may affect only the responding broker, so that another is worth trying.
 func anotherMayKnow(e *admin.Error) bool {
 	switch e.Code {
 	case admin.CodeDraining, admin.CodeNoLeader, admin.CodeOverloaded, admin.CodeShardUnavailable, admin.CodeInternal,

@@ -14,23 +14,23 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Config configures a Fleet. The zero value works.
+// Config configures a Fleet. The zero value is valid.
 type Config struct {
-	// AttemptTimeout is how long one pod may take to be connected to, and to answer a question. 0: 3 s.
+	// AttemptTimeout limits connecting to one pod, and one read from it. Defaults to 3s.
 	AttemptTimeout time.Duration
-	// ChangeTimeout is how long one pod may take to change something: brokers answer when a change has come about, or
-	// after 10 s at the latest. 0: 12 s.
+	// ChangeTimeout limits one mutating request to one pod. Brokers respond when the change has taken effect, or after 10s.
+	// Defaults to 12s.
 	ChangeTimeout time.Duration
-	// CallTimeout is how long a question may take, however many pods are asked. 0: 6 s.
+	// CallTimeout limits a slow read across all pods. Defaults to 6s.
 	CallTimeout time.Duration
-	// Slow is how many FelixBrokers may be waited for at a time for longer than a moment, and how many may be changed:
-	// two times it is to be less than the workers of each controller (SlowOf). 0: 3.
+	// Slow is the number of FelixBrokers that may have slow reads in flight, and also the number that may have changes in
+	// flight. Twice its value should be less than each controller's worker count; see SlowOf. Defaults to 3.
 	Slow int
-	// DialContext makes connections. Nil: net.Dialer. Tests have pods elsewhere than at their names.
+	// DialContext opens connections. Tests set it to redirect pod names. Defaults to a net.Dialer.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var problems []error
 	if c.Slow < 0 {
@@ -61,31 +61,31 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Fleet is the Dialer that speaks to real brokers. It keeps connections for each FelixBroker, and remembers which of its
-// pods answered last.
+// Fleet is the Dialer for real brokers. For each FelixBroker, it pools connections and remembers the pod that responded
+// last.
 type Fleet struct {
 	cfg       Config
 	slots     [kinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
 	freeBytes atomic.Int64         // remaining shared response budget
 
-	mu       sync.Mutex // held for no call
+	mu       sync.Mutex // guards clusters; not held during I/O
 	clusters map[types.NamespacedName]*link
 }
 
-// link is what is kept of a FelixBroker's brokers, as long as the identity stays the same.
+// connPool is the connections and call state of one FelixBroker. It is replaced when the client identity changes.
 type link struct {
 	identity [sha256.Size]byte
 	http     *http.Client
 
-	mu    sync.Mutex // held for no call
-	begin string     // pod that is asked first; one that is no more counts as none
-	// waiting counts the calls that share this FelixBroker's slot of each kind.
+	mu    sync.Mutex // guards the fields below; not held during I/O
+	begin string     // pod to try first; ignored if it is not in the Target
+	// slotUsers counts the calls that share this FelixBroker's slot of each kind.
 	waiting [kinds]int
 	// backoffs is keyed by call kind and pod list.
 	backoffs map[string]*backoffState
 }
 
-// New makes a Fleet. Whoever is done with it calls Close.
+// New returns a Fleet. The caller must call Close when it is done.
 func New(cfg Config) (*Fleet, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("fleet: %w", err)
@@ -110,7 +110,7 @@ func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	return &caller{cfg: f.cfg, target: target, link: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
 }
 
-// link returns the connections for a target; those of another identity are let go.
+// poolFor returns the pool of a target. It replaces a pool that was created with another identity.
 func (f *Fleet) link(target Target) (*link, error) {
 	sum := target.Identity.sum()
 	f.mu.Lock()
@@ -123,8 +123,8 @@ func (f *Fleet) link(target Target) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	// HTTP/1.1 on purpose, which a transport with a dialer of its own speaks: a request that takes too long ends its
-	// connection, where with HTTP/2 others would go on being sent to a pod that is no more.
+	// The custom dialer deliberately selects HTTP/1.1, where a timed-out request closes its connection. HTTP/2 would keep
+	// sending requests on a connection to a deleted pod.
 	l := &link{identity: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
 		Transport: countingTransport{&http.Transport{
 			DialContext:         f.dial,
@@ -134,7 +134,7 @@ func (f *Fleet) link(target Target) (*link, error) {
 			MaxIdleConns:        4,
 			IdleConnTimeout:     time.Minute,
 		}},
-		// Brokers do not send anybody elsewhere, and what comes in their stead must not.
+		// Brokers never redirect, so a redirect comes from another server and must not be followed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 	f.clusters[target.Broker] = l
@@ -144,14 +144,14 @@ func (f *Fleet) link(target Target) (*link, error) {
 	return l, nil
 }
 
-// dial makes a connection, or gives a pod up that is not there much sooner than one that takes its time for a change.
+// dial connects within AttemptTimeout, so that a missing pod fails much sooner than ChangeTimeout.
 func (f *Fleet) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.AttemptTimeout)
 	defer cancel()
 	return f.cfg.DialContext(ctx, network, address)
 }
 
-// beginWith says which pod is to be asked first from now on.
+// prefer sets the pod that later calls try first.
 func (l *link) beginWith(pod string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,7 +164,7 @@ func (l *link) first() string {
 	return l.begin
 }
 
-// Forget lets the connections to a FelixBroker's brokers go. It is for one that is no more; another Dial is allowed.
+// Forget closes the idle connections to a deleted FelixBroker and discards its state. A later Dial is allowed.
 func (f *Fleet) Forget(broker types.NamespacedName) {
 	f.mu.Lock()
 	l := f.clusters[broker]
@@ -175,7 +175,7 @@ func (f *Fleet) Forget(broker types.NamespacedName) {
 	}
 }
 
-// Close lets all connections go.
+// Close closes all idle connections and discards all state.
 func (f *Fleet) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

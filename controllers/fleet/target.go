@@ -12,27 +12,27 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// AdminPort is where brokers serve their admin API.
+// AdminPort is the port of the brokers' admin API.
 const AdminPort = 5001
 
-// Target says how the brokers of a FelixBroker are reached.
+// Target specifies how to reach the brokers of a FelixBroker.
 type Target struct {
-	// Broker is the FelixBroker's name. Connections are kept by it.
+	// Broker identifies the FelixBroker, and is the key of its connection pool.
 	Broker types.NamespacedName
-	// Pods are names of pods that may answer, those that are likelier to first. There must be one.
+	// Pods lists the pods to try, in order of preference. It must not be empty.
 	Pods []string
-	// Identity is what the operator comes with.
+	// Identity is the operator's client credentials.
 	Identity Identity
 }
 
-// Identity is a client certificate and whom it trusts, in PEM, as the Secret NAME-operator-tls holds them.
+// Identity is a PEM client certificate, key and CA bundle, as stored in the Secret NAME-operator-tls.
 type Identity struct {
 	CA          []byte // ca.crt
 	Certificate []byte // tls.crt
 	Key         []byte // tls.key
 }
 
-// PodNames are the names of the first n pods of a FelixBroker's StatefulSet, and at least of one.
+// PodNames returns the names of the first n pods of a FelixBroker's StatefulSet, and always at least one.
 func PodNames(broker string, n int32) []string {
 	names := make([]string, 0, max(n, 1))
 	for i := range max(n, 1) {
@@ -41,7 +41,7 @@ func PodNames(broker string, n int32) []string {
 	return names
 }
 
-// Validate reports every problem at once.
+// Validate returns an error that lists every invalid field.
 func (t Target) Validate() error {
 	var problems []error
 	if t.Broker.Name == "" || t.Broker.Namespace == "" {
@@ -56,14 +56,13 @@ func (t Target) Validate() error {
 	return errors.Join(problems...)
 }
 
-// url is the admin address of a pod. It has no cluster domain: the resolver's search list has it, and the
-// certificate is good for this form too.
+// url returns a pod's admin API URL. It omits the cluster domain, which the resolver's search list supplies. The server
+// certificate covers this short form.
 func (t Target) url(pod string) string {
 	host := pod + "." + t.Broker.Name + "-brokers." + t.Broker.Namespace + ".svc"
 	return "https://" + net.JoinHostPort(host, strconv.Itoa(AdminPort))
 }
 
-// config is what connections are made with.
 func (i Identity) config() (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(i.Certificate, i.Key)
 	if err != nil {
@@ -80,7 +79,7 @@ func (i Identity) config() (*tls.Config, error) {
 	}, nil
 }
 
-// sum tells identities apart.
+// digest returns a hash that changes whenever any part of the identity does.
 func (i Identity) sum() [sha256.Size]byte {
 	h := sha256.New()
 	for _, part := range [][]byte{i.CA, i.Certificate, i.Key} {

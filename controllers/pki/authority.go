@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// caFor is how long a CA is valid at least, caLeaves how many times as long as what it signs.
+	// A CA is valid for caValidity, or for caLeafLifetimes times the validity of a leaf if that is longer.
 	caFor    = 10 * 365 * 24 * time.Hour
 	caLeaves = 10
-	// clockSkew is by how much the clocks of two machines may differ for a certificate that was made just now.
+	// clockSkew backdates a new leaf, so that hosts with slower clocks accept it.
 	clockSkew = time.Hour
-	// caSkew is the same for a CA, which is not replaced because a clock has gone back a little.
+	// caSkew backdates a new CA. It is larger, so that a small backward clock step does not replace the CA.
 	caSkew = 24 * time.Hour
 )
 
-// authority is a CA. The key of one that is only trusted is nil.
+// authority is a CA certificate with its private key.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// newAuthority makes a CA that lasts for many leaves of the given duration.
+// newAuthority generates a CA that outlasts many leaves with the given validity.
 func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	key, err := newKey()
 	if err != nil {
@@ -37,7 +37,7 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	}
 	template := &x509.Certificate{
 		SerialNumber: number,
-		// The name holds the serial number: two CAs of one name could not be told apart by those who verify.
+		// The name includes the serial number, so that verifiers can distinguish the CAs during a rotation.
 		Subject:               pkix.Name{CommonName: "felix CA " + number.Text(16)},
 		NotBefore:             now.Add(-caSkew),
 		NotAfter:              now.Add(max(caFor, caLeaves*leaf)),
@@ -57,17 +57,17 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	return &authority{cert: cert, key: key}, nil
 }
 
-// signs says that a certificate is of this CA.
+// signed reports whether this CA signed cert.
 func (a *authority) signs(cert *x509.Certificate) bool {
 	return a != nil && cert.CheckSignatureFrom(a.cert) == nil
 }
 
-// renewAt is when the next CA has to be begun, so that no leaf ever ends with its CA.
+// renewAt returns when rotation must start, so that the CA's expiry never shortens a leaf's validity.
 func (a *authority) renewAt() time.Time {
 	return a.cert.NotAfter.Add(-a.cert.NotAfter.Sub(a.cert.NotBefore) / 5)
 }
 
-// useless says that nobody accepts it: it has ended, or was made while the clock was ahead and has not begun.
+// invalidAt reports whether the CA has expired or is not valid yet, as when it was created while the clock was ahead.
 func (a *authority) useless(now time.Time) bool {
 	return !now.Before(a.cert.NotAfter) || now.Before(a.cert.NotBefore)
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// issue makes a leaf.
+// issue generates a key and a leaf certificate signed by ca.
 func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
@@ -67,7 +67,7 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 	return Data{KeyCert: encodeCertificates(cert), KeyKey: keyText}, cert, nil
 }
 
-// fault says why there has to be another certificate; empty: this one is good.
+// reissueReason parses a leaf and returns why it must be reissued, or "" if it is still usable.
 func fault(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Certificate, string) {
 	if len(d[KeyCert]) == 0 || len(d[KeyKey]) == 0 {
 		return nil, "no certificate existed"
@@ -88,13 +88,13 @@ func fault(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Cert
 	return cert, ""
 }
 
-// renewAt is when a leaf is to be replaced. One that is valid for a shorter time than others, because its CA ends, is not
-// replaced for ever.
+// renewAt returns when a leaf must be renewed. The margin is at most two thirds of its validity, so that a leaf shortened
+// by its CA's expiry is not reissued in every step.
 func renewAt(cert *x509.Certificate, before time.Duration) time.Time {
 	return cert.NotAfter.Add(-min(before, cert.NotAfter.Sub(cert.NotBefore)*2/3))
 }
 
-// names says that a certificate is for whom it is wanted for.
+// matchesLeaf reports whether cert has exactly the names and key usages of l.
 func names(cert *x509.Certificate, l Leaf) bool {
 	var uris, ips []string
 	for _, u := range cert.URIs {
@@ -114,7 +114,7 @@ func names(cert *x509.Certificate, l Leaf) bool {
 
 func same(a, b []string) bool { return slices.Equal(unique(a), unique(b)) }
 
-// withBundle is the content with other CAs to trust; the same one, if they are the same.
+// withBundle returns a copy of d with a new CA bundle, or d itself if the bundle is unchanged.
 func (d Data) withBundle(bundle []byte) Data {
 	if bytes.Equal(d[KeyBundle], bundle) {
 		return d

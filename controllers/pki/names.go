@@ -5,15 +5,14 @@ import (
 	"slices"
 )
 
-// Whom the certificates of brokers among each other, and of the operator, name. Brokers look for exactly these.
+// The identities in the peer and operator certificates. Brokers require exactly these values.
 const (
 	peerName    = "felix-peer"
 	operatorURI = "felix://operator"
 )
 
-// Leaves are the certificates that a FelixBroker has: headless is the name of the Service that gives each pod a name in
-// DNS, services are those by which brokers are reached otherwise, hosts are names and addresses outside of the cluster.
-// server says that brokers get the one for their clients here too.
+// Leaves returns the certificates that a FelixBroker needs. The client-facing certificate is included only if server is
+// set. It covers the headless Service and its pods, the other services, and hosts, which are DNS names or IP addresses.
 func Leaves(namespace, headless string, services, hosts []string, server bool) []Leaf {
 	leaves := []Leaf{
 		{Name: NamePeer, Subject: "felix brokers of " + namespace, DNS: []string{peerName}, Server: true, Client: true},
@@ -24,7 +23,7 @@ func Leaves(namespace, headless string, services, hosts []string, server bool) [
 	}
 	l := Leaf{Name: NameServer, Subject: "felix brokers of " + namespace, Server: true}
 	for _, name := range append([]string{"*." + headless, headless}, services...) {
-		// Nobody needs to know how the cluster's domain is called: with the first form clients search for it.
+		// The first form works with any cluster domain, because clients resolve it through their search list.
 		l.DNS = append(l.DNS, name+"."+namespace+".svc", name+"."+namespace+".svc.cluster.local")
 	}
 	for _, host := range hosts {
@@ -38,7 +37,7 @@ func Leaves(namespace, headless string, services, hosts []string, server bool) [
 	return append(leaves, l)
 }
 
-// unique sorts, so that another order of the same names is no reason for another certificate.
+// unique returns the names sorted and deduplicated, so that reordering them does not cause a reissue.
 func unique(names []string) []string {
 	names = slices.Clone(names)
 	slices.Sort(names)

@@ -12,13 +12,13 @@ import (
 	"math/big"
 )
 
-// Types of PEM blocks.
+// PEM block types.
 const (
 	pemCertificate = "CERTIFICATE"
 	pemKey         = "PRIVATE KEY"
 )
 
-// parseCertificates reads all certificates of a PEM text.
+// parseCertificates parses all certificates in PEM data. It fails if there are none.
 func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for {
@@ -41,7 +41,7 @@ func parseCertificates(text []byte) ([]*x509.Certificate, error) {
 	}
 }
 
-// parsePair reads a certificate and its key.
+// parsePair parses a certificate and its private key, and checks that they match.
 func parsePair(certText, keyText []byte) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	certs, err := parseCertificates(certText)
 	if err != nil {
@@ -83,10 +83,10 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 
 func newKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// newSerial is one that no other certificate has: 128 random bits.
+// newSerial returns a random 128-bit serial number.
 func newSerial() (*big.Int, error) {
 	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 128))
 }
 
-// serial is a certificate's serial number as brokers report it.
+// serial formats a certificate's serial number as brokers report it.
 func serial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }

@@ -6,96 +6,95 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Keys in the Secrets of leaves, and in the ConfigMap that clients trust (KeyBundle only).
+// Data keys of the leaf Secrets. The clients' CA ConfigMap has only KeyBundle.
 const (
-	KeyCert   = "tls.crt" // the leaf
-	KeyKey    = "tls.key" // its key
-	KeyBundle = "ca.crt"  // the CAs that are trusted: one, or two while one takes over from the other
+	KeyCert   = "tls.crt" // leaf certificate
+	KeyKey    = "tls.key" // private key
+	KeyBundle = "ca.crt"  // trusted CAs: one, or two during a rotation
 )
 
-// Names of the leaves that a FelixBroker has: also those of status.certificates, beside NameCA.
+// Certificate names, as listed in status.certificates. All except NameCA are leaves.
 const (
 	NameCA       = "ca"
-	NameServer   = "server"   // what clients and the admin's callers see
-	NamePeer     = "peer"     // by which brokers know each other
-	NameOperator = "operator" // by which brokers know the operator
+	NameServer   = "server"   // presented to clients and admin API callers
+	NamePeer     = "peer"     // authenticates brokers to each other
+	NameOperator = "operator" // authenticates the operator to brokers
 )
 
-// RotateAnnotation is the annotation of a FelixBroker that asks for another CA each time its value changes.
+// RotateAnnotation on a FelixBroker requests a CA rotation whenever its value changes.
 const RotateAnnotation = "felix.dev/rotate-ca"
 
-// Data is the content of a Secret.
+// Data is the contents of a Secret.
 type Data map[string][]byte
 
-// Leaf is a certificate that is wanted.
+// Leaf specifies a certificate to issue.
 type Leaf struct {
 	Name string
-	// Subject is its common name, which only people look at.
+	// Subject is the common name, which is only informational.
 	Subject string
-	// DNS, URIs and IPs are whom it is for.
+	// DNS, URIs and IPs are the subject alternative names.
 	DNS, URIs, IPs []string
-	// Server and Client say what it may be used for.
+	// Server and Client select the extended key usages.
 	Server, Client bool
 }
 
-// Input is what there is, and what is wanted.
+// Input is the current contents of the Secrets and the desired certificates.
 type Input struct {
 	Now time.Time
-	// CA is the content of the Secret with the keys of the CA; nil: there is none.
+	// CA is the contents of the CA's Secret, or nil if it does not exist.
 	CA Data
-	// Leaves are the contents of the leaves' Secrets, by the leaf's name; absent: there is none.
+	// Leaves maps leaf names to the contents of their Secrets. Missing Secrets have no entry.
 	Leaves map[string]Data
 	Wanted []Leaf
-	// Duration is how long a leaf is valid, RenewBefore how long before its end there is another one.
+	// Duration is the validity of a leaf. RenewBefore is how long before its expiry a leaf is renewed.
 	Duration, RenewBefore time.Duration
-	// Rotate is the value of RotateAnnotation. Empty: nobody asks for another CA.
+	// Rotate is the value of RotateAnnotation. An empty value requests no rotation.
 	Rotate string
-	// Hold is how long each state of a rotation lasts at least, for those who take files over and do not report:
-	// clients. 0: DefaultHold.
+	// Hold is the minimum duration of each rotation phase. It gives clients, which do not report their CA bundle, time to
+	// reload it. Defaults to DefaultHold.
 	Hold time.Duration
-	// Brokers are what the brokers say, those that are up. Nil: nobody could be asked. Empty: none runs.
+	// Brokers are the brokers' status reports. The slice is nil if they are unavailable, and empty if no broker is running.
 	Brokers []admin.ClusterBroker
 }
 
-// Phase is the state of a rotation of the CA.
+// Phase is the phase of a CA rotation.
 type Phase string
 
-// Phases.
+// Rotation phases.
 const (
-	PhaseStable    Phase = "Stable"    // there is one CA
-	PhaseTrustBoth Phase = "TrustBoth" // the next one is trusted too, and has signed nothing yet
-	PhaseSignNew   Phase = "SignNew"   // it signs; the last one is still trusted
+	PhaseStable    Phase = "Stable"    // one CA is trusted
+	PhaseTrustBoth Phase = "TrustBoth" // the new CA is also trusted, but the old CA signs
+	PhaseSignNew   Phase = "SignNew"   // the new CA signs, and the old CA is still trusted
 )
 
-// Output is what is to be.
+// Output is the desired contents of the Secrets and the state of the rotation.
 type Output struct {
-	// CA is written first: what it signs must not be there before it is.
+	// CA must be stored before Leaves, so that no stored leaf depends on an unsaved CA.
 	CA     Data
 	Leaves map[string]Data
-	// Bundle is what clients are to trust.
+	// Bundle contains the CAs that clients must trust.
 	Bundle []byte
 	Phase  Phase
-	// Waits is what a rotation waits for; empty: nothing.
+	// Waits explains why the current rotation phase cannot end yet, or is empty.
 	Waits string
-	// Next is when to look again at the latest.
+	// Next is the latest time at which Step must be called again.
 	Next         time.Time
 	Certificates []Certificate // the CA first
 	Events       []Event
 }
 
-// Certificate is one certificate, for the status.
+// Certificate describes one certificate for the status.
 type Certificate struct {
 	Name                string
 	Serial              string // hexadecimal
 	NotBefore, NotAfter time.Time
 }
 
-// Event is something that a person may want to know.
+// Event is a certificate change to record as a Kubernetes event.
 type Event struct {
 	Reason, Message string
 	Warning         bool
 }
 
-// DefaultHold is how long each state of a rotation lasts at least. A kubelet gives pods new files within about two
-// minutes.
+// DefaultHold is the default of Input.Hold. The kubelet updates mounted files within about two minutes.
 const DefaultHold = 3 * time.Minute

@@ -14,7 +14,7 @@ import (
 // of an older release. The kubelet updates their files well within this time.
 const reportTimeout = time.Hour
 
-// Reasons of events.
+// Event reasons.
 const (
 	EventCACreated  = "CACreated"
 	EventCARotating = "CARotating"
@@ -51,7 +51,7 @@ func (s *state) bootstrap(in *Input) ([]Event, error) {
 		"the CA private key is missing or invalid; rotating to CA %s, and trusting the old CA until all brokers use the new CA", serial(ca.cert))}}, nil
 }
 
-// begin starts a rotation, if one is due or asked for.
+// startRotation starts a rotation if one is due or was requested.
 func (s *state) begin(in *Input) ([]Event, error) {
 	var why string
 	switch {
@@ -72,7 +72,7 @@ func (s *state) begin(in *Input) ([]Event, error) {
 	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", serial(next.cert), serial(s.current.cert), why)}}, nil
 }
 
-// handOver has the next CA sign.
+// promoteNext switches signing to the next CA, and keeps the current one trusted.
 func (s *state) handOver(now time.Time) []Event {
 	if s.current != nil {
 		s.previous = append(s.previous, s.current.cert)
@@ -81,7 +81,7 @@ func (s *state) handOver(now time.Time) []Event {
 	return []Event{{Reason: EventCARotating, Message: "CA " + serial(s.current.cert) + " now signs certificates; the previous CA is still trusted"}}
 }
 
-// drop ends the trust in those before.
+// dropPrevious stops trusting the previous CAs, which completes the rotation.
 func (s *state) drop(now time.Time) []Event {
 	s.previous, s.phase, s.since = nil, PhaseStable, now
 	return []Event{{Reason: EventCARotated, Message: "CA rotation is complete; only CA " + serial(s.current.cert) + " is trusted"}}
@@ -90,11 +90,11 @@ func (s *state) drop(now time.Time) []Event {
 // brokerCheck is a requirement that every broker's reported certificates must meet before the next phase.
 type brokerCheck struct {
 	what   string
-	speaks func(admin.Certificate) bool // the certificate says something about it
-	has    func(admin.Certificate) bool // and it is so
+	speaks func(admin.Certificate) bool // selects the certificates to check
+	has    func(admin.Certificate) bool // checks a selected certificate
 }
 
-// untaken says who has not taken over what is needed; empty: all have.
+// pendingBrokers describes the running brokers that do not pass a check yet, or returns "" if the phase may end.
 func (in *Input) untaken(since time.Time, t brokerCheck) string {
 	if in.Brokers == nil {
 		return "broker status is unavailable; cannot verify that every broker " + t.what
@@ -103,7 +103,7 @@ func (in *Input) untaken(since time.Time, t brokerCheck) string {
 	for i := range in.Brokers {
 		b := &in.Brokers[i]
 		if !b.Up {
-			continue // it reads its files when it starts
+			continue // a stopped broker loads the current files when it starts
 		}
 		var words []admin.Certificate
 		if b.Facts != nil {
@@ -126,10 +126,11 @@ func (in *Input) untaken(since time.Time, t brokerCheck) string {
 	return ""
 }
 
-// nameAdmin is what brokers call the file of those that may use their admin.
+// nameAdmin is the name under which brokers report the client CAs of their admin API.
 const nameAdmin = "admin"
 
-// trusting is that a broker trusts all of the CAs. Whom it trusts as clients is not ours to say.
+// trustsAll checks that a broker trusts all CAs in bundle for peers and the admin API. It ignores the CAs for client
+// authentication, which the operator may not manage.
 func trusting(bundle []*x509.Certificate) brokerCheck {
 	return brokerCheck{
 		what: "trusts the new CA",
@@ -142,7 +143,7 @@ func trusting(bundle []*x509.Certificate) brokerCheck {
 	}
 }
 
-// serving is that a broker uses the newest of the given leaves, and no other.
+// servesLeaves checks that a broker has loaded exactly the given leaves.
 func serving(leaves map[string]*x509.Certificate) brokerCheck {
 	return brokerCheck{
 		what:   "uses certificates signed by the new CA",

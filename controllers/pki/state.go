@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// Keys in the Secret with the CA.
+// Data keys of the CA's Secret.
 const (
-	keyCACert    = "ca.crt" // the one that signs
+	keyCACert    = "ca.crt" // the signing CA
 	keyCAKey     = "ca.key"
-	keyNextCert  = "next.crt" // the one that is to sign, in PhaseTrustBoth
+	keyNextCert  = "next.crt" // the next signing CA, during PhaseTrustBoth
 	keyNextKey   = "next.key"
-	keyPrevious  = "previous.crt" // those that have signed, and are trusted still
+	keyPrevious  = "previous.crt" // former signing CAs that are still trusted
 	keyPhase     = "phase"
-	keySince     = "since"     // when the phase began
-	keyRequested = "requested" // the last value of RotateAnnotation that was taken up
+	keySince     = "since"     // start of the phase
+	keyRequested = "requested" // the last handled value of RotateAnnotation
 )
 
-// state is what the Secret with the CA says. What cannot be read is not there.
+// state is the decoded CA Secret. Unparsable entries are treated as missing.
 type state struct {
 	current, next *authority
 	previous      []*x509.Certificate
@@ -35,12 +35,12 @@ func readState(d Data) state {
 	if certs, err := parseCertificates(d[keyPrevious]); err == nil {
 		s.previous = certs
 	}
-	// A time that cannot be read is long ago: what is held is then held by what brokers report.
+	// An unparsable time counts as long ago, so only the brokers' reports can delay the next phase.
 	if t, err := time.Parse(time.RFC3339, string(d[keySince])); err == nil {
 		s.since = t
 	}
 	if s.current == nil {
-		// The certificate is good for being trusted still.
+		// A certificate without its key cannot sign, but must remain trusted.
 		if certs, err := parseCertificates(d[keyCACert]); err == nil {
 			s.previous = append(s.previous, certs...)
 		}
@@ -51,7 +51,7 @@ func readState(d Data) state {
 		s.phase = PhaseStable
 	}
 	if s.phase == PhaseStable {
-		s.next = nil // nobody follows
+		s.next = nil // no rotation is in progress
 	}
 	return s
 }
@@ -64,7 +64,7 @@ func readAuthority(cert, key []byte) *authority {
 	return &authority{cert: c, key: k}
 }
 
-// write is the content of the Secret; before, if it is the same.
+// encode returns the contents of the CA's Secret, or before if they are unchanged.
 func (s *state) write(before Data) (Data, error) {
 	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.since.UTC().Format(time.RFC3339)), keyRequested: []byte(s.requested)}
 	for _, a := range []struct {
@@ -89,7 +89,7 @@ func (s *state) write(before Data) (Data, error) {
 	return d, nil
 }
 
-// trusted are all CAs that are to be trusted, the one that signs first.
+// trusted returns all CAs that must be trusted, starting with the signer.
 func (s *state) trusted() []*x509.Certificate {
 	var certs []*x509.Certificate
 	add := func(c *x509.Certificate) {
@@ -108,7 +108,7 @@ func (s *state) trusted() []*x509.Certificate {
 	return certs
 }
 
-// signer is who signs what is needed now. Without the key of the current CA it is the next one already.
+// signer returns the CA that signs new leaves. That is the next CA if the current one's key is lost.
 func (s *state) signer() *authority {
 	if s.current != nil {
 		return s.current

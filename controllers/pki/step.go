@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-// lookAgain is how soon to look at what nothing tells of.
+// rotationPollInterval is the delay between steps during a rotation, because brokers' reports trigger no watch event.
 const lookAgain = 5 * time.Second
 
-// Step decides. The input is not changed. What need not change is in the output as it is in the input, byte for byte: a
-// second step right after the first changes nothing. An error means that nothing is to be written; the next step may go
-// well.
+// Step computes the desired contents of the Secrets without modifying in. Contents that need no change are returned byte
+// for byte, so a second step changes nothing. After an error the caller must write nothing, and may retry.
 func Step(in Input) (Output, error) {
 	if in.Hold <= 0 {
 		in.Hold = DefaultHold
@@ -27,7 +26,7 @@ func Step(in Input) (Output, error) {
 		return Output{}, fmt.Errorf("pki: %w", err)
 	}
 	if s.phase == PhaseSignNew {
-		// Only now it is known which leaves brokers are to serve.
+		// This check needs the leaves that were just issued.
 		s.finish(&in, &out, leaves)
 	}
 	out.Bundle = encodeCertificates(s.trusted()...)
@@ -42,7 +41,7 @@ func Step(in Input) (Output, error) {
 	return out, nil
 }
 
-// advance brings the CA into the phase in which it is to be, as far as that does not depend on the leaves.
+// advance performs the phase transitions that do not depend on the leaves.
 func (s *state) advance(in *Input, out *Output) error {
 	say := func(events []Event, err error) error {
 		out.Events = append(out.Events, events...)
@@ -62,7 +61,7 @@ func (s *state) advance(in *Input, out *Output) error {
 		return nil
 	}
 	if s.current != nil && s.current.useless(in.Now) {
-		// Nobody trusts what there is: nothing can be broken by not waiting, and everything is broken by it.
+		// No connection can be verified with the current CA, so waiting would only prolong the outage.
 		return say(s.handOver(in.Now), nil)
 	}
 	out.Waits = s.held(in)
@@ -75,7 +74,7 @@ func (s *state) advance(in *Input, out *Output) error {
 	return nil
 }
 
-// finish ends a rotation when everybody uses what the new CA has signed.
+// finishRotation ends the rotation once all brokers use leaves signed by the new CA.
 func (s *state) finish(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	out.Waits = s.held(in)
 	if out.Waits == "" {
@@ -86,7 +85,7 @@ func (s *state) finish(in *Input, out *Output, leaves map[string]*x509.Certifica
 	}
 }
 
-// held says until when a phase lasts at least; empty: it has lasted long enough.
+// holdMessage returns the wait message until the phase has lasted Input.Hold, and "" afterwards.
 func (s *state) held(in *Input) string {
 	if until := s.since.Add(in.Hold); in.Now.Before(until) {
 		return "waiting until " + until.UTC().Format(time.RFC3339) + " for clients to reload the CA bundle"
@@ -94,7 +93,7 @@ func (s *state) held(in *Input) string {
 	return ""
 }
 
-// issueAll makes the leaves that are missing, unfit, or not of the CA that is to have signed them.
+// issueAll issues the leaves that are missing, due for renewal or signed by the wrong CA.
 func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, error) {
 	out.Leaves = make(map[string]Data, len(in.Wanted))
 	certs := make(map[string]*x509.Certificate, len(in.Wanted))
@@ -110,7 +109,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 				return nil, err
 			}
 			cert = c
-			merged := maps.Clone(d) // what else is in the Secret is not ours
+			merged := maps.Clone(d) // preserve other keys in the Secret
 			if merged == nil {
 				merged = Data{}
 			}
@@ -124,8 +123,8 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 	return certs, nil
 }
 
-// accepts says that a leaf may stay as far as its CA goes. While there are two that are trusted, those of the first are
-// good until the second signs.
+// acceptsIssuer reports whether a leaf's CA is acceptable. During PhaseTrustBoth any trusted CA is, and otherwise only the
+// signer.
 func (s *state) accepts(cert *x509.Certificate) bool {
 	if s.signer().signs(cert) {
 		return true
@@ -141,7 +140,7 @@ func (s *state) accepts(cert *x509.Certificate) bool {
 	return false
 }
 
-// report says what there is now, and when to look again.
+// report sets out.Certificates and out.Next.
 func (s *state) report(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	ca := s.signer()
 	out.Certificates = []Certificate{describe(NameCA, ca.cert)}

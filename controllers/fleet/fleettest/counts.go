@@ -2,14 +2,14 @@ package fleettest
 
 import "maps"
 
-// Counts is what was asked of a cluster, also in vain.
+// Counts records the admin API calls to a Sim, including failed ones.
 type Counts struct {
 	Reads  int
-	Writes int            // calls that change something, also if nothing was left to change
-	Calls  map[string]int // by the method's name
+	Writes int            // mutating calls, including no-ops
+	Calls  map[string]int // by method name
 }
 
-// Counts returns what was asked so far.
+// Counts returns the calls since the last ResetCounts.
 func (s *Sim) Counts() Counts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -18,21 +18,21 @@ func (s *Sim) Counts() Counts {
 	return out
 }
 
-// ResetCounts begins to count anew.
+// ResetCounts sets all counts to zero.
 func (s *Sim) ResetCounts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.counts = Counts{Calls: map[string]int{}}
 }
 
-// read counts a call that changes nothing and says whether it fails. s.mu is held.
+// beginRead counts a read-only call and returns its injected error, if any. s.mu must be held.
 func (s *Sim) read(call string) error {
 	s.counts.Reads++
 	s.counts.Calls[call]++
 	return s.trouble(call)
 }
 
-// write counts a call that changes something and says whether it fails. s.mu is held.
+// beginWrite counts a mutating call and returns an error if it must fail. s.mu must be held.
 func (s *Sim) write(call string) error {
 	s.counts.Writes++
 	s.counts.Calls[call]++

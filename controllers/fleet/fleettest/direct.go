@@ -2,7 +2,7 @@ package fleettest
 
 import "felix.dev/felix/broker/admin"
 
-// Made returns a stream, and whether there is one, without being counted.
+// Made returns a stream and whether it exists. The call is not counted.
 func (s *Sim) Made(name admin.Name) (admin.Stream, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -13,7 +13,7 @@ func (s *Sim) Made(name admin.Name) (admin.Stream, bool) {
 	return s.shown(x), true
 }
 
-// Make makes a stream past the operator.
+// Make creates a stream, bypassing the operator.
 func (s *Sim) Make(spec admin.StreamSpec) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -21,7 +21,7 @@ func (s *Sim) Make(spec admin.StreamSpec) (admin.Stream, error) {
 	return made, err
 }
 
-// Change changes a stream past the operator.
+// Change updates a stream, bypassing the operator.
 func (s *Sim) Change(name admin.Name, change admin.StreamChange) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,14 +29,14 @@ func (s *Sim) Change(name admin.Name, change admin.StreamChange) error {
 	return err
 }
 
-// Drop removes a stream past the operator.
+// Drop deletes a stream, bypassing the operator.
 func (s *Sim) Drop(name admin.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.streams, name.String())
 }
 
-// Publish has records come to a shard, if the stream has it.
+// Publish adds records to a shard's counters, if the shard exists.
 func (s *Sim) Publish(name admin.Name, shard int, records uint64, bytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,19 +11,19 @@ import (
 type faults struct {
 	unreachable bool
 	behind      map[string]bool  // nodes that do not catch up
-	leaderless  map[uint32]bool  // groups
-	refused     map[string]error // by the method's name
-	databases   string           // why they cannot be used; empty: they can
+	leaderless  map[uint32]bool  // by group ID
+	refused     map[string]error // by method name
+	databases   string           // error of all PostgreSQL streams, or empty
 }
 
-// SetUnreachable has no call be answered, until it is taken back.
+// SetUnreachable sets whether all calls fail with a *fleet.UnreachableError.
 func (s *Sim) SetUnreachable(unreachable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults.unreachable = unreachable
 }
 
-// SetInSync has a broker fall behind and stay there, until it is taken back.
+// SetInSync with false keeps a broker's replicas out of sync. With true, it lets them catch up.
 func (s *Sim) SetInSync(node string, inSync bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +39,7 @@ func (s *Sim) SetInSync(node string, inSync bool) {
 	}
 }
 
-// SetLeaderless has a group be without a leader, until it is taken back. 0 is the metadata group.
+// SetLeaderless sets whether a group is prevented from having a leader. Group 0 is the metadata group.
 func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,14 +51,14 @@ func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 	s.elect()
 }
 
-// SetDatabases has streams in databases be of no use, for a reason, until it is empty.
+// SetDatabases sets the error that all PostgreSQL streams report. An empty string clears it.
 func (s *Sim) SetDatabases(trouble string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.faults.databases = trouble
 }
 
-// Refuse has a method of fleet.Cluster, called by its name, return an error; nil: no longer.
+// Refuse sets the error that the named method of fleet.Cluster returns. A nil error clears it.
 func (s *Sim) Refuse(call string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,7 +69,7 @@ func (s *Sim) Refuse(call string, err error) {
 	}
 }
 
-// trouble is why a call is not answered well today. s.mu is held.
+// injectedError returns the error with which a call must fail, or nil. s.mu must be held.
 func (s *Sim) trouble(call string) error {
 	if s.faults.unreachable || !s.anyUp() {
 		return &fleet.UnreachableError{Broker: s.name, Attempts: []fleet.Attempt{{Pod: s.name.Name + "-0", Err: errSilent}}}
@@ -79,7 +79,7 @@ func (s *Sim) trouble(call string) error {
 
 var errSilent = errors.New("fleettest: connection refused")
 
-// noLeader is the error of a cluster that can agree on nothing. s.mu is held.
+// noLeaderError returns an error if the cluster cannot commit metadata changes. s.mu must be held.
 func (s *Sim) noLeader() error {
 	if problem := s.problem(); problem != "" {
 		return &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: problem}

@@ -8,7 +8,7 @@ import (
 // group is a quorum group.
 type group struct {
 	id      uint32
-	target  []string // who is to hold it, who should lead first
+	target  []string // desired replicas, preferred leader first
 	members []*member
 	leader  string
 	term    uint64
@@ -17,7 +17,7 @@ type group struct {
 // member is a replica of a group.
 type member struct {
 	node     string
-	disk     int // data directory that it was added with: a vote does not outlive it
+	disk     int // data directory when the member was added; losing it loses the vote
 	voter    bool
 	caughtUp bool
 }
@@ -35,7 +35,7 @@ func (g *group) drop(node string) {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.node == node })
 }
 
-// size is how many of n brokers hold a group that wants some.
+// groupSize returns the number of replicas that a group gets from n brokers. Sizes above two are rounded down to odd.
 func size(want, n int) int {
 	n = min(want, n)
 	if n > 2 && n%2 == 0 {
@@ -44,7 +44,7 @@ func size(want, n int) int {
 	return n
 }
 
-// want is how many brokers a group is to have. s.mu is held.
+// wantedSize returns the desired number of replicas of g. s.mu must be held.
 func (s *Sim) want(g *group) int {
 	if g.id == 0 {
 		return size(s.voters, len(s.brokers))
@@ -52,7 +52,8 @@ func (s *Sim) want(g *group) int {
 	return size(s.replicas, len(s.brokers))
 }
 
-// retarget says who is to hold each group: who does, then those with the least, draining brokers last. s.mu is held.
+// retarget chooses each group's replicas. It prefers current replicas, then the least loaded brokers, and uses draining
+// brokers last. s.mu must be held.
 func (s *Sim) retarget() {
 	load := map[string]int{}
 	for _, g := range s.groups {
@@ -67,7 +68,7 @@ func (s *Sim) retarget() {
 			rank := func(node string) int {
 				switch x := s.brokers[node]; {
 				case x.draining && slices.Contains(old, node):
-					return 2 // as long as there is nobody else
+					return 2 // kept only while there is no replacement
 				case x.draining || !x.up && !slices.Contains(old, node):
 					return 3
 				case slices.Contains(old, node):
@@ -91,9 +92,8 @@ func (s *Sim) retarget() {
 	s.spread()
 }
 
-// spread has brokers come first in equally many groups, as far as those that hold them allow it: a cluster that was
-// founded by one broker would have it lead everything for ever. The metadata group's leader is whoever it is. s.mu is
-// held.
+// spreadLeaders distributes the preferred leaders evenly among each group's replicas. Otherwise the bootstrap broker would
+// lead all groups forever. The metadata group is not affected. s.mu must be held.
 func (s *Sim) spread() {
 	firsts := map[string]int{}
 	for _, g := range s.groups {
@@ -115,8 +115,8 @@ func (s *Sim) spread() {
 	}
 }
 
-// even moves one replica, from the broker with the most to the one with the least. The metadata group stays where it is.
-// s.mu is held.
+// balanceReplicas moves one replica from the most loaded broker to the least loaded. It never moves the metadata group.
+// s.mu must be held.
 func (s *Sim) even(load map[string]int) {
 	var least, most string
 	for _, node := range s.nodes() {
@@ -142,7 +142,8 @@ func (s *Sim) even(load map[string]int) {
 	}
 }
 
-// order begins with another broker for each group, so that leaders are spread; who is first stays first. s.mu is held.
+// orderTarget rotates chosen by the group's ID to spread leaders, but keeps an existing preferred leader first. s.mu must
+// be held.
 func (s *Sim) order(g *group, chosen []string) []string {
 	out := slices.Sorted(slices.Values(chosen))
 	if len(out) == 0 {
@@ -157,7 +158,7 @@ func (s *Sim) order(g *group, chosen []string) []string {
 	return slices.Concat(out[i:], out[:i])
 }
 
-// elect gives each group a leader that can have one, and takes those away that cannot lead. s.mu is held.
+// elect removes leaders that can no longer lead and elects new ones where possible. s.mu must be held.
 func (s *Sim) elect() {
 	for _, g := range s.groups {
 		if g.leader != "" && s.canLead(g, g.leader) && s.majority(g) && !s.faults.leaderless[g.id] {
@@ -171,7 +172,7 @@ func (s *Sim) elect() {
 		for _, m := range g.members {
 			nodes = append(nodes, m.node)
 		}
-		// One that is behind leads if nobody else can: a majority has everything together.
+		// A lagging voter leads if no other can, because any majority has all committed entries.
 		for _, caughtUp := range []bool{true, false} {
 			for _, node := range nodes {
 				if g.leader == "" && s.canLead(g, node) && (g.member(node).caughtUp || !caughtUp) {
@@ -183,13 +184,13 @@ func (s *Sim) elect() {
 	}
 }
 
-// canLead says whether a node is a voter that is up. s.mu is held.
+// canLead reports whether node is a live voter of g. s.mu must be held.
 func (s *Sim) canLead(g *group, node string) bool {
 	m := g.member(node)
 	return m != nil && m.voter && s.isThere(m)
 }
 
-// majority says whether enough voters are up. s.mu is held.
+// hasMajority reports whether a majority of g's voters is live. s.mu must be held.
 func (s *Sim) majority(g *group) bool {
 	voters, up := 0, 0
 	for _, m := range g.members {
@@ -203,12 +204,12 @@ func (s *Sim) majority(g *group) bool {
 	return voters > 0 && up > voters/2
 }
 
-// isThere says whether a member runs, with the data that it was added with. s.mu is held.
+// isLive reports whether a member's broker is running with the member's original data directory. s.mu must be held.
 func (s *Sim) isThere(m *member) bool {
 	return s.isUp(m.node) && s.brokers[m.node].disk == m.disk
 }
 
-// isUp says whether a broker runs. s.mu is held.
+// isUp reports whether a broker is running. s.mu must be held.
 func (s *Sim) isUp(node string) bool {
 	b := s.brokers[node]
 	return b != nil && b.up

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// Identity is one that a World and a Fleet can dial with, and with which no broker would let anybody in. It is the same
-// in all of a process.
+// Identity returns credentials that pass Target.Validate but that no real broker accepts. They are generated once per
+// process.
 var Identity = sync.OnceValues(newIdentity)
 
 func newIdentity() (fleet.Identity, error) {

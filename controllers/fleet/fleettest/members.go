@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// ClusterStatus is the cluster after a step, if SetSpeed lets it take one.
+// ClusterStatus advances the simulation at the rate set by SetSpeed and returns the cluster's status.
 func (s *Sim) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -21,17 +21,17 @@ func (s *Sim) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 	return s.status(), nil
 }
 
-// DrainBroker has a broker give away what it holds, step by step.
+// DrainBroker marks a broker as draining. Later steps move its replicas and shards.
 func (s *Sim) DrainBroker(_ context.Context, node, _ string) error {
 	return s.change("DrainBroker", node, func(b *broker) error { b.draining = true; return nil })
 }
 
-// UndrainBroker has a broker take part again.
+// UndrainBroker returns a broker to service.
 func (s *Sim) UndrainBroker(_ context.Context, node, _ string) error {
 	return s.change("UndrainBroker", node, func(b *broker) error { b.draining = false; return nil })
 }
 
-// RemoveBroker takes a broker out that holds nothing.
+// RemoveBroker removes a drained broker. With force, it also removes one that has shards but no replicas.
 func (s *Sim) RemoveBroker(_ context.Context, node string, force bool, _ string) error {
 	return s.change("RemoveBroker", node, func(b *broker) error {
 		st := s.brokerStatus(b)
@@ -43,7 +43,7 @@ func (s *Sim) RemoveBroker(_ context.Context, node string, force bool, _ string)
 	})
 }
 
-// MoveReplica moves a replica at once, as far as who is to hold it goes.
+// MoveReplica changes a group's target set. Later steps change its members.
 func (s *Sim) MoveReplica(_ context.Context, id uint32, from, to, _ string) error {
 	return s.changeGroup("MoveReplica", id, func(g *group) error {
 		i := slices.Index(g.target, from)
@@ -56,7 +56,7 @@ func (s *Sim) MoveReplica(_ context.Context, id uint32, from, to, _ string) erro
 	})
 }
 
-// TransferLeader has another broker lead a group.
+// TransferLeader transfers a group's leadership to a caught-up voter.
 func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 	return s.changeGroup("TransferLeader", id, func(g *group) error {
 		if to == "" {
@@ -70,7 +70,7 @@ func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 	})
 }
 
-// BalanceLeaders has the first of each target lead that can.
+// BalanceLeaders transfers each group to its preferred leader, if that broker is eligible.
 func (s *Sim) BalanceLeaders(context.Context, string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Sim) BalanceLeaders(context.Context, string) error {
 	return nil
 }
 
-// SetCluster changes how many brokers hold each group, or vote.
+// SetCluster changes the replication factor or the number of metadata voters.
 func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,7 +104,7 @@ func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string
 	return nil
 }
 
-// change does something about one broker.
+// changeBroker counts a mutating call and applies do to a broker.
 func (s *Sim) change(call, node string, do func(*broker) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +118,7 @@ func (s *Sim) change(call, node string, do func(*broker) error) error {
 	return do(b)
 }
 
-// changeGroup does something about one group.
+// changeGroup counts a mutating call and applies do to a group.
 func (s *Sim) changeGroup(call string, id uint32, do func(*group) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +131,7 @@ func (s *Sim) changeGroup(call string, id uint32, do func(*group) error) error {
 	return do(s.groups[id])
 }
 
-// lead has a broker lead a group. s.mu is held.
+// setLeader changes g's leader and starts a new term, unless node already leads. s.mu must be held.
 func (s *Sim) lead(g *group, node string) {
 	if g.leader != node {
 		g.leader = node

@@ -2,11 +2,11 @@ package fleettest
 
 import "fmt"
 
-// Start has a broker run. It comes back as the member that it was if its data directory is the same; otherwise it joins
-// as a new one.
+// Start starts a broker. It resumes its membership if it still has its data directory, and otherwise joins as a new
+// instance.
 func (s *Sim) Start(node string) { s.StartIn(node, "") }
 
-// StartIn has a broker run in a zone.
+// StartIn is like Start, and also sets the broker's zone.
 func (s *Sim) StartIn(node, zone string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -16,7 +16,7 @@ func (s *Sim) StartIn(node, zone string) {
 	b := s.brokers[node]
 	switch {
 	case b == nil && s.id == "" && !s.founding:
-		return // it waits for its cluster
+		return // there is no cluster to join, and bootstrapping is disabled
 	case b == nil:
 		if s.id == "" {
 			s.bootstrap()
@@ -25,7 +25,7 @@ func (s *Sim) StartIn(node, zone string) {
 		s.brokers[node] = b
 	case b.up:
 		return
-	default: // it comes back
+	default: // a stopped member restarts
 	}
 	b.up, b.zone = true, zone
 	b.disk = s.disks[node]
@@ -37,7 +37,7 @@ func (s *Sim) StartIn(node, zone string) {
 	s.elect()
 }
 
-// SetVersion says what release a broker is of.
+// SetVersion sets the release version that a broker reports.
 func (s *Sim) SetVersion(node, version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,7 +46,7 @@ func (s *Sim) SetVersion(node, version string) {
 	}
 }
 
-// Stop has a broker end; its data stays.
+// Stop stops a broker and keeps its data.
 func (s *Sim) Stop(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,7 @@ func (s *Sim) Stop(node string) {
 	s.elect()
 }
 
-// Wipe has a broker, which must not run, lose its data. A cluster of which no data is left is no more.
+// Wipe deletes the data of a stopped broker. The cluster ceases to exist once no member has its data.
 func (s *Sim) Wipe(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -71,7 +71,7 @@ func (s *Sim) Wipe(node string) {
 	s.id, s.groups = "", nil
 }
 
-// newDisk gives a node a data directory that no node has had. s.mu is held.
+// newDisk assigns a new, unique data directory to node. s.mu must be held.
 func (s *Sim) newDisk(node string) {
 	highest := 0
 	for _, disk := range s.disks {
@@ -81,7 +81,7 @@ func (s *Sim) newDisk(node string) {
 	s.made = s.disks[node]
 }
 
-// bootstrap begins a cluster. s.mu is held.
+// bootstrap creates a cluster. s.mu must be held.
 func (s *Sim) bootstrap() {
 	s.founded++
 	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.founded)
@@ -90,7 +90,7 @@ func (s *Sim) bootstrap() {
 	}
 }
 
-// anyUp says whether there is somebody to talk to. s.mu is held.
+// anyUp reports whether any broker is running. s.mu must be held.
 func (s *Sim) anyUp() bool {
 	for _, b := range s.brokers {
 		if b.up {

@@ -11,24 +11,24 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// Sim is a simulated cluster. It may be used from any goroutine.
+// Sim is a simulated cluster. It is safe for concurrent use.
 type Sim struct {
 	name types.NamespacedName
 
 	mu       sync.Mutex
-	id       string // empty: not founded, or all data is lost
-	founded  int    // how many times
-	founding bool   // a broker that finds no cluster may found one
-	replicas int    // that groups are to have
-	voters   int    // that the metadata group is to have
-	count    int    // of groups, without the metadata group
-	speed    int    // replicas that a step moves; with 0 only Step does anything
+	id       string // empty before bootstrap and after all data is lost
+	founded  int    // number of bootstraps so far
+	founding bool   // whether a broker that finds no cluster bootstraps one
+	replicas int    // replication factor
+	voters   int    // desired number of metadata voters
+	count    int    // excluding the metadata group
+	speed    int    // replica moves per step; at 0, only Step advances the simulation
 	brokers  map[string]*broker
-	groups   []*group              // the first is the metadata group; empty until founded
-	disks    map[string]int        // node: which data directory it has; it outlives pods
+	groups   []*group              // metadata group first; empty before bootstrap
+	disks    map[string]int        // data directory of each node, which outlives its pod
 	streams  map[string]*stream    // by name
-	made     int                   // streams so far
-	format   *admin.FormatVersions // replaced, never changed
+	made     int                   // last ID assigned to a stream incarnation or data directory
+	format   *admin.FormatVersions // replaced, never modified
 	faults   faults
 	counts   Counts
 }
@@ -55,8 +55,7 @@ func newSim(name types.NamespacedName) *Sim {
 	}
 }
 
-// Configure says with how many replicas of how many groups, and how many voters, the cluster is founded, as the brokers'
-// configuration does. It changes nothing of one that is.
+// Configure sets the replication factor, group count and voter count for bootstrap. It does not affect an existing cluster.
 func (s *Sim) Configure(replicas, groups, voters int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,35 +64,35 @@ func (s *Sim) Configure(replicas, groups, voters int) {
 	}
 }
 
-// SetFounding says whether a broker that finds no cluster founds one; at first it does.
+// SetFounding sets whether a broker that finds no cluster bootstraps one. The default is true.
 func (s *Sim) SetFounding(may bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.founding = may
 }
 
-// SetSpeed says how many replicas are moved each time that the cluster is looked at. With 0 nothing happens but in Step.
+// SetSpeed sets the number of replica moves per ClusterStatus call. At 0, only Step advances the simulation.
 func (s *Sim) SetSpeed(replicas int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.speed = replicas
 }
 
-// ID is the cluster's id; empty: there is none.
+// ID returns the cluster ID, or "" if there is no cluster.
 func (s *Sim) ID() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id
 }
 
-// Peek returns what ClusterStatus would, without being counted, without a step, and whatever the day.
+// Peek returns the cluster's status. Unlike ClusterStatus, it is not counted, takes no step and never fails.
 func (s *Sim) Peek() admin.ClusterStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.status()
 }
 
-// Nodes are the brokers that are members.
+// Nodes returns the sorted node IDs of the cluster's members.
 func (s *Sim) Nodes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +101,7 @@ func (s *Sim) Nodes() []string {
 
 func (s *Sim) nodes() []string { return slices.Sorted(maps.Keys(s.brokers)) }
 
-// SetFacts says what a broker tells of its machine. It is forgotten when the broker leaves.
+// SetFacts sets the host information that a broker reports until it is removed.
 func (s *Sim) SetFacts(node string, facts admin.BrokerFacts) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

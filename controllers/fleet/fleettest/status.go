@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// joined is when every broker has: there is no clock here.
+// fixedTime is used for all timestamps, because the simulation has no clock.
 var joined = time.Date(2026, 11, 30, 0, 0, 0, 0, time.UTC)
 
-// problem is why nothing can be changed; empty: it can. s.mu is held.
+// problem returns why metadata changes cannot be committed, or "". s.mu must be held.
 func (s *Sim) problem() string {
 	switch {
 	case s.id == "":
@@ -24,7 +24,7 @@ func (s *Sim) problem() string {
 	}
 }
 
-// status is the cluster as the first broker that runs tells it. s.mu is held.
+// status returns the cluster's status as the first running broker reports it. s.mu must be held.
 func (s *Sim) status() admin.ClusterStatus {
 	st := admin.ClusterStatus{Cluster: s.id, Problem: s.problem(), Replicas: s.replicas, Voters: s.voters, Format: s.format}
 	for _, node := range s.nodes() {
@@ -92,8 +92,8 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	return out
 }
 
-// survives says whether a group has a majority of voters that are up and have everything, without one broker. A group of
-// one never has. s.mu is held.
+// survives reports whether g has a majority of live, caught-up voters without one broker. A group with a single replica
+// never survives its loss. s.mu must be held.
 func (s *Sim) survives(g *group, without string) bool {
 	voters, well := 0, 0
 	for _, m := range g.members {

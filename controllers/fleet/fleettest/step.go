@@ -2,15 +2,15 @@ package fleettest
 
 import "slices"
 
-// Step does one step of what goes on in the background: each broker that runs catches up, and as many replicas as
-// SetSpeed says, and at least one, come a step nearer to where they are to be.
+// Step advances background work. Running brokers catch up, and groups make one membership change each, up to the number set
+// by SetSpeed but at least one.
 func (s *Sim) Step() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.step(max(1, s.speed))
 }
 
-// step is Step. s.mu is held.
+// step implements Step. s.mu must be held.
 func (s *Sim) step(moves int) {
 	if len(s.groups) == 0 {
 		return
@@ -36,7 +36,7 @@ func (s *Sim) step(moves int) {
 	s.elect()
 }
 
-// moveShards takes what is not replicated from brokers that drain. s.mu is held.
+// moveShards moves unreplicated shards off draining brokers. s.mu must be held.
 func (s *Sim) moveShards(x *stream) {
 	for i, owner := range x.owners {
 		if b := s.brokers[owner]; b == nil || !b.draining || !b.up {
@@ -51,13 +51,13 @@ func (s *Sim) moveShards(x *stream) {
 	}
 }
 
-// catchUp has the members of a group catch up that run and can. s.mu is held.
+// catchUp brings the live members of g in sync, unless a fault prevents it. s.mu must be held.
 func (s *Sim) catchUp(g *group) {
 	if g.leader == "" {
 		return
 	}
 	for _, m := range g.members {
-		if s.isUp(m.node) && !s.isThere(m) { // it lost its data: it is added anew
+		if s.isUp(m.node) && !s.isThere(m) { // the broker lost its data and rejoins as a learner
 			m.disk, m.voter, m.caughtUp = s.brokers[m.node].disk, false, false
 			continue
 		}
@@ -67,16 +67,16 @@ func (s *Sim) catchUp(g *group) {
 	}
 }
 
-// move does one thing about a group's members and says whether there was one to do. s.mu is held.
+// changeMembership makes one membership change towards g's target and reports whether it did. s.mu must be held.
 func (s *Sim) move(g *group) bool {
-	if len(g.members) == 0 { // a new one: nothing has to be copied
+	if len(g.members) == 0 { // a new group has no data to copy
 		for _, node := range g.target {
 			g.members = append(g.members, &member{node: node, disk: s.brokers[node].disk, voter: true, caughtUp: true})
 		}
 		return len(g.target) > 0
 	}
 	if g.leader == "" {
-		return false // nothing can be decided
+		return false // membership changes need a leader
 	}
 	settled := true
 	for _, node := range g.target {
@@ -92,7 +92,7 @@ func (s *Sim) move(g *group) bool {
 			return true
 		case !m.voter || !m.caughtUp:
 			settled = false
-		default: // it is what it is to be
+		default: // already a caught-up voter
 		}
 	}
 	if !settled {

@@ -10,16 +10,16 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// stream is a stream of the catalog.
+// stream is a catalog entry with its shards' counters.
 type stream struct {
 	spec        admin.StreamSpec
 	incarnation string
-	owners      []string // of shards that are not replicated
+	owners      []string // owners of unreplicated shards
 	records     []uint64 // by shard
 	bytes       []int64
 }
 
-// inDatabase is the durability of streams that are kept in a database.
+// durabilityPostgres is the durability of streams stored in PostgreSQL.
 const inDatabase = "Postgres"
 
 // Streams returns all streams, or those of a tenant and a namespace.
@@ -57,7 +57,7 @@ func (s *Sim) Stream(_ context.Context, name admin.Name) (admin.Stream, error) {
 	return s.shown(x), nil
 }
 
-// CreateStream makes a stream, or finds it made for the same owner with the same settings.
+// CreateStream creates a stream. It succeeds without a change if an identical stream with the same owner exists.
 func (s *Sim) CreateStream(_ context.Context, spec admin.StreamSpec, _ string) (admin.Stream, bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *Sim) create(spec admin.StreamSpec) (admin.Stream, bool, error) {
 	return s.shown(x), true, nil
 }
 
-// UpdateStream changes a stream, if it is the one that is meant.
+// UpdateStream updates a stream if it satisfies change.If.
 func (s *Sim) UpdateStream(_ context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +126,7 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 	return s.shown(x), nil
 }
 
-// DeleteStreamIf removes a stream, if it is the one that is meant.
+// DeleteStreamIf deletes a stream if it satisfies only.
 func (s *Sim) DeleteStreamIf(_ context.Context, name admin.Name, only admin.StreamCondition) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +143,7 @@ func (s *Sim) DeleteStreamIf(_ context.Context, name admin.Name, only admin.Stre
 	return err
 }
 
-// lookup finds a stream. s.mu is held.
+// lookup returns a stream or a not-found error. s.mu must be held.
 func (s *Sim) lookup(name admin.Name) (*stream, error) {
 	if x := s.streams[name.String()]; x != nil {
 		return x, nil
@@ -157,7 +157,7 @@ func set[T any](to, from *T) {
 	}
 }
 
-// holds says whether a stream is the one that is meant.
+// checkCondition returns a conflict error unless x satisfies only.
 func holds(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "it is another stream than was meant"}
@@ -165,7 +165,7 @@ func holds(x *stream, only admin.StreamCondition) error {
 	return nil
 }
 
-// checked is a spec as the catalog would have it, or why it would not.
+// normalizeSpec validates and normalizes a spec as the catalog does.
 func checked(spec admin.StreamSpec) (admin.StreamSpec, error) {
 	read, err := spec.CatalogSpec()
 	if err != nil {
@@ -179,7 +179,7 @@ func checked(spec admin.StreamSpec) (admin.StreamSpec, error) {
 	return out, nil
 }
 
-// grow gives a stream what its shards need. s.mu is held.
+// addShards creates the shards that x's spec requires but that do not exist yet. s.mu must be held.
 func (s *Sim) grow(x *stream) {
 	nodes := s.nodes()
 	for i := len(x.records); i < int(x.spec.Shards); i++ {
@@ -191,20 +191,20 @@ func (s *Sim) grow(x *stream) {
 	}
 }
 
-// groupOf is the group that has a shard. s.mu is held.
+// groupOf returns the quorum group that replicates a shard. s.mu must be held.
 func (s *Sim) groupOf(x *stream, shard int) *group {
 	h := fnv.New32a()
 	_, _ = fmt.Fprintf(h, "%s/%d", x.spec.Name, shard)
 	return s.groups[1+int(h.Sum32())%(len(s.groups)-1)]
 }
 
-// shown is a stream as a broker tells it. s.mu is held.
+// streamStatus returns a stream as a broker reports it. s.mu must be held.
 func (s *Sim) shown(x *stream) admin.Stream {
 	out := admin.Stream{Spec: x.spec, Incarnation: x.incarnation, CreatedAt: joined}
 	for i := range x.records {
 		shard := admin.Shard{Shard: uint32(i), NextOffset: x.records[i], LogBytes: x.bytes[i]}
 		if x.spec.Durability == inDatabase {
-			// Nobody has it: every broker serves it.
+			// PostgreSQL shards have no owner, because every broker serves them.
 			if why := s.faults.databases; why != "" {
 				shard.Error, shard.Detail = "its database cannot be used", why
 			}

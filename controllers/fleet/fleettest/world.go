@@ -10,21 +10,21 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// World is a fleet.Dialer with a simulated cluster for each FelixBroker. It may be used from any goroutine.
+// World is a fleet.Dialer with a simulated cluster for each FelixBroker. It is safe for concurrent use.
 type World struct {
-	mu   sync.Mutex // held for no call of a Sim
+	mu   sync.Mutex // guards the maps; not held while calling a Sim
 	sims map[types.NamespacedName]*Sim
 	last map[types.NamespacedName]fleet.Target
 }
 
 var _ fleet.Dialer = (*World)(nil)
 
-// NewWorld makes a world without brokers.
+// NewWorld returns a World without clusters.
 func NewWorld() *World {
 	return &World{sims: map[types.NamespacedName]*Sim{}, last: map[types.NamespacedName]fleet.Target{}}
 }
 
-// Sim returns the cluster of a FelixBroker, and makes one without brokers if there is none.
+// Sim returns the cluster of a FelixBroker, creating an empty one if necessary.
 func (w *World) Sim(broker types.NamespacedName) *Sim {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,7 +36,7 @@ func (w *World) Sim(broker types.NamespacedName) *Sim {
 	return s
 }
 
-// Dial returns the cluster of a FelixBroker. It wants of a target what a Fleet wants.
+// Dial returns the cluster of a FelixBroker. It validates target as a Fleet does.
 func (w *World) Dial(_ context.Context, target fleet.Target) (fleet.Cluster, error) {
 	if err := target.Validate(); err != nil {
 		return nil, fmt.Errorf("fleettest: brokers of %s: %w", target.Broker, err)
@@ -48,7 +48,7 @@ func (w *World) Dial(_ context.Context, target fleet.Target) (fleet.Cluster, err
 	return s, nil
 }
 
-// Dialed returns the target with which a FelixBroker was dialed last, and false if it never was.
+// Dialed returns the last target with which a FelixBroker was dialed, and false if there is none.
 func (w *World) Dialed(broker types.NamespacedName) (fleet.Target, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
