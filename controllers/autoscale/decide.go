@@ -40,8 +40,8 @@ type Decision struct {
 
 // Decide computes the desired broker count. It must not be called if in.Rules.Off reports true.
 func Decide(in Input) Decision {
-	c := &choice{Input: &in, memory: in.Memory.hear(&in)}
-	c.figures = c.memory.measure(&in)
+	c := &decider{Input: &in, memory: in.Memory.withSamples(&in)}
+	c.demand = c.memory.measure(&in)
 	d := c.decide()
 	if in.Rules.Mode == v1alpha1.AutoscalingRecommend {
 		d.Target, d.Change = in.Current, ""
@@ -54,15 +54,15 @@ func Decide(in Input) Decision {
 }
 
 // decider contains the working state of one call to Decide.
-type choice struct {
+type decider struct {
 	*Input
-	figures
+	demand
 
 	memory Memory
 }
 
-func (c *choice) decide() Decision {
-	bounded := c.bounded(c.Current)
+func (c *decider) decide() Decision {
+	bounded := c.clamp(c.Current)
 	if bounded != c.Current {
 		// A changed range takes effect at once, regardless of load. The planner still scales safely.
 		d := c.active(directionOf(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
@@ -70,25 +70,25 @@ func (c *choice) decide() Decision {
 		d.Change = fmt.Sprintf("scaling from %d to %d brokers: the autoscaling range is %d to %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
 		return d
 	}
-	if why := c.blindness(); why != "" {
-		return c.unseen(why)
+	if cause := c.missingMetricsReason(); cause != "" {
+		return c.decideWithoutMetrics(cause)
 	}
 	c.memory.missing = time.Time{}
-	c.remember()
-	upNeed, upKnown := c.memory.up.over(c.Now, c.Rules.Up.Window, least)
-	downNeed, downKnown := c.memory.down.over(c.Now, c.Rules.Down.Window, most)
+	c.recordDemand()
+	upNeed, upKnown := c.memory.up.aggregate(c.Now, c.Rules.Up.Window, lowest)
+	downNeed, downKnown := c.memory.down.aggregate(c.Now, c.Rules.Down.Window, highest)
 	switch {
 	case upKnown && upNeed > c.Current:
-		return c.more(upNeed)
-	case downKnown && c.bounded(downNeed) < c.Current:
-		return c.fewer(c.bounded(downNeed))
+		return c.scaleUp(upNeed)
+	case downKnown && c.clamp(downNeed) < c.Current:
+		return c.scaleDown(c.clamp(downNeed))
 	}
 	return c.steady()
 }
 
 // recommend returns the full recommendation. It ignores step sizes and cooldowns, because an external scaler applies its
 // own.
-func (c *choice) recommend(need int32) Decision {
+func (c *decider) recommend(need int32) Decision {
 	d := c.active(directionOf(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need
 	return d
@@ -96,125 +96,125 @@ func (c *choice) recommend(need int32) Decision {
 
 // missingMetricsReason returns why the load is unknown. It returns "" if the load is known or new brokers are still warming
 // up.
-func (c *choice) blindness() string {
+func (c *decider) missingMetricsReason() string {
 	switch {
-	case c.blind != "":
-		return c.blind
+	case c.unmeasurable != "":
+		return c.unmeasurable
 	case len(c.Rules.Metrics) == 0:
 		return "spec.autoscaling.metrics is empty"
 	case len(c.missing) > 0:
-		return "no recent load metrics from " + few(c.missing)
-	case c.fresh == 0 && !c.young:
+		return "no recent load metrics from " + abridge(c.missing)
+	case c.fresh == 0 && !c.warmingUp:
 		return "no broker is ready to report load metrics"
 	}
 	return ""
 }
 
 // decideWithoutMetrics keeps the current count, or scales towards the maximum if MissingMax is set. It never scales down.
-func (c *choice) unseen(why string) Decision {
+func (c *decider) decideWithoutMetrics(cause string) Decision {
 	c.memory.up, c.memory.down = nil, nil
 	if c.memory.missing.IsZero() {
 		c.memory.missing = c.Now
 	}
-	d := Decision{Target: c.Current, Recommended: c.Current, Reason: v1alpha1.ReasonMetricsMissing, Message: why + "; keeping the current broker count"}
+	d := Decision{Target: c.Current, Recommended: c.Current, Reason: v1alpha1.ReasonMetricsMissing, Message: cause + "; keeping the current broker count"}
 	if c.Recommended > 0 {
-		d.Recommended = c.bounded(c.Recommended)
+		d.Recommended = c.clamp(c.Recommended)
 	}
 	if !c.Rules.MissingMax {
 		return d
 	}
 	d.Recommended = c.Rules.Max
-	d.Message = fmt.Sprintf("%s; recommending %d brokers because onMetricsMissing is MaxReplicas", why, c.Rules.Max)
-	if c.Now.Sub(c.memory.missing) < max(c.Rules.Up.Window, staleAfter) || !c.mayGrow() || c.Current >= c.Rules.Max {
+	d.Message = fmt.Sprintf("%s; recommending %d brokers because onMetricsMissing is MaxReplicas", cause, c.Rules.Max)
+	if c.Now.Sub(c.memory.missing) < max(c.Rules.Up.Window, staleAfter) || !c.mayScaleUp() || c.Current >= c.Rules.Max {
 		return d
 	}
 	d.Target = min(c.Current+c.Rules.Up.MaxStep, c.Rules.Max)
-	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s, and onMetricsMissing is MaxReplicas", c.Current, d.Target, why)
+	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s, and onMetricsMissing is MaxReplicas", c.Current, d.Target, cause)
 	return d
 }
 
 // recordDemand adds the current demand to the stabilization windows. While a broker is warming up, the measured load is
 // only a lower bound, which can justify a scale-up but not a scale-down.
-func (c *choice) remember() {
+func (c *decider) recordDemand() {
 	if c.fresh > 0 {
-		c.memory.up = c.memory.up.add(c.Now, c.up, c.Rules.Up.Window, least)
+		c.memory.up = c.memory.up.add(c.Now, c.up, c.Rules.Up.Window, lowest)
 	}
-	if !c.young && c.fresh > 0 {
-		c.memory.down = c.memory.down.add(c.Now, c.down, c.Rules.Down.Window, most)
+	if !c.warmingUp && c.fresh > 0 {
+		c.memory.down = c.memory.down.add(c.Now, c.down, c.Rules.Down.Window, highest)
 	}
 }
 
-func (c *choice) more(need int32) Decision {
-	recommended := c.bounded(need)
+func (c *decider) scaleUp(need int32) Decision {
+	recommended := c.clamp(need)
 	if recommended <= c.Current {
-		d := c.hold(v1alpha1.ReasonAtLimit, "%s requires more brokers than maxReplicas (%d) allows", c.by.Type, c.Rules.Max)
+		d := c.inactive(v1alpha1.ReasonAtLimit, "%s requires more brokers than maxReplicas (%d) allows", c.dominant.Type, c.Rules.Max)
 		d.Recommended = c.Rules.Max
 		return d
 	}
 	if c.Rules.Mode == v1alpha1.AutoscalingRecommend {
 		return c.recommend(recommended)
 	}
-	if !c.mayGrow() {
+	if !c.mayScaleUp() {
 		var d Decision
-		if c.cooling(c.Rules.Up) {
-			d = c.hold(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.by.Type, c.until(c.Rules.Up))
+		if c.inCooldown(c.Rules.Up) {
+			d = c.inactive(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.dominant.Type, c.cooldownMessage(c.Rules.Up))
 		} else {
-			d = c.active(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.by.Type)
+			d = c.active(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.dominant.Type)
 		}
 		d.Recommended = recommended
 		return d
 	}
 	to := min(recommended, c.Current+c.Rules.Up.MaxStep)
-	d := c.active(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.by.Type)
+	d := c.active(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.dominant.Type)
 	d.Target, d.Recommended = to, recommended
-	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s", c.Current, to, c.said())
+	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s", c.Current, to, c.describe())
 	return d
 }
 
-func (c *choice) fewer(need int32) Decision {
+func (c *decider) scaleDown(need int32) Decision {
 	if c.Rules.Mode == v1alpha1.AutoscalingRecommend {
 		return c.recommend(need)
 	}
 	var d Decision
 	switch {
 	case c.Busy != "":
-		d = c.hold(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
-	case c.young || int32(len(c.Ready)) < c.Current:
-		d = c.hold(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
-	case c.cooling(c.Rules.Down):
-		d = c.hold(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.until(c.Rules.Down))
+		d = c.inactive(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
+	case c.warmingUp || int32(len(c.Ready)) < c.Current:
+		d = c.inactive(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
+	case c.inCooldown(c.Rules.Down):
+		d = c.inactive(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.cooldownMessage(c.Rules.Down))
 	default:
 		to := max(need, c.Current-c.Rules.Down.MaxStep)
 		d = c.active(v1alpha1.ReasonScalingDown, "scaling from %d to %d brokers: all metrics were below target for %s", c.Current, to, c.Rules.Down.Window)
 		d.Target = to
-		d.Change = fmt.Sprintf("scaling from %d to %d brokers: all metrics were below target for %s; %s", c.Current, to, c.Rules.Down.Window, c.said())
+		d.Change = fmt.Sprintf("scaling from %d to %d brokers: all metrics were below target for %s; %s", c.Current, to, c.Rules.Down.Window, c.describe())
 	}
 	d.Recommended = need
 	return d
 }
 
-func (c *choice) steady() Decision {
+func (c *decider) steady() Decision {
 	return c.active(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
 }
 
 // mayScaleUp reports whether the cooldown has ended, and the brokers of the previous step are ready or have had a full
 // window to start.
-func (c *choice) mayGrow() bool {
-	if c.cooling(c.Rules.Up) {
+func (c *decider) mayScaleUp() bool {
+	if c.inCooldown(c.Rules.Up) {
 		return false
 	}
-	settled := !c.young && int32(len(c.Ready)) >= c.Current
+	settled := !c.warmingUp && int32(len(c.Ready)) >= c.Current
 	return settled || c.memory.lastChange.IsZero() || c.Now.Sub(c.memory.lastChange) >= max(c.Rules.Up.Window, Period)
 }
 
 // inCooldown reports whether the last change is more recent than the cooldown of d. If no change is recorded, the
 // scale-down cooldown starts when the Memory was created.
-func (c *choice) cooling(d Direction) bool {
-	last := c.last(d)
+func (c *decider) inCooldown(d Direction) bool {
+	last := c.cooldownStart(d)
 	return !last.IsZero() && c.Now.Sub(last) < d.Cooldown
 }
 
-func (c *choice) last(d Direction) time.Time {
+func (c *decider) cooldownStart(d Direction) time.Time {
 	if c.memory.lastChange.IsZero() && d == c.Rules.Down {
 		return c.memory.since
 	}
@@ -222,17 +222,17 @@ func (c *choice) last(d Direction) time.Time {
 }
 
 // cooldownMessage states the end of a cooldown as an absolute time, so that the message stays stable.
-func (c *choice) until(d Direction) string {
-	return "the cooldown ends at " + c.last(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2")
+func (c *decider) cooldownMessage(d Direction) string {
+	return "the cooldown ends at " + c.cooldownStart(d).Add(d.Cooldown).UTC().Format("15:04:05 UTC on January 2")
 }
 
-func (c *choice) bounded(n int32) int32 { return min(max(n, c.Rules.Min), c.Rules.Max) }
+func (c *decider) clamp(n int32) int32 { return min(max(n, c.Rules.Min), c.Rules.Max) }
 
-func (c *choice) active(reason, format string, args ...any) Decision {
+func (c *decider) active(reason, format string, args ...any) Decision {
 	return Decision{Target: c.Current, Recommended: c.Current, Active: true, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-func (c *choice) hold(reason, format string, args ...any) Decision {
+func (c *decider) inactive(reason, format string, args ...any) Decision {
 	d := c.active(reason, format, args...)
 	d.Active = false
 	return d

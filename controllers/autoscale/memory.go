@@ -28,10 +28,10 @@ type entry struct {
 type window []entry
 
 // maxEntries limits the size of a window. Demand within one interval is merged into a single entry.
-const mostEntries = 240
+const maxEntries = 240
 
 // add returns the window with the current demand appended and entries older than length dropped. A gap resets the window.
-func (w window) add(now time.Time, need int32, length time.Duration, worst func(...int32) int32) window {
+func (w window) add(now time.Time, need int32, length time.Duration, combine func(...int32) int32) window {
 	last := len(w) - 1
 	if last >= 0 && (now.Sub(w[last].to) > staleAfter || now.Before(w[last].to)) {
 		w, last = nil, -1
@@ -43,9 +43,9 @@ func (w window) add(now time.Time, need int32, length time.Duration, worst func(
 	}
 	out := slices.Clone(w[begin:])
 	last = len(out) - 1
-	width := max(Period, length/mostEntries)
+	width := max(Period, length/maxEntries)
 	if last >= 0 && now.Sub(out[last].from) < width {
-		out[last].to, out[last].need = now, worst(out[last].need, need)
+		out[last].to, out[last].need = now, combine(out[last].need, need)
 		return out
 	}
 	if last >= 0 {
@@ -55,7 +55,7 @@ func (w window) add(now time.Time, need int32, length time.Duration, worst func(
 }
 
 // aggregate combines the demand during the last length. It returns false if the window does not cover that whole period.
-func (w window) over(now time.Time, length time.Duration, worst func(...int32) int32) (int32, bool) {
+func (w window) aggregate(now time.Time, length time.Duration, combine func(...int32) int32) (int32, bool) {
 	if len(w) == 0 || now.Sub(w[0].from) < length {
 		return 0, false
 	}
@@ -68,20 +68,20 @@ func (w window) over(now time.Time, length time.Duration, worst func(...int32) i
 	if len(needs) == 0 {
 		return 0, false
 	}
-	return worst(needs...), true
+	return combine(needs...), true
 }
 
-func least(all ...int32) int32 { return slices.Min(all) }
+func lowest(all ...int32) int32 { return slices.Min(all) }
 
-func most(all ...int32) int32 { return slices.Max(all) }
+func highest(all ...int32) int32 { return slices.Max(all) }
 
 // withSamples returns the Memory updated with the samples of the ready brokers.
-func (m Memory) hear(in *Input) Memory {
+func (m Memory) withSamples(in *Input) Memory {
 	brokers := make(map[string]reading, len(in.Ready))
 	for _, pod := range in.Ready {
 		r, known := m.brokers[pod]
 		if !known {
-			r.seen = in.Now
+			r.firstReady = in.Now
 		}
 		for _, s := range in.Samples {
 			if s.Pod == pod {

@@ -21,14 +21,14 @@ type load struct{ ingress, egress, cpu, connections, queue, storage float64 }
 
 // reading is the sampling state of one broker.
 type reading struct {
-	seen time.Time // when its pod was first seen ready
+	firstReady time.Time // when its pod was first seen ready
 	// received is when the sample with timestamp at first arrived. The broker's clock is never compared with the
 	// operator's.
-	heard time.Time
-	at    time.Time
-	base  Sample // start of the next rate interval
-	load  load
-	rated bool // load is valid
+	received time.Time
+	at       time.Time
+	base     Sample // start of the next rate interval
+	load     load
+	hasLoad  bool // load is valid
 }
 
 // next returns the reading updated with a sample. It computes a rate only from samples that are at least Period apart.
@@ -36,17 +36,17 @@ func (r reading) next(now time.Time, s Sample) reading {
 	switch {
 	case s.At.IsZero() || s.At.Equal(r.at):
 		return r
-	case r.base.At.IsZero() || !s.Started.Equal(r.base.Started) || s.At.Before(r.base.At) || s.less(r.base):
+	case r.base.At.IsZero() || !s.Started.Equal(r.base.Started) || s.At.Before(r.base.At) || s.countersBelow(r.base):
 		// This is the first sample, or the broker restarted or its clock went backwards. Start a new baseline.
-		return reading{seen: r.seen, heard: now, at: s.At, base: s}
+		return reading{firstReady: r.firstReady, received: now, at: s.At, base: s}
 	}
-	apart := s.At.Sub(r.base.At)
-	if apart < Period {
-		r.heard, r.at = now, s.At
+	elapsed := s.At.Sub(r.base.At)
+	if elapsed < Period {
+		r.received, r.at = now, s.At
 		return r
 	}
-	seconds := apart.Seconds()
-	return reading{seen: r.seen, heard: now, at: s.At, base: s, rated: true, load: load{
+	seconds := elapsed.Seconds()
+	return reading{firstReady: r.firstReady, received: now, at: s.At, base: s, hasLoad: true, load: load{
 		ingress:     float64(s.IngressBytes-r.base.IngressBytes) / seconds,
 		egress:      float64(s.EgressBytes-r.base.EgressBytes) / seconds,
 		cpu:         (s.CPUSeconds - r.base.CPUSeconds) / seconds,
@@ -57,28 +57,28 @@ func (r reading) next(now time.Time, s Sample) reading {
 }
 
 // countersBelow reports whether any counter of s is lower than in base.
-func (s Sample) less(than Sample) bool {
-	return s.IngressBytes < than.IngressBytes || s.EgressBytes < than.EgressBytes || s.CPUSeconds < than.CPUSeconds
+func (s Sample) countersBelow(base Sample) bool {
+	return s.IngressBytes < base.IngressBytes || s.EgressBytes < base.EgressBytes || s.CPUSeconds < base.CPUSeconds
 }
 
 // A load that is not updated for staleAfter is ignored. After warmupTime, a ready broker should have reported two samples.
 const (
 	staleAfter = 2 * Period
-	youngFor   = 3 * Period
+	warmupTime = 3 * Period
 )
 
 // fresh reports whether the load is known and current.
 func (r reading) fresh(now time.Time) bool {
-	return r.rated && now.Sub(r.heard) <= staleAfter
+	return r.hasLoad && now.Sub(r.received) <= staleAfter
 }
 
 // warmingUp reports whether a broker became ready too recently for its load to be known.
-func (r reading) young(now time.Time) bool {
-	return !r.rated && now.Sub(r.seen) <= youngFor
+func (r reading) warmingUp(now time.Time) bool {
+	return !r.hasLoad && now.Sub(r.firstReady) <= warmupTime
 }
 
 // value returns the load for one metric type, or false if it cannot be computed.
-func (l load) of(metric string, r Rules) (float64, bool) {
+func (l load) value(metric string, r Rules) (float64, bool) {
 	switch metric {
 	case Ingress:
 		return l.ingress, true

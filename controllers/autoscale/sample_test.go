@@ -30,8 +30,8 @@ func TestRates(t *testing.T) {
 		for i, s := range c.said {
 			r = r.next(at.Add(time.Duration(i)*saysEvery), s)
 		}
-		if r.rated != c.known || r.load.egress != c.rate {
-			t.Errorf("%s: %v bytes per second (known: %v), want %v (%v)", name, r.load.egress, r.rated, c.rate, c.known)
+		if r.hasLoad != c.known || r.load.egress != c.rate {
+			t.Errorf("%s: %v bytes per second (known: %v), want %v (%v)", name, r.load.egress, r.hasLoad, c.rate, c.known)
 		}
 	}
 }

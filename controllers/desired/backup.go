@@ -71,7 +71,7 @@ func BackupCronJob(b *v1alpha1.FelixBroker) *batchv1.CronJob {
 	}
 	return &batchv1.CronJob{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "batch/v1", Kind: "CronJob"},
-		ObjectMeta: owned(b, BackupName(b)),
+		ObjectMeta: ownedMeta(b, BackupName(b)),
 		Spec: batchv1.CronJobSpec{
 			Schedule: s.Schedule, TimeZone: new("Etc/UTC"), ConcurrencyPolicy: batchv1.ForbidConcurrent,
 			Suspend:     new(s.Suspend || BackupBlocked(b) != ""),
@@ -91,7 +91,7 @@ func RestoreJob(b *v1alpha1.FelixBroker) *batchv1.Job {
 		step.flags = append(step.flags, "--until="+s.Until)
 	}
 	t := jobTemplate(b, restoreSettings(s), 6, step)
-	job := &batchv1.Job{TypeMeta: metav1.TypeMeta{APIVersion: "batch/v1", Kind: "Job"}, ObjectMeta: owned(b, RestoreName(b)), Spec: t.Spec}
+	job := &batchv1.Job{TypeMeta: metav1.TypeMeta{APIVersion: "batch/v1", Kind: "Job"}, ObjectMeta: ownedMeta(b, RestoreName(b)), Spec: t.Spec}
 	job.Labels, job.Annotations = t.Labels, t.Annotations
 	return job
 }

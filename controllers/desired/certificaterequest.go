@@ -35,15 +35,15 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 	spec := certificateSpec(ServerSecretName(b), tls.IssuerRef, WithClusterDomain(dns, f.ClusterDomain))
 	spec["duration"], spec["renewBefore"] = tls.Duration.Duration.String(), tls.RenewBefore.Duration.String()
 	// These labels let the operator adopt the Secret when the mode changes to Managed.
-	spec["secretTemplate"] = map[string]any{"labels": fields(Labels(b))}
+	spec["secretTemplate"] = map[string]any{"labels": toAnyMap(Labels(b))}
 	if len(ips) > 0 {
 		texts := make([]string, len(ips))
 		for i, ip := range ips {
 			texts[i] = ip.String()
 		}
-		spec["ipAddresses"] = items(texts)
+		spec["ipAddresses"] = toAnySlice(texts)
 	}
-	return untyped(b, CertificateKind, ServerSecretName(b), spec), nil
+	return newUnstructured(b, CertificateKind, ServerSecretName(b), spec), nil
 }
 
 // PublicSecretName returns the name of the Secret with the certificate of spec.tls.public, or "" if there is none.
@@ -63,14 +63,14 @@ func publicCertificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstruct
 	case !f.CertificateKind:
 		return nil, noCertManager("spec.tls.public.issuerRef")
 	}
-	return untyped(b, CertificateKind, name, certificateSpec(name, public.IssuerRef, public.DNSNames)), nil
+	return newUnstructured(b, CertificateKind, name, certificateSpec(name, public.IssuerRef, public.DNSNames)), nil
 }
 
 func certificateSpec(secret string, issuer *v1alpha1.IssuerReference, names []string) map[string]any {
 	return map[string]any{
 		"secretName": secret,
-		"dnsNames":   items(names),
-		"usages":     items([]string{"digital signature", "server auth"}),
+		"dnsNames":   toAnySlice(names),
+		"usages":     toAnySlice([]string{"digital signature", "server auth"}),
 		"privateKey": map[string]any{"algorithm": "ECDSA", "size": int64(256), "rotationPolicy": "Always"},
 		"issuerRef":  map[string]any{"name": issuer.Name, "kind": issuer.Kind, "group": issuer.Group},
 	}

@@ -144,7 +144,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		Postgres: configPostgres{Dir: dsnDir, Flat: true},
 		Cluster: &configCluster{
 			Listen: port(PortPeer),
-			Join:   peers(b),
+			Join:   joinAddresses(b),
 			// A later broker with the same ordinal may reuse the PVC of a removed member. It then quarantines the stale
 			// data, and never serves it or votes with it.
 			Rejoin:   true,
@@ -195,7 +195,7 @@ func mayBootstrap(b *v1alpha1.FelixBroker, f Facts) bool {
 // joinAddresses returns the addresses that a broker contacts to join. They cover the metadata voters, which exist as long
 // as the cluster does, and at least three brokers if there are that many. A single voter that has lost its volume therefore
 // finds the existing cluster instead of bootstrapping a new one.
-func peers(b *v1alpha1.FelixBroker) []string {
+func joinAddresses(b *v1alpha1.FelixBroker) []string {
 	addrs := make([]string, max(1, b.Voters(), min(b.Replicas(), 3)))
 	for i := range addrs {
 		addrs[i] = net.JoinHostPort(PodHost(b, PodName(b, int32(i))), strconv.Itoa(int(PortPeer)))
@@ -204,7 +204,7 @@ func peers(b *v1alpha1.FelixBroker) []string {
 }
 
 // marshal encodes the configuration as YAML.
-func (c configFile) text() ([]byte, error) {
+func (c configFile) marshal() ([]byte, error) {
 	out, err := yaml.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("desired: encode broker configuration: %w", err)
@@ -216,11 +216,11 @@ func (c configFile) text() ([]byte, error) {
 // cluster reads, and Replicas and Voters, which the planner changes through the admin API.
 func (c configFile) hash() (string, error) {
 	if c.Cluster != nil {
-		lasting := *c.Cluster
-		lasting.Join, lasting.Founder, lasting.Replicas, lasting.Voters = nil, "", 0, 0
-		c.Cluster = &lasting
+		stable := *c.Cluster
+		stable.Join, stable.Founder, stable.Replicas, stable.Voters = nil, "", 0, 0
+		c.Cluster = &stable
 	}
-	out, err := c.text()
+	out, err := c.marshal()
 	if err != nil {
 		return "", err
 	}

@@ -13,7 +13,7 @@ import (
 // ConfigMap returns the brokers' configuration, and a hash for the pod template that changes when a restart is required.
 func ConfigMap(b *v1alpha1.FelixBroker, f Facts) (cm *corev1.ConfigMap, hash string, err error) {
 	c := configOf(b, f)
-	text, err := c.text()
+	text, err := c.marshal()
 	if err != nil {
 		return nil, "", fmt.Errorf("desired: %s/%s: %w", b.Namespace, b.Name, err)
 	}
@@ -43,7 +43,7 @@ func CAConfigMap(b *v1alpha1.FelixBroker, f Facts) *corev1.ConfigMap {
 func configMap(b *v1alpha1.FelixBroker, name, key string, text []byte) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
-		ObjectMeta: owned(b, name),
+		ObjectMeta: ownedMeta(b, name),
 		Data:       map[string]string{key: string(text)},
 	}
 }

@@ -55,14 +55,14 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 // DSNs returns the desired contents of the brokers' Secret. sources maps each key that a FelixStream references to its
 // value, or to nil if the source is unavailable. current is the existing contents. A copy is kept if its source is
 // unavailable. It is also kept while inUse reports true, because a retained stream outlives its FelixStream.
-func DSNs(sources, held map[string][]byte, inUse func(key string) bool) map[string][]byte {
+func DSNs(sources, current map[string][]byte, inUse func(key string) bool) map[string][]byte {
 	out := make(map[string][]byte, len(sources))
 	for key, text := range sources {
 		if text != nil {
 			out[key] = text
 		}
 	}
-	for key, text := range held {
+	for key, text := range current {
 		_, wanted := sources[key]
 		if _, fresh := out[key]; !fresh && (wanted || inUse(key)) {
 			out[key] = text

@@ -20,7 +20,7 @@ func DisruptionBudget(b *v1alpha1.FelixBroker, f Facts) *policyv1.PodDisruptionB
 	}
 	budget := &policyv1.PodDisruptionBudget{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "policy/v1", Kind: "PodDisruptionBudget"},
-		ObjectMeta: owned(b, b.Name),
+		ObjectMeta: ownedMeta(b, b.Name),
 		Spec: policyv1.PodDisruptionBudgetSpec{
 			MaxUnavailable: &unavailable,
 			Selector:       &metav1.LabelSelector{MatchLabels: Selector(b)},

@@ -12,7 +12,7 @@ import (
 func ServiceAccount(b *v1alpha1.FelixBroker) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{
 		TypeMeta:                     metav1.TypeMeta{APIVersion: "v1", Kind: "ServiceAccount"},
-		ObjectMeta:                   owned(b, b.Name),
+		ObjectMeta:                   ownedMeta(b, b.Name),
 		AutomountServiceAccountToken: new(false),
 	}
 }

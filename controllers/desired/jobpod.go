@@ -57,7 +57,7 @@ func overriddenJobPod(b *v1alpha1.FelixBroker, s jobSettings) (pod *corev1.PodTe
 	if o == nil {
 		return pod, nil
 	}
-	own, problems := merged("labels", JobSelector(b), o.Labels, nil)
+	own, problems := mergeMetadata("labels", JobSelector(b), o.Labels, nil)
 	maps.Copy(pod.Labels, own)
 	maps.Copy(pod.Annotations, o.Annotations)
 	if o.Spec != nil && len(o.Spec.Raw) > 0 {
@@ -70,23 +70,23 @@ func overriddenJobPod(b *v1alpha1.FelixBroker, s jobSettings) (pod *corev1.PodTe
 }
 
 func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
-	spec, err := patched(*base, patch)
+	spec, err := patchPodSpec(*base, patch)
 	switch {
 	case err != nil:
-		return []Problem{refused("spec", "the entire patch is ignored: "+err.Error())}
+		return []Problem{ignoredOverride("spec", "the entire patch is ignored: "+err.Error())}
 	case len(spec.Containers) > 1:
-		return []Problem{refused("spec.containers", "the entire patch is ignored: the only container is "+Container+"; add sidecars as init containers")}
+		return []Problem{ignoredOverride("spec.containers", "the entire patch is ignored: the only container is "+Container+"; add sidecars as init containers")}
 	}
 	if spec.ServiceAccountName != base.ServiceAccountName || spec.DeprecatedServiceAccount != "" {
 		spec.ServiceAccountName, spec.DeprecatedServiceAccount = base.ServiceAccountName, ""
-		problems = append(problems, refused("spec.serviceAccountName", "override ignored: Jobs use the brokers' ServiceAccount"))
+		problems = append(problems, ignoredOverride("spec.serviceAccountName", "override ignored: Jobs use the brokers' ServiceAccount"))
 	}
 	if spec.RestartPolicy != base.RestartPolicy {
 		spec.RestartPolicy = base.RestartPolicy
-		problems = append(problems, refused("spec.restartPolicy", "override ignored: the Job retries with a new pod"))
+		problems = append(problems, ignoredOverride("spec.restartPolicy", "override ignored: the Job retries with a new pod"))
 	}
 	if len(spec.Containers[0].Args) > 0 {
-		problems = append(problems, refused("spec.containers["+Container+"].args", "override ignored: the operator sets the arguments of each step"))
+		problems = append(problems, ignoredOverride("spec.containers["+Container+"].args", "override ignored: the operator sets the arguments of each step"))
 	}
 	*base = spec
 	return problems
@@ -94,7 +94,7 @@ func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
 
 // baseJobPod returns a pod with one container and no arguments. It inherits the settings that let the brokers run in
 // this namespace. It authenticates with the operator's certificate, because a ServiceAccount's token covers only one tenant.
-func baseJobPod(b *v1alpha1.FelixBroker, at *v1alpha1.BackupLocation, resources v1alpha1.Resources) *corev1.PodTemplateSpec {
+func baseJobPod(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation, resources v1alpha1.Resources) *corev1.PodTemplateSpec {
 	template, _ := podTemplate(b, "")
 	brokers := &template.Spec
 	broker := &brokers.Containers[slices.IndexFunc(brokers.Containers, isBroker)]
@@ -112,29 +112,29 @@ func baseJobPod(b *v1alpha1.FelixBroker, at *v1alpha1.BackupLocation, resources 
 		spec.Affinity = &corev1.Affinity{NodeAffinity: a.NodeAffinity}
 	}
 	mounts := []corev1.VolumeMount{{Name: volumeAdminTLS, MountPath: adminTLSDir, ReadOnly: true}}
-	if at.CAConfigMap != "" {
+	if location.CAConfigMap != "" {
 		mounts = append(mounts, corev1.VolumeMount{Name: volumeStoreCA, MountPath: storeCADir, ReadOnly: true})
 		spec.Volumes = append(spec.Volumes, corev1.Volume{Name: volumeStoreCA, VolumeSource: corev1.VolumeSource{
-			ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: at.CAConfigMap}},
+			ConfigMap: &corev1.ConfigMapVolumeSource{LocalObjectReference: corev1.LocalObjectReference{Name: location.CAConfigMap}},
 		}})
 	}
 	spec.Containers = []corev1.Container{{
 		Name: Container, Image: broker.Image, ImagePullPolicy: broker.ImagePullPolicy,
-		Env: append(proxyEnv(broker.Env), jobEnv(b, at)...), Resources: jobResources(resources), VolumeMounts: mounts,
+		Env: append(proxyEnv(broker.Env), jobEnv(b, location)...), Resources: jobResources(resources), VolumeMounts: mounts,
 		SecurityContext: broker.SecurityContext, TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
 	}}
 	return &corev1.PodTemplateSpec{ObjectMeta: template.ObjectMeta, Spec: spec}
 }
 
-func (s jobStep) args(at *v1alpha1.BackupLocation) []string {
-	args := append([]string{"backup", s.command, at.URL}, s.flags...)
-	if at.Endpoint != "" {
-		args = append(args, "--s3-endpoint="+at.Endpoint)
+func (s jobStep) args(location *v1alpha1.BackupLocation) []string {
+	args := append([]string{"backup", s.command, location.URL}, s.flags...)
+	if location.Endpoint != "" {
+		args = append(args, "--s3-endpoint="+location.Endpoint)
 	}
-	if at.Region != "" {
-		args = append(args, "--s3-region="+at.Region)
+	if location.Region != "" {
+		args = append(args, "--s3-region="+location.Region)
 	}
-	if at.CAConfigMap != "" {
+	if location.CAConfigMap != "" {
 		args = append(args, "--s3-ca-file="+storeCADir+"/"+caKey)
 	}
 	for i := range args {
@@ -143,19 +143,19 @@ func (s jobStep) args(at *v1alpha1.BackupLocation) []string {
 	return args
 }
 
-func jobEnv(b *v1alpha1.FelixBroker, at *v1alpha1.BackupLocation) []corev1.EnvVar {
+func jobEnv(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation) []corev1.EnvVar {
 	env := []corev1.EnvVar{
 		{Name: "FELIX_ADMIN", Value: "https://" + adminHost(b) + port(PortAdmin)},
 		{Name: "FELIX_CA_FILE", Value: adminTLSDir + "/" + caKey},
 		{Name: "FELIX_CERT_FILE", Value: adminTLSDir + "/" + corev1.TLSCertKey},
 		{Name: "FELIX_KEY_FILE", Value: adminTLSDir + "/" + corev1.TLSPrivateKeyKey},
 	}
-	if at.CredentialsSecret == "" {
+	if location.CredentialsSecret == "" {
 		return env
 	}
 	fromSecret := func(key string, optional bool) corev1.EnvVar {
 		return corev1.EnvVar{Name: key, ValueFrom: &corev1.EnvVarSource{SecretKeyRef: &corev1.SecretKeySelector{
-			LocalObjectReference: corev1.LocalObjectReference{Name: at.CredentialsSecret}, Key: key, Optional: &optional,
+			LocalObjectReference: corev1.LocalObjectReference{Name: location.CredentialsSecret}, Key: key, Optional: &optional,
 		}}}
 	}
 	return append(env,

@@ -12,8 +12,8 @@ import (
 
 // Placeholders in advertised host templates and Service annotations.
 const (
-	podMark     = "{pod}"
-	ordinalMark = "{ordinal}"
+	podPlaceholder     = "{pod}"
+	ordinalPlaceholder = "{ordinal}"
 )
 
 // The API server's default range of node ports.
@@ -29,10 +29,10 @@ func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 
 // primaryListener returns the listener whose port the brokers bind. Other listeners exist only as Service ports that
 // forward to it.
-func first(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
+func primaryListener(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
 
 // QUICPort is the UDP port that the brokers listen on.
-func QUICPort(b *v1alpha1.FelixBroker) int32 { return first(b).Port }
+func QUICPort(b *v1alpha1.FelixBroker) int32 { return primaryListener(b).Port }
 
 func wantsTCP(l v1alpha1.Listener) bool {
 	return l.Transport == v1alpha1.TransportTCP || l.Transport == v1alpha1.TransportBoth
@@ -52,10 +52,10 @@ func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 // advertisedAddress returns the --advertise argument, in which the kubelet expands the pod's name and ordinal. The
 // in-cluster address is the pod's own name, because a Service could route to any pod, and to a different one after
 // kube-proxy expires a flow.
-func advertised(b *v1alpha1.FelixBroker) string {
+func advertisedAddress(b *v1alpha1.FelixBroker) string {
 	host := PodHost(b, "$("+envPodName+")")
-	if advertisesOutside(first(b)) {
-		host = expand(first(b).AdvertisedHostTemplate, "$("+envPodName+")", "$("+envPodIndex+")")
+	if advertisesExternally(primaryListener(b)) {
+		host = expand(primaryListener(b).AdvertisedHostTemplate, "$("+envPodName+")", "$("+envPodIndex+")")
 	}
 	return net.JoinHostPort(host, strconv.Itoa(int(QUICPort(b))))
 }
@@ -66,13 +66,13 @@ func external(l v1alpha1.Listener) bool {
 }
 
 // advertisesExternally reports whether a listener defines an external address for each broker.
-func advertisesOutside(l v1alpha1.Listener) bool {
+func advertisesExternally(l v1alpha1.Listener) bool {
 	return external(l) && l.AdvertisedHostTemplate != ""
 }
 
 // hasPodServices reports whether a listener needs a Service for each pod, which only load balancers do. With a node port,
 // each pod's DNS name can resolve to its node, and the port is the same on all nodes.
-func perPod(l v1alpha1.Listener) bool {
+func hasPodServices(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerLoadBalancer && l.AdvertisedHostTemplate != ""
 }
 
@@ -86,11 +86,11 @@ func nodePort(l v1alpha1.Listener) int32 {
 
 // expand replaces the placeholders in a template.
 func expand(template, pod, ordinal string) string {
-	return strings.NewReplacer(podMark, pod, ordinalMark, ordinal).Replace(template)
+	return strings.NewReplacer(podPlaceholder, pod, ordinalPlaceholder, ordinal).Replace(template)
 }
 
-func marked(text string) bool {
-	return strings.Contains(text, podMark) || strings.Contains(text, ordinalMark)
+func hasPlaceholder(text string) bool {
+	return strings.Contains(text, podPlaceholder) || strings.Contains(text, ordinalPlaceholder)
 }
 
 // hasOwnService reports whether listener i has its own Service. An internal first listener uses the client Service.
@@ -98,22 +98,22 @@ func hasOwnService(i int, l v1alpha1.Listener) bool { return i > 0 || external(l
 
 // usableListeners returns the listeners that can be built, keyed by their index in the spec. It also returns problems for
 // those that are ignored or limited.
-func usable(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems []Problem) {
+func usableListeners(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems []Problem) {
 	kept = map[int]v1alpha1.Listener{}
 	taken := []string{HeadlessServiceName(b), AdminServiceName(b)}
 	for i, l := range listeners(b) {
-		if p := listenerProblem(b, i, l); p != "" {
-			problems = append(problems, listenerSays(l, v1alpha1.ReasonNotSupported, p))
+		if p := listenerLimitation(b, i, l); p != "" {
+			problems = append(problems, listenerProblem(l, v1alpha1.ReasonNotSupported, p))
 		}
 		name := ListenerServiceName(b, l.Name)
 		if hasOwnService(i, l) && slices.Contains(taken, name) {
-			problems = append(problems, listenerSays(l, v1alpha1.ReasonInvalid,
+			problems = append(problems, listenerProblem(l, v1alpha1.ReasonInvalid,
 				fmt.Sprintf("listener ignored because the Service name %s is already in use; rename the listener", name)))
 			continue
 		}
 		kept[i] = l
 		taken = append(taken, name)
-		if perPod(l) {
+		if hasPodServices(l) {
 			for ordinal := range int32(maxBrokers) {
 				taken = append(taken, PodServiceName(b, l.Name, ordinal))
 			}
@@ -126,8 +126,8 @@ func usable(b *v1alpha1.FelixBroker) (kept map[int]v1alpha1.Listener, problems [
 const maxBrokers = 99
 
 // listenerLimitation describes a limitation that affects the clients of a listener, or returns "".
-func listenerProblem(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
-	own := advertisesOutside(l)
+func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
+	perBroker := advertisesExternally(l)
 	// Every client that supports TCP can request proxying.
 	proxied := !b.IsRelay() && (b.Spec.AlwaysProxy || l.Transport == v1alpha1.TransportTCP)
 	remedy := ""
@@ -139,22 +139,22 @@ func listenerProblem(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string
 		return fmt.Sprintf("only QUIC is exposed because TCP port %d is reserved for admin, peer or health traffic; change the first listener's port", QUICPort(b))
 	case l.AdvertisedHostTemplate != "" && !external(l):
 		return "advertisedHostTemplate is ignored because it applies only to NodePort and LoadBalancer listeners"
-	case own && !marked(l.AdvertisedHostTemplate) && b.Replicas() > 1 && !proxied:
+	case perBroker && !hasPlaceholder(l.AdvertisedHostTemplate) && b.Replicas() > 1 && !proxied:
 		return "advertisedHostTemplate contains neither {pod} nor {ordinal}, so all brokers advertise the same address"
-	case own && l.Type == v1alpha1.ListenerNodePort && nodePort(l) == 0:
+	case perBroker && l.Type == v1alpha1.ListenerNodePort && nodePort(l) == 0:
 		return fmt.Sprintf("port %d is outside the node port range; a NodePort listener with advertisedHostTemplate requires a port from %d to %d",
 			l.Port, firstNodePort, lastNodePort)
 	case proxied:
 		return ""
 	case external(l) && i > 0:
-		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", first(b).Name) + remedy
-	case external(l) && !own:
+		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", primaryListener(b).Name) + remedy
+	case external(l) && !perBroker:
 		return "external clients are redirected to pod DNS names that resolve only inside the Kubernetes cluster; set advertisedHostTemplate" + remedy
 	}
 	return ""
 }
 
-func listenerSays(l v1alpha1.Listener, reason, message string) Problem {
+func listenerProblem(l v1alpha1.Listener, reason, message string) Problem {
 	return Problem{
 		Condition: v1alpha1.ConditionSupported,
 		Field:     "spec.listeners[" + l.Name + "]",

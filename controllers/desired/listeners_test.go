@@ -115,7 +115,7 @@ func TestServicesOfListeners(t *testing.T) {
 			if diff := cmp.Diff(c.services, got); diff != "" {
 				t.Errorf("Services (-want +got):\n%s", diff)
 			}
-			if got := advertised(b); got != c.advertised {
+			if got := advertisedAddress(b); got != c.advertised {
 				t.Errorf("brokers say that they are at %s, want %s", got, c.advertised)
 			}
 			for i, want := range c.problems {

@@ -41,7 +41,7 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 	}
 	return &networkingv1.NetworkPolicy{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "NetworkPolicy"},
-		ObjectMeta: owned(b, b.Name),
+		ObjectMeta: ownedMeta(b, b.Name),
 		Spec: networkingv1.NetworkPolicySpec{
 			PodSelector: metav1.LabelSelector{MatchLabels: Selector(b)},
 			PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress},

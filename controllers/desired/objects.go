@@ -23,10 +23,10 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	if err != nil {
 		return nil, nil, err
 	}
-	sts, refused := StatefulSet(b, f, hash)
-	problems = append(problems, refused...)
-	listeners, lacking := ListenerServices(b, f)
-	problems = append(problems, lacking...)
+	sts, templateProblems := StatefulSet(b, f, hash)
+	problems = append(problems, templateProblems...)
+	listeners, listenerProblems := ListenerServices(b, f)
+	problems = append(problems, listenerProblems...)
 
 	objects := []client.Object{
 		ServiceAccount(b), ClusterRoleBinding(b), cm,
@@ -68,7 +68,7 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 }
 
 // ownedMeta returns the metadata of an object that b owns.
-func owned(b *v1alpha1.FelixBroker, name string) metav1.ObjectMeta {
+func ownedMeta(b *v1alpha1.FelixBroker, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Name:            name,
 		Namespace:       b.Namespace,

@@ -18,7 +18,7 @@ import (
 const defaultFlushDelay = 200 * time.Microsecond
 
 // imageUID is the user and group ID of the broker image.
-const user int64 = 65532
+const imageUID int64 = 65532
 
 // Names of the broker container's environment variables and of the pod's volumes.
 const (
@@ -54,16 +54,16 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 			TerminationGracePeriodSeconds: &grace,
 			SecurityContext: &corev1.PodSecurityContext{
 				RunAsNonRoot:        new(true),
-				RunAsUser:           new(user),
-				RunAsGroup:          new(user),
-				FSGroup:             new(user),
+				RunAsUser:           new(imageUID),
+				RunAsGroup:          new(imageUID),
+				FSGroup:             new(imageUID),
 				FSGroupChangePolicy: new(corev1.FSGroupChangeOnRootMismatch),
 				SeccompProfile:      &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
 			Containers:                []corev1.Container{container(b)},
 			Volumes:                   volumes(b),
 			Affinity:                  affinity(b),
-			TopologySpreadConstraints: spread(b),
+			TopologySpreadConstraints: spreadConstraints(b),
 		},
 	}
 	if secret := PublicSecretName(b); secret != "" {
@@ -88,7 +88,7 @@ func container(b *v1alpha1.FelixBroker) corev1.Container {
 			"serve",
 			"--config=" + configDir + "/" + configKey,
 			"--node-id=$(" + envPodName + ")",
-			"--advertise=" + advertised(b),
+			"--advertise=" + advertisedAddress(b),
 			"--peer-advertise=" + PodHost(b, "$("+envPodName+")") + port(PortPeer),
 			"--zone=$(" + envZone + ")",
 			"--log-format=json",
@@ -223,7 +223,7 @@ func affinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 
 // spreadConstraints returns the spec's topology spread constraints, with missing selectors set to the broker pods. The
 // default is a best-effort spread across zones.
-func spread(b *v1alpha1.FelixBroker) []corev1.TopologySpreadConstraint {
+func spreadConstraints(b *v1alpha1.FelixBroker) []corev1.TopologySpreadConstraint {
 	own := &metav1.LabelSelector{MatchLabels: Selector(b)}
 	if len(b.Spec.TopologySpreadConstraints) == 0 {
 		return []corev1.TopologySpreadConstraint{{

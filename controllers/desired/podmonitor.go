@@ -18,8 +18,8 @@ func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 	if !f.PodMonitorKind {
 		return nil
 	}
-	monitor := untyped(b, PodMonitorKind, b.Name, map[string]any{
-		"selector": map[string]any{"matchLabels": fields(Selector(b))},
+	monitor := newUnstructured(b, PodMonitorKind, b.Name, map[string]any{
+		"selector": map[string]any{"matchLabels": toAnyMap(Selector(b))},
 		"podMetricsEndpoints": []any{
 			map[string]any{"port": PortNameHealth, "path": "/metrics"},
 		},
@@ -29,10 +29,10 @@ func PodMonitor(b *v1alpha1.FelixBroker, f Facts) *unstructured.Unstructured {
 }
 
 // newUnstructured returns an object owned by b, of a kind whose Go types the operator does not import.
-func untyped(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name string, spec map[string]any) *unstructured.Unstructured {
+func newUnstructured(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name string, spec map[string]any) *unstructured.Unstructured {
 	u := &unstructured.Unstructured{Object: map[string]any{"spec": spec}}
 	u.SetGroupVersionKind(kind)
-	meta := owned(b, name)
+	meta := ownedMeta(b, name)
 	u.SetName(meta.Name)
 	u.SetNamespace(meta.Namespace)
 	u.SetLabels(maps.Clone(meta.Labels))
@@ -41,7 +41,7 @@ func untyped(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name string,
 }
 
 // toAnyMap converts labels to the representation that unstructured objects use.
-func fields(labels map[string]string) map[string]any {
+func toAnyMap(labels map[string]string) map[string]any {
 	out := make(map[string]any, len(labels))
 	for k, v := range labels {
 		out[k] = v
@@ -49,7 +49,7 @@ func fields(labels map[string]string) map[string]any {
 	return out
 }
 
-func items(texts []string) []any {
+func toAnySlice(texts []string) []any {
 	out := make([]any, len(texts))
 	for i, t := range texts {
 		out[i] = t

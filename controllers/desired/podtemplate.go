@@ -26,14 +26,14 @@ func podTemplate(b *v1alpha1.FelixBroker, configHash string) (corev1.PodTemplate
 	}
 	out := *base.DeepCopy()
 	var problems []Problem
-	out.Labels, problems = merged("labels", base.Labels, p.Labels, problems)
-	out.Annotations, problems = merged("annotations", base.Annotations, p.Annotations, problems)
+	out.Labels, problems = mergeMetadata("labels", base.Labels, p.Labels, problems)
+	out.Annotations, problems = mergeMetadata("annotations", base.Annotations, p.Annotations, problems)
 	if p.Spec == nil || len(p.Spec.Raw) == 0 {
 		return out, problems
 	}
-	spec, err := patched(base.Spec, p.Spec.Raw)
+	spec, err := patchPodSpec(base.Spec, p.Spec.Raw)
 	if err != nil {
-		return out, append(problems, refused("spec", "the entire patch is ignored: "+err.Error()))
+		return out, append(problems, ignoredOverride("spec", "the entire patch is ignored: "+err.Error()))
 	}
 	out.Spec = spec
 	return out, append(problems, protect(&out.Spec, base.Spec)...)
@@ -46,20 +46,20 @@ func PodSpec(b *v1alpha1.FelixBroker) corev1.PodSpec {
 }
 
 // mergeMetadata adds the user's labels or annotations to the operator's, and reports attempts to override the latter.
-func merged(field string, own, more map[string]string, problems []Problem) (map[string]string, []Problem) {
+func mergeMetadata(field string, own, extra map[string]string, problems []Problem) (map[string]string, []Problem) {
 	out := maps.Clone(own)
-	for _, k := range slices.Sorted(maps.Keys(more)) {
-		if v, ours := own[k]; ours && v != more[k] {
-			problems = append(problems, refused(field+"["+k+"]", fmt.Sprintf("override ignored: the operator requires the value %q", v)))
+	for _, k := range slices.Sorted(maps.Keys(extra)) {
+		if v, reserved := own[k]; reserved && v != extra[k] {
+			problems = append(problems, ignoredOverride(field+"["+k+"]", fmt.Sprintf("override ignored: the operator requires the value %q", v)))
 			continue
 		}
-		out[k] = more[k]
+		out[k] = extra[k]
 	}
 	return out, problems
 }
 
 // patchPodSpec applies a strategic merge patch to a pod spec and validates the result.
-func patched(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
+func patchPodSpec(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	original, err := json.Marshal(base)
 	if err != nil {
 		return corev1.PodSpec{}, fmt.Errorf("encode the base pod spec: %w", err)
@@ -86,36 +86,36 @@ func isBroker(c corev1.Container) bool { return c.Name == Container }
 // protect reverts overrides of the fields that the operator depends on, and returns a Problem for each.
 func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	var problems []Problem
-	keep := func(field, why string) { problems = append(problems, refused("spec."+field, why)) }
+	report := func(field, message string) { problems = append(problems, ignoredOverride("spec."+field, message)) }
 
 	if spec.ServiceAccountName != base.ServiceAccountName || spec.DeprecatedServiceAccount != base.DeprecatedServiceAccount {
 		spec.ServiceAccountName, spec.DeprecatedServiceAccount = base.ServiceAccountName, base.DeprecatedServiceAccount
-		keep("serviceAccountName", "override ignored: brokers need ServiceAccount "+base.ServiceAccountName+" to review client tokens")
+		report("serviceAccountName", "override ignored: brokers need ServiceAccount "+base.ServiceAccountName+" to review client tokens")
 	}
-	if least := base.TerminationGracePeriodSeconds; spec.TerminationGracePeriodSeconds == nil || *spec.TerminationGracePeriodSeconds < *least {
-		spec.TerminationGracePeriodSeconds = least
-		keep("terminationGracePeriodSeconds", "override ignored: a broker may need "+seconds(*least)+" to transfer leadership and shut down")
+	if minimum := base.TerminationGracePeriodSeconds; spec.TerminationGracePeriodSeconds == nil || *spec.TerminationGracePeriodSeconds < *minimum {
+		spec.TerminationGracePeriodSeconds = minimum
+		report("terminationGracePeriodSeconds", "override ignored: a broker may need "+seconds(*minimum)+" to transfer leadership and shut down")
 	}
 	for _, name := range protectVolumes(spec, base) {
-		keep("volumes["+name+"]", "override ignored: the operator manages the volumes for data, configuration and credentials")
+		report("volumes["+name+"]", "override ignored: the operator manages the volumes for data, configuration and credentials")
 	}
 
 	c := &spec.Containers[slices.IndexFunc(spec.Containers, isBroker)]
 	own := base.Containers[slices.IndexFunc(base.Containers, isBroker)]
-	at := "containers[" + Container + "]."
+	prefix := "containers[" + Container + "]."
 	if !equality.Semantic.DeepEqual(c.Ports, own.Ports) {
 		c.Ports = own.Ports
-		keep(at+"ports", "override ignored: Services and peer brokers depend on these ports")
+		report(prefix+"ports", "override ignored: Services and peer brokers depend on these ports")
 	}
 	if !slices.Equal(c.Args, own.Args) {
 		c.Args = own.Args
-		keep(at+"args", "override ignored: the arguments set the broker's identity and addresses")
+		report(prefix+"args", "override ignored: the arguments set the broker's identity and addresses")
 	}
 	for _, name := range protectMounts(c, own) {
-		keep(at+"volumeMounts["+name+"]", "override ignored: the broker configuration depends on this mount")
+		report(prefix+"volumeMounts["+name+"]", "override ignored: the broker configuration depends on this mount")
 	}
 	for _, name := range protectEnv(c, own) {
-		keep(at+"env["+name+"]", "override ignored: the operator reserves this variable for the broker's arguments")
+		report(prefix+"env["+name+"]", "override ignored: the operator reserves this variable for the broker's arguments")
 	}
 	return problems
 }
@@ -123,7 +123,7 @@ func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 // protectVolumes restores the operator's volumes, and removes a volume whose name conflicts with the PVC's.
 func protectVolumes(spec *corev1.PodSpec, base corev1.PodSpec) (changed []string) {
 	for _, own := range base.Volumes {
-		if putBack(&spec.Volumes, own, func(v corev1.Volume) bool { return v.Name == own.Name }, atTheEnd) {
+		if restoreElement(&spec.Volumes, own, func(v corev1.Volume) bool { return v.Name == own.Name }, insertLast) {
 			changed = append(changed, own.Name)
 		}
 	}
@@ -137,7 +137,7 @@ func protectVolumes(spec *corev1.PodSpec, base corev1.PodSpec) (changed []string
 
 func protectMounts(c *corev1.Container, own corev1.Container) (changed []string) {
 	for _, m := range own.VolumeMounts {
-		if putBack(&c.VolumeMounts, m, func(o corev1.VolumeMount) bool { return o.MountPath == m.MountPath }, atTheEnd) {
+		if restoreElement(&c.VolumeMounts, m, func(o corev1.VolumeMount) bool { return o.MountPath == m.MountPath }, insertLast) {
 			changed = append(changed, m.Name)
 		}
 	}
@@ -150,7 +150,7 @@ func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 		if e.ValueFrom == nil {
 			continue
 		}
-		if putBack(&c.Env, e, func(o corev1.EnvVar) bool { return o.Name == e.Name }, atTheFront) {
+		if restoreElement(&c.Env, e, func(o corev1.EnvVar) bool { return o.Name == e.Name }, insertFirst) {
 			changed = append(changed, e.Name)
 		}
 	}
@@ -161,16 +161,16 @@ func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 type insertPosition bool
 
 const (
-	atTheEnd   insertPosition = false
-	atTheFront insertPosition = true
+	insertLast  insertPosition = false
+	insertFirst insertPosition = true
 )
 
 // restoreElement replaces the element that matches with own, or inserts own if none does. It reports whether the list
 // changed.
-func putBack[T any](list *[]T, own T, same func(T) bool, missing insertPosition) bool {
+func restoreElement[T any](list *[]T, own T, same func(T) bool, missing insertPosition) bool {
 	i := slices.IndexFunc(*list, same)
 	switch {
-	case i < 0 && missing == atTheFront:
+	case i < 0 && missing == insertFirst:
 		*list = slices.Concat([]T{own}, *list)
 	case i < 0:
 		*list = append(*list, own)
@@ -182,9 +182,9 @@ func putBack[T any](list *[]T, own T, same func(T) bool, missing insertPosition)
 	return true
 }
 
-func refused(field, why string) Problem {
+func ignoredOverride(field, message string) Problem {
 	return Problem{
 		Condition: v1alpha1.ConditionPodTemplateAccepted, Field: "spec.podTemplate." + field,
-		Reason: v1alpha1.ReasonRefused, Message: why,
+		Reason: v1alpha1.ReasonRefused, Message: message,
 	}
 }

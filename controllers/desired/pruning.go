@@ -14,21 +14,21 @@ const argoSyncOptions = "argocd.argoproj.io/sync-options"
 // The annotations are not in the claim template. It is immutable, so existing StatefulSets could not get them, and an
 // older operator could not update a StatefulSet that has them.
 func PruningAnnotations(current map[string]string) map[string]string {
-	lacking := map[string]string{}
+	missing := map[string]string{}
 	for key, value := range map[string]string{
 		"argocd.argoproj.io/compare-options": "IgnoreExtraneous",
 		"kustomize.toolkit.fluxcd.io/prune":  "disabled",
 	} {
 		if current[key] == "" {
-			lacking[key] = value
+			missing[key] = value
 		}
 	}
 	options := strings.FieldsFunc(current[argoSyncOptions], func(r rune) bool { return r == ',' })
 	for _, name := range []string{"Prune=", "Delete="} {
 		if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(strings.TrimSpace(o), name) }) {
 			options = append(options, name+"false")
-			lacking[argoSyncOptions] = strings.Join(options, ",")
+			missing[argoSyncOptions] = strings.Join(options, ",")
 		}
 	}
-	return lacking
+	return missing
 }

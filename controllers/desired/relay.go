@@ -45,7 +45,7 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 		c.Upstream.Addrs = []string{net.JoinHostPort(u.BrokerRef.Name+"."+b.Namespace+".svc", strconv.Itoa(int(f.UpstreamPort)))}
 	}
 	// SRV records contain in-cluster names, which external clients cannot resolve.
-	if !advertisesOutside(first(b)) {
+	if !advertisesExternally(primaryListener(b)) {
 		c.PoolSRV = "_" + PortNameQUIC + "._udp." + HeadlessServiceName(b) + "." + b.Namespace + ".svc"
 	}
 	return c

@@ -12,23 +12,23 @@ import (
 // without cluster.local, all possible pods, the advertised external hosts, and the load balancer addresses in the status.
 func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	var n nameSet
-	n.dns("localhost") // kubectl port-forward
-	n.service(b, ClientServiceName(b))
-	n.service(b, AdminServiceName(b))
-	n.dns("*."+HeadlessServiceName(b)+"."+b.Namespace+".svc", "*."+HeadlessServiceName(b)+"."+b.Namespace+".svc.cluster.local")
+	n.addDNS("localhost") // kubectl port-forward
+	n.addService(b, ClientServiceName(b))
+	n.addService(b, AdminServiceName(b))
+	n.addDNS("*."+HeadlessServiceName(b)+"."+b.Namespace+".svc", "*."+HeadlessServiceName(b)+"."+b.Namespace+".svc.cluster.local")
 	if b.Spec.HTTP != nil {
-		n.service(b, httpServiceName(b))
+		n.addService(b, httpServiceName(b))
 	}
 	for i, l := range listeners(b) {
 		if hasOwnService(i, l) {
-			n.service(b, ListenerServiceName(b, l.Name))
+			n.addService(b, ListenerServiceName(b, l.Name))
 		}
-		if advertisesOutside(l) {
-			n.advertised(b, l.AdvertisedHostTemplate)
+		if advertisesExternally(l) {
+			n.addAdvertised(b, l.AdvertisedHostTemplate)
 		}
 		if l.Type == v1alpha1.ListenerLoadBalancer {
 			for _, a := range addressesOf(b, l.Name) {
-				n.host(a)
+				n.addHost(a)
 			}
 		}
 	}
@@ -39,10 +39,10 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 // because they redirect clients to the targets of SRV records.
 func WithClusterDomain(names []string, domain string) []string {
 	var n nameSet
-	n.dns(names...)
+	n.addDNS(names...)
 	for _, name := range names {
 		if domain != "" && strings.HasSuffix(name, ".svc") {
-			n.dns(name + "." + domain)
+			n.addDNS(name + "." + domain)
 		}
 	}
 	return n.names
@@ -64,7 +64,7 @@ func (n *nameSet) add(name string) (added bool) {
 	return added
 }
 
-func (n *nameSet) dns(names ...string) {
+func (n *nameSet) addDNS(names ...string) {
 	for _, name := range names {
 		if n.add(name) {
 			n.names = append(n.names, name)
@@ -73,32 +73,32 @@ func (n *nameSet) dns(names ...string) {
 }
 
 // addService adds the short and qualified DNS names of a Service.
-func (n *nameSet) service(b *v1alpha1.FelixBroker, name string) {
+func (n *nameSet) addService(b *v1alpha1.FelixBroker, name string) {
 	in := name + "." + b.Namespace
-	n.dns(name, in, in+".svc", in+".svc.cluster.local")
+	n.addDNS(name, in, in+".svc", in+".svc.cluster.local")
 }
 
 // addAdvertised adds the hosts of a template. If the hosts differ only in the first label, it adds a wildcard, so that
 // scaling does not change the certificate. Otherwise it adds each pod's host.
-func (n *nameSet) advertised(b *v1alpha1.FelixBroker, template string) {
+func (n *nameSet) addAdvertised(b *v1alpha1.FelixBroker, template string) {
 	head, rest, _ := strings.Cut(template, ".")
 	switch {
-	case !marked(template):
-		n.host(template)
-	case marked(head) && !marked(rest) && strings.Contains(rest, "."):
-		n.dns("*." + rest)
+	case !hasPlaceholder(template):
+		n.addHost(template)
+	case hasPlaceholder(head) && !hasPlaceholder(rest) && strings.Contains(rest, "."):
+		n.addDNS("*." + rest)
 	default:
 		for ordinal := range max(b.Replicas(), b.Status.Replicas) {
 			pod := PodName(b, ordinal)
-			n.host(expand(template, pod, strings.TrimPrefix(pod, b.Name+"-")))
+			n.addHost(expand(template, pod, strings.TrimPrefix(pod, b.Name+"-")))
 		}
 	}
 }
 
-func (n *nameSet) host(host string) {
+func (n *nameSet) addHost(host string) {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
-		n.dns(host)
+		n.addDNS(host)
 	} else if n.add(host) {
 		n.addrs = append(n.addrs, addr)
 	}

@@ -29,12 +29,12 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := service(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
-	if servesTCP(b, first(b)) {
+	if servesTCP(b, primaryListener(b)) {
 		s.Spec.Ports = append(s.Spec.Ports, clientTCPPort(b, QUICPort(b)))
 	}
-	if l := first(b); !external(l) {
+	if l := primaryListener(b); !external(l) {
 		s.Labels[LabelListener] = l.Name
-		s.Annotations = plain(l.Annotations)
+		s.Annotations = sharedAnnotations(l.Annotations)
 	}
 	return s
 }
@@ -49,7 +49,7 @@ func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
 // ListenerServices returns the Services of the listeners that have their own. Each gets one Service for all pods. A load
 // balancer with per-broker addresses also gets one for each of the f.Replicas pods.
 func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Problem) {
-	kept, problems := usable(b)
+	kept, problems := usableListeners(b)
 	var services []*corev1.Service
 	for _, i := range slices.Sorted(maps.Keys(kept)) {
 		l := kept[i]
@@ -57,7 +57,7 @@ func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Pr
 			continue
 		}
 		services = append(services, listenerService(b, l))
-		if !perPod(l) {
+		if !hasPodServices(l) {
 			continue
 		}
 		for ordinal := range f.Replicas {
@@ -70,7 +70,7 @@ func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Pr
 func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Service {
 	s := service(b, ListenerServiceName(b, l.Name))
 	s.Labels[LabelListener] = l.Name
-	s.Annotations = plain(l.Annotations)
+	s.Annotations = sharedAnnotations(l.Annotations)
 	s.Spec.Ports = listenerPorts(b, l)
 	expose(s, l)
 	return s
@@ -118,10 +118,10 @@ func expose(s *corev1.Service, l v1alpha1.Listener) {
 
 // sharedAnnotations returns the annotations for a Service that selects all pods. Those with placeholders apply only to
 // per-pod Services.
-func plain(annotations map[string]string) map[string]string {
+func sharedAnnotations(annotations map[string]string) map[string]string {
 	var kept map[string]string
 	for k, v := range annotations {
-		if marked(v) {
+		if hasPlaceholder(v) {
 			continue
 		}
 		if kept == nil {
@@ -135,7 +135,7 @@ func plain(annotations map[string]string) map[string]string {
 func service(b *v1alpha1.FelixBroker, name string) *corev1.Service {
 	return &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
-		ObjectMeta: owned(b, name),
+		ObjectMeta: ownedMeta(b, name),
 		Spec: corev1.ServiceSpec{
 			Type:     corev1.ServiceTypeClusterIP,
 			Selector: Selector(b),

@@ -17,7 +17,7 @@ func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.S
 	template, problems := podTemplate(b, configHash)
 	sts := &appsv1.StatefulSet{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
-		ObjectMeta: owned(b, StatefulSetName(b)),
+		ObjectMeta: ownedMeta(b, StatefulSetName(b)),
 		Spec: appsv1.StatefulSetSpec{
 			Replicas:            new(f.Replicas),
 			ServiceName:         HeadlessServiceName(b),

@@ -69,7 +69,7 @@ func TestTransportKeepsThePodTemplate(t *testing.T) {
 func TestAlwaysProxy(t *testing.T) {
 	b := withListeners(v1alpha1.Listener{Name: "x", Port: 5000, Type: v1alpha1.ListenerLoadBalancer})
 	b.Spec.AlwaysProxy = true
-	text, err := configOf(b, facts()).text()
+	text, err := configOf(b, facts()).marshal()
 	testkit.Must(t, err)
 	if _, problems := ListenerServices(b, facts()); len(problems) > 0 || !strings.Contains(string(text), "cluster:\n  always_proxy: true\n") {
 		t.Errorf("problems %v, configuration:\n%s", problems, text)

@@ -9,7 +9,7 @@ import (
 // unsupported returns the settings that the API accepts but the brokers do not honour.
 func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	_, problems := oidcIssuers(b)
-	not := func(field, format string, args ...any) {
+	report := func(field, format string, args ...any) {
 		problems = append(problems, Problem{
 			Condition: v1alpha1.ConditionSupported, Field: "spec." + field,
 			Reason: v1alpha1.ReasonNotSupported, Message: fmt.Sprintf(format, args...),
@@ -17,10 +17,10 @@ func unsupported(b *v1alpha1.FelixBroker) []Problem {
 	}
 	s := &b.Spec
 	if b.IsRelay() && s.Delivery.SubscriberQueue.OnFull == v1alpha1.QueueBlock {
-		not("delivery.subscriberQueue.onFull", "Block cannot be a relay's default policy, so DropNew is used; streams that use Block upstream still apply backpressure through relays")
+		report("delivery.subscriberQueue.onFull", "Block cannot be a relay's default policy, so DropNew is used; streams that use Block upstream still apply backpressure through relays")
 	}
 	if size := v1alpha1.Bytes(s.Delivery.FanoutBatch.MaxBytes); size > maxBatchBytes {
-		not("delivery.fanoutBatch.maxBytes", "reduced to %d bytes so that a batch fits in one frame", maxBatchBytes)
+		report("delivery.fanoutBatch.maxBytes", "reduced to %d bytes so that a batch fits in one frame", maxBatchBytes)
 	}
 	return append(problems, jobProblems(b)...)
 }

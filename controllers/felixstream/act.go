@@ -15,35 +15,35 @@ import (
 )
 
 // act makes the admin API call of a decision. It updates the snapshot from the response and returns the updated decision.
-func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster fleet.Cluster) decision {
+func (r *Reconciler) act(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
 	var err error
 	switch d.call {
-	case callNothing:
+	case callNone:
 		return d
 	case callCreate:
-		made, _, createErr := cluster.CreateStream(ctx, d.spec, requestID(s.stream))
+		created, _, createErr := cluster.CreateStream(ctx, d.spec, requestID(s.stream))
 		if err = createErr; err == nil {
-			s.actual = &made
+			s.actual = &created
 		}
 	case callUpdate:
 		changed, updateErr := cluster.UpdateStream(ctx, wireName(s.stream), d.change)
 		if err = updateErr; err == nil {
 			s.actual = &changed
-			d.event.warn(changed.Warnings)
+			d.event.addWarnings(changed.Warnings)
 		}
 	case callDelete:
-		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.only)
+		err = cluster.DeleteStreamIf(ctx, wireName(s.stream), d.condition)
 	}
 	if err != nil {
-		r.polls.made(brokerKey(s.stream), nil)
+		r.lists.recordChange(brokerKey(s.stream), nil)
 		ctrl.LoggerFrom(ctx).Info("admin API request failed", "broker", s.stream.Spec.BrokerRef.Name,
 			"stream", wireName(s.stream).String(), "error", err.Error())
-		return failed(s, d, classifyError(s.broker, err))
+		return handleCallError(s, d, classifyError(s.broker, err))
 	}
 	if d.call == callDelete {
 		s.actual = nil
 	}
-	r.polls.made(brokerKey(s.stream), s.actual)
+	r.lists.recordChange(brokerKey(s.stream), s.actual)
 	r.recordEvent(s.stream, d.event)
 	d.event = nil
 	d.finalizer = d.finalizer && d.call != callDelete
@@ -51,20 +51,20 @@ func (r *Reconciler) act(ctx context.Context, s *situation, d decision, cluster 
 }
 
 // handleCallError returns the decision that replaces d after its call has failed.
-func failed(s *situation, d decision, v verdict) decision {
+func handleCallError(s *snapshot, d decision, v callError) decision {
 	d.event = nil
 	switch {
-	case d.call == callDelete && v.gone:
+	case d.call == callDelete && v.stale:
 		return decision{} // this FelixStream has no stream left to delete
 	case d.call == callDelete:
-		s.silent = v.problem
-		return end(s)
-	case d.call == callUpdate && d.change.Owner == nil && !v.gone:
+		s.brokerProblem = v.problem
+		return decideDeletion(s)
+	case d.call == callUpdate && d.change.Owner == nil && !v.stale:
 		// The stream still works with its previous settings.
-		d.settings, d.waits = v.problem, !v.final
+		d.settings, d.retry = v.problem, !v.permanent
 		return d
 	default:
-		d.stopped, d.waits = v.problem, !v.final
+		d.stopped, d.retry = v.problem, !v.permanent
 		s.actual = nil
 		return d
 	}
@@ -74,7 +74,7 @@ func failed(s *situation, d decision, v verdict) decision {
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
 
 // addWarnings adds the brokers' warnings to n, which may be nil.
-func (n *pendingEvent) warn(warnings []string) {
+func (n *pendingEvent) addWarnings(warnings []string) {
 	if n != nil && len(warnings) > 0 {
 		n.warning = true
 		n.text += fmt.Sprintf("; %.400s", strings.Join(warnings, "; ")) // an event's note is limited to 1 KiB
@@ -94,7 +94,7 @@ func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 }
 
 // setFinalizer adds or removes Finalizer.
-func (r *Reconciler) finalize(ctx context.Context, s *v1alpha1.FelixStream, wanted bool) error {
+func (r *Reconciler) setFinalizer(ctx context.Context, s *v1alpha1.FelixStream, wanted bool) error {
 	if controllerutil.ContainsFinalizer(s, Finalizer) == wanted {
 		return nil
 	}

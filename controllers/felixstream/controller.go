@@ -84,10 +84,10 @@ func orDefault(d *time.Duration, value time.Duration) {
 
 // Reconciler manages FelixStreams or, for SetupCaches, FelixCaches.
 type Reconciler struct {
-	cfg     Config
-	kind    resourceKind
-	polls   *polls
-	numbers *numbers
+	cfg      Config
+	kind     resourceKind
+	lists    *listCache
+	throttle *statusThrottle
 }
 
 // New returns a Reconciler for FelixStreams. Call SetupWithManager to register it.
@@ -96,5 +96,5 @@ func New(cfg Config) (*Reconciler, error) {
 		return nil, fmt.Errorf("felixstream: %w", err)
 	}
 	cfg = cfg.withDefaults()
-	return &Reconciler{cfg: cfg, kind: streamKind{}, polls: newPolls(cfg.Clock), numbers: newNumbers()}, nil
+	return &Reconciler{cfg: cfg, kind: streamKind{}, lists: newListCache(cfg.Clock), throttle: newStatusThrottle()}, nil
 }

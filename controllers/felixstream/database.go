@@ -18,7 +18,7 @@ import (
 
 // dsnState is the observed state of a PostgreSQL stream's connection string. The FelixBroker controller writes the brokers'
 // copy, and this controller only compares it with the source.
-type database struct {
+type dsnState struct {
 	// invalid explains why no copy can exist, regardless of the Secret's contents.
 	invalid *status.StreamProblem
 	// absent explains why the source Secret provides no connection string.
@@ -28,22 +28,22 @@ type database struct {
 }
 
 // readDSNState reads a FelixStream's source Secret and the brokers' copy. It returns nil for a stream without PostgreSQL.
-func (r *Reconciler) readDatabase(ctx context.Context, s *v1alpha1.FelixStream, b *v1alpha1.FelixBroker) (*database, error) {
+func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, b *v1alpha1.FelixBroker) (*dsnState, error) {
 	if s.Spec.Postgres == nil {
 		return nil, nil
 	}
 	key, err := desired.DSNKey(s)
 	if err != nil {
-		return &database{invalid: stop(v1alpha1.ReasonInvalid, "cannot derive a connection string file name from the tenant and spec.postgres.secretRef: %s", err)}, nil
+		return &dsnState{invalid: newProblem(v1alpha1.ReasonInvalid, "cannot derive a connection string file name from the tenant and spec.postgres.secretRef: %s", err)}, nil
 	}
 	source, err := readSecret(ctx, r.cfg.Secrets, s.Namespace, s.Spec.Postgres.SecretRef.Name)
 	if err != nil {
 		return nil, err
 	}
-	out := &database{}
+	out := &dsnState{}
 	text, reason, message := desired.DSN(s, source)
 	if text == nil {
-		out.absent = stop(reason, "%s", message)
+		out.absent = newProblem(reason, "%s", message)
 	}
 	if b == nil {
 		return out, nil
@@ -53,9 +53,9 @@ func (r *Reconciler) readDatabase(ctx context.Context, s *v1alpha1.FelixStream, 
 		return nil, err
 	}
 	if copies != nil {
-		held := copies.Data[key]
-		out.copied = held != nil
-		out.current = out.copied && bytes.Equal(held, text)
+		stored := copies.Data[key]
+		out.copied = stored != nil
+		out.current = out.copied && bytes.Equal(stored, text)
 	}
 	return out, nil
 }
@@ -74,45 +74,45 @@ func readSecret(ctx context.Context, from client.Reader, namespace, name string)
 }
 
 // missingProblem returns why the stream cannot be created for lack of a connection string, or nil.
-func (d *database) missing() *status.StreamProblem {
+func (d *dsnState) missingProblem() *status.StreamProblem {
 	switch {
 	case d == nil:
 		return nil
 	case d.absent != nil:
 		return d.absent
 	case !d.copied:
-		return stop(v1alpha1.ReasonApplying, "waiting for the connection string to be copied to the brokers' Secret")
+		return newProblem(v1alpha1.ReasonApplying, "waiting for the connection string to be copied to the brokers' Secret")
 	default:
 		return nil
 	}
 }
 
 // staleProblem returns why the brokers' connection string may differ from the source Secret's, or nil.
-func (d *database) behind() *status.StreamProblem {
+func (d *dsnState) staleProblem() *status.StreamProblem {
 	switch {
 	case d == nil:
 		return nil
 	case d.absent != nil && d.copied:
-		return stop(d.absent.Reason, "%s; the brokers continue to use the last copied connection string", d.absent.Message)
+		return newProblem(d.absent.Reason, "%s; the brokers continue to use the last copied connection string", d.absent.Message)
 	case d.absent != nil:
 		return d.absent
 	case !d.current:
-		return stop(v1alpha1.ReasonApplying, "waiting for the current connection string to be copied to the brokers' Secret")
+		return newProblem(v1alpha1.ReasonApplying, "waiting for the current connection string to be copied to the brokers' Secret")
 	default:
 		return nil
 	}
 }
 
 // withDSNProblem reports a stale connection string in d, unless d already reports a problem with the settings.
-func handed(s *situation, d decision) decision {
+func withDSNProblem(s *snapshot, d decision) decision {
 	if d.settings == nil {
-		d.settings = s.database.behind()
-		d.waits = d.waits || d.settings != nil && d.settings.Reason == v1alpha1.ReasonApplying
+		d.settings = s.database.staleProblem()
+		d.retry = d.retry || d.settings != nil && d.settings.Reason == v1alpha1.ReasonApplying
 	}
 	return d
 }
 
 // streamsUsingSecret maps a Secret to the FelixStreams that reference it.
-func (r *Reconciler) namedBy(ctx context.Context, o client.Object) []reconcile.Request {
+func (r *Reconciler) streamsUsingSecret(ctx context.Context, o client.Object) []reconcile.Request {
 	return requests(r.list(ctx, o.GetNamespace(), indexSecret, o.GetName()), "")
 }

@@ -121,7 +121,7 @@ func TestTroubleWithADatabaseIsSaid(t *testing.T) {
 	if _, ok := sim.Made(orders); !ok || sim.Counts().Writes > 0 {
 		t.Error("the stream was touched")
 	}
-	if s := w.stream("orders"); s.Status.Applied != hash(wanted(s)) {
+	if s := w.stream("orders"); s.Status.Applied != specHash(desiredSpec(s)) {
 		t.Errorf("status %+v", s.Status)
 	}
 }
@@ -157,12 +157,12 @@ func TestASecretQueuesThoseThatNameIt(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream(stored), newStream(stored, called("second", 0), func(s *v1alpha1.FelixStream) {
 		s.Spec.Postgres.SecretRef.Name = "other"
 	}), newStream(called("third", 0)))
-	if got := namesOf(w.r.namedBy(t.Context(), secret("shop", "", "", nil))); len(got) != 1 || got[0] != "orders" {
+	if got := namesOf(w.r.streamsUsingSecret(t.Context(), secret("shop", "", "", nil))); len(got) != 1 || got[0] != "orders" {
 		t.Errorf("got %v", got)
 	}
 	elsewhere := secret("shop", "", "", nil)
 	elsewhere.Namespace = "another"
-	if got := w.r.namedBy(t.Context(), elsewhere); len(got) > 0 {
+	if got := w.r.streamsUsingSecret(t.Context(), elsewhere); len(got) > 0 {
 		t.Errorf("of another namespace: %v", got)
 	}
 }

@@ -11,25 +11,25 @@ import (
 )
 
 // snapshot is the observed state on which one decision is based.
-type situation struct {
+type snapshot struct {
 	now    time.Time
 	stream *v1alpha1.FelixStream
 	broker *v1alpha1.FelixBroker // nil if the FelixBroker does not exist
 	// database is nil unless the stream is stored in PostgreSQL.
-	database *database
+	database *dsnState
 	// contenders are the FelixStreams that use this stream name. They include this one unless it is being deleted.
-	rivals []v1alpha1.FelixStream
+	contenders []v1alpha1.FelixStream
 	// brokerProblem explains why the brokers could not be queried. If it is nil, actual is the stream in the catalog, or
 	// nil if there is none.
-	silent *status.StreamProblem
-	actual *admin.Stream
+	brokerProblem *status.StreamProblem
+	actual        *admin.Stream
 }
 
 // call is the admin API operation that a decision requires.
 type call int
 
 const (
-	callNothing call = iota
+	callNone call = iota
 	callCreate
 	callUpdate
 	callDelete
@@ -41,12 +41,12 @@ type decision struct {
 	call      call
 	spec      admin.StreamSpec      // for callCreate
 	change    admin.StreamChange    // for callUpdate
-	only      admin.StreamCondition // for callDelete
+	condition admin.StreamCondition // for callDelete
 	event     *pendingEvent         // recorded after the call succeeds
 
 	stopped  *status.StreamProblem // see status.StreamObservation
 	settings *status.StreamProblem
-	waits    bool // requeue after RetryInterval
+	retry    bool // requeue after RetryInterval
 }
 
 // pendingEvent is a Kubernetes event that has not been recorded yet.
@@ -58,51 +58,51 @@ type pendingEvent struct {
 }
 
 // decide returns the decision for a FelixStream that is not being deleted.
-func decide(s *situation) decision {
+func decide(s *snapshot) decision {
 	d := decision{finalizer: s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete}
-	if d.stopped = impediment(s); d.stopped != nil {
+	if d.stopped = precheck(s); d.stopped != nil {
 		return d
 	}
 	if d.stopped = awaitedRestore(s); d.stopped != nil {
-		d.waits = true
+		d.retry = true
 		return d
 	}
-	if s.silent != nil {
-		d.stopped, d.waits = s.silent, true
+	if s.brokerProblem != nil {
+		d.stopped, d.retry = s.brokerProblem, true
 		return d
 	}
 	owner := ""
 	if s.actual != nil {
 		owner = s.actual.Spec.Owner.UID
 	}
-	if ahead := first(s.rivals, owner); ahead != nil && ahead.UID != s.stream.UID {
-		d.stopped = stop(v1alpha1.ReasonNameConflict, "the older FelixStream %s already uses the stream name %s", ahead.Name, wireName(s.stream))
+	if winner := nameWinner(s.contenders, owner); winner != nil && winner.UID != s.stream.UID {
+		d.stopped = newProblem(v1alpha1.ReasonNameConflict, "the older FelixStream %s already uses the stream name %s", winner.Name, wireName(s.stream))
 		return d
 	}
 	switch {
 	case s.actual == nil:
-		return create(s, d)
+		return decideCreate(s, d)
 	case s.actual.Spec.Owner != ownerOf(s.stream):
-		return handed(s, take(s, d))
+		return withDSNProblem(s, decideAdoption(s, d))
 	default:
-		return handed(s, correct(s, d))
+		return withDSNProblem(s, decideUpdate(s, d))
 	}
 }
 
 // precheck returns a problem in the Kubernetes objects that makes calling the brokers pointless, or nil.
-func impediment(s *situation) *status.StreamProblem {
+func precheck(s *snapshot) *status.StreamProblem {
 	name := s.stream.Spec.BrokerRef.Name
 	switch {
 	case s.database != nil && s.database.invalid != nil:
 		return s.database.invalid
 	case s.broker == nil:
-		return stop(v1alpha1.ReasonBrokerNotFound, "FelixBroker %s does not exist in this namespace", name)
+		return newProblem(v1alpha1.ReasonBrokerNotFound, "FelixBroker %s does not exist in this namespace", name)
 	case s.broker.IsRelay():
-		return stop(v1alpha1.ReasonNotSupported, "FelixBroker %s is a relay pool; spec.brokerRef must reference its upstream FelixBroker", name)
+		return newProblem(v1alpha1.ReasonNotSupported, "FelixBroker %s is a relay pool; spec.brokerRef must reference its upstream FelixBroker", name)
 	case s.broker.Spec.State == v1alpha1.StateHibernated:
-		return stop(v1alpha1.ReasonHibernated, "FelixBroker %s is hibernated", name)
-	case !s.broker.HasStorage() && onDisks(s.stream):
-		return stop(v1alpha1.ReasonNeedsStorage, "durability %s requires persistent storage, which FelixBroker %s lacks; use a FelixBroker created with spec.storage, or durability Memory",
+		return newProblem(v1alpha1.ReasonHibernated, "FelixBroker %s is hibernated", name)
+	case !s.broker.HasStorage() && needsStorage(s.stream):
+		return newProblem(v1alpha1.ReasonNeedsStorage, "durability %s requires persistent storage, which FelixBroker %s lacks; use a FelixBroker created with spec.storage, or durability Memory",
 			durability(s.stream), name)
 	default:
 		return nil
@@ -111,34 +111,34 @@ func impediment(s *situation) *status.StreamProblem {
 
 // awaitedRestore keeps a FelixStream from creating an empty stream under a name that a restore needs, and from changing
 // a stream that is still being restored.
-func awaitedRestore(s *situation) *status.StreamProblem {
+func awaitedRestore(s *snapshot) *status.StreamProblem {
 	switch {
 	case s.broker.Restoring():
-		return stop(v1alpha1.ReasonRestoring, "waiting for FelixBroker %s to complete spec.restore", s.broker.Name)
+		return newProblem(v1alpha1.ReasonRestoring, "waiting for FelixBroker %s to complete spec.restore", s.broker.Name)
 	case s.actual != nil && s.actual.Restore.Pending:
-		return stop(v1alpha1.ReasonRestoring, "the restore of stream %s is incomplete; if it is not running, repeat it or delete the stream", wireName(s.stream))
+		return newProblem(v1alpha1.ReasonRestoring, "the restore of stream %s is incomplete; if it is not running, repeat it or delete the stream", wireName(s.stream))
 	}
 	return nil
 }
 
 // decideCreate returns the decision for a stream that does not exist.
-func create(s *situation, d decision) decision {
+func decideCreate(s *snapshot, d decision) decision {
 	switch {
 	case s.broker.DeletionTimestamp != nil:
-		d.stopped = stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
+		d.stopped = newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
 		return d
 	case unsupported(s.stream) != "":
-		d.stopped = stop(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupported(s.stream))
+		d.stopped = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupported(s.stream))
 		return d
-	case s.database.missing() != nil:
-		d.stopped, d.waits = s.database.missing(), true
+	case s.database.missingProblem() != nil:
+		d.stopped, d.retry = s.database.missingProblem(), true
 		return d
 	case s.stream.Status.StreamID != "" && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport:
-		d.stopped = stop(v1alpha1.ReasonDrifted, "stream %s (%s) no longer exists on the brokers and is not recreated because driftPolicy is Report",
+		d.stopped = newProblem(v1alpha1.ReasonDrifted, "stream %s (%s) no longer exists on the brokers and is not recreated because driftPolicy is Report",
 			wireName(s.stream), s.stream.Status.StreamID)
 		return d
 	}
-	d.call, d.spec = callCreate, wanted(s.stream)
+	d.call, d.spec = callCreate, desiredSpec(s.stream)
 	d.event = &pendingEvent{reason: "StreamCreated", action: "Create", text: fmt.Sprintf("created stream %s", d.spec.Name)}
 	if s.stream.Status.StreamID != "" {
 		d.event = &pendingEvent{
@@ -150,34 +150,34 @@ func create(s *situation, d decision) decision {
 }
 
 // decideUpdate returns the decision for an existing stream that this FelixStream owns.
-func correct(s *situation, d decision) decision {
-	want := wanted(s.stream)
-	if what := unsupported(s.stream); what != "" {
-		d.settings = stop(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", what)
+func decideUpdate(s *snapshot, d decision) decision {
+	want := desiredSpec(s.stream)
+	if setting := unsupported(s.stream); setting != "" {
+		d.settings = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
 		return d
 	}
-	change, words := difference(want, s.actual.Spec)
-	if never := impossible(want, s.actual.Spec); never != "" {
-		d.settings = stop(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", never)
+	change, diffs := diffSpec(want, s.actual.Spec)
+	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
+		d.settings = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", immutable)
 	}
-	if len(words) == 0 {
+	if len(diffs) == 0 {
 		return d
 	}
 	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
-	drifted := s.stream.Status.Applied == hash(want)
+	drifted := s.stream.Status.Applied == specHash(want)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
-		d.settings = stop(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(words, "; "))
+		d.settings = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d
 	}
 	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: new(ownerOf(s.stream))}
 	d.call, d.change = callUpdate, change
-	d.event = &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(words, "; ")}
+	d.event = &pendingEvent{reason: "StreamChanged", action: "Update", text: "updated the stream, which had " + strings.Join(diffs, "; ")}
 	if drifted {
 		d.event.warning, d.event.reason = true, "DriftCorrected"
 	}
 	return d
 }
 
-func stop(reason, format string, args ...any) *status.StreamProblem {
+func newProblem(reason, format string, args ...any) *status.StreamProblem {
 	return &status.StreamProblem{Reason: reason, Message: fmt.Sprintf(format, args...)}
 }

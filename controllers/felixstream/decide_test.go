@@ -23,7 +23,7 @@ type told struct {
 }
 
 func recordEvent(d decision) told {
-	out := told{call: d.call, finalizer: d.finalizer, waits: d.waits}
+	out := told{call: d.call, finalizer: d.finalizer, waits: d.retry}
 	if d.stopped != nil {
 		out.stopped = d.stopped.Reason
 	}
@@ -40,7 +40,7 @@ func TestDecide(t *testing.T) {
 	silent := &status.StreamProblem{Reason: v1alpha1.ReasonBrokerNotReady, Message: "no broker answers"}
 	report := func(s *v1alpha1.FelixStream) { s.Spec.DriftPolicy = v1alpha1.DriftReport }
 	adopt := func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }
-	applied := func(s *v1alpha1.FelixStream) { s.Status.Applied, s.Status.StreamID = hash(wanted(s)), "i" }
+	applied := func(s *v1alpha1.FelixStream) { s.Status.Applied, s.Status.StreamID = specHash(desiredSpec(s)), "i" }
 	memory := func(s *v1alpha1.FelixStream) { s.Spec.Durability = v1alpha1.DurabilityMemory }
 	rejects := func(s *v1alpha1.FelixStream) {
 		s.Spec.Durability, s.Spec.Retention.OnFull = v1alpha1.DurabilityPostgres, v1alpha1.RetentionRejectNew
@@ -107,7 +107,7 @@ func TestDecide(t *testing.T) {
 		{name: "in memory, no volumes", stream: edits{memory}, broker: func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }, absent: true, want: told{call: callCreate, event: "StreamCreated"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := &situation{now: noon, stream: newStream(tc.stream...), broker: newBroker()}
+			s := &snapshot{now: noon, stream: newStream(tc.stream...), broker: newBroker()}
 			if tc.broker != nil {
 				tc.broker(s.broker)
 			}
@@ -117,12 +117,12 @@ func TestDecide(t *testing.T) {
 			if !tc.absent {
 				s.actual = has(s.stream, tc.actual...)
 			}
-			s.rivals = append(s.rivals, *s.stream)
+			s.contenders = append(s.contenders, *s.stream)
 			if tc.rival != nil {
-				s.rivals = append(s.rivals, *newStream(tc.rival))
+				s.contenders = append(s.contenders, *newStream(tc.rival))
 			}
 			if tc.silent {
-				s.silent = silent
+				s.brokerProblem = silent
 			}
 			if diff := cmp.Diff(tc.want, recordEvent(decide(s)), cmp.AllowUnexported(told{})); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
@@ -132,8 +132,8 @@ func TestDecide(t *testing.T) {
 }
 
 func TestWhatIsSentIsSentOnCondition(t *testing.T) {
-	s := &situation{now: noon, stream: newStream(full, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }), broker: newBroker()}
-	s.rivals = []v1alpha1.FelixStream{*s.stream}
+	s := &snapshot{now: noon, stream: newStream(full, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }), broker: newBroker()}
+	s.contenders = []v1alpha1.FelixStream{*s.stream}
 	me := ownerOf(s.stream)
 	s.actual = has(s.stream, func(a *admin.Stream) { a.Spec.TailBytes = 1 })
 	got := decide(s).change
@@ -151,15 +151,15 @@ func TestWhatIsSentIsSentOnCondition(t *testing.T) {
 
 // Only the oldest FelixStream with a given stream name may manage the stream.
 func TestAConflictNamesTheFirst(t *testing.T) {
-	s := &situation{now: noon, stream: newStream(), broker: newBroker()}
-	s.rivals = []v1alpha1.FelixStream{*s.stream, *newStream(called("older", time.Hour)), *newStream(called("oldest", 2*time.Hour))}
+	s := &snapshot{now: noon, stream: newStream(), broker: newBroker()}
+	s.contenders = []v1alpha1.FelixStream{*s.stream, *newStream(called("older", time.Hour)), *newStream(called("oldest", 2*time.Hour))}
 	if got := decide(s).stopped; !strings.Contains(got.Message, "FelixStream oldest ") || !strings.Contains(got.Message, "team/default/orders") {
 		t.Errorf("got %q", got.Message)
 	}
 }
 
 func TestStreamWaitsForRestore(t *testing.T) {
-	s := &situation{stream: newStream(), broker: newBroker()}
+	s := &snapshot{stream: newStream(), broker: newBroker()}
 	expect := func(want told) {
 		t.Helper()
 		if got := recordEvent(decide(s)); got != want {

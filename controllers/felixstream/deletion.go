@@ -18,43 +18,43 @@ const (
 )
 
 // decideDeletion returns the decision for a FelixStream that is being deleted.
-func end(s *situation) decision {
-	left := func(why string, args ...any) decision {
+func decideDeletion(s *snapshot) decision {
+	abandon := func(format string, args ...any) decision {
 		return decision{event: &pendingEvent{
 			warning: true, reason: "StreamLeft", action: "Delete",
-			text: fmt.Sprintf("stream %s was not deleted: ", wireName(s.stream)) + fmt.Sprintf(why, args...),
+			text: fmt.Sprintf("stream %s was not deleted: ", wireName(s.stream)) + fmt.Sprintf(format, args...),
 		}}
 	}
 	switch {
 	case s.stream.Spec.DeletionPolicy != v1alpha1.StreamDelete:
 		return decision{}
 	case s.broker == nil:
-		return left("FelixBroker %s no longer exists", s.stream.Spec.BrokerRef.Name)
+		return abandon("FelixBroker %s no longer exists", s.stream.Spec.BrokerRef.Name)
 	case s.broker.IsRelay():
 		return decision{} // a relay pool stores no streams
 	case s.broker.Spec.State == v1alpha1.StateHibernated:
-		return left("FelixBroker %s is hibernated; after it resumes, delete the stream manually or adopt it with another FelixStream", s.broker.Name)
-	case s.silent != nil && s.broker.DeletionTimestamp != nil:
-		return left("FelixBroker %s is being deleted and its brokers are unavailable", s.broker.Name)
-	case s.silent != nil && waited(s) > deletionTimeout:
-		return left("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
-	case s.silent != nil:
-		return decision{finalizer: true, waits: true, stopped: deleting(s.silent)}
+		return abandon("FelixBroker %s is hibernated; after it resumes, delete the stream manually or adopt it with another FelixStream", s.broker.Name)
+	case s.brokerProblem != nil && s.broker.DeletionTimestamp != nil:
+		return abandon("FelixBroker %s is being deleted and its brokers are unavailable", s.broker.Name)
+	case s.brokerProblem != nil && terminatingFor(s) > deletionTimeout:
+		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
+	case s.brokerProblem != nil:
+		return decision{finalizer: true, retry: true, stopped: deletionBlocked(s.brokerProblem)}
 	default:
 		return decision{
-			finalizer: true, call: callDelete, only: admin.StreamCondition{Owner: new(ownerOf(s.stream))},
+			finalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))},
 			event: &pendingEvent{reason: "StreamDeleted", action: "Delete", text: fmt.Sprintf("deleted stream %s and its records", wireName(s.stream))},
 		}
 	}
 }
 
 // deletionBlocked wraps the problem that delays the deletion of a FelixStream.
-func deleting(why *status.StreamProblem) *status.StreamProblem {
-	return stop(v1alpha1.ReasonDeleting, "waiting for the brokers to delete the stream: %s", why.Message)
+func deletionBlocked(cause *status.StreamProblem) *status.StreamProblem {
+	return newProblem(v1alpha1.ReasonDeleting, "waiting for the brokers to delete the stream: %s", cause.Message)
 }
 
 // terminatingFor returns the time since the deletion of a FelixStream was requested.
-func waited(s *situation) time.Duration {
+func terminatingFor(s *snapshot) time.Duration {
 	if s.stream.DeletionTimestamp == nil {
 		return 0
 	}

@@ -39,7 +39,7 @@ func TestEnd(t *testing.T) {
 			if tc.policy == "" {
 				tc.policy = v1alpha1.StreamDelete
 			}
-			s := &situation{now: noon, stream: newStream(deleted(tc.policy, tc.since)), broker: newBroker()}
+			s := &snapshot{now: noon, stream: newStream(deleted(tc.policy, tc.since)), broker: newBroker()}
 			if tc.broker != nil {
 				tc.broker(s.broker)
 			}
@@ -47,14 +47,14 @@ func TestEnd(t *testing.T) {
 				s.broker = nil
 			}
 			if tc.silent {
-				s.silent = silent
+				s.brokerProblem = silent
 			}
-			d := end(s)
+			d := decideDeletion(s)
 			if diff := cmp.Diff(tc.want, recordEvent(d), cmp.AllowUnexported(told{})); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
 			}
-			if want := ownerOf(s.stream); d.call == callDelete && (d.only.Owner == nil || *d.only.Owner != want) {
-				t.Errorf("it is deleted whoever has it: %+v", d.only)
+			if want := ownerOf(s.stream); d.call == callDelete && (d.condition.Owner == nil || *d.condition.Owner != want) {
+				t.Errorf("it is deleted whoever has it: %+v", d.condition)
 			}
 		})
 	}
@@ -71,8 +71,8 @@ func TestADeletionThatFails(t *testing.T) {
 		{"it goes on by itself", admin.CodeShardUnavailable, told{finalizer: true, waits: true, stopped: v1alpha1.ReasonDeleting}},
 		{"it is refused", admin.CodeRefused, told{finalizer: true, waits: true, stopped: v1alpha1.ReasonDeleting}},
 	} {
-		s := &situation{now: noon, stream: newStream(deleted(v1alpha1.StreamDelete, 0)), broker: newBroker()}
-		got := failed(s, end(s), classifyError(s.broker, &admin.Error{Code: tc.code, Message: "m"}))
+		s := &snapshot{now: noon, stream: newStream(deleted(v1alpha1.StreamDelete, 0)), broker: newBroker()}
+		got := handleCallError(s, decideDeletion(s), classifyError(s.broker, &admin.Error{Code: tc.code, Message: "m"}))
 		if diff := cmp.Diff(tc.want, recordEvent(got), cmp.AllowUnexported(told{})); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", tc.name, diff)
 		}

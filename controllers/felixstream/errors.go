@@ -14,44 +14,44 @@ import (
 // unavailable converts a failed request into a condition. It omits connection errors, whose changing addresses and
 // ports would cause a status write on every reconcile.
 func unavailable(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
-	answer, answered := errors.AsType[*admin.Error](err)
+	response, responded := errors.AsType[*admin.Error](err)
 	switch {
-	case answered:
-		return stop(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s: %s", b.Name, answer.Message)
+	case responded:
+		return newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s: %s", b.Name, response.Message)
 	case fleet.IsUnreachable(err):
-		return stop(v1alpha1.ReasonBrokerNotReady, "the brokers of FelixBroker %s are unreachable", b.Name)
+		return newProblem(v1alpha1.ReasonBrokerNotReady, "the brokers of FelixBroker %s are unreachable", b.Name)
 	case apierrors.IsNotFound(err):
-		return stop(v1alpha1.ReasonBrokerNotReady, "the operator's client certificate for FelixBroker %s has not been issued yet", b.Name)
+		return newProblem(v1alpha1.ReasonBrokerNotReady, "the operator's client certificate for FelixBroker %s has not been issued yet", b.Name)
 	default:
-		return stop(v1alpha1.ReasonBrokerNotReady, "cannot call the admin API of FelixBroker %s", b.Name)
+		return newProblem(v1alpha1.ReasonBrokerNotReady, "cannot call the admin API of FelixBroker %s", b.Name)
 	}
 }
 
 // callError classifies the error of a mutating admin API call.
-type verdict struct {
+type callError struct {
 	problem *status.StreamProblem
 	// stale reports that the stream was deleted, created or given another owner since it was observed.
-	gone bool
+	stale bool
 	// permanent reports that retrying cannot succeed until the spec or the cluster changes.
-	final bool
+	permanent bool
 }
 
-func classifyError(b *v1alpha1.FelixBroker, err error) verdict {
-	answer, answered := errors.AsType[*admin.Error](err)
-	if !answered {
-		return verdict{problem: unavailable(b, err)}
+func classifyError(b *v1alpha1.FelixBroker, err error) callError {
+	response, responded := errors.AsType[*admin.Error](err)
+	if !responded {
+		return callError{problem: unavailable(b, err)}
 	}
-	if answer.Detail != nil && answer.Detail.Reason == "not_finalized" { // not permanent, because finalizing the upgrade resolves it without a spec change
-		return verdict{problem: stop(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", answer.Message)}
+	if response.Detail != nil && response.Detail.Reason == "not_finalized" { // not permanent, because finalizing the upgrade resolves it without a spec change
+		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message)}
 	}
-	switch answer.Code {
+	switch response.Code {
 	case admin.CodeNotFound, admin.CodeConflict, admin.CodeAlreadyExists:
-		return verdict{problem: stop(v1alpha1.ReasonApplying, "the stream was modified concurrently: %s", answer.Message), gone: true}
+		return callError{problem: newProblem(v1alpha1.ReasonApplying, "the stream was modified concurrently: %s", response.Message), stale: true}
 	case admin.CodeInvalidRequest:
-		return verdict{problem: stop(v1alpha1.ReasonInvalid, "the brokers rejected the request: %s", answer.Message), final: true}
+		return callError{problem: newProblem(v1alpha1.ReasonInvalid, "the brokers rejected the request: %s", response.Message), permanent: true}
 	case admin.CodeRefused, admin.CodeLimitExceeded, admin.CodeForbidden:
-		return verdict{problem: stop(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", answer.Message), final: true}
+		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message), permanent: true}
 	default:
-		return verdict{problem: unavailable(b, err)}
+		return callError{problem: unavailable(b, err)}
 	}
 }

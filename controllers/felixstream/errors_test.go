@@ -32,8 +32,8 @@ func TestClassifyError(t *testing.T) {
 		{errors.New("x"), v1alpha1.ReasonBrokerNotReady, false, false},
 	} {
 		got := classifyError(newBroker(), tc.err)
-		if got.problem.Reason != tc.reason || got.gone != tc.gone || got.final != tc.final || got.problem.Message == "" {
-			t.Errorf("%v: got %s %q, gone %v, final %v", tc.err, got.problem.Reason, got.problem.Message, got.gone, got.final)
+		if got.problem.Reason != tc.reason || got.stale != tc.gone || got.permanent != tc.final || got.problem.Message == "" {
+			t.Errorf("%v: got %s %q, gone %v, final %v", tc.err, got.problem.Reason, got.problem.Message, got.stale, got.permanent)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func deleted(policy v1alpha1.StreamDeletionPolicy, ago time.Duration) func(*v1al
 
 // has is the stream that a cluster has for a FelixStream.
 func has(s *v1alpha1.FelixStream, edits ...func(*admin.Stream)) *admin.Stream {
-	out := &admin.Stream{Spec: wanted(s), Incarnation: "i"}
+	out := &admin.Stream{Spec: desiredSpec(s), Incarnation: "i"}
 	for _, edit := range edits {
 		edit(out)
 	}

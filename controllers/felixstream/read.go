@@ -15,19 +15,19 @@ import (
 )
 
 // read builds a snapshot from the Kubernetes objects. fetchStream adds the brokers' state.
-func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*situation, error) {
-	out := &situation{now: r.cfg.Clock.Now(), stream: s}
+func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*snapshot, error) {
+	out := &snapshot{now: r.cfg.Clock.Now(), stream: s}
 	broker := &v1alpha1.FelixBroker{}
 	switch err := r.cfg.Client.Get(ctx, brokerKey(s), broker); {
 	case apierrors.IsNotFound(err):
-		r.polls.forget(brokerKey(s))
+		r.lists.forget(brokerKey(s))
 	case err != nil:
 		return nil, fmt.Errorf("felixstream: read FelixBroker %s: %w", s.Spec.BrokerRef.Name, err)
 	default:
 		out.broker = broker
 	}
 	var err error
-	if out.database, err = r.readDatabase(ctx, s, out.broker); err != nil {
+	if out.database, err = r.readDSNState(ctx, s, out.broker); err != nil {
 		return nil, err
 	}
 	named, err := r.listViews(ctx, s.Namespace, indexName, nameKey(s))
@@ -36,12 +36,12 @@ func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*situat
 	}
 	for i := range named {
 		if named[i].UID != s.UID {
-			out.rivals = append(out.rivals, named[i])
+			out.contenders = append(out.contenders, named[i])
 		}
 	}
 	// Other FelixStreams contend even while they are terminating, because they may still delete the stream.
 	if s.DeletionTimestamp == nil {
-		out.rivals = append(out.rivals, *s)
+		out.contenders = append(out.contenders, *s)
 	}
 	return out, nil
 }
@@ -67,12 +67,12 @@ func (r *Reconciler) dial(ctx context.Context, b *v1alpha1.FelixBroker) (fleet.C
 }
 
 // fetchStream reads the stream from the brokers, or from the cached list, into s.
-func (r *Reconciler) ask(ctx context.Context, s *situation, cluster fleet.Cluster) {
-	actual, err := r.polls.look(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
+func (r *Reconciler) fetchStream(ctx context.Context, s *snapshot, cluster fleet.Cluster) {
+	actual, err := r.lists.get(ctx, brokerKey(s.stream), wireName(s.stream), func(ctx context.Context) ([]admin.Stream, error) {
 		return cluster.Streams(ctx, "", "")
 	})
 	if err != nil {
-		s.silent = unavailable(s.broker, err)
+		s.brokerProblem = unavailable(s.broker, err)
 		return
 	}
 	s.actual = actual

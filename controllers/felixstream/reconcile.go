@@ -23,7 +23,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	object := r.kind.newObject()
 	if err := r.cfg.Client.Get(ctx, req.NamespacedName, object); err != nil {
 		if apierrors.IsNotFound(err) {
-			r.numbers.forget(req.NamespacedName)
+			r.throttle.forget(req.NamespacedName)
 			return ctrl.Result{}, nil
 		}
 		return ctrl.Result{}, fmt.Errorf("felixstream: read %s: %w", req.NamespacedName, err)
@@ -34,27 +34,27 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 		return ctrl.Result{}, err
 	}
 	if stream.DeletionTimestamp != nil {
-		return r.end(ctx, s)
+		return r.reconcileDeletion(ctx, s)
 	}
-	cluster := r.reach(ctx, s)
+	cluster := r.connect(ctx, s)
 	d := decide(s)
 	// Add the finalizer first, so that a new stream cannot outlive a FelixStream with deletionPolicy Delete.
-	if err := r.finalize(ctx, stream, d.finalizer); err != nil {
+	if err := r.setFinalizer(ctx, stream, d.finalizer); err != nil {
 		return ctrl.Result{}, err
 	}
 	d = r.act(ctx, s, d, cluster)
-	settled, err := r.report(ctx, s, d)
+	settled, err := r.writeStatus(ctx, s, d)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	d.waits = d.waits || s.actual != nil && d.stopped == nil && !settled
-	return ctrl.Result{RequeueAfter: r.next(s, d)}, nil
+	d.retry = d.retry || s.actual != nil && d.stopped == nil && !settled
+	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
 // connect returns an admin client and, unless the FelixStream is being deleted, fetches its stream. It returns nil if
 // precheck fails or no client can be created, and records the latter in s.
-func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
-	if impediment(s) != nil {
+func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
+	if precheck(s) != nil {
 		return nil
 	}
 	cluster, err := r.dial(ctx, s.broker)
@@ -63,25 +63,25 @@ func (r *Reconciler) reach(ctx context.Context, s *situation) fleet.Cluster {
 	}
 	if err != nil {
 		ctrl.LoggerFrom(ctx).V(1).Info("cannot create admin API client", "broker", s.broker.Name, "error", err.Error())
-		s.silent = unavailable(s.broker, err)
+		s.brokerProblem = unavailable(s.broker, err)
 		return nil
 	}
 	if s.stream.DeletionTimestamp == nil {
-		r.ask(ctx, s, cluster)
+		r.fetchStream(ctx, s, cluster)
 	}
 	return cluster
 }
 
 // reconcileDeletion reconciles a FelixStream that is being deleted.
-func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error) {
+func (r *Reconciler) reconcileDeletion(ctx context.Context, s *snapshot) (ctrl.Result, error) {
 	if !controllerutil.ContainsFinalizer(s.stream, Finalizer) {
 		return ctrl.Result{}, nil
 	}
 	var cluster fleet.Cluster
 	if s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete {
-		cluster = r.reach(ctx, s)
+		cluster = r.connect(ctx, s)
 	}
-	d := end(s)
+	d := decideDeletion(s)
 	if d.call == callDelete && cluster == nil {
 		// precheck failed, so the stream cannot exist. For example, brokers without volumes have no Durable streams.
 		d = decision{}
@@ -89,17 +89,17 @@ func (r *Reconciler) end(ctx context.Context, s *situation) (ctrl.Result, error)
 	d = r.act(ctx, s, d, cluster)
 	if !d.finalizer {
 		r.recordEvent(s.stream, d.event)
-		err := r.finalize(ctx, s.stream, false)
-		return ctrl.Result{}, ignoreGone(err)
+		err := r.setFinalizer(ctx, s.stream, false)
+		return ctrl.Result{}, ignoreNotFound(err)
 	}
-	if _, err := r.report(ctx, s, d); err != nil {
+	if _, err := r.writeStatus(ctx, s, d); err != nil {
 		return ctrl.Result{}, err
 	}
-	return ctrl.Result{RequeueAfter: r.next(s, d)}, nil
+	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
 // ignoreNotFound drops a wrapped NotFound error, because a deleted object has no finalizer left to remove.
-func ignoreGone(err error) error {
+func ignoreNotFound(err error) error {
 	if cause := errors.Unwrap(err); apierrors.IsNotFound(cause) {
 		return nil
 	}
@@ -108,13 +108,13 @@ func ignoreGone(err error) error {
 
 // requeueDelay returns the time until the next reconcile. Polling is needed because no watch event reports a recovered
 // cluster or an externally changed stream. The interval has a per-object jitter, which spreads the reconciles.
-func (r *Reconciler) next(s *situation, d decision) time.Duration {
+func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 	switch {
-	case s.stream.DeletionTimestamp != nil && waited(s) > fastRetryPeriod:
+	case s.stream.DeletionTimestamp != nil && terminatingFor(s) > fastRetryPeriod:
 		return slowRetryInterval
-	case d.waits:
+	case d.retry:
 		return r.cfg.RetryInterval
-	case impediment(s) != nil:
+	case precheck(s) != nil:
 		return 0 // only a spec change helps, and that triggers a reconcile
 	default:
 		h := fnv.New32a()

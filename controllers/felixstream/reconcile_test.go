@@ -43,7 +43,7 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 	if made, _ = sim.Made(orders); made.Spec.Shards != 4 || made.Spec.Retention.MaxBytes != 1<<30 {
 		t.Errorf("got %+v", made.Spec)
 	}
-	if s = w.stream("orders"); s.Status.ObservedGeneration != s.Generation || s.Status.Applied != hash(wanted(s)) {
+	if s = w.stream("orders"); s.Status.ObservedGeneration != s.Generation || s.Status.Applied != specHash(desiredSpec(s)) {
 		t.Errorf("got status %+v", s.Status)
 	}
 	w.remove(s)
@@ -298,7 +298,7 @@ func TestWhatBrokersRefuseIsSaid(t *testing.T) {
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonInvalid)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
-	if s := w.stream("orders"); s.Status.Applied == hash(wanted(s)) {
+	if s := w.stream("orders"); s.Status.Applied == specHash(desiredSpec(s)) {
 		t.Error("what was refused counts as applied")
 	}
 }

@@ -28,7 +28,7 @@ func ownerOf(s *v1alpha1.FelixStream) admin.Owner {
 }
 
 // desiredSpec converts a FelixStream to a stream spec. Omitted settings use the broker's defaults.
-func wanted(s *v1alpha1.FelixStream) admin.StreamSpec {
+func desiredSpec(s *v1alpha1.FelixStream) admin.StreamSpec {
 	spec := admin.StreamSpec{
 		Name: wireName(s), Owner: ownerOf(s), Shards: uint32(max(s.Spec.Shards, 1)), Durability: string(durability(s)),
 	}
@@ -74,16 +74,16 @@ func durability(s *v1alpha1.FelixStream) v1alpha1.Durability {
 }
 
 // needsStorage reports whether a stream's records are stored on the brokers' volumes.
-func onDisks(s *v1alpha1.FelixStream) bool {
+func needsStorage(s *v1alpha1.FelixStream) bool {
 	d := durability(s)
 	return d == v1alpha1.DurabilityDurable || d == v1alpha1.DurabilityQuorum
 }
 
 // diffSpec returns the change that turns have into want, and a description of each difference. It never reduces the shard
 // count, and ignores settings that a FelixStream does not manage, such as routing and fsync.
-func difference(want, have admin.StreamSpec) (change admin.StreamChange, words []string) {
-	note := func(what string, want, have any) {
-		words = append(words, fmt.Sprintf("%s %v instead of %v", what, have, want))
+func diffSpec(want, have admin.StreamSpec) (change admin.StreamChange, diffs []string) {
+	note := func(setting string, want, have any) {
+		diffs = append(diffs, fmt.Sprintf("%s %v instead of %v", setting, have, want))
 	}
 	if want.Cache != have.Cache {
 		change.Cache = new(want.Cache)
@@ -95,11 +95,11 @@ func difference(want, have admin.StreamSpec) (change admin.StreamChange, words [
 	}
 	if want.Retention != have.Retention {
 		change.Retention = new(want.Retention)
-		note("retention", retention(want.Retention), retention(have.Retention))
+		note("retention", formatRetention(want.Retention), formatRetention(have.Retention))
 	}
 	if want.Queue != have.Queue {
 		change.Queue = new(want.Queue)
-		note("subscriberQueue", queue(want.Queue), queue(have.Queue))
+		note("subscriberQueue", formatQueue(want.Queue), formatQueue(have.Queue))
 	}
 	if want.TailBytes != have.TailBytes {
 		change.TailBytes = new(want.TailBytes)
@@ -109,29 +109,29 @@ func difference(want, have admin.StreamSpec) (change admin.StreamChange, words [
 		change.Compression = new(cmp.Or(want.Compression, admin.CompressionNone))
 		note("compression", *change.Compression, cmp.Or(have.Compression, admin.CompressionNone))
 	}
-	return change, words
+	return change, diffs
 }
 
 // immutableDiff describes the differences that no update can resolve, or returns "".
-func impossible(want, have admin.StreamSpec) string {
-	var words []string
+func immutableDiff(want, have admin.StreamSpec) string {
+	var diffs []string
 	if want.Durability != have.Durability {
-		words = append(words, fmt.Sprintf("durability %s instead of %s", have.Durability, want.Durability))
+		diffs = append(diffs, fmt.Sprintf("durability %s instead of %s", have.Durability, want.Durability))
 	}
 	if want.Database != have.Database && want.Durability == have.Durability {
-		words = append(words, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",
+		diffs = append(diffs, fmt.Sprintf("database stream %s (connection string file %s) instead of %s (%s)",
 			have.Database.Stream, have.Database.DSNFile, want.Database.Stream, want.Database.DSNFile))
 	}
 	if want.Shards > have.Shards && want.IsCache() {
-		words = append(words, fmt.Sprintf("%d shards instead of %d (the shard count cannot change)", have.Shards, want.Shards))
+		diffs = append(diffs, fmt.Sprintf("%d shards instead of %d (the shard count cannot change)", have.Shards, want.Shards))
 	}
 	if want.Shards < have.Shards {
-		words = append(words, fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards))
+		diffs = append(diffs, fmt.Sprintf("%d shards instead of %d (the shard count cannot be reduced)", have.Shards, want.Shards))
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(diffs, "; ")
 }
 
-func retention(r admin.Retention) string {
+func formatRetention(r admin.Retention) string {
 	policy := ""
 	if r.OnFull != "" {
 		policy = ", onFull " + r.OnFull
@@ -139,14 +139,14 @@ func retention(r admin.Retention) string {
 	return fmt.Sprintf("{maxBytes %d, maxAge %s%s}", r.MaxBytes, time.Duration(r.MaxAge), policy)
 }
 
-func queue(q admin.Queue) string {
+func formatQueue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
 // specHash returns the value of status.applied. It is stored, so the output of formatRetention and formatQueue must not
 // change.
-func hash(want admin.StreamSpec) string {
-	text := fmt.Sprintf("%d %s %s %d", want.Shards, retention(want.Retention), queue(want.Queue), want.TailBytes)
+func specHash(want admin.StreamSpec) string {
+	text := fmt.Sprintf("%d %s %s %d", want.Shards, formatRetention(want.Retention), formatQueue(want.Queue), want.TailBytes)
 	if want.IsCache() {
 		text = fmt.Sprint(want.Cache.MaxBytes, want.Cache.HistoryBytes)
 	}

@@ -33,7 +33,7 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		},
 		"full": full, "defaults": func(*v1alpha1.FelixStream) {}, "in a database": stored,
 	} {
-		want := wanted(newStream(edit))
+		want := desiredSpec(newStream(edit))
 		read, err := want.CatalogSpec()
 		if err == nil {
 			err = read.Validate()
@@ -44,11 +44,11 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		back := admin.SpecOf(read.Normalized())
 		back.Owner = want.Owner
 		// What comes back is not taken for a change.
-		if change, words := difference(want, back); len(words) > 0 || impossible(want, back) != "" {
+		if change, words := diffSpec(want, back); len(words) > 0 || immutableDiff(want, back) != "" {
 			t.Errorf("%s: difference %+v %q", name, change, words)
 		}
 	}
-	got := wanted(newStream(full))
+	got := desiredSpec(newStream(full))
 	want := admin.StreamSpec{
 		Name: admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}, Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "orders"},
 		Shards: 4, Durability: "Quorum", Retention: admin.Retention{MaxBytes: 1 << 30, MaxAge: admin.Duration(time.Hour)}, TailBytes: 16 << 20,
@@ -58,13 +58,13 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	want.Retention.OnFull = "RejectNew"
-	if diff := cmp.Diff(want, wanted(newStream(keeping))); diff != "" {
+	if diff := cmp.Diff(want, desiredSpec(newStream(keeping))); diff != "" {
 		t.Errorf("keeping (-want +got)\n%s", diff)
 	}
 }
 
 func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
-	base := wanted(newStream(full))
+	base := desiredSpec(newStream(full))
 	for _, tc := range []struct {
 		name  string
 		edit  func(*admin.StreamSpec)
@@ -107,17 +107,17 @@ func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			have := base
 			tc.edit(&have)
-			got, words := difference(base, have)
+			got, words := diffSpec(base, have)
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("change (-want +got)\n%s", diff)
 			}
 			if diff := cmp.Diff(tc.words, words); diff != "" {
 				t.Errorf("words (-want +got)\n%s", diff)
 			}
-			if got := impossible(base, have); got != tc.never {
+			if got := immutableDiff(base, have); got != tc.never {
 				t.Errorf("impossible: got %q, want %q", got, tc.never)
 			}
-			if changed := len(words) > 0; changed != (hash(base) != hash(have)) && tc.never == "" {
+			if changed := len(words) > 0; changed != (specHash(base) != specHash(have)) && tc.never == "" {
 				t.Errorf("the hash does not tell them apart, or tells apart what is the same")
 			}
 		})

@@ -29,29 +29,29 @@ const (
 )
 
 // maxRetryDelay limits the exponential backoff after API server errors.
-const slowestRetry = 30 * time.Second
+const maxRetryDelay = 30 * time.Second
 
 // SetupWithManager registers the controller and its indexes. secrets caches the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
-	for field, of := range indexes() {
-		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, of); err != nil {
+	for field, indexer := range indexes() {
+		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, indexer); err != nil {
 			return err
 		}
 	}
 	b := ctrl.NewControllerManagedBy(mgr)
 	if secrets != nil {
-		b = b.WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.namedBy)))
+		b = b.WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.streamsUsingSecret)))
 	}
 	return b.Named(r.kind.name()).
 		For(r.kind.newObject(), builder.WithPredicates(predicate.GenerationChangedPredicate{})).
-		Watches(r.kind.newObject(), handler.EnqueueRequestsFromMapFunc(r.rivals), builder.WithPredicates(comeOrGone())).
+		Watches(r.kind.newObject(), handler.EnqueueRequestsFromMapFunc(r.contendersOf), builder.WithPredicates(createdOrDeleted())).
 		// The generation changes on deletion and on spec changes, but not on status updates.
 		Watches(&v1alpha1.FelixBroker{}, handler.EnqueueRequestsFromMapFunc(r.streamsOf),
 			builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: r.cfg.Workers,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
-				100*time.Millisecond, slowestRetry),
+				100*time.Millisecond, maxRetryDelay),
 		}).
 		Complete(r)
 }
@@ -85,7 +85,7 @@ func nameKey(s *v1alpha1.FelixStream) string {
 }
 
 // createdOrDeleted passes only creations and deletions, the events that can change the winner of a stream name.
-func comeOrGone() predicate.Predicate {
+func createdOrDeleted() predicate.Predicate {
 	return predicate.Funcs{
 		UpdateFunc: func(e event.UpdateEvent) bool {
 			return e.ObjectOld.GetDeletionTimestamp().IsZero() != e.ObjectNew.GetDeletionTimestamp().IsZero()
@@ -94,7 +94,7 @@ func comeOrGone() predicate.Predicate {
 }
 
 // contendersOf maps a FelixStream to the others that use the same stream name.
-func (r *Reconciler) rivals(ctx context.Context, o client.Object) []reconcile.Request {
+func (r *Reconciler) contendersOf(ctx context.Context, o client.Object) []reconcile.Request {
 	s := viewOf(o)
 	if s == nil {
 		return nil

@@ -30,10 +30,10 @@ func TestWhoIsQueued(t *testing.T) {
 	if got := namesOf(w.r.streamsOf(t.Context(), newBroker())); !slices.Equal(got, []string{"logs", "orders", "rival"}) {
 		t.Errorf("for the broker: %v", got)
 	}
-	if got := namesOf(w.r.rivals(t.Context(), newStream())); !slices.Equal(got, []string{"rival"}) {
+	if got := namesOf(w.r.contendersOf(t.Context(), newStream())); !slices.Equal(got, []string{"rival"}) {
 		t.Errorf("for a stream: %v", got)
 	}
-	if got := w.r.rivals(t.Context(), newBroker()); got != nil {
+	if got := w.r.contendersOf(t.Context(), newBroker()); got != nil {
 		t.Errorf("for what is no stream: %v", got)
 	}
 }
@@ -52,11 +52,11 @@ func TestWhatDoesNotQueue(t *testing.T) {
 	}
 	a, b := newStream(), newStream()
 	b.Generation++
-	if comeOrGone().Update(event.UpdateEvent{ObjectOld: a, ObjectNew: b}) {
+	if createdOrDeleted().Update(event.UpdateEvent{ObjectOld: a, ObjectNew: b}) {
 		t.Error("a change of a FelixStream queues its rivals")
 	}
 	b.DeletionTimestamp = new(metav1.NewTime(noon))
-	if !comeOrGone().Update(event.UpdateEvent{ObjectOld: a, ObjectNew: b}) || !comeOrGone().Delete(event.DeleteEvent{Object: a}) {
+	if !createdOrDeleted().Update(event.UpdateEvent{ObjectOld: a, ObjectNew: b}) || !createdOrDeleted().Delete(event.DeleteEvent{Object: a}) {
 		t.Error("its end does not")
 	}
 }

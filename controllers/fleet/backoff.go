@@ -11,12 +11,12 @@ import (
 // fastTimeout.
 
 // callKind selects the pool of slots that a call uses.
-type kind int
+type callKind int
 
 const (
-	asking   kind = iota // a read that exceeded fastTimeout
-	changing             // a mutating request
-	kinds
+	readCall   callKind = iota // a read that exceeded fastTimeout
+	changeCall                 // a mutating request
+	numCallKinds
 )
 
 const (
@@ -45,55 +45,55 @@ func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 
 // backoffKey identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
 // changes time out.
-func (c *caller) key(k kind) string {
-	if k == changing {
+func (c *caller) backoffKey(k callKind) string {
+	if k == changeCall {
 		return "changing " + strings.Join(c.target.Pods, " ")
 	}
 	return strings.Join(c.target.Pods, " ")
 }
 
 // checkBackoff returns the last error while the call is in backoff, and nil otherwise.
-func (c *caller) begin(k kind, now time.Time) error {
-	l := c.link
+func (c *caller) checkBackoff(k callKind, now time.Time) error {
+	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if m := l.backoffs[c.key(k)]; m != nil && now.Before(m.until) {
+	if m := l.backoffs[c.backoffKey(k)]; m != nil && now.Before(m.until) {
 		return m.lastErr
 	}
 	return nil
 }
 
 // acquireSlot acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
-func (c *caller) enter(k kind) bool {
-	l := c.link
+func (c *caller) acquireSlot(k callKind) bool {
+	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[k] == 0 {
+	if l.slotUsers[k] == 0 {
 		select {
 		case c.slots[k] <- struct{}{}:
 		default:
 			return false
 		}
 	}
-	l.waiting[k]++
+	l.slotUsers[k]++
 	return true
 }
 
-func (c *caller) leave(k kind) {
-	l := c.link
+func (c *caller) releaseSlot(k callKind) {
+	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.waiting[k]--; l.waiting[k] == 0 {
+	if l.slotUsers[k]--; l.slotUsers[k] == 0 {
 		<-c.slots[k]
 	}
 }
 
 // recordResult updates the backoff state after a call.
-func (c *caller) recordResult(k kind, began, now time.Time, err error) {
-	l := c.link
+func (c *caller) recordResult(k callKind, began, now time.Time, err error) {
+	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	id := c.key(k)
+	id := c.backoffKey(k)
 	m := l.backoffs[id]
 	if m == nil {
 		if len(l.backoffs) >= maxBackoffEntries {

@@ -41,7 +41,7 @@ var (
 type responseBudget struct {
 	freeBytes *atomic.Int64 // remaining shared budget
 	cost      int64
-	taken     int64 // reserved from freeBytes
+	reserved  int64 // reserved from freeBytes
 }
 
 type budgetKey struct{}
@@ -51,7 +51,7 @@ func (m *responseBudget) charge(cost int64) error {
 	if m.cost += cost; m.cost > maxResponseCost {
 		return errTooLarge
 	}
-	more := m.cost - unsharedResponseCost - m.taken
+	more := m.cost - unsharedResponseCost - m.reserved
 	if more <= 0 {
 		return nil
 	}
@@ -59,12 +59,12 @@ func (m *responseBudget) charge(cost int64) error {
 		m.freeBytes.Add(more)
 		return errBudgetExhausted
 	}
-	m.taken += more
+	m.reserved += more
 	return nil
 }
 
 // release returns the call's reservation to the shared budget.
-func (m *responseBudget) release() { m.freeBytes.Add(m.taken) }
+func (m *responseBudget) release() { m.freeBytes.Add(m.reserved) }
 
 // countingTransport charges response bodies to the budget in the request's context.
 type countingTransport struct{ http.RoundTripper }
@@ -90,16 +90,16 @@ func (t countingTransport) CloseIdleConnections() {
 // countingBody charges a JSON body to a budget as it is read.
 type countingBody struct {
 	io.ReadCloser
-	budget          *responseBudget
-	depth           int
-	inText, escaped bool
+	budget            *responseBudget
+	depth             int
+	inString, escaped bool
 }
 
 // Read implements io.Reader.
 func (b *countingBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if tooMuch := b.budget.charge(b.count(p[:n])); tooMuch != nil {
-		return 0, tooMuch
+	if limitErr := b.budget.charge(b.count(p[:n])); limitErr != nil {
+		return 0, limitErr
 	}
 	return n, err
 }
@@ -111,10 +111,10 @@ func (b *countingBody) count(p []byte) int64 {
 		switch {
 		case b.escaped:
 			b.escaped = false
-		case b.inText:
-			b.inText, b.escaped = c != '"', c == '\\'
+		case b.inString:
+			b.inString, b.escaped = c != '"', c == '\\'
 		case c == '"':
-			b.inText = true
+			b.inString = true
 		case c == ',':
 			cost += valueCost
 		case c == '{' && b.depth == 2: // an entry of the top-level list

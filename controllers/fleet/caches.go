@@ -18,7 +18,7 @@ type Caches interface {
 var _, _ Caches = (*caller)(nil), (*admin.Client)(nil)
 
 func (c *caller) Caches(ctx context.Context, tenant, namespace string) (caches []admin.Cache, err error) {
-	err = c.ask(ctx, func(ctx context.Context, a *admin.Client) error {
+	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		caches, err = a.Caches(ctx, tenant, namespace)
 		return err
 	})

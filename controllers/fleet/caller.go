@@ -14,8 +14,8 @@ import (
 type caller struct {
 	cfg       Config
 	target    Target
-	link      *link
-	slots     *[kinds]chan struct{}
+	pool      *connPool
+	slots     *[numCallKinds]chan struct{}
 	freeBytes *atomic.Int64
 }
 
@@ -23,22 +23,22 @@ type caller struct {
 type call func(context.Context, *admin.Client) error
 
 // read performs a read-only call. It first uses the fast timeout, and retries with the full timeout if a slot is free.
-func (c *caller) ask(ctx context.Context, question call) error {
+func (c *caller) read(ctx context.Context, request call) error {
 	began := time.Now()
-	if err := c.begin(asking, began); err != nil {
+	if err := c.checkBackoff(readCall, began); err != nil {
 		return err
 	}
-	err := c.tryEach(ctx, question, c.cfg.fastTimeout(), c.cfg.fastTimeout())
-	first, nobody := errors.AsType[*UnreachableError](err)
-	if nobody && time.Since(began) >= c.cfg.fastTimeout() && ctx.Err() == nil && c.enter(asking) {
-		defer c.leave(asking)
-		err = c.tryEach(ctx, question, c.cfg.AttemptTimeout, min(c.cfg.CallTimeout, 2*c.cfg.AttemptTimeout))
-		if again, nobody := errors.AsType[*UnreachableError](err); nobody {
-			again.Attempts = append(first.Attempts, again.Attempts...)
+	err := c.tryEach(ctx, request, c.cfg.fastTimeout(), c.cfg.fastTimeout())
+	first, unreachable := errors.AsType[*UnreachableError](err)
+	if unreachable && time.Since(began) >= c.cfg.fastTimeout() && ctx.Err() == nil && c.acquireSlot(readCall) {
+		defer c.releaseSlot(readCall)
+		err = c.tryEach(ctx, request, c.cfg.AttemptTimeout, min(c.cfg.CallTimeout, 2*c.cfg.AttemptTimeout))
+		if retry, unreachable := errors.AsType[*UnreachableError](err); unreachable {
+			retry.Attempts = append(first.Attempts, retry.Attempts...)
 		}
 	}
 	if ctx.Err() == nil { // a cancelled call is not the brokers' failure
-		c.recordResult(asking, began, time.Now(), err)
+		c.recordResult(readCall, began, time.Now(), err)
 	}
 	return err
 }
@@ -46,64 +46,64 @@ func (c *caller) ask(ctx context.Context, question call) error {
 // change performs a mutating call, which always needs a slot.
 func (c *caller) change(ctx context.Context, change call) error {
 	began := time.Now()
-	if err := c.begin(changing, began); err != nil {
+	if err := c.checkBackoff(changeCall, began); err != nil {
 		return err
 	}
-	if !c.enter(changing) {
+	if !c.acquireSlot(changeCall) {
 		return &UnreachableError{Broker: c.target.Broker, Because: errBusy}
 	}
-	defer c.leave(changing)
+	defer c.releaseSlot(changeCall)
 	err := c.tryEach(ctx, change, c.cfg.ChangeTimeout, c.cfg.ChangeTimeout+c.cfg.AttemptTimeout)
 	if ctx.Err() == nil {
-		c.recordResult(changing, began, time.Now(), err)
+		c.recordResult(changeCall, began, time.Now(), err)
 	}
 	return err
 }
 
 // tryEach tries the pods in turn until one responds. An error that is specific to one broker is returned only if no other
 // pod gives a better response.
-func (c *caller) tryEach(ctx context.Context, call call, one, all time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, all)
+func (c *caller) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 	unreachable := &UnreachableError{Broker: c.target.Broker}
-	var trouble error
+	var brokerErr error
 	pods := c.pods()
 	for i, pod := range pods {
-		err := c.attempt(ctx, pod, call, one)
-		answer, answered := errors.AsType[*admin.Error](err)
+		err := c.attempt(ctx, pod, call, attemptTimeout)
+		response, responded := errors.AsType[*admin.Error](err)
 		switch {
-		case err == nil, answered && !anotherMayKnow(answer):
-			c.link.beginWith(pod)
+		case err == nil, responded && !brokerSpecific(response):
+			c.pool.prefer(pod)
 			return err
-		case answered && trouble == nil:
-			trouble = err
-		case !answered:
+		case responded && brokerErr == nil:
+			brokerErr = err
+		case !responded:
 			unreachable.Attempts = append(unreachable.Attempts, Attempt{Pod: pod, Err: err})
 		default: // keep only the first broker error
 		}
 		if ctx.Err() != nil {
 			// The remaining pods were not tried and may be healthy, so the next call starts with them.
-			c.link.beginWith(pods[(i+1)%len(pods)])
+			c.pool.prefer(pods[(i+1)%len(pods)])
 			break
 		}
 	}
-	if trouble != nil {
-		return trouble
+	if brokerErr != nil {
+		return brokerErr
 	}
 	return unreachable
 }
 
 // attempt sends a call to one pod.
-func (c *caller) attempt(ctx context.Context, pod string, call call, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func (c *caller) attempt(ctx context.Context, pod string, call call, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ctx, done := withResponseBudget(ctx, c.freeBytes)
 	defer done()
-	return call(ctx, &admin.Client{BaseURL: c.target.url(pod), HTTP: c.link.http})
+	return call(ctx, &admin.Client{BaseURL: c.target.url(pod), HTTP: c.pool.http})
 }
 
 // pods returns the target's pods, rotated to start with the preferred one.
 func (c *caller) pods() []string {
-	i := max(0, slices.Index(c.target.Pods, c.link.first()))
+	i := max(0, slices.Index(c.target.Pods, c.pool.preferredPod()))
 	return slices.Concat(c.target.Pods[i:], c.target.Pods[:i])
 }

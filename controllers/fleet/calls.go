@@ -11,7 +11,7 @@ var _ Cluster = (*caller)(nil)
 // ClusterStatus returns the status from a broker that can reach the majority or, failing that, the first response.
 func (c *caller) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
 	var best *admin.ClusterStatus
-	err := c.ask(ctx, func(ctx context.Context, a *admin.Client) error {
+	err := c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		st, err := a.ClusterStatus(ctx)
 		if err != nil {
 			return err
@@ -65,7 +65,7 @@ func (c *caller) SetCluster(ctx context.Context, change admin.ClusterChange, req
 }
 
 func (c *caller) Streams(ctx context.Context, tenant, namespace string) (streams []admin.Stream, err error) {
-	err = c.ask(ctx, func(ctx context.Context, a *admin.Client) error {
+	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		streams, err = a.Streams(ctx, tenant, namespace)
 		return err
 	})
@@ -73,7 +73,7 @@ func (c *caller) Streams(ctx context.Context, tenant, namespace string) (streams
 }
 
 func (c *caller) Stream(ctx context.Context, name admin.Name) (s admin.Stream, err error) {
-	err = c.ask(ctx, func(ctx context.Context, a *admin.Client) error {
+	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		s, err = a.Stream(ctx, name)
 		return err
 	})

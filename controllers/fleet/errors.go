@@ -63,7 +63,7 @@ func IsUnreachable(err error) bool {
 }
 
 // brokerSpecific reports whether an error may affect only the responding broker, so that another is worth trying.
-func anotherMayKnow(e *admin.Error) bool {
+func brokerSpecific(e *admin.Error) bool {
 	switch e.Code {
 	case admin.CodeDraining, admin.CodeNoLeader, admin.CodeOverloaded, admin.CodeShardUnavailable, admin.CodeInternal,
 		admin.CodeStorage, admin.CodeUnauthenticated:

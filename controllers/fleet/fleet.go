@@ -65,22 +65,22 @@ func (c Config) withDefaults() Config {
 // last.
 type Fleet struct {
 	cfg       Config
-	slots     [kinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
-	freeBytes atomic.Int64         // remaining shared response budget
+	slots     [numCallKinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
+	freeBytes atomic.Int64                // remaining shared response budget
 
 	mu       sync.Mutex // guards clusters; not held during I/O
-	clusters map[types.NamespacedName]*link
+	clusters map[types.NamespacedName]*connPool
 }
 
 // connPool is the connections and call state of one FelixBroker. It is replaced when the client identity changes.
-type link struct {
+type connPool struct {
 	identity [sha256.Size]byte
 	http     *http.Client
 
-	mu    sync.Mutex // guards the fields below; not held during I/O
-	begin string     // pod to try first; ignored if it is not in the Target
+	mu        sync.Mutex // guards the fields below; not held during I/O
+	preferred string     // pod to try first; ignored if it is not in the Target
 	// slotUsers counts the calls that share this FelixBroker's slot of each kind.
-	waiting [kinds]int
+	slotUsers [numCallKinds]int
 	// backoffs is keyed by call kind and pod list.
 	backoffs map[string]*backoffState
 }
@@ -90,7 +90,7 @@ func New(cfg Config) (*Fleet, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("fleet: %w", err)
 	}
-	f := &Fleet{cfg: cfg.withDefaults(), clusters: map[types.NamespacedName]*link{}}
+	f := &Fleet{cfg: cfg.withDefaults(), clusters: map[types.NamespacedName]*connPool{}}
 	f.freeBytes.Store(sharedResponseBudget)
 	for k := range f.slots {
 		f.slots[k] = make(chan struct{}, f.cfg.Slow)
@@ -103,29 +103,29 @@ func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	if err := target.Validate(); err != nil {
 		return nil, fmt.Errorf("fleet: brokers of %s: %w", target.Broker, err)
 	}
-	l, err := f.link(target)
+	l, err := f.poolFor(target)
 	if err != nil {
 		return nil, fmt.Errorf("fleet: brokers of %s: %w", target.Broker, err)
 	}
-	return &caller{cfg: f.cfg, target: target, link: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
+	return &caller{cfg: f.cfg, target: target, pool: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
 }
 
 // poolFor returns the pool of a target. It replaces a pool that was created with another identity.
-func (f *Fleet) link(target Target) (*link, error) {
-	sum := target.Identity.sum()
+func (f *Fleet) poolFor(target Target) (*connPool, error) {
+	sum := target.Identity.digest()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	old := f.clusters[target.Broker]
 	if old != nil && old.identity == sum {
 		return old, nil
 	}
-	config, err := target.Identity.config()
+	config, err := target.Identity.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
 	// The custom dialer deliberately selects HTTP/1.1, where a timed-out request closes its connection. HTTP/2 would keep
 	// sending requests on a connection to a deleted pod.
-	l := &link{identity: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
+	l := &connPool{identity: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
 		Transport: countingTransport{&http.Transport{
 			DialContext:         f.dial,
 			TLSClientConfig:     config,
@@ -152,16 +152,16 @@ func (f *Fleet) dial(ctx context.Context, network, address string) (net.Conn, er
 }
 
 // prefer sets the pod that later calls try first.
-func (l *link) beginWith(pod string) {
+func (l *connPool) prefer(pod string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.begin = pod
+	l.preferred = pod
 }
 
-func (l *link) first() string {
+func (l *connPool) preferredPod() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.begin
+	return l.preferred
 }
 
 // Forget closes the idle connections to a deleted FelixBroker and discards its state. A later Dial is allowed.

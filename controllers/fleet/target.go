@@ -50,7 +50,7 @@ func (t Target) Validate() error {
 	if len(t.Pods) == 0 {
 		problems = append(problems, errors.New("pods: at least one is required"))
 	}
-	if _, err := t.Identity.config(); err != nil {
+	if _, err := t.Identity.tlsConfig(); err != nil {
 		problems = append(problems, err)
 	}
 	return errors.Join(problems...)
@@ -63,7 +63,7 @@ func (t Target) url(pod string) string {
 	return "https://" + net.JoinHostPort(host, strconv.Itoa(AdminPort))
 }
 
-func (i Identity) config() (*tls.Config, error) {
+func (i Identity) tlsConfig() (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(i.Certificate, i.Key)
 	if err != nil {
 		return nil, fmt.Errorf("load client certificate: %w", err)
@@ -80,7 +80,7 @@ func (i Identity) config() (*tls.Config, error) {
 }
 
 // digest returns a hash that changes whenever any part of the identity does.
-func (i Identity) sum() [sha256.Size]byte {
+func (i Identity) digest() [sha256.Size]byte {
 	h := sha256.New()
 	for _, part := range [][]byte{i.CA, i.Certificate, i.Key} {
 		length := strconv.Itoa(len(part)) + ":"

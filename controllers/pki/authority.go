@@ -11,8 +11,8 @@ import (
 
 const (
 	// A CA is valid for caValidity, or for caLeafLifetimes times the validity of a leaf if that is longer.
-	caFor    = 10 * 365 * 24 * time.Hour
-	caLeaves = 10
+	caValidity      = 10 * 365 * 24 * time.Hour
+	caLeafLifetimes = 10
 	// clockSkew backdates a new leaf, so that hosts with slower clocks accept it.
 	clockSkew = time.Hour
 	// caSkew backdates a new CA. It is larger, so that a small backward clock step does not replace the CA.
@@ -40,7 +40,7 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 		// The name includes the serial number, so that verifiers can distinguish the CAs during a rotation.
 		Subject:               pkix.Name{CommonName: "felix CA " + number.Text(16)},
 		NotBefore:             now.Add(-caSkew),
-		NotAfter:              now.Add(max(caFor, caLeaves*leaf)),
+		NotAfter:              now.Add(max(caValidity, caLeafLifetimes*leaf)),
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
@@ -58,7 +58,7 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 }
 
 // signed reports whether this CA signed cert.
-func (a *authority) signs(cert *x509.Certificate) bool {
+func (a *authority) signed(cert *x509.Certificate) bool {
 	return a != nil && cert.CheckSignatureFrom(a.cert) == nil
 }
 
@@ -68,6 +68,6 @@ func (a *authority) renewAt() time.Time {
 }
 
 // invalidAt reports whether the CA has expired or is not valid yet, as when it was created while the clock was ahead.
-func (a *authority) useless(now time.Time) bool {
+func (a *authority) invalidAt(now time.Time) bool {
 	return !now.Before(a.cert.NotAfter) || now.Before(a.cert.NotBefore)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // issue generates a key and a leaf certificate signed by ca.
-func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
+func issue(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
 		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
@@ -24,8 +24,8 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
 	notAfter := now.Add(validFor)
-	if notAfter.After(by.cert.NotAfter) {
-		notAfter = by.cert.NotAfter
+	if notAfter.After(ca.cert.NotAfter) {
+		notAfter = ca.cert.NotAfter
 	}
 	template := &x509.Certificate{
 		SerialNumber:          number,
@@ -52,7 +52,7 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 	if l.Client {
 		template.ExtKeyUsage = append(template.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, by.cert, key.Public(), by.key)
+	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, key.Public(), ca.key)
 	if err != nil {
 		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
 	}
@@ -68,7 +68,7 @@ func issue(by *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 }
 
 // reissueReason parses a leaf and returns why it must be reissued, or "" if it is still usable.
-func fault(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Certificate, string) {
+func reissueReason(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Certificate, string) {
 	if len(d[KeyCert]) == 0 || len(d[KeyKey]) == 0 {
 		return nil, "no certificate existed"
 	}
@@ -82,7 +82,7 @@ func fault(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x509.Cert
 		return cert, "the previous certificate has expired"
 	case !now.Before(renewAt(cert, renewBefore)):
 		return cert, "the previous certificate expires soon"
-	case !names(cert, l):
+	case !matchesLeaf(cert, l):
 		return cert, "the required subject alternative names or key usages changed"
 	}
 	return cert, ""
@@ -95,7 +95,7 @@ func renewAt(cert *x509.Certificate, before time.Duration) time.Time {
 }
 
 // matchesLeaf reports whether cert has exactly the names and key usages of l.
-func names(cert *x509.Certificate, l Leaf) bool {
+func matchesLeaf(cert *x509.Certificate, l Leaf) bool {
 	var uris, ips []string
 	for _, u := range cert.URIs {
 		uris = append(uris, u.String())
@@ -107,12 +107,12 @@ func names(cert *x509.Certificate, l Leaf) bool {
 	for _, text := range l.IPs {
 		wanted = append(wanted, net.ParseIP(text).String())
 	}
-	return same(cert.DNSNames, l.DNS) && same(uris, l.URIs) && same(ips, wanted) &&
+	return sameSet(cert.DNSNames, l.DNS) && sameSet(uris, l.URIs) && sameSet(ips, wanted) &&
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) == l.Server &&
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) == l.Client
 }
 
-func same(a, b []string) bool { return slices.Equal(unique(a), unique(b)) }
+func sameSet(a, b []string) bool { return slices.Equal(unique(a), unique(b)) }
 
 // withBundle returns a copy of d with a new CA bundle, or d itself if the bundle is unchanged.
 func (d Data) withBundle(bundle []byte) Data {

@@ -52,15 +52,15 @@ func (s *state) bootstrap(in *Input) ([]Event, error) {
 }
 
 // startRotation starts a rotation if one is due or was requested.
-func (s *state) begin(in *Input) ([]Event, error) {
-	var why string
+func (s *state) startRotation(in *Input) ([]Event, error) {
+	var cause string
 	switch {
 	case in.Rotate != "" && in.Rotate != s.requested:
-		why = "the " + RotateAnnotation + " annotation changed"
+		cause = "the " + RotateAnnotation + " annotation changed"
 	case !in.Now.Before(s.current.renewAt()):
-		why = "the current CA expires on " + s.current.cert.NotAfter.UTC().Format(time.DateOnly)
+		cause = "the current CA expires on " + s.current.cert.NotAfter.UTC().Format(time.DateOnly)
 	case in.Now.Before(s.current.cert.NotBefore):
-		why = "the current CA is not valid before " + s.current.cert.NotBefore.UTC().Format(time.DateOnly)
+		cause = "the current CA is not valid before " + s.current.cert.NotBefore.UTC().Format(time.DateOnly)
 	default:
 		return nil, nil
 	}
@@ -69,11 +69,11 @@ func (s *state) begin(in *Input) ([]Event, error) {
 		return nil, err
 	}
 	s.next, s.phase, s.since, s.requested = next, PhaseTrustBoth, in.Now, in.Rotate
-	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", serial(next.cert), serial(s.current.cert), why)}}, nil
+	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", serial(next.cert), serial(s.current.cert), cause)}}, nil
 }
 
 // promoteNext switches signing to the next CA, and keeps the current one trusted.
-func (s *state) handOver(now time.Time) []Event {
+func (s *state) promoteNext(now time.Time) []Event {
 	if s.current != nil {
 		s.previous = append(s.previous, s.current.cert)
 	}
@@ -82,46 +82,46 @@ func (s *state) handOver(now time.Time) []Event {
 }
 
 // dropPrevious stops trusting the previous CAs, which completes the rotation.
-func (s *state) drop(now time.Time) []Event {
+func (s *state) dropPrevious(now time.Time) []Event {
 	s.previous, s.phase, s.since = nil, PhaseStable, now
 	return []Event{{Reason: EventCARotated, Message: "CA rotation is complete; only CA " + serial(s.current.cert) + " is trusted"}}
 }
 
 // brokerCheck is a requirement that every broker's reported certificates must meet before the next phase.
 type brokerCheck struct {
-	what   string
-	speaks func(admin.Certificate) bool // selects the certificates to check
-	has    func(admin.Certificate) bool // checks a selected certificate
+	description string
+	applies     func(admin.Certificate) bool // selects the certificates to check
+	passes      func(admin.Certificate) bool // checks a selected certificate
 }
 
 // pendingBrokers describes the running brokers that do not pass a check yet, or returns "" if the phase may end.
-func (in *Input) untaken(since time.Time, t brokerCheck) string {
+func (in *Input) pendingBrokers(since time.Time, t brokerCheck) string {
 	if in.Brokers == nil {
-		return "broker status is unavailable; cannot verify that every broker " + t.what
+		return "broker status is unavailable; cannot verify that every broker " + t.description
 	}
-	var not, silent []string
+	var pending, unreported []string
 	for i := range in.Brokers {
 		b := &in.Brokers[i]
 		if !b.Up {
 			continue // a stopped broker loads the current files when it starts
 		}
-		var words []admin.Certificate
+		var certs []admin.Certificate
 		if b.Facts != nil {
-			words = slices.DeleteFunc(slices.Clone(b.Facts.Certificates), func(c admin.Certificate) bool { return !t.speaks(c) })
+			certs = slices.DeleteFunc(slices.Clone(b.Facts.Certificates), func(c admin.Certificate) bool { return !t.applies(c) })
 		}
 		switch {
-		case len(words) == 0:
-			silent = append(silent, b.Node)
-		case slices.ContainsFunc(words, func(c admin.Certificate) bool { return !t.has(c) }):
-			not = append(not, b.Node)
+		case len(certs) == 0:
+			unreported = append(unreported, b.Node)
+		case slices.ContainsFunc(certs, func(c admin.Certificate) bool { return !t.passes(c) }):
+			pending = append(pending, b.Node)
 		}
 	}
 	switch {
-	case len(not) > 0:
-		return fmt.Sprintf("waiting until every broker %s; pending: %s", t.what, strings.Join(not, ", "))
-	case len(silent) > 0 && in.Now.Sub(since) < reportTimeout:
+	case len(pending) > 0:
+		return fmt.Sprintf("waiting until every broker %s; pending: %s", t.description, strings.Join(pending, ", "))
+	case len(unreported) > 0 && in.Now.Sub(since) < reportTimeout:
 		return fmt.Sprintf("cannot verify that every broker %s; waiting until %s for brokers that do not report their certificates: %s",
-			t.what, since.Add(reportTimeout).UTC().Format(time.RFC3339), strings.Join(silent, ", "))
+			t.description, since.Add(reportTimeout).UTC().Format(time.RFC3339), strings.Join(unreported, ", "))
 	}
 	return ""
 }
@@ -131,23 +131,23 @@ const nameAdmin = "admin"
 
 // trustsAll checks that a broker trusts all CAs in bundle for peers and the admin API. It ignores the CAs for client
 // authentication, which the operator may not manage.
-func trusting(bundle []*x509.Certificate) brokerCheck {
+func trustsAll(bundle []*x509.Certificate) brokerCheck {
 	return brokerCheck{
-		what: "trusts the new CA",
-		speaks: func(c admin.Certificate) bool {
+		description: "trusts the new CA",
+		applies: func(c admin.Certificate) bool {
 			return (c.Name == NamePeer || c.Name == nameAdmin) && len(c.Trusts) > 0
 		},
-		has: func(c admin.Certificate) bool {
+		passes: func(c admin.Certificate) bool {
 			return !slices.ContainsFunc(bundle, func(ca *x509.Certificate) bool { return !slices.Contains(c.Trusts, serial(ca)) })
 		},
 	}
 }
 
 // servesLeaves checks that a broker has loaded exactly the given leaves.
-func serving(leaves map[string]*x509.Certificate) brokerCheck {
+func servesLeaves(leaves map[string]*x509.Certificate) brokerCheck {
 	return brokerCheck{
-		what:   "uses certificates signed by the new CA",
-		speaks: func(c admin.Certificate) bool { return leaves[c.Name] != nil && c.Serial != "" },
-		has:    func(c admin.Certificate) bool { return c.Serial == serial(leaves[c.Name]) },
+		description: "uses certificates signed by the new CA",
+		applies:     func(c admin.Certificate) bool { return leaves[c.Name] != nil && c.Serial != "" },
+		passes:      func(c admin.Certificate) bool { return c.Serial == serial(leaves[c.Name]) },
 	}
 }

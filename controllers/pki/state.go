@@ -65,7 +65,7 @@ func readAuthority(cert, key []byte) *authority {
 }
 
 // encode returns the contents of the CA's Secret, or before if they are unchanged.
-func (s *state) write(before Data) (Data, error) {
+func (s *state) encode(before Data) (Data, error) {
 	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.since.UTC().Format(time.RFC3339)), keyRequested: []byte(s.requested)}
 	for _, a := range []struct {
 		of        *authority

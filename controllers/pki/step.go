@@ -8,7 +8,7 @@ import (
 )
 
 // rotationPollInterval is the delay between steps during a rotation, because brokers' reports trigger no watch event.
-const lookAgain = 5 * time.Second
+const rotationPollInterval = 5 * time.Second
 
 // Step computes the desired contents of the Secrets without modifying in. Contents that need no change are returned byte
 // for byte, so a second step changes nothing. After an error the caller must write nothing, and may retry.
@@ -27,13 +27,13 @@ func Step(in Input) (Output, error) {
 	}
 	if s.phase == PhaseSignNew {
 		// This check needs the leaves that were just issued.
-		s.finish(&in, &out, leaves)
+		s.finishRotation(&in, &out, leaves)
 	}
 	out.Bundle = encodeCertificates(s.trusted()...)
 	for name, d := range out.Leaves {
 		out.Leaves[name] = d.withBundle(out.Bundle)
 	}
-	if out.CA, err = s.write(in.CA); err != nil {
+	if out.CA, err = s.encode(in.CA); err != nil {
 		return Output{}, fmt.Errorf("pki: %w", err)
 	}
 	out.Phase = s.phase
@@ -43,50 +43,50 @@ func Step(in Input) (Output, error) {
 
 // advance performs the phase transitions that do not depend on the leaves.
 func (s *state) advance(in *Input, out *Output) error {
-	say := func(events []Event, err error) error {
+	record := func(events []Event, err error) error {
 		out.Events = append(out.Events, events...)
 		return err
 	}
 	if s.current == nil && s.next == nil {
-		if err := say(s.bootstrap(in)); err != nil {
+		if err := record(s.bootstrap(in)); err != nil {
 			return err
 		}
 	}
-	if s.phase == PhaseStable || s.phase == PhaseSignNew && s.current.useless(in.Now) {
-		if err := say(s.begin(in)); err != nil {
+	if s.phase == PhaseStable || s.phase == PhaseSignNew && s.current.invalidAt(in.Now) {
+		if err := record(s.startRotation(in)); err != nil {
 			return err
 		}
 	}
 	if s.phase != PhaseTrustBoth {
 		return nil
 	}
-	if s.current != nil && s.current.useless(in.Now) {
+	if s.current != nil && s.current.invalidAt(in.Now) {
 		// No connection can be verified with the current CA, so waiting would only prolong the outage.
-		return say(s.handOver(in.Now), nil)
+		return record(s.promoteNext(in.Now), nil)
 	}
-	out.Waits = s.held(in)
+	out.Waits = s.holdMessage(in)
 	if out.Waits == "" {
-		out.Waits = in.untaken(s.since, trusting(s.trusted()))
+		out.Waits = in.pendingBrokers(s.since, trustsAll(s.trusted()))
 	}
 	if out.Waits == "" {
-		return say(s.handOver(in.Now), nil)
+		return record(s.promoteNext(in.Now), nil)
 	}
 	return nil
 }
 
 // finishRotation ends the rotation once all brokers use leaves signed by the new CA.
-func (s *state) finish(in *Input, out *Output, leaves map[string]*x509.Certificate) {
-	out.Waits = s.held(in)
+func (s *state) finishRotation(in *Input, out *Output, leaves map[string]*x509.Certificate) {
+	out.Waits = s.holdMessage(in)
 	if out.Waits == "" {
-		out.Waits = in.untaken(s.since, serving(leaves))
+		out.Waits = in.pendingBrokers(s.since, servesLeaves(leaves))
 	}
 	if out.Waits == "" {
-		out.Events = append(out.Events, s.drop(in.Now)...)
+		out.Events = append(out.Events, s.dropPrevious(in.Now)...)
 	}
 }
 
 // holdMessage returns the wait message until the phase has lasted Input.Hold, and "" afterwards.
-func (s *state) held(in *Input) string {
+func (s *state) holdMessage(in *Input) string {
 	if until := s.since.Add(in.Hold); in.Now.Before(until) {
 		return "waiting until " + until.UTC().Format(time.RFC3339) + " for clients to reload the CA bundle"
 	}
@@ -99,11 +99,11 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 	certs := make(map[string]*x509.Certificate, len(in.Wanted))
 	for _, l := range in.Wanted {
 		d := in.Leaves[l.Name]
-		cert, why := fault(d, l, in.Now, in.RenewBefore)
-		if why == "" && !s.accepts(cert) {
-			why = "the previous certificate was signed by a different CA"
+		cert, cause := reissueReason(d, l, in.Now, in.RenewBefore)
+		if cause == "" && !s.acceptsIssuer(cert) {
+			cause = "the previous certificate was signed by a different CA"
 		}
-		if why != "" {
+		if cause != "" {
 			fresh, c, err := issue(s.signer(), l, in.Now, in.Duration)
 			if err != nil {
 				return nil, err
@@ -116,7 +116,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 			maps.Copy(merged, fresh)
 			d = merged
 			out.Events = append(out.Events, Event{Reason: EventIssued, Message: fmt.Sprintf(
-				"issued %s certificate %s, valid until %s: %s", l.Name, serial(cert), cert.NotAfter.UTC().Format(time.RFC3339), why)})
+				"issued %s certificate %s, valid until %s: %s", l.Name, serial(cert), cert.NotAfter.UTC().Format(time.RFC3339), cause)})
 		}
 		out.Leaves[l.Name], certs[l.Name] = d, cert
 	}
@@ -125,8 +125,8 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 
 // acceptsIssuer reports whether a leaf's CA is acceptable. During PhaseTrustBoth any trusted CA is, and otherwise only the
 // signer.
-func (s *state) accepts(cert *x509.Certificate) bool {
-	if s.signer().signs(cert) {
+func (s *state) acceptsIssuer(cert *x509.Certificate) bool {
+	if s.signer().signed(cert) {
 		return true
 	}
 	if s.phase != PhaseTrustBoth {
@@ -153,7 +153,7 @@ func (s *state) report(in *Input, out *Output, leaves map[string]*x509.Certifica
 		}
 	}
 	if s.phase != PhaseStable || in.Rotate != "" && in.Rotate != s.requested {
-		out.Next = in.Now.Add(lookAgain)
+		out.Next = in.Now.Add(rotationPollInterval)
 	}
 }
 

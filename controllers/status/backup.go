@@ -156,14 +156,14 @@ func restoreStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.OperationS
 }
 
 // whileRestoring keeps Progressing from reporting Complete before the restore has completed.
-func whileRestoring(progress verdict, b *v1alpha1.FelixBroker, o *Observation) verdict {
+func whileRestoring(progress conditionState, b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch s := restoreStatus(b, o); {
 	case !b.Restoring() || s == nil || s.Phase == v1alpha1.OperationCompleted || progress.reason != v1alpha1.ReasonComplete:
 		return progress
 	case s.Phase == v1alpha1.OperationFailed:
-		return no(v1alpha1.ReasonFailed, s.Message)
+		return stateFalse(v1alpha1.ReasonFailed, s.Message)
 	default:
-		return yes(v1alpha1.ReasonRestoring, s.Message)
+		return stateTrue(v1alpha1.ReasonRestoring, s.Message)
 	}
 }
 

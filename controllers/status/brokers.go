@@ -15,7 +15,7 @@ import (
 const maxBrokers = 100
 
 // member pairs a pod with the broker that runs in it. Either may be missing.
-type peer struct {
+type member struct {
 	name   string // the pod's name, or the node ID of a broker that matches no pod
 	pod    *plan.Pod
 	broker *admin.ClusterBroker
@@ -24,15 +24,15 @@ type peer struct {
 }
 
 // membersOf matches pods with brokers, using plan.BrokerOf. Brokers that match no pod come last.
-func peersOf(b *v1alpha1.FelixBroker, o *Observation) []peer {
+func membersOf(b *v1alpha1.FelixBroker, o *Observation) []member {
 	var wanted int32
 	if o.StatefulSet != nil {
 		wanted = o.StatefulSet.Replicas
 	}
 	matched := map[string]bool{}
-	var peers []peer
+	var members []member
 	for ordinal := range int32(maxBrokers) {
-		p := peer{name: desired.PodName(b, ordinal), wanted: ordinal < wanted}
+		p := member{name: desired.PodName(b, ordinal), wanted: ordinal < wanted}
 		if i := slices.IndexFunc(o.Pods, func(pod plan.Pod) bool { return pod.Name == p.name }); i >= 0 {
 			p.pod = &o.Pods[i]
 		}
@@ -40,32 +40,32 @@ func peersOf(b *v1alpha1.FelixBroker, o *Observation) []peer {
 			matched[p.broker.Node] = true
 		}
 		if p.pod != nil || p.broker != nil || p.wanted {
-			peers = append(peers, p)
+			members = append(members, p)
 		}
 	}
 	if o.Cluster != nil {
-		var strangers []peer
+		var unmatched []member
 		for i := range o.Cluster.Brokers {
 			if m := &o.Cluster.Brokers[i]; !matched[m.Node] {
-				strangers = append(strangers, peer{name: m.Node, broker: m})
+				unmatched = append(unmatched, member{name: m.Node, broker: m})
 			}
 		}
-		slices.SortFunc(strangers, func(x, y peer) int { return cmp.Compare(x.name, y.name) })
-		peers = append(peers, strangers...)
+		slices.SortFunc(unmatched, func(x, y member) int { return cmp.Compare(x.name, y.name) })
+		members = append(members, unmatched...)
 	}
-	for i := range peers {
-		peers[i].phase = peers[i].phaseIn(b, o)
+	for i := range members {
+		members[i].phase = members[i].computePhase(b, o)
 	}
-	return peers
+	return members
 }
 
 // computePhase returns a broker's lifecycle phase. It returns "" for unknown if the pod is ready but no broker is
 // reachable.
-func (p *peer) phaseIn(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerPhase {
+func (p *member) computePhase(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerPhase {
 	m := p.broker
 	switch {
 	case b.IsRelay():
-		return p.phaseOfRelay()
+		return p.relayPhase()
 	case p.pod == nil && m == nil && (b.Status.ClusterID == "" || o.Cluster != nil):
 		return v1alpha1.PhaseJoining // the pod is about to be created
 	case m == nil && o.Cluster == nil && p.pod != nil && p.pod.Ready:
@@ -90,9 +90,9 @@ func (p *peer) phaseIn(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerP
 
 // brokerStatuses returns status.brokers in the order of members. While no broker is reachable, each entry keeps its last
 // reported node ID, role and counts.
-func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1alpha1.BrokerStatus {
+func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, members []member) []v1alpha1.BrokerStatus {
 	var out []v1alpha1.BrokerStatus
-	for _, p := range peers[:min(len(peers), maxBrokers)] {
+	for _, p := range members[:min(len(members), maxBrokers)] {
 		s := v1alpha1.BrokerStatus{Name: p.name}
 		if i := slices.IndexFunc(b.Status.Brokers, func(l v1alpha1.BrokerStatus) bool { return l.Name == p.name }); i >= 0 && o.Cluster == nil {
 			s = b.Status.Brokers[i]
@@ -121,9 +121,9 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []v1a
 }
 
 // namesInPhase returns the names of the members in a phase.
-func named(peers []peer, phase v1alpha1.BrokerPhase) []string {
+func namesInPhase(members []member, phase v1alpha1.BrokerPhase) []string {
 	var names []string
-	for _, p := range peers {
+	for _, p := range members {
 		if p.phase == phase {
 			names = append(names, p.name)
 		}
@@ -132,11 +132,11 @@ func named(peers []peer, phase v1alpha1.BrokerPhase) []string {
 }
 
 // distinct returns the sorted, distinct, non-empty values of a field of the brokers.
-func distinct(peers []peer, of func(*admin.ClusterBroker) string) []string {
+func distinct(members []member, field func(*admin.ClusterBroker) string) []string {
 	var values []string
-	for _, p := range peers {
-		if p.broker != nil && of(p.broker) != "" {
-			values = append(values, of(p.broker))
+	for _, p := range members {
+		if p.broker != nil && field(p.broker) != "" {
+			values = append(values, field(p.broker))
 		}
 	}
 	slices.Sort(values)
@@ -152,4 +152,4 @@ func readyPods(pods []plan.Pod) (ready int32) {
 	return ready
 }
 
-func number(n int32) string { return strconv.Itoa(int(n)) }
+func formatInt(n int32) string { return strconv.Itoa(int(n)) }

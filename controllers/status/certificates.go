@@ -14,67 +14,67 @@ import (
 )
 
 // certificatesValid reports whether all certificates are valid, including those that brokers have loaded.
-func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
+func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionCertificatesValid); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	if t := o.CertificateTrouble; t != nil {
-		return no(t.Reason, t.Message)
+		return stateFalse(t.Reason, t.Message)
 	}
 	if len(o.Certificates) == 0 && len(b.Status.Certificates) == 0 {
-		return no(v1alpha1.ReasonSecretMissing, "no certificates have been issued yet")
+		return stateFalse(v1alpha1.ReasonSecretMissing, "no certificates have been issued yet")
 	}
-	soon := renewalSlack(b)
-	var late []string
-	for _, c := range inUse(b, o, peers) {
+	slack := renewalSlack(b)
+	var overdue []string
+	for _, c := range allCertificates(b, o, members) {
 		switch left := c.notAfter.Sub(o.Now); {
 		case c.problem != "":
-			return no(v1alpha1.ReasonInvalid, c.name+": "+c.problem)
+			return stateFalse(v1alpha1.ReasonInvalid, c.name+": "+c.problem)
 		case o.Now.Before(c.notBefore):
-			return no(v1alpha1.ReasonInvalid, fmt.Sprintf("%s is not valid before %s", c.name, day(c.notBefore)))
+			return stateFalse(v1alpha1.ReasonInvalid, fmt.Sprintf("%s is not valid before %s", c.name, formatDate(c.notBefore)))
 		case c.notAfter.IsZero():
 		case left <= 0:
-			return no(v1alpha1.ReasonExpired, fmt.Sprintf("%s expired on %s", c.name, day(c.notAfter)))
-		case left < soon:
-			late = append(late, fmt.Sprintf("%s expires on %s and is overdue for renewal", c.name, day(c.notAfter)))
+			return stateFalse(v1alpha1.ReasonExpired, fmt.Sprintf("%s expired on %s", c.name, formatDate(c.notAfter)))
+		case left < slack:
+			overdue = append(overdue, fmt.Sprintf("%s expires on %s and is overdue for renewal", c.name, formatDate(c.notAfter)))
 		}
 	}
 	switch {
-	case len(late) > 0:
-		return no(v1alpha1.ReasonExpiringSoon, strings.Join(late[:min(len(late), 4)], "; "))
+	case len(overdue) > 0:
+		return stateFalse(v1alpha1.ReasonExpiringSoon, strings.Join(overdue[:min(len(overdue), 4)], "; "))
 	case o.Rotation != "" && o.Rotation != pki.PhaseStable:
-		return no(v1alpha1.ReasonRotatingCA, withCause("CA rotation is in phase "+string(o.Rotation), o.RotationWaits))
+		return stateFalse(v1alpha1.ReasonRotatingCA, withCause("CA rotation is in phase "+string(o.Rotation), o.RotationWaits))
 	}
-	return fine("all certificates are valid")
+	return asExpected("all certificates are valid")
 }
 
 // renewalSlack returns the remaining lifetime below which a renewal is overdue, which is half of renewBefore.
 func renewalSlack(b *v1alpha1.FelixBroker) time.Duration { return b.Spec.TLS.RenewBefore.Duration / 2 }
 
 // certificateInfo describes a certificate in a Secret or in use by a broker.
-type used struct {
+type certificateInfo struct {
 	name, problem       string
 	notBefore, notAfter time.Time
 }
 
 // allCertificates returns the certificates in the Secrets and those that the brokers report. A broker that has not loaded a
 // renewed certificate is as overdue as a Secret that was not renewed.
-func inUse(b *v1alpha1.FelixBroker, o *Observation, peers []peer) []used {
-	var all []used
+func allCertificates(b *v1alpha1.FelixBroker, o *Observation, members []member) []certificateInfo {
+	var all []certificateInfo
 	if len(o.Certificates) == 0 { // the Secrets were not read, so use the previous status
 		for _, c := range b.Status.Certificates {
-			all = append(all, used{name: "certificate " + c.Name, notAfter: c.NotAfter.Time})
+			all = append(all, certificateInfo{name: "certificate " + c.Name, notAfter: c.NotAfter.Time})
 		}
 	}
 	for _, c := range o.Certificates {
-		all = append(all, used{name: "certificate " + c.Name, notBefore: c.NotBefore, notAfter: c.NotAfter})
+		all = append(all, certificateInfo{name: "certificate " + c.Name, notBefore: c.NotBefore, notAfter: c.NotAfter})
 	}
-	for _, p := range peers {
+	for _, p := range members {
 		if p.broker == nil || p.broker.Facts == nil || !p.broker.Up {
 			continue
 		}
 		for _, c := range p.broker.Facts.Certificates {
-			all = append(all, used{
+			all = append(all, certificateInfo{
 				name: fmt.Sprintf("certificate %s on broker %s", c.Name, p.name), problem: c.Problem, notAfter: c.NotAfter,
 			})
 		}
@@ -98,4 +98,4 @@ func certificateStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Cer
 }
 
 // formatDate formats t for a condition message.
-func day(t time.Time) string { return t.UTC().Format("2 January 2006 15:04 UTC") }
+func formatDate(t time.Time) string { return t.UTC().Format("2 January 2006 15:04 UTC") }

@@ -14,27 +14,31 @@ import (
 )
 
 // conditionState is a condition without its type, generation and transition time.
-type verdict struct {
+type conditionState struct {
 	status          metav1.ConditionStatus
 	reason, message string
 }
 
-func yes(reason, message string) verdict { return verdict{metav1.ConditionTrue, reason, message} }
-func no(reason, message string) verdict  { return verdict{metav1.ConditionFalse, reason, message} }
-func unknown(message string) verdict {
-	return verdict{metav1.ConditionUnknown, v1alpha1.ReasonUnknown, message}
+func stateTrue(reason, message string) conditionState {
+	return conditionState{metav1.ConditionTrue, reason, message}
+}
+func stateFalse(reason, message string) conditionState {
+	return conditionState{metav1.ConditionFalse, reason, message}
+}
+func stateUnknown(message string) conditionState {
+	return conditionState{metav1.ConditionUnknown, v1alpha1.ReasonUnknown, message}
 }
 
 // asExpected returns a True state with reason AsExpected.
-func fine(message string) verdict { return yes(v1alpha1.ReasonAsExpected, message) }
+func asExpected(message string) conditionState { return stateTrue(v1alpha1.ReasonAsExpected, message) }
 
 // fromWait converts a Wait to a condition state. The state is False, except for Progressing while the wait resolves
 // automatically.
-func waiting(w plan.Wait) verdict {
+func fromWait(w plan.Wait) conditionState {
 	if w.Condition == v1alpha1.ConditionProgressing && !w.Stopped {
-		return yes(w.Reason, w.Message)
+		return stateTrue(w.Reason, w.Message)
 	}
-	return no(w.Reason, w.Message)
+	return stateFalse(w.Reason, w.Message)
 }
 
 // waitOf returns the first Wait for a condition type.
@@ -48,10 +52,10 @@ func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 
 // merge builds conditions from states, in the given order of types. lastTransitionTime changes only when the status does,
 // not when the reason does. Conditions of other types belong to other controllers and are kept at the end.
-func merge(last []metav1.Condition, order []string, verdicts map[string]verdict, generation int64, now time.Time) []metav1.Condition {
+func merge(last []metav1.Condition, order []string, states map[string]conditionState, generation int64, now time.Time) []metav1.Condition {
 	out := make([]metav1.Condition, 0, len(order))
 	for _, t := range order {
-		v, ok := verdicts[t]
+		v, ok := states[t]
 		if !ok {
 			continue
 		}
@@ -99,7 +103,7 @@ func clipTo(text string, length int) string {
 }
 
 // abridge joins the first few names.
-func few(names []string) string {
+func abridge(names []string) string {
 	const shown = 4
 	if len(names) <= shown {
 		return strings.Join(names, ", ")

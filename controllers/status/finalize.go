@@ -29,8 +29,8 @@ func Finalization(b *v1alpha1.FelixBroker, o *Observation, conditions []metav1.C
 	if s.Finalized >= s.Supported {
 		return s, false
 	}
-	if was := b.Status.Format; was != nil && was.Supported == s.Supported && o.StatefulSet != nil && was.Revision == o.StatefulSet.UpdateRevision {
-		s.RolledOutTime, s.Revision = was.RolledOutTime, was.Revision
+	if previous := b.Status.Format; previous != nil && previous.Supported == s.Supported && o.StatefulSet != nil && previous.Revision == o.StatefulSet.UpdateRevision {
+		s.RolledOutTime, s.Revision = previous.RolledOutTime, previous.Revision
 	}
 	obstacle := finalizeObstacle(b, o, conditions)
 	if obstacle == "" && s.RolledOutTime.IsZero() {

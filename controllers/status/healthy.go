@@ -9,56 +9,56 @@ import (
 )
 
 // healthy reports whether all brokers are in sync and all groups are fully replicated. It reports the most serious problem.
-func healthy(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
+func healthy(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
-	down, joining := named(peers, v1alpha1.PhaseDown), named(peers, v1alpha1.PhaseJoining)
+	down, joining := namesInPhase(members, v1alpha1.PhaseDown), namesInPhase(members, v1alpha1.PhaseJoining)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && readyPods(o.Pods) == 0:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
+		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	case o.Cluster == nil && b.Status.ClusterID == "":
-		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
+		return stateFalse(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && len(down) > 0:
-		return no(v1alpha1.ReasonBrokerDown, withCause(few(down)+": not ready, and no broker is reachable", o.Trouble))
+		return stateFalse(v1alpha1.ReasonBrokerDown, withCause(abridge(down)+": not ready, and no broker is reachable", o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause("no broker is reachable", o.Trouble))
+		return stateUnknown(withCause("no broker is reachable", o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
-	full, broken := disks(peers)
-	impaired := impairedShards(peers)
+	full, broken := diskProblems(members)
+	impaired := impairedShards(members)
 	switch {
-	case len(r.lost) > 0:
-		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
+	case len(r.quorumLost) > 0:
+		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
 	case len(r.leaderless) > 0:
-		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": no leader")
+		return stateFalse(v1alpha1.ReasonLeaderless, describeGroups(r.leaderless)+": no leader")
 	case len(full) > 0:
-		return no(v1alpha1.ReasonDiskFull, few(full)+": disk is full")
+		return stateFalse(v1alpha1.ReasonDiskFull, abridge(full)+": disk is full")
 	case len(down) > 0:
-		return no(v1alpha1.ReasonBrokerDown, few(down)+": down or unreachable")
+		return stateFalse(v1alpha1.ReasonBrokerDown, abridge(down)+": down or unreachable")
 	case len(broken) > 0:
-		return no(v1alpha1.ReasonBrokerDown, few(broken))
+		return stateFalse(v1alpha1.ReasonBrokerDown, abridge(broken))
 	case len(impaired) > 0:
-		return no(v1alpha1.ReasonShardUnavailable, impaired[0]+others(len(impaired)-1))
+		return stateFalse(v1alpha1.ReasonShardUnavailable, impaired[0]+moreBrokersSuffix(len(impaired)-1))
 	}
-	if moving := append(named(peers, v1alpha1.PhaseDraining), named(peers, v1alpha1.PhaseDrained)...); len(moving) > 0 {
-		return no(v1alpha1.ReasonDraining, few(moving)+": draining or awaiting removal from the cluster")
+	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
+		return stateFalse(v1alpha1.ReasonDraining, abridge(moving)+": draining or awaiting removal from the cluster")
 	}
 	switch {
 	case len(joining) > 0:
-		return no(v1alpha1.ReasonBrokerJoining, withCause(few(joining)+": not in sync yet", replicaState(o.Cluster)))
-	case len(r.under) > 0:
-		return no(v1alpha1.ReasonUnderReplicated, count(r.under)+": under-replicated")
+		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridge(joining)+": not in sync yet", replicaState(o.Cluster)))
+	case len(r.underReplicated) > 0:
+		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
 	case len(o.Cluster.LostStreams) > 0: // last, so that this permanent state does not hide an ongoing failure
-		return no(v1alpha1.ReasonShardsLost, few(o.Cluster.LostStreams)+
+		return stateFalse(v1alpha1.ReasonShardsLost, abridge(o.Cluster.LostStreams)+
 			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
 	}
-	return fine("all brokers are active and all groups are fully replicated")
+	return asExpected("all brokers are active and all groups are fully replicated")
 }
 
 // diskProblems returns the names of brokers with a full disk, and a message for each broker with another write error.
-func disks(peers []peer) (full, broken []string) {
-	for _, p := range peers {
+func diskProblems(members []member) (full, broken []string) {
+	for _, p := range members {
 		if p.broker == nil || p.broker.Facts == nil {
 			continue
 		}
@@ -73,8 +73,8 @@ func disks(peers []peer) (full, broken []string) {
 }
 
 // impairedShards describes each broker that cannot serve some of its shards.
-func impairedShards(peers []peer) (problems []string) {
-	for _, p := range peers {
+func impairedShards(members []member) (problems []string) {
+	for _, p := range members {
 		if p.broker == nil || p.broker.Facts == nil || p.broker.Facts.Shards == nil {
 			continue
 		}
@@ -99,46 +99,46 @@ func replicaState(c *admin.ClusterStatus) string {
 
 // udpBuffers reports whether the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise the
 // kernel's limits.
-func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, peers []peer) verdict {
+func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if b.Spec.State == v1alpha1.StateHibernated && len(o.Pods) == 0 {
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
+		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	}
-	heard := 0
+	reported := 0
 	var small []string
-	for _, p := range peers {
+	for _, p := range members {
 		if p.broker == nil || p.broker.Facts == nil || p.broker.Facts.UDP.Wanted == 0 {
 			continue
 		}
-		heard++
+		reported++
 		if u := p.broker.Facts.UDP; !u.Sufficient() {
 			small = append(small, fmt.Sprintf("%s has UDP buffers of %d bytes (receive) and %d bytes (send), but requested %d bytes each", p.name, u.Receive, u.Send, u.Wanted))
 		}
 	}
 	switch {
 	case len(small) > 0:
-		return no(v1alpha1.ReasonKernelLimit, small[0]+others(len(small)-1)+"; raise net.core.rmem_max and net.core.wmem_max on the nodes")
-	case heard == 0:
-		return unknown("no broker has reported its UDP buffer sizes yet")
+		return stateFalse(v1alpha1.ReasonKernelLimit, small[0]+moreBrokersSuffix(len(small)-1)+"; raise net.core.rmem_max and net.core.wmem_max on the nodes")
+	case reported == 0:
+		return stateUnknown("no broker has reported its UDP buffer sizes yet")
 	}
-	return fine("UDP socket buffers have the requested size")
+	return asExpected("UDP socket buffers have the requested size")
 }
 
-func others(n int) string {
+func moreBrokersSuffix(n int) string {
 	if n == 0 {
 		return ""
 	}
 	return fmt.Sprintf("; %d more brokers are affected", n)
 }
 
-func paused(b *v1alpha1.FelixBroker) verdict {
+func paused(b *v1alpha1.FelixBroker) conditionState {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return yes(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
+		return stateTrue(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}
-	return no(v1alpha1.ReasonReconciling, "reconciliation is active")
+	return stateFalse(v1alpha1.ReasonReconciling, "reconciliation is active")
 }
 
 // fromProblems returns a False state that lists the ignored settings for a condition, or a True state if there are none.
-func honoured(o *Observation, condition, all string) verdict {
+func fromProblems(o *Observation, condition, okMessage string) conditionState {
 	var reason string
 	var messages []string
 	for _, p := range o.Problems {
@@ -151,7 +151,7 @@ func honoured(o *Observation, condition, all string) verdict {
 		messages = append(messages, p.Field+": "+p.Message)
 	}
 	if reason == "" {
-		return fine(all)
+		return asExpected(okMessage)
 	}
-	return no(reason, strings.Join(messages, "; "))
+	return stateFalse(reason, strings.Join(messages, "; "))
 }

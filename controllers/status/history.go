@@ -8,12 +8,12 @@ import (
 
 // historyConsistent stays False after a diverged replica is rebuilt, until a user deletes the
 // quarantined data. That data may contain acknowledged records that the cluster has lost.
-func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case b.IsRelay():
-		return fine("relays have no replicas")
+		return asExpected("relays have no replicas")
 	case o.Cluster == nil:
-		return unknown("no broker is reachable")
+		return stateUnknown("no broker is reachable")
 	}
 	var pending, quarantined []string
 	for _, d := range o.Cluster.Diverged {
@@ -25,10 +25,10 @@ func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) verdict {
 	}
 	switch {
 	case len(pending) > 0:
-		return no(v1alpha1.ReasonDiverged, few(pending)+": diverged from the majority and not quarantined yet; check the broker's log")
+		return stateFalse(v1alpha1.ReasonDiverged, abridge(pending)+": diverged from the majority and not quarantined yet; check the broker's log")
 	case len(quarantined) > 0:
-		return no(v1alpha1.ReasonQuarantined, few(quarantined)+": diverged from the majority and was quarantined; "+
+		return stateFalse(v1alpha1.ReasonQuarantined, abridge(quarantined)+": diverged from the majority and was quarantined; "+
 			"export any records that you need, then run `felix cluster delete-quarantine`")
 	}
-	return fine("no diverged replica has been detected")
+	return asExpected("no diverged replica has been detected")
 }

@@ -22,9 +22,9 @@ func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Listen
 		s := v1alpha1.ListenerStatus{Name: l.Name}
 		switch l.Type {
 		case v1alpha1.ListenerLoadBalancer:
-			s.Addresses = balancers(o.Services, l)
+			s.Addresses = loadBalancerAddresses(o.Services, l)
 		case v1alpha1.ListenerNodePort:
-			s.Addresses = nodes(o, desired.ListenerServiceName(b, l.Name))
+			s.Addresses = nodePortAddresses(o, desired.ListenerServiceName(b, l.Name))
 		case v1alpha1.ListenerInternal:
 			name := desired.ListenerServiceName(b, l.Name)
 			if i == 0 {
@@ -41,7 +41,7 @@ func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Listen
 }
 
 // loadBalancerAddresses returns the addresses of a listener's Services, starting with the Service for all brokers.
-func balancers(services []corev1.Service, l v1alpha1.Listener) []string {
+func loadBalancerAddresses(services []corev1.Service, l v1alpha1.Listener) []string {
 	var common, own []string
 	for i := range services {
 		s := &services[i]
@@ -67,7 +67,7 @@ func balancers(services []corev1.Service, l v1alpha1.Listener) []string {
 	return slices.Compact(append(common, own...))
 }
 
-func nodes(o *Observation, name string) []string {
+func nodePortAddresses(o *Observation, name string) []string {
 	i := slices.IndexFunc(o.Services, func(s corev1.Service) bool { return s.Name == name })
 	if i < 0 {
 		return nil

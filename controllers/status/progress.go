@@ -6,52 +6,52 @@ import (
 
 // progressing reports whether an operation is in progress. False with a reason other than Complete means that an operation
 // has stalled.
-func progressing(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func progressing(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if b.Spec.State == v1alpha1.StatePaused {
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
+		return stateFalse(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}
 	if o.Conflict != "" {
-		return no(v1alpha1.ReasonNameConflict, o.Conflict)
+		return stateFalse(v1alpha1.ReasonNameConflict, o.Conflict)
 	}
 	if o.Failure != "" {
-		return no(v1alpha1.ReasonFailed, o.Failure+"; the operator will retry")
+		return stateFalse(v1alpha1.ReasonFailed, o.Failure+"; the operator will retry")
 	}
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionProgressing); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	// A pod may be terminating even though the planner reports no wait.
 	for i := range o.Pods {
 		if !o.Pods[i].Terminating.IsZero() {
-			return yes(v1alpha1.ReasonTerminating, "pod "+o.Pods[i].Name+" is shutting down")
+			return stateTrue(v1alpha1.ReasonTerminating, "pod "+o.Pods[i].Name+" is shutting down")
 		}
 	}
 	if b.Spec.State == v1alpha1.StateHibernated {
-		return no(v1alpha1.ReasonComplete, "the brokers are stopped for hibernation")
+		return stateFalse(v1alpha1.ReasonComplete, "the brokers are stopped for hibernation")
 	}
-	return no(v1alpha1.ReasonComplete, "no operation is in progress")
+	return stateFalse(v1alpha1.ReasonComplete, "no operation is in progress")
 }
 
 // scaleSafe reports whether the desired broker count can be reached without losing a replica.
-func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionScaleSafe); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	if n, rf := wantedBrokers(b, o), b.ReplicationFactor(); n < rf {
-		return no(v1alpha1.ReasonInsufficientBrokers, number(n)+" brokers are too few for replication factor "+number(rf))
+		return stateFalse(v1alpha1.ReasonInsufficientBrokers, formatInt(n)+" brokers are too few for replication factor "+formatInt(rf))
 	}
-	return fine("the desired broker count can be reached without losing replicas")
+	return asExpected("the desired broker count can be reached without losing replicas")
 }
 
 // storageReady reports whether the volumes match the spec.
-func storageReady(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func storageReady(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionStorageReady); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	if !b.HasStorage() {
-		return yes(v1alpha1.ReasonMemoryOnly, "spec.storage is not set, so the brokers have no persistent volumes")
+		return stateTrue(v1alpha1.ReasonMemoryOnly, "spec.storage is not set, so the brokers have no persistent volumes")
 	}
 	if o.StatefulSet == nil {
-		return no(v1alpha1.ReasonClaimPending, "waiting for the StatefulSet and its PVCs to be created")
+		return stateFalse(v1alpha1.ReasonClaimPending, "waiting for the StatefulSet and its PVCs to be created")
 	}
-	return fine("all volumes have at least the requested size")
+	return asExpected("all volumes have at least the requested size")
 }

@@ -20,9 +20,9 @@ func recoveryStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.RecoveryS
 	case request == nil:
 		return nil
 	case phase == v1alpha1.OperationPending && o.StatefulSet != nil:
-		seen := plan.Observed{Name: b.Name, StatefulSet: o.StatefulSet, Pods: o.Pods, Claims: o.Claims, Cluster: o.Cluster, ClusterID: id}
-		if why := plan.RecoveryRejection(seen, plan.DesiredOf(b), *request); why != "" {
-			return with(v1alpha1.OperationFailed, "the request was rejected and nothing was changed: "+why)
+		observed := plan.Observed{Name: b.Name, StatefulSet: o.StatefulSet, Pods: o.Pods, Claims: o.Claims, Cluster: o.Cluster, ClusterID: id}
+		if cause := plan.RecoveryRejection(observed, plan.DesiredOf(b), *request); cause != "" {
+			return with(v1alpha1.OperationFailed, "the request was rejected and nothing was changed: "+cause)
 		}
 		return with(v1alpha1.OperationRunning, "restarting all brokers to recover from "+request.Survivor)
 	case phase == v1alpha1.OperationRunning && clusterid.Supersedes(id, request.ClusterID) && slices.ContainsFunc(o.Pods, serves):

@@ -10,11 +10,11 @@ import (
 
 // replication lists the groups in each degraded state, in ascending order. A group can be in several lists.
 type replication struct {
-	lost       []uint32 // no majority of voters is reachable
-	leaderless []uint32
-	under      []uint32 // fewer replicas in sync than desired
-	edge       []uint32 // cannot tolerate another voter failure
-	alone      []uint32 // configured with a single replica
+	quorumLost      []uint32 // no majority of voters is reachable
+	leaderless      []uint32
+	underReplicated []uint32 // fewer replicas in sync than desired
+	atQuorumEdge    []uint32 // cannot tolerate another voter failure
+	singleReplica   []uint32 // configured with a single replica
 }
 
 // replicationOf classifies all groups of a cluster.
@@ -40,21 +40,21 @@ func replicationOf(c *admin.ClusterStatus) replication {
 		majority := voters/2 + 1
 		switch {
 		case voters > 0 && up < majority: // a group without voters is still being created
-			r.lost = append(r.lost, g.Group)
+			r.quorumLost = append(r.quorumLost, g.Group)
 		case g.Leader == "":
 			r.leaderless = append(r.leaderless, g.Group)
 		}
 		if synced < wanted {
-			r.under = append(r.under, g.Group)
+			r.underReplicated = append(r.underReplicated, g.Group)
 		}
 		switch {
 		case wanted == 1 && voters == 1 && synced == 1:
-			r.alone = append(r.alone, g.Group)
+			r.singleReplica = append(r.singleReplica, g.Group)
 		case synced-1 < majority:
-			r.edge = append(r.edge, g.Group)
+			r.atQuorumEdge = append(r.atQuorumEdge, g.Group)
 		}
 	}
-	for _, groups := range [][]uint32{r.lost, r.leaderless, r.under, r.edge, r.alone} {
+	for _, groups := range [][]uint32{r.quorumLost, r.leaderless, r.underReplicated, r.atQuorumEdge, r.singleReplica} {
 		slices.Sort(groups)
 	}
 	return r
@@ -71,7 +71,7 @@ func MayBeChangingLeader(c *admin.ClusterStatus) bool {
 		}
 	}
 	r := replicationOf(c)
-	return len(r.leaderless)+len(r.under) > 0
+	return len(r.leaderless)+len(r.underReplicated) > 0
 }
 
 // wantedReplicas returns the desired number of replicas of a group, or of voters for the metadata group.
@@ -86,7 +86,7 @@ func wantedReplicas(c *admin.ClusterStatus, g *admin.ClusterGroup) int {
 }
 
 // describeGroups formats a list of groups for a condition message.
-func count(groups []uint32) string {
+func describeGroups(groups []uint32) string {
 	if len(groups) == 1 && groups[0] == 0 {
 		return "the metadata group"
 	}
@@ -97,5 +97,5 @@ func count(groups []uint32) string {
 	if len(groups) == 1 {
 		return "group " + names[0]
 	}
-	return fmt.Sprintf("%d groups (%s)", len(groups), few(names))
+	return fmt.Sprintf("%d groups (%s)", len(groups), abridge(names))
 }

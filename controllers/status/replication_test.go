@@ -23,17 +23,17 @@ func TestReplication(t *testing.T) {
 		want     replication
 	}{
 		"three":                {3, group(1, "a", "vvv"), replication{}},
-		"one lags":             {3, group(1, "a", "vvl"), replication{under: []uint32{1}, edge: []uint32{1}}},
-		"one is down":          {3, group(1, "a", "vvd"), replication{under: []uint32{1}, edge: []uint32{1}}},
-		"two are down":         {3, group(1, "", "vdd"), replication{lost: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
-		"five, one down":       {5, group(1, "a", "vvvvd"), replication{under: []uint32{1}}},
-		"five, two down":       {5, group(1, "a", "vvvdd"), replication{under: []uint32{1}, edge: []uint32{1}}},
+		"one lags":             {3, group(1, "a", "vvl"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"one is down":          {3, group(1, "a", "vvd"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"two are down":         {3, group(1, "", "vdd"), replication{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"five, one down":       {5, group(1, "a", "vvvvd"), replication{underReplicated: []uint32{1}}},
+		"five, two down":       {5, group(1, "a", "vvvdd"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
 		"nobody leads":         {3, group(1, "", "vvv"), replication{leaderless: []uint32{1}}},
-		"one, as wanted":       {1, group(1, "a", "v"), replication{alone: []uint32{1}}},
-		"one, as wanted, away": {1, group(1, "", "d"), replication{lost: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
-		"one of three":         {3, group(1, "a", "v"), replication{under: []uint32{1}, edge: []uint32{1}}},
-		"growing":              {3, group(1, "a", "vnn"), replication{under: []uint32{1}, edge: []uint32{1}}},
-		"nobody":               {3, group(1, "", ""), replication{leaderless: []uint32{1}, under: []uint32{1}, edge: []uint32{1}}},
+		"one, as wanted":       {1, group(1, "a", "v"), replication{singleReplica: []uint32{1}}},
+		"one, as wanted, away": {1, group(1, "", "d"), replication{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"one of three":         {3, group(1, "a", "v"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"growing":              {3, group(1, "a", "vnn"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"nobody":               {3, group(1, "", ""), replication{leaderless: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
 		"shrinking":            {1, group(1, "a", "vvv"), replication{}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestReplication(t *testing.T) {
 // The metadata group has as many members as there are to be voters, and is named.
 func TestMetadataGroup(t *testing.T) {
 	c := &admin.ClusterStatus{Replicas: 1, Voters: 3, Groups: []admin.ClusterGroup{{Leader: "a", Members: []admin.ClusterMember{{Voter: true, Up: true, CaughtUp: true}}}}}
-	if got := replicationOf(c).under; len(got) != 1 {
+	if got := replicationOf(c).underReplicated; len(got) != 1 {
 		t.Errorf("under-replicated are %v, want the metadata group", got)
 	}
 	for want, groups := range map[string][]uint32{
@@ -57,7 +57,7 @@ func TestMetadataGroup(t *testing.T) {
 		"2 groups (0, 3)":                {0, 3},
 		"6 groups (1, 2, 3, 4 and more)": {1, 2, 3, 4, 5, 6},
 	} {
-		if got := count(groups); got != want {
+		if got := describeGroups(groups); got != want {
 			t.Errorf("%v are called %q, want %q", groups, got, want)
 		}
 	}

@@ -7,20 +7,20 @@ import (
 
 // wantedBrokers returns the desired broker count, ignoring hibernation.
 func wantedBrokers(b *v1alpha1.FelixBroker, o *Observation) int32 {
-	decides := b.Spec.Autoscaling != nil && b.Spec.Autoscaling.Mode == v1alpha1.AutoscalingInternal
+	autoscaled := b.Spec.Autoscaling != nil && b.Spec.Autoscaling.Mode == v1alpha1.AutoscalingInternal
 	switch {
-	case decides && o.Scaling != nil:
+	case autoscaled && o.Scaling != nil:
 		return o.Scaling.Target
 	case o.Target != nil:
 		return *o.Target
-	case decides && b.Status.TargetReplicas > 0:
+	case autoscaled && b.Status.TargetReplicas > 0:
 		return b.Status.TargetReplicas // nothing was observed, so keep the previous target
 	}
 	return b.Replicas()
 }
 
 // targetReplicas returns status.targetReplicas.
-func target(b *v1alpha1.FelixBroker, o *Observation) int32 {
+func targetReplicas(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	if b.Spec.State == v1alpha1.StateHibernated {
 		return 0
 	}
@@ -29,7 +29,7 @@ func target(b *v1alpha1.FelixBroker, o *Observation) int32 {
 
 // recommendedReplicas returns the autoscaler's latest recommendation, or nil if autoscaling is disabled. During hibernation
 // it returns the previous broker count, which is restored on waking.
-func recommended(b *v1alpha1.FelixBroker, o *Observation) *int32 {
+func recommendedReplicas(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	switch {
 	case autoscale.RulesOf(b).Off():
 		return nil
@@ -42,18 +42,18 @@ func recommended(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 }
 
 // autoscaling reports whether load metrics are available and the autoscaler acts on them.
-func autoscaling(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func autoscaling(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case autoscale.RulesOf(b).Off():
-		return no(v1alpha1.ReasonOff, "autoscaling is disabled")
+		return stateFalse(v1alpha1.ReasonOff, "autoscaling is disabled")
 	case b.Spec.State == v1alpha1.StatePaused:
-		return no(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
+		return stateFalse(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	case b.Spec.State == v1alpha1.StateHibernated:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
+		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
 	case o.Scaling == nil:
-		return unknown("the autoscaler has not evaluated the load yet")
+		return stateUnknown("the autoscaler has not evaluated the load yet")
 	case o.Scaling.Active:
-		return yes(o.Scaling.Reason, o.Scaling.Message)
+		return stateTrue(o.Scaling.Reason, o.Scaling.Message)
 	}
-	return no(o.Scaling.Reason, o.Scaling.Message)
+	return stateFalse(o.Scaling.Reason, o.Scaling.Message)
 }

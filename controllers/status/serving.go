@@ -7,82 +7,82 @@ import (
 )
 
 // ready reports whether the cluster serves clients, which requires a ready broker and a leader for every group.
-func ready(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func ready(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if o.Conflict != "" {
-		return no(v1alpha1.ReasonNameConflict, o.Conflict)
+		return stateFalse(v1alpha1.ReasonNameConflict, o.Conflict)
 	}
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionReady); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	pods := readyPods(o.Pods)
 	progress, _ := waitOf(o.Waits, v1alpha1.ConditionProgressing)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && progress.Reason != v1alpha1.ReasonClaimTerminating:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
+		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped or stopping for hibernation")
 	case o.Foreign != "":
-		return no(v1alpha1.ReasonForeignCluster,
+		return stateFalse(v1alpha1.ReasonForeignCluster,
 			fmt.Sprintf("brokers report cluster ID %s, expected %s; check whether their volumes belong to another cluster", o.Foreign, b.Status.ClusterID))
 	case pods == 0 && b.Status.ClusterID == "" && o.Cluster == nil:
-		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping and no broker is ready yet")
+		return stateFalse(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping and no broker is ready yet")
 	case o.Cluster == nil && pods == 0:
-		return no(v1alpha1.ReasonNoBroker, withCause("no broker is ready", o.Trouble))
+		return stateFalse(v1alpha1.ReasonNoBroker, withCause("no broker is ready", o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause(fmt.Sprintf("%d broker pods are ready, but the operator cannot read the cluster status", pods), o.Trouble))
+		return stateUnknown(withCause(fmt.Sprintf("%d broker pods are ready, but the operator cannot read the cluster status", pods), o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
 	switch {
-	case len(r.lost) > 0:
-		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
+	case len(r.quorumLost) > 0:
+		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
 	case len(r.leaderless) > 0:
-		return no(v1alpha1.ReasonLeaderless, count(r.leaderless)+": no leader")
+		return stateFalse(v1alpha1.ReasonLeaderless, describeGroups(r.leaderless)+": no leader")
 	case o.Cluster.Problem != "":
-		return no(v1alpha1.ReasonLeaderless, o.Cluster.Problem)
+		return stateFalse(v1alpha1.ReasonLeaderless, o.Cluster.Problem)
 	case pods == 0:
-		return no(v1alpha1.ReasonNoBroker, "no broker is ready")
+		return stateFalse(v1alpha1.ReasonNoBroker, "no broker is ready")
 	}
-	return yes(v1alpha1.ReasonServing, "every group has a leader")
+	return stateTrue(v1alpha1.ReasonServing, "every group has a leader")
 }
 
 // quorumHealthy reports whether every group can tolerate another voter failure.
-func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) verdict {
+func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionQuorumHealthy); ok {
-		return waiting(w)
+		return fromWait(w)
 	}
 	majority := b.Voters()/2 + 1
 	pods := readyPods(o.Pods)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && pods == 0:
-		return no(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
+		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	case o.Cluster == nil && b.Status.ClusterID == "":
-		return no(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
+		return stateFalse(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && pods < majority:
 		// An unready broker has not rejoined all its groups since it started, so too few ready pods mean no majority. The
 		// operator only reports this and never bootstraps again.
-		return no(v1alpha1.ReasonQuorumLost, withCause(
+		return stateFalse(v1alpha1.ReasonQuorumLost, withCause(
 			fmt.Sprintf("no broker is reachable and %d pods are ready, but quorum requires %d; the operator does not force a new quorum", pods, majority), o.Trouble))
 	case o.Cluster == nil:
-		return unknown(withCause("no broker is reachable", o.Trouble))
+		return stateUnknown(withCause("no broker is reachable", o.Trouble))
 	}
 	r := replicationOf(o.Cluster)
 	switch {
-	case len(r.lost) > 0:
-		return no(v1alpha1.ReasonQuorumLost, lostMessage(r.lost))
-	case len(r.edge) > 0:
-		return no(v1alpha1.ReasonAtQuorumEdge, count(r.edge)+": one more broker failure can cause quorum loss")
-	case len(r.alone) > 0:
-		return no(v1alpha1.ReasonNotReplicated, count(r.alone)+": configured with a single replica, which tolerates no broker failure")
+	case len(r.quorumLost) > 0:
+		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
+	case len(r.atQuorumEdge) > 0:
+		return stateFalse(v1alpha1.ReasonAtQuorumEdge, describeGroups(r.atQuorumEdge)+": one more broker failure can cause quorum loss")
+	case len(r.singleReplica) > 0:
+		return stateFalse(v1alpha1.ReasonNotReplicated, describeGroups(r.singleReplica)+": configured with a single replica, which tolerates no broker failure")
 	}
-	return fine("every group can tolerate a broker failure")
+	return asExpected("every group can tolerate a broker failure")
 }
 
 func lostMessage(lost []uint32) string {
-	return count(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
+	return describeGroups(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
 }
 
 // withCause appends cause to message, unless cause is empty.
-func withCause(what, cause string) string {
+func withCause(message, cause string) string {
 	if cause == "" {
-		return what
+		return message
 	}
-	return what + ": " + cause
+	return message + ": " + cause
 }

@@ -46,7 +46,7 @@ func Stream(s *v1alpha1.FelixStream, o StreamObservation) v1alpha1.FelixStreamSt
 	}
 	if o.Actual != nil {
 		out.StreamID = o.Actual.Incarnation
-		shards(&out, o.Actual)
+		setShardStatus(&out, o.Actual)
 	}
 	out.Conditions = StreamConditions(s, o)
 	return out
@@ -74,9 +74,9 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 	switch kind {
 	case v1alpha1.ConditionSupported:
 		if o.Unsupported != nil {
-			return because(o.Unsupported)
+			return falseCondition(o.Unsupported)
 		}
-		return well(v1alpha1.ReasonAsExpected, "")
+		return trueCondition(v1alpha1.ReasonAsExpected, "")
 	case v1alpha1.ConditionReady:
 		return streamReady(s, o)
 	}
@@ -89,22 +89,22 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 	switch kind {
 	case v1alpha1.ConditionConfigApplied:
 		if o.Settings != nil {
-			return because(o.Settings)
+			return falseCondition(o.Settings)
 		}
-		return well(v1alpha1.ReasonApplied, "the brokers have confirmed all settings")
+		return trueCondition(v1alpha1.ReasonApplied, "the brokers have confirmed all settings")
 	case v1alpha1.ConditionDatabaseReachable:
 		return databaseReachable(o)
 	case v1alpha1.ConditionInSync:
 		if s.InDatabase() {
-			return well(v1alpha1.ReasonAsExpected, "") // the database manages its own replication
+			return trueCondition(v1alpha1.ReasonAsExpected, "") // the database manages its own replication
 		}
-		return ofShards(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "are under-replicated or unavailable")
+		return allShardsCondition(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "are under-replicated or unavailable")
 	default: // v1alpha1.ConditionPlaced
 		if s.InDatabase() {
-			return well(v1alpha1.ReasonPlaced, "every broker serves this PostgreSQL stream")
+			return trueCondition(v1alpha1.ReasonPlaced, "every broker serves this PostgreSQL stream")
 		}
 		placed := func(k *admin.Shard) bool { return shardPlaced(k, o) }
-		c := ofShards(o.Actual, placed, v1alpha1.ReasonMoving, "are being moved or awaiting placement")
+		c := allShardsCondition(o.Actual, placed, v1alpha1.ReasonMoving, "are being moved or awaiting placement")
 		if c.Status == metav1.ConditionTrue {
 			c.Reason = v1alpha1.ReasonPlaced
 		}
@@ -114,7 +114,7 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 
 func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition {
 	if o.Stopped != nil {
-		return because(o.Stopped)
+		return falseCondition(o.Stopped)
 	}
 	if o.Actual == nil {
 		return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNotCreated, Message: "the stream has not been created yet"}
@@ -132,42 +132,42 @@ func streamReady(s *v1alpha1.FelixStream, o StreamObservation) metav1.Condition 
 		}
 	}
 	if len(bad) == 0 {
-		return well(v1alpha1.ReasonServing, "")
+		return trueCondition(v1alpha1.ReasonServing, "")
 	}
 	message := fmt.Sprintf("%d of %d shards are unavailable; %s", len(bad), len(o.Actual.Shards), bad[0])
-	return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoLeader, Message: short(message)}
+	return metav1.Condition{Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoLeader, Message: singleLine(message)}
 }
 
 // allShardsCondition returns a condition that is True if ok reports true for every shard.
-func ofShards(s *admin.Stream, isWell func(*admin.Shard) bool, reason, what string) metav1.Condition {
+func allShardsCondition(s *admin.Stream, ok func(*admin.Shard) bool, reason, message string) metav1.Condition {
 	bad := 0
 	for i := range s.Shards {
-		if !isWell(&s.Shards[i]) {
+		if !ok(&s.Shards[i]) {
 			bad++
 		}
 	}
 	if bad == 0 {
-		return well(v1alpha1.ReasonAsExpected, "")
+		return trueCondition(v1alpha1.ReasonAsExpected, "")
 	}
 	return metav1.Condition{
-		Status: metav1.ConditionFalse, Reason: reason, Message: fmt.Sprintf("%d of %d shards %s", bad, len(s.Shards), what),
+		Status: metav1.ConditionFalse, Reason: reason, Message: fmt.Sprintf("%d of %d shards %s", bad, len(s.Shards), message),
 	}
 }
 
-func because(p *StreamProblem) metav1.Condition {
-	return metav1.Condition{Status: metav1.ConditionFalse, Reason: p.Reason, Message: short(p.Message)}
+func falseCondition(p *StreamProblem) metav1.Condition {
+	return metav1.Condition{Status: metav1.ConditionFalse, Reason: p.Reason, Message: singleLine(p.Message)}
 }
 
-func well(reason, message string) metav1.Condition {
+func trueCondition(reason, message string) metav1.Condition {
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: reason, Message: message}
 }
 
 // singleLine collapses the whitespace in a broker's message and truncates it to fit in a condition.
-func short(message string) string {
-	const most = 1024
+func singleLine(message string) string {
+	const maxLength = 1024
 	message = strings.Join(strings.Fields(message), " ")
-	if len(message) <= most {
+	if len(message) <= maxLength {
 		return message
 	}
-	return strings.ToValidUTF8(message[:most], "") + "..."
+	return strings.ToValidUTF8(message[:maxLength], "") + "..."
 }

@@ -11,12 +11,12 @@ import (
 func databaseReachable(o StreamObservation) metav1.Condition {
 	for i := range o.Actual.Shards {
 		if k := &o.Actual.Shards[i]; k.Error != "" {
-			why := k.Detail
-			if why == "" {
-				why = k.Error
+			cause := k.Detail
+			if cause == "" {
+				cause = k.Error
 			}
-			return because(&StreamProblem{
-				Reason: v1alpha1.ReasonDatabaseUnreachable, Message: localAddress.ReplaceAllString(why, ""),
+			return falseCondition(&StreamProblem{
+				Reason: v1alpha1.ReasonDatabaseUnreachable, Message: localAddress.ReplaceAllString(cause, ""),
 			})
 		}
 	}
@@ -24,13 +24,13 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 	if len(o.Actual.Shards) > 0 {
 		note = o.Actual.Shards[0].Note // such as a new password that fails while the old one still works
 	}
-	return well(v1alpha1.ReasonAsExpected, short(localAddress.ReplaceAllString(note, "")))
+	return trueCondition(v1alpha1.ReasonAsExpected, singleLine(localAddress.ReplaceAllString(note, "")))
 }
 
 // databaseReady returns the Ready condition of a PostgreSQL stream.
 func databaseReady(o StreamObservation) metav1.Condition {
 	if databaseReachable(o).Status == metav1.ConditionTrue {
-		return well(v1alpha1.ReasonServing, "")
+		return trueCondition(v1alpha1.ReasonServing, "")
 	}
 	return metav1.Condition{
 		Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonDatabaseUnreachable,

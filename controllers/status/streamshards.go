@@ -12,7 +12,7 @@ import (
 )
 
 // setShardStatus lists the first MaxShardStatuses shards of a stream in out, and summarizes all of them.
-func shards(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
+func setShardStatus(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	out.Shards, out.ReplicationFactor = nil, 0
 	summary := v1alpha1.ShardSummary{Total: int32(min(len(s.Shards), math.MaxInt32))}
 	var bytes int64

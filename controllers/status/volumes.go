@@ -20,11 +20,11 @@ func volumeStatuses(b *v1alpha1.FelixBroker, o *Observation) (volumes []v1alpha1
 			s = b.Status.Volumes[i]
 		}
 		started := o.StatefulSet != nil && ordinal < o.StatefulSet.Replicas
-		returns := s.Volume != "" && (ordinal < *o.Target || b.Spec.State == v1alpha1.StateHibernated)
+		willRestart := s.Volume != "" && (ordinal < *o.Target || b.Spec.State == v1alpha1.StateHibernated)
 		if i := slices.IndexFunc(o.Claims, func(c plan.Claim) bool { return c.Ordinal == ordinal && c.Volume != "" }); i >= 0 {
 			s.Volume = o.Claims[i].Volume
 		}
-		if s.Volume != "" && (started || returns) {
+		if s.Volume != "" && (started || willRestart) {
 			volumes = append(volumes, s)
 		}
 	}

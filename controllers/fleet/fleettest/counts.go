@@ -26,18 +26,18 @@ func (s *Sim) ResetCounts() {
 }
 
 // beginRead counts a read-only call and returns its injected error, if any. s.mu must be held.
-func (s *Sim) read(call string) error {
+func (s *Sim) beginRead(call string) error {
 	s.counts.Reads++
 	s.counts.Calls[call]++
-	return s.trouble(call)
+	return s.injectedError(call)
 }
 
 // beginWrite counts a mutating call and returns an error if it must fail. s.mu must be held.
-func (s *Sim) write(call string) error {
+func (s *Sim) beginWrite(call string) error {
 	s.counts.Writes++
 	s.counts.Calls[call]++
-	if err := s.trouble(call); err != nil {
+	if err := s.injectedError(call); err != nil {
 		return err
 	}
-	return s.noLeader()
+	return s.noLeaderError()
 }

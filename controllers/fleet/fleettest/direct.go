@@ -10,15 +10,15 @@ func (s *Sim) Made(name admin.Name) (admin.Stream, bool) {
 	if x == nil {
 		return admin.Stream{}, false
 	}
-	return s.shown(x), true
+	return s.streamStatus(x), true
 }
 
 // Make creates a stream, bypassing the operator.
 func (s *Sim) Make(spec admin.StreamSpec) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	made, _, err := s.create(spec)
-	return made, err
+	created, _, err := s.create(spec)
+	return created, err
 }
 
 // Change updates a stream, bypassing the operator.

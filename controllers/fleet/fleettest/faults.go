@@ -9,11 +9,11 @@ import (
 
 // faults is the set of failures that a test has injected.
 type faults struct {
-	unreachable bool
-	behind      map[string]bool  // nodes that do not catch up
-	leaderless  map[uint32]bool  // by group ID
-	refused     map[string]error // by method name
-	databases   string           // error of all PostgreSQL streams, or empty
+	unreachable   bool
+	lagging       map[string]bool  // nodes that do not catch up
+	leaderless    map[uint32]bool  // by group ID
+	callErrors    map[string]error // by method name
+	databaseError string           // error of all PostgreSQL streams, or empty
 }
 
 // SetUnreachable sets whether all calls fail with a *fleet.UnreachableError.
@@ -28,9 +28,9 @@ func (s *Sim) SetInSync(node string, inSync bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if inSync {
-		delete(s.faults.behind, node)
+		delete(s.faults.lagging, node)
 	} else {
-		s.faults.behind[node] = true
+		s.faults.lagging[node] = true
 	}
 	for _, g := range s.groups {
 		if m := g.member(node); m != nil && !inSync {
@@ -52,10 +52,10 @@ func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 }
 
 // SetDatabases sets the error that all PostgreSQL streams report. An empty string clears it.
-func (s *Sim) SetDatabases(trouble string) {
+func (s *Sim) SetDatabases(problem string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.faults.databases = trouble
+	s.faults.databaseError = problem
 }
 
 // Refuse sets the error that the named method of fleet.Cluster returns. A nil error clears it.
@@ -63,24 +63,24 @@ func (s *Sim) Refuse(call string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		delete(s.faults.refused, call)
+		delete(s.faults.callErrors, call)
 	} else {
-		s.faults.refused[call] = err
+		s.faults.callErrors[call] = err
 	}
 }
 
 // injectedError returns the error with which a call must fail, or nil. s.mu must be held.
-func (s *Sim) trouble(call string) error {
+func (s *Sim) injectedError(call string) error {
 	if s.faults.unreachable || !s.anyUp() {
-		return &fleet.UnreachableError{Broker: s.name, Attempts: []fleet.Attempt{{Pod: s.name.Name + "-0", Err: errSilent}}}
+		return &fleet.UnreachableError{Broker: s.name, Attempts: []fleet.Attempt{{Pod: s.name.Name + "-0", Err: errConnRefused}}}
 	}
-	return s.faults.refused[call]
+	return s.faults.callErrors[call]
 }
 
-var errSilent = errors.New("fleettest: connection refused")
+var errConnRefused = errors.New("fleettest: connection refused")
 
 // noLeaderError returns an error if the cluster cannot commit metadata changes. s.mu must be held.
-func (s *Sim) noLeader() error {
+func (s *Sim) noLeaderError() error {
 	if problem := s.problem(); problem != "" {
 		return &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: problem}
 	}

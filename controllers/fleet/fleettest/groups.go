@@ -36,7 +36,7 @@ func (g *group) drop(node string) {
 }
 
 // groupSize returns the number of replicas that a group gets from n brokers. Sizes above two are rounded down to odd.
-func size(want, n int) int {
+func groupSize(want, n int) int {
 	n = min(want, n)
 	if n > 2 && n%2 == 0 {
 		n--
@@ -45,11 +45,11 @@ func size(want, n int) int {
 }
 
 // wantedSize returns the desired number of replicas of g. s.mu must be held.
-func (s *Sim) want(g *group) int {
+func (s *Sim) wantedSize(g *group) int {
 	if g.id == 0 {
-		return size(s.voters, len(s.brokers))
+		return groupSize(s.voters, len(s.brokers))
 	}
-	return size(s.replicas, len(s.brokers))
+	return groupSize(s.replicas, len(s.brokers))
 }
 
 // retarget chooses each group's replicas. It prefers current replicas, then the least loaded brokers, and uses draining
@@ -79,22 +79,22 @@ func (s *Sim) retarget() {
 			}
 			return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(load[a], load[b]), cmp.Compare(a, b))
 		})
-		chosen := candidates[:min(s.want(g), len(candidates))]
+		chosen := candidates[:min(s.wantedSize(g), len(candidates))]
 		for _, node := range old {
 			load[node]--
 		}
 		for _, node := range chosen {
 			load[node]++
 		}
-		g.target = s.order(g, chosen)
+		g.target = s.orderTarget(g, chosen)
 	}
-	s.even(load)
-	s.spread()
+	s.balanceReplicas(load)
+	s.spreadLeaders()
 }
 
 // spreadLeaders distributes the preferred leaders evenly among each group's replicas. Otherwise the bootstrap broker would
 // lead all groups forever. The metadata group is not affected. s.mu must be held.
-func (s *Sim) spread() {
+func (s *Sim) spreadLeaders() {
 	firsts := map[string]int{}
 	for _, g := range s.groups {
 		if g.id != 0 && len(g.target) > 0 {
@@ -117,7 +117,7 @@ func (s *Sim) spread() {
 
 // balanceReplicas moves one replica from the most loaded broker to the least loaded. It never moves the metadata group.
 // s.mu must be held.
-func (s *Sim) even(load map[string]int) {
+func (s *Sim) balanceReplicas(load map[string]int) {
 	var least, most string
 	for _, node := range s.nodes() {
 		if s.brokers[node].draining || !s.brokers[node].up {
@@ -144,7 +144,7 @@ func (s *Sim) even(load map[string]int) {
 
 // orderTarget rotates chosen by the group's ID to spread leaders, but keeps an existing preferred leader first. s.mu must
 // be held.
-func (s *Sim) order(g *group, chosen []string) []string {
+func (s *Sim) orderTarget(g *group, chosen []string) []string {
 	out := slices.Sorted(slices.Values(chosen))
 	if len(out) == 0 {
 		return out
@@ -161,11 +161,11 @@ func (s *Sim) order(g *group, chosen []string) []string {
 // elect removes leaders that can no longer lead and elects new ones where possible. s.mu must be held.
 func (s *Sim) elect() {
 	for _, g := range s.groups {
-		if g.leader != "" && s.canLead(g, g.leader) && s.majority(g) && !s.faults.leaderless[g.id] {
+		if g.leader != "" && s.canLead(g, g.leader) && s.hasMajority(g) && !s.faults.leaderless[g.id] {
 			continue
 		}
 		g.leader = ""
-		if !s.majority(g) || s.faults.leaderless[g.id] {
+		if !s.hasMajority(g) || s.faults.leaderless[g.id] {
 			continue
 		}
 		nodes := slices.Clone(g.target)
@@ -187,16 +187,16 @@ func (s *Sim) elect() {
 // canLead reports whether node is a live voter of g. s.mu must be held.
 func (s *Sim) canLead(g *group, node string) bool {
 	m := g.member(node)
-	return m != nil && m.voter && s.isThere(m)
+	return m != nil && m.voter && s.isLive(m)
 }
 
 // hasMajority reports whether a majority of g's voters is live. s.mu must be held.
-func (s *Sim) majority(g *group) bool {
+func (s *Sim) hasMajority(g *group) bool {
 	voters, up := 0, 0
 	for _, m := range g.members {
 		if m.voter {
 			voters++
-			if s.isThere(m) {
+			if s.isLive(m) {
 				up++
 			}
 		}
@@ -205,7 +205,7 @@ func (s *Sim) majority(g *group) bool {
 }
 
 // isLive reports whether a member's broker is running with the member's original data directory. s.mu must be held.
-func (s *Sim) isThere(m *member) bool {
+func (s *Sim) isLive(m *member) bool {
 	return s.isUp(m.node) && s.brokers[m.node].disk == m.disk
 }
 

@@ -23,7 +23,7 @@ func newIdentity() (fleet.Identity, error) {
 		return fleet.Identity{}, err
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "fleettest"}, NotBefore: joined, NotAfter: joined.AddDate(100, 0, 0),
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "fleettest"}, NotBefore: fixedTime, NotAfter: fixedTime.AddDate(100, 0, 0),
 		IsCA: true, BasicConstraintsValid: true,
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)

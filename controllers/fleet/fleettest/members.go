@@ -12,7 +12,7 @@ import (
 func (s *Sim) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.read("ClusterStatus"); err != nil {
+	if err := s.beginRead("ClusterStatus"); err != nil {
 		return admin.ClusterStatus{}, err
 	}
 	if s.speed > 0 {
@@ -23,17 +23,17 @@ func (s *Sim) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 
 // DrainBroker marks a broker as draining. Later steps move its replicas and shards.
 func (s *Sim) DrainBroker(_ context.Context, node, _ string) error {
-	return s.change("DrainBroker", node, func(b *broker) error { b.draining = true; return nil })
+	return s.changeBroker("DrainBroker", node, func(b *broker) error { b.draining = true; return nil })
 }
 
 // UndrainBroker returns a broker to service.
 func (s *Sim) UndrainBroker(_ context.Context, node, _ string) error {
-	return s.change("UndrainBroker", node, func(b *broker) error { b.draining = false; return nil })
+	return s.changeBroker("UndrainBroker", node, func(b *broker) error { b.draining = false; return nil })
 }
 
 // RemoveBroker removes a drained broker. With force, it also removes one that has shards but no replicas.
 func (s *Sim) RemoveBroker(_ context.Context, node string, force bool, _ string) error {
-	return s.change("RemoveBroker", node, func(b *broker) error {
+	return s.changeBroker("RemoveBroker", node, func(b *broker) error {
 		st := s.brokerStatus(b)
 		if st.Holds() && (!force || st.Replicas > 0) {
 			return refused("broker %s still holds %d replicas and %d shards: drain it first", node, st.Replicas, st.Shards)
@@ -65,7 +65,7 @@ func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 		if m := g.member(to); !s.canLead(g, to) || !m.caughtUp || s.faults.leaderless[id] {
 			return refused("broker %s cannot lead group %d", to, id)
 		}
-		s.lead(g, to)
+		s.setLeader(g, to)
 		return nil
 	})
 }
@@ -74,12 +74,12 @@ func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 func (s *Sim) BalanceLeaders(context.Context, string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("BalanceLeaders"); err != nil {
+	if err := s.beginWrite("BalanceLeaders"); err != nil {
 		return err
 	}
 	for _, g := range s.groups {
 		if len(g.target) > 0 && s.canLead(g, g.target[0]) && g.member(g.target[0]).caughtUp && !s.faults.leaderless[g.id] {
-			s.lead(g, g.target[0])
+			s.setLeader(g, g.target[0])
 		}
 	}
 	return nil
@@ -89,7 +89,7 @@ func (s *Sim) BalanceLeaders(context.Context, string) error {
 func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("SetCluster"); err != nil {
+	if err := s.beginWrite("SetCluster"); err != nil {
 		return err
 	}
 	if change.Voters != 0 && change.Voters < s.voters {
@@ -105,10 +105,10 @@ func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string
 }
 
 // changeBroker counts a mutating call and applies do to a broker.
-func (s *Sim) change(call, node string, do func(*broker) error) error {
+func (s *Sim) changeBroker(call, node string, do func(*broker) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write(call); err != nil {
+	if err := s.beginWrite(call); err != nil {
 		return err
 	}
 	b := s.brokers[node]
@@ -122,7 +122,7 @@ func (s *Sim) change(call, node string, do func(*broker) error) error {
 func (s *Sim) changeGroup(call string, id uint32, do func(*group) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write(call); err != nil {
+	if err := s.beginWrite(call); err != nil {
 		return err
 	}
 	if int(id) >= len(s.groups) || len(s.groups[id].target) == 0 {
@@ -132,7 +132,7 @@ func (s *Sim) changeGroup(call string, id uint32, do func(*group) error) error {
 }
 
 // setLeader changes g's leader and starts a new term, unless node already leads. s.mu must be held.
-func (s *Sim) lead(g *group, node string) {
+func (s *Sim) setLeader(g *group, node string) {
 	if g.leader != node {
 		g.leader = node
 		g.term++

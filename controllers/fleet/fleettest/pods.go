@@ -15,7 +15,7 @@ func (s *Sim) StartIn(node, zone string) {
 	}
 	b := s.brokers[node]
 	switch {
-	case b == nil && s.id == "" && !s.founding:
+	case b == nil && s.id == "" && !s.mayBootstrap:
 		return // there is no cluster to join, and bootstrapping is disabled
 	case b == nil:
 		if s.id == "" {
@@ -77,15 +77,15 @@ func (s *Sim) newDisk(node string) {
 	for _, disk := range s.disks {
 		highest = max(highest, disk)
 	}
-	s.disks[node] = max(highest, s.made) + 1
-	s.made = s.disks[node]
+	s.disks[node] = max(highest, s.lastID) + 1
+	s.lastID = s.disks[node]
 }
 
 // bootstrap creates a cluster. s.mu must be held.
 func (s *Sim) bootstrap() {
-	s.founded++
-	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.founded)
-	for i := range s.count + 1 {
+	s.bootstraps++
+	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.bootstraps)
+	for i := range s.groupCount + 1 {
 		s.groups = append(s.groups, &group{id: uint32(i)})
 	}
 }

@@ -15,22 +15,22 @@ import (
 type Sim struct {
 	name types.NamespacedName
 
-	mu       sync.Mutex
-	id       string // empty before bootstrap and after all data is lost
-	founded  int    // number of bootstraps so far
-	founding bool   // whether a broker that finds no cluster bootstraps one
-	replicas int    // replication factor
-	voters   int    // desired number of metadata voters
-	count    int    // excluding the metadata group
-	speed    int    // replica moves per step; at 0, only Step advances the simulation
-	brokers  map[string]*broker
-	groups   []*group              // metadata group first; empty before bootstrap
-	disks    map[string]int        // data directory of each node, which outlives its pod
-	streams  map[string]*stream    // by name
-	made     int                   // last ID assigned to a stream incarnation or data directory
-	format   *admin.FormatVersions // replaced, never modified
-	faults   faults
-	counts   Counts
+	mu           sync.Mutex
+	id           string // empty before bootstrap and after all data is lost
+	bootstraps   int    // number of bootstraps so far
+	mayBootstrap bool   // whether a broker that finds no cluster bootstraps one
+	replicas     int    // replication factor
+	voters       int    // desired number of metadata voters
+	groupCount   int    // excluding the metadata group
+	speed        int    // replica moves per step; at 0, only Step advances the simulation
+	brokers      map[string]*broker
+	groups       []*group              // metadata group first; empty before bootstrap
+	disks        map[string]int        // data directory of each node, which outlives its pod
+	streams      map[string]*stream    // by name
+	lastID       int                   // last ID assigned to a stream incarnation or data directory
+	format       *admin.FormatVersions // replaced, never modified
+	faults       faults
+	counts       Counts
 }
 
 // broker is a member of the cluster.
@@ -48,9 +48,9 @@ var _ fleet.Cluster = (*Sim)(nil)
 
 func newSim(name types.NamespacedName) *Sim {
 	return &Sim{
-		name: name, founding: true, replicas: 3, voters: 3, count: 8, speed: 64,
+		name: name, mayBootstrap: true, replicas: 3, voters: 3, groupCount: 8, speed: 64,
 		brokers: map[string]*broker{}, disks: map[string]int{}, streams: map[string]*stream{},
-		faults: faults{behind: map[string]bool{}, leaderless: map[uint32]bool{}, refused: map[string]error{}},
+		faults: faults{lagging: map[string]bool{}, leaderless: map[uint32]bool{}, callErrors: map[string]error{}},
 		counts: Counts{Calls: map[string]int{}},
 	}
 }
@@ -60,15 +60,15 @@ func (s *Sim) Configure(replicas, groups, voters int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.id == "" {
-		s.replicas, s.count, s.voters = replicas, groups, voters
+		s.replicas, s.groupCount, s.voters = replicas, groups, voters
 	}
 }
 
 // SetFounding sets whether a broker that finds no cluster bootstraps one. The default is true.
-func (s *Sim) SetFounding(may bool) {
+func (s *Sim) SetFounding(allowed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.founding = may
+	s.mayBootstrap = allowed
 }
 
 // SetSpeed sets the number of replica moves per ClusterStatus call. At 0, only Step advances the simulation.

@@ -10,7 +10,7 @@ import (
 )
 
 // fixedTime is used for all timestamps, because the simulation has no clock.
-var joined = time.Date(2026, 11, 30, 0, 0, 0, 0, time.UTC)
+var fixedTime = time.Date(2026, 11, 30, 0, 0, 0, 0, time.UTC)
 
 // problem returns why metadata changes cannot be committed, or "". s.mu must be held.
 func (s *Sim) problem() string {
@@ -46,7 +46,7 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	host := b.node + "." + s.name.Name + "-brokers." + s.name.Namespace + ".svc:"
 	out := admin.ClusterBroker{
 		Node: b.node, Instance: strconv.Itoa(b.disk), Peer: host + "5002", Client: host + "5000", Zone: b.zone, Version: b.version,
-		Joined: joined, Draining: b.draining, Up: b.up, InSync: b.up, CanStop: true,
+		Joined: fixedTime, Draining: b.draining, Up: b.up, InSync: b.up, CanStop: true,
 	}
 	if b.up {
 		facts := b.facts
@@ -95,26 +95,26 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 // survives reports whether g has a majority of live, caught-up voters without one broker. A group with a single replica
 // never survives its loss. s.mu must be held.
 func (s *Sim) survives(g *group, without string) bool {
-	voters, well := 0, 0
+	voters, healthy := 0, 0
 	for _, m := range g.members {
 		if m.voter {
 			voters++
-			if m.node != without && s.isThere(m) && m.caughtUp {
-				well++
+			if m.node != without && s.isLive(m) && m.caughtUp {
+				healthy++
 			}
 		}
 	}
-	return well > voters/2
+	return healthy > voters/2
 }
 
 func (s *Sim) groupStatus(g *group) admin.ClusterGroup {
 	out := admin.ClusterGroup{Group: g.id, Target: slices.Clone(g.target), Leader: g.leader, Term: g.term, Members: []admin.ClusterMember{}}
 	for _, m := range g.members {
-		shown := admin.ClusterMember{Node: m.node, Voter: m.voter, Up: s.isThere(m), CaughtUp: m.caughtUp && s.isThere(m), Instance: strconv.Itoa(m.disk)}
-		if !shown.CaughtUp {
-			shown.Lag = 100
+		status := admin.ClusterMember{Node: m.node, Voter: m.voter, Up: s.isLive(m), CaughtUp: m.caughtUp && s.isLive(m), Instance: strconv.Itoa(m.disk)}
+		if !status.CaughtUp {
+			status.Lag = 100
 		}
-		out.Members = append(out.Members, shown)
+		out.Members = append(out.Members, status)
 		if !slices.Contains(g.target, m.node) {
 			out.Next = "wait until the others have everything, then remove " + m.node
 		}

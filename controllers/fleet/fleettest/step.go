@@ -26,7 +26,7 @@ func (s *Sim) step(moves int) {
 		if moves == 0 {
 			break
 		}
-		if s.move(g) {
+		if s.changeMembership(g) {
 			moves--
 		}
 	}
@@ -57,18 +57,18 @@ func (s *Sim) catchUp(g *group) {
 		return
 	}
 	for _, m := range g.members {
-		if s.isUp(m.node) && !s.isThere(m) { // the broker lost its data and rejoins as a learner
+		if s.isUp(m.node) && !s.isLive(m) { // the broker lost its data and rejoins as a learner
 			m.disk, m.voter, m.caughtUp = s.brokers[m.node].disk, false, false
 			continue
 		}
-		if s.isThere(m) && !s.faults.behind[m.node] {
+		if s.isLive(m) && !s.faults.lagging[m.node] {
 			m.caughtUp = true
 		}
 	}
 }
 
 // changeMembership makes one membership change towards g's target and reports whether it did. s.mu must be held.
-func (s *Sim) move(g *group) bool {
+func (s *Sim) changeMembership(g *group) bool {
 	if len(g.members) == 0 { // a new group has no data to copy
 		for _, node := range g.target {
 			g.members = append(g.members, &member{node: node, disk: s.brokers[node].disk, voter: true, caughtUp: true})

@@ -20,7 +20,7 @@ type stream struct {
 }
 
 // durabilityPostgres is the durability of streams stored in PostgreSQL.
-const inDatabase = "Postgres"
+const durabilityPostgres = "Postgres"
 
 // Streams returns all streams, or those of a tenant and a namespace.
 func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stream, error) {
@@ -30,14 +30,14 @@ func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stre
 func (s *Sim) entries(tenant, namespace string, caches bool) ([]admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.read("Streams"); err != nil {
+	if err := s.beginRead("Streams"); err != nil {
 		return nil, err
 	}
 	var out []admin.Stream
 	for _, name := range slices.Sorted(maps.Keys(s.streams)) {
 		x := s.streams[name]
 		if x.spec.IsCache() == caches && (tenant == "" || x.spec.Tenant == tenant) && (namespace == "" || x.spec.Namespace == namespace) {
-			out = append(out, s.shown(x))
+			out = append(out, s.streamStatus(x))
 		}
 	}
 	return out, nil
@@ -47,49 +47,49 @@ func (s *Sim) entries(tenant, namespace string, caches bool) ([]admin.Stream, er
 func (s *Sim) Stream(_ context.Context, name admin.Name) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.read("Stream"); err != nil {
+	if err := s.beginRead("Stream"); err != nil {
 		return admin.Stream{}, err
 	}
 	x, err := s.lookup(name)
 	if err != nil {
 		return admin.Stream{}, err
 	}
-	return s.shown(x), nil
+	return s.streamStatus(x), nil
 }
 
 // CreateStream creates a stream. It succeeds without a change if an identical stream with the same owner exists.
 func (s *Sim) CreateStream(_ context.Context, spec admin.StreamSpec, _ string) (admin.Stream, bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("CreateStream"); err != nil {
+	if err := s.beginWrite("CreateStream"); err != nil {
 		return admin.Stream{}, false, err
 	}
 	return s.create(spec)
 }
 
 func (s *Sim) create(spec admin.StreamSpec) (admin.Stream, bool, error) {
-	spec, err := checked(spec)
+	spec, err := normalizeSpec(spec)
 	if err != nil {
 		return admin.Stream{}, false, err
 	}
 	if x := s.streams[spec.String()]; x != nil {
 		if x.spec == spec {
-			return s.shown(x), false, nil
+			return s.streamStatus(x), false, nil
 		}
 		return admin.Stream{}, false, &admin.Error{Code: admin.CodeAlreadyExists, Retry: admin.RetryFatal, Message: "it is there with other settings"}
 	}
-	s.made++
-	x := &stream{spec: spec, incarnation: fmt.Sprintf("incarnation-%d", s.made)}
-	s.grow(x)
+	s.lastID++
+	x := &stream{spec: spec, incarnation: fmt.Sprintf("incarnation-%d", s.lastID)}
+	s.addShards(x)
 	s.streams[spec.String()] = x
-	return s.shown(x), true, nil
+	return s.streamStatus(x), true, nil
 }
 
 // UpdateStream updates a stream if it satisfies change.If.
 func (s *Sim) UpdateStream(_ context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("UpdateStream"); err != nil {
+	if err := s.beginWrite("UpdateStream"); err != nil {
 		return admin.Stream{}, err
 	}
 	return s.update(name, change)
@@ -101,41 +101,41 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 		return admin.Stream{}, err
 	}
 	already := change.Owner != nil && *change.Owner == x.spec.Owner
-	if err := holds(x, change.If); err != nil && !already {
+	if err := checkCondition(x, change.If); err != nil && !already {
 		return admin.Stream{}, err
 	}
 	spec := x.spec
-	set(&spec.Cache, change.Cache)
-	set(&spec.Shards, change.Shards)
-	set(&spec.Retention, change.Retention)
-	set(&spec.Queue, change.Queue)
-	set(&spec.TailBytes, change.TailBytes)
-	if set(&spec.Compression, change.Compression); spec.Compression == admin.CompressionNone {
+	setIfPresent(&spec.Cache, change.Cache)
+	setIfPresent(&spec.Shards, change.Shards)
+	setIfPresent(&spec.Retention, change.Retention)
+	setIfPresent(&spec.Queue, change.Queue)
+	setIfPresent(&spec.TailBytes, change.TailBytes)
+	if setIfPresent(&spec.Compression, change.Compression); spec.Compression == admin.CompressionNone {
 		spec.Compression = ""
 	}
-	set(&spec.Fsync, change.Fsync)
-	set(&spec.Owner, change.Owner)
-	if spec, err = checked(spec); err != nil {
+	setIfPresent(&spec.Fsync, change.Fsync)
+	setIfPresent(&spec.Owner, change.Owner)
+	if spec, err = normalizeSpec(spec); err != nil {
 		return admin.Stream{}, err
 	}
 	if spec.Shards < x.spec.Shards {
 		return admin.Stream{}, &admin.Error{Code: admin.CodeInvalidRequest, Retry: admin.RetryFatal, Message: "shards can only grow"}
 	}
 	x.spec = spec
-	s.grow(x)
-	return s.shown(x), nil
+	s.addShards(x)
+	return s.streamStatus(x), nil
 }
 
 // DeleteStreamIf deletes a stream if it satisfies only.
 func (s *Sim) DeleteStreamIf(_ context.Context, name admin.Name, only admin.StreamCondition) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("DeleteStreamIf"); err != nil {
+	if err := s.beginWrite("DeleteStreamIf"); err != nil {
 		return err
 	}
 	x, err := s.lookup(name)
 	if err == nil {
-		err = holds(x, only)
+		err = checkCondition(x, only)
 	}
 	if err == nil {
 		delete(s.streams, name.String())
@@ -151,14 +151,14 @@ func (s *Sim) lookup(name admin.Name) (*stream, error) {
 	return nil, &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: "there is no stream " + name.String()}
 }
 
-func set[T any](to, from *T) {
+func setIfPresent[T any](to, from *T) {
 	if from != nil {
 		*to = *from
 	}
 }
 
 // checkCondition returns a conflict error unless x satisfies only.
-func holds(x *stream, only admin.StreamCondition) error {
+func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "it is another stream than was meant"}
 	}
@@ -166,7 +166,7 @@ func holds(x *stream, only admin.StreamCondition) error {
 }
 
 // normalizeSpec validates and normalizes a spec as the catalog does.
-func checked(spec admin.StreamSpec) (admin.StreamSpec, error) {
+func normalizeSpec(spec admin.StreamSpec) (admin.StreamSpec, error) {
 	read, err := spec.CatalogSpec()
 	if err != nil {
 		return spec, err
@@ -180,11 +180,11 @@ func checked(spec admin.StreamSpec) (admin.StreamSpec, error) {
 }
 
 // addShards creates the shards that x's spec requires but that do not exist yet. s.mu must be held.
-func (s *Sim) grow(x *stream) {
+func (s *Sim) addShards(x *stream) {
 	nodes := s.nodes()
 	for i := len(x.records); i < int(x.spec.Shards); i++ {
 		owner := ""
-		if x.spec.Durability != "Quorum" && x.spec.Durability != inDatabase && len(nodes) > 0 {
+		if x.spec.Durability != "Quorum" && x.spec.Durability != durabilityPostgres && len(nodes) > 0 {
 			owner = nodes[i%len(nodes)]
 		}
 		x.owners, x.records, x.bytes = append(x.owners, owner), append(x.records, 0), append(x.bytes, 0)
@@ -199,14 +199,14 @@ func (s *Sim) groupOf(x *stream, shard int) *group {
 }
 
 // streamStatus returns a stream as a broker reports it. s.mu must be held.
-func (s *Sim) shown(x *stream) admin.Stream {
-	out := admin.Stream{Spec: x.spec, Incarnation: x.incarnation, CreatedAt: joined}
+func (s *Sim) streamStatus(x *stream) admin.Stream {
+	out := admin.Stream{Spec: x.spec, Incarnation: x.incarnation, CreatedAt: fixedTime}
 	for i := range x.records {
 		shard := admin.Shard{Shard: uint32(i), NextOffset: x.records[i], LogBytes: x.bytes[i]}
-		if x.spec.Durability == inDatabase {
+		if x.spec.Durability == durabilityPostgres {
 			// PostgreSQL shards have no owner, because every broker serves them.
-			if why := s.faults.databases; why != "" {
-				shard.Error, shard.Detail = "its database cannot be used", why
+			if cause := s.faults.databaseError; cause != "" {
+				shard.Error, shard.Detail = "its database cannot be used", cause
 			}
 		} else if owner := x.owners[i]; owner != "" {
 			shard.Owner = owner
@@ -221,7 +221,7 @@ func (s *Sim) shown(x *stream) admin.Stream {
 			shard.Group, shard.Leader = g.id, g.leader
 			for _, m := range g.members {
 				shard.Replicas = append(shard.Replicas, m.node)
-				if m.caughtUp && s.isThere(m) {
+				if m.caughtUp && s.isLive(m) {
 					shard.InSync = append(shard.InSync, m.node)
 				}
 			}

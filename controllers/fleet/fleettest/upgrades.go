@@ -17,7 +17,7 @@ func (s *Sim) SetFormat(finalized, supported int) {
 func (s *Sim) Finalize(context.Context, string) (admin.FormatVersions, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.write("Finalize"); err != nil {
+	if err := s.beginWrite("Finalize"); err != nil {
 		return admin.FormatVersions{}, err
 	}
 	if s.format == nil {

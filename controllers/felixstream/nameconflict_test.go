@@ -29,12 +29,12 @@ func TestTheOldestHasTheName(t *testing.T) {
 			back = append([]v1alpha1.FelixStream{*s}, back...)
 		}
 		for _, streams := range [][]v1alpha1.FelixStream{forth, back} {
-			if got := first(streams, tc.owner); got.Name != tc.want {
+			if got := nameWinner(streams, tc.owner); got.Name != tc.want {
 				t.Errorf("%s: got %s, want %s", tc.name, got.Name, tc.want)
 			}
 		}
 	}
-	if first(nil, "") != nil {
+	if nameWinner(nil, "") != nil {
 		t.Error("of nobody somebody is first")
 	}
 }

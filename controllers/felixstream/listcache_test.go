@@ -42,13 +42,13 @@ func (s *teller) count() int {
 
 func TestManyStreamsAskOnce(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
-	p := newPolls(clock)
+	p := newListCache(clock)
 	orders, logs := has(newStream()), has(newStream(called("logs", 0)))
 	logs.Spec.Stream = "logs"
 	from := &teller{streams: []admin.Stream{*orders, *logs}}
 	look := func(name admin.Name) *admin.Stream {
 		t.Helper()
-		s, err := p.look(t.Context(), metrics, name, from.ask)
+		s, err := p.get(t.Context(), metrics, name, from.ask)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,18 +64,18 @@ func TestManyStreamsAskOnce(t *testing.T) {
 	if from.count() != 1 {
 		t.Errorf("asked %d times", from.count())
 	}
-	clock.Step(freshAnswer + time.Millisecond)
+	clock.Step(listTTL + time.Millisecond)
 	look(orders.Spec.Name)
 	if from.count() != 2 {
 		t.Errorf("asked %d times", from.count())
 	}
 	changed := *orders
 	changed.Incarnation = "another"
-	p.made(metrics, &changed)
+	p.recordChange(metrics, &changed)
 	if got := look(orders.Spec.Name); got.Incarnation != "another" || from.count() != 2 {
 		t.Errorf("got %s of %d calls", got.Incarnation, from.count())
 	}
-	p.made(metrics, nil)
+	p.recordChange(metrics, nil)
 	look(orders.Spec.Name)
 	if from.count() != 3 {
 		t.Error("what is not to be used was used")
@@ -88,12 +88,12 @@ func TestManyStreamsAskOnce(t *testing.T) {
 }
 
 func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
-	p := newPolls(clocktesting.NewFakeClock(noon))
+	p := newListCache(clocktesting.NewFakeClock(noon))
 	orders := has(newStream())
 	from := &teller{}
-	from.meets = func() { p.made(metrics, orders) } // it is made after the cluster has said that it is not there
+	from.meets = func() { p.recordChange(metrics, orders) } // it is made after the cluster has said that it is not there
 	for range 2 {
-		if _, err := p.look(t.Context(), metrics, orders.Spec.Name, from.ask); err != nil {
+		if _, err := p.get(t.Context(), metrics, orders.Spec.Name, from.ask); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -105,24 +105,24 @@ func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
 // No storm.
 func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
-	p := newPolls(clock)
-	name := wanted(newStream()).Name
+	p := newListCache(clock)
+	name := desiredSpec(newStream()).Name
 	from := &teller{err: errors.New("no broker answers")}
 	for range 10 {
-		if _, err := p.look(t.Context(), metrics, name, from.ask); err == nil {
+		if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil {
 			t.Fatal("no error")
 		}
 	}
 	if from.count() != 1 {
 		t.Errorf("asked %d times", from.count())
 	}
-	clock.Step(freshSilence + time.Millisecond)
+	clock.Step(errorTTL + time.Millisecond)
 	reached, goOn := make(chan struct{}), make(chan struct{})
 	from.meets = func() { close(reached); <-goOn }
 	var wg sync.WaitGroup
-	wg.Go(func() { _, _ = p.look(t.Context(), metrics, name, from.ask) })
+	wg.Go(func() { _, _ = p.get(t.Context(), metrics, name, from.ask) })
 	<-reached
-	if _, err := p.look(t.Context(), metrics, name, from.ask); err == nil { // this one would hang if it waited
+	if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil { // this one would hang if it waited
 		t.Error("no error")
 	}
 	close(goOn)

@@ -12,7 +12,7 @@ func TestRefusedPodDoesNotHideADeletedPVC(t *testing.T) {
 		v1alpha1.ReasonClaimTerminating:    v1alpha1.ReasonClaimTerminating,
 		v1alpha1.ReasonBrokerNotRecovering: v1alpha1.ReasonPodRefused,
 	} {
-		verdicts := map[string]verdict{v1alpha1.ConditionProgressing: no(reason, "")}
+		verdicts := map[string]conditionState{v1alpha1.ConditionProgressing: stateFalse(reason, "")}
 		explainRefusedPods(verdicts, &Observation{RefusedPods: "failed"})
 		if got := verdicts[v1alpha1.ConditionProgressing].reason; got != want {
 			t.Errorf("%s became %s, want %s", reason, got, want)

@@ -20,7 +20,7 @@ func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time
 		if e.Series != nil {
 			at = e.Series.LastObservedTime.Time
 		}
-		if about := &e.InvolvedObject; about.Kind == kind && about.Name == owner.GetName() && about.UID == owner.GetUID() && !at.Before(newest) {
+		if involved := &e.InvolvedObject; involved.Kind == kind && involved.Name == owner.GetName() && involved.UID == owner.GetUID() && !at.Before(newest) {
 			message, newest = strings.TrimPrefix(e.Message, "(combined from similar events): "), at
 		}
 	}
@@ -28,18 +28,18 @@ func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time
 }
 
 // explainRefusedPods replaces the condition states that are only symptoms of a pod that cannot be created.
-func explainRefusedPods(verdicts map[string]verdict, o *Observation) {
+func explainRefusedPods(states map[string]conditionState, o *Observation) {
 	if o.RefusedPods == "" {
 		return
 	}
-	switch verdicts[v1alpha1.ConditionProgressing].reason {
+	switch states[v1alpha1.ConditionProgressing].reason {
 	case v1alpha1.ReasonPaused, v1alpha1.ReasonDeleting, v1alpha1.ReasonNameConflict, v1alpha1.ReasonFailed:
 	case v1alpha1.ReasonClaimTerminating, v1alpha1.ReasonClaimMissing, v1alpha1.ReasonClaimLost: // these explain how to save the data
 	default:
-		verdicts[v1alpha1.ConditionProgressing] = no(v1alpha1.ReasonPodRefused, "the StatefulSet cannot create a pod: "+o.RefusedPods)
+		states[v1alpha1.ConditionProgressing] = stateFalse(v1alpha1.ReasonPodRefused, "the StatefulSet cannot create a pod: "+o.RefusedPods)
 	}
 	// Most StorageClasses provision a volume only for a pod that exists.
-	if verdicts[v1alpha1.ConditionStorageReady].reason == v1alpha1.ReasonClaimPending {
-		verdicts[v1alpha1.ConditionStorageReady] = no(v1alpha1.ReasonClaimPending, "a PVC is not bound, and the StatefulSet cannot create a pod: "+o.RefusedPods)
+	if states[v1alpha1.ConditionStorageReady].reason == v1alpha1.ReasonClaimPending {
+		states[v1alpha1.ConditionStorageReady] = stateFalse(v1alpha1.ReasonClaimPending, "a PVC is not bound, and the StatefulSet cannot create a pod: "+o.RefusedPods)
 	}
 }

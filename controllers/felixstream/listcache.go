@@ -14,23 +14,23 @@ import (
 // How long a cached stream list or error is reused. Stale data is safe, because every change is conditional on the observed
 // stream.
 const (
-	freshAnswer  = 3 * time.Second
-	freshSilence = 3 * time.Second
+	listTTL  = 3 * time.Second
+	errorTTL = 3 * time.Second
 	// staleListTTL is the maximum age of a cached result that is used while a refresh is in flight.
-	staleAnswer = 30 * time.Second
+	staleListTTL = 30 * time.Second
 )
 
 // listCache caches the stream list of each FelixBroker, so that its FelixStreams share one request.
-type polls struct {
+type listCache struct {
 	clock clock.PassiveClock
 
-	mu  sync.Mutex // guards entries; not held during I/O
-	all map[types.NamespacedName]*poll
+	mu      sync.Mutex // guards entries; not held during I/O
+	entries map[types.NamespacedName]*cachedList
 }
 
 // cachedList is the last stream list or error of one cluster.
-type poll struct {
-	asking sync.Mutex // held during the request; acquired before mu
+type cachedList struct {
+	fetchMu sync.Mutex // held during the request; acquired before mu
 
 	mu      sync.Mutex // guards the fields below; not held during I/O
 	at      time.Time  // time of the result; zero if there is none or it was invalidated
@@ -39,32 +39,32 @@ type poll struct {
 	changes int // counts the controller's changes, to detect one during a request
 }
 
-func newPolls(c clock.PassiveClock) *polls {
-	return &polls{clock: c, all: map[types.NamespacedName]*poll{}}
+func newListCache(c clock.PassiveClock) *listCache {
+	return &listCache{clock: c, entries: map[types.NamespacedName]*cachedList{}}
 }
 
 // get returns a stream, or nil if it does not exist. It calls fetch if the cached list has expired.
-func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admin.Name,
-	ask func(context.Context) ([]admin.Stream, error),
+func (p *listCache) get(ctx context.Context, broker types.NamespacedName, name admin.Name,
+	fetch func(context.Context) ([]admin.Stream, error),
 ) (*admin.Stream, error) {
-	o := p.of(broker)
-	if s, ok, err := o.last(name, p.clock.Now(), freshAnswer, freshSilence); ok {
+	o := p.entry(broker)
+	if s, ok, err := o.lookup(name, p.clock.Now(), listTTL, errorTTL); ok {
 		return s, err
 	}
-	if !o.asking.TryLock() {
+	if !o.fetchMu.TryLock() {
 		// A refresh is in flight. Use older data, so that an unresponsive cluster blocks only one worker.
-		if s, ok, err := o.last(name, p.clock.Now(), staleAnswer, staleAnswer); ok {
+		if s, ok, err := o.lookup(name, p.clock.Now(), staleListTTL, staleListTTL); ok {
 			return s, err
 		}
-		o.asking.Lock()
+		o.fetchMu.Lock()
 	}
-	defer o.asking.Unlock()
-	if s, ok, err := o.last(name, p.clock.Now(), freshAnswer, freshSilence); ok {
+	defer o.fetchMu.Unlock()
+	if s, ok, err := o.lookup(name, p.clock.Now(), listTTL, errorTTL); ok {
 		return s, err // another worker refreshed the list meanwhile
 	}
-	before := o.changed()
-	streams, err := ask(ctx)
-	o.said(streams, err, before, p.clock.Now())
+	before := o.changeCount()
+	streams, err := fetch(ctx)
+	o.store(streams, err, before, p.clock.Now())
 	for i := range streams {
 		if streams[i].Spec.Name == name {
 			return &streams[i], err
@@ -74,14 +74,14 @@ func (p *polls) look(ctx context.Context, broker types.NamespacedName, name admi
 }
 
 // lookup returns the cached stream or error. It returns false if the cached result has expired.
-func (o *poll) last(name admin.Name, now time.Time, answer, silence time.Duration) (*admin.Stream, bool, error) {
+func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge time.Duration) (*admin.Stream, bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	fresh := answer
+	ttl := maxAge
 	if o.err != nil {
-		fresh = silence
+		ttl = maxErrorAge
 	}
-	if o.at.IsZero() || now.Sub(o.at) > fresh {
+	if o.at.IsZero() || now.Sub(o.at) > ttl {
 		return nil, false, nil
 	}
 	if s, ok := o.streams[name]; ok {
@@ -91,7 +91,7 @@ func (o *poll) last(name admin.Name, now time.Time, answer, silence time.Duratio
 }
 
 // store caches a result. If a stream was changed during the request, the result may be stale and expires immediately.
-func (o *poll) said(streams []admin.Stream, err error, before int, now time.Time) {
+func (o *cachedList) store(streams []admin.Stream, err error, before int, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.at, o.err = now, err
@@ -104,15 +104,15 @@ func (o *poll) said(streams []admin.Stream, err error, before int, now time.Time
 	}
 }
 
-func (o *poll) changed() int {
+func (o *cachedList) changeCount() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.changes
 }
 
 // recordChange caches a created or updated stream. A nil stream, after a deletion or an error, invalidates the list.
-func (p *polls) made(broker types.NamespacedName, s *admin.Stream) {
-	o := p.of(broker)
+func (p *listCache) recordChange(broker types.NamespacedName, s *admin.Stream) {
+	o := p.entry(broker)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.changes++
@@ -123,20 +123,20 @@ func (p *polls) made(broker types.NamespacedName, s *admin.Stream) {
 	o.streams[s.Spec.Name] = *s
 }
 
-func (p *polls) of(broker types.NamespacedName) *poll {
+func (p *listCache) entry(broker types.NamespacedName) *cachedList {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := p.all[broker]
+	o := p.entries[broker]
 	if o == nil {
-		o = &poll{}
-		p.all[broker] = o
+		o = &cachedList{}
+		p.entries[broker] = o
 	}
 	return o
 }
 
 // forget discards the list of a deleted FelixBroker.
-func (p *polls) forget(broker types.NamespacedName) {
+func (p *listCache) forget(broker types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.all, broker)
+	delete(p.entries, broker)
 }

@@ -8,18 +8,18 @@ import (
 
 // nameWinner returns the oldest of several FelixStreams that use one stream name. Within the same second, the owner in the
 // catalog wins, and then the lowest object name. The result is therefore independent of reconcile order.
-func first(streams []v1alpha1.FelixStream, ownerUID string) *v1alpha1.FelixStream {
+func nameWinner(streams []v1alpha1.FelixStream, ownerUID string) *v1alpha1.FelixStream {
 	var best *v1alpha1.FelixStream
 	for i := range streams {
 		s := &streams[i]
-		if best == nil || older(s, best, ownerUID) < 0 {
+		if best == nil || comparePriority(s, best, ownerUID) < 0 {
 			best = s
 		}
 	}
 	return best
 }
 
-func older(a, b *v1alpha1.FelixStream, ownerUID string) int {
+func comparePriority(a, b *v1alpha1.FelixStream, ownerUID string) int {
 	owns := func(s *v1alpha1.FelixStream) int {
 		if ownerUID != "" && string(s.UID) == ownerUID {
 			return 0

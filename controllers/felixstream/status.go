@@ -19,10 +19,10 @@ import (
 const fieldManager = desired.FieldManager
 
 // observation builds the input of package status after a decision was executed.
-func observation(s *situation, d decision) status.StreamObservation {
+func observation(s *snapshot, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.stopped, Settings: d.settings}
-	if what := unsupported(s.stream); what != "" {
-		o.Unsupported = stop(v1alpha1.ReasonNotSupported, "%s is not supported", what)
+	if setting := unsupported(s.stream); setting != "" {
+		o.Unsupported = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 	}
 	if d.stopped != nil || s.actual == nil {
 		return o
@@ -32,19 +32,19 @@ func observation(s *situation, d decision) status.StreamObservation {
 	if durability(s.stream) == v1alpha1.DurabilityQuorum {
 		o.Replicas = int(s.broker.ReplicationFactor())
 	}
-	want := wanted(s.stream)
-	switch _, words := difference(want, s.actual.Spec); {
+	want := desiredSpec(s.stream)
+	switch _, diffs := diffSpec(want, s.actual.Spec); {
 	case o.Settings != nil:
-	case len(words) > 0:
-		o.Settings = stop(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", words[0])
+	case len(diffs) > 0:
+		o.Settings = newProblem(v1alpha1.ReasonApplying, "waiting for the brokers to apply the settings: the stream has %s", diffs[0])
 	default:
-		o.Applied = hash(want)
+		o.Applied = specHash(want)
 	}
 	return o
 }
 
 // writeStatus writes the status if it has changed. It reports whether the stream has converged.
-func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (settled bool, err error) {
+func (r *Reconciler) writeStatus(ctx context.Context, s *snapshot, d decision) (settled bool, err error) {
 	next := status.Stream(s.stream, observation(s, d))
 	if name := wireName(s.stream); name.IsCache() {
 		next.WireName = name.CacheName().String()
@@ -57,7 +57,7 @@ func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (sett
 	if status.SameStream(old, &next) {
 		return settled, nil
 	}
-	if status.SameButNumbers(old, &next) && !r.numbers.due(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
+	if status.SameButNumbers(old, &next) && !r.throttle.due(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
 		return settled, nil
 	}
 	before := r.kind.object(s.stream)
@@ -66,7 +66,7 @@ func (r *Reconciler) report(ctx context.Context, s *situation, d decision) (sett
 	if client.IgnoreNotFound(err) != nil {
 		return settled, fmt.Errorf("felixstream: write the status of %s: %w", s.stream.Name, err)
 	}
-	r.numbers.wrote(client.ObjectKeyFromObject(s.stream), s.now)
+	r.throttle.recordWrite(client.ObjectKeyFromObject(s.stream), s.now)
 	return settled, nil
 }
 
@@ -82,27 +82,29 @@ func isSettled(conditions []metav1.Condition) bool {
 }
 
 // statusThrottle records when each FelixStream's status was last written. Losing it only causes an earlier write.
-type numbers struct {
+type statusThrottle struct {
 	mu   sync.Mutex // guards last; not held during I/O
 	last map[types.NamespacedName]time.Time
 }
 
-func newNumbers() *numbers { return &numbers{last: map[types.NamespacedName]time.Time{}} }
+func newStatusThrottle() *statusThrottle {
+	return &statusThrottle{last: map[types.NamespacedName]time.Time{}}
+}
 
-func (n *numbers) due(stream types.NamespacedName, now time.Time, every time.Duration) bool {
+func (n *statusThrottle) due(stream types.NamespacedName, now time.Time, every time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return now.Sub(n.last[stream]) >= every
 }
 
-func (n *numbers) wrote(stream types.NamespacedName, now time.Time) {
+func (n *statusThrottle) recordWrite(stream types.NamespacedName, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.last[stream] = now
 }
 
 // forget discards the record of a deleted FelixStream.
-func (n *numbers) forget(stream types.NamespacedName) {
+func (n *statusThrottle) forget(stream types.NamespacedName) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.last, stream)

@@ -1,0 +1,46 @@
+package felixstream
+
+import (
+	"fmt"
+
+	"felix.dev/felix/api/v1alpha1"
+	"felix.dev/felix/broker/admin"
+)
+
+// decideAdoption returns the decision for an existing stream that this FelixStream does not own.
+func decideAdoption(s *snapshot, d decision) decision {
+	self, owner, name := ownerOf(s.stream), s.actual.Spec.Owner, wireName(s.stream)
+	// An owner with the same namespace and name is a deleted predecessor, because two such objects cannot coexist.
+	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
+	if !recreated && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
+		d.stopped = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
+			name, describeOwner(owner))
+		return d
+	}
+	want := desiredSpec(s.stream)
+	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
+		d.stopped = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, immutable)
+		return d
+	}
+	if setting := unsupported(s.stream); setting != "" {
+		d.stopped = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
+		return d
+	}
+	change, _ := diffSpec(want, s.actual.Spec)
+	change.Owner = &self
+	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: &owner}
+	d.call, d.change = callUpdate, change
+	d.event = &pendingEvent{
+		reason: "StreamAdopted", action: "Adopt",
+		text: fmt.Sprintf("adopted stream %s (%s) and its records; it was %s", name, s.actual.Incarnation, describeOwner(owner)),
+	}
+	return d
+}
+
+// describeOwner formats a stream's owner for a message.
+func describeOwner(owner admin.Owner) string {
+	if owner == (admin.Owner{}) {
+		return "not owned by any FelixStream"
+	}
+	return fmt.Sprintf("owned by FelixStream %s/%s", owner.Namespace, owner.Name)
+}
