@@ -89,7 +89,7 @@ func (s *FelixStream) Default() {
 	absent(&s.Spec.DriftPolicy, DriftCorrect)
 }
 
-// absent sets field to value if the field has its zero value.
+// setDefault sets field to value if the field has its zero value.
 func absent[T comparable](field *T, value T) {
 	var none T
 	if *field == none {

@@ -20,17 +20,16 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// applyCommand is the first argument that makes the process apply objects, and end. The chart's Job for FelixBrokers and
-// FelixStreams needs it: there is no kubectl in the image.
+// applyCommand is the subcommand that applies manifests and exits. The chart's Job for FelixBrokers and FelixStreams uses
+// it, because the image has no kubectl.
 const applyCommand = "apply"
 
-// applyOptions are what `felix-operator apply` is told.
+// applyOptions are the arguments of `felix-operator apply`.
 type applyOptions struct {
 	files   []string
 	manager string
 	timeout time.Duration
-	// settle is for how long the answer no may be one that is out of date: a kind, or a permission, that was made a
-	// moment ago is not known everywhere yet.
+	// settle is how long rejections are retried, because a new CRD or permission takes time to reach all API servers.
 	settle time.Duration
 	pause  time.Duration
 }
@@ -65,8 +64,8 @@ func parseApply(args []string) (applyOptions, error) {
 	return o, nil
 }
 
-// applyFiles applies what is in the files, in their order, and stops at the first object that is refused. Fields that
-// somebody else has set to another value are a refusal: they are not taken away from him.
+// applyFiles applies the objects in the files in order, and stops at the first one that is rejected. A conflict with
+// another field manager is an error, and is not forced except for CRDs.
 func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out io.Writer) error {
 	objects, err := readObjects(o.files)
 	if err != nil {
@@ -90,7 +89,7 @@ func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out i
 	return nil
 }
 
-// apply tries until the object is taken, or no is the answer.
+// apply retries until the object is applied, is definitely rejected, or the timeout expires.
 func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstructured.Unstructured) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
@@ -104,7 +103,7 @@ func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstru
 		if err == nil || final || refused(err) && time.Since(began) >= o.settle {
 			return err
 		}
-		// What the end of the time makes of a request is not what was wrong.
+		// Prefer the last real error to one that the timeout caused.
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
@@ -123,14 +122,14 @@ func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *un
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.manager))
 }
 
-// refused tells whether the API server has looked at the object and does not want it. A field that the kind does not have
-// it calls an error of its own.
+// rejected reports whether the API server evaluated the object and rejected it. The API server reports an unknown field as
+// an internal error.
 func refused(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")
 }
 
-// readObjects reads all documents of all files.
+// readObjects parses all YAML or JSON documents in the files.
 func readObjects(files []string) ([]unstructured.Unstructured, error) {
 	var objects []unstructured.Unstructured
 	for _, name := range files {

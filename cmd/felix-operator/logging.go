@@ -9,10 +9,10 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 )
 
-// newLog is the process's log.
+// newLog returns the process's logger.
 func newLog(w io.Writer, o options) *slog.Logger {
 	var level slog.Level
-	// validate has read it before.
+	// options.validate has already checked the level.
 	_ = level.UnmarshalText([]byte(o.logLevel))
 	settings := &slog.HandlerOptions{Level: level}
 	if o.logFormat == "text" {
@@ -21,7 +21,8 @@ func newLog(w io.Writer, o options) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(w, settings))
 }
 
-// lend has controller-runtime and client-go write to our log too. Both keep it in a global: it is done once.
+// setLibraryLoggers routes the logs of controller-runtime and client-go to log. Both use a global, so it must be called
+// once.
 func lend(log *slog.Logger) logr.Logger {
 	bridge := logr.FromSlogHandler(log.Handler())
 	ctrl.SetLogger(bridge)

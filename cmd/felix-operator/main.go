@@ -17,7 +17,7 @@ import (
 // version is set by the linker.
 var version = "dev"
 
-// Exit statuses, as those of felix.
+// Exit statuses, which match those of the felix command.
 const (
 	exitFailure = 1
 	exitUsage   = 2
@@ -30,7 +30,7 @@ func main() {
 	os.Exit(status)
 }
 
-// run is the process with everything that it gets from outside, and its exit status.
+// run implements main with its dependencies passed in, and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect func() (*rest.Config, error)) int {
 	if len(args) > 0 && args[0] == applyCommand {
 		return runApply(ctx, args[1:], stdout, stderr, connect)
@@ -61,7 +61,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	return 0
 }
 
-// runApply is the process that applies objects.
+// runApply implements the apply subcommand.
 func runApply(ctx context.Context, args []string, stdout, stderr io.Writer, connect func() (*rest.Config, error)) int {
 	o, err := parseApply(args)
 	switch {

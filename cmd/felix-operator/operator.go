@@ -17,13 +17,13 @@ import (
 	"felix.dev/felix/controllers"
 )
 
-// leaseName is the lease that only one operator of a namespace has.
+// leaseName is the name of the leader election Lease.
 const leaseName = "felix-operator"
 
-// podNamespace is where the kubelet says in which namespace a pod is.
+// namespaceFile is the file in which the kubelet provides a pod's namespace.
 const podNamespace = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 
-// namespaceOfPod is empty for a process that is in no pod.
+// namespaceOfPod reads the pod's namespace from path. It returns "" outside a pod.
 func namespaceOfPod(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -32,8 +32,8 @@ func namespaceOfPod(path string) (string, error) {
 	return strings.TrimSpace(string(text)), nil
 }
 
-// operate runs the controllers until ctx ends. An error means that they could not be started, or that the lease was
-// lost: then another process works, and this one must not.
+// runManager runs the controllers until ctx is cancelled. It returns an error if they cannot start or the Lease is lost.
+// The process must then exit, because another one may be reconciling.
 func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Logger) error {
 	bridge := lend(log)
 	scheme, err := controllers.Scheme()
@@ -49,7 +49,7 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 		LeaderElection:          o.leaderElect,
 		LeaderElectionID:        leaseName,
 		LeaderElectionNamespace: o.leaseNamespace,
-		// The next process need not wait for the lease to run out: this one has stopped working by then.
+		// The controllers have stopped by then, so the successor need not wait for the Lease to expire.
 		LeaderElectionReleaseOnCancel: true,
 		GracefulShutdownTimeout:       &o.shutdownTimeout,
 	})

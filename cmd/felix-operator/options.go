@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// options are what the process is told.
+// options are the operator's command-line flags.
 type options struct {
 	namespaces      []string
 	namespace       string
@@ -55,13 +55,13 @@ func (o *options) flags() *pflag.FlagSet {
 	return flags
 }
 
-// usage is what --help prints.
+// usage returns the text of --help.
 func usage() string {
 	return "Usage: felix-operator [flags]\n       felix-operator apply [flags] FILE...\n\nRun the FelixBroker, FelixStream and FelixCache controllers, using KUBECONFIG or the in-cluster configuration.\n\nFlags:\n" +
 		new(options).flags().FlagUsages()
 }
 
-// parse reads the command line, and reports all that is wrong with it at once.
+// parse parses and validates the command line. The error lists every invalid value.
 func parse(args []string) (options, error) {
 	var o options
 	flags := o.flags()

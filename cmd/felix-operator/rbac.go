@@ -1,19 +1,18 @@
 package main
 
-// What the operator may do in the namespaces that it works in. It is one ClusterRole that a ClusterRoleBinding gives
-// it everywhere, or RoleBindings in some namespaces. There is no verb and no resource that nothing needs, and no
-// wildcard. Secrets are those that it makes for FelixBrokers, those with certificates that specs name, and those that
-// people have labelled for streams in databases (felix.dev/postgres); RBAC knows no labels, so who wants to keep it away
-// from other Secrets gives it a namespace of its own.
+// The operator's namespaced permissions. They form one ClusterRole, which is granted cluster-wide by a ClusterRoleBinding
+// or per namespace by RoleBindings. It has no wildcards and no unused verbs or resources. The operator uses the Secrets
+// that it creates, the TLS Secrets that specs reference, and Secrets labelled felix.dev/postgres. RBAC cannot select by
+// label, so only a dedicated namespace keeps the operator away from other Secrets.
 //
-// Its own kinds: the finalizer is a patch of the object; objects that belong to one block its deletion.
+// Felix resources. Finalizers are set with patch, and owner references that block deletion need the finalizers subresource.
 //
 // +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers;felixstreams;felixcaches,verbs=get;list;watch;patch
 // +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/status;felixstreams/status;felixcaches/status,verbs=patch
 // +kubebuilder:rbac:groups=felix.dev,resources=felixbrokers/finalizers;felixstreams/finalizers;felixcaches/finalizers,verbs=update
 //
-// What it makes for a FelixBroker, by server-side apply (create and patch). What it never takes away itself goes with
-// its owner. The last two kinds may not be there, so they are not watched.
+// Objects created for a FelixBroker with server-side apply, which needs create and patch. Kinds without delete are left to
+// the garbage collector. The last two kinds may not be installed, so they are not watched.
 //
 // +kubebuilder:rbac:groups=apps,resources=statefulsets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups="",resources=serviceaccounts;configmaps;secrets,verbs=get;list;watch;create;patch
@@ -23,7 +22,7 @@ package main
 // +kubebuilder:rbac:groups=monitoring.coreos.com,resources=podmonitors,verbs=get;list;create;patch;delete
 // +kubebuilder:rbac:groups=cert-manager.io,resources=certificates,verbs=get;list;create;patch;delete
 //
-// What others make for it: pods are deleted to be made anew, claims grow and are given up.
+// Objects that the StatefulSet creates. Pods are deleted to restart them, and PVCs are expanded or deleted.
 //
 // +kubebuilder:rbac:groups="",resources=pods,verbs=get;list;watch;delete
 // +kubebuilder:rbac:groups="",resources=persistentvolumeclaims,verbs=get;list;watch;patch;delete
@@ -42,10 +41,10 @@ package main
 //
 // +kubebuilder:rbac:groups=authorization.k8s.io,resources=localsubjectaccessreviews,verbs=create
 
-// What it may do in the cluster as a whole, whatever the namespaces: see whether a volume may grow or is lost with its
-// node, whether a namespace is going, and let the brokers of a FelixBroker ask who a client is. It may give away that one role only.
-// It may patch its own kinds everywhere, because a RoleBinding goes with its namespace, and before the objects that wait
-// for the operator to take its finalizer off.
+// Cluster-wide permissions, which apply regardless of the watched namespaces. The operator checks whether a volume can
+// expand or was lost with its node, and whether a namespace is terminating. It binds the felix-broker role, and no other,
+// so that brokers can authenticate clients. It may patch Felix resources in all namespaces, because a terminating namespace
+// loses its RoleBindings before the operator has removed its finalizers.
 //
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=storage.k8s.io,resources=storageclasses,verbs=get
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups="",resources=namespaces;persistentvolumes,verbs=get
@@ -54,7 +53,7 @@ package main
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=rbac.authorization.k8s.io,resources=clusterrolebindings,verbs=get;create;patch;delete
 // +kubebuilder:rbac:roleName=felix-operator-cluster,groups=rbac.authorization.k8s.io,resources=clusterroles,resourceNames=felix-broker,verbs=bind
 
-// What it may do where its own pods are: hold the lease, and say so in an event of the older kind.
+// Permissions in the operator's own namespace, for leader election and the core/v1 events that it records.
 //
 // +kubebuilder:rbac:roleName=felix-operator-lease,namespace=felix-system,groups=coordination.k8s.io,resources=leases,verbs=get;create;update;patch
 // +kubebuilder:rbac:roleName=felix-operator-lease,namespace=felix-system,groups="",resources=events,verbs=create;patch

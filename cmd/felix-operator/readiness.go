@@ -9,10 +9,10 @@ import (
 
 var errNotReady = errors.New("informer caches have not synced, or the operator is shutting down")
 
-// readiness knows whether the process has read what it watches.
+// readiness reports whether the informer caches have synced.
 type readiness struct{ ready atomic.Bool }
 
-// Start is called by the manager once its caches are filled, and ends with ctx.
+// Start marks the process ready until ctx is cancelled. The manager calls it after its caches have synced.
 func (r *readiness) Start(ctx context.Context) error {
 	r.ready.Store(true)
 	<-ctx.Done()
@@ -20,10 +20,10 @@ func (r *readiness) Start(ctx context.Context) error {
 	return nil
 }
 
-// NeedLeaderElection has the manager start this without the lease.
+// NeedLeaderElection returns false, so that a standby replica also becomes ready.
 func (*readiness) NeedLeaderElection() bool { return false }
 
-// Check is what /readyz asks.
+// Check implements the /readyz check.
 func (r *readiness) Check(*http.Request) error {
 	if !r.ready.Load() {
 		return errNotReady

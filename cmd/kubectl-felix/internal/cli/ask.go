@@ -16,24 +16,24 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// askWithin is how long one broker is waited for.
+// adminTimeout limits one admin API call to one broker.
 const askWithin = 12 * time.Second
 
-// askNext is how long one that hangs keeps the next one from being asked.
+// hedgeDelay is how long a status request may be in flight before the next broker is also queried.
 const askNext = 2 * time.Second
 
-// brokers are the admins of a FelixBroker, each with its pod.
+// adminClients calls the admin APIs of a FelixBroker's pods.
 type brokers struct {
 	api  *kube.API
 	b    *v1alpha1.FelixBroker
 	who  *kube.Identity
-	pods []string // that run, ready ones first
+	pods []string // running pods, ready ones first
 
 	mu      sync.Mutex // guards clients
 	clients map[string]*admin.Client
 }
 
-// reach gets an identity, and knows whom to ask.
+// connectAdmin obtains credentials and returns clients for the running pods.
 func (a *app) reach(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, pods []corev1.Pod) (*brokers, error) {
 	who, err := api.Identify(ctx, b, a.account)
 	if err != nil {
@@ -42,7 +42,8 @@ func (a *app) reach(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker,
 	return &brokers{api: api, b: b, who: who, pods: askable(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
-// askable are the pods that can be asked: those that run, or if nobody could look those that the status names.
+// runningPods returns the names of the running pods, ready ones first. If pods is nil because they could not be listed, it
+// returns the names in the status.
 func askable(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
 	var names, later []string
 	if pods == nil {
@@ -83,11 +84,11 @@ func (q *brokers) admin(pod string) *admin.Client {
 	return c
 }
 
-// errNobody is that there is no pod to ask.
+// errNoPods means that there is no pod to query.
 var errNobody = errors.New("no broker pod is running")
 
-// each has one broker after the other be asked until one answers. A missing permission ends it: the others ask for the
-// same one.
+// tryEach calls one broker after another until a call succeeds or fails definitively. A missing permission ends the
+// attempts, because all pods require the same one.
 func (q *brokers) each(ctx context.Context, call func(context.Context, *admin.Client) error) error {
 	err := errNobody
 	for _, pod := range q.pods {
@@ -99,7 +100,7 @@ func (q *brokers) each(ctx context.Context, call func(context.Context, *admin.Cl
 	return err
 }
 
-// one asks one broker, and says whether another one might know better.
+// callPod calls one broker, and reports whether the error is worth retrying on another.
 func (q *brokers) one(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (again bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
@@ -121,14 +122,14 @@ func (q *brokers) one(ctx context.Context, pod string, call func(context.Context
 	return true, fmt.Errorf("query the broker in pod %s: %w", pod, err)
 }
 
-// answer is what came of asking the broker in a pod.
+// podResult is the result of a call to the broker in one pod.
 type answer[T any] struct {
 	pod   string
 	value T
 	err   error
 }
 
-// askAll asks several brokers, some at once, and returns what they say in their order.
+// callAll calls several brokers with limited concurrency, and returns the results in the order of pods.
 func askAll[T any](ctx context.Context, q *brokers, pods []string, call func(context.Context, *admin.Client) (T, error)) []answer[T] {
 	all := make([]answer[T], len(pods))
 	var group errgroup.Group
@@ -143,25 +144,24 @@ func askAll[T any](ctx context.Context, q *brokers, pods []string, call func(con
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are in the answers
+	_ = group.Wait() // errors are in the results
 	return all
 }
 
-// clusterStatus asks a broker for its cluster's.
 func clusterStatus(ctx context.Context, c *admin.Client) (admin.ClusterStatus, error) {
 	return c.ClusterStatus(ctx)
 }
 
-// said is what one broker says of its cluster.
+// statusResult is one broker's response to a cluster status request.
 type said struct {
 	st    *admin.ClusterStatus
 	again bool
 	err   error
 }
 
-// cluster is the cluster's status: that of a broker that is with the majority, if there is one, or else of the one that
-// knows most. One that is empty and waits to be let in answers as well, and knows nothing. The next one is asked when one
-// has nothing good to say, or says nothing for a while: a machine that is gone must not hold everything up.
+// cluster returns the status from a broker that has quorum. Failing that, it returns the status that lists the most
+// members, because an empty broker that is waiting to join also responds. It queries the next broker after an unusable
+// response or after hedgeDelay, so that a dead node does not block the command.
 func (q *brokers) cluster(ctx context.Context) (*admin.ClusterStatus, error) {
 	answers := make(chan said, len(q.pods))
 	var group sync.WaitGroup

@@ -15,7 +15,7 @@ import (
 // clientSubcommand describes a subcommand of felix cache or felix group that the plugin runs.
 type clientSubcommand struct {
 	name, args, short string
-	// least and most limit the arguments after the cache or stream. If most is negative, there is no limit.
+	// minArgs and maxArgs limit the arguments after the cache or stream. If maxArgs is negative, there is no limit.
 	least, most int
 }
 

@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// choose is the FelixBroker of a name, which takes get, or without a name the only one, which takes list.
+// selectBroker returns the named FelixBroker, which requires the get permission. Without a name it returns the only one in
+// the namespace, which requires list.
 func choose(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixBroker, error) {
 	if len(args) > 0 {
 		return api.Broker(ctx, args[0])
@@ -20,7 +21,7 @@ func choose(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixB
 	return decide.One(all, api.Namespace)
 }
 
-// connectTo connects, and gives the FelixBroker that is meant.
+// connectTo creates an API client and returns the FelixBroker that args select.
 func (a *app) connectTo(ctx context.Context, args []string) (*kube.API, *v1alpha1.FelixBroker, error) {
 	api, err := a.connect()
 	if err != nil {

@@ -19,12 +19,12 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// How long the pod's steps are waited for.
+// Timeouts for the steps of a client pod's life.
 const (
 	createWithin = 30 * time.Second
 	startWithin  = 2 * time.Minute
 	endWithin    = time.Minute
-	// refusedWithin is for a pod that could not be given its records, and may be waiting for them.
+	// stdinFailureTimeout limits the wait for a pod whose input could not be sent, because it may wait for input forever.
 	refusedWithin = 5 * time.Second
 )
 
@@ -50,7 +50,7 @@ The command connects through a port-forward, or runs a temporary client pod if i
 It authenticates as the ServiceAccount given by --account (default "default"), which needs the
 publish, subscribe or manage verb on the FelixStream or FelixCache.`
 
-// clientOf says which pod is to do what.
+// clientOf validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
 func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
 	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Within: f.within}
 	if c.Account == "" {
@@ -102,14 +102,14 @@ func accountRemedy(account string) string {
 	return fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish, subscribe or manage verb on the FelixStream or FelixCache", account)
 }
 
-// clientPod is a pod at work, and its end.
+// clientPod is a temporary pod that runs a client command.
 type clientPod struct {
 	app *app
 	api *kube.API
 	pod *corev1.Pod
 }
 
-// startClient makes the pod, and waits until it runs or has ended. The caller ends it.
+// startClient creates the pod and waits until it is running or has terminated. The caller must call cleanup.
 func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Client) (*clientPod, error) {
 	p := &clientPod{app: a, api: api}
 	pod, err := p.create(ctx, decide.ClientPod(b, c))
@@ -130,8 +130,8 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 	return p, nil
 }
 
-// create makes the pod. That is not interrupted, so that what was made is known, and can be deleted: the same goes for one
-// of which the answer was lost.
+// create creates the pod. It ignores cancellation, so that an interrupt cannot leave an unknown pod behind. If the outcome
+// is unknown, it deletes the pod by name.
 func (p *clientPod) create(ctx context.Context, pod *corev1.Pod) (*corev1.Pod, error) {
 	making, cancel := context.WithTimeout(context.WithoutCancel(ctx), createWithin)
 	defer cancel()
@@ -143,7 +143,7 @@ func (p *clientPod) create(ctx context.Context, pod *corev1.Pod) (*corev1.Pod, e
 	return made, err
 }
 
-// end deletes the pod, also when the command was interrupted.
+// cleanup deletes the pod, even if the command was interrupted.
 func (p *clientPod) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -180,7 +180,7 @@ func (p *clientPod) print(ctx context.Context, advice string) error {
 	return cmp.Or(err, words.say(to))
 }
 
-// follow prints what the pod says until it has ended.
+// follow copies the pod's log to w until the pod terminates.
 func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 	log, err := p.api.Logs(ctx, p.pod.Name, corev1.PodLogOptions{Container: decide.ClientContainer, Follow: true})
 	if err != nil {
@@ -193,7 +193,7 @@ func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 	return ctx.Err()
 }
 
-// status waits for the pod's end, and makes its status this command's.
+// awaitExit waits for the pod to terminate, and returns a nonzero exit code as a *statusError.
 func (p *clientPod) status(ctx context.Context, within time.Duration, late string) error {
 	var last decide.Progress
 	err := p.app.until(ctx, &waiting{within: within, late: late}, "the termination of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
@@ -219,5 +219,5 @@ func (p *clientPod) progress(ctx context.Context) (decide.Progress, error) {
 	return decide.ClientProgress(now)
 }
 
-// randomSuffix makes a pod's name one that no other has.
+// randomSuffix returns a suffix that makes a pod or Job name unique.
 func randomSuffix() string { return rand.String(6) }

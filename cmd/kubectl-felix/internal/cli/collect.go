@@ -21,14 +21,14 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// collector puts one thing after the other into an archive.
+// collector adds the parts of a support bundle to an archive.
 type collector struct {
 	*archive
 	api *kube.API
 	b   *v1alpha1.FelixBroker
 }
 
-// collect puts everything into an archive. An error is one of the archive: what cannot be seen is a gap in it.
+// collect writes a support bundle. It returns only archive errors, and records unreadable parts as gaps.
 func (a *app) collect(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, r *archive, tail int64) error {
 	c := &collector{r, api, b}
 	seen := a.gather(ctx, api, b)
@@ -77,13 +77,13 @@ func (c *collector) yaml(name string, value any) error {
 	return c.add(name, string(text))
 }
 
-// objects adds the FelixBroker, its streams, pods and claims.
+// objects adds the FelixBroker and its streams, caches, pods and PVCs.
 func (c *collector) objects(seen *show.Seen) error {
 	b := c.b.DeepCopy()
 	show.Meta(&b.ObjectMeta)
 	if t := b.Spec.PodTemplate; t != nil && t.Spec != nil {
 		var spec corev1.PodSpec
-		if json.Unmarshal(t.Spec.Raw, &spec) == nil { // else it is text, as far as anybody can tell
+		if json.Unmarshal(t.Spec.Raw, &spec) == nil { // an unparsable patch is redacted only as text
 			show.PodSpec(&spec)
 			if raw, err := json.Marshal(spec); err == nil {
 				t.Spec.Raw = raw
@@ -115,7 +115,7 @@ func (c *collector) objects(seen *show.Seen) error {
 	return err
 }
 
-// configuration adds the brokers' configuration, which has no secrets: they are in files of their own.
+// configuration adds the brokers' configuration. It contains no secrets, which are in separate files.
 func (c *collector) configuration(ctx context.Context) error {
 	m, err := c.api.ConfigMap(ctx, desired.ConfigMapName(c.b))
 	if err != nil {
@@ -129,7 +129,7 @@ func (c *collector) configuration(ctx context.Context) error {
 	return all
 }
 
-// events adds those that are about the FelixBroker, or what is called after it.
+// events adds the events of the FelixBroker, of objects named after it, and of FelixStreams.
 func (c *collector) events(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
@@ -148,7 +148,7 @@ func (c *collector) events(ctx context.Context) error {
 	return c.add("events.txt", b.String())
 }
 
-// when is the last time of an event, of which there are several.
+// eventTime returns the time at which an event was last observed.
 func when(e *corev1.Event) metav1.Time {
 	switch {
 	case !e.LastTimestamp.IsZero():
@@ -172,7 +172,7 @@ func (c *collector) metrics(ctx context.Context, pod string) error {
 	return c.add("metrics/"+pod+".txt", string(text))
 }
 
-// log adds the ends of a pod's logs, that before the last restart as well.
+// log adds the tail of a pod's log and, if the pod has restarted, of its previous log.
 func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 	restarted := slices.ContainsFunc(p.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.RestartCount > 0 })
 	var all error
@@ -190,7 +190,7 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 			continue
 		}
 		text, err := io.ReadAll(log)
-		_ = log.Close() // it has been read
+		_ = log.Close() // the log has been read
 		if err != nil {
 			c.miss(ctx, "log "+name, err)
 		}
@@ -199,7 +199,7 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 	return all
 }
 
-// asked adds what only the brokers know: streams, and who reads.
+// collectFromBrokers adds each broker's streams and subscriptions.
 func (a *app) asked(ctx context.Context, c *collector, pods []corev1.Pod) error {
 	q, err := a.reach(ctx, c.api, c.b, pods)
 	if err != nil {

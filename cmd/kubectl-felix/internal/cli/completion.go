@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// addCompletion adds the shells' scripts, and the one that kubectl looks for to complete what belongs to a plugin.
+// addCompletion adds the commands that generate shell completion scripts and kubectl's plugin completion script.
 func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd("completion")
 	for _, c := range root.Commands() {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// pausedWithin is how long the operator is waited for that is to be paused.
+// pauseTimeout limits the wait for the operator to observe a pause.
 const pausedWithin = time.Minute
 
 func (a *app) drainCommand() *cobra.Command {
@@ -52,7 +52,7 @@ with the highest ordinal.`,
 	return cmd
 }
 
-// view is a FelixBroker whose brokers answer.
+// clusterView is a FelixBroker with its admin clients and current cluster status.
 type view struct {
 	api     *kube.API
 	broker  *v1alpha1.FelixBroker
@@ -60,7 +60,7 @@ type view struct {
 	cluster *admin.ClusterStatus
 }
 
-// withCluster does something with a FelixBroker's cluster.
+// withCluster connects to a FelixBroker's brokers, reads the cluster status and calls do.
 func (a *app) withCluster(ctx context.Context, name string, do func(context.Context, *view) error) error {
 	api, err := a.connect()
 	if err != nil {
@@ -76,7 +76,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	}
 	pods, err := api.Pods(ctx, b.Name)
 	if err != nil && len(b.Status.Brokers) == 0 {
-		return err // the status names no pods either
+		return err // the status lists no pods to fall back on
 	}
 	q, err := a.reach(ctx, api, b, pods)
 	if err != nil {
@@ -128,7 +128,7 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 		case err != nil && remedyOf(err) != "":
 			return "", false, err
 		case err != nil:
-			return oneLine(err), false, nil // brokers that do not answer now may soon
+			return oneLine(err), false, nil // the brokers may be only briefly unreachable
 		}
 		progress, done := decide.Drained(c, m.Node)
 		return progress, done, nil
@@ -140,7 +140,7 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 	return nil
 }
 
-// pauseFor has the operator only look, and waits until it does: it would undo the drain.
+// pauseFor pauses reconciliation and waits until the operator has observed that, so that it cannot revert the drain.
 func (a *app) pauseFor(ctx context.Context, v *view) error {
 	change, err := decide.State(v.broker, v1alpha1.StatePaused)
 	if err != nil {

@@ -17,14 +17,14 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// Exit statuses; doc.go says what they mean.
+// Exit statuses. See the package documentation.
 const (
 	exitOK      = 0
 	exitFailure = 1
 	exitUsage   = 2
 )
 
-// usageError is a command line that makes no sense.
+// usageError is an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -32,7 +32,7 @@ func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-// statusError ends the process with a status of its own. What there is to say has been said.
+// statusError sets the exit status of a command whose error message has already been printed.
 type statusError struct {
 	status int
 	remedy string // printed if it is not empty
@@ -40,7 +40,7 @@ type statusError struct {
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
-// report says what went wrong, and returns the exit status.
+// printError prints err and its remedy, and returns the exit status.
 func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError
@@ -70,8 +70,8 @@ func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int
 	return exitFailure
 }
 
-// halfDoneError is an error after which something goes on by itself, or has to be gone on with by hand: whoever interrupts
-// the command hears of that as well.
+// partialError is an error after which an operation continues in the background or must be finished manually. Its advice is
+// printed even if the command was interrupted.
 type halfDoneError struct {
 	err  error
 	then string
@@ -91,7 +91,7 @@ func oneLine(err error) string {
 	return usertext.Escape(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
 }
 
-// remedyOf says how somebody comes to a permission that is missing; empty: it is none.
+// remedyOf returns advice for an authentication or permission error, and "" for other errors.
 func remedyOf(err error) string {
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
 		return denied.Remedy()
@@ -105,7 +105,7 @@ func remedyOf(err error) string {
 	return ""
 }
 
-// gapOf is an error of a part that a verb can do without. A missing permission is one; that brokers do not answer as well.
+// gapOf converts the error of an optional part of the output, such as a missing permission or unreachable brokers.
 func gapOf(what string, err error) show.Gap {
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
 		return show.Gap{What: what, Why: denied.Error(), Remedy: denied.Remedy()}

@@ -41,7 +41,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 		return s
 	}
 	defer q.close()
-	if b.IsRelay() { // they have no cluster: each says of itself how it is
+	if b.IsRelay() { // relays form no cluster, so each reports only itself
 		s.Cluster = &admin.ClusterStatus{}
 		for _, r := range askAll(ctx, q, q.pods, clusterStatus) {
 			gap("relay "+r.pod, r.err)
@@ -60,7 +60,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	return s
 }
 
-// readers asks a broker who reads there.
+// subscriberSummary returns a broker's number of subscriptions and their highest lag.
 func readers(ctx context.Context, c *admin.Client) (show.Readers, error) {
 	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 1})
 	r := show.Readers{Total: list.Total}
@@ -70,8 +70,7 @@ func readers(ctx context.Context, c *admin.Client) (show.Readers, error) {
 	return r, err
 }
 
-// up are the pods whose brokers answer the others. A broker that does not would not answer here either, and asking it takes
-// long on a machine that is gone.
+// livePods returns the pods whose brokers the cluster reports as up. Querying the others would only time out.
 func up(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, pods []string) []string {
 	var all []string
 	for _, pod := range pods {

@@ -12,13 +12,13 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// isTerminal tells whether a writer is a terminal.
+// isTerminal reports whether w is a terminal.
 func isTerminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// live draws the loads in place until somebody ends it.
+// live redraws the load on the terminal until the user quits.
 func (a *app) live(ctx context.Context, m *meter, interval time.Duration) error {
 	v := &liveModel{interval: interval, now: a.env.Now, look: func() tea.Msg {
 		load, err := m.load(ctx)
@@ -39,25 +39,25 @@ type (
 	lookAgain struct{}
 )
 
-// liveModel is the last picture.
+// liveModel is the Bubble Tea model of the live display.
 type liveModel struct {
 	interval      time.Duration
 	now           func() time.Time
 	look          tea.Cmd
 	width, height int
 
-	load *show.Load // nil: none yet
+	load *show.Load // nil before the first refresh
 	err  error
 }
 
-// Init waits for the first rates.
+// Init schedules the first refresh.
 func (v *liveModel) Init() tea.Cmd { return v.later() }
 
 func (v *liveModel) later() tea.Cmd {
 	return tea.Tick(v.interval, func(time.Time) tea.Msg { return lookAgain{} })
 }
 
-// Update takes a picture, a key or a new size of the window.
+// Update handles a refresh, a key press or a window resize.
 func (v *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case lookAgain:
@@ -78,7 +78,7 @@ func (v *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	return v, nil
 }
 
-// View draws it on the whole screen, so that the shell's lines are back afterwards.
+// View renders on the alternate screen, so that the shell's output is restored on exit.
 func (v *liveModel) View() tea.View {
 	view := tea.NewView(v.text())
 	view.AltScreen = true
@@ -100,7 +100,7 @@ func (v *liveModel) text() string {
 	return fit(b.String(), v.width, v.height)
 }
 
-// fit cuts text to a screen; 0 is no bound.
+// crop truncates text to the screen size. A zero dimension means no limit.
 func fit(text string, width, height int) string {
 	lines := strings.Split(text, "\n")
 	if height > 0 && len(lines) > height {

@@ -68,15 +68,14 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 			o.TailLines = tail
 		}
 		if err = a.logs(cmd.Context(), api, names, o); cmd.Context().Err() != nil {
-			err = nil // Ctrl-C is how one ends it
+			err = nil // Ctrl-C is the usual way to end --follow
 		}
 		return err
 	}
 	return cmd
 }
 
-// logs prints the logs of pods: one after the other, or all at once if it goes on. A pod whose log cannot be read does not
-// keep the others from being printed.
+// logs prints the logs of pods in sequence, or concurrently when following. It continues after a pod's log fails.
 func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.PodLogOptions) error {
 	var group errgroup.Group
 	if !o.Follow {
@@ -102,7 +101,7 @@ func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.
 			case ctx.Err() != nil:
 			case o.Follow:
 				fmt.Fprintf(a.env.Stderr, "%s: log stream ended: the container exited or the connection was lost\n", name)
-			case n == 0: // that of a pod that waits for a machine is empty
+			case n == 0: // an unscheduled pod has an empty log
 				fmt.Fprintf(a.env.Stderr, "%s: no log lines found\n", name)
 			}
 			return nil
@@ -130,7 +129,7 @@ func copyLog(ctx context.Context, api *kube.API, pod, prefix string, o corev1.Po
 	return n, nil
 }
 
-// lines writes whole lines, from several goroutines.
+// lineWriter writes whole lines and is safe for concurrent use.
 type lines struct {
 	mu sync.Mutex // guards w
 	w  io.Writer

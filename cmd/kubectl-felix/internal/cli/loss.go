@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// accept says what is lost, and goes on only if that is typed.
+// confirmLoss lists the data that will be lost, and returns an error unless the user gives the confirmation phrase.
 func (a *app) accept(ctx context.Context, l decide.Loss, given string) error {
 	fmt.Fprintln(a.env.Stderr, "This cannot be undone. The following will be permanently lost:")
 	for _, what := range l.Losses {
@@ -32,8 +32,8 @@ func (a *app) accept(ctx context.Context, l decide.Loss, given string) error {
 	return nil
 }
 
-// line reads what is typed. Nothing interrupts reading from a terminal, so it is left to itself when the command is
-// interrupted, and ends with the process.
+// readLine reads a line of standard input. A terminal read cannot be interrupted, so after cancellation its goroutine
+// remains until the process exits.
 func (a *app) line(ctx context.Context) (string, error) {
 	type result struct {
 		text string
@@ -64,7 +64,7 @@ func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Scene, o *rec
 	if err := a.accept(ctx, g.Loss, o.confirm); err != nil {
 		return err
 	}
-	if g.ClaimUID != "" { // it goes when the pod has gone
+	if g.ClaimUID != "" { // Kubernetes removes the PVC after the pod has terminated
 		if err := api.DeleteClaim(ctx, g.Claim, g.ClaimUID); err != nil {
 			return err
 		}

@@ -10,24 +10,24 @@ import (
 	"time"
 )
 
-// Env is what a command may use of the process that it runs in.
+// Env is a command's access to its process.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
 	Now            func() time.Time
-	// Suffix makes the name of a pod one that no other has.
+	// Suffix returns a suffix that makes a pod or Job name unique.
 	Suffix  func() string
 	Version string
-	// Notice is how long the operator is given to take note of a change before it is said that it has not.
+	// ObserveTimeout is how long to wait for the operator to observe a change before printing a warning.
 	Notice time.Duration
 }
 
-// Main runs the command line of this process and returns its exit status. The first SIGINT, SIGTERM or SIGHUP asks the
-// command to stop and to clean up; the second one ends the process at once.
+// Main runs the process's command line and returns its exit status. The first SIGINT, SIGTERM or SIGHUP cancels the
+// command, which then cleans up. A second signal ends the process immediately.
 func Main(version string) int {
 	asked := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // by nohup: it is to outlive its terminal
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, so that the process outlives its terminal
 		asked = append(asked, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), asked...)
@@ -37,24 +37,24 @@ func Main(version string) int {
 	defer cancel(nil)
 	env := Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Suffix: randomSuffix, Version: version, Notice: noticeWithin}
 	if !isTerminal(os.Stdout) {
-		// Whoever reads may have enough before the end (| head): that ends the command as Ctrl-C does, and not the process,
-		// which would leave its pods behind.
+		// A closed pipe, as with `| head`, must cancel the command like Ctrl-C. The default SIGPIPE action would kill the
+		// process and leave its client pod behind.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		env.Stdout = &pipe{os.Stdout, cancel}
 	}
 	return Run(ctx, env, os.Args[1:])
 }
 
-// errEnough is that nobody reads any more what is printed.
+// errStdoutClosed is the cancellation cause when the reader of standard output has exited.
 var errEnough = errors.New("standard output was closed")
 
-// pipe is an output whose reader may go.
+// pipeWriter is standard output that cancels the command when its reader exits.
 type pipe struct {
 	w    io.Writer
 	stop context.CancelCauseFunc
 }
 
-// Write passes on, and has the command stop when nobody reads any more.
+// Write implements io.Writer.
 func (p *pipe) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
 	if errors.Is(err, syscall.EPIPE) {

@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// nameWithin is how long a shell is kept waiting for the names that complete what is typed.
+// completionTimeout limits the API requests for shell completion.
 const nameWithin = 3 * time.Second
 
-// naming finds the names of what there is.
+// nameLister lists the names of objects for shell completion.
 type naming func(context.Context, *kube.API) ([]string, error)
 
 func (*app) brokerNames(ctx context.Context, api *kube.API) (names []string, err error) {
@@ -39,7 +39,7 @@ func (*app) cacheNames(ctx context.Context, api *kube.API) (names []string, err 
 	return names, err
 }
 
-// podNames are those of brokers, as the status has them: that takes no permission on pods.
+// podNames returns the broker pods in the FelixBrokers' status, which needs no permission on pods.
 func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err error) {
 	all, err := api.Brokers(ctx)
 	for i := range all {
@@ -50,7 +50,7 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 	return names, err
 }
 
-// completes has a shell complete names.
+// completes returns a completion function for the listed names. If first is set, it completes only the first argument.
 func (a *app) completes(find naming, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {
@@ -82,7 +82,7 @@ func (a *app) completesPods(cmd *cobra.Command) {
 	cmd.ValidArgsFunction = a.completes(a.podNames, true)
 }
 
-// completesFlag is the same for a flag, which has to be there.
+// completesFlag registers completion for a flag. It panics if the flag does not exist.
 func (a *app) completesFlag(cmd *cobra.Command, flag string, find naming) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, a.completes(find, false)); err != nil {
 		panic(err)

@@ -9,16 +9,16 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// waiting is how long somebody waits for something, and whether at all.
+// waitOptions specifies whether and how long a command waits.
 type waiting struct {
 	within time.Duration
 	no     bool
-	// late is what is said when that was not long enough; empty: it goes on, and --timeout gives it longer.
+	// timeoutMessage is the error text after the timeout. The default text refers to --timeout.
 	late string
 }
 
-// until looks again and again until something is done, and says on standard error how far it has come, whenever that has
-// changed. An API server that does not answer now may soon.
+// poll calls check until it reports done, and prints each new progress message to standard error. It retries after
+// transient API server errors.
 func (a *app) until(ctx context.Context, w *waiting, what string, look func(context.Context) (progress string, done bool, err error)) error {
 	if w.within > 0 {
 		var cancel context.CancelFunc
@@ -52,7 +52,7 @@ func (a *app) until(ctx context.Context, w *waiting, what string, look func(cont
 	}
 }
 
-// stopped says that waiting ended before what was waited for.
+// abortError returns the error for a wait that was cancelled or timed out.
 func (w *waiting) stopped(ctx context.Context, what, said string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return ctx.Err()

@@ -70,8 +70,8 @@ is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
 	return cmd
 }
 
-// unfed says what became of a pod that did not take everything. It may have ended before, because of what it says itself:
-// that is what counts then.
+// stdinFailure returns the error for a pod whose input could not be sent. If the pod has already failed, its own message
+// and exit status take precedence.
 func (p *clientPod) unfed(ctx context.Context, fed error) error {
 	unsent := "send records to pod " + p.pod.Name + ": " + oneLine(fed)
 	status := p.status(ctx, refusedWithin, unsent)
@@ -87,7 +87,7 @@ func (p *clientPod) unfed(ctx context.Context, fed error) error {
 	return status
 }
 
-// records are what is to be published, a line each.
+// records returns the input to publish, with one record per line.
 func (a *app) records(given []string, file string) (io.ReadCloser, error) {
 	switch {
 	case len(given) > 0 && file != "":

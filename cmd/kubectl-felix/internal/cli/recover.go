@@ -71,15 +71,15 @@ These options list the data that will be lost and require a confirmation phrase.
 	return cmd
 }
 
-// recovery is what is to be done about trouble.
+// recoverOptions are the flags of the recover command.
 type recovery struct {
 	giveUp, survivor, confirm, save string
 	recreate                        bool
 	wait                            waiting
 }
 
-// scene sees everything that a decision is made of. Unlike a status it is not content with a part: a claim that could not
-// be seen is not one that is lost.
+// snapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because an
+// unreadable PVC must not be mistaken for a lost one.
 func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Scene, error) {
 	s := &decide.Scene{Broker: b}
 	var err error
@@ -100,7 +100,7 @@ func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker)
 	defer q.close()
 	s.Asked = true
 	if s.Cluster, err = q.cluster(ctx); err != nil {
-		s.Asked = remedyOf(err) == "" // who may not ask has not asked
+		s.Asked = remedyOf(err) == "" // a permission error does not show that the brokers are down
 		fmt.Fprintf(a.env.Stderr, "cannot query the brokers: %s\n", oneLine(err))
 		return s, nil
 	}
@@ -108,7 +108,7 @@ func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker)
 	return s, nil
 }
 
-// owned are the shards that only one broker has, by node; nil: nobody knows.
+// ownedShards returns the unreplicated shards of each node, or nil if they cannot be listed.
 func owned(ctx context.Context, q *brokers) map[string][]string {
 	var all []admin.Stream
 	err := q.each(ctx, func(ctx context.Context, c *admin.Client) (err error) {

@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// recreate has a FelixBroker begin anew with nothing. What it was is in a file before anything is deleted, so that whoever
-// is interrupted can go on by hand: delete what is left, apply the file.
+// recreate deletes a FelixBroker with its data and creates it again. It saves the manifest to a file first, so that the
+// user can finish manually after an interruption.
 func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *recovery) error {
 	b := s.Broker
 	r, err := decide.PlanRecreate(s)
@@ -56,8 +56,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *r
 	return nil
 }
 
-// replace deletes a FelixBroker and its claims, and makes it again. An API server that is away for a moment in between is
-// waited for.
+// replace deletes a FelixBroker and its PVCs and creates replacement. Each step retries transient API server errors.
 func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, made *v1alpha1.FelixBroker, w waiting) error {
 	err := a.until(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return remove(ctx, api, b) })
 	if err != nil {
@@ -92,7 +91,7 @@ func save(file string, b *v1alpha1.FelixBroker) error {
 	return nil
 }
 
-// remove deletes a FelixBroker, and says whether it and its pods have gone.
+// deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods no longer exist.
 func remove(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
 	now, err := api.Broker(ctx, b.Name)
 	_, missing := errors.AsType[*kube.MissingError](err)

@@ -53,7 +53,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 			err = ctx.Err()
 		}
 		if err != nil {
-			return errors.Join(err, os.Remove(file)) // half a report misleads
+			return errors.Join(err, os.Remove(file)) // a partial bundle would be misleading
 		}
 		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.files)
 		for _, g := range archive.gaps {
@@ -64,7 +64,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 	return cmd
 }
 
-// archive is a tar.gz with everything in one folder.
+// archive writes a tar.gz file with a single top-level directory.
 type archive struct {
 	folder string
 	at     time.Time
@@ -79,7 +79,7 @@ func newArchive(f *os.File, folder string, at time.Time) *archive {
 	return &archive{folder: folder, at: at, zip: z, tar: tar.NewWriter(z)}
 }
 
-// add adds a file, without the secrets that can be told by their looks.
+// add redacts recognizable secrets from text and adds it as a file.
 func (r *archive) add(name, text string) error {
 	text = show.Text(text)
 	h := &tar.Header{Name: path.Join(r.folder, name), Mode: 0o600, Size: int64(len(text)), ModTime: r.at}
@@ -93,7 +93,7 @@ func (r *archive) add(name, text string) error {
 	return nil
 }
 
-// miss notes what could not be seen; a nil error is nothing.
+// addGap records a part that could not be collected. It ignores a nil error.
 func (r *archive) miss(ctx context.Context, what string, err error) {
 	if err != nil && ctx.Err() == nil {
 		r.gaps = append(r.gaps, gapOf(what, err))

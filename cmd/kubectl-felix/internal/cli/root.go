@@ -14,20 +14,20 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// app is what the verbs of one command line share.
+// app is the state that all subcommands share.
 type app struct {
 	env   Env
 	flags *genericclioptions.ConfigFlags
-	// account is the ServiceAccount that speaks to brokers; empty: the verb's own choice.
+	// account is the ServiceAccount that authenticates to brokers. If it is empty, each command uses its own default.
 	account string
-	// every is how often something is looked at again that somebody waits for.
+	// pollInterval is the delay between checks while a command waits.
 	every time.Duration
 }
 
 const pollEvery = time.Second
 
 func newRoot(env Env) *cobra.Command {
-	// client-go has an opinion about what it meets; the verbs tell what matters.
+	// Silence client-go, because the commands report errors themselves.
 	klog.LogToStderr(false)
 	klog.SetOutput(discard{})
 	a := &app{env: env, flags: genericclioptions.NewConfigFlags(true), every: pollEvery}
@@ -88,7 +88,7 @@ type discard struct{}
 
 func (discard) Write(b []byte) (int, error) { return len(b), nil }
 
-// connect makes a client of the API server that the kubeconfig flags point to.
+// connect returns a client of the API server that the kubeconfig flags select.
 func (a *app) connect() (*kube.API, error) {
 	config, err := a.flags.ToRESTConfig()
 	if err != nil {
@@ -101,7 +101,7 @@ func (a *app) connect() (*kube.API, error) {
 	return kube.Connect(config, namespace, a.env.Version)
 }
 
-// arguments makes a wrong number of arguments a usage error that says what is wanted.
+// argCount returns a validator that reports a wrong argument count as a usage error. A negative maxArgs means no limit.
 func arguments(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if n := len(args); n < least || most >= 0 && n > most {
@@ -115,7 +115,7 @@ func arguments(least, most int) cobra.PositionalArgs {
 	}
 }
 
-// outputFlag adds -o.
+// outputFlag adds the -o flag and validates its value before the command runs.
 func outputFlag(cmd *cobra.Command, allowed ...string) *string {
 	o := cmd.Flags().StringP("output", "o", "", "output format: "+strings.Join(allowed, ", "))
 	check := func(*cobra.Command, []string) error {

@@ -119,11 +119,11 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 	return cmd
 }
 
-// noticeWithin is Env.Notice of a person's command line.
+// defaultObserveTimeout is the Env.ObserveTimeout that Main uses.
 const noticeWithin = 10 * time.Second
 
-// change makes a change, if it is one, and says what it means. It is the operator that acts on it: if it does not take note,
-// that is said as well, because nothing happens until it does.
+// change applies c, if it has a patch, and prints its message. It warns if the operator does not observe the change, which
+// has no effect until then.
 func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Change) (*v1alpha1.FelixBroker, error) {
 	if c.Patch == nil {
 		fmt.Fprintln(a.env.Stdout, c.Says)
@@ -141,7 +141,7 @@ func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	return changed, nil
 }
 
-// noticed waits until the operator has taken note of a change.
+// awaitObserved waits until the operator has observed the generation of changed.
 func (a *app) noticed(ctx context.Context, api *kube.API, changed *v1alpha1.FelixBroker, w *waiting, what string) error {
 	return a.until(ctx, w, what, func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, changed.Name)

@@ -66,7 +66,7 @@ func (a *app) subCommand() *cobra.Command {
 	return cmd
 }
 
-// split parts the arguments before -- from those after it.
+// splitAtDash returns the arguments before and after "--".
 func split(cmd *cobra.Command, args []string) (own, more []string) {
 	if at := cmd.ArgsLenAtDash(); at >= 0 {
 		return args[:at], args[at:]

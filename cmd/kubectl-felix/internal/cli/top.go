@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// sampleWithin is how long one broker's metrics are waited for, and maxAsked how many are asked at once.
+// sampleTimeout limits reading one broker's metrics. maxConcurrent limits the brokers that are queried at once.
 const (
 	sampleWithin = 10 * time.Second
 	maxAsked     = 8
@@ -74,13 +74,13 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 	return cmd
 }
 
-// meter looks at brokers again and again.
+// sampler repeatedly samples the brokers' metrics for the top command.
 type meter struct {
 	app   *app
 	api   *kube.API
 	b     *v1alpha1.FelixBroker
 	most  int
-	asked *brokers // nil: not yet
+	asked *brokers // created on first use
 
 	metrics map[string]*kube.Metrics
 	last    map[string]show.Sample
@@ -95,7 +95,7 @@ func (m *meter) close() {
 	}
 }
 
-// pods are those to look at now, which may be others than a moment ago. Those that do not run are gaps.
+// pods lists the pods again for each sample, because they can change. Unready pods are reported as gaps.
 func (m *meter) pods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
 	pods, err := m.api.Pods(ctx, m.b.Name)
 	if err != nil {
@@ -121,7 +121,7 @@ func (m *meter) pods(ctx context.Context) (names []string, gaps []show.Gap, err 
 	return names, gaps, nil
 }
 
-// look takes a sample of each broker.
+// sample reads the metrics of each broker into m.last.
 func (m *meter) look(ctx context.Context) (gaps []show.Gap, err error) {
 	pods, gaps, err := m.pods(ctx)
 	if err != nil {
@@ -155,7 +155,7 @@ func (m *meter) look(ctx context.Context) (gaps []show.Gap, err error) {
 	return gaps, ctx.Err()
 }
 
-// load looks again, and says what has happened since the last look.
+// load takes a new sample and returns the rates since the previous one.
 func (m *meter) load(ctx context.Context) (show.Load, error) {
 	before := m.last
 	gaps, err := m.look(ctx)
@@ -174,7 +174,7 @@ func (m *meter) load(ctx context.Context) (show.Load, error) {
 		}
 	}
 	var all []show.SlowReader
-	// A broker that gave no metrics would say nothing here either.
+	// Skip brokers that returned no metrics, because they are probably unreachable.
 	for _, r := range askAll(ctx, m.asked, slices.Sorted(maps.Keys(m.last)), m.slow) {
 		if r.err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers of "+r.pod, r.err))
@@ -187,7 +187,7 @@ func (m *meter) load(ctx context.Context) (show.Load, error) {
 	return l, ctx.Err()
 }
 
-// slow asks a broker which of its readers are furthest behind.
+// slowSubscriptions returns a broker's subscriptions with the highest lag.
 func (m *meter) slow(ctx context.Context, c *admin.Client) ([]admin.Subscription, error) {
 	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.most})
 	return list.Subscriptions, err

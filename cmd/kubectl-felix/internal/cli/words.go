@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// errorPrefix is what an error of `felix` begins with.
+// errorPrefix starts each error message of the felix command.
 const errorPrefix = "felix: "
 
-// lastWords passes on what a pod says, all but a last line that may be an error: a pod's log does not say which of its lines
-// were written to standard error. Only the pod's exit status tells whether it was one.
+// logSplitter forwards a pod's log, but withholds a last line that looks like an error. The log merges standard output and
+// standard error, so only the pod's exit status shows where that line belongs.
 type lastWords struct {
 	w      io.Writer
-	inside bool   // a line has been passed on in part
-	whole  bool   // what is held is a whole line
-	held   []byte // what may be an error
+	inside bool   // part of the current line has been forwarded
+	whole  bool   // pending is a complete line
+	held   []byte // withheld text that may be an error
 }
 
-// Write passes on all but what may be the last line.
+// Write forwards p, except for a possible final error line.
 func (l *lastWords) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
-		if l.whole { // it was not the last one
+		if l.whole { // more output follows, so the withheld line is not the last
 			if err := l.say(l.w); err != nil {
 				return 0, err
 			}
@@ -45,7 +45,7 @@ func (l *lastWords) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// say writes what is held, to whom it is for.
+// flush writes the withheld text to w.
 func (l *lastWords) say(w io.Writer) error {
 	text := l.held
 	l.held, l.whole = nil, false

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// One is the only FelixBroker of a namespace.
+// OnlyBroker returns the only FelixBroker of a namespace, or a *Refusal if there is none or more than one.
 func One(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, error) {
 	switch len(all) {
 	case 0:
@@ -24,7 +24,7 @@ func One(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, e
 	return nil, refuse("specify one by name", "there are several FelixBrokers in namespace %s: %s", namespace, strings.Join(names, ", "))
 }
 
-// Member is the broker of a pod, or of a node id.
+// Member returns the cluster member with the given pod name or node ID.
 func Member(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, name string) (*admin.ClusterBroker, error) {
 	node := name
 	for _, s := range b.Status.Brokers {
@@ -42,7 +42,7 @@ func Member(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, name string) (*admi
 	return nil, refuse("", "%s is not a broker of %s/%s; its brokers are %s", name, b.Namespace, b.Name, strings.Join(names, ", "))
 }
 
-// PodOf is the pod of a node.
+// PodOf returns the pod name of the broker with a node ID, or the ID itself if the status does not list it.
 func PodOf(b *v1alpha1.FelixBroker, node string) string {
 	for _, s := range b.Status.Brokers {
 		if s.NodeID == node {
@@ -52,7 +52,7 @@ func PodOf(b *v1alpha1.FelixBroker, node string) string {
 	return node
 }
 
-// ordinal is the number at the end of a pod's name; -1: there is none.
+// ordinal returns the ordinal in the name of one of b's pods, or -1 for any other name.
 func ordinal(b *v1alpha1.FelixBroker, pod string) int32 {
 	text, ok := strings.CutPrefix(pod, b.Name+"-")
 	if !ok || text == "" || len(text) > 3 {

@@ -18,18 +18,18 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// ClientContainer is the container of a client's pod.
+// ClientContainer is the name of the container in a client pod.
 const ClientContainer = "felix"
 
-// Client is what a pod that publishes or reads is to do.
+// Client specifies a client command to run in a pod or through a port-forward.
 type Client struct {
 	Verb       string // pub, sub, cache or group
 	Subcommand string // of cache or group
 	Stdin      bool   // whether the command reads standard input
-	Suffix     string // of the pod's name
-	Account    string // whose token it has
+	Suffix     string // random suffix of the pod's name
+	Account    string // ServiceAccount whose token the client uses
 	Stream     v1alpha1.WireName
-	Args       []string // of `felix VERB`, after the stream
+	Args       []string // arguments of `felix VERB` after the stream name
 	Within     time.Duration
 }
 
@@ -64,9 +64,9 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{
 			Name: b.Name + "-" + c.Verb + "-" + c.Suffix, Namespace: b.Namespace,
-			// Not the brokers' component: no Service or policy of theirs may take it for a broker.
+			// A different component label keeps the brokers' Services and policies from selecting this pod.
 			Labels: map[string]string{desired.LabelName: "felix", desired.LabelInstance: b.Name, desired.LabelComponent: "client", desired.LabelManagedBy: "kubectl-felix"},
-			// Should nobody be there to delete it, it goes with the FelixBroker.
+			// If the plugin fails to delete the pod, it is garbage-collected with the FelixBroker.
 			OwnerReferences: []metav1.OwnerReference{{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind, Name: b.Name, UID: b.UID}},
 		},
 		Spec: corev1.PodSpec{
@@ -105,15 +105,15 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	}
 }
 
-// Progress is how far a client's pod has come.
+// Progress is the state of a client pod.
 type Progress struct {
 	Running, Ended bool
-	Status         int32  // of the end
+	Status         int32  // exit code, if Ended is set
 	Forbidden      bool   // the client failed because its ServiceAccount lacks a permission
-	Waits          string // what keeps it from running, if it is anything unusual
+	Waits          string // why the pod cannot be scheduled, or empty
 }
 
-// ClientProgress says how far a client's pod has come. An error is that it has not done, or will not do, what it is for.
+// ClientProgress returns the state of a client pod. It returns an error if the pod was killed or cannot start.
 func ClientProgress(p *corev1.Pod) (Progress, error) {
 	if p.Status.Phase == corev1.PodFailed && p.Status.Reason == "DeadlineExceeded" {
 		return Progress{}, refuse("increase --for", "pod %s exceeded its maximum lifetime", p.Name)
@@ -145,10 +145,10 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 // not match upstream_forbidden, which concerns a relay's permissions.
 var forbidden = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 
-// neverStarts are what a container waits for that does not come.
+// fatalWaitReasons lists the container waiting reasons that do not resolve automatically.
 var neverStarts = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
 
-// own says that a container ended as its program wanted, and not by the kernel or because it could not be started.
+// exitedItself reports whether a container's process exited on its own, as opposed to being killed or failing to start.
 func own(reason string) bool { return reason == "" || reason == "Completed" || reason == "Error" }
 
 func because(reason, message string) string { return strings.TrimSuffix(reason+": "+message, ": ") }

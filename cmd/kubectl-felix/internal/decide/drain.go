@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Drain decides whether a broker is drained by hand. The operator undoes the drain of a broker that is to stay, unless it
-// is paused: pause says that it may be paused for it.
+// Drain checks whether a broker may be drained manually. Unless it is paused, the operator reverts the drain of a broker
+// within the desired count. If pause is set, Drain allows such a drain and reports that the caller must pause first.
 func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFirst bool, err error) {
 	pod := PodOf(b, m.Node)
 	switch state := stateOf(b); {
@@ -25,7 +25,7 @@ func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFi
 		"the operator would revert the drain of %s, because %s is one of the %d desired brokers", m.Node, pod, Replicas(b))
 }
 
-// Drained says what a broker still holds.
+// Drained reports whether a drain has finished, and otherwise describes the remaining work.
 func Drained(c *admin.ClusterStatus, node string) (progress string, done bool) {
 	for i := range c.Brokers {
 		m := &c.Brokers[i]
@@ -37,7 +37,7 @@ func Drained(c *admin.ClusterStatus, node string) (progress string, done bool) {
 		}
 		return node + " still has " + holds(m) + waitsFor(c, node), false
 	}
-	return "", true // it has left
+	return "", true // the broker has left the cluster
 }
 
 func holds(m *admin.ClusterBroker) string {
@@ -59,7 +59,7 @@ func holds(m *admin.ClusterBroker) string {
 	return strings.Join(what, ", ")
 }
 
-// waitsFor says what keeps a broker from giving away more, as far as it is known.
+// drainObstacles lists the first few pending group changes and failed shard moves of a draining broker.
 func waitsFor(c *admin.ClusterStatus, node string) string {
 	const most = 3
 	var why []string

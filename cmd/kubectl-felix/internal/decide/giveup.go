@@ -11,22 +11,22 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// Loss is something that cannot be taken back: what goes, and what has to be typed for it.
+// Loss describes an irreversible action: the data that it destroys and the phrase that confirms it.
 type Loss struct {
 	Losses []string
 	Phrase string
 }
 
-// GiveUp is a broker's volume that is given up: its claim and pod are deleted, so that it comes back empty and gets what
-// it had from the others. It is what the operator does by itself where nothing is lost by it.
+// GiveUp is a plan to discard a broker's volume. Its PVC and pod are deleted, and the broker rejoins empty and copies
+// replicated data from its peers. The operator does this automatically only if no data would be lost.
 type GiveUp struct {
 	Loss
 	Pod, Claim       string
-	PodUID, ClaimUID types.UID // empty: it is not there
-	Hangs            string    // the machine that a pod hangs on that was to go before
+	PodUID, ClaimUID types.UID // empty if the object does not exist
+	Hangs            string    // node on which the pod is already terminating, if any
 }
 
-// PlanGiveUp decides whether a broker's volume may be given up: only while all groups have their majority without it.
+// PlanGiveUp allows discarding a broker's volume only while every group has a majority without that broker.
 func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 	b := s.Broker
 	n := ordinal(b, pod)
@@ -73,7 +73,7 @@ func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 	return g, nil
 }
 
-// needs finds a group that has no majority without a node.
+// groupDependingOn returns a group that has no majority without node.
 func needs(c *admin.ClusterStatus, node string) (group uint32, needed bool) {
 	for i := range c.Groups {
 		voters, others, member := 0, 0, false

@@ -11,23 +11,23 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// Scene is what was seen of a FelixBroker in trouble.
+// Snapshot is the observed state from which a FelixBroker is diagnosed.
 type Scene struct {
 	Broker  *v1alpha1.FelixBroker
 	Pods    []corev1.Pod
 	Claims  []corev1.PersistentVolumeClaim
 	Streams []v1alpha1.FelixStream
-	Cluster *admin.ClusterStatus // nil: nobody answered
-	// Asked says that brokers could have been asked: who may not ask does not know that nobody answers.
+	Cluster *admin.ClusterStatus // nil if no broker responded
+	// Queried reports that the user had the credentials to query the brokers. Otherwise a nil Cluster proves nothing.
 	Asked bool
-	// Owned are the shards that only one broker has, by node, as TENANT/NAMESPACE/STREAM#SHARD; nil: not known.
+	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
 	Owned map[string][]string
 }
 
-// Standing is how a broker stands.
+// Availability is the state of a broker and its volume.
 type Standing string
 
-// Standings.
+// Availability values.
 const (
 	Up      Standing = "up"
 	Away    Standing = "down"    // unreachable, but its volume exists
@@ -35,15 +35,15 @@ const (
 	Pending Standing = "pending" // unreachable, and its PVC is not bound yet
 )
 
-// Place is one broker of a cluster, up or not.
+// BrokerState is the diagnosed state of one broker.
 type Place struct {
 	Pod      string
 	Voter    bool
 	Standing Standing
-	Detail   string // why it is not up, as far as it can be seen
+	Detail   string // why the broker is not up, if known
 }
 
-// Places are the brokers that there are to be, and how each stands.
+// BrokerStates returns the state of each desired broker.
 func (s *Scene) Places() []Place {
 	b := s.Broker
 	var all []Place
@@ -105,7 +105,7 @@ func hasSource(claim *corev1.PersistentVolumeClaim) bool {
 	return s.VolumeName != "" || s.DataSource != nil || s.DataSourceRef != nil || s.Selector != nil
 }
 
-// replaced says that a claim was made after its broker had joined the cluster: what it had is not in it.
+// claimRecreated reports whether a PVC was created after its broker joined the cluster, and so lacks the original data.
 func (s *Scene) replaced(pod string, claim *corev1.PersistentVolumeClaim) bool {
 	if s.Cluster == nil {
 		return false
@@ -114,7 +114,7 @@ func (s *Scene) replaced(pod string, claim *corev1.PersistentVolumeClaim) bool {
 	return err == nil && !m.Joined.IsZero() && m.Joined.Before(claim.CreationTimestamp.Time)
 }
 
-// up says that a broker answers: in the cluster's eyes, or if nobody answers in those of the kubelet.
+// up reports whether a broker is up according to the cluster or, if no broker responded, to its pod's readiness.
 func (s *Scene) up(pod string) bool {
 	if s.Cluster != nil {
 		m, err := Member(s.Broker, s.Cluster, pod)

@@ -7,21 +7,21 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Verdict is what became of a cluster.
+// Verdict is the overall result of a diagnosis.
 type Verdict string
 
 // Verdicts.
 const (
-	Whole        Verdict = "Whole"        // nothing is to be recovered
-	Degraded     Verdict = "Degraded"     // a majority is there, and a broker is not
-	Stopped      Verdict = "Stopped"      // it is hibernated
-	Unfounded    Verdict = "Unfounded"    // it never was a cluster
-	MajorityAway Verdict = "MajorityAway" // no majority, and the volumes of one are there
-	MajorityGone Verdict = "MajorityGone" // the volumes of a majority are gone
-	Unseen       Verdict = "Unseen"       // nobody could be asked
+	Whole        Verdict = "Whole"        // there is nothing to recover
+	Degraded     Verdict = "Degraded"     // the cluster has quorum, but a broker, volume or shard has a problem
+	Stopped      Verdict = "Stopped"      // the brokers are hibernated or cannot start without their PVCs
+	Unfounded    Verdict = "Unfounded"    // the cluster has never existed
+	MajorityAway Verdict = "MajorityAway" // no quorum, but a majority of the volumes may still exist
+	MajorityGone Verdict = "MajorityGone" // a majority of the volumes is lost
+	Unseen       Verdict = "Unseen"       // no broker could be queried
 )
 
-// Diagnosis is a verdict, and what there is to do.
+// Diagnosis is a verdict with its explanation and the recovery options.
 type Diagnosis struct {
 	Verdict Verdict
 	Says    string
@@ -59,12 +59,12 @@ func Diagnose(s *Scene) Diagnosis {
 	return d
 }
 
-// anyReady says that the kubelet calls a pod ready: then there is somebody who could be asked.
+// anyReady reports whether any pod is ready, in which case a broker should have responded.
 func (s *Scene) anyReady() bool {
 	return slices.ContainsFunc(s.Pods, ready)
 }
 
-// governed says that a majority of the voters has a leader, so that the cluster decides for itself.
+// hasQuorum reports whether the metadata group has a leader and can commit changes.
 func (s *Scene) governed() bool {
 	return s.Cluster != nil && s.Cluster.Leader != "" && s.Cluster.Problem == ""
 }

@@ -10,18 +10,18 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Recreate is a FelixBroker that begins anew with nothing: the object is deleted with all claims and made again, as
-// brokers found a cluster once in the life of a FelixBroker.
+// Recreate is a plan to delete a FelixBroker and all its PVCs and create it again empty. The object must be recreated
+// because a FelixBroker bootstraps a cluster only once.
 type Recreate struct {
 	Loss
-	Object *v1alpha1.FelixBroker // to be made
-	// Unprotect says that spec.deletionPolicy has to be Delete for it to go, as FelixStreams refer to it.
+	Object *v1alpha1.FelixBroker // the FelixBroker to create
+	// Unprotect reports that spec.deletionPolicy must be Delete, because FelixStreams would block the deletion.
 	Unprotect bool
 	// Discard reports that storage.whenDeleted must be Delete, because terminating PVCs would block the deletion.
 	Discard bool
 }
 
-// PlanRecreate decides whether a FelixBroker may begin anew: only if it has no majority, and that is known.
+// PlanRecreate allows recreating a FelixBroker only after confirmed quorum loss.
 func PlanRecreate(s *Scene) (Recreate, error) {
 	b := s.Broker
 	switch d := Diagnose(s); {
@@ -38,7 +38,7 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 	r.Discard = len(Terminating(s.Claims)) > 0
 	for i := range s.Streams {
 		if s.Streams[i].InDatabase() {
-			continue // its records are in the database
+			continue // its records survive in the database
 		}
 		bytes := ""
 		if n := s.Streams[i].Status.Bytes; n != nil {
@@ -58,12 +58,12 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 	return r, nil
 }
 
-// serving is the operator's word: two witnesses are better than one.
+// reportedReady reports whether the operator considers b Ready, as an independent check of the diagnosis.
 func serving(b *v1alpha1.FelixBroker) bool {
 	return meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionReady)
 }
 
-// anew is the object as somebody would have written it.
+// freshManifest returns a copy of b without its status and server-set metadata, ready to be created.
 func anew(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	n := &v1alpha1.FelixBroker{
 		TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind},

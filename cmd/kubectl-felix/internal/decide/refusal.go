@@ -2,10 +2,10 @@ package decide
 
 import "fmt"
 
-// Refusal is why something is not done, and what to do instead. Trying the same again does not help.
+// Refusal is a permanent error that explains why an action is not allowed and what to do instead.
 type Refusal struct{ Why, Instead string }
 
-// Error is both in one line.
+// Error returns the reason and the remedy on one line.
 func (r *Refusal) Error() string {
 	if r.Instead == "" {
 		return r.Why

@@ -11,12 +11,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// AnnotationRestart is, in the brokers' pods, when somebody last asked for a restart. It is set in spec.podTemplate, so
-// that the pods are of an old template then, which the operator replaces in its own order: one after the other, leaders
-// last and after a handover, and none while another one is not in sync.
+// AnnotationRestart records the time of the last restart request. Setting it in spec.podTemplate makes all pods outdated,
+// so the operator performs a normal rolling update: one pod at a time, leaders last and after a leadership transfer, and
+// only while the other brokers are in sync.
 const AnnotationRestart = "felix.dev/restarted-at"
 
-// Restart has all brokers be restarted in order.
+// Restart returns the change that requests a rolling restart.
 func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 	switch stateOf(b) {
 	case v1alpha1.StatePaused:
@@ -39,8 +39,8 @@ func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 	}, nil
 }
 
-// Restarted says how far a restart that was asked for at a time has come. The pods are what counts: the status may be of
-// a moment before the StatefulSet was changed.
+// Restarted reports the progress of the restart whose AnnotationRestart value is requestedAt. It counts the pods itself,
+// because the status may predate the StatefulSet's update.
 func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progress string, done bool, err error) {
 	if b.Spec.PodTemplate == nil || b.Spec.PodTemplate.Annotations[AnnotationRestart] != asked {
 		return "", false, refuse("", "the annotation %s in spec.podTemplate was changed during the restart", AnnotationRestart)

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Change is a merge patch of a FelixBroker, and what it means. A nil patch: there is nothing to change.
+// Change is a merge patch of a FelixBroker with a message for the user. Patch is nil if nothing needs to change.
 type Change struct {
 	Patch map[string]any
 	Says  string
@@ -23,7 +23,7 @@ func stateOf(b *v1alpha1.FelixBroker) v1alpha1.State {
 	return b.Spec.State
 }
 
-// State changes spec.state.
+// State returns the change that sets spec.state to Paused or Hibernated.
 func State(b *v1alpha1.FelixBroker, want v1alpha1.State) (Change, error) {
 	have := stateOf(b)
 	if have == want {
@@ -60,7 +60,8 @@ func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error)
 	return c.Message, c.Reason != v1alpha1.ReasonHibernating && c.Reason != v1alpha1.ReasonFailed, nil
 }
 
-// Leave goes back to Reconcile from a state, and from no other: resume does not wake, and wake does not resume.
+// Leave returns the change from the state from back to Reconcile. It refuses in any other state, so that resume does not
+// wake hibernated brokers and wake does not end a pause.
 func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	switch have := stateOf(b); have {
 	case v1alpha1.StateReconcile:

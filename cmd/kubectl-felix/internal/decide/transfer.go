@@ -8,13 +8,13 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Transfer is a leadership that goes to another broker.
+// Transfer is a planned leadership transfer.
 type Transfer struct {
 	Group    uint32
 	From, To string
 }
 
-// TransferOne decides about one group; an empty node means whoever should lead it.
+// TransferOne plans the transfer of one group. An empty to selects the preferred leader.
 func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, error) {
 	for i := range c.Groups {
 		g := &c.Groups[i]
@@ -32,8 +32,8 @@ func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, err
 	return Transfer{}, refuse("run 'kubectl felix status -o wide' to list the groups", "there is no group %d", group)
 }
 
-// TransferAll decides who leads instead of a broker that is to lead nothing: of each group's members the one that leads
-// least. Groups that nobody else can lead are left out, and named.
+// TransferAll plans the transfer of all groups that node leads, each to the eligible member that leads the fewest groups.
+// It returns the groups without an eligible member separately.
 func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, stay []uint32) {
 	leads := map[string]int{}
 	for i := range c.Brokers {
@@ -65,7 +65,7 @@ func draining(c *admin.ClusterStatus, node string) bool {
 	return slices.ContainsFunc(c.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 
-// fit says that a node could lead a group now.
+// canLead reports whether node is currently eligible to lead g.
 func fit(g *admin.ClusterGroup, node string) bool {
 	return slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool {
 		return m.Node == node && m.Voter && m.Up && m.CaughtUp && m.State == ""

@@ -16,10 +16,10 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxMetrics bounds what is read of one broker's metrics.
+// maxMetrics limits the bytes read from one broker's metrics endpoint.
 const maxMetrics = 32 << 20
 
-// Admin is the admin of the broker in a pod. Release its connections with HTTP.CloseIdleConnections.
+// Admin returns an admin API client for the broker in a pod. Release its connections with HTTP.CloseIdleConnections.
 func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, who *Identity) *admin.Client {
 	host := desired.PodHost(b, pod)
 	transport := a.transport(pod, desired.PortAdmin)
@@ -33,7 +33,7 @@ func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, who *Identity) *admin.C
 	}
 }
 
-// transport has every connection go to a port of a pod, wherever the URL says that it goes.
+// transport returns a transport that connects to a pod's port, regardless of the URL's host.
 func (a *API) transport(pod string, port int32) *http.Transport {
 	return &http.Transport{
 		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return a.Dial(ctx, pod, port) },
@@ -41,15 +41,15 @@ func (a *API) transport(pod string, port int32) *http.Transport {
 	}
 }
 
-// Metrics is a client for Metrics of one pod: it keeps its connection, because each is opened anew through the API server.
+// Metrics reads the metrics of one pod. It reuses its connection, because each new one needs a port-forward.
 type Metrics struct{ http http.Client }
 
-// Metrics makes one. Everybody who can reach the pod may read them: no identity is needed.
+// Metrics returns a metrics client for a pod. The endpoint requires no credentials.
 func (a *API) Metrics(pod string) *Metrics {
 	return &Metrics{http.Client{Transport: a.transport(pod, desired.PortHealth)}}
 }
 
-// Read reads them, in Prometheus' text format.
+// Read returns the metrics in the Prometheus text format.
 func (m *Metrics) Read(ctx context.Context) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://broker/metrics", http.NoBody)
 	if err != nil {
@@ -70,5 +70,5 @@ func (m *Metrics) Read(ctx context.Context) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-// Close lets the connection go.
+// Close closes the idle connection.
 func (m *Metrics) Close() { m.http.CloseIdleConnections() }

@@ -20,23 +20,23 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// API is the API server, as seen from one namespace. The client is made by hand instead of taken from the typed clients,
-// which link every kind of Kubernetes.
+// API is a client of the Kubernetes API server for one namespace. It uses REST clients directly, because the typed
+// clientset would link every Kubernetes API group into the binary.
 type API struct {
-	// Namespace is where all objects are looked for.
+	// Namespace is the namespace of all requests for namespaced objects.
 	Namespace string
 
 	config *rest.Config
 	groups map[string]rest.Interface // by group
 	params runtime.ParameterCodec
-	// within is how long an answer may take, logs aside.
+	// timeout limits each request, except log streams.
 	within time.Duration
 }
 
-// answerWithin is how long an answer may take, unless --request-timeout says otherwise.
+// defaultTimeout is the request timeout unless --request-timeout is set.
 const answerWithin = 30 * time.Second
 
-// Connect makes a client of the API server; it does not connect yet.
+// Connect returns an API client without connecting yet.
 func Connect(config *rest.Config, namespace, version string) (*API, error) {
 	config = rest.CopyConfig(config)
 	config.UserAgent = "kubectl-felix/" + version
@@ -79,7 +79,7 @@ func clientOf(config *rest.Config, gv schema.GroupVersion, shared *http.Client) 
 	return c, nil
 }
 
-// Resources, as permissions name them.
+// Resource names, as used in RBAC rules.
 const (
 	brokers    = "felixbrokers"
 	streams    = "felixstreams"
@@ -95,7 +95,7 @@ const (
 	cronJobs   = "cronjobs"
 )
 
-// target is what a request is about.
+// target identifies the resource, subresource and object of a request.
 type target struct {
 	resource, sub, name string
 }
@@ -112,7 +112,7 @@ func (t target) group() string {
 
 func (a *API) rest(t target) rest.Interface { return a.groups[t.group()] }
 
-// aim points a request at its target.
+// withTarget sets the path of a request.
 func (a *API) aim(r *rest.Request, t target) *rest.Request {
 	r = r.NamespaceIfScoped(a.Namespace, t.resource != volumes).Resource(t.resource)
 	if t.name != "" {

@@ -10,14 +10,14 @@ import (
 	"k8s.io/client-go/tools/remotecommand"
 )
 
-// Logs reads a container's log. The caller closes it.
+// Logs opens a container's log. The caller must close it.
 func (a *API) Logs(ctx context.Context, pod string, o corev1.PodLogOptions) (io.ReadCloser, error) {
 	t := target{resource: pods, sub: "log", name: pod}
 	body, err := a.aim(a.rest(t).Get(), t).VersionedParams(&o, a.params).Stream(ctx)
 	return body, a.explain("get", t, err)
 }
 
-// Feed writes everything from in to a container's standard input, and then ends that.
+// Feed copies in to a container's standard input and then closes that input.
 func (a *API) Feed(ctx context.Context, pod, container string, in io.Reader) error {
 	t := target{resource: pods, sub: "attach", name: pod}
 	u := a.aim(a.rest(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.params).URL()

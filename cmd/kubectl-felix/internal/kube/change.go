@@ -14,10 +14,10 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// fieldManager is who changes objects here.
+// fieldManager is the field manager of the plugin's changes.
 const fieldManager = "kubectl-felix"
 
-// PatchBroker merges a change into a FelixBroker.
+// PatchBroker applies a merge patch to a FelixBroker.
 func (a *API) PatchBroker(ctx context.Context, name string, change map[string]any) (*v1alpha1.FelixBroker, error) {
 	body, err := json.Marshal(change)
 	if err != nil {
@@ -40,7 +40,7 @@ func (a *API) create(ctx context.Context, t target, named string, body, into run
 	return a.explain("create", t, err)
 }
 
-// CreateBroker makes a FelixBroker. One that is there already is a success: the answer to an earlier try may have been
+// CreateBroker creates a FelixBroker. It succeeds if one exists, because the response to an earlier attempt may have been
 // lost.
 func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	err := a.create(ctx, target{resource: brokers}, b.Name, b, &v1alpha1.FelixBroker{})
@@ -50,7 +50,7 @@ func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	return err
 }
 
-// CreatePod makes a pod.
+// CreatePod creates a pod.
 func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
 	var made corev1.Pod
 	if err := a.create(ctx, target{resource: pods}, p.Name, p, &made); err != nil {
@@ -59,8 +59,7 @@ func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error)
 	return &made, nil
 }
 
-// remove deletes an object if it is the one that was seen, or with no uid whichever there is. One that is gone already is
-// a success.
+// remove deletes an object, on condition that it has uid unless that is empty. It succeeds if the object does not exist.
 func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	o := &metav1.DeleteOptions{}
 	if uid != "" {
@@ -78,7 +77,7 @@ func (a *API) DeleteBroker(ctx context.Context, name string, uid types.UID) erro
 	return a.remove(ctx, target{resource: brokers, name: name}, uid)
 }
 
-// DeleteClaim deletes a claim; it goes when no pod has it.
+// DeleteClaim deletes a PVC. Kubernetes removes it once no pod uses it.
 func (a *API) DeleteClaim(ctx context.Context, name string, uid types.UID) error {
 	return a.remove(ctx, target{resource: claims, name: name}, uid)
 }

@@ -13,17 +13,17 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// Denied is a permission that the caller lacks. Trying again does not help; being given it does.
+// Denied is the error for a missing RBAC permission. A retry cannot succeed until the permission is granted.
 type Denied struct {
 	Verb        string
-	Group       string // empty: Kubernetes' own
-	Resource    string // with the subresource, as a Role has it: pods/log
-	Name        string // empty: all of them
+	Group       string // empty for the core API group
+	Resource    string // including any subresource, such as pods/log
+	Name        string // empty for a request on the collection
 	Namespace   string
-	Explanation string // the API server's own words
+	Explanation string // the API server's message
 }
 
-// Error names the permission as a Role would.
+// Error names the missing permission.
 func (d *Denied) Error() string {
 	what := d.Resource
 	if d.Group != "" {
@@ -35,7 +35,7 @@ func (d *Denied) Error() string {
 	return fmt.Sprintf("missing permission to %s %s in namespace %s", d.Verb, what, d.Namespace)
 }
 
-// Remedy is the rule of a Role that allows it.
+// Remedy returns advice that includes the Role rule for the permission.
 func (d *Denied) Remedy() string {
 	group := `""`
 	if d.Group != "" {
@@ -45,27 +45,27 @@ func (d *Denied) Remedy() string {
 	return "to grant it, bind a Role with the rule " + rule
 }
 
-// MissingError is an object that is not there.
+// MissingError reports that an object does not exist.
 type MissingError struct{ Kind, Name, Namespace string }
 
-// Error says where it was looked for.
+// Error names the object and its namespace.
 func (m *MissingError) Error() string {
 	return fmt.Sprintf("there is no %s %s in namespace %s", m.Kind, m.Name, m.Namespace)
 }
 
-// kinds are the resources in words.
+// kinds maps resource names to the kinds used in messages.
 var kinds = map[string]string{
 	brokers: "FelixBroker", streams: "FelixStream", caches: "FelixCache", pods: "pod", claims: "PersistentVolumeClaim",
 	secrets: "Secret", configMaps: "ConfigMap", accounts: "ServiceAccount", events: "Event",
 }
 
-// explain gives an error of the API server its meaning.
+// explain converts an API server error to a typed error or a clearer message.
 func (a *API) explain(verb string, t target, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case apierrors.IsForbidden(err) && !strings.Contains(err.Error(), "cannot "+verb):
-		// Admission refuses as well: a quota, a policy, a ServiceAccount that is not there. It says why, and no Role helps.
+		// This is an admission error, such as from a quota, a policy or a missing ServiceAccount. No Role would fix it.
 		return err
 	case apierrors.IsForbidden(err):
 		resource := t.resource
@@ -88,7 +88,7 @@ func (a *API) explain(verb string, t target, err error) error {
 	return fmt.Errorf("%s %s: %w", verb, t, err)
 }
 
-// String is what a request is about, as a Role has it.
+// String formats the target as RESOURCE/SUBRESOURCE NAME.
 func (t target) String() string {
 	text := t.resource
 	if t.sub != "" {
@@ -100,19 +100,19 @@ func (t target) String() string {
 	return text
 }
 
-// StrangerError is that the API server does not know who asks. Trying again does not help; logging in does.
+// UnauthenticatedError reports that the API server rejected the user's credentials. The user must log in again.
 type StrangerError struct{ err error }
 
-// Error says so, and what the API server says.
+// Error includes the API server's message.
 func (e *StrangerError) Error() string {
 	return "authentication to the API server failed: " + e.err.Error()
 }
 
-// Unwrap is the API server's answer.
+// Unwrap returns the API server's error.
 func (e *StrangerError) Unwrap() error { return e.err }
 
-// Passes says whether an error may be no more if the same is done again: the API server is being restarted or is busy, or
-// the way to it is broken for now. What it has decided stays decided.
+// IsTransient reports whether a retry may succeed, because the API server is restarting, overloaded or unreachable. A
+// rejection by the API server is not transient.
 func Passes(err error) bool {
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		code := status.ErrStatus.Code

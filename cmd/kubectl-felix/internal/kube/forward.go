@@ -20,7 +20,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 )
 
-// dialTimeout is how long the API server and the kubelet are given to open a way to a pod.
+// dialTimeout limits the time to establish a port-forward.
 const dialTimeout = 15 * time.Second
 
 // Dial connects to a TCP port of a pod, through the API server.
@@ -37,7 +37,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 		err  error
 	}
 	done := make(chan result, 1)
-	go func() { // dialers know no contexts
+	go func() { // httpstream.Dialer takes no context
 		conn, protocol, err := dialer.Dial(portforward.PortForwardProtocolV1Name)
 		switch {
 		case err != nil:
@@ -55,14 +55,14 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 	case <-ctx.Done():
 		go func() {
 			if r := <-done; r.conn != nil {
-				_ = r.conn.Close() // nobody wants it any more
+				_ = r.conn.Close() // the caller has given up
 			}
 		}()
 		return nil, fmt.Errorf("connect to pod %s: %w", pod, ctx.Err())
 	}
 }
 
-// dialer tries websockets first, which more proxies let through, and then SPDY.
+// dialer returns a dialer that tries WebSockets, which more proxies support, and falls back to SPDY.
 func (a *API) dialer(u *url.URL) (httpstream.Dialer, error) {
 	transport, upgrader, err := spdy.RoundTripperFor(a.config)
 	if err != nil {
@@ -76,13 +76,12 @@ func (a *API) dialer(u *url.URL) (httpstream.Dialer, error) {
 	return portforward.NewFallbackDialerForStreaming(tunnel, old, noWebsockets), nil
 }
 
-// noWebsockets says that something on the way does not let websockets through, or that they are not allowed: the older
-// protocol may be.
+// websocketsUnavailable reports whether a proxy or the API server rejected WebSockets, so that SPDY is worth trying.
 func noWebsockets(err error) bool {
 	return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
 }
 
-// forbidden makes the API server's refusal of an upgrade, which comes as text, one like all others.
+// normalizeForbidden converts a rejected protocol upgrade, which arrives as plain text, to a Forbidden status error.
 func forbidden(err error) error {
 	if !apierrors.IsForbidden(err) && strings.Contains(err.Error(), "forbidden") {
 		return apierrors.NewForbidden(corev1.Resource(pods), "", err)
@@ -90,7 +89,7 @@ func forbidden(err error) error {
 	return err
 }
 
-// open makes a connection of the two streams that stand for one.
+// newPodConn creates the error and data streams of a port-forward and wraps them in a net.Conn.
 func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) {
 	stream := func(kind string) (httpstream.Stream, error) {
 		h := http.Header{}
@@ -103,7 +102,7 @@ func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) 
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
-	_ = complaints.Close() // nothing is written to it
+	_ = complaints.Close() // the error stream is only read
 	data, err := stream(corev1.StreamTypeData)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
@@ -113,7 +112,7 @@ func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) 
 	return c, nil
 }
 
-// podConn is a connection to a port of a pod. Deadlines do nothing: whoever has a context closes it.
+// podConn is a connection to a pod's port. It does not support deadlines, so callers must close it to cancel I/O.
 type podConn struct {
 	conn httpstream.Connection
 	data httpstream.Stream
@@ -121,10 +120,10 @@ type podConn struct {
 	port int32
 
 	mu        sync.Mutex
-	complaint error // what the kubelet had to say; guarded by mu
+	complaint error // error from the kubelet; guarded by mu
 }
 
-// listen waits for what the kubelet has to say, and ends the connection then.
+// watchErrors records an error from the kubelet's error stream and then closes the connection.
 func (c *podConn) listen(complaints io.Reader) {
 	text, err := io.ReadAll(io.LimitReader(complaints, 4096))
 	if err != nil || len(text) == 0 {
@@ -133,7 +132,7 @@ func (c *podConn) listen(complaints io.Reader) {
 	c.mu.Lock()
 	c.complaint = fmt.Errorf("connect to port %d of pod %s: %s", c.port, c.pod, strings.TrimSpace(string(text)))
 	c.mu.Unlock()
-	_ = c.conn.Close() // so that whoever reads hears of it
+	_ = c.conn.Close() // unblocks pending reads
 }
 
 func (c *podConn) because(err error) error {
@@ -160,16 +159,16 @@ func (c *podConn) Write(b []byte) (int, error) {
 	return n, c.because(err)
 }
 
-// Close ends it, and the way through the API server.
+// Close closes the connection and its port-forward.
 func (c *podConn) Close() error {
-	_ = c.data.Reset() // what was not sent yet must not hold anything up
+	_ = c.data.Reset() // unsent data must not delay the close
 	return c.conn.Close()
 }
 
-// LocalAddr is here, which has no address.
+// LocalAddr returns a placeholder, because a port-forward has no local address.
 func (*podConn) LocalAddr() net.Addr { return podAddr("kubectl-felix") }
 
-// RemoteAddr is the pod's name and the port.
+// RemoteAddr returns the pod's name and the port.
 func (c *podConn) RemoteAddr() net.Addr {
 	return podAddr(net.JoinHostPort(c.pod, strconv.Itoa(int(c.port))))
 }

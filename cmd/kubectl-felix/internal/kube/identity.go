@@ -16,21 +16,20 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// tokenFor is how long a token is good for: the least that Kubernetes gives.
+// tokenLifetime is the shortest token lifetime that Kubernetes allows.
 const tokenFor = 10 * time.Minute
 
-// Identity is who speaks to the brokers' admin: a ServiceAccount, of which RBAC says what it may, or whoever may read the
-// operator's certificate, who may do everything.
+// Identity is a set of credentials for the brokers. It is either a ServiceAccount, which RBAC restricts, or the operator's
+// client certificate, which has all permissions.
 type Identity struct {
-	Who string // for people
+	Who string // description for messages
 
 	roots  *x509.CertPool
-	tokens func() (string, error) // nil: the certificate it is
+	tokens func() (string, error) // nil if cert is used
 	cert   *tls.Certificate
 }
 
-// Identify gets an identity for the admin of a FelixBroker: that of a ServiceAccount of the namespace, or with an empty
-// one the operator's.
+// Identify returns the credentials of a ServiceAccount for a FelixBroker, or the operator's if account is empty.
 func (a *API) Identify(ctx context.Context, b *v1alpha1.FelixBroker, account string) (*Identity, error) {
 	if account == "" {
 		return a.operator(ctx, b)
@@ -55,7 +54,7 @@ func (i *Identity) Configure(cfg *client.Config) {
 	cfg.RootCAs, cfg.TokenSource = i.roots, func(context.Context) (string, error) { return i.tokens() }
 }
 
-// token has a token be made for a ServiceAccount, for these brokers alone.
+// token requests a ServiceAccount token whose audience is this FelixBroker only.
 func (a *API) token(ctx context.Context, b *v1alpha1.FelixBroker, account string) (string, error) {
 	seconds := int64(tokenFor / time.Second)
 	t := target{resource: accounts, sub: "token", name: account}
@@ -69,12 +68,11 @@ func (a *API) token(ctx context.Context, b *v1alpha1.FelixBroker, account string
 	return made.Status.Token, nil
 }
 
-// tokens has a new token be made when half of the last one's time is over: whoever watches or waits does so for longer
-// than one is good for.
+// tokenCache renews a token after half of its lifetime, because commands that watch or wait can outlast one token.
 type tokens struct {
 	make func() (string, error)
 
-	mu   sync.Mutex // guards all below
+	mu   sync.Mutex // guards the fields below
 	last string
 	at   time.Time
 }

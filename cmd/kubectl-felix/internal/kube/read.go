@@ -22,7 +22,7 @@ func (a *API) list(ctx context.Context, t target, o metav1.ListOptions, into run
 	return a.explain("list", t, a.aim(a.rest(t).Get(), t).VersionedParams(&o, a.params).Timeout(a.within).Do(ctx).Into(into))
 }
 
-// seen has a list that was seen not be nil, which stands for one that was not.
+// nonNil turns a successfully read empty list into a non-nil slice, because callers treat nil as unreadable.
 func seen[T any](items []T, err error) ([]T, error) {
 	if err == nil && items == nil {
 		items = []T{}
@@ -30,7 +30,7 @@ func seen[T any](items []T, err error) ([]T, error) {
 	return items, err
 }
 
-// Broker is a FelixBroker.
+// Broker returns a FelixBroker.
 func (a *API) Broker(ctx context.Context, name string) (*v1alpha1.FelixBroker, error) {
 	var b v1alpha1.FelixBroker
 	if err := a.get(ctx, target{resource: brokers, name: name}, &b); err != nil {
@@ -39,14 +39,14 @@ func (a *API) Broker(ctx context.Context, name string) (*v1alpha1.FelixBroker, e
 	return &b, nil
 }
 
-// Brokers are all of the namespace.
+// Brokers returns all FelixBrokers of the namespace.
 func (a *API) Brokers(ctx context.Context) ([]v1alpha1.FelixBroker, error) {
 	var all v1alpha1.FelixBrokerList
 	err := a.list(ctx, target{resource: brokers}, metav1.ListOptions{}, &all)
 	return all.Items, err
 }
 
-// Stream is a FelixStream.
+// Stream returns a FelixStream.
 func (a *API) Stream(ctx context.Context, name string) (*v1alpha1.FelixStream, error) {
 	var s v1alpha1.FelixStream
 	if err := a.get(ctx, target{resource: streams, name: name}, &s); err != nil {
@@ -55,7 +55,7 @@ func (a *API) Stream(ctx context.Context, name string) (*v1alpha1.FelixStream, e
 	return &s, nil
 }
 
-// Streams are those of a FelixBroker, by name; of an empty name: all of the namespace.
+// Streams returns the FelixStreams of a FelixBroker, or of the namespace if broker is empty.
 func (a *API) Streams(ctx context.Context, broker string) ([]v1alpha1.FelixStream, error) {
 	var all v1alpha1.FelixStreamList
 	if err := a.list(ctx, target{resource: streams}, metav1.ListOptions{}, &all); err != nil {
@@ -87,20 +87,20 @@ func (a *API) Caches(ctx context.Context, broker string) ([]v1alpha1.FelixCache,
 	return slices.DeleteFunc(all.Items, func(c v1alpha1.FelixCache) bool { return broker != "" && c.Spec.BrokerRef.Name != broker }), nil
 }
 
-// selector finds what belongs to a FelixBroker of a name.
+// selector returns list options that select the pods and PVCs of a FelixBroker.
 func selector(broker string) metav1.ListOptions {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Name: broker}}
 	return metav1.ListOptions{LabelSelector: labels.SelectorFromSet(desired.Selector(b)).String()}
 }
 
-// Pods are a FelixBroker's.
+// Pods returns the broker pods of a FelixBroker.
 func (a *API) Pods(ctx context.Context, broker string) ([]corev1.Pod, error) {
 	var all corev1.PodList
 	err := a.list(ctx, target{resource: pods}, selector(broker), &all)
 	return seen(all.Items, err)
 }
 
-// Pod is one.
+// Pod returns a pod.
 func (a *API) Pod(ctx context.Context, name string) (*corev1.Pod, error) {
 	var p corev1.Pod
 	if err := a.get(ctx, target{resource: pods, name: name}, &p); err != nil {
@@ -109,7 +109,7 @@ func (a *API) Pod(ctx context.Context, name string) (*corev1.Pod, error) {
 	return &p, nil
 }
 
-// Claims are a FelixBroker's.
+// Claims returns the PVCs of a FelixBroker.
 func (a *API) Claims(ctx context.Context, broker string) ([]corev1.PersistentVolumeClaim, error) {
 	var all corev1.PersistentVolumeClaimList
 	err := a.list(ctx, target{resource: claims}, selector(broker), &all)
@@ -125,14 +125,14 @@ func (a *API) Volume(ctx context.Context, name string) (*corev1.PersistentVolume
 	return &v, nil
 }
 
-// Events are those of the namespace.
+// Events returns up to 500 events of the namespace.
 func (a *API) Events(ctx context.Context) ([]corev1.Event, error) {
 	var all corev1.EventList
 	err := a.list(ctx, target{resource: events}, metav1.ListOptions{Limit: 500}, &all)
 	return all.Items, err
 }
 
-// ConfigMap is one.
+// ConfigMap returns a ConfigMap.
 func (a *API) ConfigMap(ctx context.Context, name string) (*corev1.ConfigMap, error) {
 	var m corev1.ConfigMap
 	if err := a.get(ctx, target{resource: configMaps, name: name}, &m); err != nil {
@@ -141,7 +141,7 @@ func (a *API) ConfigMap(ctx context.Context, name string) (*corev1.ConfigMap, er
 	return &m, nil
 }
 
-// Secret is one.
+// Secret returns a Secret.
 func (a *API) Secret(ctx context.Context, name string) (*corev1.Secret, error) {
 	var s corev1.Secret
 	if err := a.get(ctx, target{resource: secrets, name: name}, &s); err != nil {

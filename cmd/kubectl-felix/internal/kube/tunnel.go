@@ -74,7 +74,7 @@ func (t *Tunnel) accept(ctx context.Context) {
 			if err := t.forward(ctx, local); err != nil {
 				t.failure.Store(&err)
 			}
-			_ = local.Close() // the client reconnects or has gone
+			_ = local.Close() // the client reconnects or has exited
 			<-slots
 		})
 	}

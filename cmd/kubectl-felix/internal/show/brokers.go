@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// brokerTable has a row for each broker that the operator knows of, and what is seen of its pod and in the cluster.
+// brokerTable prints a row for each broker in the status, with details from its pod and the cluster status.
 func brokerTable(w io.Writer, s *Seen, wide bool) {
 	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "IN-SYNC", "CAN-STOP", "CLIENTS", "SUBSCRIBERS", "SUB-LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
 	if wide {
@@ -40,7 +40,7 @@ func brokerTable(w io.Writer, s *Seen, wide bool) {
 	t.write(w)
 }
 
-// live are the cells that only the cluster knows.
+// clusterCells returns the cells that come from the brokers rather than from Kubernetes.
 func live(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) []any {
 	if m == nil {
 		return []any{"", "", "", "", "", "", ""}
@@ -76,7 +76,7 @@ func wideCells(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *cor
 	return []any{b.NodeID, machine, version, up, b.Revision}
 }
 
-// phase is what the cluster says now, where it knows better than the status.
+// phase returns a broker's phase, preferring the cluster's current report to the FelixBroker's status.
 func phase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
 	switch {
 	case m != nil && !m.Up:
@@ -108,7 +108,7 @@ func podReady(p *corev1.Pod) bool {
 	return false
 }
 
-// podState is a pod's state as kubectl says it.
+// podState returns a pod's state as `kubectl get pods` shows it.
 func podState(p *corev1.Pod) string {
 	if p.DeletionTimestamp != nil {
 		return "Terminating"
@@ -124,7 +124,7 @@ func podState(p *corev1.Pod) string {
 	return string(p.Status.Phase)
 }
 
-// podTrouble is a pod's state where there is anything to say about it.
+// podProblemCell is like PodProblem, and also reports a missing pod if the pods were listed.
 func podTrouble(p *corev1.Pod, looked bool) string {
 	switch {
 	case p == nil && looked:
@@ -135,7 +135,7 @@ func podTrouble(p *corev1.Pod, looked bool) string {
 	return PodTrouble(p)
 }
 
-// PodTrouble is a pod's state; empty: it is ready.
+// PodProblem describes the state of an unready pod. It returns "" for a ready pod.
 func PodTrouble(p *corev1.Pod) string {
 	if p.DeletionTimestamp == nil && podReady(p) {
 		return ""
@@ -143,7 +143,7 @@ func PodTrouble(p *corev1.Pod) string {
 	state := podState(p)
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			message, _, _ := strings.Cut(c.Message, " preemption:") // the scheduler says at length that it would not help
+			message, _, _ := strings.Cut(c.Message, " preemption:") // drop the scheduler's long note on preemption
 			return state + ": " + message
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// groupTable has the groups about which there is something to say, or all.
+// groupTable prints the groups that need attention, or all groups if wide is set.
 func groupTable(w io.Writer, s *Seen, wide bool) {
 	if s.Cluster == nil || len(s.Cluster.Groups) == 0 {
 		return
@@ -37,7 +37,7 @@ func groupTable(w io.Writer, s *Seen, wide bool) {
 	}
 }
 
-// settled says that there is nothing to say about a group.
+// settled reports whether a group has a leader, all members in sync and no pending change.
 func settled(g *admin.ClusterGroup) bool {
 	if g.Leader == "" || g.Next != "" {
 		return false

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
 )
 
-// Page draws a FelixBroker's state on one page. Wide has all conditions and groups, and more columns.
+// Page prints the output of the status command. If wide is set, it includes all conditions and groups, and more columns.
 func Page(w io.Writer, s *Seen, wide bool) {
 	headline(w, s)
 	conditions(w, s, wide)
@@ -124,7 +124,7 @@ func stateMeans(s v1alpha1.State) string {
 	return "no pods are running; volumes are retained"
 }
 
-// verdict is the condition that matters most, in a few words.
+// summary describes a FelixBroker's overall state in a few words.
 func verdict(b *v1alpha1.FelixBroker) string {
 	ready := find(b.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
@@ -150,7 +150,7 @@ func find(all []metav1.Condition, kind string) *metav1.Condition {
 	return nil
 }
 
-// conditions shows those that somebody should know about, or all.
+// conditions prints the conditions that need attention, or all conditions if wide is set.
 func conditions(w io.Writer, s *Seen, wide bool) {
 	t := columns("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
 	usual := 0
@@ -171,7 +171,7 @@ func conditions(w io.Writer, s *Seen, wide bool) {
 	}
 }
 
-// asUsual says that a condition has nothing to tell.
+// isNormal reports whether a condition has the value expected of a healthy, idle cluster.
 func asUsual(c *metav1.Condition) bool {
 	quiet := []string{v1alpha1.ConditionProgressing, v1alpha1.ConditionPaused}
 	if slices.Contains(quiet, c.Type) {

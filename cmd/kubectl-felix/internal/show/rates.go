@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Load is what brokers and streams do, and who is slow.
+// Load is the throughput of brokers and streams, with the slowest subscribers.
 type Load struct {
 	Brokers []BrokerLoad `json:"brokers"`
 	Streams []StreamLoad `json:"streams"`
@@ -16,7 +16,7 @@ type Load struct {
 	Gaps    []Gap        `json:"notShown,omitempty"`
 }
 
-// BrokerLoad is a broker's; rates are per second.
+// BrokerLoad is the load of one broker. Rates are per second.
 type BrokerLoad struct {
 	Pod        string  `json:"pod"`
 	RecordsIn  float64 `json:"recordsIn"`
@@ -25,26 +25,26 @@ type BrokerLoad struct {
 	BytesOut   float64 `json:"bytesOut"`
 	Clients    int     `json:"clients"`
 	Readers    int     `json:"readers"`
-	NotLive    int     `json:"notLive"` // readers that are behind or blocked
+	NotLive    int     `json:"notLive"` // subscribers that are behind or blocked
 }
 
-// StreamLoad is a stream's, over all brokers.
+// StreamLoad is the load of one stream across all brokers.
 type StreamLoad struct {
 	Stream  string  `json:"stream"`
 	Records float64 `json:"records"` // per second
 	Readers int     `json:"readers"`
-	Lag     uint64  `json:"lag"`     // records that the slowest reader is behind
+	Lag     uint64  `json:"lag"`     // of the slowest subscriber, in records
 	Dropped float64 `json:"dropped"` // per second
 }
 
-// SlowReader is a reader, and the pod that serves it.
+// SlowSubscriber is a subscription with the pod that serves it.
 type SlowReader struct {
 	Pod string `json:"pod"`
 	admin.Subscription
 }
 
-// Loads are the rates between two samples of each broker, by pod. A broker of which there is only one sample, or that has
-// been restarted since, has no rates yet.
+// Loads computes rates from two sets of samples, keyed by pod. A broker that has only one sample, or whose counters were
+// reset by a restart, has rates of zero.
 func Loads(before, after map[string]Sample) Load {
 	var l Load
 	byStream := map[string]*StreamLoad{}
@@ -59,7 +59,7 @@ func Loads(before, after map[string]Sample) Load {
 					byStream[stream] = s
 				}
 				switch metric {
-				case streamRecords: // each replica of a quorum stream counts all: the one that counts most has them all
+				case streamRecords: // every replica of a Quorum stream counts each record, so use the maximum
 					s.Records = max(s.Records, rate(last, now, last.Streams[metric][stream], value))
 				case streamReaders:
 					s.Readers += int(value)
@@ -93,7 +93,7 @@ func brokerLoad(pod string, last, now Sample) BrokerLoad {
 	return b
 }
 
-// rate is what a counter grew by, per second. A counter that fell began anew.
+// rate returns a counter's increase per second, or 0 if the counter was reset.
 func rate(last, now Sample, before, after float64) float64 {
 	seconds := now.At.Sub(last.At).Seconds()
 	if last.At.IsZero() || seconds <= 0 || after < before {
@@ -102,7 +102,7 @@ func rate(last, now Sample, before, after float64) float64 {
 	return (after - before) / seconds
 }
 
-// Slowest are those furthest behind, at most so many; readers that are not behind are left out.
+// Slowest returns up to limit subscribers, highest lag first. It omits those that have no lag or drops and are not blocked.
 func Slowest(all []SlowReader, most int) []SlowReader {
 	slow := slices.DeleteFunc(slices.Clone(all), func(r SlowReader) bool {
 		return r.LagRecords == 0 && r.Dropped == 0 && r.State != "blocked"

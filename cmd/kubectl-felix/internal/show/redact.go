@@ -9,13 +9,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Redacted stands for what was taken out.
+// Redacted replaces each removed secret.
 const Redacted = "REDACTED"
 
-// secretName finds variables, annotations and fields that are likely to hold a secret.
+// secretName matches the names of variables, annotations and flags that are likely to contain a secret.
 var secretName = regexp.MustCompile(`(?i)(token|password|passwd|secret|credential|dsn|api[-_]?key|private[-_]?key|authorization)`)
 
-// secretText finds secrets in text: signed tokens, private keys, and passwords in addresses.
+// secretText matches secrets in text: tokens, private keys and values assigned to secret-like names.
 var secretText = []*regexp.Regexp{
 	regexp.MustCompile(`eyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*`),
 	regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)`),
@@ -25,13 +25,13 @@ var secretText = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)([a-z0-9_.-]*(?:password|passwd|passphrase|secret|token|api[-_]?key|access[-_]?key|private[-_]?key)"?[ \t]*[=:][ \t]*)("[^"\n]+"|'[^'\n]+'|[^\s"',}]+)`),
 }
 
-// plain are values that are no secrets, whatever they are called.
+// harmlessValues are never redacted, whatever their key.
 var plain = []string{"true", "false", "null", "{", "[", "{}", "[]", "|"}
 
-// addressSecret finds the password in an address: scheme://user:password@host.
+// addressSecret matches the password in scheme://user:password@host.
 var addressSecret = regexp.MustCompile(`([a-z][a-z0-9+.-]*://[^\s:/@]*):[^\s@/]+@`)
 
-// Text takes secrets out of text.
+// RedactText replaces recognizable secrets in text.
 func Text(text string) string {
 	text = addressSecret.ReplaceAllString(text, "$1:"+Redacted+"@")
 	for _, r := range secretText {
@@ -49,11 +49,11 @@ func Text(text string) string {
 	return text
 }
 
-// Meta takes out of an object's metadata what is of no use or may hold a secret.
+// RedactMeta removes managed fields from an object's metadata and redacts its annotations.
 func Meta(m *metav1.ObjectMeta) {
 	m.ManagedFields = nil
 	for k, v := range m.Annotations {
-		// A copy of the object as it was applied would have all that is taken out of the object itself.
+		// The last-applied annotation is an unredacted copy of the object.
 		if k == corev1.LastAppliedConfigAnnotation || secretName.MatchString(k) {
 			m.Annotations[k] = Redacted
 			continue
@@ -62,7 +62,7 @@ func Meta(m *metav1.ObjectMeta) {
 	}
 }
 
-// PodSpec takes secrets out of a pod: the values of variables whose names say so, and what looks like one.
+// RedactPodSpec redacts the variables and flags that have secret-like names, and recognizable secrets in other variables.
 func PodSpec(s *corev1.PodSpec) {
 	for _, containers := range [][]corev1.Container{s.InitContainers, s.Containers} {
 		for i := range containers {
@@ -78,7 +78,7 @@ func PodSpec(s *corev1.PodSpec) {
 	}
 }
 
-// flags takes out what follows a flag whose name says that it is a secret.
+// redactFlags redacts each argument that follows a flag with a secret-like name.
 func flags(args []string) {
 	for k := 1; k < len(args); k++ {
 		if before := args[k-1]; strings.HasPrefix(before, "-") && !strings.Contains(before, "=") && speaks(before) {
@@ -87,7 +87,7 @@ func flags(args []string) {
 	}
 }
 
-// speaks says that the name of a flag or variable speaks of a secret, and not of the file that one is in.
+// namesSecret reports whether a flag or variable name suggests a secret, rather than the path of a file that contains one.
 func speaks(name string) bool {
 	return secretName.MatchString(name) && !strings.HasSuffix(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "_FILE")
 }

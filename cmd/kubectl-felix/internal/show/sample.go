@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Sample are metrics of one broker at one moment: those with one value, and those with a value for each stream.
+// Sample is the metrics of one broker at one time.
 type Sample struct {
 	At      time.Time
 	Values  map[string]float64            // by metric
@@ -15,7 +15,7 @@ type Sample struct {
 	States  map[string]float64            // subscriptions by state
 }
 
-// Metrics that the live table is made of.
+// Metrics that the top command reads.
 const (
 	publishRecords  = "felix_publish_records_total"
 	publishBytes    = "felix_publish_bytes_total"
@@ -29,8 +29,7 @@ const (
 	droppedByStream = "felix_subscription_dropped_records_total"
 )
 
-// ReadSample reads Prometheus' text format. Lines that it does not know are passed over: brokers of another release may
-// have other metrics.
+// ReadSample parses the Prometheus text format. It skips unknown lines, because other releases may have other metrics.
 func ReadSample(text []byte, at time.Time) Sample {
 	s := Sample{At: at, Values: map[string]float64{}, Streams: map[string]map[string]float64{}, States: map[string]float64{}}
 	for line := range bytes.Lines(text) {
@@ -53,7 +52,7 @@ func ReadSample(text []byte, at time.Time) Sample {
 	return s
 }
 
-// readLine takes a line apart: NAME{LABEL="VALUE",...} NUMBER.
+// readLine parses a line of the form NAME{LABEL="VALUE",...} NUMBER.
 func readLine(line string) (name string, labels map[string]string, value float64, ok bool) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
@@ -69,7 +68,7 @@ func readLine(line string) (name string, labels map[string]string, value float64
 			return "", nil, 0, false
 		}
 	}
-	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ") // a time may follow
+	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ") // a timestamp may follow
 	value, err := strconv.ParseFloat(number, 64)
 	return name, labels, value, err == nil
 }

@@ -9,33 +9,33 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Seen is what was seen of a FelixBroker. Only the FelixBroker itself is always there.
+// Snapshot is the observed state of a FelixBroker. Any part other than Now and Broker may be missing.
 type Seen struct {
 	Now     time.Time
 	Broker  *v1alpha1.FelixBroker
-	Pods    []corev1.Pod                   // nil: not seen
-	Claims  []corev1.PersistentVolumeClaim // nil: not seen
-	Streams []v1alpha1.FelixStream         // nil: not seen
+	Pods    []corev1.Pod                   // nil if unreadable
+	Claims  []corev1.PersistentVolumeClaim // nil if unreadable
+	Streams []v1alpha1.FelixStream         // nil if unreadable
 	Caches  []v1alpha1.FelixCache
-	Cluster *admin.ClusterStatus // nil: no broker could be asked
-	Readers map[string]Readers   // by pod; nil: not seen
-	Gaps    []Gap                // what is not shown, and why
+	Cluster *admin.ClusterStatus // nil if no broker could be queried
+	Readers map[string]Readers   // by pod; nil if no broker could be queried
+	Gaps    []Gap                // the missing parts, with reasons
 }
 
-// Readers are the subscriptions of one broker.
+// Subscribers summarizes the subscriptions of one broker.
 type Readers struct {
 	Total int    `json:"total"`
-	Lag   uint64 `json:"lag"` // records that the slowest is behind
+	Lag   uint64 `json:"lag"` // of the slowest subscriber, in records
 }
 
-// Gap is something that could not be seen.
+// Gap is a part of the output that could not be read.
 type Gap struct {
 	What   string `json:"what"`
 	Why    string `json:"why"`
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// pod is the one of a name, or nil.
+// pod returns the pod with a name, or nil.
 func (s *Seen) pod(name string) *corev1.Pod {
 	for i := range s.Pods {
 		if s.Pods[i].Name == name {
@@ -45,7 +45,7 @@ func (s *Seen) pod(name string) *corev1.Pod {
 	return nil
 }
 
-// member is the broker that runs in a pod, as the cluster has it, or nil.
+// member returns the cluster member for an entry of status.brokers, or nil.
 func (s *Seen) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 	if s.Cluster == nil {
 		return nil
@@ -58,7 +58,7 @@ func (s *Seen) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 	return nil
 }
 
-// Document is what -o json and -o yaml print of a status.
+// Document is the output of the status command with -o json or -o yaml.
 type Document struct {
 	Broker   *v1alpha1.FelixBroker  `json:"broker"`
 	Cluster  *admin.ClusterStatus   `json:"cluster,omitempty"`
@@ -70,7 +70,7 @@ type Document struct {
 	NotShown []Gap                  `json:"notShown,omitempty"`
 }
 
-// PodDocument is a pod, as far as anybody asks here.
+// PodDocument is the summary of a pod in a Document.
 type PodDocument struct {
 	Name  string `json:"name"`
 	Node  string `json:"node,omitempty"`
@@ -78,7 +78,7 @@ type PodDocument struct {
 	Ready bool   `json:"ready"`
 }
 
-// ClaimDocument is a claim, as far as anybody asks here.
+// ClaimDocument is the summary of a PVC in a Document.
 type ClaimDocument struct {
 	Name  string `json:"name"`
 	Phase string `json:"phase"`
@@ -86,7 +86,7 @@ type ClaimDocument struct {
 	Class string `json:"class,omitempty"`
 }
 
-// Document is the same for machines.
+// Document returns the snapshot in machine-readable form.
 func (s *Seen) Document() Document {
 	d := Document{Broker: s.Broker, Cluster: s.Cluster, Readers: s.Readers, Caches: s.Caches, NotShown: s.Gaps}
 	for i := range s.Pods {

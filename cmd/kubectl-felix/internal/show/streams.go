@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Streams draws a table of FelixStreams.
+// Streams prints a table of FelixStreams.
 func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no streams")
@@ -22,7 +22,7 @@ func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) 
 	streamTable(w, "STREAM", all, now, wide)
 }
 
-// Caches draws a table of FelixCaches, with the columns of Streams.
+// Caches prints a table of FelixCaches, with the columns of Streams.
 func Caches(w io.Writer, all []v1alpha1.FelixCache, now time.Time, wide bool) {
 	streams := make([]v1alpha1.FelixStream, len(all))
 	for i := range all {
@@ -38,7 +38,7 @@ func Caches(w io.Writer, all []v1alpha1.FelixCache, now time.Time, wide bool) {
 	streamTable(w, "CACHE", streams, now, wide)
 }
 
-// ConsumerGroups draws a table of consumer groups.
+// ConsumerGroups prints a table of consumer groups.
 func ConsumerGroups(w io.Writer, all []admin.ConsumerGroup) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no consumer groups")
@@ -85,7 +85,7 @@ func readyOf(s *v1alpha1.FelixStream) string {
 	return string(metav1.ConditionUnknown)
 }
 
-// streamTrouble is the first condition that is not as it should be.
+// streamProblem describes the first condition that is not True, or returns "".
 func streamTrouble(s *v1alpha1.FelixStream) string {
 	for _, c := range s.Status.Conditions {
 		if c.Status == metav1.ConditionTrue {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// table is rows of text under a header, in kubectl's columns.
+// table is a text table in kubectl's column layout.
 type table struct {
 	header []string
 	rows   [][]string
@@ -31,7 +31,7 @@ func (t *table) row(cells ...any) {
 	t.rows = append(t.rows, row)
 }
 
-// write draws the table. Columns that are empty in all rows are left out.
+// write prints the table, omitting columns that are empty in all rows.
 func (t *table) write(w io.Writer) {
 	if len(t.rows) == 0 {
 		return
@@ -47,7 +47,7 @@ func (t *table) write(w io.Writer) {
 		}
 		fmt.Fprintln(tabs, strings.Join(cells, "\t"))
 	}
-	_ = tabs.Flush() // to memory
+	_ = tabs.Flush() // writes to a buffer cannot fail
 	for line := range strings.Lines(b.String()) {
 		fmt.Fprintln(w, strings.TrimRight(line, " \n"))
 	}
@@ -62,7 +62,7 @@ func (t *table) empty(column int) bool {
 	return true
 }
 
-// Bytes is an amount: "512 B", "1.5 KiB".
+// Bytes formats a size, such as "512 B" or "1.5 KiB".
 func Bytes(n float64) string {
 	if n < 1024 {
 		return fmt.Sprintf("%.0f B", n)
@@ -75,7 +75,7 @@ func Bytes(n float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", n), ".0") + " " + "KMGTPE"[unit:unit+1] + "iB"
 }
 
-// count is a number with what it counts: "1 broker", "2 brokers".
+// plural formats a count with its noun, such as "1 broker" or "2 brokers".
 func count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -83,7 +83,7 @@ func count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// age is how long ago something was.
+// age formats the time since then as kubectl does, or returns "" for the zero time.
 func age(now, then time.Time) string {
 	if then.IsZero() {
 		return ""

@@ -5,10 +5,10 @@ import (
 	"io"
 )
 
-// maxTopStreams is how many streams the live table has.
+// maxTopStreams limits the streams that Top prints.
 const maxTopStreams = 20
 
-// Top draws the live table.
+// Top prints the output of the top command.
 func Top(w io.Writer, l Load) {
 	t := columns("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {

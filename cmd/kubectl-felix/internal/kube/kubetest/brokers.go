@@ -13,25 +13,25 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Brokers are the brokers of shop/felix, all of them one.
+// Brokers is one fake broker that serves all pods of the FelixBroker shop/felix.
 type Brokers struct {
 	Certificates *Certificates
 
 	admin, health *httptest.Server
 
-	mu                      sync.Mutex // guards all below
+	mu                      sync.Mutex // guards the fields below
 	cluster                 *admin.ClusterStatus
 	streams                 []admin.Stream
 	groups                  admin.ConsumerGroupList
 	readers                 []admin.Subscription
 	metrics                 []string
 	calls                   []string
-	accounts                []string // whose tokens are good
+	accounts                []string // ServiceAccounts whose tokens are accepted
 	clientAddr, clientToken string
 	away                    bool
-	hung                    []string // pods
-	refuses                 []string // pods
-	keep                    bool     // what they hold, when they are drained
+	hung                    []string // pods that never respond
+	refuses                 []string // pods that refuse connections
+	keep                    bool     // drains never finish
 }
 
 func newBrokers() (*Brokers, error) {
@@ -56,7 +56,7 @@ func (b *Brokers) close() {
 	b.health.Close()
 }
 
-// addr is what a port of a pod leads to; empty: nobody listens.
+// addr returns the local address that serves a pod's port, or "" if the connection must be refused.
 func (b *Brokers) addr(pod, port string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,42 +89,42 @@ func (b *Brokers) tokenOf(account string) string {
 	return "token-of-" + account
 }
 
-// Set says what they answer.
+// Set sets the cluster status, streams and subscriptions that the brokers report.
 func (b *Brokers) Set(c *admin.ClusterStatus, streams []admin.Stream, readers []admin.Subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cluster, b.streams, b.readers = c, streams, readers
 }
 
-// SetMetrics says what their metrics are, one text after the other; the last one stays.
+// SetMetrics sets the responses to successive metrics requests. The last one is repeated.
 func (b *Brokers) SetMetrics(texts ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.metrics = texts
 }
 
-// SetAway has nobody listen.
+// SetUnreachable sets whether all pods refuse connections.
 func (b *Brokers) SetAway(away bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.away = away
 }
 
-// KeepDraining has brokers that are drained give nothing away.
+// KeepDraining prevents drains from finishing.
 func (b *Brokers) KeepDraining() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.keep = true
 }
 
-// Hang has nothing be answered by pods whose machines are gone: connections open, and then there is silence.
+// Hang simulates pods on dead nodes, which accept connections but never respond.
 func (b *Brokers) Hang(pods ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hung = pods
 }
 
-// Refuse has nobody listen in pods.
+// Refuse sets the pods that refuse connections.
 func (b *Brokers) Refuse(pods ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -137,14 +137,14 @@ func (b *Brokers) hangs(pod string) bool {
 	return slices.Contains(b.hung, pod)
 }
 
-// Allow has the tokens of ServiceAccounts be good.
+// Allow adds ServiceAccounts whose tokens the brokers accept.
 func (b *Brokers) Allow(accounts ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.accounts = append(b.accounts, accounts...)
 }
 
-// Calls are the changes that they were asked for: "POST /v1/... BODY".
+// Calls returns the mutating requests received so far, each as "METHOD URI BODY".
 func (b *Brokers) Calls() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -157,7 +157,7 @@ func (b *Brokers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	if len(b.metrics) == 0 {
 		return
 	}
-	_, _ = io.WriteString(w, b.metrics[0]) // whoever has gone needs none
+	_, _ = io.WriteString(w, b.metrics[0]) // fails only if the client has disconnected
 	if len(b.metrics) > 1 {
 		b.metrics = b.metrics[1:]
 	}
@@ -214,7 +214,7 @@ func (b *Brokers) SetGroups(groups admin.ConsumerGroupList) {
 	b.groups = groups
 }
 
-// drained has a broker that is drained hold nothing at once.
+// completeDrain finishes a drain immediately if path requests one.
 func (b *Brokers) drained(path string) {
 	node, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/cluster/brokers/"), "/drain")
 	if !ok || b.cluster == nil || b.keep {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Certificates are the certificates of a FelixBroker, in PEM.
+// Certificates are the PEM certificates of a FelixBroker.
 type Certificates struct {
 	CA, OperatorCert, OperatorKey []byte
 
@@ -19,7 +19,7 @@ type Certificates struct {
 	roots  *x509.CertPool
 }
 
-// newCertificates makes them for the pods of a FelixBroker.
+// newCertificates generates a CA, a server certificate for a FelixBroker's pods and the operator's certificate.
 func newCertificates(namespace, name string) (*Certificates, error) {
 	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

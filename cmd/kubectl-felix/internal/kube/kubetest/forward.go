@@ -11,7 +11,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
-// upgrade makes SPDY of a request, and joins its streams to what they are for.
+// upgrade switches a request to SPDY, and serves its streams as an attach or a port-forward.
 func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
 	s.open.Add(1) // before the connection is hijacked, after which httptest no longer waits for it
 	defer s.open.Done()
@@ -30,7 +30,7 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
 	if conn == nil {
 		return
 	}
-	defer func() { _ = conn.Close() }() // it may have ended already
+	defer func() { _ = conn.Close() }() // the connection may already be closed
 	got := map[string]httpstream.Stream{}
 	for len(got) < 2 {
 		select {
@@ -44,7 +44,7 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
 	}
 	if q.sub == "attach" {
 		s.feed(q.name, got[corev1.StreamTypeStdin])
-		_ = got[corev1.StreamTypeError].Close() // no error
+		_ = got[corev1.StreamTypeError].Close() // an empty error stream means success
 		return
 	}
 	if s.Brokers.hangs(q.name) {
@@ -64,7 +64,7 @@ func (s *Server) feed(pod string, in io.Reader) {
 	s.stdin[pod] = string(text)
 }
 
-// join copies between a stream and a port of the brokers.
+// forward copies data between a port-forward stream and the brokers' port.
 func (s *Server) join(conn httpstream.Connection, pod string, complaints, data httpstream.Stream) {
 	addr := s.Brokers.addr(pod, data.Headers().Get(corev1.PortHeader))
 	if addr == "" {
@@ -80,7 +80,7 @@ func (s *Server) join(conn httpstream.Connection, pod string, complaints, data h
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.Copy(c, data) // either end may go
+		_, _ = io.Copy(c, data) // either side may close first
 		_ = c.Close()
 	}()
 	_, _ = io.Copy(data, c)

@@ -11,13 +11,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// resources by kind.
+// resources maps kinds to resource names.
 var resources = map[string]string{
 	"FelixBroker": "felixbrokers", "FelixStream": "felixstreams", "FelixCache": "felixcaches", "Pod": "pods", "PersistentVolumeClaim": "persistentvolumeclaims",
 	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events", "CronJob": "cronjobs", "PersistentVolume": "persistentvolumes",
 }
 
-// Put adds an object, or replaces it. Its kind has to be set.
+// Put adds or replaces an object, whose kind must be set.
 func (s *Server) Put(object any) error {
 	text, err := json.Marshal(object)
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *Server) Put(object any) error {
 	return nil
 }
 
-// Object reads an object back into one of its type; false: there is none.
+// Object decodes a stored object into into, and reports whether it exists.
 func (s *Server) Object(resource, name string, into any) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,7 +84,7 @@ func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
 		answer(w, http.StatusOK, found)
 	case "delete":
 		delete(s.objects, key)
-		if q.resource == "felixbrokers" { // the operator's and the garbage collector's part
+		if q.resource == "felixbrokers" { // simulate the operator and the garbage collector
 			maps.DeleteFunc(s.objects, func(k string, _ map[string]any) bool { return strings.HasPrefix(k, "pods/"+q.name+"-") })
 		}
 		answer(w, http.StatusOK, map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Success"})
@@ -149,7 +149,7 @@ func selected(fields map[string]any, selector string) bool {
 	return true
 }
 
-// merge is a JSON merge patch.
+// merge applies a JSON merge patch.
 func merge(into, patch map[string]any) {
 	for k, v := range patch {
 		sub, isMap := v.(map[string]any)

@@ -15,20 +15,20 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// Server is an API server of one namespace.
+// Server is a fake API server with one namespace.
 type Server struct {
 	Brokers *Brokers
 	// JobStatus is the status of every created Job.
 	JobStatus batchv1.JobStatus
-	// OnPod is called with each pod that is made, and may change it; it stands for the kubelet.
+	// OnPod is called with each created pod and may modify it, to simulate the kubelet.
 	OnPod func(*corev1.Pod)
-	// Intercept sees each request before all else, and says whether it has answered it.
+	// Intercept is called before each request is served, and reports whether it has written the response.
 	Intercept func(w http.ResponseWriter, r *http.Request, permission, name string) bool
 
 	http *httptest.Server
-	open sync.WaitGroup // connections that are forwarded
+	open sync.WaitGroup // upgraded connections
 
-	mu      sync.Mutex // guards all below
+	mu      sync.Mutex // guards the fields below
 	objects map[string]map[string]any
 	denied  map[string]bool
 	asked   map[string]bool
@@ -37,7 +37,7 @@ type Server struct {
 	stdin   map[string]string
 }
 
-// New starts one.
+// New starts a Server.
 func New() (*Server, error) {
 	brokers, err := newBrokers()
 	if err != nil {
@@ -51,7 +51,7 @@ func New() (*Server, error) {
 	return s, nil
 }
 
-// Close ends it.
+// Close stops the server and its brokers.
 func (s *Server) Close() {
 	s.http.CloseClientConnections()
 	s.http.Close()
@@ -59,13 +59,13 @@ func (s *Server) Close() {
 	s.Brokers.close()
 }
 
-// URL is where it is.
+// URL returns the server's base URL.
 func (s *Server) URL() string { return s.http.URL }
 
-// Config is how a client finds it.
+// Config returns a client configuration for the server.
 func (s *Server) Config() *rest.Config { return &rest.Config{Host: s.http.URL} }
 
-// Deny refuses permissions, each "VERB RESOURCE", such as "get pods/log".
+// Deny revokes permissions, each of the form "VERB RESOURCE", such as "get pods/log".
 func (s *Server) Deny(permissions ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,14 +74,14 @@ func (s *Server) Deny(permissions ...string) {
 	}
 }
 
-// Asked are the permissions that were asked for, sorted.
+// UsedPermissions returns the sorted permissions that requests have needed.
 func (s *Server) Asked() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.asked))
 }
 
-// Changed are the changes that were made, in order: "delete pods/felix-2".
+// Changed returns the changes made so far, in order, such as "delete pods/felix-2".
 func (s *Server) Changed() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,14 +95,14 @@ func (s *Server) SetLog(pod, text string) {
 	s.logs[pod] = text
 }
 
-// Stdin is what was written to a pod's standard input.
+// Stdin returns the data written to a pod's standard input.
 func (s *Server) Stdin(pod string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stdin[pod]
 }
 
-// request is what a request is about.
+// request is the parsed verb and path of an API request.
 type request struct {
 	verb, group, resource, name, sub string
 }
@@ -117,7 +117,7 @@ func (r request) permission() string {
 
 var verbs = map[string]string{http.MethodPost: "create", http.MethodPatch: "patch", http.MethodDelete: "delete", http.MethodGet: "get"}
 
-// parse reads /api/v1/namespaces/NS/RESOURCE/NAME/SUB, or the same with a group.
+// parse parses the path /api/v1/namespaces/NS/RESOURCE/NAME/SUB, or its equivalent for an API group.
 func parse(r *http.Request) (request, bool) {
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	out := request{verb: verbs[r.Method]}
@@ -151,7 +151,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if q.sub == "portforward" || q.sub == "attach" {
-		if r.Method == http.MethodGet { // websockets: the client falls back
+		if r.Method == http.MethodGet { // reject WebSockets, so that the client falls back to SPDY
 			Fail(w, http.StatusBadRequest, "BadRequest", "no websockets here")
 			return
 		}
@@ -174,7 +174,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		text := s.logs[q.name]
 		s.mu.Unlock()
-		_, _ = w.Write([]byte(text)) // whoever has gone needs none
+		_, _ = w.Write([]byte(text)) // fails only if the client has disconnected
 	case "token":
 		answer(w, http.StatusCreated, map[string]any{
 			"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "status": map[string]any{"token": s.Brokers.tokenOf(q.name)},
@@ -187,10 +187,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 func answer(w http.ResponseWriter, status int, value any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(value) // whoever has gone needs none
+	_ = json.NewEncoder(w).Encode(value) // fails only if the client has disconnected
 }
 
-// Fail answers a request with an error of the API server's.
+// Fail writes a Kubernetes Status error response.
 func Fail(w http.ResponseWriter, status int, reason, message string) {
 	answer(w, status, map[string]any{
 		"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": reason, "code": status, "message": message,
