@@ -67,16 +67,16 @@ func Bytes(q resource.Quantity) int64 {
 }
 
 // KeyOr returns r.Key, or its argument if r.Key is empty.
-func (r SecretKeyReference) KeyOr(absent string) string {
+func (r SecretKeyReference) KeyOr(fallback string) string {
 	if r.Key == "" {
-		return absent
+		return fallback
 	}
 	return r.Key
 }
 
-func valueOr[T any](value *T, absent T) T {
+func valueOr[T any](value *T, fallback T) T {
 	if value == nil {
-		return absent
+		return fallback
 	}
 	return *value
 }

@@ -178,5 +178,5 @@ type FelixCacheStatus struct {
 
 // WireName returns the cache's full name, with defaults applied.
 func (c *FelixCache) WireName() WireName {
-	return WireName{Tenant: textOr(c.Spec.Tenant, c.Namespace), Namespace: textOr(c.Spec.CacheNamespace, "default"), Stream: textOr(c.Spec.CacheName, c.Name)}
+	return WireName{Tenant: stringOr(c.Spec.Tenant, c.Namespace), Namespace: stringOr(c.Spec.CacheNamespace, "default"), Stream: stringOr(c.Spec.CacheName, c.Name)}
 }

@@ -11,15 +11,15 @@ func (n WireName) String() string { return n.Tenant + "/" + n.Namespace + "/" + 
 // WireName returns the stream's full name, with defaults applied.
 func (s *FelixStream) WireName() WireName {
 	return WireName{
-		Tenant:    textOr(s.Spec.Tenant, s.Namespace),
-		Namespace: textOr(s.Spec.StreamNamespace, "default"),
-		Stream:    textOr(s.Spec.StreamName, s.Name),
+		Tenant:    stringOr(s.Spec.Tenant, s.Namespace),
+		Namespace: stringOr(s.Spec.StreamNamespace, "default"),
+		Stream:    stringOr(s.Spec.StreamName, s.Name),
 	}
 }
 
-func textOr(text, absent string) string {
+func stringOr(text, fallback string) string {
 	if text == "" {
-		return absent
+		return fallback
 	}
 	return text
 }

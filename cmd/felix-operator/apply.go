@@ -30,8 +30,8 @@ type applyOptions struct {
 	manager string
 	timeout time.Duration
 	// settle is how long rejections are retried, because a new CRD or permission takes time to reach all API servers.
-	settle time.Duration
-	pause  time.Duration
+	settle        time.Duration
+	retryInterval time.Duration
 }
 
 func (o *applyOptions) flags() *pflag.FlagSet {
@@ -49,7 +49,7 @@ func applyUsage() string {
 }
 
 func parseApply(args []string) (applyOptions, error) {
-	o := applyOptions{settle: 15 * time.Second, pause: time.Second}
+	o := applyOptions{settle: 15 * time.Second, retryInterval: time.Second}
 	flags := o.flags()
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -94,13 +94,13 @@ func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstru
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	began := time.Now()
-	tick := time.NewTicker(o.pause)
+	tick := time.NewTicker(o.retryInterval)
 	defer tick.Stop()
 	var last error
 	for {
 		err := o.applyOnce(ctx, c, object)
 		final := apierrors.IsConflict(err) || errors.Is(err, errNewerCRD) || errors.Is(err, errDivergedCRD)
-		if err == nil || final || refused(err) && time.Since(began) >= o.settle {
+		if err == nil || final || rejected(err) && time.Since(began) >= o.settle {
 			return err
 		}
 		// Prefer the last real error to one that the timeout caused.
@@ -124,7 +124,7 @@ func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *un
 
 // rejected reports whether the API server evaluated the object and rejected it. The API server reports an unknown field as
 // an internal error.
-func refused(err error) bool {
+func rejected(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")
 }

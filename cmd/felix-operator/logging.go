@@ -23,7 +23,7 @@ func newLog(w io.Writer, o options) *slog.Logger {
 
 // setLibraryLoggers routes the logs of controller-runtime and client-go to log. Both use a global, so it must be called
 // once.
-func lend(log *slog.Logger) logr.Logger {
+func setLibraryLoggers(log *slog.Logger) logr.Logger {
 	bridge := logr.FromSlogHandler(log.Handler())
 	ctrl.SetLogger(bridge)
 	klog.SetLogger(bridge.WithName("client-go"))

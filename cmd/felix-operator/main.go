@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	log.Info("starting", "version", version, "namespaces", o.namespaces, "leader_elect", o.leaderElect)
 	cluster, err := connect()
 	if err == nil {
-		err = operate(ctx, cluster, o, log)
+		err = runManager(ctx, cluster, o, log)
 	}
 	if err != nil {
 		log.Error("stopped", "error", err)

@@ -21,7 +21,7 @@ import (
 const leaseName = "felix-operator"
 
 // namespaceFile is the file in which the kubelet provides a pod's namespace.
-const podNamespace = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
+const namespaceFile = "/var/run/secrets/kubernetes.io/serviceaccount/namespace"
 
 // namespaceOfPod reads the pod's namespace from path. It returns "" outside a pod.
 func namespaceOfPod(path string) (string, error) {
@@ -34,8 +34,8 @@ func namespaceOfPod(path string) (string, error) {
 
 // runManager runs the controllers until ctx is cancelled. It returns an error if they cannot start or the Lease is lost.
 // The process must then exit, because another one may be reconciling.
-func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Logger) error {
-	bridge := lend(log)
+func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.Logger) error {
+	bridge := setLibraryLoggers(log)
 	scheme, err := controllers.Scheme()
 	if err != nil {
 		return fmt.Errorf("build scheme: %w", err)
@@ -68,7 +68,7 @@ func operate(ctx context.Context, cluster *rest.Config, o options, log *slog.Log
 	}
 	namespace := o.namespace
 	if namespace == "" {
-		if namespace, err = namespaceOfPod(podNamespace); err != nil {
+		if namespace, err = namespaceOfPod(namespaceFile); err != nil {
 			return err
 		}
 	}

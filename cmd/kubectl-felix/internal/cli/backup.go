@@ -18,11 +18,11 @@ func (a *app) backupCommand() *cobra.Command {
 		Long: `Start a backup Job with the destination and retention of spec.backup, and wait for it. The Job
 continues if you interrupt the command. 'kubectl felix status' shows the last successful backup.`,
 		Example: "  kubectl felix backup\n  kubectl felix backup felix --no-wait",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
-	w := &waiting{}
-	cmd.Flags().BoolVar(&w.no, "no-wait", false, "return as soon as the Job is created")
-	cmd.Flags().DurationVar(&w.within, "timeout", 0, "maximum time to wait; 0 means no limit")
+	w := &waitOptions{}
+	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return as soon as the Job is created")
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "maximum time to wait; 0 means no limit")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
@@ -34,12 +34,12 @@ continues if you interrupt the command. 'kubectl felix status' shows the last su
 	return cmd
 }
 
-func (a *app) backup(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, w *waiting) error {
-	if why := desired.BackupBlocked(b); why != "" {
-		return fmt.Errorf("cannot back up %s/%s: %s", b.Namespace, b.Name, why)
+func (a *app) backup(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, w *waitOptions) error {
+	if reason := desired.BackupBlocked(b); reason != "" {
+		return fmt.Errorf("cannot back up %s/%s: %s", b.Namespace, b.Name, reason)
 	}
-	applied := &waiting{within: a.env.Notice, late: "the operator has not applied the latest spec to the backup CronJob; check that it is running"}
-	if err := a.noticed(ctx, api, b, applied, "the operator"); err != nil {
+	applied := &waitOptions{timeout: a.env.ObserveTimeout, timeoutMessage: "the operator has not applied the latest spec to the backup CronJob; check that it is running"}
+	if err := a.awaitObserved(ctx, api, b, applied, "the operator"); err != nil {
 		return err
 	}
 	cron, err := api.CronJob(ctx, desired.BackupName(b))
@@ -54,10 +54,10 @@ func (a *app) backup(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 		return err
 	}
 	fmt.Fprintf(a.env.Stdout, "created Job %[1]s; for the backup's ID and size, run 'kubectl logs job/%[1]s -n %s -c %s'\n", job.Name, b.Namespace, desired.BackupContainer)
-	if w.no {
+	if w.noWait {
 		return nil
 	}
-	err = a.until(ctx, w, "the backup", func(ctx context.Context) (string, bool, error) {
+	err = a.poll(ctx, w, "the backup", func(ctx context.Context) (string, bool, error) {
 		current, err := api.Job(ctx, job.Name)
 		if err != nil {
 			return "", false, err

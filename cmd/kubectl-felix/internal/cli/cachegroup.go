@@ -16,7 +16,7 @@ import (
 type clientSubcommand struct {
 	name, args, short string
 	// minArgs and maxArgs limit the arguments after the cache or stream. If maxArgs is negative, there is no limit.
-	least, most int
+	minArgs, maxArgs int
 }
 
 func (a *app) cacheCommand() *cobra.Command {
@@ -68,21 +68,21 @@ func parentCommand(name, short, example string) *cobra.Command {
 	}
 }
 
-func (a *app) clientCommand(verb string, s clientSubcommand, names naming) *cobra.Command {
+func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: s.name + " " + s.args + " [-- FLAGS...]", Short: s.short, ValidArgsFunction: a.completes(names, true),
-		Long: s.short + ". Flags after -- are passed to 'felix " + verb + " " + s.name + "'." + aboutConnection,
+		Long: s.short + ". Flags after -- are passed to 'felix " + verb + " " + s.name + "'." + connectionHelp,
 	}
 	f := &clientFlags{}
 	f.register(a, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		own, more := split(cmd, args)
+		positional, passthrough := splitAtDash(cmd, args)
 		var object []string
-		if f.wire == "" && len(own) > 0 {
-			object, own = own[:1], own[1:]
+		if f.wire == "" && len(positional) > 0 {
+			object, positional = positional[:1], positional[1:]
 		}
-		if len(own) < s.least || s.most >= 0 && len(own) > s.most {
-			return usagef("wrong number of arguments (%d): expected %s", len(object)+len(own), s.args)
+		if len(positional) < s.minArgs || s.maxArgs >= 0 && len(positional) > s.maxArgs {
+			return usagef("wrong number of arguments (%d): expected %s", len(object)+len(positional), s.args)
 		}
 		ctx := cmd.Context()
 		api, err := a.connect()
@@ -95,10 +95,10 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names naming) *cobr
 		}
 		in := a.env.Stdin
 		client.Subcommand, client.Stdin = s.name, s.name == "put"
-		if client.Stdin && len(own) > 1 { // as an argument, the value would be stored in a client pod's spec
-			in, own = strings.NewReader(own[1]), own[:1]
+		if client.Stdin && len(positional) > 1 { // as an argument, the value would be stored in a client pod's spec
+			in, positional = strings.NewReader(positional[1]), positional[:1]
 		}
-		client.Args = slices.Concat(own, more)
+		client.Args = slices.Concat(positional, passthrough)
 		if done, err := a.runForwarded(ctx, api, f, b, client, in); done {
 			return err
 		}
@@ -106,7 +106,7 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names naming) *cobr
 		if err != nil {
 			return err
 		}
-		defer p.end()
+		defer p.cleanup()
 		if client.Stdin {
 			if err := p.feed(ctx, in); err != nil {
 				return err
@@ -124,7 +124,7 @@ func (a *app) groupListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list [NAME]", Short: "List consumer groups and their lag",
 		Long: "List the consumer groups of all streams of a FelixBroker. LAG counts unfinished records.",
-		Args: arguments(0, 1),
+		Args: argCount(0, 1),
 	}
 	output := outputFlag(cmd, "json", "yaml")
 	a.completesBrokers(cmd)
@@ -137,13 +137,13 @@ func (a *app) groupListCommand() *cobra.Command {
 		if b.IsRelay() {
 			return fmt.Errorf("%s/%s is a relay pool; list the groups of its upstream", b.Namespace, b.Name)
 		}
-		q, err := a.reach(ctx, api, b, nil)
+		q, err := a.connectAdmin(ctx, api, b, nil)
 		if err != nil {
 			return err
 		}
 		defer q.close()
 		var list admin.ConsumerGroupList
-		err = q.each(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+		err = q.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
 			list, err = c.ConsumerGroups(ctx, admin.ConsumerGroupQuery{})
 			return err
 		})

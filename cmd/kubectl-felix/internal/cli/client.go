@@ -21,30 +21,30 @@ import (
 
 // Timeouts for the steps of a client pod's life.
 const (
-	createWithin = 30 * time.Second
-	startWithin  = 2 * time.Minute
-	endWithin    = time.Minute
+	podCreateTimeout = 30 * time.Second
+	podStartTimeout  = 2 * time.Minute
+	podExitTimeout   = time.Minute
 	// stdinFailureTimeout limits the wait for a pod whose input could not be sent, because it may wait for input forever.
-	refusedWithin = 5 * time.Second
+	stdinFailureTimeout = 5 * time.Second
 )
 
 // clientFlags are the flags of all client commands.
 type clientFlags struct {
 	broker, wire, via string
 	set               *pflag.FlagSet
-	within            time.Duration
+	lifetime          time.Duration
 }
 
 func (f *clientFlags) register(a *app, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to; requires --wire")
 	cmd.Flags().StringVar(&f.wire, "wire", "", "full name (TENANT/NAMESPACE/NAME) to use instead of a FelixStream or FelixCache; requires --broker")
 	a.completesFlag(cmd, "broker", a.brokerNames)
-	cmd.Flags().DurationVar(&f.within, "for", time.Hour, "maximum duration; the default applies only to a client pod")
+	cmd.Flags().DurationVar(&f.lifetime, "for", time.Hour, "maximum duration; the default applies only to a client pod")
 	cmd.Flags().StringVar(&f.via, "via", viaAuto, "how to reach the brokers: port-forward, pod, or auto to try them in that order")
 	f.set = cmd.Flags()
 }
 
-const aboutConnection = `
+const connectionHelp = `
 
 The command connects through a port-forward, or runs a temporary client pod if it cannot.
 It authenticates as the ServiceAccount given by --account (default "default"), which needs the
@@ -52,11 +52,11 @@ publish, subscribe or manage verb on the FelixStream or FelixCache.`
 
 // clientOf validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
 func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
-	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Within: f.within}
+	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Lifetime: f.lifetime}
 	if c.Account == "" {
 		c.Account = "default"
 	}
-	if f.within < time.Second {
+	if f.lifetime < time.Second {
 		return nil, c, usagef("--for must be at least 1s")
 	}
 	broker, kind := f.broker, v1alpha1.StreamKind
@@ -93,7 +93,7 @@ func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb
 	}
 	b, err := api.Broker(ctx, broker)
 	if err == nil && b.Spec.State == v1alpha1.StateHibernated {
-		err = &decide.Refusal{Why: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Instead: "run 'kubectl felix wake' first"}
+		err = &decide.Refusal{Reason: fmt.Sprintf("%s/%s is hibernated", b.Namespace, b.Name), Remedy: "run 'kubectl felix wake' first"}
 	}
 	return b, c, err
 }
@@ -117,14 +117,14 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 		return nil, err
 	}
 	p.pod = pod
-	w := &waiting{within: startWithin, late: fmt.Sprintf("pod %s did not start within %s (check 'kubectl get events -n %s --field-selector involvedObject.name=%s')",
-		pod.Name, startWithin, b.Namespace, pod.Name)}
-	err = a.until(ctx, w, "the start of pod "+pod.Name, func(ctx context.Context) (string, bool, error) {
+	w := &waitOptions{timeout: podStartTimeout, timeoutMessage: fmt.Sprintf("pod %s did not start within %s (check 'kubectl get events -n %s --field-selector involvedObject.name=%s')",
+		pod.Name, podStartTimeout, b.Namespace, pod.Name)}
+	err = a.poll(ctx, w, "the start of pod "+pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
-		return now.Waits, now.Running || now.Ended, err
+		return now.PendingReason, now.Running || now.Ended, err
 	})
 	if err != nil {
-		p.end()
+		p.cleanup()
 		return nil, err
 	}
 	return p, nil
@@ -133,18 +133,18 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 // create creates the pod. It ignores cancellation, so that an interrupt cannot leave an unknown pod behind. If the outcome
 // is unknown, it deletes the pod by name.
 func (p *clientPod) create(ctx context.Context, pod *corev1.Pod) (*corev1.Pod, error) {
-	making, cancel := context.WithTimeout(context.WithoutCancel(ctx), createWithin)
+	createCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), podCreateTimeout)
 	defer cancel()
-	made, err := p.api.CreatePod(making, pod)
-	if err != nil && (kube.Passes(err) || making.Err() != nil) {
+	created, err := p.api.CreatePod(createCtx, pod)
+	if err != nil && (kube.IsTransient(err) || createCtx.Err() != nil) {
 		p.pod = pod
-		p.end()
+		p.cleanup()
 	}
-	return made, err
+	return created, err
 }
 
 // cleanup deletes the pod, even if the command was interrupted.
-func (p *clientPod) end() {
+func (p *clientPod) cleanup() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := p.api.DeletePod(ctx, p.pod.Name, p.pod.UID); err != nil {
@@ -159,7 +159,7 @@ func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil && remedyOf(err) == "":
-		return p.unfed(ctx, err)
+		return p.stdinFailure(ctx, err)
 	}
 	return err
 }
@@ -168,16 +168,16 @@ func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
 // that is disconnected early.
 func (p *clientPod) print(ctx context.Context, advice string) error {
 	env := &p.app.env
-	words := &lastWords{w: env.Stdout}
-	err := p.follow(ctx, words)
+	splitter := &logSplitter{w: env.Stdout}
+	err := p.follow(ctx, splitter)
 	if err == nil {
-		err = p.status(ctx, endWithin, "pod "+p.pod.Name+" is still running but its output was disconnected; "+advice)
+		err = p.awaitExit(ctx, podExitTimeout, "pod "+p.pod.Name+" is still running but its output was disconnected; "+advice)
 	}
 	to := env.Stdout
 	if _, failed := errors.AsType[*statusError](err); failed {
 		to = env.Stderr
 	}
-	return cmp.Or(err, words.say(to))
+	return cmp.Or(err, splitter.flush(to))
 }
 
 // follow copies the pod's log to w until the pod terminates.
@@ -194,9 +194,9 @@ func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
 }
 
 // awaitExit waits for the pod to terminate, and returns a nonzero exit code as a *statusError.
-func (p *clientPod) status(ctx context.Context, within time.Duration, late string) error {
+func (p *clientPod) awaitExit(ctx context.Context, timeout time.Duration, timeoutMessage string) error {
 	var last decide.Progress
-	err := p.app.until(ctx, &waiting{within: within, late: late}, "the termination of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
+	err := p.app.poll(ctx, &waitOptions{timeout: timeout, timeoutMessage: timeoutMessage}, "the termination of pod "+p.pod.Name, func(ctx context.Context) (string, bool, error) {
 		now, err := p.progress(ctx)
 		last = now
 		return "", now.Ended, err

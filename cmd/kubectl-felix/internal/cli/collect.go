@@ -31,32 +31,32 @@ type collector struct {
 // collect writes a support bundle. It returns only archive errors, and records unreadable parts as gaps.
 func (a *app) collect(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, r *archive, tail int64) error {
 	c := &collector{r, api, b}
-	seen := a.gather(ctx, api, b)
+	snapshot := a.gather(ctx, api, b)
 	var page bytes.Buffer
-	show.Page(&page, seen, true)
-	r.gaps = append(r.gaps, seen.Gaps...)
+	show.Page(&page, snapshot, true)
+	r.gaps = append(r.gaps, snapshot.Gaps...)
 	err := errors.Join(
 		r.add("status.txt", page.String()),
 		r.add("version.txt", "kubectl felix "+a.env.Version+"\n"),
-		c.objects(seen),
+		c.objects(snapshot),
 		c.configuration(ctx),
 		c.events(ctx),
 	)
-	if seen.Cluster != nil {
-		err = errors.Join(err, c.json("cluster.json", seen.Cluster))
+	if snapshot.Cluster != nil {
+		err = errors.Join(err, c.json("cluster.json", snapshot.Cluster))
 	}
-	for _, pod := range askable(b, seen.Pods) {
+	for _, pod := range runningPods(b, snapshot.Pods) {
 		err = errors.Join(err, c.metrics(ctx, pod))
 	}
-	for i := range seen.Pods {
-		err = errors.Join(err, c.log(ctx, &seen.Pods[i], tail))
+	for i := range snapshot.Pods {
+		err = errors.Join(err, c.log(ctx, &snapshot.Pods[i], tail))
 	}
-	if seen.Cluster != nil {
-		err = errors.Join(err, a.asked(ctx, c, seen.Pods))
+	if snapshot.Cluster != nil {
+		err = errors.Join(err, a.collectFromBrokers(ctx, c, snapshot.Pods))
 	}
 	var gaps bytes.Buffer
 	for _, g := range r.gaps {
-		fmt.Fprintf(&gaps, "%s: %s\n", g.What, g.Why)
+		fmt.Fprintf(&gaps, "%s: %s\n", g.Item, g.Reason)
 	}
 	return errors.Join(err, r.add("not-in-it.txt", gaps.String()))
 }
@@ -78,38 +78,38 @@ func (c *collector) yaml(name string, value any) error {
 }
 
 // objects adds the FelixBroker and its streams, caches, pods and PVCs.
-func (c *collector) objects(seen *show.Seen) error {
+func (c *collector) objects(snapshot *show.Snapshot) error {
 	b := c.b.DeepCopy()
-	show.Meta(&b.ObjectMeta)
+	show.RedactMeta(&b.ObjectMeta)
 	if t := b.Spec.PodTemplate; t != nil && t.Spec != nil {
 		var spec corev1.PodSpec
 		if json.Unmarshal(t.Spec.Raw, &spec) == nil { // an unparsable patch is redacted only as text
-			show.PodSpec(&spec)
+			show.RedactPodSpec(&spec)
 			if raw, err := json.Marshal(spec); err == nil {
 				t.Spec.Raw = raw
 			}
 		}
 	}
 	err := c.yaml("felixbroker.yaml", b)
-	for i := range seen.Streams {
-		s := seen.Streams[i].DeepCopy()
-		show.Meta(&s.ObjectMeta)
+	for i := range snapshot.Streams {
+		s := snapshot.Streams[i].DeepCopy()
+		show.RedactMeta(&s.ObjectMeta)
 		err = errors.Join(err, c.yaml("streams/"+s.Name+".yaml", s))
 	}
-	for i := range seen.Caches {
-		cache := seen.Caches[i].DeepCopy()
-		show.Meta(&cache.ObjectMeta)
+	for i := range snapshot.Caches {
+		cache := snapshot.Caches[i].DeepCopy()
+		show.RedactMeta(&cache.ObjectMeta)
 		err = errors.Join(err, c.yaml("caches/"+cache.Name+".yaml", cache))
 	}
-	for i := range seen.Pods {
-		p := seen.Pods[i].DeepCopy()
-		show.Meta(&p.ObjectMeta)
-		show.PodSpec(&p.Spec)
+	for i := range snapshot.Pods {
+		p := snapshot.Pods[i].DeepCopy()
+		show.RedactMeta(&p.ObjectMeta)
+		show.RedactPodSpec(&p.Spec)
 		err = errors.Join(err, c.yaml("pods/"+p.Name+".yaml", p))
 	}
-	for i := range seen.Claims {
-		claim := seen.Claims[i].DeepCopy()
-		show.Meta(&claim.ObjectMeta)
+	for i := range snapshot.Claims {
+		claim := snapshot.Claims[i].DeepCopy()
+		show.RedactMeta(&claim.ObjectMeta)
 		err = errors.Join(err, c.yaml("claims/"+claim.Name+".yaml", claim))
 	}
 	return err
@@ -119,7 +119,7 @@ func (c *collector) objects(seen *show.Seen) error {
 func (c *collector) configuration(ctx context.Context) error {
 	m, err := c.api.ConfigMap(ctx, desired.ConfigMapName(c.b))
 	if err != nil {
-		c.miss(ctx, "configuration", err)
+		c.addGap(ctx, "configuration", err)
 		return nil
 	}
 	var all error
@@ -133,23 +133,23 @@ func (c *collector) configuration(ctx context.Context) error {
 func (c *collector) events(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
-		c.miss(ctx, "events", err)
+		c.addGap(ctx, "events", err)
 		return nil
 	}
 	var b strings.Builder
-	slices.SortFunc(all, func(x, y corev1.Event) int { return when(&x).Compare(when(&y).Time) })
+	slices.SortFunc(all, func(x, y corev1.Event) int { return eventTime(&x).Compare(eventTime(&y).Time) })
 	for i := range all {
 		e := &all[i]
 		if o := e.InvolvedObject.Name; o != c.b.Name && !strings.Contains(o, c.b.Name+"-") && e.InvolvedObject.Kind != v1alpha1.StreamKind {
 			continue
 		}
-		fmt.Fprintf(&b, "%s %s %s %s/%s: %s\n", when(e).UTC().Format("2006-01-02T15:04:05Z"), e.Type, e.Reason, e.InvolvedObject.Kind, e.InvolvedObject.Name, e.Message)
+		fmt.Fprintf(&b, "%s %s %s %s/%s: %s\n", eventTime(e).UTC().Format("2006-01-02T15:04:05Z"), e.Type, e.Reason, e.InvolvedObject.Kind, e.InvolvedObject.Name, e.Message)
 	}
 	return c.add("events.txt", b.String())
 }
 
 // eventTime returns the time at which an event was last observed.
-func when(e *corev1.Event) metav1.Time {
+func eventTime(e *corev1.Event) metav1.Time {
 	switch {
 	case !e.LastTimestamp.IsZero():
 		return e.LastTimestamp
@@ -160,13 +160,13 @@ func when(e *corev1.Event) metav1.Time {
 }
 
 func (c *collector) metrics(ctx context.Context, pod string) error {
-	ctx, cancel := context.WithTimeout(ctx, sampleWithin)
+	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	m := c.api.Metrics(pod)
 	defer m.Close()
 	text, err := m.Read(ctx)
 	if err != nil {
-		c.miss(ctx, "metrics of "+pod, err)
+		c.addGap(ctx, "metrics of "+pod, err)
 		return nil
 	}
 	return c.add("metrics/"+pod+".txt", string(text))
@@ -186,13 +186,13 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 		}
 		log, err := c.api.Logs(ctx, p.Name, corev1.PodLogOptions{Container: desired.Container, TailLines: &tail, Timestamps: true, Previous: previous})
 		if err != nil {
-			c.miss(ctx, "log "+name, err)
+			c.addGap(ctx, "log "+name, err)
 			continue
 		}
 		text, err := io.ReadAll(log)
 		_ = log.Close() // the log has been read
 		if err != nil {
-			c.miss(ctx, "log "+name, err)
+			c.addGap(ctx, "log "+name, err)
 		}
 		all = errors.Join(all, c.add("logs/"+name+".txt", string(text)))
 	}
@@ -200,27 +200,27 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 }
 
 // collectFromBrokers adds each broker's streams and subscriptions.
-func (a *app) asked(ctx context.Context, c *collector, pods []corev1.Pod) error {
-	q, err := a.reach(ctx, c.api, c.b, pods)
+func (a *app) collectFromBrokers(ctx context.Context, c *collector, pods []corev1.Pod) error {
+	q, err := a.connectAdmin(ctx, c.api, c.b, pods)
 	if err != nil {
-		c.miss(ctx, "streams and subscribers", err)
+		c.addGap(ctx, "streams and subscribers", err)
 		return nil
 	}
 	defer q.close()
 	var all error
 	for _, pod := range q.pods {
-		_, err := q.one(ctx, pod, func(ctx context.Context, client *admin.Client) error {
+		_, err := q.callPod(ctx, pod, func(ctx context.Context, client *admin.Client) error {
 			streams, err := client.Streams(ctx, "", "")
 			if err == nil {
 				all = errors.Join(all, c.json("brokers/"+pod+"-streams.json", streams))
 			}
-			readers, failed := client.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 500})
+			subscriptions, failed := client.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 500})
 			if failed == nil {
-				all = errors.Join(all, c.json("brokers/"+pod+"-readers.json", readers))
+				all = errors.Join(all, c.json("brokers/"+pod+"-readers.json", subscriptions))
 			}
 			return errors.Join(err, failed)
 		})
-		c.miss(ctx, "streams and subscribers of "+pod, err)
+		c.addGap(ctx, "streams and subscribers of "+pod, err)
 	}
 	return all
 }

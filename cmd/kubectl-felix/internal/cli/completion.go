@@ -19,7 +19,7 @@ func addCompletion(root *cobra.Command) {
 			Long: `Generate the script that kubectl uses to complete 'kubectl felix' commands. Install it in your PATH
 as kubectl_complete-felix. Shell completion for kubectl itself must already be enabled.`,
 			Example: "  kubectl felix completion kubectl > ~/.local/bin/kubectl_complete-felix && chmod +x ~/.local/bin/kubectl_complete-felix",
-			Args:    arguments(0, 0),
+			Args:    argCount(0, 0),
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				_, err := fmt.Fprint(cmd.OutOrStdout(), "#!/bin/sh\nexec kubectl felix __complete \"$@\"\n")
 				return err

@@ -23,7 +23,7 @@ you press Ctrl-C. The console has the permissions of --account, or those of the 
 
 The printed link contains a random key that works only on this host while the command runs.`,
 		Example: "  kubectl felix console\n  kubectl felix console felix --account felix-viewer --no-browser --port 8001",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	port := cmd.Flags().Uint16("port", 0, "local port (default a free port)")
 	noBrowser := cmd.Flags().Bool("no-browser", false, "print the link without opening a browser")
@@ -34,7 +34,7 @@ The printed link contains a random key that works only on this host while the co
 		if err != nil {
 			return err
 		}
-		q, err := a.reach(ctx, api, b, nil)
+		q, err := a.connectAdmin(ctx, api, b, nil)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ The printed link contains a random key that works only on this host while the co
 			return fmt.Errorf("serve the console: %w", err)
 		}
 		link := fmt.Sprintf("http://%s/ui/#token=%s", ln.Addr(), proxy.key)
-		fmt.Fprintf(a.env.Stderr, "Serving the console of %s/%s as %s. Press Ctrl-C to stop.\n", b.Namespace, b.Name, q.who.Who)
+		fmt.Fprintf(a.env.Stderr, "Serving the console of %s/%s as %s. Press Ctrl-C to stop.\n", b.Namespace, b.Name, q.identity.Name)
 		fmt.Fprintln(a.env.Stdout, link)
 		if !*noBrowser {
 			if cleanup, err := openBrowser(ctx, a.env.Getenv("BROWSER"), link); err != nil {
@@ -68,16 +68,16 @@ The printed link contains a random key that works only on this host while the co
 }
 
 // connectConsole returns a proxy that starts with a responsive broker. Missing permissions are reported here, in the terminal.
-func connectConsole(ctx context.Context, q *brokers) (*consoleProxy, error) {
+func connectConsole(ctx context.Context, q *adminClients) (*consoleProxy, error) {
 	proxy := &consoleProxy{key: rand.Text()}
 	for _, pod := range q.pods {
 		c := q.admin(pod)
 		if t, ok := c.HTTP.Transport.(*http.Transport); ok {
-			t.ResponseHeaderTimeout = askWithin // event streams rule out a timeout for the whole request
+			t.ResponseHeaderTimeout = adminTimeout // event streams rule out a timeout for the whole request
 		}
 		proxy.brokers = append(proxy.brokers, c)
 	}
-	return proxy, q.each(ctx, func(ctx context.Context, c *admin.Client) error {
+	return proxy, q.tryEach(ctx, func(ctx context.Context, c *admin.Client) error {
 		proxy.current.Store(int64(slices.Index(proxy.brokers, c)))
 		_, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Limit: 1})
 		return err

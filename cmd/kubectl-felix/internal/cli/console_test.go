@@ -37,7 +37,7 @@ func TestConsoleForwardsToBrokers(t *testing.T) {
 				t.Errorf("status %d: %s", status, command.stderr)
 			}
 			needs, _ := documented(t, "console")
-			for _, asked := range w.Asked() {
+			for _, asked := range w.UsedPermissions() {
 				if account == "" && !slices.Contains(needs, asked) {
 					t.Errorf("permission %q is not documented", asked)
 				}

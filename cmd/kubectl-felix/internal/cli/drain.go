@@ -14,7 +14,7 @@ import (
 )
 
 // pauseTimeout limits the wait for the operator to observe a pause.
-const pausedWithin = time.Minute
+const pauseTimeout = time.Minute
 
 func (a *app) drainCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -26,19 +26,19 @@ The operator reverts a manual drain unless the FelixBroker is paused, so use --p
 broker permanently, lower spec.replicas instead. The operator then drains and removes the broker
 with the highest ordinal.`,
 		Example: "  kubectl felix drain felix-2 --pause\n  kubectl felix drain felix-2 --undo && kubectl felix resume felix",
-		Args:    arguments(1, 1),
+		Args:    argCount(1, 1),
 	}
 	f := cmd.Flags()
-	of := f.String("broker", "", "FelixBroker name; required if the namespace has more than one")
+	brokerName := f.String("broker", "", "FelixBroker name; required if the namespace has more than one")
 	undo := f.Bool("undo", false, "cancel the drain and return the broker to service")
 	pause := f.Bool("pause", false, "pause reconciliation of the FelixBroker before draining")
-	w := &waiting{}
+	w := &waitOptions{}
 	a.completesPods(cmd)
-	f.DurationVar(&w.within, "timeout", 0, "maximum time to wait for the drain; 0 means no limit")
-	f.BoolVar(&w.no, "no-wait", false, "start the drain and return immediately")
+	f.DurationVar(&w.timeout, "timeout", 0, "maximum time to wait for the drain; 0 means no limit")
+	f.BoolVar(&w.noWait, "no-wait", false, "start the drain and return immediately")
 	a.completesFlag(cmd, "broker", a.brokerNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withCluster(cmd.Context(), *of, func(ctx context.Context, v *view) error {
+		return a.withCluster(cmd.Context(), *brokerName, func(ctx context.Context, v *clusterView) error {
 			m, err := decide.Member(v.broker, v.cluster, args[0])
 			if err != nil {
 				return err
@@ -53,15 +53,15 @@ with the highest ordinal.`,
 }
 
 // clusterView is a FelixBroker with its admin clients and current cluster status.
-type view struct {
+type clusterView struct {
 	api     *kube.API
 	broker  *v1alpha1.FelixBroker
-	asked   *brokers
+	clients *adminClients
 	cluster *admin.ClusterStatus
 }
 
 // withCluster connects to a FelixBroker's brokers, reads the cluster status and calls do.
-func (a *app) withCluster(ctx context.Context, name string, do func(context.Context, *view) error) error {
+func (a *app) withCluster(ctx context.Context, name string, do func(context.Context, *clusterView) error) error {
 	api, err := a.connect()
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	if name != "" {
 		args = []string{name}
 	}
-	b, err := choose(ctx, api, args)
+	b, err := selectBroker(ctx, api, args)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	if err != nil && len(b.Status.Brokers) == 0 {
 		return err // the status lists no pods to fall back on
 	}
-	q, err := a.reach(ctx, api, b, pods)
+	q, err := a.connectAdmin(ctx, api, b, pods)
 	if err != nil {
 		return err
 	}
@@ -87,11 +87,11 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	if err != nil {
 		return err
 	}
-	return do(ctx, &view{api, b, q, c})
+	return do(ctx, &clusterView{api, b, q, c})
 }
 
-func (a *app) undrain(ctx context.Context, v *view, node string) error {
-	err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) error { return c.UndrainBroker(ctx, node, "") })
+func (a *app) undrain(ctx context.Context, v *clusterView, node string) error {
+	err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.UndrainBroker(ctx, node, "") })
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (a *app) undrain(ctx context.Context, v *view, node string) error {
 	return nil
 }
 
-func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause bool, w *waiting) error {
+func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker, pause bool, w *waitOptions) error {
 	first, err := decide.Drain(v.broker, m, pause)
 	if err != nil {
 		return err
@@ -112,18 +112,18 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 			return err
 		}
 	}
-	if err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) error { return c.DrainBroker(ctx, m.Node, "") }); err != nil {
+	if err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.DrainBroker(ctx, m.Node, "") }); err != nil {
 		if ctx.Err() != nil {
-			return halfDone(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+			return partiallyDone(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 		}
 		return err
 	}
-	if w.no {
+	if w.noWait {
 		fmt.Fprintf(a.env.Stdout, "%s is being drained\n", m.Node)
 		return nil
 	}
-	err = a.until(ctx, w, "the drain of "+m.Node, func(ctx context.Context) (string, bool, error) {
-		c, err := v.asked.cluster(ctx)
+	err = a.poll(ctx, w, "the drain of "+m.Node, func(ctx context.Context) (string, bool, error) {
+		c, err := v.clients.cluster(ctx)
 		switch {
 		case err != nil && remedyOf(err) != "":
 			return "", false, err
@@ -134,14 +134,14 @@ func (a *app) drain(ctx context.Context, v *view, m *admin.ClusterBroker, pause 
 		return progress, done, nil
 	})
 	if err != nil {
-		return halfDone(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+		return partiallyDone(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 	}
 	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo'\n", m.Node, decide.PodOf(v.broker, m.Node))
 	return nil
 }
 
 // pauseFor pauses reconciliation and waits until the operator has observed that, so that it cannot revert the drain.
-func (a *app) pauseFor(ctx context.Context, v *view) error {
+func (a *app) pauseFor(ctx context.Context, v *clusterView) error {
 	change, err := decide.State(v.broker, v1alpha1.StatePaused)
 	if err != nil {
 		return err
@@ -150,6 +150,6 @@ func (a *app) pauseFor(ctx context.Context, v *view) error {
 	if err != nil {
 		return err
 	}
-	w := &waiting{within: pausedWithin, late: "drain not started: the operator has not observed the pause; if the operator is down, repeat the command to drain anyway"}
-	return a.noticed(ctx, v.api, changed, w, "pausing")
+	w := &waitOptions{timeout: pauseTimeout, timeoutMessage: "drain not started: the operator has not observed the pause; if the operator is down, repeat the command to drain anyway"}
+	return a.awaitObserved(ctx, v.api, changed, w, "pausing")
 }

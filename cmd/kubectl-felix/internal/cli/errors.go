@@ -41,7 +41,7 @@ type statusError struct {
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
 // printError prints err and its remedy, and returns the exit status.
-func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int {
+func printError(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError
 	switch {
@@ -55,15 +55,15 @@ func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int
 	case errors.As(err, &usage):
 		fmt.Fprintf(w, "kubectl felix: %s; see '%s --help'\n", oneLine(err), cmd.CommandPath())
 		return exitUsage
-	case errors.Is(context.Cause(ctx), errEnough):
+	case errors.Is(context.Cause(ctx), errStdoutClosed):
 		return exitOK
 	case ctx.Err() != nil:
 		fmt.Fprintln(w, "kubectl felix: interrupted")
 	default:
 		fmt.Fprintln(w, "kubectl felix: "+oneLine(err))
 	}
-	if half, ok := errors.AsType[*halfDoneError](err); ok {
-		fmt.Fprintln(w, "  "+half.then)
+	if partial, ok := errors.AsType[*partialError](err); ok {
+		fmt.Fprintln(w, "  "+partial.advice)
 	} else if remedy := remedyOf(err); remedy != "" {
 		fmt.Fprintln(w, "  "+remedy)
 	}
@@ -72,19 +72,19 @@ func report(ctx context.Context, w io.Writer, cmd *cobra.Command, err error) int
 
 // partialError is an error after which an operation continues in the background or must be finished manually. Its advice is
 // printed even if the command was interrupted.
-type halfDoneError struct {
-	err  error
-	then string
+type partialError struct {
+	err    error
+	advice string
 }
 
-func (e *halfDoneError) Error() string { return e.err.Error() }
-func (e *halfDoneError) Unwrap() error { return e.err }
+func (e *partialError) Error() string { return e.err.Error() }
+func (e *partialError) Unwrap() error { return e.err }
 
-func halfDone(err error, format string, args ...any) error {
+func partiallyDone(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	return &halfDoneError{err, fmt.Sprintf(format, args...)}
+	return &partialError{err, fmt.Sprintf(format, args...)}
 }
 
 func oneLine(err error) string {
@@ -96,21 +96,21 @@ func remedyOf(err error) string {
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
 		return denied.Remedy()
 	}
-	if _, ok := errors.AsType[*kube.StrangerError](err); ok {
+	if _, ok := errors.AsType[*kube.UnauthenticatedError](err); ok {
 		return "log in again, then check your identity with 'kubectl auth whoami'"
 	}
-	if asked, ok := errors.AsType[*admin.Error](err); ok && asked.Code == admin.CodeForbidden {
+	if adminErr, ok := errors.AsType[*admin.Error](err); ok && adminErr.Code == admin.CodeForbidden {
 		return "grant this permission to the --account ServiceAccount in a Role, or omit --account"
 	}
 	return ""
 }
 
 // gapOf converts the error of an optional part of the output, such as a missing permission or unreachable brokers.
-func gapOf(what string, err error) show.Gap {
+func gapOf(item string, err error) show.Gap {
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
-		return show.Gap{What: what, Why: denied.Error(), Remedy: denied.Remedy()}
+		return show.Gap{Item: item, Reason: denied.Error(), Remedy: denied.Remedy()}
 	}
-	return show.Gap{What: what, Why: oneLine(err), Remedy: remedyOf(err)}
+	return show.Gap{Item: item, Reason: oneLine(err), Remedy: remedyOf(err)}
 }
 
 // print prints a value as JSON or YAML.

@@ -20,7 +20,7 @@ It cannot be undone: images that do not support the finalized format version no 
 By default the operator finalizes 24 hours after a healthy rollout; see spec.updateStrategy.finalize.
 'kubectl felix status' shows the finalized and supported versions.`,
 		Example: "  kubectl felix finalize",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -28,12 +28,12 @@ By default the operator finalizes 24 hours after a healthy rollout; see spec.upd
 		if len(args) > 0 {
 			name = args[0]
 		}
-		return a.withCluster(cmd.Context(), name, func(ctx context.Context, v *view) error {
+		return a.withCluster(cmd.Context(), name, func(ctx context.Context, v *clusterView) error {
 			if err := decide.Finalize(v.broker, v.cluster); err != nil {
 				return err
 			}
 			var result admin.FormatVersions
-			err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+			err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
 				result, err = c.Finalize(ctx, "")
 				return err
 			})

@@ -9,20 +9,20 @@ import (
 )
 
 // forceRecovery sets spec.recovery. The operator does the rest, so interrupting the command does not stop the recovery.
-func (a *app) forceRecovery(ctx context.Context, api *kube.API, s *decide.Scene, o *recovery) error {
+func (a *app) forceRecovery(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
 	r, err := decide.PlanForcedRecovery(s, o.survivor)
 	if err != nil {
 		return err
 	}
-	if err := a.accept(ctx, r.Loss, o.confirm); err != nil {
+	if err := a.confirmLoss(ctx, r.Loss, o.confirm); err != nil {
 		return err
 	}
 	if _, err := api.PatchBroker(ctx, b.Name, map[string]any{"spec": map[string]any{"recovery": r.Request}}); err != nil {
 		return err
 	}
 	fmt.Fprintln(a.env.Stderr, "set spec.recovery; the recovery continues if you interrupt this command")
-	err = a.until(ctx, &o.wait, "the recovery", func(ctx context.Context) (string, bool, error) {
+	err = a.poll(ctx, &o.wait, "the recovery", func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, b.Name)
 		if err != nil {
 			return "", false, err

@@ -50,17 +50,17 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if f.set.Changed("for") {
-		defer time.AfterFunc(c.Within, func() { cancel(errLifetime) }).Stop()
+		defer time.AfterFunc(c.Lifetime, func() { cancel(errLifetime) }).Stop()
 	}
 	env := pubsub.Env{Stdin: in, Stdout: a.env.Stdout, Stderr: writerFunc(func(b []byte) (int, error) {
-		if errors.Is(context.Cause(ctx), errEnough) { // a closed pipe is not worth a message
+		if errors.Is(context.Cause(ctx), errStdoutClosed) { // a closed pipe is not worth a message
 			return len(b), nil
 		}
 		return a.env.Stderr.Write(b)
 	})}
 	env.Sources.Getenv = a.env.Getenv
 	status, err := pubsub.Run(ctx, env, conn, c.CommandLine())
-	if cause := context.Cause(ctx); errors.Is(cause, errEnough) || errors.Is(cause, errLifetime) {
+	if cause := context.Cause(ctx); errors.Is(cause, errStdoutClosed) || errors.Is(cause, errLifetime) {
 		return true, cause
 	}
 	if status == exitOK {
@@ -77,7 +77,7 @@ func (a *app) dialForwarded(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 	if pubsub.HasConnectionFlag(c.Args) {
 		return nil, nil, usagef("connection flags after -- apply only to a client pod")
 	}
-	who, err := api.Identify(ctx, b, c.Account)
+	identity, err := api.Identify(ctx, b, c.Account)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -90,7 +90,7 @@ func (a *app) dialForwarded(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 		Tenant: c.Stream.Tenant, ServerName: desired.ClientServiceName(b) + "." + b.Namespace + ".svc",
 		DialTimeout: forwardTimeout, IdleTimeout: forwardTimeout, SilenceTimeout: forwardTimeout / 3,
 	}
-	who.Configure(&cfg)
+	identity.Configure(&cfg)
 	if slices.Contains(c.Args, "--verbose") {
 		cfg.Log = slog.New(slog.NewTextHandler(a.env.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}

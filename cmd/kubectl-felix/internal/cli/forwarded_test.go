@@ -74,12 +74,12 @@ func TestPubAndSubThroughPortForward(t *testing.T) {
 	b := w.begin(strings.NewReader(""), write, onDemo("sub", "--from", "earliest")...)
 	_, err := read.Read(make([]byte, 1))
 	testkit.Must(t, err)
-	b.stop(errEnough)
+	b.stop(errStdoutClosed)
 	testkit.Must(t, read.Close())
 	if status := <-b.status; status != 0 || b.stderr.Len() > 0 {
 		t.Errorf("closed output: status %d, %s", status, b.stderr)
 	}
-	if slices.Contains(w.Asked(), "create pods") {
+	if slices.Contains(w.UsedPermissions(), "create pods") {
 		t.Error("a client pod was created")
 	}
 }

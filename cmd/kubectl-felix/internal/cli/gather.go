@@ -13,11 +13,11 @@ import (
 )
 
 // gather collects the state of a FelixBroker. Parts that cannot be read are recorded as gaps instead of errors.
-func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) *show.Seen {
-	s := &show.Seen{Now: a.env.Now(), Broker: b}
-	gap := func(what string, err error) {
+func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) *show.Snapshot {
+	s := &show.Snapshot{Now: a.env.Now(), Broker: b}
+	gap := func(item string, err error) {
 		if err != nil {
-			s.Gaps = append(s.Gaps, gapOf(what, err))
+			s.Gaps = append(s.Gaps, gapOf(item, err))
 		}
 	}
 	var err error
@@ -35,7 +35,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	if b.Spec.State == v1alpha1.StateHibernated {
 		return s
 	}
-	q, err := a.reach(ctx, api, b, s.Pods)
+	q, err := a.connectAdmin(ctx, api, b, s.Pods)
 	if err != nil {
 		gap("groups, lag and disks", err)
 		return s
@@ -43,7 +43,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	defer q.close()
 	if b.IsRelay() { // relays form no cluster, so each reports only itself
 		s.Cluster = &admin.ClusterStatus{}
-		for _, r := range askAll(ctx, q, q.pods, clusterStatus) {
+		for _, r := range callAll(ctx, q, q.pods, clusterStatus) {
 			gap("relay "+r.pod, r.err)
 			s.Cluster.Brokers = append(s.Cluster.Brokers, r.value.Brokers...)
 		}
@@ -51,19 +51,19 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 		gap("groups, lag and disks", err)
 		return s
 	}
-	s.Readers = map[string]show.Readers{}
-	for _, r := range askAll(ctx, q, up(b, s.Cluster, q.pods), readers) {
+	s.Subscribers = map[string]show.Subscribers{}
+	for _, r := range callAll(ctx, q, livePods(b, s.Cluster, q.pods), subscriberSummary) {
 		if gap("subscribers of "+r.pod, r.err); r.err == nil {
-			s.Readers[r.pod] = r.value
+			s.Subscribers[r.pod] = r.value
 		}
 	}
 	return s
 }
 
 // subscriberSummary returns a broker's number of subscriptions and their highest lag.
-func readers(ctx context.Context, c *admin.Client) (show.Readers, error) {
+func subscriberSummary(ctx context.Context, c *admin.Client) (show.Subscribers, error) {
 	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 1})
-	r := show.Readers{Total: list.Total}
+	r := show.Subscribers{Total: list.Total}
 	if len(list.Subscriptions) > 0 {
 		r.Lag = list.Subscriptions[0].LagRecords
 	}
@@ -71,7 +71,7 @@ func readers(ctx context.Context, c *admin.Client) (show.Readers, error) {
 }
 
 // livePods returns the pods whose brokers the cluster reports as up. Querying the others would only time out.
-func up(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, pods []string) []string {
+func livePods(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, pods []string) []string {
 	var all []string
 	for _, pod := range pods {
 		if m, err := decide.Member(b, c, pod); err == nil && m.Up {

@@ -107,7 +107,7 @@ func (w *world) run(args ...string) result { return w.runWith("", args...) }
 
 func (w *world) runWith(stdin string, args ...string) result {
 	w.t.Helper()
-	return w.runAs(stdin, noticeWithin, args...)
+	return w.runAs(stdin, defaultObserveTimeout, args...)
 }
 
 // runNoticing runs a command line that gives the operator less time.
@@ -123,7 +123,7 @@ func (w *world) runAs(stdin string, notice time.Duration, args ...string) result
 	var out, errs bytes.Buffer
 	env := Env{
 		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Getenv: func(string) string { return "" },
-		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", Notice: notice,
+		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", ObserveTimeout: notice,
 	}
 	status := Run(ctx, env, append([]string{"--kubeconfig", w.file("kubeconfig")}, args...))
 	return result{status, out.String(), errs.String()}

@@ -36,9 +36,9 @@ func (w *world) begin(stdin io.Reader, stdout io.Writer, args ...string) *begun 
 	b := &begun{stop: cancel, stderr: &bytes.Buffer{}, status: make(chan int, 1)}
 	env := Env{
 		Stdin: stdin, Stdout: stdout, Stderr: b.stderr, Getenv: func(string) string { return "" },
-		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", Notice: noticeWithin,
+		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", ObserveTimeout: defaultObserveTimeout,
 	}
-	if p, ok := stdout.(*pipe); ok {
+	if p, ok := stdout.(*pipeWriter); ok {
 		p.stop = cancel
 	}
 	go func() { b.status <- Run(ctx, env, append([]string{"--kubeconfig", w.file("kubeconfig")}, args...)) }()
@@ -84,7 +84,7 @@ func TestSubIsInterrupted(t *testing.T) {
 			}
 			var out io.Writer = &bytes.Buffer{}
 			if gone {
-				out = &pipe{w: writer(func([]byte) (int, error) { return 0, &os.PathError{Op: "write", Err: syscall.EPIPE} })}
+				out = &pipeWriter{w: writer(func([]byte) (int, error) { return 0, &os.PathError{Op: "write", Err: syscall.EPIPE} })}
 			}
 			b := w.begin(strings.NewReader(""), out, "sub", "--via=pod", "orders")
 			<-reads
@@ -208,12 +208,12 @@ func TestHalfDone(t *testing.T) {
 func TestAPipeWithoutAReader(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	fails := errors.New("no room")
-	p := &pipe{w: writer(func([]byte) (int, error) { return 0, fails }), stop: cancel}
+	p := &pipeWriter{w: writer(func([]byte) (int, error) { return 0, fails }), stop: cancel}
 	if _, err := p.Write(nil); !errors.Is(err, fails) || ctx.Err() != nil {
 		t.Errorf("another error: %v, %v", err, ctx.Err())
 	}
 	fails = syscall.EPIPE
-	if _, err := p.Write(nil); !errors.Is(err, fails) || !errors.Is(context.Cause(ctx), errEnough) {
+	if _, err := p.Write(nil); !errors.Is(err, fails) || !errors.Is(context.Cause(ctx), errStdoutClosed) {
 		t.Errorf("the reader has gone: %v, %v", err, context.Cause(ctx))
 	}
 }

@@ -19,8 +19,8 @@ func isTerminal(w any) bool {
 }
 
 // live redraws the load on the terminal until the user quits.
-func (a *app) live(ctx context.Context, m *meter, interval time.Duration) error {
-	v := &liveModel{interval: interval, now: a.env.Now, look: func() tea.Msg {
+func (a *app) live(ctx context.Context, m *sampler, interval time.Duration) error {
+	v := &liveModel{interval: interval, now: a.env.Now, refresh: func() tea.Msg {
 		load, err := m.load(ctx)
 		return loadMsg{load, err}
 	}}
@@ -36,14 +36,14 @@ type (
 		load show.Load
 		err  error
 	}
-	lookAgain struct{}
+	refreshMsg struct{}
 )
 
 // liveModel is the Bubble Tea model of the live display.
 type liveModel struct {
 	interval      time.Duration
 	now           func() time.Time
-	look          tea.Cmd
+	refresh       tea.Cmd
 	width, height int
 
 	load *show.Load // nil before the first refresh
@@ -51,22 +51,22 @@ type liveModel struct {
 }
 
 // Init schedules the first refresh.
-func (v *liveModel) Init() tea.Cmd { return v.later() }
+func (v *liveModel) Init() tea.Cmd { return v.scheduleRefresh() }
 
-func (v *liveModel) later() tea.Cmd {
-	return tea.Tick(v.interval, func(time.Time) tea.Msg { return lookAgain{} })
+func (v *liveModel) scheduleRefresh() tea.Cmd {
+	return tea.Tick(v.interval, func(time.Time) tea.Msg { return refreshMsg{} })
 }
 
 // Update handles a refresh, a key press or a window resize.
 func (v *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
-	case lookAgain:
-		return v, v.look
+	case refreshMsg:
+		return v, v.refresh
 	case loadMsg:
 		if v.err = msg.err; msg.err == nil {
 			v.load = &msg.load
 		}
-		return v, v.later()
+		return v, v.scheduleRefresh()
 	case tea.WindowSizeMsg:
 		v.width, v.height = msg.Width, msg.Height
 	case tea.KeyPressMsg:
@@ -97,11 +97,11 @@ func (v *liveModel) text() string {
 	if v.load != nil {
 		show.Top(&b, *v.load)
 	}
-	return fit(b.String(), v.width, v.height)
+	return crop(b.String(), v.width, v.height)
 }
 
 // crop truncates text to the screen size. A zero dimension means no limit.
-func fit(text string, width, height int) string {
+func crop(text string, width, height int) string {
 	lines := strings.Split(text, "\n")
 	if height > 0 && len(lines) > height {
 		lines = lines[:height]

@@ -24,7 +24,7 @@ func (a *app) logsCommand() *cobra.Command {
 		Long: `Print the logs of all brokers of a FelixBroker, or of the pods given by --pod. With more than one
 pod, each line is prefixed with the pod name. --follow does not pick up pods created later.`,
 		Example: "  kubectl felix logs --since 10m\n  kubectl felix logs felix --pod felix-1 --previous\n  kubectl felix logs -f",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	f := cmd.Flags()
 	only := f.StringSlice("pod", nil, "print only the logs of these pods")
@@ -41,7 +41,7 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 		}
 		names := *only
 		if len(names) == 0 {
-			b, err := choose(cmd.Context(), api, args)
+			b, err := selectBroker(cmd.Context(), api, args)
 			if err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 			}
 			for i := range pods {
 				names = append(names, pods[i].Name)
-				if state := show.PodTrouble(&pods[i]); state != "" {
+				if state := show.PodProblem(&pods[i]); state != "" {
 					fmt.Fprintf(a.env.Stderr, "%s: %s\n", pods[i].Name, state)
 				}
 			}
@@ -81,7 +81,7 @@ func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.
 	if !o.Follow {
 		group.SetLimit(1)
 	}
-	out := &lines{w: a.env.Stdout}
+	out := &lineWriter{w: a.env.Stdout}
 	var mu sync.Mutex
 	var failed []error
 	for _, name := range names {
@@ -111,7 +111,7 @@ func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.
 	return errors.Join(failed...)
 }
 
-func copyLog(ctx context.Context, api *kube.API, pod, prefix string, o corev1.PodLogOptions, out *lines) (n int, err error) {
+func copyLog(ctx context.Context, api *kube.API, pod, prefix string, o corev1.PodLogOptions, out *lineWriter) (n int, err error) {
 	log, err := api.Logs(ctx, pod, o)
 	if err != nil {
 		return 0, err
@@ -130,12 +130,12 @@ func copyLog(ctx context.Context, api *kube.API, pod, prefix string, o corev1.Po
 }
 
 // lineWriter writes whole lines and is safe for concurrent use.
-type lines struct {
+type lineWriter struct {
 	mu sync.Mutex // guards w
 	w  io.Writer
 }
 
-func (l *lines) print(prefix, line string) {
+func (l *lineWriter) print(prefix, line string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fmt.Fprintf(l.w, "%s%s\n", prefix, line)

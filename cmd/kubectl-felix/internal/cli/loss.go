@@ -13,16 +13,16 @@ import (
 )
 
 // confirmLoss lists the data that will be lost, and returns an error unless the user gives the confirmation phrase.
-func (a *app) accept(ctx context.Context, l decide.Loss, given string) error {
+func (a *app) confirmLoss(ctx context.Context, l decide.Loss, given string) error {
 	fmt.Fprintln(a.env.Stderr, "This cannot be undone. The following will be permanently lost:")
-	for _, what := range l.Losses {
-		fmt.Fprintln(a.env.Stderr, "  - "+what)
+	for _, loss := range l.Losses {
+		fmt.Fprintln(a.env.Stderr, "  - "+loss)
 	}
 	typed := given
 	if typed == "" {
 		fmt.Fprintf(a.env.Stderr, "To confirm, type: %s\n> ", l.Phrase)
 		var err error
-		if typed, err = a.line(ctx); err != nil {
+		if typed, err = a.readLine(ctx); err != nil {
 			return fmt.Errorf("read the confirmation: %w", err)
 		}
 	}
@@ -34,7 +34,7 @@ func (a *app) accept(ctx context.Context, l decide.Loss, given string) error {
 
 // readLine reads a line of standard input. A terminal read cannot be interrupted, so after cancellation its goroutine
 // remains until the process exits.
-func (a *app) line(ctx context.Context) (string, error) {
+func (a *app) readLine(ctx context.Context) (string, error) {
 	type result struct {
 		text string
 		err  error
@@ -56,12 +56,12 @@ func (a *app) line(ctx context.Context) (string, error) {
 	}
 }
 
-func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Scene, o *recovery) error {
+func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	g, err := decide.PlanGiveUp(s, o.giveUp)
 	if err != nil {
 		return err
 	}
-	if err := a.accept(ctx, g.Loss, o.confirm); err != nil {
+	if err := a.confirmLoss(ctx, g.Loss, o.confirm); err != nil {
 		return err
 	}
 	if g.ClaimUID != "" { // Kubernetes removes the PVC after the pod has terminated
@@ -74,9 +74,9 @@ func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Scene, o *rec
 			return err
 		}
 	}
-	if g.Hangs != "" {
+	if g.TerminatingOn != "" {
 		fmt.Fprintf(a.env.Stderr, "pod %[1]s was already terminating on node %[2]s; if that node is permanently lost, run 'kubectl delete pod %[1]s -n %[3]s --force'\n",
-			g.Pod, g.Hangs, s.Broker.Namespace)
+			g.Pod, g.TerminatingOn, s.Broker.Namespace)
 	}
 	fmt.Fprintf(a.env.Stdout, "deleted PVC %s and pod %s; the broker will rejoin with an empty volume and copy replicated data from its peers\n", g.Claim, g.Pod)
 	return nil

@@ -20,45 +20,45 @@ type Env struct {
 	Suffix  func() string
 	Version string
 	// ObserveTimeout is how long to wait for the operator to observe a change before printing a warning.
-	Notice time.Duration
+	ObserveTimeout time.Duration
 }
 
 // Main runs the process's command line and returns its exit status. The first SIGINT, SIGTERM or SIGHUP cancels the
 // command, which then cleans up. A second signal ends the process immediately.
 func Main(version string) int {
-	asked := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, so that the process outlives its terminal
-		asked = append(asked, syscall.SIGHUP)
+		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), asked...)
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	context.AfterFunc(ctx, stop)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	env := Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Suffix: randomSuffix, Version: version, Notice: noticeWithin}
+	env := Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Now: time.Now, Suffix: randomSuffix, Version: version, ObserveTimeout: defaultObserveTimeout}
 	if !isTerminal(os.Stdout) {
 		// A closed pipe, as with `| head`, must cancel the command like Ctrl-C. The default SIGPIPE action would kill the
 		// process and leave its client pod behind.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-		env.Stdout = &pipe{os.Stdout, cancel}
+		env.Stdout = &pipeWriter{os.Stdout, cancel}
 	}
 	return Run(ctx, env, os.Args[1:])
 }
 
 // errStdoutClosed is the cancellation cause when the reader of standard output has exited.
-var errEnough = errors.New("standard output was closed")
+var errStdoutClosed = errors.New("standard output was closed")
 
 // pipeWriter is standard output that cancels the command when its reader exits.
-type pipe struct {
+type pipeWriter struct {
 	w    io.Writer
 	stop context.CancelCauseFunc
 }
 
 // Write implements io.Writer.
-func (p *pipe) Write(b []byte) (int, error) {
+func (p *pipeWriter) Write(b []byte) (int, error) {
 	n, err := p.w.Write(b)
 	if errors.Is(err, syscall.EPIPE) {
-		p.stop(errEnough)
+		p.stop(errStdoutClosed)
 	}
 	return n, err
 }
@@ -68,5 +68,5 @@ func Run(ctx context.Context, env Env, args []string) int {
 	root := newRoot(env)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
-	return report(ctx, env.Stderr, cmd, err)
+	return printError(ctx, env.Stderr, cmd, err)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 // completionTimeout limits the API requests for shell completion.
-const nameWithin = 3 * time.Second
+const completionTimeout = 3 * time.Second
 
 // nameLister lists the names of objects for shell completion.
-type naming func(context.Context, *kube.API) ([]string, error)
+type nameLister func(context.Context, *kube.API) ([]string, error)
 
 func (*app) brokerNames(ctx context.Context, api *kube.API) (names []string, err error) {
 	all, err := api.Brokers(ctx)
@@ -51,12 +51,12 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 }
 
 // completes returns a completion function for the listed names. If first is set, it completes only the first argument.
-func (a *app) completes(find naming, first bool) cobra.CompletionFunc {
+func (a *app) completes(find nameLister, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), nameWithin)
+		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
 		api, err := a.connect()
 		if err != nil {
@@ -83,7 +83,7 @@ func (a *app) completesPods(cmd *cobra.Command) {
 }
 
 // completesFlag registers completion for a flag. It panics if the flag does not exist.
-func (a *app) completesFlag(cmd *cobra.Command, flag string, find naming) {
+func (a *app) completesFlag(cmd *cobra.Command, flag string, find nameLister) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, a.completes(find, false)); err != nil {
 		panic(err)
 	}

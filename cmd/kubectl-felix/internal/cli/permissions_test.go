@@ -87,13 +87,13 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 			all := slices.Concat(needs, more, c.also)
 			w := working(t, c.prep)
 			w.ok(w.writing(c.args)...)
-			for _, asked := range w.Asked() {
+			for _, asked := range w.UsedPermissions() {
 				if !slices.Contains(all, asked) {
 					t.Errorf("it asks for %q, which docs/reference/kubectl.md does not say", asked)
 				}
 			}
 			for _, p := range needs {
-				if !slices.Contains(w.Asked(), p) {
+				if !slices.Contains(w.UsedPermissions(), p) {
 					t.Errorf("docs/reference/kubectl.md says that it needs %q, which it does not ask for", p)
 				}
 			}

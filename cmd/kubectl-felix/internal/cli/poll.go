@@ -10,59 +10,59 @@ import (
 )
 
 // waitOptions specifies whether and how long a command waits.
-type waiting struct {
-	within time.Duration
-	no     bool
+type waitOptions struct {
+	timeout time.Duration
+	noWait  bool
 	// timeoutMessage is the error text after the timeout. The default text refers to --timeout.
-	late string
+	timeoutMessage string
 }
 
 // poll calls check until it reports done, and prints each new progress message to standard error. It retries after
 // transient API server errors.
-func (a *app) until(ctx context.Context, w *waiting, what string, look func(context.Context) (progress string, done bool, err error)) error {
-	if w.within > 0 {
+func (a *app) poll(ctx context.Context, w *waitOptions, operation string, check func(context.Context) (progress string, done bool, err error)) error {
+	if w.timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, w.within)
+		ctx, cancel = context.WithTimeout(ctx, w.timeout)
 		defer cancel()
 	}
-	tick := time.NewTicker(a.every)
+	tick := time.NewTicker(a.pollInterval)
 	defer tick.Stop()
-	said := ""
+	lastProgress := ""
 	for {
-		progress, done, err := look(ctx)
+		progress, done, err := check(ctx)
 		switch {
 		case ctx.Err() != nil:
-			return w.stopped(ctx, what, said)
-		case err != nil && kube.Passes(err):
+			return w.abortError(ctx, operation, lastProgress)
+		case err != nil && kube.IsTransient(err):
 			progress = "retrying: " + oneLine(err)
 		case err != nil:
 			return err
 		case done:
 			return nil
 		}
-		if progress != said && progress != "" {
+		if progress != lastProgress && progress != "" {
 			fmt.Fprintln(a.env.Stderr, progress)
-			said = progress
+			lastProgress = progress
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return w.stopped(ctx, what, said)
+			return w.abortError(ctx, operation, lastProgress)
 		}
 	}
 }
 
 // abortError returns the error for a wait that was cancelled or timed out.
-func (w *waiting) stopped(ctx context.Context, what, said string) error {
+func (w *waitOptions) abortError(ctx context.Context, operation, lastProgress string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return ctx.Err()
 	}
-	text := w.late
+	text := w.timeoutMessage
 	if text == "" {
-		text = what + " did not finish within --timeout and is still in progress"
+		text = operation + " did not finish within --timeout and is still in progress"
 	}
-	if said != "" {
-		text += ": " + said
+	if lastProgress != "" {
+		text += ": " + lastProgress
 	}
 	return errors.New(text)
 }

@@ -15,7 +15,7 @@ func (a *app) pubCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pub STREAM [RECORD...] [-- FLAGS...]", Short: "Publish records",
 		Long: `Publish records to a FelixStream. Without RECORD arguments or --file, each line of standard input
-is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
+is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 		Example: `  kubectl felix pub orders hello world
   kubectl felix pub orders --file orders.jsonl --account shop -- --idempotent
   kubectl felix pub orders -- --key customer-7 < records.txt`,
@@ -25,12 +25,12 @@ is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
 	file := cmd.Flags().StringP("file", "f", "", "read records from this file, one per line")
 	a.completesStreams(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		own, more := split(cmd, args)
+		positional, passthrough := splitAtDash(cmd, args)
 		var stream, records []string
-		if f.wire == "" && len(own) > 0 {
-			stream, records = own[:1], own[1:]
+		if f.wire == "" && len(positional) > 0 {
+			stream, records = positional[:1], positional[1:]
 		} else {
-			records = own
+			records = positional
 		}
 		in, err := a.records(records, *file)
 		if err != nil {
@@ -46,10 +46,10 @@ is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
 		if err != nil {
 			return err
 		}
-		client.Args, client.Stdin = more, true
+		client.Args, client.Stdin = passthrough, true
 		if len(records) > 0 && records[len(records)-1] == "" {
 			// felix pub ignores trailing empty lines. Older images lack the flag, so it is passed only when needed.
-			client.Args = append([]string{"--exact"}, more...)
+			client.Args = append([]string{"--exact"}, passthrough...)
 		}
 		if done, err := a.runForwarded(ctx, api, f, b, client, in); done {
 			return err
@@ -58,23 +58,23 @@ is one record. Flags after -- are passed to 'felix pub'.` + aboutConnection,
 		if err != nil {
 			return err
 		}
-		defer p.end()
+		defer p.cleanup()
 		if err := p.feed(ctx, in); err != nil {
 			return err
 		}
 		if err := p.follow(ctx, a.env.Stderr); err != nil {
 			return err
 		}
-		return p.status(ctx, endWithin, "pod "+p.pod.Name+" is still running but its output was disconnected; some records may not have been published")
+		return p.awaitExit(ctx, podExitTimeout, "pod "+p.pod.Name+" is still running but its output was disconnected; some records may not have been published")
 	}
 	return cmd
 }
 
 // stdinFailure returns the error for a pod whose input could not be sent. If the pod has already failed, its own message
 // and exit status take precedence.
-func (p *clientPod) unfed(ctx context.Context, fed error) error {
-	unsent := "send records to pod " + p.pod.Name + ": " + oneLine(fed)
-	status := p.status(ctx, refusedWithin, unsent)
+func (p *clientPod) stdinFailure(ctx context.Context, feedErr error) error {
+	unsent := "send records to pod " + p.pod.Name + ": " + oneLine(feedErr)
+	status := p.awaitExit(ctx, stdinFailureTimeout, unsent)
 	if _, ended := errors.AsType[*statusError](status); status != nil && !ended {
 		return status
 	}

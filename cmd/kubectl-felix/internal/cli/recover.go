@@ -33,16 +33,16 @@ If only some are restored, each Raft group keeps one history and quarantines the
 
 These options list the data that will be lost and require a confirmation phrase.`,
 		Example: "  kubectl felix recover\n  kubectl felix recover felix --give-up felix-2\n  kubectl felix recover felix --survivor felix-0\n  kubectl felix recover felix --recreate",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
-	o := &recovery{}
+	o := &recoverOptions{}
 	f := cmd.Flags()
 	f.StringVar(&o.giveUp, "give-up", "", "delete this pod and its PVC so that the broker rejoins empty")
 	f.StringVar(&o.survivor, "survivor", "", "force a recovery from this pod's volume")
 	f.BoolVar(&o.recreate, "recreate", false, "delete the FelixBroker and all its data, then recreate it")
 	f.StringVar(&o.confirm, "confirm", "", "confirmation phrase, to skip the prompt in scripts")
 	f.StringVar(&o.save, "save", "", "file in which --recreate saves the FelixBroker manifest (default NAME-before-recreate.yaml)")
-	f.DurationVar(&o.wait.within, "timeout", 0, "maximum time to wait for --survivor and for each step of --recreate; 0 means no limit")
+	f.DurationVar(&o.wait.timeout, "timeout", 0, "maximum time to wait for --survivor and for each step of --recreate; 0 means no limit")
 	cmd.MarkFlagsMutuallyExclusive("give-up", "survivor", "recreate")
 	a.completesBrokers(cmd)
 	a.completesFlag(cmd, "give-up", a.podNames)
@@ -53,7 +53,7 @@ These options list the data that will be lost and require a confirmation phrase.
 		if err != nil {
 			return err
 		}
-		s, err := a.scene(ctx, api, b)
+		s, err := a.snapshot(ctx, api, b)
 		if err != nil {
 			return err
 		}
@@ -72,16 +72,16 @@ These options list the data that will be lost and require a confirmation phrase.
 }
 
 // recoverOptions are the flags of the recover command.
-type recovery struct {
+type recoverOptions struct {
 	giveUp, survivor, confirm, save string
 	recreate                        bool
-	wait                            waiting
+	wait                            waitOptions
 }
 
 // snapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because an
 // unreadable PVC must not be mistaken for a lost one.
-func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Scene, error) {
-	s := &decide.Scene{Broker: b}
+func (a *app) snapshot(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Snapshot, error) {
+	s := &decide.Snapshot{Broker: b}
 	var err error
 	if s.Pods, err = api.Pods(ctx, b.Name); err != nil {
 		return nil, err
@@ -92,50 +92,50 @@ func (a *app) scene(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker)
 	if s.Streams, err = api.Streams(ctx, b.Name); err != nil {
 		return nil, err
 	}
-	q, err := a.reach(ctx, api, b, s.Pods)
+	q, err := a.connectAdmin(ctx, api, b, s.Pods)
 	if err != nil {
 		fmt.Fprintf(a.env.Stderr, "cannot get credentials for the admin API: %s\n", oneLine(err))
 		return s, nil
 	}
 	defer q.close()
-	s.Asked = true
+	s.Queried = true
 	if s.Cluster, err = q.cluster(ctx); err != nil {
-		s.Asked = remedyOf(err) == "" // a permission error does not show that the brokers are down
+		s.Queried = remedyOf(err) == "" // a permission error does not show that the brokers are down
 		fmt.Fprintf(a.env.Stderr, "cannot query the brokers: %s\n", oneLine(err))
 		return s, nil
 	}
-	s.Owned = owned(ctx, q)
+	s.Owned = ownedShards(ctx, q)
 	return s, nil
 }
 
 // ownedShards returns the unreplicated shards of each node, or nil if they cannot be listed.
-func owned(ctx context.Context, q *brokers) map[string][]string {
+func ownedShards(ctx context.Context, q *adminClients) map[string][]string {
 	var all []admin.Stream
-	err := q.each(ctx, func(ctx context.Context, c *admin.Client) (err error) {
+	err := q.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {
 		all, err = c.Entries(ctx)
 		return err
 	})
 	if err != nil {
 		return nil
 	}
-	by := map[string][]string{}
+	byNode := map[string][]string{}
 	for _, s := range all {
 		for _, shard := range s.Shards {
 			if shard.Owner != "" {
-				by[shard.Owner] = append(by[shard.Owner], fmt.Sprintf("%s#%d", s.Spec.Name, shard.Shard))
+				byNode[shard.Owner] = append(byNode[shard.Owner], fmt.Sprintf("%s#%d", s.Spec.Name, shard.Shard))
 			}
 		}
 	}
-	return by
+	return byNode
 }
 
 func (a *app) printDiagnosis(d decide.Diagnosis) {
 	w := a.env.Stdout
-	fmt.Fprintln(w, d.Says+".")
-	if d.Verdict != decide.Whole && d.Verdict != decide.Stopped && len(d.Places) > 0 {
+	fmt.Fprintln(w, d.Summary+".")
+	if d.Verdict != decide.Healthy && d.Verdict != decide.Stopped && len(d.Brokers) > 0 {
 		fmt.Fprintln(w)
-		for _, p := range d.Places {
-			line := fmt.Sprintf("  %s: %s", p.Pod, p.Standing)
+		for _, p := range d.Brokers {
+			line := fmt.Sprintf("  %s: %s", p.Pod, p.Availability)
 			if p.Voter {
 				line += ", voter"
 			}

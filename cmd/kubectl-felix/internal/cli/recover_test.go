@@ -107,9 +107,9 @@ func TestRecreate(t *testing.T) {
 	w.lost(true, []int32{2}, nil)
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.lost(false, nil, []int32{1, 2})
-	w.Brokers.SetAway(true) // felix-0 is ready, and nobody answers: nobody knows
+	w.Brokers.SetUnreachable(true) // felix-0 is ready, and nobody answers: nobody knows
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
-	w.Brokers.SetAway(false)
+	w.Brokers.SetUnreachable(false)
 	w.fails("not confirmed, nothing was changed", "recover", "--recreate")
 	w.fails("not confirmed, nothing was changed", "recover", "--recreate", "--confirm", "yes")
 	if changed := w.Changed(); len(changed) > 0 {

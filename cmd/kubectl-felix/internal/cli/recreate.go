@@ -19,13 +19,13 @@ import (
 
 // recreate deletes a FelixBroker with its data and creates it again. It saves the manifest to a file first, so that the
 // user can finish manually after an interruption.
-func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *recovery) error {
+func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
 	r, err := decide.PlanRecreate(s)
 	if err != nil {
 		return err
 	}
-	if err := a.accept(ctx, r.Loss, o.confirm); err != nil {
+	if err := a.confirmLoss(ctx, r.Loss, o.confirm); err != nil {
 		return err
 	}
 	file := o.save
@@ -49,7 +49,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *r
 		}
 	}
 	if err := a.replace(ctx, api, b, r.Object, o.wait); err != nil {
-		return halfDone(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
+		return partiallyDone(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
 			b.Name, b.Namespace, labels.SelectorFromSet(desired.Selector(b)), file)
 	}
 	fmt.Fprintf(a.env.Stdout, "%s/%s was recreated. Once it is ready, the operator recreates its streams empty, except those with driftPolicy Report\n", b.Namespace, b.Name)
@@ -57,12 +57,12 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Scene, o *r
 }
 
 // replace deletes a FelixBroker and its PVCs and creates replacement. Each step retries transient API server errors.
-func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, made *v1alpha1.FelixBroker, w waiting) error {
-	err := a.until(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return remove(ctx, api, b) })
+func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, replacement *v1alpha1.FelixBroker, w waitOptions) error {
+	err := a.poll(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return deleteBroker(ctx, api, b) })
 	if err != nil {
 		return err
 	}
-	err = a.until(ctx, &w, "the deletion of the PVCs", func(ctx context.Context) (string, bool, error) {
+	err = a.poll(ctx, &w, "the deletion of the PVCs", func(ctx context.Context) (string, bool, error) {
 		left, err := api.Claims(ctx, b.Name)
 		for i := range left {
 			if err == nil && left[i].DeletionTimestamp == nil {
@@ -74,8 +74,8 @@ func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	if err != nil {
 		return err
 	}
-	return a.until(ctx, &w, "the creation of the FelixBroker", func(ctx context.Context) (string, bool, error) {
-		err := api.CreateBroker(ctx, made)
+	return a.poll(ctx, &w, "the creation of the FelixBroker", func(ctx context.Context) (string, bool, error) {
+		err := api.CreateBroker(ctx, replacement)
 		return "", err == nil, err
 	})
 }
@@ -92,7 +92,7 @@ func save(file string, b *v1alpha1.FelixBroker) error {
 }
 
 // deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods no longer exist.
-func remove(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
+func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
 	now, err := api.Broker(ctx, b.Name)
 	_, missing := errors.AsType[*kube.MissingError](err)
 	switch {
@@ -105,7 +105,7 @@ func remove(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progre
 	case err != nil:
 		return "", false, err
 	case now.UID != b.UID:
-		return "", false, &decide.Refusal{Why: fmt.Sprintf("FelixBroker %s/%s was recreated by another user or controller during recovery", b.Namespace, b.Name)}
+		return "", false, &decide.Refusal{Reason: fmt.Sprintf("FelixBroker %s/%s was recreated by another user or controller during recovery", b.Namespace, b.Name)}
 	case now.DeletionTimestamp == nil:
 		if err := api.DeleteBroker(ctx, b.Name, b.UID); err != nil {
 			return "", false, err

@@ -26,7 +26,7 @@ The only Secret read is the operator's client certificate, which is not included
 Tokens, private keys, passwords in URLs and variables with secret-like names are redacted. Names of
 streams, pods, ServiceAccounts and nodes are not. Review the bundle before sharing it.`,
 		Example: "  kubectl felix report\n  kubectl felix report felix --to felix.tar.gz --tail 20000",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	to := cmd.Flags().String("to", "", "file to write (default felix-report-NAME-TIME.tar.gz)")
 	tail := cmd.Flags().Int64("tail", 5000, "number of recent lines to collect from each log")
@@ -57,7 +57,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 		}
 		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.files)
 		for _, g := range archive.gaps {
-			fmt.Fprintf(a.env.Stderr, "not collected: %s: %s\n", g.What, g.Why)
+			fmt.Fprintf(a.env.Stderr, "not collected: %s: %s\n", g.Item, g.Reason)
 		}
 		return nil
 	}
@@ -66,23 +66,23 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 
 // archive writes a tar.gz file with a single top-level directory.
 type archive struct {
-	folder string
-	at     time.Time
-	zip    *gzip.Writer
-	tar    *tar.Writer
-	files  int
-	gaps   []show.Gap
+	dir   string
+	at    time.Time
+	zip   *gzip.Writer
+	tar   *tar.Writer
+	files int
+	gaps  []show.Gap
 }
 
-func newArchive(f *os.File, folder string, at time.Time) *archive {
+func newArchive(f *os.File, dir string, at time.Time) *archive {
 	z := gzip.NewWriter(f)
-	return &archive{folder: folder, at: at, zip: z, tar: tar.NewWriter(z)}
+	return &archive{dir: dir, at: at, zip: z, tar: tar.NewWriter(z)}
 }
 
 // add redacts recognizable secrets from text and adds it as a file.
 func (r *archive) add(name, text string) error {
-	text = show.Text(text)
-	h := &tar.Header{Name: path.Join(r.folder, name), Mode: 0o600, Size: int64(len(text)), ModTime: r.at}
+	text = show.RedactText(text)
+	h := &tar.Header{Name: path.Join(r.dir, name), Mode: 0o600, Size: int64(len(text)), ModTime: r.at}
 	if err := r.tar.WriteHeader(h); err != nil {
 		return fmt.Errorf("report: %s: %w", name, err)
 	}
@@ -94,9 +94,9 @@ func (r *archive) add(name, text string) error {
 }
 
 // addGap records a part that could not be collected. It ignores a nil error.
-func (r *archive) miss(ctx context.Context, what string, err error) {
+func (r *archive) addGap(ctx context.Context, item string, err error) {
 	if err != nil && ctx.Err() == nil {
-		r.gaps = append(r.gaps, gapOf(what, err))
+		r.gaps = append(r.gaps, gapOf(item, err))
 	}
 }
 

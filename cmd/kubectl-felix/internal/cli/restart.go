@@ -20,11 +20,11 @@ broker does not recover or cannot read a shard, and while a PersistentVolumeClai
 The command sets the annotation ` + decide.AnnotationRestart + ` in spec.podTemplate.
 Interrupting --wait does not cancel the restart.`,
 		Example: "  kubectl felix restart\n  kubectl felix restart felix --wait --timeout 15m",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	wait := cmd.Flags().Bool("wait", false, "wait until all brokers have restarted")
-	w := &waiting{}
-	cmd.Flags().DurationVar(&w.within, "timeout", 30*time.Minute, "maximum time to wait with --wait; 0 means no limit")
+	w := &waitOptions{}
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 30*time.Minute, "maximum time to wait with --wait; 0 means no limit")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
@@ -39,7 +39,7 @@ Interrupting --wait does not cancel the restart.`,
 		if err != nil || !*wait {
 			return err
 		}
-		err = a.until(cmd.Context(), w, "the restart", func(ctx context.Context) (string, bool, error) {
+		err = a.poll(cmd.Context(), w, "the restart", func(ctx context.Context) (string, bool, error) {
 			now, err := api.Broker(ctx, b.Name)
 			if err != nil {
 				return "", false, err

@@ -21,16 +21,16 @@ type app struct {
 	// account is the ServiceAccount that authenticates to brokers. If it is empty, each command uses its own default.
 	account string
 	// pollInterval is the delay between checks while a command waits.
-	every time.Duration
+	pollInterval time.Duration
 }
 
-const pollEvery = time.Second
+const defaultPollInterval = time.Second
 
 func newRoot(env Env) *cobra.Command {
 	// Silence client-go, because the commands report errors themselves.
 	klog.LogToStderr(false)
 	klog.SetOutput(discard{})
-	a := &app{env: env, flags: genericclioptions.NewConfigFlags(true), every: pollEvery}
+	a := &app{env: env, flags: genericclioptions.NewConfigFlags(true), pollInterval: defaultPollInterval}
 	root := &cobra.Command{
 		Use: "kubectl-felix", Version: env.Version,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl felix"},
@@ -102,9 +102,9 @@ func (a *app) connect() (*kube.API, error) {
 }
 
 // argCount returns a validator that reports a wrong argument count as a usage error. A negative maxArgs means no limit.
-func arguments(least, most int) cobra.PositionalArgs {
+func argCount(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if n := len(args); n < least || most >= 0 && n > most {
+		if n := len(args); n < minArgs || maxArgs >= 0 && n > maxArgs {
 			_, want, _ := strings.Cut(cmd.Use, " ")
 			if want == "" {
 				want = "no arguments"

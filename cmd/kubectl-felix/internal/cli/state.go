@@ -35,8 +35,8 @@ The command fails if a PersistentVolumeClaim is terminating, unless its volume h
 policy Retain.`,
 		func(b *v1alpha1.FelixBroker) (decide.Change, error) { return decide.State(b, v1alpha1.StateHibernated) })
 	wait := cmd.Flags().Bool("wait", false, "wait until all broker pods have terminated, as a backup requires")
-	w := &waiting{}
-	cmd.Flags().DurationVar(&w.within, "timeout", 0, "maximum time for --wait; 0 means no limit")
+	w := &waitOptions{}
+	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "maximum time for --wait; 0 means no limit")
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
 		if err != nil {
@@ -58,12 +58,12 @@ policy Retain.`,
 }
 
 // awaitHibernation waits until no broker pod exists and the operator will not create one.
-func (a *app) awaitHibernation(ctx context.Context, args []string, w *waiting) error {
+func (a *app) awaitHibernation(ctx context.Context, args []string, w *waitOptions) error {
 	api, b, err := a.connectTo(ctx, args)
 	if err != nil {
 		return err
 	}
-	err = a.until(ctx, w, "hibernation", func(ctx context.Context) (string, bool, error) {
+	err = a.poll(ctx, w, "hibernation", func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, b.Name)
 		if err != nil {
 			return "", false, err
@@ -92,7 +92,7 @@ func (a *app) wakeCommand() *cobra.Command {
 			return err
 		}
 		if message, blocked := decide.Reported(b, v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimMissing); blocked {
-			return &decide.Refusal{Why: message}
+			return &decide.Refusal{Reason: message}
 		}
 		return nil
 	}
@@ -101,7 +101,7 @@ func (a *app) wakeCommand() *cobra.Command {
 
 func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBroker) (decide.Change, error)) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: verb + " [NAME]", Short: short, Long: long, Example: "  kubectl felix " + verb + " felix", Args: arguments(0, 1),
+		Use: verb + " [NAME]", Short: short, Long: long, Example: "  kubectl felix " + verb + " felix", Args: argCount(0, 1),
 	}
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -120,30 +120,30 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 }
 
 // defaultObserveTimeout is the Env.ObserveTimeout that Main uses.
-const noticeWithin = 10 * time.Second
+const defaultObserveTimeout = 10 * time.Second
 
 // change applies c, if it has a patch, and prints its message. It warns if the operator does not observe the change, which
 // has no effect until then.
 func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Change) (*v1alpha1.FelixBroker, error) {
 	if c.Patch == nil {
-		fmt.Fprintln(a.env.Stdout, c.Says)
+		fmt.Fprintln(a.env.Stdout, c.Message)
 		return b, nil
 	}
 	changed, err := api.PatchBroker(ctx, b.Name, c.Patch)
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintln(a.env.Stdout, c.Says)
-	err = a.noticed(ctx, api, changed, &waiting{within: a.env.Notice}, "the operator")
+	fmt.Fprintln(a.env.Stdout, c.Message)
+	err = a.awaitObserved(ctx, api, changed, &waitOptions{timeout: a.env.ObserveTimeout}, "the operator")
 	if err != nil && ctx.Err() == nil {
-		fmt.Fprintf(a.env.Stderr, "the operator did not observe the change within %s, so it is still pending. Check that the operator is running: kubectl get pods -A -l app.kubernetes.io/component=operator\n", a.env.Notice)
+		fmt.Fprintf(a.env.Stderr, "the operator did not observe the change within %s, so it is still pending. Check that the operator is running: kubectl get pods -A -l app.kubernetes.io/component=operator\n", a.env.ObserveTimeout)
 	}
 	return changed, nil
 }
 
 // awaitObserved waits until the operator has observed the generation of changed.
-func (a *app) noticed(ctx context.Context, api *kube.API, changed *v1alpha1.FelixBroker, w *waiting, what string) error {
-	return a.until(ctx, w, what, func(ctx context.Context) (string, bool, error) {
+func (a *app) awaitObserved(ctx context.Context, api *kube.API, changed *v1alpha1.FelixBroker, w *waitOptions, operation string) error {
+	return a.poll(ctx, w, operation, func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, changed.Name)
 		return "", err == nil && now.Status.ObservedGeneration >= changed.Generation, err
 	})

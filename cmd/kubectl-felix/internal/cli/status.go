@@ -20,7 +20,7 @@ func (a *app) statusCommand() *cobra.Command {
 With NAME, the only required permission is get on the FelixBroker. Omitted sections are listed
 with the permissions they need.`,
 		Example: "  kubectl felix status\n  kubectl felix status felix -n shop -o wide\n  kubectl felix status felix -o json",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	output := outputFlag(cmd, "wide", "json", "yaml")
 	a.completesBrokers(cmd)
@@ -29,15 +29,15 @@ with the permissions they need.`,
 		if err != nil {
 			return err
 		}
-		seen := a.gather(cmd.Context(), api, b)
+		snapshot := a.gather(cmd.Context(), api, b)
 		if err := cmd.Context().Err(); err != nil {
 			return err
 		}
 		if *output == "json" || *output == "yaml" {
 			b.ManagedFields = nil
-			return a.print(*output, seen.Document())
+			return a.print(*output, snapshot.Document())
 		}
-		show.Page(a.env.Stdout, seen, *output == "wide")
+		show.Page(a.env.Stdout, snapshot, *output == "wide")
 		return nil
 	}
 	return cmd

@@ -57,7 +57,7 @@ func TestStatusInTrouble(t *testing.T) {
 
 func TestStatusWithoutBrokers(t *testing.T) {
 	w := newWorld(t)
-	w.Brokers.SetAway(true)
+	w.Brokers.SetUnreachable(true)
 	out := w.ok("status")
 	if !strings.Contains(out, "groups, lag and disks: query the broker in pod felix-2:") || !strings.Contains(out, "connection refused") {
 		t.Errorf("status:\n%s", out)

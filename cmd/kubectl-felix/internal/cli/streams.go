@@ -20,7 +20,7 @@ func (a *app) streamsCommand() *cobra.Command {
   IN-SYNC  Number of shards whose replicas are all in sync.
   BYTES    Size of the log, refreshed every five minutes.`,
 		Example: "  kubectl felix streams\n  kubectl felix streams felix -o wide",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	output := outputFlag(cmd, "wide", "json", "yaml")
 	a.completesBrokers(cmd)
@@ -29,16 +29,16 @@ func (a *app) streamsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		of := ""
+		brokerName := ""
 		if len(args) > 0 {
-			of = args[0]
+			brokerName = args[0]
 		}
-		all, err := api.Streams(cmd.Context(), of)
+		all, err := api.Streams(cmd.Context(), brokerName)
 		if err != nil {
 			return err
 		}
 		slices.SortFunc(all, func(x, y v1alpha1.FelixStream) int { return strings.Compare(x.Name, y.Name) })
-		caches, err := api.Caches(cmd.Context(), of)
+		caches, err := api.Caches(cmd.Context(), brokerName)
 		if err != nil { // a Role from before FelixCaches still lists the streams
 			fmt.Fprintln(a.env.Stderr, "warning: caches are not shown:", oneLine(err))
 		}

@@ -5,7 +5,7 @@ import "github.com/spf13/cobra"
 func (a *app) subCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "sub STREAM [-- FLAGS...]", Short: "Subscribe to a stream",
-		Long: `Subscribe to a FelixStream and print its records. Flags after -- are passed to 'felix sub'.` + aboutConnection,
+		Long: `Subscribe to a FelixStream and print its records. Flags after -- are passed to 'felix sub'.` + connectionHelp,
 		Example: `  kubectl felix sub orders
   kubectl felix sub orders --from earliest --to-end --account shop
   kubectl felix sub orders --group billing
@@ -20,9 +20,9 @@ func (a *app) subCommand() *cobra.Command {
 	output := outputFlag(cmd, "text", "json", "raw")
 	a.completesStreams(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		own, more := split(cmd, args)
-		if len(own) > 1 {
-			return usagef("wrong number of arguments (%d): expected one stream", len(own))
+		positional, passthrough := splitAtDash(cmd, args)
+		if len(positional) > 1 {
+			return usagef("wrong number of arguments (%d): expected one stream", len(positional))
 		}
 		pass := []string{"--quiet"}
 		if cmd.Flags().Changed("from") { // felix sub rejects it together with --group or --since
@@ -45,11 +45,11 @@ func (a *app) subCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		b, client, err := f.clientOf(ctx, api, a.account, "sub", a.env.Suffix(), own)
+		b, client, err := f.clientOf(ctx, api, a.account, "sub", a.env.Suffix(), positional)
 		if err != nil {
 			return err
 		}
-		client.Args = append(pass, more...)
+		client.Args = append(pass, passthrough...)
 		if done, err := a.runForwarded(ctx, api, f, b, client, a.env.Stdin); done {
 			return err
 		}
@@ -57,7 +57,7 @@ func (a *app) subCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		defer p.end()
+		defer p.cleanup()
 		if err := p.print(ctx, "subscribe again with --from set to the next offset"); ctx.Err() == nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func (a *app) subCommand() *cobra.Command {
 }
 
 // splitAtDash returns the arguments before and after "--".
-func split(cmd *cobra.Command, args []string) (own, more []string) {
+func splitAtDash(cmd *cobra.Command, args []string) (positional, passthrough []string) {
 	if at := cmd.ArgsLenAtDash(); at >= 0 {
 		return args[:at], args[at:]
 	}

@@ -19,8 +19,8 @@ import (
 
 // sampleTimeout limits reading one broker's metrics. maxConcurrent limits the brokers that are queried at once.
 const (
-	sampleWithin = 10 * time.Second
-	maxAsked     = 8
+	sampleTimeout = 10 * time.Second
+	maxConcurrent = 8
 )
 
 func (a *app) topCommand() *cobra.Command {
@@ -32,15 +32,15 @@ two samples, --interval apart, and prints one snapshot.
 
 Rates come from the brokers' metrics endpoint. Listing slow subscribers requires admin API access.`,
 		Example: "  kubectl felix top\n  kubectl felix top felix --once -o json",
-		Args:    arguments(0, 1),
+		Args:    argCount(0, 1),
 	}
 	output := outputFlag(cmd, "json", "yaml")
 	once := cmd.Flags().Bool("once", false, "print one snapshot and exit")
 	interval := cmd.Flags().Duration("interval", 2*time.Second, "sampling and refresh interval")
-	most := cmd.Flags().Int("slow", 10, "maximum number of slow subscribers to show")
+	limit := cmd.Flags().Int("slow", 10, "maximum number of slow subscribers to show")
 	a.completesBrokers(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if *interval < 100*time.Millisecond || *most < 0 {
+		if *interval < 100*time.Millisecond || *limit < 0 {
 			return usagef("--interval must be at least 100ms and --slow must not be negative")
 		}
 		ctx := cmd.Context()
@@ -48,9 +48,9 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 		if err != nil {
 			return err
 		}
-		m := &meter{app: a, api: api, b: b, most: *most, metrics: map[string]*kube.Metrics{}}
+		m := &sampler{app: a, api: api, b: b, limit: *limit, metrics: map[string]*kube.Metrics{}}
 		defer m.close()
-		if _, err := m.look(ctx); err != nil {
+		if _, err := m.sample(ctx); err != nil {
 			return err
 		}
 		if !*once && *output == "" && isTerminal(a.env.Stdout) {
@@ -75,28 +75,28 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 }
 
 // sampler repeatedly samples the brokers' metrics for the top command.
-type meter struct {
-	app   *app
-	api   *kube.API
-	b     *v1alpha1.FelixBroker
-	most  int
-	asked *brokers // created on first use
+type sampler struct {
+	app     *app
+	api     *kube.API
+	b       *v1alpha1.FelixBroker
+	limit   int
+	clients *adminClients // created on first use
 
 	metrics map[string]*kube.Metrics
 	last    map[string]show.Sample
 }
 
-func (m *meter) close() {
+func (m *sampler) close() {
 	for _, c := range m.metrics {
 		c.Close()
 	}
-	if m.asked != nil {
-		m.asked.close()
+	if m.clients != nil {
+		m.clients.close()
 	}
 }
 
 // pods lists the pods again for each sample, because they can change. Unready pods are reported as gaps.
-func (m *meter) pods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
+func (m *sampler) pods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
 	pods, err := m.api.Pods(ctx, m.b.Name)
 	if err != nil {
 		if len(m.b.Status.Brokers) == 0 {
@@ -106,37 +106,37 @@ func (m *meter) pods(ctx context.Context) (names []string, gaps []show.Gap, err 
 	}
 	var states []string
 	for i := range pods {
-		if state := show.PodTrouble(&pods[i]); state != "" {
-			gaps = append(gaps, show.Gap{What: pods[i].Name, Why: state})
+		if state := show.PodProblem(&pods[i]); state != "" {
+			gaps = append(gaps, show.Gap{Item: pods[i].Name, Reason: state})
 			states = append(states, pods[i].Name+": "+state)
 		}
 	}
-	if names = askable(m.b, pods); len(names) == 0 {
+	if names = runningPods(m.b, pods); len(names) == 0 {
 		if len(states) == 0 {
 			states = []string{"no pods found"}
 		}
-		return nil, nil, fmt.Errorf("%w: %s", errNobody, strings.Join(states, "; "))
+		return nil, nil, fmt.Errorf("%w: %s", errNoPods, strings.Join(states, "; "))
 	}
 	slices.Sort(names)
 	return names, gaps, nil
 }
 
 // sample reads the metrics of each broker into m.last.
-func (m *meter) look(ctx context.Context) (gaps []show.Gap, err error) {
+func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
 	pods, gaps, err := m.pods(ctx)
 	if err != nil {
 		return nil, err
 	}
 	samples, failed := make([]show.Sample, len(pods)), make([]error, len(pods))
 	var group errgroup.Group
-	group.SetLimit(maxAsked)
+	group.SetLimit(maxConcurrent)
 	for i, pod := range pods {
 		if m.metrics[pod] == nil {
 			m.metrics[pod] = m.api.Metrics(pod)
 		}
 		from := m.metrics[pod]
 		group.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, sampleWithin)
+			ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 			defer cancel()
 			text, err := from.Read(ctx)
 			samples[i], failed[i] = show.ReadSample(text, m.app.env.Now()), err
@@ -156,39 +156,39 @@ func (m *meter) look(ctx context.Context) (gaps []show.Gap, err error) {
 }
 
 // load takes a new sample and returns the rates since the previous one.
-func (m *meter) load(ctx context.Context) (show.Load, error) {
+func (m *sampler) load(ctx context.Context) (show.Load, error) {
 	before := m.last
-	gaps, err := m.look(ctx)
+	gaps, err := m.sample(ctx)
 	if err != nil {
 		return show.Load{}, err
 	}
 	l := show.Loads(before, m.last)
 	l.Gaps = gaps
-	if m.most == 0 {
+	if m.limit == 0 {
 		return l, nil
 	}
-	if m.asked == nil {
-		if m.asked, err = m.app.reach(ctx, m.api, m.b, nil); err != nil {
+	if m.clients == nil {
+		if m.clients, err = m.app.connectAdmin(ctx, m.api, m.b, nil); err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers", err))
 			return l, nil
 		}
 	}
-	var all []show.SlowReader
+	var all []show.SlowSubscriber
 	// Skip brokers that returned no metrics, because they are probably unreachable.
-	for _, r := range askAll(ctx, m.asked, slices.Sorted(maps.Keys(m.last)), m.slow) {
+	for _, r := range callAll(ctx, m.clients, slices.Sorted(maps.Keys(m.last)), m.slowSubscriptions) {
 		if r.err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers of "+r.pod, r.err))
 		}
 		for _, s := range r.value {
-			all = append(all, show.SlowReader{Pod: r.pod, Subscription: s})
+			all = append(all, show.SlowSubscriber{Pod: r.pod, Subscription: s})
 		}
 	}
-	l.Slow = show.Slowest(all, m.most)
+	l.Slow = show.Slowest(all, m.limit)
 	return l, ctx.Err()
 }
 
 // slowSubscriptions returns a broker's subscriptions with the highest lag.
-func (m *meter) slow(ctx context.Context, c *admin.Client) ([]admin.Subscription, error) {
-	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.most})
+func (m *sampler) slowSubscriptions(ctx context.Context, c *admin.Client) ([]admin.Subscription, error) {
+	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.limit})
 	return list.Subscriptions, err
 }

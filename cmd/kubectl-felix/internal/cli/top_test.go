@@ -39,8 +39,8 @@ func TestTheLiveTable(t *testing.T) {
 	if got := v.text(); !strings.Contains(got, "felix-0") || strings.Contains(got, "CLIENTS") {
 		t.Errorf("cut to twelve columns: %q", got)
 	}
-	v.Update(loadMsg{err: errNobody})
-	if got := v.text(); !strings.Contains(got, "felix-0") || !strings.Contains(got, errNobody.Error()[:12]) {
+	v.Update(loadMsg{err: errNoPods})
+	if got := v.text(); !strings.Contains(got, "felix-0") || !strings.Contains(got, errNoPods.Error()[:12]) {
 		t.Errorf("after an error the last table stays: %q", got)
 	}
 }

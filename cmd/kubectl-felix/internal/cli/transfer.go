@@ -21,15 +21,15 @@ each group moves to the eligible member that leads the fewest groups.
 Leaders are rebalanced automatically, so a transfer may be temporary. Use this command to take load
 off a node while you investigate it.`,
 		Example: "  kubectl felix transfer-leader 3\n  kubectl felix transfer-leader 0 --to felix-1\n  kubectl felix transfer-leader felix-2",
-		Args:    arguments(1, 1),
+		Args:    argCount(1, 1),
 	}
-	of := cmd.Flags().String("broker", "", "FelixBroker name; required if the namespace has more than one")
+	brokerName := cmd.Flags().String("broker", "", "FelixBroker name; required if the namespace has more than one")
 	to := cmd.Flags().String("to", "", "pod name or node ID of the new leader; requires GROUP")
 	a.completesPods(cmd)
 	a.completesFlag(cmd, "to", a.podNames)
 	a.completesFlag(cmd, "broker", a.brokerNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withCluster(cmd.Context(), *of, func(ctx context.Context, v *view) error {
+		return a.withCluster(cmd.Context(), *brokerName, func(ctx context.Context, v *clusterView) error {
 			all, err := transfers(v, args[0], *to)
 			if err != nil {
 				return err
@@ -40,7 +40,7 @@ off a node while you investigate it.`,
 	return cmd
 }
 
-func transfers(v *view, what, to string) ([]decide.Transfer, error) {
+func transfers(v *clusterView, target, to string) ([]decide.Transfer, error) {
 	if to != "" {
 		m, err := decide.Member(v.broker, v.cluster, to)
 		if err != nil {
@@ -48,25 +48,25 @@ func transfers(v *view, what, to string) ([]decide.Transfer, error) {
 		}
 		to = m.Node
 	}
-	if group, err := strconv.ParseUint(what, 10, 32); err == nil {
+	if group, err := strconv.ParseUint(target, 10, 32); err == nil {
 		t, err := decide.TransferOne(v.cluster, uint32(group), to)
 		return []decide.Transfer{t}, err
 	}
 	if to != "" {
 		return nil, usagef("--to requires a group number, not a pod")
 	}
-	m, err := decide.Member(v.broker, v.cluster, what)
+	m, err := decide.Member(v.broker, v.cluster, target)
 	if err != nil {
 		return nil, err
 	}
-	all, stay := decide.TransferAll(v.cluster, m.Node)
-	if len(stay) > 0 {
-		return nil, &decide.Refusal{Why: fmt.Sprintf("no other broker is eligible to lead groups %v", stay), Instead: "run 'kubectl felix status -o wide' for details"}
+	all, ineligible := decide.TransferAll(v.cluster, m.Node)
+	if len(ineligible) > 0 {
+		return nil, &decide.Refusal{Reason: fmt.Sprintf("no other broker is eligible to lead groups %v", ineligible), Remedy: "run 'kubectl felix status -o wide' for details"}
 	}
 	return all, nil
 }
 
-func (a *app) transfer(ctx context.Context, v *view, all []decide.Transfer) error {
+func (a *app) transfer(ctx context.Context, v *clusterView, all []decide.Transfer) error {
 	if len(all) == 0 {
 		fmt.Fprintln(a.env.Stdout, "the broker does not lead any group")
 		return nil
@@ -76,7 +76,7 @@ func (a *app) transfer(ctx context.Context, v *view, all []decide.Transfer) erro
 			fmt.Fprintf(a.env.Stdout, "group %d is already led by %s\n", t.Group, t.To)
 			continue
 		}
-		err := v.asked.each(ctx, func(ctx context.Context, c *admin.Client) error { return c.TransferLeader(ctx, t.Group, t.To, "") })
+		err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.TransferLeader(ctx, t.Group, t.To, "") })
 		if err != nil {
 			return fmt.Errorf("group %d: %w", t.Group, err)
 		}

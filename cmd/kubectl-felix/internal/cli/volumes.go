@@ -18,8 +18,8 @@ func checkHibernation(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	if !b.HasStorage() {
 		return nil, nil
 	}
-	refusal := func(why, instead string) error {
-		return &decide.Refusal{Why: fmt.Sprintf("cannot hibernate %s/%s: %s", b.Namespace, b.Name, why), Instead: instead}
+	refusal := func(reason, remedy string) error {
+		return &decide.Refusal{Reason: fmt.Sprintf("cannot hibernate %s/%s: %s", b.Namespace, b.Name, reason), Remedy: remedy}
 	}
 	claims, err := api.Claims(ctx, b.Name)
 	if _, denied := errors.AsType[*kube.Denied](err); denied {

@@ -9,7 +9,7 @@ import (
 )
 
 // OnlyBroker returns the only FelixBroker of a namespace, or a *Refusal if there is none or more than one.
-func One(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, error) {
+func OnlyBroker(all []v1alpha1.FelixBroker, namespace string) (*v1alpha1.FelixBroker, error) {
 	switch len(all) {
 	case 0:
 		return nil, refuse("select another namespace with -n", "there is no FelixBroker in namespace %s", namespace)

@@ -30,7 +30,7 @@ type Client struct {
 	Account    string // ServiceAccount whose token the client uses
 	Stream     v1alpha1.WireName
 	Args       []string // arguments of `felix VERB` after the stream name
-	Within     time.Duration
+	Lifetime   time.Duration
 }
 
 // CommandLine returns the arguments of felix.
@@ -58,7 +58,7 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	// The settings that let the brokers run in this namespace also let the client run.
 	brokers := desired.PodSpec(b)
 	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
-	within, expires := int64(c.Within/time.Second), int64(3600)
+	deadline, expires := int64(c.Lifetime/time.Second), int64(3600)
 	const dir = "/var/run/felix"
 	return &corev1.Pod{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
@@ -71,7 +71,7 @@ func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 		},
 		Spec: corev1.PodSpec{
 			RestartPolicy: corev1.RestartPolicyNever, ServiceAccountName: c.Account, AutomountServiceAccountToken: &no,
-			ActiveDeadlineSeconds: &within, TerminationGracePeriodSeconds: &grace, EnableServiceLinks: &no,
+			ActiveDeadlineSeconds: &deadline, TerminationGracePeriodSeconds: &grace, EnableServiceLinks: &no,
 			ImagePullSecrets: brokers.ImagePullSecrets, Tolerations: brokers.Tolerations, NodeSelector: brokers.NodeSelector,
 			SecurityContext: &corev1.PodSecurityContext{
 				RunAsNonRoot: ids.RunAsNonRoot, RunAsUser: ids.RunAsUser, RunAsGroup: ids.RunAsGroup, FSGroup: ids.FSGroup,
@@ -110,7 +110,7 @@ type Progress struct {
 	Running, Ended bool
 	Status         int32  // exit code, if Ended is set
 	Forbidden      bool   // the client failed because its ServiceAccount lacks a permission
-	Waits          string // why the pod cannot be scheduled, or empty
+	PendingReason  string // why the pod cannot be scheduled, or empty
 }
 
 // ClientProgress returns the state of a client pod. It returns an error if the pod was killed or cannot start.
@@ -120,22 +120,22 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	}
 	for _, c := range p.Status.ContainerStatuses {
 		switch s := c.State; {
-		case s.Terminated != nil && own(s.Terminated.Reason):
+		case s.Terminated != nil && exitedItself(s.Terminated.Reason):
 			return Progress{Ended: true, Status: s.Terminated.ExitCode, Forbidden: forbidden.MatchString(s.Terminated.Message)}, nil
 		case s.Terminated != nil:
-			return Progress{}, fmt.Errorf("pod %s was terminated: %s", p.Name, because(s.Terminated.Reason, s.Terminated.Message))
+			return Progress{}, fmt.Errorf("pod %s was terminated: %s", p.Name, joinReason(s.Terminated.Reason, s.Terminated.Message))
 		case s.Running != nil:
 			return Progress{Running: true}, nil
-		case s.Waiting != nil && slices.Contains(neverStarts, s.Waiting.Reason):
-			return Progress{}, fmt.Errorf("pod %s cannot start: %s", p.Name, because(s.Waiting.Reason, s.Waiting.Message))
+		case s.Waiting != nil && slices.Contains(fatalWaitReasons, s.Waiting.Reason):
+			return Progress{}, fmt.Errorf("pod %s cannot start: %s", p.Name, joinReason(s.Waiting.Reason, s.Waiting.Message))
 		}
 	}
 	if p.Status.Phase == corev1.PodFailed {
-		return Progress{}, fmt.Errorf("pod %s has failed: %s", p.Name, because(p.Status.Reason, p.Status.Message))
+		return Progress{}, fmt.Errorf("pod %s has failed: %s", p.Name, joinReason(p.Status.Reason, p.Status.Message))
 	}
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
-			return Progress{Waits: fmt.Sprintf("pod %s cannot be scheduled: %s", p.Name, because(c.Reason, c.Message))}, nil
+			return Progress{PendingReason: fmt.Sprintf("pod %s cannot be scheduled: %s", p.Name, joinReason(c.Reason, c.Message))}, nil
 		}
 	}
 	return Progress{}, nil
@@ -146,9 +146,11 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 var forbidden = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 
 // fatalWaitReasons lists the container waiting reasons that do not resolve automatically.
-var neverStarts = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
+var fatalWaitReasons = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
 
 // exitedItself reports whether a container's process exited on its own, as opposed to being killed or failing to start.
-func own(reason string) bool { return reason == "" || reason == "Completed" || reason == "Error" }
+func exitedItself(reason string) bool {
+	return reason == "" || reason == "Completed" || reason == "Error"
+}
 
-func because(reason, message string) string { return strings.TrimSuffix(reason+": "+message, ": ") }
+func joinReason(reason, message string) string { return strings.TrimSuffix(reason+": "+message, ": ") }

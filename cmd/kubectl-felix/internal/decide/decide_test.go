@@ -23,8 +23,8 @@ func fb() *v1alpha1.FelixBroker {
 }
 
 // standing makes a scene: for each broker u (up), a (away), g (gone); a leader if governed.
-func standing(brokers string, governed bool) *Scene {
-	s := &Scene{Broker: fb(), Asked: true, Cluster: &admin.ClusterStatus{}}
+func standing(brokers string, governed bool) *Snapshot {
+	s := &Snapshot{Broker: fb(), Queried: true, Cluster: &admin.ClusterStatus{}}
 	if governed {
 		s.Cluster.Leader = "node-of-felix-0"
 	}
@@ -47,69 +47,69 @@ func standing(brokers string, governed bool) *Scene {
 func TestDiagnose(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		s    func() *Scene
+		s    func() *Snapshot
 		want Verdict
 	}{
-		{"all are up", func() *Scene { return standing("uuu", true) }, Whole},
-		{"one is away", func() *Scene { return standing("uua", true) }, Degraded},
-		{"one is gone", func() *Scene { return standing("uug", true) }, Degraded},
-		{"two are away", func() *Scene { return standing("uaa", false) }, MajorityAway},
-		{"one is away and one is gone", func() *Scene { return standing("uag", false) }, MajorityAway},
-		{"two are gone", func() *Scene { return standing("ugg", false) }, MajorityGone},
-		{"two were made anew, empty", func() *Scene {
+		{"all are up", func() *Snapshot { return standing("uuu", true) }, Healthy},
+		{"one is away", func() *Snapshot { return standing("uua", true) }, Degraded},
+		{"one is gone", func() *Snapshot { return standing("uug", true) }, Degraded},
+		{"two are away", func() *Snapshot { return standing("uaa", false) }, MajorityDown},
+		{"one is away and one is gone", func() *Snapshot { return standing("uag", false) }, MajorityDown},
+		{"two are gone", func() *Snapshot { return standing("ugg", false) }, MajorityLost},
+		{"two were made anew, empty", func() *Snapshot {
 			s := standing("uaa", false)
 			for i := range s.Claims {
 				s.Claims[i].CreationTimestamp = metav1.NewTime(time.Unix(2000, 0))
 				s.Cluster.Brokers[i].Joined = time.Unix(1000, 0)
 			}
 			return s
-		}, MajorityGone},
-		{"all are gone", func() *Scene { return standing("ggg", false) }, MajorityGone},
-		{"nobody was asked", func() *Scene {
+		}, MajorityLost},
+		{"all are gone", func() *Snapshot { return standing("ggg", false) }, MajorityLost},
+		{"nobody was asked", func() *Snapshot {
 			s := standing("ggg", false)
-			s.Cluster, s.Asked = nil, false
+			s.Cluster, s.Queried = nil, false
 			return s
-		}, Unseen},
-		{"nobody answers, and a pod is ready", func() *Scene {
+		}, Unknown},
+		{"nobody answers, and a pod is ready", func() *Snapshot {
 			s := standing("ggg", false)
 			s.Cluster = nil
 			s.Pods = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "felix-0"}, Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}}}}
 			return s
-		}, Unseen},
-		{"nobody answers, and nobody could", func() *Scene {
+		}, Unknown},
+		{"nobody answers, and nobody could", func() *Snapshot {
 			s := standing("ggg", false)
 			s.Cluster = nil
 			return s
-		}, MajorityGone},
-		{"hibernated", func() *Scene {
+		}, MajorityLost},
+		{"hibernated", func() *Snapshot {
 			s := standing("aaa", false)
 			s.Broker.Spec.State = v1alpha1.StateHibernated
 			return s
 		}, Stopped},
-		{"never founded", func() *Scene {
+		{"never founded", func() *Snapshot {
 			s := standing("aaa", false)
 			s.Cluster, s.Broker.Status.ClusterID = nil, ""
 			return s
-		}, Unfounded},
-		{"in memory", func() *Scene {
+		}, NotBootstrapped},
+		{"in memory", func() *Snapshot {
 			s := standing("uaa", false)
 			s.Broker.Spec.Storage = nil
 			return s
-		}, MajorityGone},
-		{"relays", func() *Scene {
+		}, MajorityLost},
+		{"relays", func() *Snapshot {
 			s := standing("aaa", false)
 			s.Broker.Spec.Upstream = &v1alpha1.Upstream{}
 			return s
-		}, Whole},
+		}, Healthy},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := Diagnose(c.s())
-			if d.Verdict != c.want || d.Says == "" {
+			if d.Verdict != c.want || d.Summary == "" {
 				t.Errorf("%+v, want %s", d, c.want)
 			}
 			_, err := PlanRecreate(c.s())
 			may := err == nil
-			if lost := c.want == MajorityAway || c.want == MajorityGone; may && !lost {
+			if lost := c.want == MajorityDown || c.want == MajorityLost; may && !lost {
 				t.Errorf("it would be made anew, and is %s", c.want)
 			}
 		})
@@ -149,7 +149,7 @@ func TestGiveUp(t *testing.T) {
 		t.Errorf("%+v, %v", g, err)
 	}
 	for name, c := range map[string]struct {
-		s   *Scene
+		s   *Snapshot
 		pod string
 	}{
 		"it is up":                 {standing("uua", true), "felix-0"},

@@ -35,49 +35,49 @@ func Drained(c *admin.ClusterStatus, node string) (progress string, done bool) {
 		if !m.Holds() {
 			return "", true
 		}
-		return node + " still has " + holds(m) + waitsFor(c, node), false
+		return node + " still has " + describeAssignments(m) + drainObstacles(c, node), false
 	}
 	return "", true // the broker has left the cluster
 }
 
-func holds(m *admin.ClusterBroker) string {
-	var what []string
+func describeAssignments(m *admin.ClusterBroker) string {
+	var parts []string
 	for _, h := range []struct {
 		n         int
 		one, many string
 	}{{m.Replicas, "replica", "replicas"}, {m.Leads, "leadership", "leaderships"}, {m.Shards, "shard", "shards"}} {
 		switch {
 		case h.n == 1:
-			what = append(what, "1 "+h.one)
+			parts = append(parts, "1 "+h.one)
 		case h.n > 1:
-			what = append(what, fmt.Sprintf("%d %s", h.n, h.many))
+			parts = append(parts, fmt.Sprintf("%d %s", h.n, h.many))
 		}
 	}
 	if m.Voter {
-		what = append(what, "a vote in the metadata group")
+		parts = append(parts, "a vote in the metadata group")
 	}
-	return strings.Join(what, ", ")
+	return strings.Join(parts, ", ")
 }
 
 // drainObstacles lists the first few pending group changes and failed shard moves of a draining broker.
-func waitsFor(c *admin.ClusterStatus, node string) string {
-	const most = 3
-	var why []string
+func drainObstacles(c *admin.ClusterStatus, node string) string {
+	const limit = 3
+	var obstacles []string
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		for _, m := range g.Members {
 			if m.Node == node && g.Next != "" {
-				why = append(why, fmt.Sprintf("group %d: %s", g.Group, g.Next))
+				obstacles = append(obstacles, fmt.Sprintf("group %d: %s", g.Group, g.Next))
 			}
 		}
 	}
 	for _, m := range c.Moves {
 		if m.From == node && m.Problem != "" {
-			why = append(why, fmt.Sprintf("shard %d of %s: %s", m.Shard, m.Name, m.Problem))
+			obstacles = append(obstacles, fmt.Sprintf("shard %d of %s: %s", m.Shard, m.Name, m.Problem))
 		}
 	}
-	if len(why) == 0 {
+	if len(obstacles) == 0 {
 		return ""
 	}
-	return "; " + strings.Join(why[:min(most, len(why))], "; ")
+	return "; " + strings.Join(obstacles[:min(limit, len(obstacles))], "; ")
 }

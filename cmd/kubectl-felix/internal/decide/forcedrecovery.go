@@ -14,15 +14,15 @@ type ForcedRecovery struct {
 }
 
 // PlanForcedRecovery allows a forced recovery only after confirmed quorum loss, from a broker that has its volume.
-func PlanForcedRecovery(s *Scene, survivor string) (ForcedRecovery, error) {
+func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 	b, d := s.Broker, Diagnose(s)
-	i := slices.IndexFunc(d.Places, func(p Place) bool { return p.Pod == survivor })
+	i := slices.IndexFunc(d.Brokers, func(p BrokerState) bool { return p.Pod == survivor })
 	switch {
 	case b.RecoveryPhase() == v1alpha1.OperationRunning:
 		return ForcedRecovery{}, refuse("check that pod's log", "a forced recovery from %s is already in progress", b.Spec.Recovery.Survivor)
-	case d.Verdict != MajorityAway && d.Verdict != MajorityGone:
-		return ForcedRecovery{}, refuse("", "--survivor requires confirmed quorum loss: %s", d.Says)
-	case serving(b):
+	case d.Verdict != MajorityDown && d.Verdict != MajorityLost:
+		return ForcedRecovery{}, refuse("", "--survivor requires confirmed quorum loss: %s", d.Summary)
+	case reportedReady(b):
 		return ForcedRecovery{}, refuse("", "--survivor requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
 		return ForcedRecovery{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
@@ -30,8 +30,8 @@ func PlanForcedRecovery(s *Scene, survivor string) (ForcedRecovery, error) {
 		return ForcedRecovery{}, refuse("run 'kubectl felix resume' first", "%s/%s is paused", b.Namespace, b.Name)
 	case i < 0:
 		return ForcedRecovery{}, refuse("", "%s is not a pod of %s/%s", survivor, b.Namespace, b.Name)
-	case !d.Places[i].hasData():
-		return ForcedRecovery{}, refuse("", "%s has no data to recover from: %s", survivor, d.Places[i].Detail)
+	case !d.Brokers[i].hasData():
+		return ForcedRecovery{}, refuse("", "%s has no data to recover from: %s", survivor, d.Brokers[i].Detail)
 	}
 	r := ForcedRecovery{Request: v1alpha1.Recovery{ClusterID: b.Status.ClusterID, Survivor: survivor, Attempt: 1}}
 	if last := b.Spec.Recovery; last != nil {
@@ -43,7 +43,7 @@ func PlanForcedRecovery(s *Scene, survivor string) (ForcedRecovery, error) {
 		"all records of Quorum shards that have no replica on " + survivor,
 		"all Durable shards of other brokers, and all records of Memory streams",
 	}
-	for _, p := range slices.Delete(d.Places, i, i+1) {
+	for _, p := range slices.Delete(d.Brokers, i, i+1) {
 		for _, shard := range s.Owned[p.Pod] {
 			r.Losses = append(r.Losses, "shard "+shard+", which only "+p.Pod+" stores")
 		}
@@ -54,7 +54,7 @@ func PlanForcedRecovery(s *Scene, survivor string) (ForcedRecovery, error) {
 	return r, nil
 }
 
-func (p Place) hasData() bool { return p.Standing == Up || p.Standing == Away }
+func (p BrokerState) hasData() bool { return p.Availability == Up || p.Availability == Down }
 
 // Recovered reports whether the operator has completed a request. It returns an error if the operator never will.
 func Recovered(b *v1alpha1.FelixBroker, request v1alpha1.Recovery) (progress string, done bool, err error) {

@@ -23,15 +23,15 @@ type GiveUp struct {
 	Loss
 	Pod, Claim       string
 	PodUID, ClaimUID types.UID // empty if the object does not exist
-	Hangs            string    // node on which the pod is already terminating, if any
+	TerminatingOn    string    // node on which the pod is already terminating, if any
 }
 
 // PlanGiveUp allows discarding a broker's volume only while every group has a majority without that broker.
-func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
+func PlanGiveUp(s *Snapshot, pod string) (GiveUp, error) {
 	b := s.Broker
 	n := ordinal(b, pod)
 	switch {
-	case !s.governed():
+	case !s.hasQuorum():
 		return GiveUp{}, refuse("run 'kubectl felix recover' for options", "--give-up requires quorum to rebuild the volume, and %s/%s has no quorum or could not be queried", b.Namespace, b.Name)
 	case n < 0:
 		return GiveUp{}, refuse("", "%s is not a pod of %s/%s", pod, b.Namespace, b.Name)
@@ -45,14 +45,14 @@ func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 	if m.Up {
 		return GiveUp{}, refuse("use 'kubectl felix drain' to move its data to other brokers", "%s is up: its volume is in use", pod)
 	}
-	if group, bad := needs(s.Cluster, m.Node); bad {
+	if group, bad := groupDependingOn(s.Cluster, m.Node); bad {
 		return GiveUp{}, refuse("bring another member of the group back first", "group %d has no quorum without %s", group, m.Node)
 	}
 	g := GiveUp{Pod: pod, Claim: desired.ClaimName(b, n)}
 	if i := slices.IndexFunc(s.Pods, func(p corev1.Pod) bool { return p.Name == pod }); i >= 0 {
 		g.PodUID = s.Pods[i].UID
 		if s.Pods[i].DeletionTimestamp != nil {
-			g.Hangs = s.Pods[i].Spec.NodeName
+			g.TerminatingOn = s.Pods[i].Spec.NodeName
 		}
 	}
 	if i := slices.IndexFunc(s.Claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == g.Claim }); i >= 0 {
@@ -74,7 +74,7 @@ func PlanGiveUp(s *Scene, pod string) (GiveUp, error) {
 }
 
 // groupDependingOn returns a group that has no majority without node.
-func needs(c *admin.ClusterStatus, node string) (group uint32, needed bool) {
+func groupDependingOn(c *admin.ClusterStatus, node string) (group uint32, needed bool) {
 	for i := range c.Groups {
 		voters, others, member := 0, 0, false
 		for _, m := range c.Groups[i].Members {

@@ -22,19 +22,19 @@ type Recreate struct {
 }
 
 // PlanRecreate allows recreating a FelixBroker only after confirmed quorum loss.
-func PlanRecreate(s *Scene) (Recreate, error) {
+func PlanRecreate(s *Snapshot) (Recreate, error) {
 	b := s.Broker
 	switch d := Diagnose(s); {
 	case b.DeletionTimestamp != nil:
 		return Recreate{}, refuse("", "%s/%s is being deleted", b.Namespace, b.Name)
-	case d.Verdict != MajorityAway && d.Verdict != MajorityGone:
-		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: %s", d.Says)
-	case serving(b):
+	case d.Verdict != MajorityDown && d.Verdict != MajorityLost:
+		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: %s", d.Summary)
+	case reportedReady(b):
 		return Recreate{}, refuse("", "--recreate requires confirmed quorum loss: the operator reports %s/%s as Ready", b.Namespace, b.Name)
 	case !b.HasStorage():
 		return Recreate{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
 	}
-	r := Recreate{Object: anew(b), Unprotect: len(s.Streams) > 0 && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
+	r := Recreate{Object: freshManifest(b), Unprotect: len(s.Streams) > 0 && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
 	for i := range s.Streams {
 		if s.Streams[i].InDatabase() {
@@ -59,12 +59,12 @@ func PlanRecreate(s *Scene) (Recreate, error) {
 }
 
 // reportedReady reports whether the operator considers b Ready, as an independent check of the diagnosis.
-func serving(b *v1alpha1.FelixBroker) bool {
+func reportedReady(b *v1alpha1.FelixBroker) bool {
 	return meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionReady)
 }
 
 // freshManifest returns a copy of b without its status and server-set metadata, ready to be created.
-func anew(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
+func freshManifest(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	n := &v1alpha1.FelixBroker{
 		TypeMeta: metav1.TypeMeta{APIVersion: v1alpha1.GroupVersion.String(), Kind: v1alpha1.BrokerKind},
 		ObjectMeta: metav1.ObjectMeta{

@@ -3,16 +3,16 @@ package decide
 import "fmt"
 
 // Refusal is a permanent error that explains why an action is not allowed and what to do instead.
-type Refusal struct{ Why, Instead string }
+type Refusal struct{ Reason, Remedy string }
 
 // Error returns the reason and the remedy on one line.
 func (r *Refusal) Error() string {
-	if r.Instead == "" {
-		return r.Why
+	if r.Remedy == "" {
+		return r.Reason
 	}
-	return r.Why + "; " + r.Instead
+	return r.Reason + "; " + r.Remedy
 }
 
-func refuse(instead, format string, args ...any) error {
-	return &Refusal{Why: fmt.Sprintf(format, args...), Instead: instead}
+func refuse(remedy, format string, args ...any) error {
+	return &Refusal{Reason: fmt.Sprintf(format, args...), Remedy: remedy}
 }

@@ -25,33 +25,33 @@ func Restart(b *v1alpha1.FelixBroker, now time.Time) (Change, error) {
 		return Change{}, refuse("run 'kubectl felix wake' first", "cannot restart: %s/%s is hibernated", b.Namespace, b.Name)
 	default:
 	}
-	says := fmt.Sprintf("requested a rolling restart of %s/%s", b.Namespace, b.Name)
+	message := fmt.Sprintf("requested a rolling restart of %s/%s", b.Namespace, b.Name)
 	switch b.Spec.UpdateStrategy.Type {
 	case v1alpha1.UpdateOnDelete:
-		says += "; updateStrategy is OnDelete, so you must delete each pod to restart it"
+		message += "; updateStrategy is OnDelete, so you must delete each pod to restart it"
 	case v1alpha1.UpdateSupervised:
-		says += "; updateStrategy is Supervised, so you must delete the metadata leader's pod to finish"
+		message += "; updateStrategy is Supervised, so you must delete the metadata leader's pod to finish"
 	default:
 	}
 	return Change{
-		Patch: spec(map[string]any{"podTemplate": map[string]any{"annotations": map[string]any{AnnotationRestart: now.UTC().Format(time.RFC3339)}}}),
-		Says:  says,
+		Patch:   specPatch(map[string]any{"podTemplate": map[string]any{"annotations": map[string]any{AnnotationRestart: now.UTC().Format(time.RFC3339)}}}),
+		Message: message,
 	}, nil
 }
 
 // Restarted reports the progress of the restart whose AnnotationRestart value is requestedAt. It counts the pods itself,
 // because the status may predate the StatefulSet's update.
-func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progress string, done bool, err error) {
-	if b.Spec.PodTemplate == nil || b.Spec.PodTemplate.Annotations[AnnotationRestart] != asked {
+func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, requestedAt string) (progress string, done bool, err error) {
+	if b.Spec.PodTemplate == nil || b.Spec.PodTemplate.Annotations[AnnotationRestart] != requestedAt {
 		return "", false, refuse("", "the annotation %s in spec.podTemplate was changed during the restart", AnnotationRestart)
 	}
-	fresh := 0
+	restarted := 0
 	for _, p := range pods {
-		if ready(p) && p.Annotations[AnnotationRestart] == asked {
-			fresh++
+		if ready(p) && p.Annotations[AnnotationRestart] == requestedAt {
+			restarted++
 		}
 	}
-	progress = fmt.Sprintf("%d of %d brokers are restarted and ready", fresh, Replicas(b))
+	progress = fmt.Sprintf("%d of %d brokers are restarted and ready", restarted, Replicas(b))
 	if b.Status.ObservedGeneration < b.Generation {
 		return progress, false, nil
 	}
@@ -63,5 +63,5 @@ func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, asked string) (progre
 	default:
 		return progress + ": " + c.Message, false, nil
 	}
-	return progress, fresh >= int(Replicas(b)), nil
+	return progress, restarted >= int(Replicas(b)), nil
 }

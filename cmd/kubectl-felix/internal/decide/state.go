@@ -10,11 +10,11 @@ import (
 
 // Change is a merge patch of a FelixBroker with a message for the user. Patch is nil if nothing needs to change.
 type Change struct {
-	Patch map[string]any
-	Says  string
+	Patch   map[string]any
+	Message string
 }
 
-func spec(fields map[string]any) map[string]any { return map[string]any{"spec": fields} }
+func specPatch(fields map[string]any) map[string]any { return map[string]any{"spec": fields} }
 
 func stateOf(b *v1alpha1.FelixBroker) v1alpha1.State {
 	if b.Spec.State == "" {
@@ -27,22 +27,22 @@ func stateOf(b *v1alpha1.FelixBroker) v1alpha1.State {
 func State(b *v1alpha1.FelixBroker, want v1alpha1.State) (Change, error) {
 	have := stateOf(b)
 	if have == want {
-		return Change{Says: fmt.Sprintf("%s/%s is already %s", b.Namespace, b.Name, words[want])}, nil
+		return Change{Message: fmt.Sprintf("%s/%s is already %s", b.Namespace, b.Name, stateLabels[want])}, nil
 	}
 	if want == v1alpha1.StateReconcile {
 		return Change{}, refuse("", "use 'kubectl felix resume' or 'kubectl felix wake' to return to state Reconcile")
 	}
-	says := map[v1alpha1.State]string{
+	message := map[v1alpha1.State]string{
 		v1alpha1.StatePaused: "paused reconciliation of %s/%s; running brokers keep serving clients",
 		v1alpha1.StateHibernated: "the brokers of %s/%s are being stopped; their volumes are retained. " +
 			"Clients cannot publish or subscribe until you run 'kubectl felix wake'",
 	}
-	text := fmt.Sprintf(says[want], b.Namespace, b.Name)
+	text := fmt.Sprintf(message[want], b.Namespace, b.Name)
 	if want == v1alpha1.StateHibernated && !b.HasStorage() && !b.IsRelay() {
 		return Change{}, refuse("delete the FelixBroker, or lower spec.replicas",
 			"cannot hibernate %s/%s: it has no persistent volumes, so its streams and records would be lost", b.Namespace, b.Name)
 	}
-	return Change{Patch: spec(map[string]any{"state": want}), Says: text}, nil
+	return Change{Patch: specPatch(map[string]any{"state": want}), Message: text}, nil
 }
 
 // Hibernated reports whether all broker pods have terminated. status.replicas includes terminating pods.
@@ -65,19 +65,19 @@ func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error)
 func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	switch have := stateOf(b); have {
 	case v1alpha1.StateReconcile:
-		return Change{Says: fmt.Sprintf("%s/%s is not %s", b.Namespace, b.Name, words[from])}, nil
+		return Change{Message: fmt.Sprintf("%s/%s is not %s", b.Namespace, b.Name, stateLabels[from])}, nil
 	case from:
 	default:
-		return Change{}, refuse("use '"+leaving[have]+"'", "%s/%s is %s, not %s", b.Namespace, b.Name, words[have], words[from])
+		return Change{}, refuse("use '"+leaveCommands[have]+"'", "%s/%s is %s, not %s", b.Namespace, b.Name, stateLabels[have], stateLabels[from])
 	}
-	says := "resumed reconciliation of %s/%s"
+	message := "resumed reconciliation of %s/%s"
 	if from == v1alpha1.StateHibernated {
-		says = "the brokers of %s/%s are being started"
+		message = "the brokers of %s/%s are being started"
 	}
-	return Change{Patch: spec(map[string]any{"state": v1alpha1.StateReconcile}), Says: fmt.Sprintf(says, b.Namespace, b.Name)}, nil
+	return Change{Patch: specPatch(map[string]any{"state": v1alpha1.StateReconcile}), Message: fmt.Sprintf(message, b.Namespace, b.Name)}, nil
 }
 
 var (
-	words   = map[v1alpha1.State]string{v1alpha1.StatePaused: "paused", v1alpha1.StateHibernated: "hibernated", v1alpha1.StateReconcile: "awake"}
-	leaving = map[v1alpha1.State]string{v1alpha1.StatePaused: "kubectl felix resume", v1alpha1.StateHibernated: "kubectl felix wake"}
+	stateLabels   = map[v1alpha1.State]string{v1alpha1.StatePaused: "paused", v1alpha1.StateHibernated: "hibernated", v1alpha1.StateReconcile: "awake"}
+	leaveCommands = map[v1alpha1.State]string{v1alpha1.StatePaused: "kubectl felix resume", v1alpha1.StateHibernated: "kubectl felix wake"}
 )

@@ -24,8 +24,8 @@ func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, err
 		if to == "" && len(g.Target) > 0 {
 			to = g.Target[0]
 		}
-		if !fit(g, to) {
-			return Transfer{}, refuse("", "%s cannot lead group %d now: it must be a voter that is up and in sync (members: %s)", to, group, members(g))
+		if !canLead(g, to) {
+			return Transfer{}, refuse("", "%s cannot lead group %d now: it must be a voter that is up and in sync (members: %s)", to, group, memberNames(g))
 		}
 		return Transfer{group, g.Leader, to}, nil
 	}
@@ -34,7 +34,7 @@ func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, err
 
 // TransferAll plans the transfer of all groups that node leads, each to the eligible member that leads the fewest groups.
 // It returns the groups without an eligible member separately.
-func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, stay []uint32) {
+func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligible []uint32) {
 	leads := map[string]int{}
 	for i := range c.Brokers {
 		leads[c.Brokers[i].Node] = c.Brokers[i].Leads
@@ -46,19 +46,19 @@ func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, stay []ui
 		}
 		var others []string
 		for _, m := range g.Members {
-			if m.Node != node && fit(g, m.Node) && !draining(c, m.Node) {
+			if m.Node != node && canLead(g, m.Node) && !draining(c, m.Node) {
 				others = append(others, m.Node)
 			}
 		}
 		if len(others) == 0 {
-			stay = append(stay, g.Group)
+			ineligible = append(ineligible, g.Group)
 			continue
 		}
 		to := slices.MinFunc(others, func(a, b string) int { return cmp.Or(cmp.Compare(leads[a], leads[b]), cmp.Compare(a, b)) })
 		leads[to]++
 		all = append(all, Transfer{g.Group, node, to})
 	}
-	return all, stay
+	return all, ineligible
 }
 
 func draining(c *admin.ClusterStatus, node string) bool {
@@ -66,13 +66,13 @@ func draining(c *admin.ClusterStatus, node string) bool {
 }
 
 // canLead reports whether node is currently eligible to lead g.
-func fit(g *admin.ClusterGroup, node string) bool {
+func canLead(g *admin.ClusterGroup, node string) bool {
 	return slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool {
 		return m.Node == node && m.Voter && m.Up && m.CaughtUp && m.State == ""
 	})
 }
 
-func members(g *admin.ClusterGroup) string {
+func memberNames(g *admin.ClusterGroup) string {
 	var names []string
 	for _, m := range g.Members {
 		names = append(names, m.Node)

@@ -32,7 +32,7 @@ func Reported(b *v1alpha1.FelixBroker, condition, reason string) (message string
 }
 
 // withTerminatingClaims puts the steps that save the volumes of terminating PVCs before all other options.
-func (s *Scene) withTerminatingClaims(d *Diagnosis) {
+func (s *Snapshot) withTerminatingClaims(d *Diagnosis) {
 	var claims, volumes []string
 	for _, c := range Terminating(s.Claims) {
 		claims, volumes = append(claims, c.Name), append(volumes, c.Spec.VolumeName)
@@ -41,11 +41,11 @@ func (s *Scene) withTerminatingClaims(d *Diagnosis) {
 		return
 	}
 	b := s.Broker
-	says := fmt.Sprintf("%s/%s has terminating PVCs: %s. Stopping a pod destroys its volume, so do not delete these pods", b.Namespace, b.Name, strings.Join(claims, ", "))
-	if d.Verdict == Whole || d.Verdict == Stopped {
-		d.Verdict, d.Says, d.Options = Degraded, says, nil
+	message := fmt.Sprintf("%s/%s has terminating PVCs: %s. Stopping a pod destroys its volume, so do not delete these pods", b.Namespace, b.Name, strings.Join(claims, ", "))
+	if d.Verdict == Healthy || d.Verdict == Stopped {
+		d.Verdict, d.Summary, d.Options = Degraded, message, nil
 	} else {
-		d.Says = says + ".\n" + d.Says
+		d.Summary = message + ".\n" + d.Summary
 	}
 	d.Options = slices.Insert(d.Options, 0, fmt.Sprintf(`save the volumes (%s):
       1. Now: kubectl patch pv %s -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'
@@ -56,7 +56,7 @@ func (s *Scene) withTerminatingClaims(d *Diagnosis) {
 }
 
 // withMissingClaims replaces the diagnosis of stopped brokers that lack PVCs. Their data may still exist.
-func (s *Scene) withMissingClaims(d *Diagnosis) {
+func (s *Snapshot) withMissingClaims(d *Diagnosis) {
 	b := s.Broker
 	var missing []string
 	for _, v := range b.Status.Volumes {
@@ -64,10 +64,10 @@ func (s *Scene) withMissingClaims(d *Diagnosis) {
 			missing = append(missing, fmt.Sprintf("%s (volume %s)", v.Claim, v.Volume))
 		}
 	}
-	if _, held := Reported(b, v1alpha1.ConditionStorageReady, v1alpha1.ReasonClaimMissing); len(missing) == 0 || !held && d.Verdict != Stopped {
+	if _, blocked := Reported(b, v1alpha1.ConditionStorageReady, v1alpha1.ReasonClaimMissing); len(missing) == 0 || !blocked && d.Verdict != Stopped {
 		return
 	}
-	d.Verdict, d.Says = Stopped, fmt.Sprintf("%s/%s has stopped brokers whose PVCs were deleted: %s", b.Namespace, b.Name, strings.Join(missing, ", "))
+	d.Verdict, d.Summary = Stopped, fmt.Sprintf("%s/%s has stopped brokers whose PVCs were deleted: %s", b.Namespace, b.Name, strings.Join(missing, ", "))
 	d.Options = []string{
 		"if a volume still exists, recreate its PVC (" + VolumeManual + "), then run 'kubectl felix wake " + b.Name + "'",
 		"if it does not, its broker starts empty. If that affects a majority, restore a backup (docs/operations/backup-restore.md)",
@@ -75,14 +75,14 @@ func (s *Scene) withMissingClaims(d *Diagnosis) {
 }
 
 // withUnreadableShards adds the brokers that run but cannot read some of their shards.
-func (s *Scene) withUnreadableShards(d *Diagnosis) {
+func (s *Snapshot) withUnreadableShards(d *Diagnosis) {
 	for i := range s.Cluster.Brokers {
 		m := &s.Cluster.Brokers[i]
 		if !m.Up || m.Facts == nil || m.Facts.Shards == nil || m.Facts.Shards.Unreadable == 0 {
 			continue
 		}
-		if d.Verdict == Whole {
-			d.Verdict, d.Says = Degraded, fmt.Sprintf("%s/%s has quorum, but some shards cannot be read", s.Broker.Namespace, s.Broker.Name)
+		if d.Verdict == Healthy {
+			d.Verdict, d.Summary = Degraded, fmt.Sprintf("%s/%s has quorum, but some shards cannot be read", s.Broker.Namespace, s.Broker.Name)
 		}
 		d.Options = append(d.Options, fmt.Sprintf("%s: if its image was changed, restore the previous image; otherwise see docs/operations/troubleshooting.md. Cause: %s",
 			PodOf(s.Broker, m.Node), usertext.Escape(m.Facts.Shards.Problem)))

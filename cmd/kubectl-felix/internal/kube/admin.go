@@ -20,15 +20,15 @@ import (
 const maxMetrics = 32 << 20
 
 // Admin returns an admin API client for the broker in a pod. Release its connections with HTTP.CloseIdleConnections.
-func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, who *Identity) *admin.Client {
+func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, identity *Identity) *admin.Client {
 	host := desired.PodHost(b, pod)
 	transport := a.transport(pod, desired.PortAdmin)
-	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, RootCAs: who.roots}
-	if who.cert != nil {
-		transport.TLSClientConfig.Certificates = []tls.Certificate{*who.cert}
+	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS13, ServerName: host, RootCAs: identity.roots}
+	if identity.cert != nil {
+		transport.TLSClientConfig.Certificates = []tls.Certificate{*identity.cert}
 	}
 	return &admin.Client{
-		BaseURL: "https://" + net.JoinHostPort(host, strconv.Itoa(int(desired.PortAdmin))), TokenSource: who.tokens,
+		BaseURL: "https://" + net.JoinHostPort(host, strconv.Itoa(int(desired.PortAdmin))), TokenSource: identity.tokens,
 		HTTP: &http.Client{Transport: transport},
 	}
 }

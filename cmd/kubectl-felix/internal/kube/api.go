@@ -30,11 +30,11 @@ type API struct {
 	groups map[string]rest.Interface // by group
 	params runtime.ParameterCodec
 	// timeout limits each request, except log streams.
-	within time.Duration
+	timeout time.Duration
 }
 
 // defaultTimeout is the request timeout unless --request-timeout is set.
-const answerWithin = 30 * time.Second
+const defaultTimeout = 30 * time.Second
 
 // Connect returns an API client without connecting yet.
 func Connect(config *rest.Config, namespace, version string) (*API, error) {
@@ -56,7 +56,7 @@ func Connect(config *rest.Config, namespace, version string) (*API, error) {
 	}
 	a := &API{
 		Namespace: namespace, config: config, groups: map[string]rest.Interface{}, params: runtime.NewParameterCodec(scheme),
-		within: cmp.Or(config.Timeout, answerWithin),
+		timeout: cmp.Or(config.Timeout, defaultTimeout),
 	}
 	for _, gv := range []schema.GroupVersion{corev1.SchemeGroupVersion, batchv1.SchemeGroupVersion, v1alpha1.GroupVersion} {
 		if a.groups[gv.Group], err = clientOf(config, gv, shared); err != nil {
@@ -113,7 +113,7 @@ func (t target) group() string {
 func (a *API) rest(t target) rest.Interface { return a.groups[t.group()] }
 
 // withTarget sets the path of a request.
-func (a *API) aim(r *rest.Request, t target) *rest.Request {
+func (a *API) withTarget(r *rest.Request, t target) *rest.Request {
 	r = r.NamespaceIfScoped(a.Namespace, t.resource != volumes).Resource(t.resource)
 	if t.name != "" {
 		r = r.Name(t.name)

@@ -13,28 +13,28 @@ import (
 // Logs opens a container's log. The caller must close it.
 func (a *API) Logs(ctx context.Context, pod string, o corev1.PodLogOptions) (io.ReadCloser, error) {
 	t := target{resource: pods, sub: "log", name: pod}
-	body, err := a.aim(a.rest(t).Get(), t).VersionedParams(&o, a.params).Stream(ctx)
+	body, err := a.withTarget(a.rest(t).Get(), t).VersionedParams(&o, a.params).Stream(ctx)
 	return body, a.explain("get", t, err)
 }
 
 // Feed copies in to a container's standard input and then closes that input.
 func (a *API) Feed(ctx context.Context, pod, container string, in io.Reader) error {
 	t := target{resource: pods, sub: "attach", name: pod}
-	u := a.aim(a.rest(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.params).URL()
+	u := a.withTarget(a.rest(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.params).URL()
 	web, err := remotecommand.NewWebSocketExecutor(a.config, http.MethodGet, u.String())
 	if err != nil {
 		return fmt.Errorf("kube: attach: %w", err)
 	}
-	old, err := remotecommand.NewSPDYExecutor(a.config, http.MethodPost, u)
+	legacy, err := remotecommand.NewSPDYExecutor(a.config, http.MethodPost, u)
 	if err != nil {
 		return fmt.Errorf("kube: attach: %w", err)
 	}
-	both, err := remotecommand.NewFallbackExecutor(web, old, noWebsockets)
+	executor, err := remotecommand.NewFallbackExecutor(web, legacy, websocketsUnavailable)
 	if err != nil {
 		return fmt.Errorf("kube: attach: %w", err)
 	}
-	if err := both.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: in}); err != nil {
-		return a.explain("create", t, forbidden(err))
+	if err := executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: in}); err != nil {
+		return a.explain("create", t, normalizeForbidden(err))
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (a *API) PatchBroker(ctx context.Context, name string, change map[string]an
 	}
 	t := target{resource: brokers, name: name}
 	var b v1alpha1.FelixBroker
-	err = a.aim(a.rest(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.within).Do(ctx).Into(&b)
+	err = a.withTarget(a.rest(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(&b)
 	if err := a.explain("patch", t, err); err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func (a *API) PatchBroker(ctx context.Context, name string, change map[string]an
 }
 
 func (a *API) create(ctx context.Context, t target, named string, body, into runtime.Object) error {
-	err := a.aim(a.rest(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.within).Do(ctx).Into(into)
+	err := a.withTarget(a.rest(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(into)
 	if apierrors.IsNotFound(err) && t.name == "" {
 		return fmt.Errorf("create %s %s in namespace %s: %w", t.resource, named, a.Namespace, err)
 	}
@@ -52,11 +52,11 @@ func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 
 // CreatePod creates a pod.
 func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
-	var made corev1.Pod
-	if err := a.create(ctx, target{resource: pods}, p.Name, p, &made); err != nil {
+	var created corev1.Pod
+	if err := a.create(ctx, target{resource: pods}, p.Name, p, &created); err != nil {
 		return nil, err
 	}
-	return &made, nil
+	return &created, nil
 }
 
 // remove deletes an object, on condition that it has uid unless that is empty. It succeeds if the object does not exist.
@@ -65,7 +65,7 @@ func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	if uid != "" {
 		o.Preconditions = &metav1.Preconditions{UID: &uid}
 	}
-	err := a.aim(a.rest(t).Delete(), t).Body(o).Timeout(a.within).Do(ctx).Error()
+	err := a.withTarget(a.rest(t).Delete(), t).Body(o).Timeout(a.timeout).Do(ctx).Error()
 	if apierrors.IsNotFound(err) {
 		return nil
 	}

@@ -26,7 +26,7 @@ const dialTimeout = 15 * time.Second
 // Dial connects to a TCP port of a pod, through the API server.
 func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error) {
 	t := target{resource: pods, sub: "portforward", name: pod}
-	dialer, err := a.dialer(a.aim(a.rest(t).Post(), t).URL())
+	dialer, err := a.dialer(a.withTarget(a.rest(t).Post(), t).URL())
 	if err != nil {
 		return nil, err
 	}
@@ -41,11 +41,11 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 		conn, protocol, err := dialer.Dial(portforward.PortForwardProtocolV1Name)
 		switch {
 		case err != nil:
-			done <- result{err: a.explain("create", t, forbidden(err))}
+			done <- result{err: a.explain("create", t, normalizeForbidden(err))}
 		case protocol != portforward.PortForwardProtocolV1Name:
 			done <- result{err: errors.Join(fmt.Errorf("connect to pod %s: the API server selected the unsupported port-forward protocol %q", pod, protocol), conn.Close())}
 		default:
-			c, err := open(conn, pod, port)
+			c, err := newPodConn(conn, pod, port)
 			done <- result{c, err}
 		}
 	}()
@@ -68,21 +68,21 @@ func (a *API) dialer(u *url.URL) (httpstream.Dialer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("kube: port-forward: %w", err)
 	}
-	old := spdy.NewDialerForStreaming(upgrader, &http.Client{Transport: transport}, http.MethodPost, u)
+	legacy := spdy.NewDialerForStreaming(upgrader, &http.Client{Transport: transport}, http.MethodPost, u)
 	tunnel, err := portforward.NewSPDYOverWebsocketDialerForStreaming(u, a.config)
 	if err != nil {
 		return nil, fmt.Errorf("kube: port-forward: %w", err)
 	}
-	return portforward.NewFallbackDialerForStreaming(tunnel, old, noWebsockets), nil
+	return portforward.NewFallbackDialerForStreaming(tunnel, legacy, websocketsUnavailable), nil
 }
 
 // websocketsUnavailable reports whether a proxy or the API server rejected WebSockets, so that SPDY is worth trying.
-func noWebsockets(err error) bool {
+func websocketsUnavailable(err error) bool {
 	return httpstream.IsUpgradeFailure(err) || httpstream.IsHTTPSProxyError(err)
 }
 
 // normalizeForbidden converts a rejected protocol upgrade, which arrives as plain text, to a Forbidden status error.
-func forbidden(err error) error {
+func normalizeForbidden(err error) error {
 	if !apierrors.IsForbidden(err) && strings.Contains(err.Error(), "forbidden") {
 		return apierrors.NewForbidden(corev1.Resource(pods), "", err)
 	}
@@ -90,7 +90,7 @@ func forbidden(err error) error {
 }
 
 // newPodConn creates the error and data streams of a port-forward and wraps them in a net.Conn.
-func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) {
+func newPodConn(conn httpstream.Connection, pod string, port int32) (net.Conn, error) {
 	stream := func(kind string) (httpstream.Stream, error) {
 		h := http.Header{}
 		h.Set(corev1.StreamType, kind)
@@ -98,17 +98,17 @@ func open(conn httpstream.Connection, pod string, port int32) (net.Conn, error) 
 		h.Set(corev1.PortForwardRequestIDHeader, "0")
 		return conn.CreateStream(h)
 	}
-	complaints, err := stream(corev1.StreamTypeError)
+	errStream, err := stream(corev1.StreamTypeError)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
-	_ = complaints.Close() // the error stream is only read
+	_ = errStream.Close() // the error stream is only read
 	data, err := stream(corev1.StreamTypeData)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
 	c := &podConn{conn: conn, data: data, pod: pod, port: port}
-	go c.listen(complaints)
+	go c.watchErrors(errStream)
 	return c, nil
 }
 
@@ -119,30 +119,30 @@ type podConn struct {
 	pod  string
 	port int32
 
-	mu        sync.Mutex
-	complaint error // error from the kubelet; guarded by mu
+	mu         sync.Mutex
+	kubeletErr error // error from the kubelet; guarded by mu
 }
 
 // watchErrors records an error from the kubelet's error stream and then closes the connection.
-func (c *podConn) listen(complaints io.Reader) {
-	text, err := io.ReadAll(io.LimitReader(complaints, 4096))
+func (c *podConn) watchErrors(errStream io.Reader) {
+	text, err := io.ReadAll(io.LimitReader(errStream, 4096))
 	if err != nil || len(text) == 0 {
 		return
 	}
 	c.mu.Lock()
-	c.complaint = fmt.Errorf("connect to port %d of pod %s: %s", c.port, c.pod, strings.TrimSpace(string(text)))
+	c.kubeletErr = fmt.Errorf("connect to port %d of pod %s: %s", c.port, c.pod, strings.TrimSpace(string(text)))
 	c.mu.Unlock()
 	_ = c.conn.Close() // unblocks pending reads
 }
 
-func (c *podConn) because(err error) error {
+func (c *podConn) preferKubeletError(err error) error {
 	if err == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.complaint != nil {
-		return c.complaint
+	if c.kubeletErr != nil {
+		return c.kubeletErr
 	}
 	return err
 }
@@ -150,13 +150,13 @@ func (c *podConn) because(err error) error {
 // Read reads from the pod.
 func (c *podConn) Read(b []byte) (int, error) {
 	n, err := c.data.Read(b)
-	return n, c.because(err)
+	return n, c.preferKubeletError(err)
 }
 
 // Write writes to the pod.
 func (c *podConn) Write(b []byte) (int, error) {
 	n, err := c.data.Write(b)
-	return n, c.because(err)
+	return n, c.preferKubeletError(err)
 }
 
 // Close closes the connection and its port-forward.

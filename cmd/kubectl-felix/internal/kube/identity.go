@@ -17,12 +17,12 @@ import (
 )
 
 // tokenLifetime is the shortest token lifetime that Kubernetes allows.
-const tokenFor = 10 * time.Minute
+const tokenLifetime = 10 * time.Minute
 
 // Identity is a set of credentials for the brokers. It is either a ServiceAccount, which RBAC restricts, or the operator's
 // client certificate, which has all permissions.
 type Identity struct {
-	Who string // description for messages
+	Name string // description for messages
 
 	roots  *x509.CertPool
 	tokens func() (string, error) // nil if cert is used
@@ -32,21 +32,21 @@ type Identity struct {
 // Identify returns the credentials of a ServiceAccount for a FelixBroker, or the operator's if account is empty.
 func (a *API) Identify(ctx context.Context, b *v1alpha1.FelixBroker, account string) (*Identity, error) {
 	if account == "" {
-		return a.operator(ctx, b)
+		return a.operatorIdentity(ctx, b)
 	}
 	bundle, err := a.ConfigMap(ctx, desired.CAName(b))
 	if err != nil {
 		return nil, err
 	}
-	roots, err := pool([]byte(bundle.Data["ca.crt"]), "ConfigMap "+desired.CAName(b))
+	roots, err := parseRoots([]byte(bundle.Data["ca.crt"]), "ConfigMap "+desired.CAName(b))
 	if err != nil {
 		return nil, err
 	}
-	t := &tokens{make: func() (string, error) { return a.token(ctx, b, account) }}
+	t := &tokenCache{request: func() (string, error) { return a.token(ctx, b, account) }}
 	if _, err := t.get(); err != nil {
 		return nil, err
 	}
-	return &Identity{Who: "ServiceAccount " + account, roots: roots, tokens: t.get}, nil
+	return &Identity{Name: "ServiceAccount " + account, roots: roots, tokens: t.get}, nil
 }
 
 // Configure sets a client's trusted CAs and token. The identity must be a ServiceAccount.
@@ -56,42 +56,42 @@ func (i *Identity) Configure(cfg *client.Config) {
 
 // token requests a ServiceAccount token whose audience is this FelixBroker only.
 func (a *API) token(ctx context.Context, b *v1alpha1.FelixBroker, account string) (string, error) {
-	seconds := int64(tokenFor / time.Second)
+	seconds := int64(tokenLifetime / time.Second)
 	t := target{resource: accounts, sub: "token", name: account}
-	review := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
+	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		Audiences: []string{desired.Audience(b)}, ExpirationSeconds: &seconds,
 	}}
-	var made authenticationv1.TokenRequest
-	if err := a.create(ctx, t, account, review, &made); err != nil {
+	var created authenticationv1.TokenRequest
+	if err := a.create(ctx, t, account, request, &created); err != nil {
 		return "", err
 	}
-	return made.Status.Token, nil
+	return created.Status.Token, nil
 }
 
 // tokenCache renews a token after half of its lifetime, because commands that watch or wait can outlast one token.
-type tokens struct {
-	make func() (string, error)
+type tokenCache struct {
+	request func() (string, error)
 
-	mu   sync.Mutex // guards the fields below
-	last string
-	at   time.Time
+	mu       sync.Mutex // guards the fields below
+	last     string
+	issuedAt time.Time
 }
 
-func (t *tokens) get() (string, error) {
+func (t *tokenCache) get() (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.last != "" && time.Since(t.at) < tokenFor/2 {
+	if t.last != "" && time.Since(t.issuedAt) < tokenLifetime/2 {
 		return t.last, nil
 	}
-	token, err := t.make()
+	token, err := t.request()
 	if err != nil {
 		return "", err
 	}
-	t.last, t.at = token, time.Now()
+	t.last, t.issuedAt = token, time.Now()
 	return token, nil
 }
 
-func (a *API) operator(ctx context.Context, b *v1alpha1.FelixBroker) (*Identity, error) {
+func (a *API) operatorIdentity(ctx context.Context, b *v1alpha1.FelixBroker) (*Identity, error) {
 	name := desired.OperatorSecretName(b)
 	secret, err := a.Secret(ctx, name)
 	if err != nil {
@@ -101,14 +101,14 @@ func (a *API) operator(ctx context.Context, b *v1alpha1.FelixBroker) (*Identity,
 	if err != nil {
 		return nil, fmt.Errorf("certificate in Secret %s: %w", name, err)
 	}
-	roots, err := pool(secret.Data["ca.crt"], "Secret "+name)
+	roots, err := parseRoots(secret.Data["ca.crt"], "Secret "+name)
 	if err != nil {
 		return nil, err
 	}
-	return &Identity{Who: "the operator", roots: roots, cert: &cert}, nil
+	return &Identity{Name: "the operator", roots: roots, cert: &cert}, nil
 }
 
-func pool(pem []byte, from string) (*x509.CertPool, error) {
+func parseRoots(pem []byte, from string) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
 		return nil, errors.New("no valid CA certificates in " + from)

@@ -80,7 +80,7 @@ func TestWhatIsNotThere(t *testing.T) {
 // A pod in which nobody listens is told apart from a way that is not open.
 func TestNobodyListens(t *testing.T) {
 	s, api, ctx := connected(t)
-	s.Brokers.SetAway(true)
+	s.Brokers.SetUnreachable(true)
 	c, err := api.Dial(ctx, "felix-0", 5001)
 	if err != nil {
 		t.Fatal(err)

@@ -15,15 +15,15 @@ import (
 )
 
 func (a *API) get(ctx context.Context, t target, into runtime.Object) error {
-	return a.explain("get", t, a.aim(a.rest(t).Get(), t).Timeout(a.within).Do(ctx).Into(into))
+	return a.explain("get", t, a.withTarget(a.rest(t).Get(), t).Timeout(a.timeout).Do(ctx).Into(into))
 }
 
 func (a *API) list(ctx context.Context, t target, o metav1.ListOptions, into runtime.Object) error {
-	return a.explain("list", t, a.aim(a.rest(t).Get(), t).VersionedParams(&o, a.params).Timeout(a.within).Do(ctx).Into(into))
+	return a.explain("list", t, a.withTarget(a.rest(t).Get(), t).VersionedParams(&o, a.params).Timeout(a.timeout).Do(ctx).Into(into))
 }
 
 // nonNil turns a successfully read empty list into a non-nil slice, because callers treat nil as unreadable.
-func seen[T any](items []T, err error) ([]T, error) {
+func nonNil[T any](items []T, err error) ([]T, error) {
 	if err == nil && items == nil {
 		items = []T{}
 	}
@@ -61,7 +61,7 @@ func (a *API) Streams(ctx context.Context, broker string) ([]v1alpha1.FelixStrea
 	if err := a.list(ctx, target{resource: streams}, metav1.ListOptions{}, &all); err != nil {
 		return nil, err
 	}
-	return seen(slices.DeleteFunc(all.Items, func(s v1alpha1.FelixStream) bool { return broker != "" && s.Spec.BrokerRef.Name != broker }), nil)
+	return nonNil(slices.DeleteFunc(all.Items, func(s v1alpha1.FelixStream) bool { return broker != "" && s.Spec.BrokerRef.Name != broker }), nil)
 }
 
 // Cache returns a FelixCache.
@@ -97,7 +97,7 @@ func selector(broker string) metav1.ListOptions {
 func (a *API) Pods(ctx context.Context, broker string) ([]corev1.Pod, error) {
 	var all corev1.PodList
 	err := a.list(ctx, target{resource: pods}, selector(broker), &all)
-	return seen(all.Items, err)
+	return nonNil(all.Items, err)
 }
 
 // Pod returns a pod.
@@ -113,7 +113,7 @@ func (a *API) Pod(ctx context.Context, name string) (*corev1.Pod, error) {
 func (a *API) Claims(ctx context.Context, broker string) ([]corev1.PersistentVolumeClaim, error) {
 	var all corev1.PersistentVolumeClaimList
 	err := a.list(ctx, target{resource: claims}, selector(broker), &all)
-	return seen(all.Items, err)
+	return nonNil(all.Items, err)
 }
 
 // Volume returns a PersistentVolume.

@@ -12,12 +12,12 @@ import (
 )
 
 // brokerTable prints a row for each broker in the status, with details from its pod and the cluster status.
-func brokerTable(w io.Writer, s *Seen, wide bool) {
+func brokerTable(w io.Writer, s *Snapshot, wide bool) {
 	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "IN-SYNC", "CAN-STOP", "CLIENTS", "SUBSCRIBERS", "SUB-LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
 	if wide {
 		header = append(header, "NODE ID", "NODE", "VERSION", "UPTIME", "REVISION")
 	}
-	t := columns(header...)
+	t := newTable(header...)
 	for i := range s.Broker.Status.Brokers {
 		b := &s.Broker.Status.Brokers[i]
 		m, p := s.member(b), s.pod(b.Name)
@@ -26,8 +26,8 @@ func brokerTable(w io.Writer, s *Seen, wide bool) {
 			leads, replicas = int32(m.Leads), int32(m.Replicas)
 		}
 		row := []any{b.Name, phase(b, m), b.Role, leads, replicas}
-		row = append(row, live(s, b, m)...)
-		row = append(row, b.Zone, podTrouble(p, s.Pods != nil), why(m))
+		row = append(row, clusterCells(s, b, m)...)
+		row = append(row, b.Zone, podProblemCell(p, s.Pods != nil), brokerProblem(m))
 		if wide {
 			row = append(row, wideCells(s, b, m, p)...)
 		}
@@ -41,7 +41,7 @@ func brokerTable(w io.Writer, s *Seen, wide bool) {
 }
 
 // clusterCells returns the cells that come from the brokers rather than from Kubernetes.
-func live(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) []any {
+func clusterCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) []any {
 	if m == nil {
 		return []any{"", "", "", "", "", "", ""}
 	}
@@ -55,15 +55,15 @@ func live(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) []any {
 			disk = "FULL"
 		}
 	}
-	readers, lag := "", ""
-	if r, ok := s.Readers[b.Name]; ok {
-		readers, lag = fmt.Sprint(r.Total), fmt.Sprint(r.Lag)
+	subscribers, lag := "", ""
+	if r, ok := s.Subscribers[b.Name]; ok {
+		subscribers, lag = fmt.Sprint(r.Total), fmt.Sprint(r.Lag)
 	}
-	return []any{m.Shards, yesNo(m.InSync), yesNo(m.CanStop), clients, readers, lag, disk}
+	return []any{m.Shards, yesNo(m.InSync), yesNo(m.CanStop), clients, subscribers, lag, disk}
 }
 
-func wideCells(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *corev1.Pod) []any {
-	version, up, machine := "", "", ""
+func wideCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *corev1.Pod) []any {
+	version, up, node := "", "", ""
 	if m != nil {
 		version = m.Version
 		if m.Facts != nil {
@@ -71,9 +71,9 @@ func wideCells(s *Seen, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p *cor
 		}
 	}
 	if p != nil {
-		machine = p.Spec.NodeName
+		node = p.Spec.NodeName
 	}
-	return []any{b.NodeID, machine, version, up, b.Revision}
+	return []any{b.NodeID, node, version, up, b.Revision}
 }
 
 // phase returns a broker's phase, preferring the cluster's current report to the FelixBroker's status.
@@ -89,7 +89,7 @@ func phase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
 	return string(b.Phase)
 }
 
-func why(m *admin.ClusterBroker) string {
+func brokerProblem(m *admin.ClusterBroker) string {
 	if m == nil {
 		return ""
 	}
@@ -125,18 +125,18 @@ func podState(p *corev1.Pod) string {
 }
 
 // podProblemCell is like PodProblem, and also reports a missing pod if the pods were listed.
-func podTrouble(p *corev1.Pod, looked bool) string {
+func podProblemCell(p *corev1.Pod, listed bool) string {
 	switch {
-	case p == nil && looked:
+	case p == nil && listed:
 		return "no pod"
 	case p == nil:
 		return ""
 	}
-	return PodTrouble(p)
+	return PodProblem(p)
 }
 
 // PodProblem describes the state of an unready pod. It returns "" for a ready pod.
-func PodTrouble(p *corev1.Pod) string {
+func PodProblem(p *corev1.Pod) string {
 	if p.DeletionTimestamp == nil && podReady(p) {
 		return ""
 	}

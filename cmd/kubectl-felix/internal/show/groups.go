@@ -9,24 +9,24 @@ import (
 )
 
 // groupTable prints the groups that need attention, or all groups if wide is set.
-func groupTable(w io.Writer, s *Seen, wide bool) {
+func groupTable(w io.Writer, s *Snapshot, wide bool) {
 	if s.Cluster == nil || len(s.Cluster.Groups) == 0 {
 		return
 	}
 	section(w, "Groups")
-	t := columns("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
-	usual := 0
+	t := newTable("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
+	normal := 0
 	for i := range s.Cluster.Groups {
 		g := &s.Cluster.Groups[i]
 		if !wide && settled(g) {
-			usual++
+			normal++
 			continue
 		}
 		t.row(groupRow(g)...)
 	}
 	t.write(w)
-	if usual > 0 {
-		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", count(usual, "group"))
+	if normal > 0 {
+		fmt.Fprintf(w, "%s with a leader and all members in sync (-o wide shows all)\n", plural(normal, "group"))
 	}
 	for _, m := range s.Cluster.Moves {
 		line := fmt.Sprintf("shard %d of %s is moving from %s to %s", m.Shard, m.Name, m.From, m.To)

@@ -13,7 +13,7 @@ import (
 )
 
 // Page prints the output of the status command. If wide is set, it includes all conditions and groups, and more columns.
-func Page(w io.Writer, s *Seen, wide bool) {
+func Page(w io.Writer, s *Snapshot, wide bool) {
 	headline(w, s)
 	conditions(w, s, wide)
 	brokerTable(w, s, wide)
@@ -28,13 +28,13 @@ func Page(w io.Writer, s *Seen, wide bool) {
 		section(w, "Caches")
 		Caches(w, s.Caches, s.Now, wide)
 	}
-	gaps(w, s.Gaps)
+	printGaps(w, s.Gaps)
 }
 
 func section(w io.Writer, title string) { fmt.Fprintf(w, "\n%s\n", title) }
 
 // formatVersions prefers the brokers' response to the status, which may lag.
-func formatVersions(w io.Writer, s *Seen) {
+func formatVersions(w io.Writer, s *Snapshot) {
 	f := s.Broker.Status.Format
 	if s.Cluster != nil && s.Cluster.Format != nil {
 		if live := s.Cluster.Format; f == nil || int(f.Finalized) != live.Finalized || int(f.Supported) != live.Supported {
@@ -51,14 +51,14 @@ func formatVersions(w io.Writer, s *Seen) {
 	fmt.Fprintln(w, line)
 }
 
-func headline(w io.Writer, s *Seen) {
+func headline(w io.Writer, s *Snapshot) {
 	b, st := s.Broker, &s.Broker.Status
-	what := "FelixBroker"
+	kind := "FelixBroker"
 	if b.IsRelay() {
-		what = "Relays"
+		kind = "Relays"
 	}
-	fmt.Fprintf(w, "%s %s/%s: %s\n", what, b.Namespace, b.Name, verdict(b))
-	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, count(int(decide.Replicas(b)), "broker"))
+	fmt.Fprintf(w, "%s %s/%s: %s\n", kind, b.Namespace, b.Name, summary(b))
+	line := fmt.Sprintf("%d of %s ready", st.ReadyReplicas, plural(int(decide.Replicas(b)), "broker"))
 	if st.TargetReplicas != decide.Replicas(b) && b.Spec.State != v1alpha1.StateHibernated {
 		line += fmt.Sprintf(" (scaling to %d)", st.TargetReplicas)
 	}
@@ -70,7 +70,7 @@ func headline(w io.Writer, s *Seen) {
 	}
 	fmt.Fprintln(w, line)
 	if n := readyPods(s); s.Pods != nil && n != int(st.ReadyReplicas) {
-		fmt.Fprintf(w, "warning: %s ready, so the status is stale; the operator is lagging or not running\n", areReady(n))
+		fmt.Fprintf(w, "warning: %s ready, so the status is stale; the operator is lagging or not running\n", podCountPhrase(n))
 	}
 	if st.ClusterID != "" {
 		leader := st.MetadataLeader
@@ -87,7 +87,7 @@ func headline(w io.Writer, s *Seen) {
 		fmt.Fprintf(w, "metadata changes are unavailable: %s\n", s.Cluster.Problem)
 	}
 	if b.Spec.State != "" && b.Spec.State != v1alpha1.StateReconcile {
-		fmt.Fprintf(w, "state %s: %s\n", b.Spec.State, stateMeans(b.Spec.State))
+		fmt.Fprintf(w, "state %s: %s\n", b.Spec.State, describeState(b.Spec.State))
 	}
 	if st.ObservedGeneration < b.Generation {
 		fmt.Fprintln(w, "warning: the status does not reflect the latest spec; the operator is lagging or not running")
@@ -98,7 +98,7 @@ func headline(w io.Writer, s *Seen) {
 	}
 }
 
-func readyPods(s *Seen) (n int) {
+func readyPods(s *Snapshot) (n int) {
 	for i := range s.Pods {
 		if s.Pods[i].DeletionTimestamp == nil && podReady(&s.Pods[i]) {
 			n++
@@ -107,7 +107,7 @@ func readyPods(s *Seen) (n int) {
 	return n
 }
 
-func areReady(n int) string {
+func podCountPhrase(n int) string {
 	switch n {
 	case 0:
 		return "no pod is"
@@ -117,7 +117,7 @@ func areReady(n int) string {
 	return fmt.Sprintf("%d pods are", n)
 }
 
-func stateMeans(s v1alpha1.State) string {
+func describeState(s v1alpha1.State) string {
 	if s == v1alpha1.StatePaused {
 		return "reconciliation is suspended"
 	}
@@ -125,8 +125,8 @@ func stateMeans(s v1alpha1.State) string {
 }
 
 // summary describes a FelixBroker's overall state in a few words.
-func verdict(b *v1alpha1.FelixBroker) string {
-	ready := find(b.Status.Conditions, v1alpha1.ConditionReady)
+func summary(b *v1alpha1.FelixBroker) string {
+	ready := findCondition(b.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
 	case b.DeletionTimestamp != nil:
 		return "being deleted"
@@ -135,13 +135,13 @@ func verdict(b *v1alpha1.FelixBroker) string {
 	case ready.Status != metav1.ConditionTrue:
 		return "not ready (" + ready.Reason + ")"
 	}
-	if healthy := find(b.Status.Conditions, v1alpha1.ConditionHealthy); healthy != nil && healthy.Status != metav1.ConditionTrue {
+	if healthy := findCondition(b.Status.Conditions, v1alpha1.ConditionHealthy); healthy != nil && healthy.Status != metav1.ConditionTrue {
 		return "ready, not healthy (" + healthy.Reason + ")"
 	}
 	return "ready"
 }
 
-func find(all []metav1.Condition, kind string) *metav1.Condition {
+func findCondition(all []metav1.Condition, kind string) *metav1.Condition {
 	for i := range all {
 		if all[i].Type == kind {
 			return &all[i]
@@ -151,28 +151,28 @@ func find(all []metav1.Condition, kind string) *metav1.Condition {
 }
 
 // conditions prints the conditions that need attention, or all conditions if wide is set.
-func conditions(w io.Writer, s *Seen, wide bool) {
-	t := columns("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
-	usual := 0
+func conditions(w io.Writer, s *Snapshot, wide bool) {
+	t := newTable("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
+	normal := 0
 	for _, c := range s.Broker.Status.Conditions {
-		if !wide && asUsual(&c) {
-			usual++
+		if !wide && isNormal(&c) {
+			normal++
 			continue
 		}
 		t.row(c.Type, c.Status, c.Reason, age(s.Now, c.LastTransitionTime.Time), c.Message)
 	}
-	if len(t.rows) == 0 && usual == 0 {
+	if len(t.rows) == 0 && normal == 0 {
 		return
 	}
 	section(w, "Conditions")
 	t.write(w)
-	if usual > 0 {
-		fmt.Fprintf(w, "%s as expected (-o wide shows all)\n", count(usual, "condition"))
+	if normal > 0 {
+		fmt.Fprintf(w, "%s as expected (-o wide shows all)\n", plural(normal, "condition"))
 	}
 }
 
 // isNormal reports whether a condition has the value expected of a healthy, idle cluster.
-func asUsual(c *metav1.Condition) bool {
+func isNormal(c *metav1.Condition) bool {
 	quiet := []string{v1alpha1.ConditionProgressing, v1alpha1.ConditionPaused}
 	if slices.Contains(quiet, c.Type) {
 		return c.Status == metav1.ConditionFalse && (c.Reason == v1alpha1.ReasonComplete || c.Reason == v1alpha1.ReasonReconciling)
@@ -183,13 +183,13 @@ func asUsual(c *metav1.Condition) bool {
 	return c.Status == metav1.ConditionTrue
 }
 
-func gaps(w io.Writer, all []Gap) {
+func printGaps(w io.Writer, all []Gap) {
 	if len(all) == 0 {
 		return
 	}
 	section(w, "Not shown")
 	for _, g := range all {
-		fmt.Fprintf(w, "%s: %s\n", g.What, g.Why)
+		fmt.Fprintf(w, "%s: %s\n", g.Item, g.Reason)
 		if g.Remedy != "" {
 			fmt.Fprintf(w, "  %s\n", g.Remedy)
 		}

@@ -10,35 +10,35 @@ import (
 
 // Load is the throughput of brokers and streams, with the slowest subscribers.
 type Load struct {
-	Brokers []BrokerLoad `json:"brokers"`
-	Streams []StreamLoad `json:"streams"`
-	Slow    []SlowReader `json:"slow,omitempty"`
-	Gaps    []Gap        `json:"notShown,omitempty"`
+	Brokers []BrokerLoad     `json:"brokers"`
+	Streams []StreamLoad     `json:"streams"`
+	Slow    []SlowSubscriber `json:"slow,omitempty"`
+	Gaps    []Gap            `json:"notShown,omitempty"`
 }
 
 // BrokerLoad is the load of one broker. Rates are per second.
 type BrokerLoad struct {
-	Pod        string  `json:"pod"`
-	RecordsIn  float64 `json:"recordsIn"`
-	BytesIn    float64 `json:"bytesIn"`
-	RecordsOut float64 `json:"recordsOut"`
-	BytesOut   float64 `json:"bytesOut"`
-	Clients    int     `json:"clients"`
-	Readers    int     `json:"readers"`
-	NotLive    int     `json:"notLive"` // subscribers that are behind or blocked
+	Pod         string  `json:"pod"`
+	RecordsIn   float64 `json:"recordsIn"`
+	BytesIn     float64 `json:"bytesIn"`
+	RecordsOut  float64 `json:"recordsOut"`
+	BytesOut    float64 `json:"bytesOut"`
+	Clients     int     `json:"clients"`
+	Subscribers int     `json:"readers"`
+	NotLive     int     `json:"notLive"` // subscribers that are behind or blocked
 }
 
 // StreamLoad is the load of one stream across all brokers.
 type StreamLoad struct {
-	Stream  string  `json:"stream"`
-	Records float64 `json:"records"` // per second
-	Readers int     `json:"readers"`
-	Lag     uint64  `json:"lag"`     // of the slowest subscriber, in records
-	Dropped float64 `json:"dropped"` // per second
+	Stream      string  `json:"stream"`
+	Records     float64 `json:"records"` // per second
+	Subscribers int     `json:"readers"`
+	Lag         uint64  `json:"lag"`     // of the slowest subscriber, in records
+	Dropped     float64 `json:"dropped"` // per second
 }
 
 // SlowSubscriber is a subscription with the pod that serves it.
-type SlowReader struct {
+type SlowSubscriber struct {
 	Pod string `json:"pod"`
 	admin.Subscription
 }
@@ -51,7 +51,7 @@ func Loads(before, after map[string]Sample) Load {
 	for _, pod := range slices.Sorted(maps.Keys(after)) {
 		now, last := after[pod], before[pod]
 		l.Brokers = append(l.Brokers, brokerLoad(pod, last, now))
-		for _, metric := range []string{streamRecords, streamReaders, streamLagMax, droppedByStream} {
+		for _, metric := range []string{streamRecords, streamSubscriptions, streamLagMax, droppedByStream} {
 			for stream, value := range now.Streams[metric] {
 				s := byStream[stream]
 				if s == nil {
@@ -61,8 +61,8 @@ func Loads(before, after map[string]Sample) Load {
 				switch metric {
 				case streamRecords: // every replica of a Quorum stream counts each record, so use the maximum
 					s.Records = max(s.Records, rate(last, now, last.Streams[metric][stream], value))
-				case streamReaders:
-					s.Readers += int(value)
+				case streamSubscriptions:
+					s.Subscribers += int(value)
 				case streamLagMax:
 					s.Lag = max(s.Lag, uint64(value))
 				case droppedByStream:
@@ -75,7 +75,7 @@ func Loads(before, after map[string]Sample) Load {
 		l.Streams = append(l.Streams, *s)
 	}
 	slices.SortFunc(l.Streams, func(a, b StreamLoad) int {
-		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(b.Readers, a.Readers), cmp.Compare(a.Stream, b.Stream))
+		return cmp.Or(cmp.Compare(b.Records, a.Records), cmp.Compare(b.Subscribers, a.Subscribers), cmp.Compare(a.Stream, b.Stream))
 	})
 	return l
 }
@@ -88,7 +88,7 @@ func brokerLoad(pod string, last, now Sample) BrokerLoad {
 		NotLive: int(now.States["behind"] + now.States["blocked"]),
 	}
 	for _, n := range now.States {
-		b.Readers += int(n)
+		b.Subscribers += int(n)
 	}
 	return b
 }
@@ -103,12 +103,12 @@ func rate(last, now Sample, before, after float64) float64 {
 }
 
 // Slowest returns up to limit subscribers, highest lag first. It omits those that have no lag or drops and are not blocked.
-func Slowest(all []SlowReader, most int) []SlowReader {
-	slow := slices.DeleteFunc(slices.Clone(all), func(r SlowReader) bool {
+func Slowest(all []SlowSubscriber, limit int) []SlowSubscriber {
+	slow := slices.DeleteFunc(slices.Clone(all), func(r SlowSubscriber) bool {
 		return r.LagRecords == 0 && r.Dropped == 0 && r.State != "blocked"
 	})
-	slices.SortStableFunc(slow, func(a, b SlowReader) int {
+	slices.SortStableFunc(slow, func(a, b SlowSubscriber) int {
 		return cmp.Or(cmp.Compare(b.LagRecords, a.LagRecords), cmp.Compare(b.Dropped, a.Dropped))
 	})
-	return slow[:min(most, len(slow))]
+	return slow[:min(limit, len(slow))]
 }

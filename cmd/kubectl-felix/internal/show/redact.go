@@ -26,13 +26,13 @@ var secretText = []*regexp.Regexp{
 }
 
 // harmlessValues are never redacted, whatever their key.
-var plain = []string{"true", "false", "null", "{", "[", "{}", "[]", "|"}
+var harmlessValues = []string{"true", "false", "null", "{", "[", "{}", "[]", "|"}
 
 // addressSecret matches the password in scheme://user:password@host.
 var addressSecret = regexp.MustCompile(`([a-z][a-z0-9+.-]*://[^\s:/@]*):[^\s@/]+@`)
 
 // RedactText replaces recognizable secrets in text.
-func Text(text string) string {
+func RedactText(text string) string {
 	text = addressSecret.ReplaceAllString(text, "$1:"+Redacted+"@")
 	for _, r := range secretText {
 		text = r.ReplaceAllStringFunc(text, func(found string) string {
@@ -40,7 +40,7 @@ func Text(text string) string {
 			switch {
 			case len(m) != 3:
 				return Redacted
-			case slices.Contains(plain, m[2]):
+			case slices.Contains(harmlessValues, m[2]):
 				return found
 			}
 			return m[1] + Redacted
@@ -50,7 +50,7 @@ func Text(text string) string {
 }
 
 // RedactMeta removes managed fields from an object's metadata and redacts its annotations.
-func Meta(m *metav1.ObjectMeta) {
+func RedactMeta(m *metav1.ObjectMeta) {
 	m.ManagedFields = nil
 	for k, v := range m.Annotations {
 		// The last-applied annotation is an unredacted copy of the object.
@@ -58,46 +58,46 @@ func Meta(m *metav1.ObjectMeta) {
 			m.Annotations[k] = Redacted
 			continue
 		}
-		m.Annotations[k] = Text(v)
+		m.Annotations[k] = RedactText(v)
 	}
 }
 
 // RedactPodSpec redacts the variables and flags that have secret-like names, and recognizable secrets in other variables.
-func PodSpec(s *corev1.PodSpec) {
+func RedactPodSpec(s *corev1.PodSpec) {
 	for _, containers := range [][]corev1.Container{s.InitContainers, s.Containers} {
 		for i := range containers {
-			variables(containers[i].Env)
-			flags(containers[i].Command)
-			flags(containers[i].Args)
+			redactEnv(containers[i].Env)
+			redactFlags(containers[i].Command)
+			redactFlags(containers[i].Args)
 		}
 	}
 	for i := range s.EphemeralContainers {
-		variables(s.EphemeralContainers[i].Env)
-		flags(s.EphemeralContainers[i].Command)
-		flags(s.EphemeralContainers[i].Args)
+		redactEnv(s.EphemeralContainers[i].Env)
+		redactFlags(s.EphemeralContainers[i].Command)
+		redactFlags(s.EphemeralContainers[i].Args)
 	}
 }
 
 // redactFlags redacts each argument that follows a flag with a secret-like name.
-func flags(args []string) {
+func redactFlags(args []string) {
 	for k := 1; k < len(args); k++ {
-		if before := args[k-1]; strings.HasPrefix(before, "-") && !strings.Contains(before, "=") && speaks(before) {
+		if before := args[k-1]; strings.HasPrefix(before, "-") && !strings.Contains(before, "=") && namesSecret(before) {
 			args[k] = Redacted
 		}
 	}
 }
 
 // namesSecret reports whether a flag or variable name suggests a secret, rather than the path of a file that contains one.
-func speaks(name string) bool {
+func namesSecret(name string) bool {
 	return secretName.MatchString(name) && !strings.HasSuffix(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "_FILE")
 }
 
-func variables(all []corev1.EnvVar) {
+func redactEnv(all []corev1.EnvVar) {
 	for k := range all {
-		if e := &all[k]; e.Value != "" && speaks(e.Name) {
+		if e := &all[k]; e.Value != "" && namesSecret(e.Name) {
 			e.Value = Redacted
 		} else {
-			e.Value = Text(e.Value)
+			e.Value = RedactText(e.Value)
 		}
 	}
 }

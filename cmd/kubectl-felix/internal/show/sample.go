@@ -17,16 +17,16 @@ type Sample struct {
 
 // Metrics that the top command reads.
 const (
-	publishRecords  = "felix_publish_records_total"
-	publishBytes    = "felix_publish_bytes_total"
-	egressRecords   = "felix_egress_records_total"
-	egressBytes     = "felix_egress_bytes_total"
-	connections     = "felix_connections"
-	subscriptions   = "felix_subscriptions"
-	streamRecords   = "felix_stream_records_total"
-	streamReaders   = "felix_stream_subscriptions"
-	streamLagMax    = "felix_stream_lag_records_max"
-	droppedByStream = "felix_subscription_dropped_records_total"
+	publishRecords      = "felix_publish_records_total"
+	publishBytes        = "felix_publish_bytes_total"
+	egressRecords       = "felix_egress_records_total"
+	egressBytes         = "felix_egress_bytes_total"
+	connections         = "felix_connections"
+	subscriptions       = "felix_subscriptions"
+	streamRecords       = "felix_stream_records_total"
+	streamSubscriptions = "felix_stream_subscriptions"
+	streamLagMax        = "felix_stream_lag_records_max"
+	droppedByStream     = "felix_subscription_dropped_records_total"
 )
 
 // ReadSample parses the Prometheus text format. It skips unknown lines, because other releases may have other metrics.
@@ -42,7 +42,7 @@ func ReadSample(text []byte, at time.Time) Sample {
 			s.Values[name] += value
 		case subscriptions:
 			s.States[labels["state"]] += value
-		case streamRecords, streamReaders, streamLagMax, droppedByStream:
+		case streamRecords, streamSubscriptions, streamLagMax, droppedByStream:
 			if s.Streams[name] == nil {
 				s.Streams[name] = map[string]float64{}
 			}

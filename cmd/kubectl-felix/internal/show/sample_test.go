@@ -50,7 +50,7 @@ func TestLoads(t *testing.T) {
 	sample := func(second int64, in, records, readers float64) Sample {
 		return Sample{
 			At: time.Unix(second, 0), Values: map[string]float64{publishRecords: in, connections: 2},
-			Streams: map[string]map[string]float64{streamRecords: {"s": records}, streamReaders: {"s": readers}},
+			Streams: map[string]map[string]float64{streamRecords: {"s": records}, streamSubscriptions: {"s": readers}},
 			States:  map[string]float64{"live": 1, "behind": 2},
 		}
 	}
@@ -60,11 +60,11 @@ func TestLoads(t *testing.T) {
 	)
 	want := Load{
 		Brokers: []BrokerLoad{
-			{Pod: "a", RecordsIn: 100, Clients: 2, Readers: 3, NotLive: 2},
-			{Pod: "b", Clients: 2, Readers: 3, NotLive: 2}, // restarted: its counter began anew
-			{Pod: "c", Clients: 2, Readers: 3, NotLive: 2}, // seen for the first time
+			{Pod: "a", RecordsIn: 100, Clients: 2, Subscribers: 3, NotLive: 2},
+			{Pod: "b", Clients: 2, Subscribers: 3, NotLive: 2}, // restarted: its counter began anew
+			{Pod: "c", Clients: 2, Subscribers: 3, NotLive: 2}, // seen for the first time
 		},
-		Streams: []StreamLoad{{Stream: "s", Records: 20, Readers: 6}},
+		Streams: []StreamLoad{{Stream: "s", Records: 20, Subscribers: 6}},
 	}
 	if diff := cmp.Diff(want, l); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -72,11 +72,11 @@ func TestLoads(t *testing.T) {
 }
 
 func TestSlowest(t *testing.T) {
-	reader := func(id, lag, dropped uint64, state string) SlowReader {
-		return SlowReader{Subscription: admin.Subscription{ID: id, LagRecords: lag, Dropped: dropped, State: state}}
+	reader := func(id, lag, dropped uint64, state string) SlowSubscriber {
+		return SlowSubscriber{Subscription: admin.Subscription{ID: id, LagRecords: lag, Dropped: dropped, State: state}}
 	}
 	var ids []uint64
-	for _, r := range Slowest([]SlowReader{reader(1, 0, 0, "live"), reader(2, 5, 0, "behind"), reader(3, 9, 0, "behind"), reader(4, 0, 3, "live"), reader(5, 0, 0, "blocked")}, 3) {
+	for _, r := range Slowest([]SlowSubscriber{reader(1, 0, 0, "live"), reader(2, 5, 0, "behind"), reader(3, 9, 0, "behind"), reader(4, 0, 3, "live"), reader(5, 0, 0, "blocked")}, 3) {
 		ids = append(ids, r.ID)
 	}
 	if diff := cmp.Diff([]uint64{3, 2, 4}, ids); diff != "" {
@@ -93,7 +93,7 @@ func TestSecretsAreTakenOut(t *testing.T) {
 		"DB_PASSWORD=s3cr3t", "AWS_SECRET_ACCESS_KEY: s3cr3t", `{"apiKey":"s3cr3t"}`, `password: "s3cr3t and s3cr3t"`, "passwd='s3 s3cr3t'", "pw=1 password=abs3cr3t",
 		"authorization: Basic czNjcjN0s3cr3t", `"Authorization":"Digest s3cr3t"`, "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tCs3cr3t",
 	} {
-		got := Text(text)
+		got := RedactText(text)
 		if strings.Contains(got, "s3cr3t") || strings.Contains(got, "c2lnbmF0dXJl") {
 			t.Errorf("%q: %q", text, got)
 		}
@@ -104,7 +104,7 @@ func TestSecretsAreTakenOut(t *testing.T) {
 		"automountServiceAccountToken: false", "token_file: /var/run/secrets/felix/token", "serviceAccountToken:\n  path: token", "authorization-mode=Node,RBAC",
 		"audience: felix.dev/shop/felix", "key_id=1", "shop/default/tokens: 3",
 	} {
-		if got := Text(text); got != text {
+		if got := RedactText(text); got != text {
 			t.Errorf("%q has no secret: %q", text, got)
 		}
 	}
@@ -117,7 +117,7 @@ func TestSecretsOfPodsAreTakenOut(t *testing.T) {
 		InitContainers: []corev1.Container{{Env: slices.Clone(env)}}, Containers: []corev1.Container{{Command: slices.Clone(args), Args: slices.Clone(args)}},
 		EphemeralContainers: []corev1.EphemeralContainer{{EphemeralContainerCommon: corev1.EphemeralContainerCommon{Env: slices.Clone(env), Args: slices.Clone(args)}}},
 	}
-	PodSpec(&spec)
+	RedactPodSpec(&spec)
 	text, err := json.Marshal(spec)
 	if err != nil || strings.Contains(string(text), "s3cr3t") || strings.Count(string(text), `"/token"`) != 5 {
 		t.Errorf("%s, %v", text, err)

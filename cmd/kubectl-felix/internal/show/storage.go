@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-func claimTable(w io.Writer, s *Seen, wide bool) {
+func claimTable(w io.Writer, s *Snapshot, wide bool) {
 	if len(s.Claims) == 0 {
 		return
 	}
@@ -15,19 +15,19 @@ func claimTable(w io.Writer, s *Seen, wide bool) {
 	if wide {
 		header = append(header, "CLASS", "VOLUME", "AGE")
 	}
-	t := columns(header...)
+	t := newTable(header...)
 	for i := range s.Claims {
 		c := &s.Claims[i]
 		status := string(c.Status.Phase)
 		if c.DeletionTimestamp != nil {
 			status = "Terminating"
 		}
-		asked := c.Spec.Resources.Requests[corev1.ResourceStorage]
-		more := ""
-		if size, ok := c.Status.Capacity[corev1.ResourceStorage]; !ok || size.Cmp(asked) != 0 {
-			more = asked.String()
+		requested := c.Spec.Resources.Requests[corev1.ResourceStorage]
+		requestedCell := ""
+		if size, ok := c.Status.Capacity[corev1.ResourceStorage]; !ok || size.Cmp(requested) != 0 {
+			requestedCell = requested.String()
 		}
-		row := []any{c.Name, status, claimSize(c), more}
+		row := []any{c.Name, status, claimSize(c), requestedCell}
 		if wide {
 			row = append(row, claimClass(c), c.Spec.VolumeName, age(s.Now, c.CreationTimestamp.Time))
 		}
@@ -51,12 +51,12 @@ func claimClass(c *corev1.PersistentVolumeClaim) string {
 	return *c.Spec.StorageClassName
 }
 
-func certificateTable(w io.Writer, s *Seen) {
+func certificateTable(w io.Writer, s *Snapshot) {
 	if len(s.Broker.Status.Certificates) == 0 {
 		return
 	}
 	section(w, "Certificates")
-	t := columns("NAME", "EXPIRES", "IN", "SERIAL")
+	t := newTable("NAME", "EXPIRES", "IN", "SERIAL")
 	for _, c := range s.Broker.Status.Certificates {
 		if c.NotAfter.IsZero() {
 			t.row(c.Name, "", "", c.Serial)

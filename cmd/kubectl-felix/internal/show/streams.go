@@ -43,7 +43,7 @@ func ConsumerGroups(w io.Writer, all []admin.ConsumerGroup) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no consumer groups")
 	}
-	t := columns("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
+	t := newTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
 	for i := range all {
 		g := &all[i]
 		t.row(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
@@ -56,7 +56,7 @@ func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.
 	if wide {
 		header = append(header, "BROKER", "FULL NAME", "LEADERS", "AGE")
 	}
-	t := columns(header...)
+	t := newTable(header...)
 	for i := range all {
 		s := &all[i]
 		row := []any{s.Name, readyOf(s), s.Spec.Durability}
@@ -69,7 +69,7 @@ func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.
 		if s.Status.Bytes != nil {
 			bytes = Bytes(float64(s.Status.Bytes.Value()))
 		}
-		row = append(row, bytes, streamTrouble(s))
+		row = append(row, bytes, streamProblem(s))
 		if wide {
 			row = append(row, s.Spec.BrokerRef.Name, s.WireName(), leaders(s), age(now, s.CreationTimestamp.Time))
 		}
@@ -79,14 +79,14 @@ func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.
 }
 
 func readyOf(s *v1alpha1.FelixStream) string {
-	if c := find(s.Status.Conditions, v1alpha1.ConditionReady); c != nil {
+	if c := findCondition(s.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		return string(c.Status)
 	}
 	return string(metav1.ConditionUnknown)
 }
 
 // streamProblem describes the first condition that is not True, or returns "".
-func streamTrouble(s *v1alpha1.FelixStream) string {
+func streamProblem(s *v1alpha1.FelixStream) string {
 	for _, c := range s.Status.Conditions {
 		if c.Status == metav1.ConditionTrue {
 			continue

@@ -19,7 +19,7 @@ type table struct {
 	rows   [][]string
 }
 
-func columns(header ...string) *table { return &table{header: header} }
+func newTable(header ...string) *table { return &table{header: header} }
 
 func (t *table) row(cells ...any) {
 	row := make([]string, len(cells))
@@ -76,11 +76,11 @@ func Bytes(n float64) string {
 }
 
 // plural formats a count with its noun, such as "1 broker" or "2 brokers".
-func count(n int, what string) string {
+func plural(n int, noun string) string {
 	if n == 1 {
-		return "1 " + what
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // age formats the time since then as kubectl does, or returns "" for the zero time.

@@ -10,16 +10,16 @@ const maxTopStreams = 20
 
 // Top prints the output of the top command.
 func Top(w io.Writer, l Load) {
-	t := columns("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
+	t := newTable("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {
-		t.row(b.Pod, perSecond(b.RecordsIn), Bytes(b.BytesIn), perSecond(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Readers, b.NotLive)
+		t.row(b.Pod, perSecond(b.RecordsIn), Bytes(b.BytesIn), perSecond(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Subscribers, b.NotLive)
 	}
 	t.write(w)
 	if len(l.Streams) > 0 {
 		section(w, "Streams")
-		t = columns("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
+		t = newTable("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
 		for _, s := range l.Streams[:min(maxTopStreams, len(l.Streams))] {
-			t.row(s.Stream, perSecond(s.Records), s.Readers, s.Lag, perSecond(s.Dropped))
+			t.row(s.Stream, perSecond(s.Records), s.Subscribers, s.Lag, perSecond(s.Dropped))
 		}
 		t.write(w)
 		if more := len(l.Streams) - maxTopStreams; more > 0 {
@@ -28,13 +28,13 @@ func Top(w io.Writer, l Load) {
 	}
 	if len(l.Slow) > 0 {
 		section(w, "Slow subscribers")
-		t = columns("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
+		t = newTable("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
 		for _, r := range l.Slow {
 			t.row(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
 		}
 		t.write(w)
 	}
-	gaps(w, l.Gaps)
+	printGaps(w, l.Gaps)
 }
 
 func perSecond(v float64) string {

@@ -23,15 +23,15 @@ type Brokers struct {
 	cluster                 *admin.ClusterStatus
 	streams                 []admin.Stream
 	groups                  admin.ConsumerGroupList
-	readers                 []admin.Subscription
+	subscriptions           []admin.Subscription
 	metrics                 []string
 	calls                   []string
 	accounts                []string // ServiceAccounts whose tokens are accepted
 	clientAddr, clientToken string
-	away                    bool
+	unreachable             bool
 	hung                    []string // pods that never respond
-	refuses                 []string // pods that refuse connections
-	keep                    bool     // drains never finish
+	refusing                []string // pods that refuse connections
+	keepDraining            bool     // drains never finish
 }
 
 func newBrokers() (*Brokers, error) {
@@ -61,7 +61,7 @@ func (b *Brokers) addr(pod, port string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.away, slices.Contains(b.refuses, pod):
+	case b.unreachable, slices.Contains(b.refusing, pod):
 		return ""
 	case port == "5000":
 		return b.clientAddr
@@ -90,10 +90,10 @@ func (b *Brokers) tokenOf(account string) string {
 }
 
 // Set sets the cluster status, streams and subscriptions that the brokers report.
-func (b *Brokers) Set(c *admin.ClusterStatus, streams []admin.Stream, readers []admin.Subscription) {
+func (b *Brokers) Set(c *admin.ClusterStatus, streams []admin.Stream, subscriptions []admin.Subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.cluster, b.streams, b.readers = c, streams, readers
+	b.cluster, b.streams, b.subscriptions = c, streams, subscriptions
 }
 
 // SetMetrics sets the responses to successive metrics requests. The last one is repeated.
@@ -104,17 +104,17 @@ func (b *Brokers) SetMetrics(texts ...string) {
 }
 
 // SetUnreachable sets whether all pods refuse connections.
-func (b *Brokers) SetAway(away bool) {
+func (b *Brokers) SetUnreachable(unreachable bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.away = away
+	b.unreachable = unreachable
 }
 
 // KeepDraining prevents drains from finishing.
 func (b *Brokers) KeepDraining() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.keep = true
+	b.keepDraining = true
 }
 
 // Hang simulates pods on dead nodes, which accept connections but never respond.
@@ -128,7 +128,7 @@ func (b *Brokers) Hang(pods ...string) {
 func (b *Brokers) Refuse(pods ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refuses = pods
+	b.refusing = pods
 }
 
 func (b *Brokers) hangs(pod string) bool {
@@ -182,10 +182,10 @@ func (b *Brokers) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		b.calls = append(b.calls, strings.TrimSpace(r.Method+" "+r.URL.RequestURI()+" "+string(body)))
-		b.drained(r.URL.Path)
+		b.completeDrain(r.URL.Path)
 		if r.URL.Path == "/v1/cluster/finalize" {
 			b.cluster.Format.Finalized = b.cluster.Format.Supported
-			answer(w, http.StatusOK, b.cluster.Format)
+			writeJSON(w, http.StatusOK, b.cluster.Format)
 			return
 		}
 		w.WriteHeader(http.StatusNoContent)
@@ -193,15 +193,15 @@ func (b *Brokers) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	switch r.URL.Path {
 	case "/v1/cluster":
-		answer(w, http.StatusOK, b.cluster)
+		writeJSON(w, http.StatusOK, b.cluster)
 	case "/v1/consumer-groups":
-		answer(w, http.StatusOK, b.groups)
+		writeJSON(w, http.StatusOK, b.groups)
 	case "/v1/caches":
-		answer(w, http.StatusOK, admin.CacheList{})
+		writeJSON(w, http.StatusOK, admin.CacheList{})
 	case "/v1/streams":
-		answer(w, http.StatusOK, admin.StreamList{Streams: b.streams})
+		writeJSON(w, http.StatusOK, admin.StreamList{Streams: b.streams})
 	case "/v1/subscriptions":
-		answer(w, http.StatusOK, admin.SubscriptionList{Subscriptions: b.readers, Total: len(b.readers)})
+		writeJSON(w, http.StatusOK, admin.SubscriptionList{Subscriptions: b.subscriptions, Total: len(b.subscriptions)})
 	default:
 		w.WriteHeader(http.StatusNotFound)
 	}
@@ -215,9 +215,9 @@ func (b *Brokers) SetGroups(groups admin.ConsumerGroupList) {
 }
 
 // completeDrain finishes a drain immediately if path requests one.
-func (b *Brokers) drained(path string) {
+func (b *Brokers) completeDrain(path string) {
 	node, ok := strings.CutSuffix(strings.TrimPrefix(path, "/v1/cluster/brokers/"), "/drain")
-	if !ok || b.cluster == nil || b.keep {
+	if !ok || b.cluster == nil || b.keepDraining {
 		return
 	}
 	for i := range b.cluster.Brokers {

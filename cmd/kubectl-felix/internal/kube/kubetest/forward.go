@@ -51,7 +51,7 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
 		<-conn.CloseChan()
 		return
 	}
-	s.join(conn, q.name, got[corev1.StreamTypeError], got[corev1.StreamTypeData])
+	s.forward(conn, q.name, got[corev1.StreamTypeError], got[corev1.StreamTypeData])
 }
 
 func (s *Server) feed(pod string, in io.Reader) {
@@ -65,11 +65,11 @@ func (s *Server) feed(pod string, in io.Reader) {
 }
 
 // forward copies data between a port-forward stream and the brokers' port.
-func (s *Server) join(conn httpstream.Connection, pod string, complaints, data httpstream.Stream) {
+func (s *Server) forward(conn httpstream.Connection, pod string, errStream, data httpstream.Stream) {
 	addr := s.Brokers.addr(pod, data.Headers().Get(corev1.PortHeader))
 	if addr == "" {
-		_, _ = complaints.Write([]byte("connection refused"))
-		_ = complaints.Close()
+		_, _ = errStream.Write([]byte("connection refused"))
+		_ = errStream.Close()
 		<-conn.CloseChan()
 		return
 	}

@@ -77,22 +77,22 @@ func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
 		s.list(w, r, q)
 		return
 	case "get":
-		answer(w, http.StatusOK, found)
+		writeJSON(w, http.StatusOK, found)
 		return
 	case "patch":
 		merge(found, body)
-		answer(w, http.StatusOK, found)
+		writeJSON(w, http.StatusOK, found)
 	case "delete":
 		delete(s.objects, key)
 		if q.resource == "felixbrokers" { // simulate the operator and the garbage collector
 			maps.DeleteFunc(s.objects, func(k string, _ map[string]any) bool { return strings.HasPrefix(k, "pods/"+q.name+"-") })
 		}
-		answer(w, http.StatusOK, map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Success"})
+		writeJSON(w, http.StatusOK, map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Success"})
 	case "create":
 		body = s.create(q, body)
 		key = q.resource + "/" + nameOf(body)
 		s.objects[key] = body
-		answer(w, http.StatusCreated, body)
+		writeJSON(w, http.StatusCreated, body)
 	}
 	s.changed = append(s.changed, q.verb+" "+key)
 }
@@ -135,7 +135,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request, q request) {
 			kind = k + "List"
 		}
 	}
-	answer(w, http.StatusOK, map[string]any{"apiVersion": version, "kind": kind, "items": items})
+	writeJSON(w, http.StatusOK, map[string]any{"apiVersion": version, "kind": kind, "items": items})
 }
 
 func selected(fields map[string]any, selector string) bool {

@@ -31,7 +31,7 @@ type Server struct {
 	mu      sync.Mutex // guards the fields below
 	objects map[string]map[string]any
 	denied  map[string]bool
-	asked   map[string]bool
+	used    map[string]bool
 	changed []string
 	logs    map[string]string
 	stdin   map[string]string
@@ -44,7 +44,7 @@ func New() (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Brokers: brokers, objects: map[string]map[string]any{}, denied: map[string]bool{}, asked: map[string]bool{},
+		Brokers: brokers, objects: map[string]map[string]any{}, denied: map[string]bool{}, used: map[string]bool{},
 		logs: map[string]string{}, stdin: map[string]string{},
 	}
 	s.http = httptest.NewServer(http.HandlerFunc(s.serve))
@@ -75,10 +75,10 @@ func (s *Server) Deny(permissions ...string) {
 }
 
 // UsedPermissions returns the sorted permissions that requests have needed.
-func (s *Server) Asked() []string {
+func (s *Server) UsedPermissions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.asked))
+	return slices.Sorted(maps.Keys(s.used))
 }
 
 // Changed returns the changes made so far, in order, such as "delete pods/felix-2".
@@ -157,7 +157,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	s.mu.Lock()
-	s.asked[q.permission()] = true
+	s.used[q.permission()] = true
 	denied := s.denied[q.permission()]
 	s.mu.Unlock()
 	if s.Intercept != nil && s.Intercept(w, r, q.permission(), q.name) {
@@ -176,7 +176,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.mu.Unlock()
 		_, _ = w.Write([]byte(text)) // fails only if the client has disconnected
 	case "token":
-		answer(w, http.StatusCreated, map[string]any{
+		writeJSON(w, http.StatusCreated, map[string]any{
 			"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "status": map[string]any{"token": s.Brokers.tokenOf(q.name)},
 		})
 	default:
@@ -184,7 +184,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func answer(w http.ResponseWriter, status int, value any) {
+func writeJSON(w http.ResponseWriter, status int, value any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(value) // fails only if the client has disconnected
@@ -192,7 +192,7 @@ func answer(w http.ResponseWriter, status int, value any) {
 
 // Fail writes a Kubernetes Status error response.
 func Fail(w http.ResponseWriter, status int, reason, message string) {
-	answer(w, status, map[string]any{
+	writeJSON(w, status, map[string]any{
 		"apiVersion": "v1", "kind": "Status", "status": "Failure", "reason": reason, "code": status, "message": message,
 		"details": map[string]any{"name": "x"},
 	})

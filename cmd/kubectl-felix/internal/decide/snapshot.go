@@ -12,55 +12,55 @@ import (
 )
 
 // Snapshot is the observed state from which a FelixBroker is diagnosed.
-type Scene struct {
+type Snapshot struct {
 	Broker  *v1alpha1.FelixBroker
 	Pods    []corev1.Pod
 	Claims  []corev1.PersistentVolumeClaim
 	Streams []v1alpha1.FelixStream
 	Cluster *admin.ClusterStatus // nil if no broker responded
 	// Queried reports that the user had the credentials to query the brokers. Otherwise a nil Cluster proves nothing.
-	Asked bool
+	Queried bool
 	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
 	Owned map[string][]string
 }
 
 // Availability is the state of a broker and its volume.
-type Standing string
+type Availability string
 
 // Availability values.
 const (
-	Up      Standing = "up"
-	Away    Standing = "down"    // unreachable, but its volume exists
-	Gone    Standing = "lost"    // unreachable, and its volume is lost
-	Pending Standing = "pending" // unreachable, and its PVC is not bound yet
+	Up      Availability = "up"
+	Down    Availability = "down"    // unreachable, but its volume exists
+	Lost    Availability = "lost"    // unreachable, and its volume is lost
+	Pending Availability = "pending" // unreachable, and its PVC is not bound yet
 )
 
 // BrokerState is the diagnosed state of one broker.
-type Place struct {
-	Pod      string
-	Voter    bool
-	Standing Standing
-	Detail   string // why the broker is not up, if known
+type BrokerState struct {
+	Pod          string
+	Voter        bool
+	Availability Availability
+	Detail       string // why the broker is not up, if known
 }
 
 // BrokerStates returns the state of each desired broker.
-func (s *Scene) Places() []Place {
+func (s *Snapshot) BrokerStates() []BrokerState {
 	b := s.Broker
-	var all []Place
+	var all []BrokerState
 	for n := range Replicas(b) {
-		p := Place{Pod: desired.PodName(b, n), Voter: n < b.Voters()}
+		p := BrokerState{Pod: desired.PodName(b, n), Voter: n < b.Voters()}
 		for _, st := range b.Status.Brokers {
 			if st.Name == p.Pod && st.Role != "" {
 				p.Voter = st.Role == v1alpha1.RoleVoter
 			}
 		}
-		p.Standing, p.Detail = s.standing(p.Pod, desired.ClaimName(b, n))
+		p.Availability, p.Detail = s.availability(p.Pod, desired.ClaimName(b, n))
 		all = append(all, p)
 	}
 	return all
 }
 
-func (s *Scene) standing(pod, claim string) (Standing, string) {
+func (s *Snapshot) availability(pod, claim string) (Availability, string) {
 	if s.up(pod) {
 		return Up, ""
 	}
@@ -69,28 +69,28 @@ func (s *Scene) standing(pod, claim string) (Standing, string) {
 		detail = podDetail(&s.Pods[i])
 	}
 	if !s.Broker.HasStorage() {
-		return Gone, detail + "; its in-memory data is lost"
+		return Lost, detail + "; its in-memory data is lost"
 	}
 	lost := s.volumeLost(pod)
 	i := slices.IndexFunc(s.Claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == claim })
 	switch {
 	case i < 0:
-		return Gone, detail + "; PVC " + claim + " does not exist"
+		return Lost, detail + "; PVC " + claim + " does not exist"
 	case s.Claims[i].Status.Phase == corev1.ClaimLost:
-		return Gone, detail + "; the volume of PVC " + claim + " no longer exists"
+		return Lost, detail + "; the volume of PVC " + claim + " no longer exists"
 	case lost != "":
-		return Gone, detail + "; PVC " + claim + " is lost: " + lost
-	case s.Claims[i].Status.Phase == corev1.ClaimPending && (hasSource(&s.Claims[i]) || !s.replaced(pod, &s.Claims[i])):
+		return Lost, detail + "; PVC " + claim + " is lost: " + lost
+	case s.Claims[i].Status.Phase == corev1.ClaimPending && (hasSource(&s.Claims[i]) || !s.claimRecreated(pod, &s.Claims[i])):
 		return Pending, detail + "; PVC " + claim + " is not bound yet"
-	case s.replaced(pod, &s.Claims[i]):
-		return Gone, detail + "; PVC " + claim + " was recreated after the broker joined, so its original data is presumed lost"
+	case s.claimRecreated(pod, &s.Claims[i]):
+		return Lost, detail + "; PVC " + claim + " was recreated after the broker joined, so its original data is presumed lost"
 	}
-	return Away, fmt.Sprintf("%s; PVC %s is bound to volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
+	return Down, fmt.Sprintf("%s; PVC %s is bound to volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
 }
 
 // volumeLost returns why the operator considers a pod's volume lost, or "". Unlike most users, it can read Nodes and
 // PersistentVolumes.
-func (s *Scene) volumeLost(pod string) string {
+func (s *Snapshot) volumeLost(pod string) string {
 	for _, st := range s.Broker.Status.Brokers {
 		if st.Name == pod {
 			return st.VolumeLost
@@ -106,7 +106,7 @@ func hasSource(claim *corev1.PersistentVolumeClaim) bool {
 }
 
 // claimRecreated reports whether a PVC was created after its broker joined the cluster, and so lacks the original data.
-func (s *Scene) replaced(pod string, claim *corev1.PersistentVolumeClaim) bool {
+func (s *Snapshot) claimRecreated(pod string, claim *corev1.PersistentVolumeClaim) bool {
 	if s.Cluster == nil {
 		return false
 	}
@@ -115,7 +115,7 @@ func (s *Scene) replaced(pod string, claim *corev1.PersistentVolumeClaim) bool {
 }
 
 // up reports whether a broker is up according to the cluster or, if no broker responded, to its pod's readiness.
-func (s *Scene) up(pod string) bool {
+func (s *Snapshot) up(pod string) bool {
 	if s.Cluster != nil {
 		m, err := Member(s.Broker, s.Cluster, pod)
 		return err == nil && m.Up

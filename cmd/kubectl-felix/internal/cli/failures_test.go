@@ -91,7 +91,7 @@ func TestABrokerSaysNothing(t *testing.T) {
 	if out := w.ok("status"); !strings.Contains(out, "metadata leader: felix-1") || !strings.Contains(out, "no answer") || strings.Contains(out, "Not shown") {
 		t.Errorf("status:\n%s", out)
 	}
-	testkit.TimeLimit(t, "status", time.Since(began), askWithin)
+	testkit.TimeLimit(t, "status", time.Since(began), adminTimeout)
 }
 
 type handlerTransport http.HandlerFunc
@@ -110,7 +110,7 @@ func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
 		via := func(h handlerTransport) *admin.Client {
 			return &admin.Client{BaseURL: "http://127.0.0.1", HTTP: &http.Client{Transport: h}}
 		}
-		q := &brokers{pods: []string{"felix-0", "felix-1"}, clients: map[string]*admin.Client{
+		q := &adminClients{pods: []string{"felix-0", "felix-1"}, clients: map[string]*admin.Client{
 			"felix-0": via(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }),
 			"felix-1": via(func(w http.ResponseWriter, _ *http.Request) {
 				if err := json.NewEncoder(w).Encode(cluster()); err != nil {
@@ -119,7 +119,7 @@ func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
 			}),
 		}}
 		began := time.Now()
-		if _, err := q.cluster(t.Context()); err != nil || time.Since(began) >= askWithin {
+		if _, err := q.cluster(t.Context()); err != nil || time.Since(began) >= adminTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})

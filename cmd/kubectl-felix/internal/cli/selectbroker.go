@@ -10,7 +10,7 @@ import (
 
 // selectBroker returns the named FelixBroker, which requires the get permission. Without a name it returns the only one in
 // the namespace, which requires list.
-func choose(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixBroker, error) {
+func selectBroker(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixBroker, error) {
 	if len(args) > 0 {
 		return api.Broker(ctx, args[0])
 	}
@@ -18,7 +18,7 @@ func choose(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixB
 	if err != nil {
 		return nil, err
 	}
-	return decide.One(all, api.Namespace)
+	return decide.OnlyBroker(all, api.Namespace)
 }
 
 // connectTo creates an API client and returns the FelixBroker that args select.
@@ -27,6 +27,6 @@ func (a *app) connectTo(ctx context.Context, args []string) (*kube.API, *v1alpha
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := choose(ctx, api, args)
+	b, err := selectBroker(ctx, api, args)
 	return api, b, err
 }

@@ -25,14 +25,14 @@ type Denied struct {
 
 // Error names the missing permission.
 func (d *Denied) Error() string {
-	what := d.Resource
+	object := d.Resource
 	if d.Group != "" {
-		what += "." + d.Group
+		object += "." + d.Group
 	}
 	if d.Name != "" {
-		what += " " + d.Name
+		object += " " + d.Name
 	}
-	return fmt.Sprintf("missing permission to %s %s in namespace %s", d.Verb, what, d.Namespace)
+	return fmt.Sprintf("missing permission to %s %s in namespace %s", d.Verb, object, d.Namespace)
 }
 
 // Remedy returns advice that includes the Role rule for the permission.
@@ -81,9 +81,9 @@ func (a *API) explain(verb string, t target, err error) error {
 	case apierrors.IsNotFound(err) && t.group() != "":
 		return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 	case apierrors.IsUnauthorized(err):
-		return &StrangerError{err}
+		return &UnauthenticatedError{err}
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s %s: the API server did not respond within %s (see --request-timeout): %w", verb, t, a.within, err)
+		return fmt.Errorf("%s %s: the API server did not respond within %s (see --request-timeout): %w", verb, t, a.timeout, err)
 	}
 	return fmt.Errorf("%s %s: %w", verb, t, err)
 }
@@ -101,19 +101,19 @@ func (t target) String() string {
 }
 
 // UnauthenticatedError reports that the API server rejected the user's credentials. The user must log in again.
-type StrangerError struct{ err error }
+type UnauthenticatedError struct{ err error }
 
 // Error includes the API server's message.
-func (e *StrangerError) Error() string {
+func (e *UnauthenticatedError) Error() string {
 	return "authentication to the API server failed: " + e.err.Error()
 }
 
 // Unwrap returns the API server's error.
-func (e *StrangerError) Unwrap() error { return e.err }
+func (e *UnauthenticatedError) Unwrap() error { return e.err }
 
 // IsTransient reports whether a retry may succeed, because the API server is restarting, overloaded or unreachable. A
 // rejection by the API server is not transient.
-func Passes(err error) bool {
+func IsTransient(err error) bool {
 	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		code := status.ErrStatus.Code
 		return code >= http.StatusInternalServerError || code == http.StatusTooManyRequests

@@ -10,33 +10,33 @@ import (
 )
 
 // Snapshot is the observed state of a FelixBroker. Any part other than Now and Broker may be missing.
-type Seen struct {
-	Now     time.Time
-	Broker  *v1alpha1.FelixBroker
-	Pods    []corev1.Pod                   // nil if unreadable
-	Claims  []corev1.PersistentVolumeClaim // nil if unreadable
-	Streams []v1alpha1.FelixStream         // nil if unreadable
-	Caches  []v1alpha1.FelixCache
-	Cluster *admin.ClusterStatus // nil if no broker could be queried
-	Readers map[string]Readers   // by pod; nil if no broker could be queried
-	Gaps    []Gap                // the missing parts, with reasons
+type Snapshot struct {
+	Now         time.Time
+	Broker      *v1alpha1.FelixBroker
+	Pods        []corev1.Pod                   // nil if unreadable
+	Claims      []corev1.PersistentVolumeClaim // nil if unreadable
+	Streams     []v1alpha1.FelixStream         // nil if unreadable
+	Caches      []v1alpha1.FelixCache
+	Cluster     *admin.ClusterStatus   // nil if no broker could be queried
+	Subscribers map[string]Subscribers // by pod; nil if no broker could be queried
+	Gaps        []Gap                  // the missing parts, with reasons
 }
 
 // Subscribers summarizes the subscriptions of one broker.
-type Readers struct {
+type Subscribers struct {
 	Total int    `json:"total"`
 	Lag   uint64 `json:"lag"` // of the slowest subscriber, in records
 }
 
 // Gap is a part of the output that could not be read.
 type Gap struct {
-	What   string `json:"what"`
-	Why    string `json:"why"`
+	Item   string `json:"what"`
+	Reason string `json:"why"`
 	Remedy string `json:"remedy,omitempty"`
 }
 
 // pod returns the pod with a name, or nil.
-func (s *Seen) pod(name string) *corev1.Pod {
+func (s *Snapshot) pod(name string) *corev1.Pod {
 	for i := range s.Pods {
 		if s.Pods[i].Name == name {
 			return &s.Pods[i]
@@ -46,7 +46,7 @@ func (s *Seen) pod(name string) *corev1.Pod {
 }
 
 // member returns the cluster member for an entry of status.brokers, or nil.
-func (s *Seen) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
+func (s *Snapshot) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 	if s.Cluster == nil {
 		return nil
 	}
@@ -60,14 +60,14 @@ func (s *Seen) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 
 // Document is the output of the status command with -o json or -o yaml.
 type Document struct {
-	Broker   *v1alpha1.FelixBroker  `json:"broker"`
-	Cluster  *admin.ClusterStatus   `json:"cluster,omitempty"`
-	Readers  map[string]Readers     `json:"readers,omitempty"`
-	Pods     []PodDocument          `json:"pods,omitempty"`
-	Claims   []ClaimDocument        `json:"claims,omitempty"`
-	Streams  []v1alpha1.FelixStream `json:"streams,omitempty"`
-	Caches   []v1alpha1.FelixCache  `json:"caches,omitempty"`
-	NotShown []Gap                  `json:"notShown,omitempty"`
+	Broker      *v1alpha1.FelixBroker  `json:"broker"`
+	Cluster     *admin.ClusterStatus   `json:"cluster,omitempty"`
+	Subscribers map[string]Subscribers `json:"readers,omitempty"`
+	Pods        []PodDocument          `json:"pods,omitempty"`
+	Claims      []ClaimDocument        `json:"claims,omitempty"`
+	Streams     []v1alpha1.FelixStream `json:"streams,omitempty"`
+	Caches      []v1alpha1.FelixCache  `json:"caches,omitempty"`
+	NotShown    []Gap                  `json:"notShown,omitempty"`
 }
 
 // PodDocument is the summary of a pod in a Document.
@@ -87,8 +87,8 @@ type ClaimDocument struct {
 }
 
 // Document returns the snapshot in machine-readable form.
-func (s *Seen) Document() Document {
-	d := Document{Broker: s.Broker, Cluster: s.Cluster, Readers: s.Readers, Caches: s.Caches, NotShown: s.Gaps}
+func (s *Snapshot) Document() Document {
+	d := Document{Broker: s.Broker, Cluster: s.Cluster, Subscribers: s.Subscribers, Caches: s.Caches, NotShown: s.Gaps}
 	for i := range s.Pods {
 		p := &s.Pods[i]
 		d.Pods = append(d.Pods, PodDocument{p.Name, p.Spec.NodeName, podState(p), podReady(p)})

@@ -17,35 +17,35 @@ import (
 )
 
 // adminTimeout limits one admin API call to one broker.
-const askWithin = 12 * time.Second
+const adminTimeout = 12 * time.Second
 
 // hedgeDelay is how long a status request may be in flight before the next broker is also queried.
-const askNext = 2 * time.Second
+const hedgeDelay = 2 * time.Second
 
 // adminClients calls the admin APIs of a FelixBroker's pods.
-type brokers struct {
-	api  *kube.API
-	b    *v1alpha1.FelixBroker
-	who  *kube.Identity
-	pods []string // running pods, ready ones first
+type adminClients struct {
+	api      *kube.API
+	b        *v1alpha1.FelixBroker
+	identity *kube.Identity
+	pods     []string // running pods, ready ones first
 
 	mu      sync.Mutex // guards clients
 	clients map[string]*admin.Client
 }
 
 // connectAdmin obtains credentials and returns clients for the running pods.
-func (a *app) reach(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, pods []corev1.Pod) (*brokers, error) {
-	who, err := api.Identify(ctx, b, a.account)
+func (a *app) connectAdmin(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, pods []corev1.Pod) (*adminClients, error) {
+	identity, err := api.Identify(ctx, b, a.account)
 	if err != nil {
 		return nil, err
 	}
-	return &brokers{api: api, b: b, who: who, pods: askable(b, pods), clients: map[string]*admin.Client{}}, nil
+	return &adminClients{api: api, b: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
 // runningPods returns the names of the running pods, ready ones first. If pods is nil because they could not be listed, it
 // returns the names in the status.
-func askable(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
-	var names, later []string
+func runningPods(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
+	var names, unready []string
 	if pods == nil {
 		for _, s := range b.Status.Brokers {
 			names = append(names, s.Name)
@@ -59,13 +59,13 @@ func askable(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
 		case slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }):
 			names = append(names, p.Name)
 		default:
-			later = append(later, p.Name)
+			unready = append(unready, p.Name)
 		}
 	}
-	return append(names, later...)
+	return append(names, unready...)
 }
 
-func (q *brokers) close() {
+func (q *adminClients) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, c := range q.clients {
@@ -73,27 +73,27 @@ func (q *brokers) close() {
 	}
 }
 
-func (q *brokers) admin(pod string) *admin.Client {
+func (q *adminClients) admin(pod string) *admin.Client {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	c := q.clients[pod]
 	if c == nil {
-		c = q.api.Admin(q.b, pod, q.who)
+		c = q.api.Admin(q.b, pod, q.identity)
 		q.clients[pod] = c
 	}
 	return c
 }
 
 // errNoPods means that there is no pod to query.
-var errNobody = errors.New("no broker pod is running")
+var errNoPods = errors.New("no broker pod is running")
 
 // tryEach calls one broker after another until a call succeeds or fails definitively. A missing permission ends the
 // attempts, because all pods require the same one.
-func (q *brokers) each(ctx context.Context, call func(context.Context, *admin.Client) error) error {
-	err := errNobody
+func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *admin.Client) error) error {
+	err := errNoPods
 	for _, pod := range q.pods {
-		var again bool
-		if again, err = q.one(ctx, pod, call); !again {
+		var retry bool
+		if retry, err = q.callPod(ctx, pod, call); !retry {
 			return err
 		}
 	}
@@ -101,8 +101,8 @@ func (q *brokers) each(ctx context.Context, call func(context.Context, *admin.Cl
 }
 
 // callPod calls one broker, and reports whether the error is worth retrying on another.
-func (q *brokers) one(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (again bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+func (q *adminClients) callPod(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (retry bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	err = call(ctx, q.admin(pod))
 	if err == nil {
@@ -111,8 +111,8 @@ func (q *brokers) one(ctx context.Context, pod string, call func(context.Context
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
 		return false, denied
 	}
-	if answer, ok := errors.AsType[*admin.Error](err); ok {
-		switch answer.Code {
+	if response, ok := errors.AsType[*admin.Error](err); ok {
+		switch response.Code {
 		case admin.CodeNoLeader, admin.CodeDraining, admin.CodeShardUnavailable, admin.CodeInternal:
 			return true, fmt.Errorf("broker in pod %s: %w", pod, err)
 		default:
@@ -123,21 +123,21 @@ func (q *brokers) one(ctx context.Context, pod string, call func(context.Context
 }
 
 // podResult is the result of a call to the broker in one pod.
-type answer[T any] struct {
+type podResult[T any] struct {
 	pod   string
 	value T
 	err   error
 }
 
 // callAll calls several brokers with limited concurrency, and returns the results in the order of pods.
-func askAll[T any](ctx context.Context, q *brokers, pods []string, call func(context.Context, *admin.Client) (T, error)) []answer[T] {
-	all := make([]answer[T], len(pods))
+func callAll[T any](ctx context.Context, q *adminClients, pods []string, call func(context.Context, *admin.Client) (T, error)) []podResult[T] {
+	all := make([]podResult[T], len(pods))
 	var group errgroup.Group
-	group.SetLimit(maxAsked)
+	group.SetLimit(maxConcurrent)
 	for i, pod := range pods {
 		all[i].pod = pod
 		group.Go(func() error {
-			_, all[i].err = q.one(ctx, pod, func(ctx context.Context, c *admin.Client) (err error) {
+			_, all[i].err = q.callPod(ctx, pod, func(ctx context.Context, c *admin.Client) (err error) {
 				all[i].value, err = call(ctx, c)
 				return err
 			})
@@ -153,46 +153,46 @@ func clusterStatus(ctx context.Context, c *admin.Client) (admin.ClusterStatus, e
 }
 
 // statusResult is one broker's response to a cluster status request.
-type said struct {
+type statusResult struct {
 	st    *admin.ClusterStatus
-	again bool
+	retry bool
 	err   error
 }
 
 // cluster returns the status from a broker that has quorum. Failing that, it returns the status that lists the most
 // members, because an empty broker that is waiting to join also responds. It queries the next broker after an unusable
 // response or after hedgeDelay, so that a dead node does not block the command.
-func (q *brokers) cluster(ctx context.Context) (*admin.ClusterStatus, error) {
-	answers := make(chan said, len(q.pods))
+func (q *adminClients) cluster(ctx context.Context) (*admin.ClusterStatus, error) {
+	results := make(chan statusResult, len(q.pods))
 	var group sync.WaitGroup
 	defer group.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	asked, open := 0, 0
+	started, inFlight := 0, 0
 	next := func() {
-		if asked == len(q.pods) {
+		if started == len(q.pods) {
 			return
 		}
-		pod := q.pods[asked]
-		asked, open = asked+1, open+1
+		pod := q.pods[started]
+		started, inFlight = started+1, inFlight+1
 		group.Go(func() {
 			var st admin.ClusterStatus
-			again, err := q.one(ctx, pod, func(ctx context.Context, c *admin.Client) (err error) {
+			retry, err := q.callPod(ctx, pod, func(ctx context.Context, c *admin.Client) (err error) {
 				st, err = c.ClusterStatus(ctx)
 				return err
 			})
-			answers <- said{&st, again, err}
+			results <- statusResult{&st, retry, err}
 		})
 	}
 	var minority *admin.ClusterStatus
-	err := errNobody
-	for next(); open > 0; {
+	err := errNoPods
+	for next(); inFlight > 0; {
 		select {
-		case <-time.After(askNext):
-		case a := <-answers:
-			open--
+		case <-time.After(hedgeDelay):
+		case a := <-results:
+			inFlight--
 			switch {
-			case a.err != nil && !a.again:
+			case a.err != nil && !a.retry:
 				return nil, a.err
 			case a.err != nil:
 				err = a.err

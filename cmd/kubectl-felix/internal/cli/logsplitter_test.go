@@ -19,13 +19,13 @@ func TestLastWords(t *testing.T) {
 		{"", "", ""},
 	} {
 		var passed, held bytes.Buffer
-		l := &lastWords{w: &passed}
+		l := &logSplitter{w: &passed}
 		for part := range strings.SplitSeq(c.says, "|") {
 			if _, err := l.Write([]byte(part)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := l.say(&held); err != nil || passed.String() != c.passed || held.String() != c.held {
+		if err := l.flush(&held); err != nil || passed.String() != c.passed || held.String() != c.held {
 			t.Errorf("%q: passed on %q, held %q", c.says, &passed, &held)
 		}
 	}

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"bytes"
+	"io"
+	"strings"
+)
+
+// errorPrefix starts each error message of the felix command.
+const errorPrefix = "felix: "
+
+// logSplitter forwards a pod's log, but withholds a last line that looks like an error. The log merges standard output and
+// standard error, so only the pod's exit status shows where that line belongs.
+type logSplitter struct {
+	w        io.Writer
+	midLine  bool   // part of the current line has been forwarded
+	complete bool   // pending is a complete line
+	pending  []byte // withheld text that may be an error
+}
+
+// Write forwards p, except for a possible final error line.
+func (l *logSplitter) Write(p []byte) (int, error) {
+	n := len(p)
+	for len(p) > 0 {
+		if l.complete { // more output follows, so the withheld line is not the last
+			if err := l.flush(l.w); err != nil {
+				return 0, err
+			}
+		}
+		end := bytes.IndexByte(p, '\n') + 1
+		whole := end > 0
+		if !whole {
+			end = len(p)
+		}
+		l.pending, p = append(l.pending, p[:end]...), p[end:]
+		if text := string(l.pending); !l.midLine && (strings.HasPrefix(text, errorPrefix) || strings.HasPrefix(errorPrefix, text)) {
+			l.complete = whole
+			continue
+		}
+		if err := l.flush(l.w); err != nil {
+			return 0, err
+		}
+		l.midLine = !whole
+	}
+	return n, nil
+}
+
+// flush writes the withheld text to w.
+func (l *logSplitter) flush(w io.Writer) error {
+	text := l.pending
+	l.pending, l.complete = nil, false
+	if len(text) == 0 {
+		return nil
+	}
+	_, err := w.Write(text)
+	return err
+}
