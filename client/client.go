@@ -97,37 +97,20 @@ func (c *Client) Close() error {
 	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
-// trackSubscription registers s so that Close closes it. It returns false if the client is already closed.
-func (c *Client) trackSubscription(s *Subscription) bool {
+// track adds v to set, which is c.subs or c.publishers, so that Close closes it. It returns false if c is closed.
+func track[T comparable](c *Client, set *map[T]struct{}, v T) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed {
-		return false
+	if !c.closed {
+		(*set)[v] = struct{}{}
 	}
-	c.subs[s] = struct{}{}
-	return true
+	return !c.closed
 }
 
-func (c *Client) untrackSubscription(s *Subscription) {
+func untrack[T comparable](c *Client, set *map[T]struct{}, v T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.subs, s)
-}
-
-func (c *Client) trackPublisher(p *Publisher) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.closed {
-		return false
-	}
-	c.publishers[p] = struct{}{}
-	return true
-}
-
-func (c *Client) untrackPublisher(p *Publisher) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.publishers, p)
+	delete(*set, v)
 }
 
 // Info describes one of the client's connections.
@@ -157,17 +140,8 @@ func (c *Client) Connections() []Info {
 	return infos
 }
 
-// background runs f in a goroutine that Close waits for. It does nothing if the client is closed.
-func (c *Client) background(f func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.closed {
-		c.running.Go(f)
-	}
-}
-
-// tryBackground is like background, but reports whether it started f.
-func (c *Client) tryBackground(f func()) bool {
+// background runs f in a goroutine that Close waits for. It returns false, without running f, if the client is closed.
+func (c *Client) background(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -175,4 +149,12 @@ func (c *Client) tryBackground(f func()) bool {
 	}
 	c.running.Go(f)
 	return true
+}
+
+// signal wakes the goroutine that receives from c, unless a wake-up is already pending. c must have capacity 1.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

@@ -160,11 +160,9 @@ func (c *Client) followTopology(cn *conn) {
 		default:
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
-		refresh := time.NewTimer(topologyAge + rand.N(topologyAge/2)) //nolint:gosec // jitter
 		select {
-		case <-refresh.C:
+		case <-time.After(topologyAge + rand.N(topologyAge/2)): //nolint:gosec // jitter
 		case <-ctx.Done():
-			refresh.Stop()
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,10 +96,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 	m, err := readMessage(st.frames)
 	if err != nil {
-		if writeErr != nil {
-			err = writeErr
-		}
-		return nil, err
+		return nil, cmp.Or(writeErr, err)
 	}
 	switch m := m.(type) {
 	case *wire.AuthOK:
@@ -177,10 +175,7 @@ func (st *controlStream) exchange(ctx context.Context, out []byte, withAuth bool
 	}
 	m, err := readMessage(st.frames)
 	if err != nil {
-		if writeErr != nil {
-			err = writeErr
-		}
-		return nil, err
+		return nil, cmp.Or(writeErr, err)
 	}
 	switch m := m.(type) {
 	case *wire.ErrorMsg:

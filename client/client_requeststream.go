@@ -54,7 +54,7 @@ func (cn *conn) requestStream() *requestStream {
 			unsent: wire.AppendMessage(nil, &wire.Multiplex{}),
 		}
 		if cn.requests.CompareAndSwap(nil, rs) {
-			if !cn.client.tryBackground(rs.run) {
+			if !cn.client.background(rs.run) {
 				rs.fail(ErrClosed, false)
 			}
 			return rs
@@ -129,10 +129,7 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 		rs.waiting[f.ID] = w
 		rs.expireBy(w.deadline)
 	}
-	select {
-	case rs.wake <- struct{}{}:
-	default:
-	}
+	signal(rs.wake)
 	return nil
 }
 

@@ -98,7 +98,7 @@ func (f *Forwarder) Send(b *Forward) {
 	f.mu.Lock()
 	if !f.closed && !f.running {
 		f.running = true
-		if !f.client.tryBackground(f.run) {
+		if !f.client.background(f.run) {
 			f.running, f.closed = false, true
 		}
 	}
@@ -110,7 +110,7 @@ func (f *Forwarder) Send(b *Forward) {
 	b.id, b.queuedAt, b.sent, b.awaitsResend = f.base+uint64(len(f.queue)), time.Now(), false, false
 	f.queue = append(f.queue, b)
 	f.mu.Unlock()
-	f.wakeWriter()
+	signal(f.wake)
 }
 
 // Close stops the Forwarder. Batches that may have been stored fail with ErrOutcomeUnknown, and other pending
@@ -120,16 +120,9 @@ func (f *Forwarder) Close() {
 	f.closed = true
 	idle := !f.running
 	f.mu.Unlock()
-	f.wakeWriter()
+	signal(f.wake)
 	if idle {
 		f.finishAll(ErrClosed)
-	}
-}
-
-func (f *Forwarder) wakeWriter() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
 	}
 }
 
@@ -232,7 +225,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	case a.refused != nil && f.leaveReason != nil && a.refused.Reason.Kind == wire.RefusedGap:
 		f.deferResend(b, f.leaveReason, f.addr) // an earlier batch awaits a resend
 	case a.refused != nil:
-		err = &RefusedError{Reason: string(a.refused.Reason.Kind), Expected: a.refused.Reason.Expected, Message: a.refused.Message}
+		err = refusedErrorOf(a.refused)
 	case a.failure != nil && a.failure.Code == wire.CodeDraining:
 		f.client.pool.MarkDraining(from)
 		f.deferResend(b, a.failure, "") // prefer a broker that is already connected
@@ -251,7 +244,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		b.Done(a.offset, err)
 	}
 	if leaving || awaitsResend {
-		f.wakeWriter()
+		signal(f.wake)
 	}
 	return nil
 }

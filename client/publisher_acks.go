@@ -56,7 +56,7 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 }
 
 // handleResponse applies a response. Responses arrive in any order. An error requires the caller to abandon the stream,
-// but does not itself fail any batch. The caller holds the publisher's lock.
+// but does not itself fail any batch. The caller holds q.p.mu.
 func (q *publishQueue) handleResponse(a publishResponse) error {
 	if a.newShards != nil {
 		q.p.shardsChanged(*a.newShards)
@@ -108,8 +108,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 	return nil
 }
 
-// failOverAfter stops sending on this stream if another broker may not return the same error. The caller holds the
-// publisher's lock.
+// failOverAfter stops sending on this stream if another broker may not return the same error. The caller holds q.p.mu.
 func (q *publishQueue) failOverAfter(failed *Error) {
 	if shouldFailOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
 		q.leaveReason = failed
@@ -118,7 +117,7 @@ func (q *publishQueue) failOverAfter(failed *Error) {
 }
 
 // decrementInflight records that a batch is no longer in flight. After the last one, it wakes a writer that is waiting
-// to switch brokers. The caller holds the publisher's lock.
+// to switch brokers. The caller holds q.p.mu.
 func (q *publishQueue) decrementInflight() {
 	if q.inflight--; q.inflight == 0 && q.leaveReason != nil {
 		q.wakeWriter()
@@ -126,19 +125,14 @@ func (q *publishQueue) decrementInflight() {
 }
 
 // retryLater moves a batch to the end of the queue and pauses sending. Batches in flight are unaffected. The caller
-// holds the publisher's lock.
+// holds q.p.mu.
 func (q *publishQueue) retryLater(b *batch, failed *Error) error {
 	q.requeue(b)
-	q.notBefore = laterOf(q.notBefore, time.Now().Add(max(failed.RetryAfter, backoff.Initial)))
+	if t := time.Now().Add(max(failed.RetryAfter, backoff.Initial)); t.After(q.notBefore) {
+		q.notBefore = t
+	}
 	q.wakeWriter()
 	return nil
-}
-
-func laterOf(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
 }
 
 // readResponses is the reader's loop. It returns the error that ended the stream.

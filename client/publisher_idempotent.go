@@ -69,7 +69,7 @@ func (st *controlStream) requestProducerID() (uint64, error) {
 	return 0, unexpectedResponse("producer_init", m)
 }
 
-// handleIdempotentFailure handles a failure response to an idempotent publisher. The caller holds the publisher's lock.
+// handleIdempotentFailure handles a failure response to an idempotent publisher. The caller holds q.p.mu.
 func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) error {
 	switch {
 	case a.refused != nil:
@@ -97,7 +97,7 @@ func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) erro
 	return &restart{a.failure}
 }
 
-// handleRefusal handles a publish_refused response. The caller holds the publisher's lock.
+// handleRefusal handles a publish_refused response. The caller holds q.p.mu.
 func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 	refused := refusedErrorOf(m)
 	if q.streamFull != nil && b.sequence > q.missingSequence && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
@@ -145,7 +145,7 @@ func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 }
 
 // drainFrom stops sending under this producer ID, because b's sequence number will never be stored. The caller holds
-// the publisher's lock.
+// q.p.mu.
 func (q *publishQueue) drainFrom(b *batch) {
 	if !q.draining || b.sequence < q.missingSequence {
 		q.missingSequence = b.sequence
@@ -153,7 +153,7 @@ func (q *publishQueue) drainFrom(b *batch) {
 	q.draining = true
 }
 
-// sentOnce reports whether no unfinished batch on this stream is a resend. The caller holds the publisher's lock.
+// sentOnce reports whether no unfinished batch on this stream is a resend. The caller holds q.p.mu.
 func (q *publishQueue) sentOnce() bool {
 	for _, b := range q.unfinished(q.next) {
 		if b.sent > 1 {
@@ -164,7 +164,7 @@ func (q *publishQueue) sentOnce() bool {
 }
 
 // finishDrain switches to a new producer ID if every batch sent under the old one has a response. It returns nil while
-// responses are outstanding. The caller holds the publisher's lock.
+// responses are outstanding. The caller holds q.p.mu.
 func (q *publishQueue) finishDrain() error {
 	q.dropStopped()
 	for _, b := range q.unfinished(q.next) {
@@ -182,7 +182,7 @@ func (q *publishQueue) finishDrain() error {
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
 
 // abortDrain switches to a new producer ID after the stream was lost during a drain. Batches before missingSequence may
-// have been stored, and later ones cannot have been. The caller holds the publisher's lock.
+// have been stored, and later ones cannot have been. The caller holds q.p.mu.
 func (q *publishQueue) abortDrain(cause error) {
 	for _, b := range q.unfinished(q.next) {
 		if !b.awaitsResend && b.sequence < q.missingSequence {
@@ -192,8 +192,8 @@ func (q *publishQueue) abortDrain(cause error) {
 	q.resetProducer()
 }
 
-// abandonProducer fails all sent batches, whose outcome is unknown, and discards the producer ID. The caller holds the
-// publisher's lock.
+// abandonProducer fails all sent batches, whose outcome is unknown, and discards the producer ID. The caller holds
+// q.p.mu.
 func (q *publishQueue) abandonProducer(err error) error {
 	for _, b := range q.unfinished(len(q.batches)) {
 		if b.sent > 0 {
@@ -205,7 +205,7 @@ func (q *publishQueue) abandonProducer(err error) error {
 }
 
 // resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the stream, because
-// only a new stream requests an ID. The caller holds the publisher's lock.
+// only a new stream requests an ID. The caller holds q.p.mu.
 func (q *publishQueue) resetProducer() {
 	q.hasProducer, q.draining, q.streamFull = false, false, nil
 	for _, b := range q.batches {

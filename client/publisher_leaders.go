@@ -92,7 +92,7 @@ func (p *Publisher) useLeaders(addrs []string) {
 }
 
 // moveTo switches to a broker once all batches in flight are acknowledged, which preserves their order without a
-// resend. If leader is empty, the queue keeps its broker. The caller holds the publisher's lock.
+// resend. If leader is empty, the queue keeps its broker. The caller holds q.p.mu.
 func (q *publishQueue) moveTo(leader string) {
 	q.leader = leader
 	switch {

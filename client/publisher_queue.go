@@ -162,10 +162,7 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 func (q *publishQueue) wakeWriter() {
 	if q.parked {
 		q.parked = false
-		select {
-		case q.wake <- struct{}{}:
-		default: // a wake-up is already pending
-		}
+		signal(q.wake)
 	}
 }
 

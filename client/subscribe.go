@@ -83,7 +83,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
-	if !c.trackSubscription(sub) {
+	if !track(c, &c.subs, sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
 	sub.seekLeader(a)

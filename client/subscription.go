@@ -217,7 +217,7 @@ func (s *Subscription) release() {
 	if a != nil {
 		a.close()
 	}
-	s.client.untrackSubscription(s)
+	untrack(s.client, &s.client.subs, s)
 }
 
 // contextWatch lets a context interrupt a subscription's reads. It stays registered while consecutive calls use the

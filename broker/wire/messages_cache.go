@@ -192,17 +192,13 @@ func (*CacheShardsView) MessageType() string { return "cache_shards_view" }
 
 func (m *CachePut) withDefaults() Message {
 	c := *m
-	if c.Value == nil {
-		c.Value = []byte{}
-	}
+	c.Value = orEmpty(c.Value)
 	return &c
 }
 
 func (m *CachePutIf) withDefaults() Message {
 	c := *m
-	if c.Value == nil {
-		c.Value = []byte{}
-	}
+	c.Value = orEmpty(c.Value)
 	return &c
 }
 

@@ -42,10 +42,8 @@ func (b *Backoff) Wait(ctx context.Context, atLeast time.Duration) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -2,25 +2,15 @@ package eventstream
 
 import (
 	"context"
-	"io"
 	"sync"
-	"time"
-
-	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/client/internal/framebuf"
+	"felix.dev/felix/internal/transport"
 )
-
-// Receiver is the receive side of a transport stream.
-type Receiver interface {
-	io.Reader
-	CancelRead(quic.StreamErrorCode)
-	SetReadDeadline(time.Time) error
-}
 
 // Stream is an event stream and its buffered frames.
 type Stream struct {
-	Receiver Receiver
+	Receiver transport.ReceiveStream
 	Frames   *framebuf.Buffer
 }
 

@@ -14,6 +14,7 @@ import (
 // noStream is an event stream without bytes.
 type noStream struct{ cancelled bool }
 
+func (*noStream) StreamID() quic.StreamID             { return 0 }
 func (*noStream) Read([]byte) (int, error)            { return 0, io.EOF }
 func (s *noStream) CancelRead(quic.StreamErrorCode)   { s.cancelled = true }
 func (s *noStream) SetReadDeadline(_ time.Time) error { return nil }

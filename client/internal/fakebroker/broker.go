@@ -1,6 +1,7 @@
 package fakebroker
 
 import (
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -9,9 +10,11 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"maps"
 	"math/big"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -120,15 +123,9 @@ type Broker struct {
 
 // Start starts a broker.
 func Start(cfg Config) (*Broker, error) {
-	if cfg.Shards == 0 {
-		cfg.Shards = 1
-	}
-	if cfg.Flags == 0 {
-		cfg.Flags = wire.StandaloneFlags | wire.IdempotentFlags
-	}
-	if cfg.Features == 0 {
-		cfg.Features = wire.StandaloneFeatures | wire.IdempotentFeatures
-	}
+	cfg.Shards = cmp.Or(cfg.Shards, 1)
+	cfg.Flags = cmp.Or(cfg.Flags, wire.StandaloneFlags|wire.IdempotentFlags)
+	cfg.Features = cmp.Or(cfg.Features, wire.StandaloneFeatures|wire.IdempotentFeatures)
 	if cfg.Store == nil {
 		cfg.Store = NewStore()
 	}
@@ -185,11 +182,7 @@ func (b *Broker) Kill() {
 func (b *Broker) Subs() []*Sub {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	subs := make([]*Sub, 0, len(b.subs))
-	for s := range b.subs {
-		subs = append(subs, s)
-	}
-	return subs
+	return slices.Collect(maps.Keys(b.subs))
 }
 
 func (b *Broker) accept() {

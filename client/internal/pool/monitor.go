@@ -82,3 +82,89 @@ func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
 }
 
 const pathLost = "network path to the broker lost"
+
+const (
+	// silenceInterval is how often a connection's counters are sampled.
+	silenceInterval = 100 * time.Millisecond
+	// ackTail is the time after a received packet in which sent packets are assumed to be only acknowledgements. Packets
+	// sent later require an acknowledgement from the broker.
+	ackTail = 50 * time.Millisecond
+	// silenceTrips is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
+	silenceTrips = 8
+	// silenceProbes is the minimum number of unacknowledged packets.
+	silenceProbes = 3
+	// silenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
+	// and the broker's packets may be waiting in the socket.
+	silenceStep = 3 * silenceInterval
+)
+
+// silenceDetector detects a broker that no longer acknowledges packets. It is much faster than the idle timeout,
+// because a live broker acknowledges within a round trip even under load. It serves one connection and is not safe for
+// concurrent use. The zero value is ready to use.
+type silenceDetector struct {
+	received      uint64        // PacketsReceived at the last sample
+	lastReceived  time.Time     // when received last changed
+	sent          uint64        // PacketsSent up to ackTail after lastReceived
+	awaitingAck   bool          // a later packet was sent
+	lastSample    time.Time     // the time of the last sample
+	waited        time.Duration // time spent with awaitingAck set
+	waitedAtCheck time.Duration // the value of waited at the last port check
+}
+
+// shouldCheckPort reports whether to check the broker's port. Call it after unresponsive.
+func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
+	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
+	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.waitedAtCheck) { // ticks can be early
+		return false
+	}
+	w.waitedAtCheck = w.waited
+	return true
+}
+
+// unresponsive records a sample of the connection's counters and reports whether the broker has timed out.
+func (w *silenceDetector) unresponsive(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
+	step := min(now.Sub(w.lastSample), silenceStep)
+	w.lastSample = now
+	switch {
+	case w.lastReceived.IsZero() || s.PacketsReceived != w.received:
+		*w = silenceDetector{received: s.PacketsReceived, lastReceived: now, sent: s.PacketsSent, lastSample: now}
+		return false
+	case now.Sub(w.lastReceived) < ackTail:
+		w.sent = s.PacketsSent
+		return false
+	case !w.awaitingAck:
+		w.awaitingAck = s.PacketsSent > w.sent
+		return false
+	}
+	w.waited += step
+	return w.waited >= max(timeout, silenceTrips*s.SmoothedRTT) && s.PacketsSent >= w.sent+silenceProbes
+}
+
+// pauseDetector detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so
+// without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
+// Durations are counted in calls to unusual.
+type pauseDetector struct {
+	received uint64
+	length   int // length of the current pause
+	usual    int // decaying maximum of earlier pauses
+}
+
+// unusual records a sample and reports whether to send a probe. It returns true at most once per pause.
+func (w *pauseDetector) unusual(received uint64) bool {
+	if received != w.received {
+		*w = pauseDetector{received: received, usual: max(w.length, w.usual*3/4)}
+		return false
+	}
+	w.length++
+	return w.length == 2*(w.usual+1)
+}
+
+// sendProbe sends a packet that the broker must acknowledge. quic-go cannot send a PING on request, so it is an empty stream.
+func sendProbe(link transport.QUIC) (sent bool) {
+	s, err := link.Conn.OpenStream()
+	if err != nil {
+		return false
+	}
+	s.CancelRead(0)
+	return s.Close() == nil
+}
