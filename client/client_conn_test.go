@@ -125,7 +125,7 @@ func TestTokens(t *testing.T) {
 	if n := asked.Load(); n != 1 {
 		t.Errorf("the source was asked %d times, want once", n)
 	}
-	// A refused token is replaced once and the request goes on.
+	// A rejected token is replaced once, and the request succeeds.
 	valid.Store("second")
 	if _, err := c.Shards(ctx, demo); err != nil {
 		t.Errorf("with the second token: %v", err)

@@ -21,7 +21,7 @@ func writeFile(t *testing.T, name string, data []byte) {
 	}
 }
 
-// onlyToken makes a broker that accepts one token.
+// onlyToken configures a broker that accepts one token.
 func onlyToken(token string) fakebroker.Hooks {
 	return fakebroker.Hooks{Auth: func(m *wire.Auth) wire.Message {
 		if m.Token != token {
@@ -31,8 +31,7 @@ func onlyToken(token string) fakebroker.Hooks {
 	}}
 }
 
-// A client goes on with the CA certificates and the token that are in its files when it connects again, without
-// being started again: those of before are not good any more.
+// When a client reconnects, it uses the current content of its CA and token files, without a restart.
 func TestFilesAreReadForEachConnection(t *testing.T) {
 	dir := t.TempDir()
 	caFile, tokenFile := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "token")
@@ -67,8 +66,8 @@ func TestFilesAreReadForEachConnection(t *testing.T) {
 	}
 }
 
-// A file that is being replaced, or holds something else, leaves in force what it held before.
-func TestTrustOutlivesABadFile(t *testing.T) {
+// The previous certificates stay in effect while the CA file is missing or invalid.
+func TestInvalidCAFileKeepsPreviousRoots(t *testing.T) {
 	identity, err := fakebroker.NewIdentity()
 	if err != nil {
 		t.Fatal(err)

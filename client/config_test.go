@@ -49,15 +49,15 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// A path that is cut in one direction is noticed after up to 2.5 idle timeouts (the broker's keep-alive is half
-// of one, and each side's timeout then begins with the last it heard), and a caller is to be told within 10 s.
+// Detecting a one-way partition takes up to 2.5 idle timeouts: the broker's keep-alive is half a timeout, and then each
+// side times out in turn. The caller must receive an error within 10 s.
 func TestKeepAliveIsBelowHalfOfTheIdleTimeout(t *testing.T) {
 	cfg := (&Config{}).withDefaults()
 	q := dialer.QUICConfig(cfg.dialerConfig())
 	if q.KeepAlivePeriod > q.MaxIdleTimeout/2 || q.MaxIdleTimeout*5/2 > 10*time.Second {
 		t.Errorf("keep-alive %v, idle timeout %v", q.KeepAlivePeriod, q.MaxIdleTimeout)
 	}
-	// A quarter more than all streams can hold: see connectionWindow.
+	// A quarter of the window stays free when all streams are full. See connectionWindow in package dialer.
 	if want := ((127+1)*uint64(DefaultStreamWindow)*4 + 2) / 3; q.InitialConnectionReceiveWindow != want || q.MaxConnectionReceiveWindow != want {
 		t.Errorf("connection window %d..%d, want it fixed at %d", q.InitialConnectionReceiveWindow, q.MaxConnectionReceiveWindow, want)
 	}

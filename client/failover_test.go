@@ -29,7 +29,7 @@ func cluster(t *testing.T, hooks ...fakebroker.Hooks) ([]*fakebroker.Broker, *fa
 	return brokers, store
 }
 
-// dialFirst connects to the first of the brokers, however long that takes. The others are known as those of a cluster are.
+// dialFirst connects to the first broker, however long that takes, and adds the others as if learned from the topology.
 func dialFirst(t *testing.T, cfg Config) *Client {
 	t.Helper()
 	others := cfg.Addrs[1:]
@@ -49,9 +49,9 @@ func refusing(code wire.Code) fakebroker.Hooks {
 	}}
 }
 
-// A broker that is cut off from the others refuses what it is given and says why. Its clients move over: those that send again
-// notice nothing of it, the others after the first refusal.
-func TestPublishersMoveOver(t *testing.T) {
+// A partitioned broker rejects publishes, and its publishers fail over. Those that retry see no error, and the others
+// see only the first rejection.
+func TestPublishersFailOver(t *testing.T) {
 	for _, code := range []wire.Code{wire.CodeShardUnavailable, wire.CodeNotLeader, wire.CodeDraining, wire.CodeQuorumTimeout} {
 		for name, cfg := range map[string]PublisherConfig{
 			"plain": {}, "at least once": {AtLeastOnce: true}, "idempotent": {Idempotent: true},
@@ -91,9 +91,8 @@ func TestPublishersMoveOver(t *testing.T) {
 	}
 }
 
-// A broker that is known by two names, as one behind a Service is, says under one of them that it shuts down, and answers
-// under none from then on. Its publishers go on at the broker that the client is connected to, and wait for no address
-// that leads nowhere.
+// A broker with two addresses, as behind a Service, reports draining on one and then stops responding on both. Its
+// publishers continue at another connected broker without waiting for the dead address.
 func TestPublishersLeaveBrokerOfTwoNames(t *testing.T) {
 	for name, cfg := range map[string]PublisherConfig{"at least once": {AtLeastOnce: true}, "idempotent": {Idempotent: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -141,7 +140,7 @@ func TestPublishersLeaveBrokerOfTwoNames(t *testing.T) {
 	}
 }
 
-// Where no other broker is known there is nowhere to go: the stream stays, and serves as soon as it can.
+// If no other broker is known, the publisher keeps its stream and succeeds once the broker recovers.
 func TestPublisherStaysWithItsOnlyBroker(t *testing.T) {
 	var refused atomic.Int64
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool {
@@ -164,8 +163,8 @@ func TestPublisherStaysWithItsOnlyBroker(t *testing.T) {
 	}
 }
 
-// The broker that a client has come in by is killed with publishes in flight. With the default configuration the client
-// goes on at another one within 10 s, and one that sends again has lost nothing; an idempotent one has repeated nothing.
+// The client's broker is killed with publishes in flight. With the default configuration, the client fails over within
+// 10 s. A publisher that retries loses nothing, and an idempotent one creates no duplicates.
 func TestPublishersSurviveTheirBroker(t *testing.T) {
 	for name, cfg := range map[string]PublisherConfig{
 		"at least once": {AtLeastOnce: true, MaxBatchRecords: 1}, "idempotent": {Idempotent: true, MaxBatchRecords: 1},
@@ -180,7 +179,7 @@ func TestPublishersSurviveTheirBroker(t *testing.T) {
 				case n < 10:
 					return false
 				case n%2 == 0:
-					_, _ = p.Store() // stored, and the answer is lost
+					_, _ = p.Store() // stored, but the acknowledgement is lost
 				}
 				if n == 20 {
 					close(arrived)
@@ -219,7 +218,7 @@ func TestPublishersSurviveTheirBroker(t *testing.T) {
 	}
 }
 
-// A reader's broker is killed. It is told, and goes on at another broker at the next record.
+// A subscriber's broker is killed. The subscription reports the loss and resumes at the next record on another broker.
 func TestSubscriptionSurvivesItsBroker(t *testing.T) {
 	t.Parallel()
 	brokers, store := cluster(t, fakebroker.Hooks{}, fakebroker.Hooks{})
@@ -245,8 +244,8 @@ func TestSubscriptionSurvivesItsBroker(t *testing.T) {
 	}
 }
 
-// A broker that has ended a subscription and cannot say who leads is left for another one.
-func TestSubscriptionMovesOver(t *testing.T) {
+// A subscription fails over if its broker ends it and does not know the leader.
+func TestSubscriptionFailsOver(t *testing.T) {
 	unavailable := &wire.ErrorMsg{Message: "no leader", Code: "shard_unavailable", Retry: "retry", Detail: &wire.ErrorDetail{Reason: "not_ready"}}
 	var out atomic.Bool
 	var reader atomic.Pointer[Subscription]
@@ -275,14 +274,14 @@ func TestSubscriptionMovesOver(t *testing.T) {
 	if len(brokers[1].Subs()) != 1 {
 		t.Error("the other broker does not serve the subscription")
 	}
-	// What is new goes there at once.
+	// New requests use the other broker immediately.
 	subscribe(t, c, demo, SubscribeConfig{})
 	if len(brokers[1].Subs()) != 2 {
 		t.Error("a new subscription has gone to the broker that could not serve")
 	}
 }
 
-// During an election the brokers name the leader that is dead, and nobody. A first subscribe waits it out.
+// During an election, brokers report a dead leader or none. Subscribe retries until the election ends.
 func TestSubscribeDuringElection(t *testing.T) {
 	t.Parallel()
 	dead, _ := cluster(t, fakebroker.Hooks{})
@@ -308,8 +307,8 @@ func TestSubscribeDuringElection(t *testing.T) {
 	}
 }
 
-// Who is sent to a broker that does not answer asks another one, long before the attempt to reach it is over.
-func TestSubscribeSentToSilence(t *testing.T) {
+// A client that is redirected to an unresponsive broker tries another one long before the dial times out.
+func TestRedirectToUnresponsiveBroker(t *testing.T) {
 	dead, _ := cluster(t, fakebroker.Hooks{})
 	var asked atomic.Int64
 	stale := fakebroker.Hooks{Subscribe: func(*wire.Subscribe) wire.Message {
@@ -329,7 +328,7 @@ func TestSubscribeSentToSilence(t *testing.T) {
 	}
 }
 
-// What cannot be served within the time of a request is told.
+// Subscribe returns an error after the request timeout.
 func TestSubscribeGivesUp(t *testing.T) {
 	t.Parallel()
 	none := fakebroker.Hooks{Subscribe: func(*wire.Subscribe) wire.Message {
@@ -355,7 +354,7 @@ func TestPlainPublisherTriesAnotherBrokerBeforeSending(t *testing.T) {
 			t.Fatalf("record %d: %v", i, err)
 		}
 	}
-	publish(0) // takes the connection's spare stream, so that the next publisher must open one
+	publish(0) // uses the connection's initial stream, so that the next publisher must open one
 	brokers[0].Kill()
 	publish(1)
 	if got := store.Records(demoKey); len(got) != 2 {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/client/internal/fakebroker"
 )
 
-// forwarded collects what became of batches.
+// forwarded collects the results of batches.
 type forwarded struct {
 	wg      sync.WaitGroup
 	mu      sync.Mutex
@@ -49,8 +49,8 @@ func newForwarder(t *testing.T, c *Client) *Forwarder {
 	return f
 }
 
-// Numbered batches are stored once and in order, whatever is lost on the way and whoever stops serving.
-func TestForwarderSendsNumberedBatchesAgain(t *testing.T) {
+// Idempotent batches are stored once and in order, despite lost frames and stopping brokers.
+func TestForwarderResendsIdempotentBatches(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(p *fakebroker.Publish){
 		"answer lost": func(p *fakebroker.Publish) { p.Store(); p.CloseConn() },
@@ -71,7 +71,7 @@ func TestForwarderSendsNumberedBatchesAgain(t *testing.T) {
 			var f forwarded
 			const n = 200
 			w := newForwarder(t, dial(t, fast(configFor(b))))
-			for i := 0; i < n; i += 25 { // a producer has no more under way than brokers remember
+			for i := 0; i < n; i += 25 { // a producer's batches in flight must fit the deduplication window
 				f.send(w, i, i+25, true)
 				f.wg.Wait()
 			}
@@ -87,7 +87,7 @@ func TestForwarderSendsNumberedBatchesAgain(t *testing.T) {
 	}
 }
 
-// One that is not numbered is never sent twice: its outcome is not known, if it was sent.
+// A batch that is not idempotent is never resent. If it was sent, its outcome is unknown.
 func TestForwarderDoesNotRepeat(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
 		if n == 1 {
@@ -113,7 +113,7 @@ func TestForwarderDoesNotRepeat(t *testing.T) {
 	}
 }
 
-// What a broker says is passed on as it is.
+// A broker's error is passed on unchanged.
 func TestForwarderPassesRefusalsOn(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(n int64, p *fakebroker.Publish) bool {
 		if n == 2 {
@@ -127,14 +127,14 @@ func TestForwarderPassesRefusalsOn(t *testing.T) {
 	if e := as[*Error](t, f.errs[1]); e.Code != wire.CodeOverloaded || e.Reason != "publish_queue_full" || e.RetryAfter == 0 {
 		t.Errorf("refused: %+v", e)
 	}
-	for i := 2; i < 4; i++ { // the number in front of them is missing
+	for i := 2; i < 4; i++ { // an earlier sequence number is missing
 		if e := as[*RefusedError](t, f.errs[i]); e.Reason != refusedGap || e.Expected != 1 {
 			t.Errorf("batch %d: %+v", i, e)
 		}
 	}
 }
 
-// Close answers everything, and nothing is taken afterwards.
+// Close completes all batches and rejects later ones.
 func TestForwarderCloses(t *testing.T) {
 	held := make(chan *fakebroker.Publish, 1)
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool { held <- p; return true })})

@@ -60,7 +60,7 @@ func dial(t testing.TB, cfg Config) *Client {
 	return c
 }
 
-// testContext bounds a test.
+// testContext limits a test to 30 s.
 func testContext(t testing.TB) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -114,7 +114,7 @@ func is(t testing.TB, err, target error) {
 	}
 }
 
-// as fails the test if err is no T.
+// as returns err as a T, or fails the test.
 func as[T error](t testing.TB, err error) T {
 	t.Helper()
 	e, ok := errors.AsType[T](err)
@@ -124,7 +124,7 @@ func as[T error](t testing.TB, err error) T {
 	return e
 }
 
-// wantA fails the test if err is no T.
+// wantA fails the test unless err is a T.
 func wantA[T error](t testing.TB, err error) {
 	t.Helper()
 	if !isA[T](err) {
@@ -140,7 +140,7 @@ func payloads(n int) [][]byte {
 	return out
 }
 
-// listed is what next returns for payloads(n)[from:to].
+// listed returns the expected result of next for payloads(n)[from:to].
 func listed(from, to int) []string {
 	var out []string
 	for i := from; i < to; i++ {

@@ -22,7 +22,7 @@ func faults(f func(n int64, p *fakebroker.Publish) bool) fakebroker.Hooks {
 	return fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool { return f(n.Add(1), p) }}
 }
 
-// Whatever happens to frames, answers and connections, each record is stored once and in order.
+// Each record is stored once and in order, despite lost frames, responses and connections.
 func TestIdempotentExactlyOnce(t *testing.T) {
 	lost := func(p *fakebroker.Publish) { p.Store(); p.CloseConn() }
 	tests := []struct {
@@ -105,7 +105,7 @@ func TestIdempotentExactlyOnce(t *testing.T) {
 	}
 }
 
-// Brokers are restarted while an idempotent publisher goes on.
+// Brokers restart while an idempotent publisher is running.
 func TestIdempotentOverRestarts(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	c := dial(t, fast(configFor(b)))
@@ -129,7 +129,7 @@ func TestIdempotentOverRestarts(t *testing.T) {
 	}
 }
 
-// An idempotent batch that fails permanently fails alone, although its number blocks those behind it.
+// A permanent failure affects only its own batch, although the missing sequence number blocks later batches.
 func TestIdempotentFatalFailsAlone(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
 		bad := string(p.Records[0]) == "r5" || string(p.Records[0]) == "r6" || string(p.Records[0]) == "r20"
@@ -201,7 +201,8 @@ func TestIdempotentRefusals(t *testing.T) {
 	}
 }
 
-// A broker that has forgotten the producer cannot have stored what it refuses: the publisher begins anew by itself.
+// A broker that has forgotten the producer cannot have stored the batches that it rejects, so the publisher requests a
+// new ID.
 func TestIdempotentProducerForgotten(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	c := dial(t, configFor(b))
@@ -239,7 +240,7 @@ func TestIdempotentFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// A gap that does not close ends with the time of the publish, not in an endless exchange.
+// A persistent sequence gap ends with the publish timeout instead of being retried forever.
 func TestIdempotentGapThatStays(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
@@ -270,7 +271,7 @@ func TestIdempotentGapThatStays(t *testing.T) {
 	}
 }
 
-// A producer id that is given up while a stream is opened does not leave the publish queue with a stream that it can send nothing on.
+// If the producer ID is discarded while a stream is being opened, the queue must not keep that unusable stream.
 func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	p := newPublisher(t, dial(t, configFor(b)), demo, PublisherConfig{Idempotent: true})
@@ -292,15 +293,15 @@ func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 	p.mu.Unlock()
 }
 
-// A full stream is an error at once, for what was sent behind the refused batch as well, and what comes when there is
-// room again is stored.
-func TestAFullStreamIsTold(t *testing.T) {
+// A full stream immediately fails the rejected batch and those sent after it. Publishes succeed again once there is
+// space.
+func TestFullStreamFailsWithoutRetry(t *testing.T) {
 	for name, cfg := range map[string]PublisherConfig{
 		"plain": {}, "at least once": {AtLeastOnce: true}, "idempotent": {Idempotent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var full atomic.Bool
-			var refused sync.Map // producer id -> its first number that had no room; those behind it are out of order
+			var refused sync.Map // each producer's first rejected sequence number; later ones are out of order
 			b := startBroker(t, fakebroker.Config{Hooks: faults(func(_ int64, p *fakebroker.Publish) bool {
 				if !full.Load() {
 					return false
@@ -313,7 +314,7 @@ func TestAFullStreamIsTold(t *testing.T) {
 				p.Fail(wire.CodeOverloaded, wire.RetryAfter, ReasonStreamFull, 3_600_000)
 				return true
 			})})
-			patient := configFor(b) // a record that is sent again may be there twice
+			patient := configFor(b) // a resent record may be duplicated
 			patient.SilenceTimeout, patient.IdleTimeout = 30*time.Second, 30*time.Second
 			c := dial(t, patient)
 			cfg.MaxBatchRecords = 1

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/client/internal/budget"
 )
 
-// dryPublisher has a publish queue without a goroutine: the test is its writer and its broker.
+// dryPublisher returns a publish queue without a goroutine. The test acts as its writer and its broker.
 func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 	full := (&Config{Tenant: "t1"}).withDefaults()
 	p := &Publisher{
@@ -37,7 +37,7 @@ func (p *Publisher) stopDry() {
 	}
 }
 
-// taken decodes what take has encoded.
+// taken decodes the output of encodeDue.
 func taken(t *testing.T, q *publishQueue, now time.Time) []string {
 	t.Helper()
 	var got []string
@@ -111,7 +111,7 @@ func TestPublishQueueBatches(t *testing.T) {
 	}
 }
 
-func TestPublishQueueAnswers(t *testing.T) {
+func TestPublishQueueResponses(t *testing.T) {
 	p, q := dryPublisher(PublisherConfig{MaxBatchRecords: 1})
 	defer p.stopDry()
 	pendings := put(t, p, "a", "b", "c", "d")
@@ -175,7 +175,7 @@ func TestPublishQueueIdempotentWindow(t *testing.T) {
 	}
 }
 
-// A batch that expired before it was sent must not leave a hole in the numbers.
+// A batch that times out before it is sent must not leave a sequence gap.
 func TestPublishQueueExpiryLeavesNoGap(t *testing.T) {
 	p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 	defer p.stopDry()
@@ -188,8 +188,8 @@ func TestPublishQueueExpiryLeavesNoGap(t *testing.T) {
 	}
 }
 
-// When the stream is lost in the middle of draining, what was in front of the failed number may be stored, what was
-// behind it is not.
+// If the stream is lost during a drain, batches before the failed sequence number may be stored, and later ones are
+// not.
 func TestPublishQueueLostWhileDraining(t *testing.T) {
 	p, q := dryPublisher(PublisherConfig{Idempotent: true, MaxBatchRecords: 1})
 	defer p.stopDry()
@@ -215,8 +215,7 @@ func TestPublishQueueLostWhileDraining(t *testing.T) {
 	}
 }
 
-// A failed number in the middle: those in front get their answers, those behind it are numbered anew, whatever order
-// the answers come in.
+// When a batch in the middle fails, earlier batches complete and later ones are renumbered, in any order of responses.
 func TestPublishQueueDrains(t *testing.T) {
 	gap := &wire.PublishRefused{Reason: wire.RefusedReason{Kind: wire.RefusedGap, Expected: 1}}
 	fatal := &Error{Retry: wire.RetryFatal}
@@ -247,7 +246,7 @@ func TestPublishQueueDrains(t *testing.T) {
 	}
 }
 
-// The publish path has a budget: a batch costs a few allocations, a record none of its own.
+// A batch may cost a few allocations, and a record none.
 func TestPublishAllocates(t *testing.T) {
 	p, q := dryPublisher(PublisherConfig{})
 	defer p.stopDry()

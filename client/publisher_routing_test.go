@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A stream that gets more shards: the publisher notices by itself.
+// The publisher detects added shards automatically.
 func TestRoutingIsRefreshed(t *testing.T) {
 	var shards, asked atomic.Uint32
 	shards.Store(2)

@@ -68,9 +68,9 @@ func TestLoneRecordsAreWrittenDirectlyAndInOrder(t *testing.T) {
 	}
 }
 
-// A broker refuses a batch, for it serves no longer, and answers an earlier one only then. Behind that answer the publisher moves
-// over: nobody has to publish once more, nor to run out of patience, for it to do so.
-func TestPublisherLeavesBehindTheLastAnswer(t *testing.T) {
+// A broker rejects a batch as unavailable, and only then acknowledges an earlier one. That acknowledgement must trigger
+// the failover, without another publish or a timeout.
+func TestPublisherFailsOverAfterLastResponse(t *testing.T) {
 	for name, cfg := range map[string]PublisherConfig{
 		"plain": {MaxBatchRecords: 1}, "at least once": {AtLeastOnce: true, MaxBatchRecords: 1},
 	} {

@@ -111,7 +111,7 @@ func TestPublishCopies(t *testing.T) {
 	}
 }
 
-// Acks in any order reach the caller that they are for.
+// Acks that arrive out of order reach the right caller.
 func TestAcksInAnyOrder(t *testing.T) {
 	const n = 6
 	var mu sync.Mutex
@@ -140,7 +140,7 @@ func TestAcksInAnyOrder(t *testing.T) {
 	}
 }
 
-// A refused publish fails itself and nothing else, on its stream and on others of the connection.
+// A rejected publish does not affect other publishes on its stream or connection.
 func TestRefusedPublishFailsAlone(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool {
 		switch {
@@ -177,7 +177,7 @@ func TestRefusedPublishFailsAlone(t *testing.T) {
 			t.Errorf("error of record 3 (-want +got):\n%s", diff)
 		}
 	}
-	// Flush tells of it once.
+	// Flush reports the error once.
 	if err := p.Flush(ctx); !errors.Is(err, ErrRetryable) {
 		t.Errorf("flush: got %v, want the error of record 3", err)
 	}
@@ -205,7 +205,7 @@ func TestWindowMakesPublishWait(t *testing.T) {
 	}
 }
 
-// A broker that never answers: nothing waits for ever, and what comes too late is no harm.
+// If a broker never responds, publishes time out and late responses are harmless.
 func TestNoAnswer(t *testing.T) {
 	for _, cfg := range []PublisherConfig{{}, {Idempotent: true}, {AtLeastOnce: true}} {
 		t.Run(fmt.Sprintf("idempotent %v at least once %v", cfg.Idempotent, cfg.AtLeastOnce), func(t *testing.T) {
@@ -236,7 +236,7 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-// Publishes that were on a connection when it died fail as unknown, soon; later ones go to the new connection.
+// Publishes in flight on a lost connection fail promptly with an unknown outcome. Later ones use the new connection.
 func TestConnectionLostWithPublishInFlight(t *testing.T) {
 	t.Parallel()
 	got := make(chan struct{}, 10)
@@ -255,7 +255,7 @@ func TestConnectionLostWithPublishInFlight(t *testing.T) {
 	_, err := pending.Wait(testContext(t))
 	is(t, err, ErrOutcomeUnknown)
 	testkit.TimeLimit(t, "failing the publish", time.Since(began), 20*time.Second)
-	// While nobody is there a publish fails too, and is known not to be stored.
+	// While no broker is running, a publish fails and is known not to be stored.
 	_, err = publishAll(t, p, 1, 2)[0].Wait(testContext(t))
 	is(t, err, ErrRetryable)
 	if errors.Is(err, ErrOutcomeUnknown) {
@@ -279,7 +279,7 @@ func TestConnectionLostWithPublishInFlight(t *testing.T) {
 }
 
 func TestAtLeastOnce(t *testing.T) {
-	// once says whether a record is seen for the first time.
+	// once reports whether a record is seen for the first time.
 	once := func() func(p *fakebroker.Publish, record string) bool {
 		var mu sync.Mutex
 		seen := map[string]bool{}
@@ -393,7 +393,7 @@ func TestUnsupportedByTheBroker(t *testing.T) {
 	}
 }
 
-// What the broker says when it ends a stream is what the caller is told.
+// The caller receives the error with which the broker ended the stream.
 func TestBrokerEndsThePublishStream(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool {
 		p.Send(&wire.ErrorMsg{Message: "going away", Code: "draining", Retry: "retry"})
@@ -407,7 +407,7 @@ func TestBrokerEndsThePublishStream(t *testing.T) {
 	}
 }
 
-func TestAnswerThatNobodyWaitsFor(t *testing.T) {
+func TestUnexpectedPublishResponse(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(p *fakebroker.Publish) bool {
 		p.RequestID += 1000
 		p.Accept()
@@ -419,7 +419,7 @@ func TestAnswerThatNobodyWaitsFor(t *testing.T) {
 	wantA[*ProtocolError](t, err)
 }
 
-func TestCloseWithNobodyThere(t *testing.T) {
+func TestCloseWithoutBroker(t *testing.T) {
 	got := make(chan struct{}, 1)
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Publish: func(*fakebroker.Publish) bool {
 		got <- struct{}{}

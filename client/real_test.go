@@ -22,7 +22,7 @@ import (
 
 // The tests in this file run the client against the real broker in development mode.
 
-// devBroker is what a broker in development mode writes for those who want to use it.
+// devBroker contains the connection details that a development broker writes.
 type devBroker struct {
 	Addr   string `json:"addr"`
 	Admin  string `json:"admin"`
@@ -181,7 +181,7 @@ func TestRealPublishers(t *testing.T) {
 	}
 }
 
-// The broker is restarted under an idempotent publisher and a reader; both go on by themselves.
+// An idempotent publisher and a subscriber both continue after a broker restart.
 func TestRealRestart(t *testing.T) {
 	dir := t.TempDir()
 	d := startReal(t, dir, testkit.FreeAddr(t))
@@ -282,7 +282,7 @@ func TestRealKeys(t *testing.T) {
 	}
 }
 
-// Half of the readers of one connection stand still.
+// Half of the subscribers on one connection are stalled.
 func TestRealStalledHalf(t *testing.T) {
 	d := startReal(t, t.TempDir(), "127.0.0.1:0")
 	s := d.create(t, "wide", 1, "Memory")

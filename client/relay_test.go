@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client/internal/fakebroker"
 )
 
-// Frames come as they were sent, with what was skipped in front of them, and go on after a loss.
+// Frames arrive as they were sent, with their skipped counts, and continue after an interruption.
 func TestNextFrames(t *testing.T) {
 	rounds := 0
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Events: func(s *fakebroker.Sub) bool {

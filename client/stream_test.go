@@ -49,7 +49,7 @@ func TestClusterRequests(t *testing.T) {
 	}, owners); diff != "" || err != nil {
 		t.Errorf("owners: error %v (-want +got):\n%s", err, diff)
 	}
-	// What was learned is tried when the configured broker is lost.
+	// Learned addresses are available for failover.
 	testkit.Eventually(t, "the topology to be learned", func() bool {
 		return cmp.Equal(c.pool.Addrs(), []string{b.Addr(), "10.0.0.1:5000", "b2.felix:5000"})
 	})
@@ -79,7 +79,7 @@ func TestRequestsOfAStandAloneBroker(t *testing.T) {
 	}
 }
 
-// A broker that does not answer a request costs its time and no more.
+// A request without a response fails at its timeout.
 func TestRequestTimesOut(t *testing.T) {
 	t.Parallel()
 	block := make(chan struct{})
@@ -102,7 +102,7 @@ func TestRequestTimesOut(t *testing.T) {
 	}
 }
 
-// A broker from before negotiation: what does not need it works.
+// With a broker that does not negotiate, calls that need no feature still work.
 func TestBrokerWithoutNegotiation(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{
 		Auth:      func(*wire.Auth) wire.Message { return &wire.OK{} },

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestSubscribeAnswers(t *testing.T) {
+func TestSubscribeResponses(t *testing.T) {
 	tests := []struct {
 		name   string
 		answer wire.Message
@@ -96,8 +96,8 @@ func TestSubscribeRequest(t *testing.T) {
 	}
 }
 
-// The event stream and the answer come in either order.
-func TestEventStreamAndAnswerInEitherOrder(t *testing.T) {
+// The event stream and the response can arrive in either order.
+func TestEventStreamAndResponseInEitherOrder(t *testing.T) {
 	for _, streamFirst := range []bool{false, true} {
 		t.Run(fmt.Sprintf("stream first %v", streamFirst), func(t *testing.T) {
 			var ids atomic.Uint64
@@ -105,7 +105,7 @@ func TestEventStreamAndAnswerInEitherOrder(t *testing.T) {
 				ids.Add(1)
 				if !streamFirst {
 					<-s.Responded
-					time.Sleep(20 * time.Millisecond) // the answer is well ahead
+					time.Sleep(20 * time.Millisecond) // the response arrives first
 				}
 				return true
 			}, Request: func(wire.Message) wire.Message { return nil }}})
@@ -117,7 +117,7 @@ func TestEventStreamAndAnswerInEitherOrder(t *testing.T) {
 	}
 }
 
-// An event stream that never begins costs its subscribe, within the time of a request, and no other one.
+// An event stream without a hello fails only its own subscribe, within the request timeout.
 func TestEventStreamThatDoesNotBegin(t *testing.T) {
 	t.Parallel()
 	var first atomic.Bool
@@ -138,8 +138,8 @@ func TestEventStreamThatDoesNotBegin(t *testing.T) {
 	testkit.Eventually(t, "only one subscription to be counted", func() bool { return c.Connections()[0].Subscriptions == 1 })
 }
 
-// A subscribe that was given up must not leave its subscription at the broker.
-func TestSubscribeGivenUp(t *testing.T) {
+// A cancelled subscribe must not leave a subscription at the broker.
+func TestCancelledSubscribe(t *testing.T) {
 	release := make(chan struct{})
 	live := make(chan *fakebroker.Sub, 1)
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{
@@ -177,7 +177,7 @@ func TestRedirects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Each broker sends on to the one whose number it is given; -1: serves.
+	// Each broker redirects to the broker with the given index, or serves the shard if that is -1.
 	tests := []struct {
 		name    string
 		sendsTo []int

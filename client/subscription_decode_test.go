@@ -157,7 +157,7 @@ func TestDecode(t *testing.T) {
 			t.Run(fmt.Sprintf("%s/%d", tt.name, limit), func(t *testing.T) {
 				d := tt.dec
 				got := tt.in.run(&d, limit)
-				// Gaps are reported when a frame is begun, which is before or after events in front of it.
+				// A gap is reported when its frame is decoded, which can be before or after earlier events are returned.
 				if diff := cmp.Diff(gapsFirst(tt.want), gapsFirst(got)); diff != "" {
 					t.Errorf("decoded (-want +got):\n%s", diff)
 				}

@@ -15,14 +15,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// fast makes a dead broker show soon.
+// fast shortens the timeouts that detect a dead broker.
 func fast(cfg Config) Config {
 	cfg.KeepAlive, cfg.IdleTimeout = 500*time.Millisecond, 2*time.Second
 	cfg.DialTimeout, cfg.DialStagger = 2*time.Second, 100*time.Millisecond
 	return cfg
 }
 
-// restart starts a broker again where another one was.
+// restartBroker starts a new broker at the address of an earlier one.
 func restartBroker(t *testing.T, old *fakebroker.Broker, cfg fakebroker.Config) *fakebroker.Broker {
 	t.Helper()
 	cfg.Addr, cfg.Identity = old.Addr(), old.Identity()
@@ -32,7 +32,7 @@ func restartBroker(t *testing.T, old *fakebroker.Broker, cfg fakebroker.Config) 
 	return startBroker(t, cfg)
 }
 
-// A broker that is killed and comes back is resumed at last+1; the application keeps its object.
+// After a broker is killed and restarted, the same Subscription resumes at the next offset.
 func TestResumeAfterKill(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
@@ -63,7 +63,7 @@ func TestResumeAfterKill(t *testing.T) {
 	}
 }
 
-// If the broker stays away, Next returns an error that says where to go on.
+// If the broker stays down, Next returns an error with the position to resume from.
 func TestResumeGivesUp(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
@@ -82,7 +82,7 @@ func TestResumeGivesUp(t *testing.T) {
 	is(t, again, err)
 }
 
-// The caller's context ends a call in the middle of resuming, and the next call goes on with it.
+// The caller's context interrupts a resume, and the next call continues it.
 func TestResumeHonoursContextAndClose(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, fakebroker.Config{})
@@ -108,7 +108,7 @@ func TestResumeHonoursContextAndClose(t *testing.T) {
 	is(t, <-waiting, ErrClosed)
 }
 
-// ender ends the first event streams in some way, one after another, and serves the rest.
+// ender ends the first event streams in scripted ways, and serves the rest.
 func ender(ends ...func(s *fakebroker.Sub)) func(s *fakebroker.Sub) bool {
 	var n atomic.Int64
 	return func(s *fakebroker.Sub) bool {
@@ -121,8 +121,8 @@ func ender(ends ...func(s *fakebroker.Sub)) func(s *fakebroker.Sub) bool {
 	}
 }
 
-// awaitReader waits until the client has read an event stream up to an offset, its hello included: a reset takes back what was
-// not read yet. reader is set as soon as there is a subscription.
+// awaitReader waits until the client has read an event stream's hello and its records up to an offset, because a reset
+// discards unread data. reader is set as soon as there is a subscription.
 func awaitReader(reader *atomic.Pointer[Subscription], s *fakebroker.Sub, upTo uint64) {
 	for {
 		if sub := reader.Load(); sub != nil && sub.Position() >= upTo {
@@ -169,7 +169,7 @@ func TestResume(t *testing.T) {
 			s.DeliverTo(s.Start, 4)
 			s.Finish(&wire.ShardMoved{SubscriptionID: s.ID, ResumeFrom: new(uint64(4))})
 		}}, 0, 1},
-		// Nothing was delivered yet, so it goes on from where it began.
+		// Nothing was delivered yet, so the subscription resumes at its start offset.
 		{"before the first record", []func(s *fakebroker.Sub){func(s *fakebroker.Sub) {
 			s.Finish(&wire.SubscriptionLagged{SubscriptionID: s.ID, ResumeFrom: 0})
 		}}, 1, 0},
@@ -203,7 +203,7 @@ func TestResume(t *testing.T) {
 	}
 }
 
-// A broker that takes a subscription and ends it at once must not be asked in a hot loop.
+// A broker that accepts a subscription and immediately ends it must not cause a hot loop.
 func TestResumeWithoutProgressBacksOff(t *testing.T) {
 	var subs atomic.Int64
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{Events: func(s *fakebroker.Sub) bool {
@@ -257,7 +257,7 @@ func TestResumePositionGone(t *testing.T) {
 	}
 }
 
-// A log that is shorter after a restart is told at once, never waited for.
+// A log that is shorter after a restart causes an immediate error.
 func TestResumeInTheFuture(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(10)...)
@@ -277,8 +277,7 @@ func TestResumeInTheFuture(t *testing.T) {
 	}
 }
 
-// A planned move: the broker that is named is asked first, and another one of the addresses takes over when the first
-// one is gone.
+// After a planned move, the client tries the named broker first, and another address if that broker is down.
 func TestResumeAtAnotherBroker(t *testing.T) {
 	identity, err := fakebroker.NewIdentity()
 	if err != nil {
@@ -340,7 +339,7 @@ func TestResumeSkipsBrokerThatLacksTheShard(t *testing.T) {
 	}
 }
 
-func TestResumeRefusedForGood(t *testing.T) {
+func TestResumeRejectedPermanently(t *testing.T) {
 	var refuse atomic.Bool
 	b := startBroker(t, fakebroker.Config{Hooks: fakebroker.Hooks{
 		Subscribe: func(*wire.Subscribe) wire.Message {
@@ -364,7 +363,7 @@ func TestResumeRefusedForGood(t *testing.T) {
 	}
 }
 
-// A broker that is shutting down sends what is new away: it goes to the other one at once, publishes too.
+// When a broker is draining, new subscriptions and publishes immediately use the other broker.
 func TestDrainingBroker(t *testing.T) {
 	identity, err := fakebroker.NewIdentity()
 	if err != nil {

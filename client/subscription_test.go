@@ -66,7 +66,7 @@ func TestNextBatch(t *testing.T) {
 	}
 }
 
-// The payloads of Next are the caller's; keeping them must not be changed by what comes later.
+// The caller owns the payloads from Next, so later reads must not modify them.
 func TestNextPayloadsAreKept(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(3000)...)
@@ -98,7 +98,7 @@ func TestNextHonoursItsContext(t *testing.T) {
 		is(t, err, context.DeadlineExceeded)
 		_, err = sub.Next(ctx)
 		is(t, err, context.DeadlineExceeded)
-		// Whatever the last context did must not reach the next one, with and without an end of its own.
+		// An earlier call's context must not affect the next call, whether or not that call's context can end.
 		b.Store().Append(demoKey, fmt.Appendf(nil, "r%d", 2*i), fmt.Appendf(nil, "r%d", 2*i+1))
 		if diff := cmp.Diff(listed(2*i, 2*i+1), next(t, sub, 1)); diff != "" {
 			t.Errorf("round %d (-want +got):\n%s", i, diff)
@@ -160,7 +160,7 @@ func TestCloseWakesNext(t *testing.T) {
 	is(t, <-waiting, ErrClosed)
 	_, err = sub.Next(testContext(t))
 	is(t, err, ErrClosed)
-	// The broker is told at once, without waiting for the next record.
+	// The broker sees the unsubscribe immediately, without waiting for the next record.
 	select {
 	case <-live.Cancelled():
 	case <-time.After(10 * time.Second):
@@ -228,7 +228,7 @@ func TestEndOfSubscription(t *testing.T) {
 			sub := subscribe(t, c, demo, SubscribeConfig{Start: Earliest(), NoReconnect: true})
 			close(subscribed)
 			if tt.name != "reset" {
-				// What came before the end is delivered before it.
+				// Records that precede the end of the stream are delivered first.
 				if diff := cmp.Diff(listed(0, 3), next(t, sub, 3)); diff != "" {
 					t.Errorf("events before the end (-want +got):\n%s", diff)
 				}
@@ -277,7 +277,7 @@ func TestGapIsReported(t *testing.T) {
 	}
 }
 
-func TestBeginAtAHiddenRecord(t *testing.T) {
+func TestStartAtSkippedOffset(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(10)...)
 	b.Store().SkipOffset(demoKey)
@@ -293,7 +293,7 @@ func TestBeginAtAHiddenRecord(t *testing.T) {
 	}
 }
 
-// A record above every buffer is delivered alone.
+// A record larger than every buffer is delivered on its own.
 func TestLargeRecord(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	large := make([]byte, 3<<20)

@@ -10,9 +10,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// The rule of fixed windows: so many subscriptions of one connection never read, and the others get everything.
-// With windows that only fit some streams all of them would stop, and with windows that just fit all of them the last
-// reader would.
+// Many subscriptions on one connection never read, and the others still receive everything. A connection window that
+// covers only some streams would stall them all, and one that exactly covers all would stall the last subscriber.
 func TestStalledReaders(t *testing.T) {
 	const n = 12
 	for _, stalled := range []int{n / 2, n - 1} {
@@ -55,11 +54,11 @@ func testStalled(t *testing.T, n, stalled int) {
 		b.Store().Append(demoKey, payload)
 	}
 	readers.Wait()
-	// A publisher on the same connection gets its answers too.
+	// A publisher on the same connection still receives its acknowledgements.
 	if _, err := c.Publish(ctx, demo, Message{Payload: payload}); err != nil {
 		t.Errorf("publish beside stalled readers: %v", err)
 	}
-	// And those that were stalled have lost nothing.
+	// The stalled subscriptions have lost nothing.
 	for _, sub := range subs[:stalled] {
 		if e, err := sub.Next(ctx); err != nil || e.Offset != 0 {
 			t.Errorf("a stalled reader got offset %d, error %v; want 0", e.Offset, err)
@@ -106,7 +105,7 @@ func TestAnotherConnectionBeyondTheLimit(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// The places are free again: no further connection is needed.
+	// The subscription slots are free again, so no new connection is needed.
 	for range 10 {
 		subscribe(t, c, demo, SubscribeConfig{})
 	}
@@ -115,7 +114,7 @@ func TestAnotherConnectionBeyondTheLimit(t *testing.T) {
 	}
 }
 
-// Streams that were given up are closed on both sides, so that the limit is never used up.
+// Cancelled streams are closed on both sides, so the stream limit is never exhausted.
 func TestSubscribeAndLeaveManyTimes(t *testing.T) {
 	b := startBroker(t, fakebroker.Config{})
 	b.Store().Append(demoKey, payloads(1)...)

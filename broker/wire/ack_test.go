@@ -8,8 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What an ack of one status cannot carry is never sent: the peer would fail the
-// whole stream.
+// Fields that are invalid for an ack's status are omitted, because the peer would fail the whole stream.
 func TestAppendAckLeavesOutTheImpossible(t *testing.T) {
 	tests := map[string]struct{ in, want Ack }{
 		"offset of a failure": {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A receiver tells by errors.Is and errors.As what to do; people read the text.
+// Errors can be matched with errors.Is and errors.As, and have readable text.
 func TestErrors(t *testing.T) {
 	for _, tt := range []struct {
 		err       error

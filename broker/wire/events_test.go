@@ -51,7 +51,7 @@ func TestEventsRoundTrip(t *testing.T) {
 	}
 }
 
-// What no peer accepts is not sent.
+// A field that no peer accepts is omitted.
 func TestAppendEventsLeavesOutTheImpossible(t *testing.T) {
 	e := Events{HasSkipped: true, Skipped: 1, HasPublisher: true, Publisher: []byte(strings.Repeat("é", 200)), Records: RecordsOf([]byte("a"))}
 	h, payload := splitFrame(t, AppendEvents(nil, &e))

@@ -31,8 +31,7 @@ func decodeAll(f Flags) map[string]error {
 	return errs
 }
 
-// TestReservedBits: each bit that no frame has, on each kind of frame:
-// a typed refusal that names the bit, by every decoder.
+// Every decoder rejects each undefined flag bit, on each kind of frame, with a typed error that names the bit.
 func TestReservedBits(t *testing.T) {
 	reserved := ^KnownFlags
 	if bits.OnesCount16(uint16(reserved)) != 1 {
@@ -59,9 +58,7 @@ func TestReservedBits(t *testing.T) {
 	}
 }
 
-// TestEveryFlagCombination: of the 65536 flag words exactly those with one
-// leading bit and its own modifiers are frames; all others are refused with a
-// typed error, none panics.
+// A flag word is valid only if it has one kind bit and modifiers of that kind. All others return a typed error.
 func TestEveryFlagCombination(t *testing.T) {
 	counts := map[Kind]int{}
 	for w := range 1 << 16 {

@@ -43,7 +43,7 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
-// FuzzMessage: what decodes encodes to something that decodes to the same.
+// FuzzMessage checks that a decoded message survives a round trip.
 func FuzzMessage(f *testing.F) {
 	seed(f, func(fl Flags) bool { return fl == 0 }, func(_ Flags, frame []byte) { f.Add(frame[min(HeaderLen, len(frame)):]) })
 	for _, m := range messages {
@@ -66,8 +66,7 @@ func FuzzMessage(f *testing.F) {
 	})
 }
 
-// fuzzBody: a body that decodes encodes to the same bytes, unless canonical
-// says that there are several spellings of it.
+// fuzzBody checks that a decoded body encodes to the same bytes, unless canonical reports several valid encodings.
 func fuzzBody(f *testing.F, want func(Flags) bool, decode func(Flags, []byte) (encoded []byte, canonical bool, err error)) {
 	f.Helper()
 	seed(f, want, func(flags Flags, frame []byte) {
@@ -109,7 +108,7 @@ func FuzzAck(f *testing.F) {
 		if err != nil {
 			return nil, false, err
 		}
-		// A class that is none is read as fatal.
+		// An unknown retry class is decoded as fatal.
 		return AppendAck(nil, &a), a.Retry != RetryFatal, nil
 	})
 }
@@ -131,8 +130,7 @@ func FuzzEvents(f *testing.F) {
 	})
 }
 
-// FuzzOffsetFrame: a frame entered anywhere gives exactly the records behind
-// that place.
+// FuzzOffsetFrame checks that a frame cut at any offset contains exactly the records from that offset.
 func FuzzOffsetFrame(f *testing.F) {
 	seed(f, func(fl Flags) bool { return fl == offsetFrameFlags }, func(_ Flags, frame []byte) { f.Add(frame, uint64(42)) })
 	f.Fuzz(func(t *testing.T, b []byte, from uint64) {

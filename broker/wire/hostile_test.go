@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// allocated is what f allocates. The tests of this package do not run in
-// parallel, so nothing else allocates much.
+// allocated returns the bytes that f allocates. This package's tests do not run in parallel, so little else allocates.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -18,8 +17,7 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// TestCountsFromTheWire: small frames that claim up to 2^32-1 records,
-// and offsets that overflow, are refused at the cost of an error value.
+// Small frames that declare up to 2^32-1 records, or offsets that overflow, allocate only an error value.
 func TestCountsFromTheWire(t *testing.T) {
 	region := RecordsOf([]byte("hello")).Bytes
 	publish := append([]byte{0, 1, 't', 0, 1, 'n', 0, 1, 's', 0, 0, 0, 1}, region...)
@@ -65,8 +63,7 @@ func TestCountsFromTheWire(t *testing.T) {
 	refused(err)
 }
 
-// TestJSONAllocationIsBounded: large JSON made to become much larger structures is decoded
-// or refused within a small multiple of its own size.
+// JSON designed to expand into much larger structures allocates at most a small multiple of its own size.
 func TestJSONAllocationIsBounded(t *testing.T) {
 	const size = 1 << 20
 	fill := func(s string) string { return strings.Repeat(s, size/len(s)) }
@@ -94,7 +91,7 @@ func TestJSONAllocationIsBounded(t *testing.T) {
 		var m Message
 		var err error
 		n := allocated(func() { m, err = DecodeMessage([]byte(in)) })
-		if limit := uint64(8 * len(in)); n > limit { // with what a growing slice leaves behind
+		if limit := uint64(8 * len(in)); n > limit { // includes the garbage from growing a slice
 			t.Errorf("%s: %d bytes for %d", name, n, len(in))
 		}
 		if err != nil && (!errors.Is(err, ErrMalformed) || len(err.Error()) > 400) {
@@ -111,7 +108,7 @@ func TestJSONAllocationIsBounded(t *testing.T) {
 	}
 }
 
-// The budget of the hot paths: nothing.
+// The hot paths must not allocate.
 func TestDecodingDoesNotAllocate(t *testing.T) {
 	publish := AppendPublish(nil, &Publish{
 		Acked: true, RequestID: 1, AckMode: AckPerBatch, Idempotent: true, Keyed: true, Key: []byte("key"),

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestInvalidVectors: each refused frame of the vectors, with the error that
-// tells a receiver what to do.
+// Each invalid frame in the vectors returns the error that determines the receiver's reaction.
 func TestInvalidVectors(t *testing.T) {
 	is := func(target error) func(*testing.T, error) {
 		return func(t *testing.T, err error) {
@@ -65,13 +64,13 @@ func decodeWhole(frame []byte) error {
 	}
 	payload := frame[HeaderLen:]
 	if len(payload) < int(h.Length) {
-		return decodeErr("frame", ErrShort) // what frameio waits for
+		return decodeErr("frame", ErrShort) // frameio would wait for more bytes
 	}
 	_, err = reencode(h, payload)
 	return err
 }
 
-// A refused acked publish is answered, so its request id must come out.
+// A rejected acked publish needs a response, so the decoder must return its request ID.
 func TestFailedPublishKeepsRequestID(t *testing.T) {
 	good := AppendPublish(nil, &Publish{
 		Acked: true, RequestID: 6, AckMode: AckPerMessage, Idempotent: true, ProducerID: 7, Sequence: 8, Keyed: true, Key: []byte("k"),
@@ -99,7 +98,7 @@ func TestFailedPublishKeepsRequestID(t *testing.T) {
 	}
 }
 
-// Every body cut at every place is refused, none panics.
+// Every truncation of every body returns an error without a panic.
 func TestTruncatedBodies(t *testing.T) {
 	for _, v := range loadVectors(t).Vectors {
 		frame := unhex(t, v.Hex)

@@ -16,8 +16,7 @@ const (
 	bigHalf = uint64(1)<<53 + 1 // the first integer that a float64 cannot hold
 )
 
-// messages has every message at its fullest; TestEveryMessage fails for a type
-// without one.
+// messages contains every message type with all fields set. TestEveryMessage fails if a type is missing.
 var messages = map[string]Message{
 	"auth": &Auth{
 		TenantID: "t1", Token: "x.y.z", ClientFlags: new(Flags(0x1FFF)), ClientFeatures: 0xFB77FFFF, ClientFeaturesHi: 1,
@@ -95,7 +94,7 @@ func TestEveryMessage(t *testing.T) {
 		if diff := cmp.Diff(m, roundTrip(t, m)); diff != "" {
 			t.Errorf("%s: -want +got:\n%s", typ, diff)
 		}
-		// At its emptiest: what is nil is empty on the wire, never null.
+		// A nil field is encoded as empty, never as null.
 		empty := messageKinds[typ].new()
 		frame := AppendMessage(nil, empty)
 		nullable := 0

@@ -72,7 +72,7 @@ func TestRecordsAreCapped(t *testing.T) {
 	}
 }
 
-// A Records that nobody parsed ends where its bytes do.
+// Iteration over an unvalidated Records stops at the end of its bytes.
 func TestUnparsedRecordsDoNotPanic(t *testing.T) {
 	for _, r := range []Records{{Count: 5}, {Count: 2, Bytes: []byte{0, 0, 0, 1, 7, 0, 0}}, {Count: 1, Bytes: []byte{0xff, 0xff, 0xff, 0xff}}} {
 		payloadsOf(r)

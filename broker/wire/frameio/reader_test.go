@@ -113,7 +113,7 @@ func TestGrowKeepsBufferedFrames(t *testing.T) {
 	}
 }
 
-// An end anywhere but between two frames is unexpected.
+// The stream may end only between frames.
 func TestReaderTruncated(t *testing.T) {
 	whole := frame(wire.FlagPublish, "payload")
 	for cut := 1; cut < len(whole); cut++ {
@@ -172,8 +172,7 @@ func TestReaderLimit(t *testing.T) {
 	}
 }
 
-// A frame with an unknown flag is refused with its header, and the stream
-// stays on a frame boundary, so that it can be answered.
+// An unknown flag returns an error together with the header, so that the receiver can skip the frame and respond.
 func TestUnknownFlagsKeepTheBoundary(t *testing.T) {
 	in := append(frame(wire.FlagPublish|0x8000, "unknown"), frame(0, "next")...)
 	fr := NewReader(bytes.NewReader(in), 0)
@@ -187,7 +186,7 @@ func TestUnknownFlagsKeepTheBoundary(t *testing.T) {
 	if h, err := fr.Next(); err != nil || h.Length != 4 {
 		t.Errorf("%+v, %v", h, err)
 	}
-	// Too long and unknown: the length decides, as it cannot be skipped.
+	// The length error takes precedence, because an oversized frame must not be skipped.
 	fr = NewReader(bytes.NewReader(wire.AppendHeader(nil, 0x8000, wire.MaxPayload)), 0)
 	if _, err := fr.Next(); errors.As(err, new(*wire.UnknownFlagsError)) || !errors.As(err, new(*wire.TooLargeError)) {
 		t.Errorf("error %v", err)
@@ -223,8 +222,7 @@ func TestReaderPassesErrorsOn(t *testing.T) {
 	}
 }
 
-// TestAnnouncedLengthCostsNothing: 2048 streams with a header that
-// announces 16 MiB, and nothing or a little behind it, cost KBs each.
+// Streams that declare a 16 MiB payload and send little or none of it use only kilobytes each.
 func TestAnnouncedLengthCostsNothing(t *testing.T) {
 	const streams = 2048
 	for name, tt := range map[string]struct{ sent, limit int }{
@@ -258,7 +256,7 @@ func TestAnnouncedLengthCostsNothing(t *testing.T) {
 	}
 }
 
-// A buffer that is handed in again is used again.
+// Payload reuses the caller's buffer.
 func TestPayloadReusesItsBuffer(t *testing.T) {
 	in := frame(wire.FlagPublish, string(make([]byte, 100<<10)))
 	r := bytes.NewReader(in)
@@ -280,7 +278,7 @@ func TestPayloadReusesItsBuffer(t *testing.T) {
 	}
 }
 
-// FuzzReader: however the bytes arrive, the same frames come out.
+// FuzzReader checks that the frames do not depend on how the input is split into reads.
 func FuzzReader(f *testing.F) {
 	f.Add(append(frame(0, "a"), frame(wire.FlagEvents, "bb")...), uint64(1))
 	f.Add(frame(0x8000, "unknown"), uint64(2))
@@ -308,7 +306,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// chunks hands out its bytes in pieces of random size.
+// chunks returns its bytes in reads of random size.
 type chunks struct {
 	b []byte
 	r *rand.Rand

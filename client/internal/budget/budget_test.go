@@ -39,7 +39,7 @@ func TestBudget(t *testing.T) {
 	if len(fourth.Granted) != 1 {
 		t.Error("one that gave up holds up the next")
 	}
-	// One that gives up at the moment it was granted gives the room back.
+	// Cancelling a request that was already granted releases its capacity.
 	fifth := b.Enqueue(1)
 	b.Cancel(fourth)
 	b.Cancel(fifth)

@@ -48,7 +48,7 @@ func TestRaceDial(t *testing.T) {
 						return "", err
 					}
 					b := tt.brokers[i]
-					if b.after < 0 { // deaf to its context
+					if b.after < 0 { // ignores its context
 						ctx, b.after = context.WithoutCancel(ctx), -b.after
 					}
 					select {

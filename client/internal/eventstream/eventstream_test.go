@@ -23,7 +23,7 @@ func TestMatcher(t *testing.T) {
 	gaveUp := errors.New("gave up")
 	tests := []struct {
 		name string
-		// When the stream comes, when the request waits, and until when each has time. A negative time: never.
+		// When each side starts and how long it waits. A negative start means never.
 		offerAt, offerFor, awaitAt, awaitFor time.Duration
 		wantOffer, wantAwait                 bool
 	}{

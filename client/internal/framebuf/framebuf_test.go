@@ -96,7 +96,7 @@ func TestFrameBufEnds(t *testing.T) {
 	}
 }
 
-// A length that is only announced must not be allocated.
+// A declared length alone must not cause an allocation.
 func TestFrameBufAllocatesWhatArrived(t *testing.T) {
 	f := New(bytes.NewReader(append(wire.AppendHeader(nil, 0, wire.MaxPayload), 1, 2, 3)))
 	if _, err := readFrames(t, f); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -112,8 +112,8 @@ func TestFrameBufAllocatesWhatArrived(t *testing.T) {
 	}
 }
 
-// One large frame must not cost its memory for ever.
-func TestFrameBufGivesBack(t *testing.T) {
+// The buffer shrinks after a large frame.
+func TestBufferShrinks(t *testing.T) {
 	large, small := messageFrame(1<<20), messageFrame(10)
 	f := New(iotest.HalfReader(bytes.NewReader(append(large, small...))))
 	if _, err := readFrames(t, f); !errors.Is(err, io.EOF) {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSilenceWatch(t *testing.T) {
-	// look is the counters at a time; a negative one: and the watch has not run since the last.
+	// look is a sample of the counters. A negative time means that the process was paused since the previous sample.
 	type look struct {
 		ms             int64
 		sent, received uint64
@@ -17,8 +17,8 @@ func TestSilenceWatch(t *testing.T) {
 	const timeout = 1500 * time.Millisecond
 	tests := []struct {
 		name  string
-		looks []look // the watch looks in between, too, as long as it runs
-		want  bool   // at the last one; false before it
+		looks []look // unless paused, the detector also samples in between
+		want  bool   // the result of the last sample; earlier ones must be false
 	}{
 		{"nothing is sent", []look{{0, 10, 10, 1}, {200, 10, 10, 1}, {2000, 10, 10, 1}, {9000, 10, 10, 1}}, false},
 		{"everything is answered", []look{{0, 10, 10, 1}, {200, 20, 20, 1}, {2000, 30, 30, 1}, {9000, 40, 40, 1}}, false},

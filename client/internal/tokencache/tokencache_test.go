@@ -55,8 +55,8 @@ func TestExpiredTokenFileIsNotRetryable(t *testing.T) {
 	}
 }
 
-// A token from a file is read again for a connection, when it is refused, and as it grows old; one that cannot be read
-// again is used on.
+// A token file is read again for a new connection, after a rejection, and periodically. If it is unreadable, the
+// previous token is used.
 func TestTokensFromAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	tokens := New(nil, file, "not this one")
