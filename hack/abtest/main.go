@@ -26,13 +26,13 @@ func main() {
 	os.Exit(1)
 }
 
-// usageError is a mistake in the command line; trying again does not help.
+// usageError is an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// options is what the command line asks for.
+// options are the parsed command-line flags.
 type options struct {
 	pairs   int
 	timeout time.Duration

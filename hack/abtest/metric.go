@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// metric takes one number from what a run printed and used.
+// metric extracts one number from a run's output or CPU time.
 type metric struct {
 	name    string
 	extract func(out []byte, cpu time.Duration) (float64, error)
@@ -38,7 +38,7 @@ func regexpMetric(expr string) (metric, error) {
 	}}, nil
 }
 
-// jsonMetric reads a key of the last JSON object that the run printed. A dot enters an object in the object.
+// jsonMetric reads a key of the last JSON object that the run printed. Dots in key select nested objects.
 func jsonMetric(key string) metric {
 	return metric{key, func(out []byte, _ time.Duration) (float64, error) {
 		object, err := lastObject(out)
@@ -65,8 +65,7 @@ func jsonMetric(key string) metric {
 
 var errNoObject = errors.New("no JSON object in the output")
 
-// lastObject finds the last JSON object that begins at the start of a line, so that lines of progress around
-// it do no harm. An object inside that object is not taken for one.
+// lastObject returns the last top-level JSON object that starts a line, ignoring any progress output around it.
 func lastObject(out []byte) (map[string]any, error) {
 	var last map[string]any
 	for len(out) > 0 {

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// report prints what the two samples of one metric say.
+// report prints the statistics and the verdict for the two samples of one metric.
 func report(w io.Writer, name string, a, b sample, alpha float64) {
 	fmt.Fprintf(w, "%s\n", name)
 	fmt.Fprintf(w, "  A       median %.5g  mean %.5g  cv %.2f%%\n", a.median(), a.mean(), 100*a.cv())

@@ -27,13 +27,12 @@ func newSide(name, command string, shared []string) (side, error) {
 	return side{name: name, argv: argv}, nil
 }
 
-// measure runs the command once and returns its value of each metric. What the command says on standard
-// error goes to errOut, as it comes.
+// measure runs the command once and returns its value for each metric. Its standard error is streamed to errOut.
 func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metric, errOut io.Writer) ([]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...) //nolint:gosec // running what the caller names is the purpose
-	// The command may have started a broker of its own: it gets a process group, and too late means all of it.
+	// The command may start a broker, so it runs in its own process group and a timeout kills the whole group.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 5 * time.Second
@@ -57,8 +56,8 @@ func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metr
 	return values, nil
 }
 
-// interleave runs both sides n times each, in the order A B, B A, A B, ..., so that a drift of the machine
-// falls on both alike. A first run of each is not counted. It returns the values per metric.
+// interleave runs both sides n times, in the order A B, B A, A B, ..., so that drift on the host affects both equally.
+// One warm-up run of each side is discarded. It returns one sample per metric and side.
 func interleave(n int, metrics int, run func(second bool) ([]float64, error), seen func(pair int, a, b []float64)) (a, b []sample, err error) {
 	a, b = make([]sample, metrics), make([]sample, metrics)
 	for _, second := range []bool{false, true} {

@@ -26,7 +26,7 @@ func (s sample) stddev() float64 {
 	return math.Sqrt(sum / float64(len(s)-1))
 }
 
-// cv is the coefficient of variation; it is 0 when the mean is, because a share of nothing says nothing.
+// cv returns the coefficient of variation, or 0 if the mean is 0.
 func (s sample) cv() float64 {
 	m := s.mean()
 	if m == 0 {
@@ -58,15 +58,14 @@ func welchTest(a, b sample) welch {
 	return welch{t: t, df: df, p: pValue(t, df)}
 }
 
-// paired is the result of a paired t-test on the log ratios b/a of neighbouring runs: the ratio, its
-// confidence interval, and the standard deviation of one pair's log ratio.
+// paired is the result of a paired t-test on the log ratios b/a of adjacent runs: the ratio, its confidence interval,
+// and the standard deviation of one pair's log ratio.
 type paired struct {
 	ratio, low, high float64
 	p, spread        float64
 }
 
-// pairedTest is not defined, and says so, when a value is not positive: a count of drops that is 0 has no
-// logarithm.
+// pairedTest returns false if a value is not positive, such as a drop count of 0, because it has no logarithm.
 func pairedTest(a, b sample, alpha float64) (paired, bool) {
 	logs := make(sample, len(a))
 	for i := range a {
@@ -92,15 +91,15 @@ func pairedTest(a, b sample, alpha float64) (paired, bool) {
 	}, true
 }
 
-// runsNeeded is how many runs of each side show a difference of 2 % at 5 % significance in four cases of
-// five. cv is one side's relative spread with two arms, or one pair's with one.
+// runsNeeded returns the number of runs per side that detect a 2% difference at 5% significance with 80% power. cv is
+// the coefficient of variation of one side if arms is 2, or of one pair if arms is 1.
 func runsNeeded(cv float64, arms int) int {
 	const effect, zAlpha, zPower = 0.02, 1.96, 0.84
 	root := (zAlpha + zPower) * cv / effect
 	return max(2, int(math.Ceil(float64(arms)*root*root)))
 }
 
-// certain and pExact answer for samples without any spread, for which a t-test divides by zero.
+// tExact and pExact handle samples with zero variance, for which a t-test would divide by zero.
 func certain(diff float64) float64 {
 	if diff == 0 {
 		return 0

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Lines that a file may have. A source file beyond worthALook needs a reason in review.
+// File length limits, in lines. A source file longer than reviewLimit needs a justification in review.
 const (
 	worthALook   = 600
 	sourceLimit  = 1000
@@ -21,7 +21,7 @@ type file struct {
 	generated bool
 }
 
-// tooLong sorts the files that nobody should have to read into those that fail and those that are only listed.
+// tooLong returns the files that exceed their limit, and the source files that only exceed reviewLimit.
 func tooLong(files []file) (failed, listed []string) {
 	for _, f := range files {
 		limit := sourceLimit

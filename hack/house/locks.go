@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// lockRow finds the lock of a line of a table in docs/internals/locks.md.
+// lockRow matches the lock name in a table row of docs/internals/locks.md.
 var lockRow = regexp.MustCompile("(?m)^\\| `([^` ]+)`")
 
-// listedLocks are the locks of docs/internals/locks.md, in its order.
+// listedLocks returns the locks of docs/internals/locks.md in the order listed.
 func listedLocks(text []byte) []string {
 	var names []string
 	for _, m := range lockRow.FindAllSubmatch(text, -1) {
@@ -18,8 +18,8 @@ func listedLocks(text []byte) []string {
 	return names
 }
 
-// locksOf names every mutex that a file declares: package.Type.field, with the field that holds it for one in a
-// struct without a name. The name of one that is embedded is that of its type.
+// locksOf returns the mutexes that a file declares, as package.Type.field. A mutex in an anonymous struct includes the
+// name of the enclosing field. An embedded mutex is named after its type.
 func locksOf(f *ast.File, path string) []string {
 	var names []string
 	for _, d := range f.Decls {

@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package k8s names the programs that this module is there to build (build.sh), so that go.mod keeps them.
+// Package k8s imports the programs that build.sh builds, so that go.mod retains their modules.
 package k8s
 
 import (

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// tool is a program that is run.
+// tool is a benchmark program.
 type tool string
 
 const (
@@ -16,46 +16,46 @@ const (
 	peers     tool = "peers"
 )
 
-// command is one run in a group. Its name is unique there.
+// command is one run in a group. Its name is unique within the group.
 type command struct {
 	name string
 	tool tool
 	args []string
-	one  bool // GOMAXPROCS=1 for the load as well
+	one  bool // also run the load generator with GOMAXPROCS=1
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
 	// derive, if set, adds figures that are computed from the reported ones.
 	derive func(metrics)
 }
 
-// group is run together.
+// group is a set of commands that run back to back.
 type group struct {
 	name     string
 	commands []command
-	// once runs it in the first round only: it repeats by itself what matters.
+	// once limits the group to the first round, because its commands take many samples themselves.
 	once bool
 }
 
-// value is a number of a run, or what follows from it.
+// value selects one metric of a command's run.
 type value struct {
 	command string
 	key     string
-	// inverse turns seconds for a million into a million for each second.
+	// inverse converts seconds per million operations to operations per second.
 	inverse bool
 }
 
-// relation is how a cell is judged.
+// relation is the comparison between a cell's result and its limit.
 type relation uint8
 
 const (
 	atLeast relation = iota
 	atMost
-	// told is not judged.
+	// reportOnly has no threshold.
 	told
 )
 
-// cell is a line of the table. Without a reference the product's value itself is
-// judged.
+// cell defines a row of the table. The limit applies to the ratio of product to reference, or to the product's value if
+// there is no reference.
 type cell struct {
 	group     string
 	name      string
@@ -75,11 +75,11 @@ const (
 	js   = "JetStream+TLS"
 	jsaw = "JetStream+TLS sync_always"
 	jsr3 = "JetStream+TLS R3 sync_always"
-	// forwarded is the product through a broker that does not lead.
+	// forwarded is Felix reached through a follower.
 	forwarded = "felix, forwarded"
 )
 
-// plan is everything that is run and judged.
+// plan lists the groups to run and the cells to report.
 type plan struct {
 	groups []group
 	cells  []cell
@@ -97,19 +97,19 @@ func (p *plan) judge(group, name, unit string, product value, r relation, limit 
 	p.cells = append(p.cells, cell{group, name, unit, product, nil, r, limit})
 }
 
-// tell shows the product's value, beside the reference's if there is one.
+// report adds a cell without a threshold. reference may be nil.
 func (p *plan) tell(group, name, unit string, product value, reference *value) {
 	p.cells = append(p.cells, cell{group, name, unit, product, reference, told, 0})
 }
 
-// settings are what the plan depends on.
+// settings are the parameters of the plan.
 type settings struct {
-	duration time.Duration // of a run
+	duration time.Duration // length of each run
 	warmup   time.Duration // 0 means a quarter of duration
-	dir      string        // where durable data goes
-	idle     int           // subscriptions of the idle cell
-	many     int           // subscriptions of the stalled tenth
-	streams  int           // of the many-streams cells
+	dir      string        // directory for durable data
+	idle     int           // subscriptions in the idle case
+	many     int           // subscriptions in the case where 10% stall
+	streams  int           // streams in the many-streams cases
 	binary   string        // path of felix
 }
 
@@ -174,7 +174,7 @@ func newPlan(s settings) *plan {
 	return p
 }
 
-// targets of the comparison with NATS+TLS by size.
+// natsTarget is the minimum ratio to NATS+TLS for each record size.
 var natsTarget = map[int]struct{ normal, oneProc float64 }{
 	256:   {normal: 2},
 	4096:  {normal: 0.55, oneProc: 0.7},
@@ -284,7 +284,7 @@ func (s settings) ping(p *plan) {
 		s.felix("latency", "--size", "256", "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String(), "--warmup", "0s"),
 		s.natsFanout(nats, 1, 256, "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String()))
 	for _, q := range []string{"p50", "p99"} {
-		// The reference counts from when a message was really sent.
+		// The reference measures latency from the actual send time, not the scheduled one.
 		p.compare(name, name+", "+q, "us", value{command: prod, key: q + "_from_send_us"}, value{command: nats, key: q + "_from_send_us"}, atMost, 1.25)
 	}
 }

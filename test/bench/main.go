@@ -83,7 +83,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		if file, earlier, err = openRaw(*rawName, *keep || *extend); err != nil {
 			return err
 		}
-		defer func() { _ = file.Close() }() // every line was written, or the run has failed
+		defer func() { _ = file.Close() }() // write errors were already reported
 		r.raw = file
 	}
 	if *extend {
@@ -115,7 +115,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return err
 }
 
-// only keeps the groups that match, and their cells.
+// only returns a plan with the groups that match filter, and their cells.
 func (p *plan) only(filter *regexp.Regexp) *plan {
 	out := &plan{}
 	for _, g := range p.groups {
@@ -152,7 +152,7 @@ func versionOf(results []result) string {
 	return cmp.Or(strings.Join(versions, " and "), "unknown")
 }
 
-// machine describes where the runs were made.
+// describeHost returns the CPU, platform, Go version and kernel of this host.
 func machine(ctx context.Context) string {
 	s := fmt.Sprintf("%d CPUs, %s/%s, %s", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
 	if model := cpuModel(); model != "" {
@@ -164,7 +164,7 @@ func machine(ctx context.Context) string {
 	return s
 }
 
-// cpuModel is empty where /proc does not say.
+// cpuModel returns "" if /proc/cpuinfo does not report a model.
 func cpuModel() string {
 	b, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"strconv"
 )
 
-// metrics are a run's numbers. All tools' are under the product's names.
+// metrics are a run's results, under the keys of Felix's report regardless of the tool.
 type metrics map[string]float64
 
-// pair is how the reference programs print a number.
+// pair matches a name=value pair in the output of a reference program.
 var pair = regexp.MustCompile(`(\S+?)=([-+0-9.eE]+)(?:\s|$)`)
 
-// alias are the reference programs' names for what the product calls otherwise.
+// alias maps the metric names of reference programs to Felix's.
 var alias = map[string]string{
 	"frames/s":          "msgs_per_s",
 	"MB/s":              "mb_per_s",
@@ -30,7 +30,7 @@ func parseLine(out []byte) (metrics, error) {
 	for _, kv := range pair.FindAllSubmatch(lines[len(lines)-1], -1) {
 		f, err := strconv.ParseFloat(string(kv[2]), 64)
 		if err != nil {
-			continue // a number's characters, and no number: "js-always" has none of them
+			continue // matches the pattern but is not a number
 		}
 		name := string(kv[1])
 		if a, ok := alias[name]; ok {
@@ -44,7 +44,7 @@ func parseLine(out []byte) (metrics, error) {
 	return m, nil
 }
 
-// parseReport reads the report of felix bench: the last object in its output; or of a demonstration: the whole output.
+// parseReport parses the last JSON line that felix bench printed, or the whole output of felix demo.
 func parseReport(out []byte) (metrics, json.RawMessage, error) {
 	var raw json.RawMessage
 	for line := range bytes.Lines(out) {
@@ -69,7 +69,7 @@ func parseReport(out []byte) (metrics, json.RawMessage, error) {
 	return m, raw, nil
 }
 
-// flatten enters numbers under their dotted keys.
+// flatten adds the numbers in object to m, joining nested keys with dots.
 func flatten(m metrics, prefix string, object map[string]any) {
 	for k, v := range object {
 		switch v := v.(type) {
@@ -81,7 +81,7 @@ func flatten(m metrics, prefix string, object map[string]any) {
 	}
 }
 
-// enterKills sums up how long each kill of a failover took.
+// addFailoverTimes adds the median, minimum and maximum time from a kill to the next acknowledgement.
 func enterKills(m metrics, object map[string]any) {
 	kills, _ := object["kills"].([]any)
 	var took []float64

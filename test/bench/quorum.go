@@ -5,8 +5,8 @@ import (
 	"strconv"
 )
 
-// quorum is acknowledged publishes to a stream that three broker processes keep, through the one that leads and through
-// another one, beside JetStream's replicated stream with three servers.
+// quorum compares acknowledged publishes to a stream with three replicas against a three-server JetStream stream. Felix
+// is measured through the leader and through a follower.
 func (s settings) quorum(p *plan) {
 	for _, bytes := range []int{256, 4096} {
 		for _, n := range []int{1, 64, 512} {
@@ -43,7 +43,7 @@ func (s settings) quorum(p *plan) {
 	}
 }
 
-// failover is how long nothing is acknowledged when the broker that leads is killed.
+// failover measures the time from killing the leader to the next acknowledgement.
 func (s settings) failover(p *plan) {
 	const kills = 10
 	name := fmt.Sprintf("failover, %d kills, default timeouts", kills)
@@ -59,7 +59,7 @@ func (s settings) failover(p *plan) {
 	}
 }
 
-// idleCluster is what three processes cost that have streams and no traffic.
+// idleCluster measures the resource usage of three brokers that have streams but no traffic.
 func (s settings) idleCluster(p *plan) {
 	const streams = 1000
 	name := fmt.Sprintf("idle cluster, 8 groups, %d quorum streams", streams)

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// result is one run of one command, as it is kept.
+// result is the stored record of one run of one command.
 type result struct {
 	Round   int             `json:"round"`
 	Fresh   bool            `json:"fresh,omitempty"` // supersedes the group's earlier runs
@@ -22,23 +22,22 @@ type result struct {
 	Line    string          `json:"line"` // the command line
 	Started time.Time       `json:"started_at"`
 	Seconds float64         `json:"seconds"`
-	Load    string          `json:"loadavg,omitempty"` // of the machine, before
+	Load    string          `json:"loadavg,omitempty"` // the host's load average before the run
 	Error   string          `json:"error,omitempty"`
 	Metrics metrics         `json:"metrics,omitempty"`
 	Output  string          `json:"output,omitempty"`
 	Report  json.RawMessage `json:"report,omitempty"`
 }
 
-// runner runs commands.
 type runner struct {
-	paths   map[tool]string // a tool without a path is not there
+	paths   map[tool]string // a tool without a path is skipped
 	timeout time.Duration
-	raw     io.Writer // a JSON line for each run
+	raw     io.Writer // receives a JSON line for each run
 	log     io.Writer
 	done    map[string]int // earlier rounds of each group, which the new ones continue
 }
 
-// usable are the commands of a group whose tools are there.
+// usable returns the commands of g whose tools are available.
 func (r *runner) usable(g group) []command {
 	var cs []command
 	for _, c := range g.commands {
@@ -49,8 +48,7 @@ func (r *runner) usable(g group) []command {
 	return cs
 }
 
-// rounds runs every group n times. The order within a group turns around from
-// round to round.
+// rounds runs every group n times. The order within a group reverses between rounds.
 func (r *runner) rounds(ctx context.Context, groups []group, n int) ([]result, error) {
 	var all []result
 	for round := range n {
@@ -125,7 +123,7 @@ func lastLine(s string) string {
 	return lines[len(lines)-1]
 }
 
-// loadavg is empty where there is none.
+// loadavg returns the host's load averages, or "" if they are unavailable.
 func loadavg() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// samples finds a value in the rounds of a group. Runs that failed count as
-// failures.
+// samples returns the value of v in each round of a group, and the errors of the runs that did not produce it.
 func samples(results []result, group string, v value) (all []float64, failed []string) {
 	for _, r := range results {
 		if r.Group != group || r.Command != v.command {
@@ -38,15 +37,15 @@ func median(v []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// row is a judged cell.
+// row is a cell with its results.
 type row struct {
 	cell
 	product, reference float64 // medians
 	judged             float64 // the ratio, or the product's value
-	low, high          float64 // of what is judged, over single rounds
+	low, high          float64 // range of judged over the individual rounds
 	rounds             int
 	verdict            string
-	missing            bool // the cell could not be measured here
+	missing            bool // the cell could not be measured on this host
 	failed             bool // a Felix run failed, or the result is outside its threshold
 }
 
@@ -85,8 +84,7 @@ func judge(c cell, results []result) row {
 	return r
 }
 
-// spread is the lowest and the highest ratio of the same round's runs, as far as
-// both sides have one.
+// spread returns the lowest and highest per-round ratio of a to b, over the rounds that both have.
 func spread(a, b []float64) (low, high float64) {
 	low, high = math.Inf(1), math.Inf(-1)
 	for i := range min(len(a), len(b)) {
@@ -95,7 +93,7 @@ func spread(a, b []float64) (low, high float64) {
 	return low, high
 }
 
-// header says where and how the table was made.
+// header describes the environment and settings of the runs.
 type header struct {
 	date, version, machine string
 	rounds                 int
@@ -182,7 +180,7 @@ func (r *row) thresholdText() string {
 	return fmt.Sprintf("%s %.3g×", sign, r.limit)
 }
 
-// quantity writes a number with three digits in a unit that people read.
+// quantity formats v with about three significant digits and a readable unit.
 func quantity(v float64, unit string) string {
 	switch unit {
 	case "bytes":

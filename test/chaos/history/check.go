@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Check holds everything against everything.
+// Check runs all checks on h and returns the violations.
 func Check(h History) []Violation {
 	f := &findings{}
 	for _, b := range books(h, f) {
@@ -19,29 +19,29 @@ func Check(h History) []Violation {
 	return f.list
 }
 
-// linearTime bounds the search for a linearization of a shard.
+// linearTimeout limits the search for a linearization of one shard.
 const linearTime = time.Minute
 
-// place is where somebody says that a record is.
+// observation is the offset at which a publisher, subscriber or final read saw a record.
 type place struct {
 	offset uint64
 	who    string
 }
 
-// book is what is said of one shard.
+// shardHistory collects the observations of one shard.
 type book struct {
 	shard Shard
-	// at is which record is at an offset, and where is the reverse.
+	// recordAt maps each offset to its record, and observations maps each record to its offsets.
 	at    map[uint64]ID
-	says  map[uint64]string // who said so first
+	says  map[uint64]string // the first observer of each offset
 	where map[ID][]place
-	// publishes by record; sources whose order is held.
+	// publishes is indexed by record, and sources by source number.
 	publishes map[ID]*Publish
 	sources   map[uint32]Source
 	finals    []Final
 }
 
-// books sorts a history by shards. What belongs to none is a finding.
+// splitByShard groups a history by shard. It reports publishes from unknown sources as violations.
 func books(h History, f *findings) []*book {
 	all := map[Shard]*book{}
 	of := func(s Shard) *book {
@@ -94,7 +94,7 @@ func books(h History, f *findings) []*book {
 	return sorted
 }
 
-// put takes down that somebody says that a record is at an offset.
+// observe notes that observer saw the record id at offset.
 func (b *book) put(f *findings, offset uint64, id ID, who string) {
 	before, taken := b.at[offset]
 	switch {
@@ -115,7 +115,7 @@ func (b *book) check(f *findings) {
 	}
 }
 
-// checkRecords looks at each record that somebody has seen.
+// checkRecords verifies that each observed record was published, was not rejected and has one offset.
 func (b *book) checkRecords(f *findings) {
 	for _, o := range slices.Sorted(maps.Keys(b.at)) {
 		id := b.at[o]
@@ -137,7 +137,7 @@ func (b *book) checkRecords(f *findings) {
 	}
 }
 
-// checkOrder looks at the order of each source's records.
+// checkOrder verifies that each source's records are stored in publish order.
 func (b *book) checkOrder(f *findings) {
 	last := map[uint32]ID{}
 	for _, o := range slices.Sorted(maps.Keys(b.at)) {
@@ -152,7 +152,7 @@ func (b *book) checkOrder(f *findings) {
 	}
 }
 
-// checkFinal looks for what has to be in a final log.
+// checkFinal verifies that a final log contains every acknowledged or delivered record that it should retain.
 func (b *book) checkFinal(f *findings, final Final) {
 	if final.Forgets {
 		return
@@ -162,7 +162,7 @@ func (b *book) checkFinal(f *findings, final Final) {
 			continue
 		}
 		if _, there := final.Records[o]; there {
-			continue // put has compared them
+			continue // observe has already compared the records
 		}
 		id := b.at[o]
 		p := b.publishes[id]
@@ -171,13 +171,13 @@ func (b *book) checkFinal(f *findings, final Final) {
 		case acked:
 			how = "was acknowledged"
 		case o >= final.End:
-			continue // it came after the log was read
+			continue // it was appended after the final read
 		}
 		f.add(Lost, b.shard, "%s %s at offset %d and is not in the final log of %s, which has [%d,%d)", id, how, o, final.Via, final.Oldest, final.End)
 	}
 }
 
-// Tally counts what a history holds, for the log of a test.
+// Tally summarizes a history for a test's log.
 func Tally(h History) string {
 	var acked, refused, unknown, delivered int
 	for _, p := range h.Publishes {

@@ -5,31 +5,31 @@ import (
 	"fmt"
 )
 
-// Shard is what offsets are counted in.
+// Shard identifies one shard of a stream.
 type Shard struct {
 	Stream string
 	Number uint32
 }
 
-// String is "stream/shard".
+// String returns "stream/shard".
 func (s Shard) String() string { return fmt.Sprintf("%s/%d", s.Stream, s.Number) }
 
-// compareShards orders reports.
+// compareShards orders shards by stream and number.
 func compareShards(a, b Shard) int {
 	return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Number, b.Number))
 }
 
-// Outcome is what a publisher was told.
+// Outcome is the result of a publish, as the publisher saw it.
 type Outcome uint8
 
-// Outcomes. The zero value is that of a publish without an answer.
+// Outcomes of a publish.
 const (
-	Unknown Outcome = iota // nothing yet, or nothing certain
+	Unknown Outcome = iota // no response yet, or an ambiguous error
 	Acked
-	Refused // it is not stored
+	Refused // rejected, and therefore not stored
 )
 
-// String names it.
+// String describes the outcome.
 func (o Outcome) String() string {
 	switch o {
 	case Acked:
@@ -41,64 +41,65 @@ func (o Outcome) String() string {
 	return "of unknown outcome"
 }
 
-// Never is when something returned that has not: after everything else.
+// Never is the return time of an operation that has not returned. It is later than every other time.
 const Never = int64(1<<63 - 1)
 
 // Source is a publisher to one shard.
 type Source struct {
 	Shard Shard
-	// Repeats says that it sends again without being recognised: a record may be there more than once, and out of order.
+	// Repeats is set if the source retries without deduplication, so its records may be duplicated and reordered.
 	Repeats bool
-	// Unordered says only that its records may change their order.
+	// Unordered is set if the source's records may be reordered but not duplicated.
 	Unordered bool
 }
 
-// Publish is one record that was published. Times are of one clock, in any unit.
+// Publish is the publish of one record. All times in a history come from one clock, in any unit.
 type Publish struct {
 	ID      ID
 	Call    int64
-	Return  int64 // Never: there was no answer
+	Return  int64 // Never if there was no response
 	Outcome Outcome
-	Offset  uint64 // if Acked
+	Offset  uint64 // valid if Outcome is Acked
 }
 
-// Reader is a subscription, or a read of a log at the end.
+// Reader is the history of a subscription or of a final read.
 type Reader struct {
 	Name  string
 	Shard Shard
-	// Via is the broker that was asked first, for the report.
+	// Via is the broker that the subscriber contacted first. It is used only in reports.
 	Via string
-	// Lossy says that offsets may be missing: the stream forgets, or is trimmed, or the reader may be cut off. What is
-	// missing must then have been said (Delivery.Gap).
+	// Lossy is set if records may be missed because the stream is in memory or trimmed, or the subscriber may fall
+	// behind. Missed records must still be reported in Delivery.Gap.
 	Lossy bool
-	// Latest says that it asked for the end, and Call and Return when; Start is the offset that it was promised.
+	// Latest is set if the subscription started at the latest offset. Call and Return are the times of the subscribe
+	// request, and Start is the start offset that the broker confirmed.
 	Latest       bool
 	Call, Return int64
 	Start        uint64
 	Deliveries   []Delivery
 }
 
-// Delivery is one event.
+// Delivery is one event that a subscriber received.
 type Delivery struct {
 	At      int64
 	Offset  uint64
 	ID      ID
-	Skipped uint64 // hidden records directly before it
-	Gap     uint64 // records that were said to be lost directly before it
+	Skipped uint64 // control records immediately before this one
+	Gap     uint64 // records reported as missed immediately before this one
 }
 
-// Final is a shard's log as it is at the end, read through one broker.
+// Final is a shard's log at the end of a test, read through one broker.
 type Final struct {
 	Shard Shard
 	Via   string
-	// Oldest is the first offset that is retained, End the offset after the last one.
+	// Oldest is the first retained offset, and End is the offset after the last record.
 	Oldest, End uint64
 	Records     map[uint64]ID
-	// Forgets says that acknowledged records may be missing: the stream is in memory and its broker was killed.
+	// Forgets is set if acknowledged records may be missing, because the broker of a Memory stream was killed.
 	Forgets bool
 }
 
-// History is all of it.
+// History is everything that the clients of a test observed.
 type History struct {
 	Sources   map[uint32]Source
 	Publishes []Publish

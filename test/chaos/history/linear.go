@@ -9,27 +9,27 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// maxLinear bounds the operations that are searched for a linearization, by shard: the search's memory is quadratic.
+// maxLinear limits the operations per shard in the linearizability check, whose memory use is quadratic.
 const maxLinear = 1500
 
-// input is an operation on a shard. Its answer is known when it is looked at: the offset.
+// input is an operation on a shard, together with the offset that it returned.
 type input struct {
 	kind   opKind
 	offset uint64
-	// after is the offset behind the record in front of it: what is between them is hidden. That it is known spares the search
-	// all orders in which something stands behind what it stands in front of.
+	// after is the offset that follows the preceding record. Offsets from after up to offset are control records.
+	// Knowing it prunes every order that contradicts the log.
 	after uint64
 }
 
 type opKind uint8
 
 const (
-	opAppend opKind = iota // puts a record at offset
-	opRead                 // is given the record at offset
-	opEnd                  // begins behind everything that is there, at offset
+	opAppend opKind = iota // appends a record at offset
+	opRead                 // receives the record at offset
+	opEnd                  // subscribes at the end of the log, which is offset
 )
 
-// logModel is a log: its state is the offset after the last record. Offsets that nobody has may be hidden records.
+// logModel models a log whose state is the offset after the last record. Unobserved offsets may be control records.
 var logModel = porcupine.Model{
 	Init: func() any { return uint64(0) },
 	Step: func(state, in, _ any) (bool, any) {
@@ -51,8 +51,8 @@ var logModel = porcupine.Model{
 	},
 }
 
-// checkLinear searches for an order of the operations that explains all answers, over the last operations of each shard. A
-// subset of a history that has such an order has one too, as long as no read is looked at without its append.
+// checkLinear checks the last maxLinear operations of each shard for linearizability. A subset of a linearizable
+// history is linearizable, provided that it includes the append for each of its reads.
 func checkLinear(h History, f *findings, within time.Duration) {
 	for shard, ops := range operations(h) {
 		slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
@@ -68,7 +68,7 @@ func checkLinear(h History, f *findings, within time.Duration) {
 	}
 }
 
-// operations lists what happened, by shard.
+// operations returns the appends, subscribes and reads of each shard.
 func operations(h History) map[Shard][]porcupine.Operation {
 	all := map[Shard][]porcupine.Operation{}
 	for shard, list := range intervals(h) {
@@ -89,7 +89,7 @@ func operations(h History) map[Shard][]porcupine.Operation {
 	return all
 }
 
-// withAppends drops the reads whose append is not among the operations, and finds what stands in front of the others.
+// withAppends drops the reads whose append is not in ops, and sets input.after for the remaining operations.
 func withAppends(ops []porcupine.Operation) []porcupine.Operation {
 	var appended []uint64
 	for _, o := range ops {

@@ -1,6 +1,7 @@
 package history
 
-// checkReaders looks at what each reader was given, one event after another, and at when.
+// checkReaders verifies that each subscriber received offsets in order, without unreported gaps, and never before their
+// publish began.
 func checkReaders(h History, f *findings) {
 	calls := map[ID]int64{}
 	for _, p := range h.Publishes {

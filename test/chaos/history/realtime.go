@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// interval is an operation that stands somewhere in a log and took from call to done.
+// interval is an operation with a position in a log, which lasted from call to done.
 type interval struct {
-	// at orders intervals: 2*offset+1 for a record, and 2*offset for a reader that begins in front of it.
+	// position is 2*offset+1 for a record, and 2*offset for a subscription that starts at that record.
 	at         uint64
 	call, done int64
 	what       string
@@ -16,12 +16,11 @@ type interval struct {
 
 func (i interval) offset() uint64 { return i.at / 2 }
 
-// checkRealTime looks for operations that are over before another one begins and stand behind it all the same.
-//
-// An append is over when it is acknowledged or when anybody has been given it, whichever is first.
+// checkRealTime reports operations that completed before another began, yet follow it in the log. An append completes
+// at its acknowledgement or its first delivery, whichever is earlier.
 func checkRealTime(h History, f *findings) {
 	for shard, ops := range intervals(h) {
-		// From the end: the earliest end of all that stand behind.
+		// Scan backwards, tracking the earliest completion among the operations later in the log.
 		slices.SortFunc(ops, func(a, b interval) int { return cmp.Compare(b.at, a.at) })
 		first := interval{done: Never}
 		for i := 0; i < len(ops); {
@@ -41,13 +40,13 @@ func checkRealTime(h History, f *findings) {
 	}
 }
 
-// spot is an offset of a shard.
+// shardOffset is an offset in a shard.
 type spot struct {
 	shard  Shard
 	offset uint64
 }
 
-// intervals lists, by shard, what has an offset and a time.
+// intervals returns each shard's appends and subscriptions at the latest offset.
 func intervals(h History) map[Shard][]interval {
 	seen := firstSeen(h)
 	found := found(h)
@@ -61,7 +60,7 @@ func intervals(h History) map[Shard][]interval {
 		if p.Outcome != Acked {
 			at, there := found[p.ID]
 			if !there {
-				continue // it never happened
+				continue // the record was never observed
 			}
 			offset, done = at, Never
 		}
@@ -78,7 +77,7 @@ func intervals(h History) map[Shard][]interval {
 	return all
 }
 
-// firstSeen is when an offset was first given to anybody.
+// firstSeen returns the time of each offset's first delivery.
 func firstSeen(h History) map[spot]int64 {
 	seen := map[spot]int64{}
 	for i := range h.Readers {
@@ -93,7 +92,7 @@ func firstSeen(h History) map[spot]int64 {
 	return seen
 }
 
-// found is where records are that somebody was given.
+// observedOffsets returns the offset of each record that was delivered or is in a final log.
 func found(h History) map[ID]uint64 {
 	at := map[ID]uint64{}
 	for i := range h.Readers {

@@ -6,19 +6,21 @@ import (
 	"fmt"
 )
 
-// ID is a record: a number of a source. A source publishes its numbers in order, from 1. The zero ID is none.
+// ID identifies a record by its source and number. A source numbers its records in publish order from 1, so the zero ID
+// is invalid.
 type ID struct {
 	Source uint32
 	Number uint64
 }
 
-// String names the record.
+// String describes the record.
 func (i ID) String() string { return fmt.Sprintf("record %d of source %d", i.Number, i.Source) }
 
 // Head is the size of the smallest payload.
 const Head = 12
 
-// pattern fills what is behind the head; it is longer than any record by the offset that it is used from.
+// pattern fills a payload after its head. It is 256 bytes longer than the largest record, because the starting position
+// varies.
 var pattern = func() []byte {
 	b := make([]byte, 1<<20+256)
 	for i := range b {
@@ -27,7 +29,7 @@ var pattern = func() []byte {
 	return b
 }()
 
-// Payload is the record as it is published, of at least Head and at most 1 MiB bytes. No two records have the same.
+// Payload returns the record's unique payload. size is clamped to between Head bytes and 1 MiB.
 func (i ID) Payload(size int) []byte {
 	b := make([]byte, min(max(size, Head), len(pattern)-256))
 	binary.BigEndian.PutUint32(b, i.Source)
@@ -36,7 +38,7 @@ func (i ID) Payload(size int) []byte {
 	return b
 }
 
-// Parse reads a payload back, every byte of it.
+// Parse returns the ID of a payload and verifies every byte.
 func Parse(b []byte) (ID, error) {
 	if len(b) < Head {
 		return ID{}, fmt.Errorf("a record of %d bytes is none of ours", len(b))

@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// Recorder takes down what happens. Its methods may be called from any goroutine.
+// Recorder builds a History from the reports of test clients. It is safe for concurrent use.
 type Recorder struct {
 	begin time.Time
 	clock atomic.Int64
 	acked atomic.Int64
 
 	mu sync.Mutex
-	// All guarded by mu.
+	// mu guards the following fields.
 	sources   map[uint32]Source
 	next      uint32
 	publishes []Publish
@@ -23,7 +23,7 @@ type Recorder struct {
 	finals    []Final
 }
 
-// NewRecorder begins a history.
+// NewRecorder returns a Recorder with an empty history.
 func NewRecorder() *Recorder {
 	return &Recorder{begin: time.Now(), sources: map[uint32]Source{}}
 }
@@ -47,13 +47,13 @@ func (r *Recorder) Source(s Source) uint32 {
 	return r.next
 }
 
-// Published is a publish that has begun.
+// Published is the handle of a publish in flight.
 type Published struct {
 	r *Recorder
 	i int
 }
 
-// Publish notes that a publish begins.
+// Publish records the start of a publish.
 func (r *Recorder) Publish(id ID) Published {
 	now := r.Now()
 	r.mu.Lock()
@@ -62,13 +62,13 @@ func (r *Recorder) Publish(id ID) Published {
 	return Published{r, len(r.publishes) - 1}
 }
 
-// Acked notes its offset.
+// Acked records that the publish was acknowledged at offset.
 func (p Published) Acked(offset uint64) { p.settle(Acked, offset) }
 
-// Refused notes that the record is not stored.
+// Refused records that the publish was rejected.
 func (p Published) Refused() { p.settle(Refused, 0) }
 
-// Unknown notes that nobody knows.
+// Unknown records that the outcome of the publish is unknown.
 func (p Published) Unknown() { p.settle(Unknown, 0) }
 
 func (p Published) settle(o Outcome, offset uint64) {
@@ -80,15 +80,15 @@ func (p Published) settle(o Outcome, offset uint64) {
 	if o == Acked {
 		p.r.acked.Add(1)
 	}
-	if o != Unknown { // what is unknown may still happen
+	if o != Unknown { // a publish with an unknown outcome may still take effect
 		e.Return = now
 	}
 }
 
-// AckCount counts the acknowledgements so far.
+// AckCount returns the number of acknowledgements so far.
 func (r *Recorder) AckCount() int64 { return r.acked.Load() }
 
-// Reading is a reader that is at work.
+// Reading is the handle of an active subscriber.
 type Reading struct {
 	r *Recorder
 
@@ -97,7 +97,7 @@ type Reading struct {
 	stopped bool   // guarded by mu
 }
 
-// Reader adds a reader; Call, Return and Start are the caller's to fill in.
+// Reader adds a subscriber. The caller must set Call, Return and Start.
 func (r *Recorder) Reader(reader Reader) *Reading {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,7 +106,7 @@ func (r *Recorder) Reader(reader Reader) *Reading {
 	return d
 }
 
-// Deliver notes an event.
+// Deliver records a received event.
 func (d *Reading) Deliver(offset uint64, id ID, skipped, gap uint64) {
 	now := d.r.Now()
 	d.mu.Lock()
@@ -114,35 +114,35 @@ func (d *Reading) Deliver(offset uint64, id ID, skipped, gap uint64) {
 	d.reader.Deliveries = append(d.reader.Deliveries, Delivery{At: now, Offset: offset, ID: id, Skipped: skipped, Gap: gap})
 }
 
-// Count is how many events there were.
+// Count returns the number of events received.
 func (d *Reading) Count() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.reader.Deliveries)
 }
 
-// Stop notes that it reads no more.
+// Stop records that the subscriber has stopped.
 func (d *Reading) Stop() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.stopped = true
 }
 
-// Stopped says whether it reads no more.
+// Stopped reports whether Stop was called.
 func (d *Reading) Stopped() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.stopped
 }
 
-// Shard is what it reads.
+// Shard returns the subscriber's shard.
 func (d *Reading) Shard() Shard {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.reader.Shard
 }
 
-// Next is the offset after the last event, or where the reader has begun.
+// Next returns the offset after the last event, or the start offset if there was none.
 func (d *Reading) Next() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,14 +152,14 @@ func (d *Reading) Next() uint64 {
 	return d.reader.Start
 }
 
-// Final adds what was read at the end.
+// Final records a final read of a shard.
 func (r *Recorder) Final(f Final) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.finals = append(r.finals, f)
 }
 
-// History is a copy of what is known so far.
+// History returns a copy of the history so far.
 func (r *Recorder) History() History {
 	r.mu.Lock()
 	defer r.mu.Unlock()

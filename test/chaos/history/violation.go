@@ -5,35 +5,35 @@ import (
 	"strings"
 )
 
-// Kind is a promise that was broken.
+// Kind identifies the guarantee that was violated.
 type Kind string
 
 // Kinds of violations.
 const (
-	Lost       Kind = "lost"        // acknowledged, and not there
+	Lost       Kind = "lost"        // an acknowledged record is missing
 	Split      Kind = "split"       // two records at one offset
 	Repeated   Kind = "repeated"    // one record at two offsets
-	Reappeared Kind = "reappeared"  // refused, and there
-	Foreign    Kind = "foreign"     // there, and never published, or by another shard's source
-	Early      Kind = "early"       // there before it was published
-	Reordered  Kind = "reordered"   // a source's records, or what happened one after the other
-	Hole       Kind = "hole"        // a reader was not given what is there
-	Backwards  Kind = "backwards"   // a reader was given an offset that is not behind the last one
-	NotLinear  Kind = "not linear"  // there is no order of the operations that explains the answers
-	NotChecked Kind = "not checked" // the check itself did not come to an end
+	Reappeared Kind = "reappeared"  // a rejected record is stored
+	Foreign    Kind = "foreign"     // a stored record was never published to this shard
+	Early      Kind = "early"       // a record was delivered before its publish began
+	Reordered  Kind = "reordered"   // the log contradicts a source's order or real-time order
+	Hole       Kind = "hole"        // a subscriber missed a stored record
+	Backwards  Kind = "backwards"   // a subscriber's offsets did not increase
+	NotLinear  Kind = "not linear"  // the operations are not linearizable
+	NotChecked Kind = "not checked" // the linearizability check timed out
 )
 
-// Violation is a promise that was broken, and by what.
+// Violation describes one violated guarantee.
 type Violation struct {
 	Kind  Kind
 	Shard Shard
 	Text  string
 }
 
-// String is one line.
+// String formats the violation as one line.
 func (v Violation) String() string { return fmt.Sprintf("%s: %s: %s", v.Shard, v.Kind, v.Text) }
 
-// maxViolations bounds what is reported: one fault breaks many promises.
+// maxViolations limits the report, because one fault can cause many violations.
 const maxViolations = 64
 
 // findings collects violations.
@@ -45,7 +45,7 @@ func (f *findings) add(k Kind, s Shard, format string, args ...any) {
 	}
 }
 
-// Report is all of them, a line each; empty if there are none.
+// Report formats violations one per line. It returns "" if there are none.
 func Report(list []Violation) string {
 	lines := make([]string, len(list))
 	for i, v := range list {

@@ -8,7 +8,7 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// direction of a frame.
+// direction marks whether a frame travels to the broker or to the client.
 type direction string
 
 const (
@@ -68,7 +68,7 @@ func (c *connection) acceptUni(ctx context.Context, from, to *quic.Conn, dir dir
 	}
 }
 
-// copy passes bytes and the way a stream ends: FIN, reset, or a reader that stopped.
+// copy forwards a stream's bytes and propagates its FIN, RESET_STREAM or STOP_SENDING.
 func (c *connection) copy(name string, dir direction, in source, out sink) {
 	stop := context.AfterFunc(out.Context(), func() {
 		var stopped *quic.StreamError
@@ -85,7 +85,7 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 		frames.feed(buf[:n])
 		if n > 0 {
 			if _, werr := out.Write(buf[:n]); werr != nil {
-				return // the AfterFunc says why
+				return // the AfterFunc above logs the cause
 			}
 		}
 		var reset *quic.StreamError
@@ -94,7 +94,7 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 			continue
 		case errors.Is(err, io.EOF):
 			c.print.line("c%d %s %s FIN%s", c.id, name, dir, frames.rest())
-			_ = out.Close() // the other side may have gone
+			_ = out.Close() // the peer may have disconnected
 		case errors.As(err, &reset) && reset.Remote:
 			c.print.line("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.rest())
 			out.CancelWrite(reset.ErrorCode)

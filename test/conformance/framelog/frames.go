@@ -12,10 +12,10 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// printer writes whole lines.
+// printer writes timestamped lines. It is safe for concurrent use.
 type printer struct {
 	start time.Time
-	show  int // bytes of a binary payload
+	show  int // number of bytes to print of a binary payload
 
 	mu  sync.Mutex
 	out io.Writer
@@ -30,19 +30,19 @@ func (p *printer) line(format string, args ...any) {
 
 func streamName(kind string, id quic.StreamID) string { return fmt.Sprintf("%s%d", kind, id) }
 
-// frameScanner finds the frames in the bytes of one direction of a stream. It keeps only what it will print.
+// frameScanner splits one direction of a stream into frames. It buffers only the bytes that it prints.
 type frameScanner struct {
 	emit func(string)
 	show int
 
 	header  []byte
 	current wire.Header
-	payload []byte // its beginning
-	missing int    // bytes of the payload that are still to come
-	lost    bool   // no boundary is known any more
+	payload []byte // the leading bytes of the current payload
+	missing int    // payload bytes not yet received
+	lost    bool   // the frame boundaries are no longer known
 }
 
-// maxMessage is how much of a JSON message is printed.
+// maxMessage is the number of bytes to print of a JSON message.
 const maxMessage = 4 << 10
 
 func (f *frameScanner) feed(b []byte) {
@@ -95,7 +95,7 @@ func (f *frameScanner) text() string {
 	return fmt.Sprintf("%s, flags %#04x, %d bytes: % x", kind, uint16(h.Flags), h.Length, f.payload)
 }
 
-// rest says what was left when the stream ended, if it did so inside a frame.
+// remainder describes the incomplete frame at the end of the stream, or returns "" if there is none.
 func (f *frameScanner) rest() string {
 	switch {
 	case len(f.header) == 0 || f.lost:

@@ -53,12 +53,12 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = socket.Close() }() // the process ends
+	defer func() { _ = socket.Close() }() // the process is exiting
 	listener, err := quic.Listen(socket, serverTLS(pair), quicConfig())
 	if err != nil {
 		return err
 	}
-	defer func() { _ = listener.Close() }() // the process ends
+	defer func() { _ = listener.Close() }() // the process is exiting
 	p := &printer{out: os.Stdout, start: time.Now(), show: *show}
 	p.line("listening on %s for %s", listener.Addr(), *to)
 
@@ -81,7 +81,7 @@ func run(ctx context.Context) error {
 	}
 }
 
-// serverTLS accepts what the broker does: no protocol, or ours.
+// serverTLS accepts clients that offer Felix's ALPN protocol or none, as the broker does.
 func serverTLS(pair tls.Certificate) *tls.Config {
 	named := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, NextProtos: []string{alpn}}
 	unnamed := named.Clone()
@@ -106,7 +106,7 @@ func quicConfig() *quic.Config {
 	}
 }
 
-// connection is one of the client's, and its twin to the broker.
+// connection pairs a client's connection with the proxy's connection to the broker.
 type connection struct {
 	id    int
 	down  *quic.Conn // to the client
@@ -142,7 +142,7 @@ func (c *connection) serve(ctx context.Context, to string, roots *x509.CertPool)
 	case <-c.up.Context().Done():
 		c.closeOther("broker", c.up, c.down)
 	case <-ctx.Done():
-		_ = c.down.CloseWithError(0, "framelog stops") // nobody is left to tell
+		_ = c.down.CloseWithError(0, "framelog stops") // the proxy is exiting
 		_ = c.up.CloseWithError(0, "framelog stops")
 	}
 	accepting.Wait()
@@ -156,7 +156,7 @@ func (c *connection) closeOther(who string, closed, other *quic.Conn) {
 	cause := context.Cause(closed.Context())
 	c.print.line("c%d closed by the %s: %v", c.id, who, cause)
 	if app, ok := errors.AsType[*quic.ApplicationError](cause); ok {
-		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // it may be gone as well
+		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // it may already be closed
 		return
 	}
 	_ = other.CloseWithError(0, "framelog: the other side is gone")

@@ -2,11 +2,11 @@ package podsim
 
 import "maps"
 
-// behaviour is how pods and claims misbehave. Everything is by name.
+// faults are the injected failures, indexed by object name.
 type behaviour struct {
-	stuck     map[string]bool // pods that do not end
-	pending   map[string]bool // pods that find no node
-	noBinding map[string]bool // claims that are not bound
+	stuck     map[string]bool // pods that stay Terminating
+	pending   map[string]bool // pods that cannot be scheduled
+	noBinding map[string]bool // PVCs that stay unbound
 	badImages map[string]bool // images that cannot be pulled
 }
 
@@ -14,16 +14,16 @@ func newBehaviour() behaviour {
 	return behaviour{stuck: map[string]bool{}, pending: map[string]bool{}, noBinding: map[string]bool{}, badImages: map[string]bool{}}
 }
 
-// HoldTerminating has a pod, once it is deleted, stay Terminating until it is let go.
+// HoldTerminating keeps a deleted pod Terminating while hold is set.
 func (s *Sim) HoldTerminating(pod string, hold bool) { s.set(s.behave.stuck, pod, hold) }
 
-// HoldPending has a pod that starts from now on find no node until it is let go.
+// HoldPending keeps an unscheduled pod Pending while hold is set.
 func (s *Sim) HoldPending(pod string, hold bool) { s.set(s.behave.pending, pod, hold) }
 
-// HoldClaim has a claim that is made from now on stay unbound until it is let go.
+// HoldClaim keeps a new PVC unbound while hold is set.
 func (s *Sim) HoldClaim(claim string, hold bool) { s.set(s.behave.noBinding, claim, hold) }
 
-// BreakImage has pods of an image never start.
+// BreakImage prevents pods that use image from starting while broken is set.
 func (s *Sim) BreakImage(image string, broken bool) { s.set(s.behave.badImages, image, broken) }
 
 func (s *Sim) set(m map[string]bool, key string, on bool) {
@@ -37,7 +37,7 @@ func (s *Sim) set(m map[string]bool, key string, on bool) {
 	s.Wake()
 }
 
-// now is a copy of how things are to misbehave.
+// currentFaults returns a copy of the injected failures.
 func (s *Sim) now() behaviour {
 	s.mu.Lock()
 	defer s.mu.Unlock()

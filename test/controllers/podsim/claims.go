@@ -12,10 +12,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// protected is the finalizer that keeps a claim while a pod uses it.
+// pvcProtection is the finalizer that blocks the deletion of a PVC while a pod uses it.
 const protected = "kubernetes.io/pvc-protection"
 
-// claims binds claims, grows those that are to grow, and lets those go that are deleted and that no pod uses.
+// syncClaims binds and expands PVCs, and releases the deleted ones that no pod uses.
 func (s *Sim) claims(ctx context.Context) error {
 	var all corev1.PersistentVolumeClaimList
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
@@ -36,7 +36,7 @@ func (s *Sim) claims(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// bind gives a claim a volume of the size that it asks for.
+// bind gives a PVC a volume of the requested size.
 func (s *Sim) bind(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	if claim.Spec.VolumeName == "" {
 		if err := s.client.Create(ctx, volumeFor(claim, "")); err != nil && !apierrors.IsAlreadyExists(err) {
@@ -63,7 +63,7 @@ func (s *Sim) release(ctx context.Context, claim *corev1.PersistentVolumeClaim) 
 		return err
 	}
 	for j := range pods.Items {
-		// A pod that has not found a node yet keeps no claim.
+		// An unscheduled pod does not block the deletion of its PVC.
 		used := slices.ContainsFunc(pods.Items[j].Spec.Volumes, func(v corev1.Volume) bool {
 			return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == claim.Name
 		})
@@ -80,7 +80,7 @@ func (s *Sim) release(ctx context.Context, claim *corev1.PersistentVolumeClaim) 
 
 func volumeName(claim *corev1.PersistentVolumeClaim) string { return "pv-" + string(claim.UID) }
 
-// volumeFor is the volume of a claim: on one machine, or, if that is empty, reachable from all.
+// volumeFor returns the volume of a PVC. If host is not empty, the volume has affinity to that node.
 func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.PersistentVolume {
 	volume := &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: volumeName(claim)},
@@ -102,7 +102,7 @@ func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.Persist
 	return volume
 }
 
-// dropVolume deletes a volume, whoever protects it.
+// dropVolume deletes a volume and removes its finalizers.
 func (s *Sim) dropVolume(ctx context.Context, name string) error {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	if err := s.client.Delete(ctx, volume); err != nil {
@@ -112,7 +112,7 @@ func (s *Sim) dropVolume(ctx context.Context, name string) error {
 	return client.IgnoreNotFound(s.client.Patch(ctx, volume, patch))
 }
 
-// Strand has the volume of a claim be on a machine of the given name, and on no other.
+// Strand pins the volume of the named PVC to the node host.
 func (s *Sim) Strand(ctx context.Context, name, host string) error {
 	var claim corev1.PersistentVolumeClaim
 	if err := s.client.Get(ctx, client.ObjectKey{Namespace: s.namespace, Name: name}, &claim); err != nil {

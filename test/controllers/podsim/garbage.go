@@ -15,7 +15,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// kinds are all that a namespace of these tests can hold, owners before what they own.
+// kinds lists every kind that a test namespace can contain, with owners before their dependents.
 var kinds = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixCache"},
@@ -32,7 +32,7 @@ var kinds = []schema.GroupVersionKind{
 	{Group: "monitoring.coreos.com", Version: "v1", Kind: "PodMonitor"},
 }
 
-// collect deletes pods and claims that have lost their owner, and finishes StatefulSets deleted with orphans.
+// collect deletes pods whose owners are gone, and completes the orphaning deletion of StatefulSets.
 func (s *Sim) collect(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
@@ -49,7 +49,7 @@ func (s *Sim) collect(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// orphan takes a StatefulSet from its pods, and lets it go.
+// orphan removes a StatefulSet's owner references from its pods, and then its orphan finalizer.
 func (s *Sim) orphan(ctx context.Context, set *appsv1.StatefulSet) error {
 	pods, err := s.podsOf(ctx, set)
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *Sim) orphan(ctx context.Context, set *appsv1.StatefulSet) error {
 	return s.client.Update(ctx, set)
 }
 
-// Collect deletes, once, everything in the namespace whose owners are all gone.
+// Collect runs one pass of garbage collection over the namespace.
 func (s *Sim) Collect(ctx context.Context) error {
 	var problems []error
 	for _, kind := range kinds {
@@ -74,7 +74,7 @@ func (s *Sim) Collect(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// bereaved deletes what is of a kind and has owners of which none is there.
+// collectKind deletes the objects of a kind whose owners no longer exist.
 func (s *Sim) bereaved(ctx context.Context, kind schema.GroupVersionKind) error {
 	objects, err := s.list(ctx, kind)
 	if err != nil {
@@ -127,8 +127,8 @@ func (s *Sim) list(ctx context.Context, kind schema.GroupVersionKind) ([]metav1.
 	return list.Items, err
 }
 
-// Empty is a round of the end of a namespace that is being deleted: it deletes what is in there, and once nothing is
-// left lets the namespace go. It reports whether that was so.
+// Empty runs one pass of namespace deletion. It deletes the namespace's objects, or finalizes the namespace if there
+// are none. It reports whether the namespace is finalized.
 func (s *Sim) Empty(ctx context.Context) (bool, error) {
 	left := 0
 	for _, kind := range kinds {

@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// pods starts pods, says whether they are ready, and ends those that are deleted.
+// syncPods schedules and starts pods, updates their readiness, and terminates the deleted ones.
 func (s *Sim) pods(ctx context.Context) error {
 	var all corev1.PodList
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
@@ -32,7 +32,7 @@ func (s *Sim) pods(ctx context.Context) error {
 			problems = append(problems, s.run(ctx, pod, how))
 		}
 	}
-	// A pod that was deleted without grace has no kubelet to stop it in order.
+	// A force-deleted pod disappears without terminating, so stop its process here.
 	for _, name := range s.runningNames() {
 		if !there[name] {
 			s.stop(name)
@@ -41,7 +41,7 @@ func (s *Sim) pods(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// place binds a pod to a node of its own, once its claims are bound.
+// schedule binds a pod to its own node once its PVCs are bound.
 func (s *Sim) place(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	if how.pending[pod.Name] {
 		return s.say(ctx, pod, corev1.PodPending, corev1.PodCondition{
@@ -69,7 +69,7 @@ func (s *Sim) place(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	})
 }
 
-// run has the process of a pod run, and says what its probes say.
+// run starts a pod's process if necessary and writes its readiness to the pod's status.
 func (s *Sim) run(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	image := ""
 	if len(pod.Spec.Containers) > 0 {
@@ -109,7 +109,7 @@ func (s *Sim) run(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	}})
 }
 
-// volumeOf names the disk of a pod: that of its first claim.
+// volumeOf returns the UID of the pod's first PVC, or "" if it has none.
 func (s *Sim) volumeOf(ctx context.Context, pod *corev1.Pod) (string, error) {
 	for _, volume := range pod.Spec.Volumes {
 		if volume.PersistentVolumeClaim == nil {
@@ -125,7 +125,7 @@ func (s *Sim) volumeOf(ctx context.Context, pod *corev1.Pod) (string, error) {
 	return "", nil
 }
 
-// end stops the process of a pod that is deleted, and lets the pod go.
+// terminate stops the process of a deleted pod and removes the pod.
 func (s *Sim) end(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	s.stop(pod.Name)
 	if how.stuck[pod.Name] {
@@ -155,7 +155,7 @@ func (s *Sim) runningNames() []string {
 	return names
 }
 
-// say writes a pod's status, if it is another one.
+// setStatus updates a pod's status if its phase or condition has changed.
 func (s *Sim) say(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, condition corev1.PodCondition, containers []corev1.ContainerStatus) error {
 	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
 	same := i >= 0 && pod.Status.Conditions[i].Status == condition.Status && pod.Status.Conditions[i].Reason == condition.Reason
@@ -187,7 +187,7 @@ func notReady(reason string) corev1.PodCondition {
 	return corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse, Reason: reason}
 }
 
-// ready is what a pod's status says.
+// ready reports whether the pod's Ready condition is true.
 func ready(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue

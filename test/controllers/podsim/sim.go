@@ -13,39 +13,39 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// Brokers stands for the processes in the pods.
+// Brokers represents the processes in the pods.
 type Brokers interface {
-	// Start begins the process of a pod, whose disk is told by volume: another one when the claim is. Empty: it has
-	// none that outlives the pod.
+	// Start starts a pod's process. volume identifies its disk and changes when the PVC is recreated. It is empty if
+	// the pod has no persistent volume.
 	Start(pod, volume string)
-	// Stop ends it.
+	// Stop stops a pod's process.
 	Stop(pod string)
-	// Ready is what its readiness probe says.
+	// Ready returns the result of a pod's readiness probe.
 	Ready(pod string) bool
 }
 
-// look is how often probes are asked: that costs nothing while the answers stay the same.
+// probeInterval is the period of readiness probes. A probe causes API requests only if its result changes.
 const look = 50 * time.Millisecond
 
-// Sim plays a cluster in one namespace.
+// Sim simulates a Kubernetes cluster in one namespace.
 type Sim struct {
 	client    client.WithWatch
 	namespace string
 	brokers   Brokers
 	wake      chan struct{}
 
-	mu      sync.Mutex // guards what follows; held for no call
+	mu      sync.Mutex // guards the following fields; never held during a call
 	running map[string]process
 	behave  behaviour
 }
 
-// process is what runs in a pod.
+// process is the process running in a pod.
 type process struct {
 	uid   string
-	ready bool // as the pod's status says
+	ready bool // as last written to the pod's status
 }
 
-// New makes a Sim. Nothing happens before Run.
+// New returns a Sim, which is inactive until Run is called.
 func New(c client.WithWatch, namespace string, brokers Brokers) *Sim {
 	return &Sim{
 		client: c, namespace: namespace, brokers: brokers, wake: make(chan struct{}, 1),
@@ -53,7 +53,8 @@ func New(c client.WithWatch, namespace string, brokers Brokers) *Sim {
 	}
 }
 
-// Run plays until ctx ends. The error it then returns is nil; any other is of the first watch that could not be made.
+// Run simulates the cluster until ctx ends, and then returns nil. It returns early if a step fails with a permanent
+// error.
 func (s *Sim) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watches sync.WaitGroup
@@ -83,7 +84,7 @@ func (s *Sim) Run(ctx context.Context) error {
 	}
 }
 
-// Wake has the next step happen now.
+// Wake triggers the next step.
 func (s *Sim) Wake() {
 	select {
 	case s.wake <- struct{}{}:
@@ -91,13 +92,13 @@ func (s *Sim) Wake() {
 	}
 }
 
-// passing tells what another step, on what is there by then, gets past.
+// isTransient reports whether retrying the step on fresh objects can resolve err.
 func passing(err error) bool {
 	return apierrors.IsConflict(err) || apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err) ||
 		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 }
 
-// watch wakes the loop whenever something of a kind changes.
+// watch triggers a step whenever an object of the list's kind changes.
 func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 	for ctx.Err() == nil {
 		w, err := s.client.Watch(ctx, list, client.InNamespace(s.namespace))
@@ -116,7 +117,7 @@ func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 	}
 }
 
-// step does everything that is to be done now.
+// step runs each simulated controller once.
 func (s *Sim) step(ctx context.Context) error {
 	return errors.Join(
 		s.collect(ctx),

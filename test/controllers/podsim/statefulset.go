@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// statefulSets makes the pods and claims that are missing, takes orphans in, and deletes pods that are too many.
+// syncStatefulSets creates missing pods and PVCs, adopts orphaned pods and deletes surplus pods.
 func (s *Sim) statefulSets(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
@@ -71,7 +71,7 @@ func (s *Sim) populate(ctx context.Context, set *appsv1.StatefulSet) error {
 	return nil
 }
 
-// podsOf are the pods that match a StatefulSet's selector and that it, or nobody, controls.
+// podsOf returns the pods that match a StatefulSet's selector and have no other controller.
 func (s *Sim) podsOf(ctx context.Context, set *appsv1.StatefulSet) ([]corev1.Pod, error) {
 	selector, err := metav1.LabelSelectorAsSelector(set.Spec.Selector)
 	if err != nil {
@@ -134,7 +134,7 @@ func (s *Sim) ensureClaims(ctx context.Context, set *appsv1.StatefulSet, n int) 
 	return nil
 }
 
-// statuses says of every StatefulSet what its pods are.
+// syncStatuses updates the status of every StatefulSet from its pods.
 func (s *Sim) statuses(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
@@ -156,7 +156,7 @@ func (s *Sim) status(ctx context.Context, set *appsv1.StatefulSet) error {
 	is := &set.Status
 	is.ObservedGeneration, is.UpdateRevision = set.Generation, revision(set)
 	if is.CurrentRevision == "" {
-		is.CurrentRevision = is.UpdateRevision // and so it stays: with OnDelete nothing moves it
+		is.CurrentRevision = is.UpdateRevision // with OnDelete updates, it never changes afterwards
 	}
 	is.Replicas, is.ReadyReplicas, is.AvailableReplicas, is.UpdatedReplicas, is.CurrentReplicas = 0, 0, 0, 0, 0
 	for i := range pods {
@@ -177,7 +177,7 @@ func (s *Sim) status(ctx context.Context, set *appsv1.StatefulSet) error {
 	return s.client.Status().Update(ctx, set)
 }
 
-// revision names a pod template.
+// revision returns a name derived from the hash of the pod template.
 func revision(set *appsv1.StatefulSet) string {
 	template, err := json.Marshal(set.Spec.Template)
 	if err != nil {

@@ -1,14 +1,14 @@
 package ledger
 
-// Audit is a second reading of everything, held against the account.
+// Audit checks a second read of the whole stream against the ledger.
 type Audit struct {
 	ledger *Ledger
-	seen   []map[uint64]bool // by publisher
-	// Read counts records of the run; Repeated and Misplaced are as in a report.
+	seen   []map[uint64]bool // indexed by publisher
+	// Read counts the records of this run. Repeated and Misplaced have the same meaning as in report.Report.
 	Read, Repeated, Misplaced uint64
 }
 
-// Audit begins a second reading, of one goroutine.
+// Audit starts an audit. The result is not safe for concurrent use.
 func (l *Ledger) Audit() *Audit {
 	a := &Audit{ledger: l, seen: make([]map[uint64]bool, len(l.publishers))}
 	for i := range a.seen {
@@ -17,7 +17,7 @@ func (l *Ledger) Audit() *Audit {
 	return a
 }
 
-// Take enters a record.
+// Take adds a record to the audit.
 func (a *Audit) Take(payload []byte, offset uint64) {
 	l := a.ledger
 	l.mu.Lock()
@@ -41,7 +41,7 @@ func (a *Audit) Take(payload []byte, offset uint64) {
 	}
 }
 
-// Lost counts the acknowledged records that it has not met.
+// Lost returns the number of acknowledged records that the audit has not seen.
 func (a *Audit) Lost() (n uint64) {
 	a.ledger.mu.Lock()
 	defer a.ledger.mu.Unlock()

@@ -5,34 +5,34 @@ import (
 	"sync"
 )
 
-// Follower is the account of one of many readers, who read what somebody else publishes: it knows no more than that each
-// publisher numbers its records without holes. Its methods may be called from any goroutine.
+// Follower checks one subscriber of records that another process publishes. It assumes only that each publisher numbers
+// its records consecutively. It is safe for concurrent use.
 type Follower struct {
 	run uint64
 
 	mu sync.Mutex
-	// All guarded by mu.
-	first, next []uint64 // by publisher; next 0: nothing was read yet
+	// mu guards the following fields.
+	first, next []uint64 // indexed by publisher; next is 0 until the first record
 	counts      Followed
 }
 
-// Followed is what a follower has met.
+// Followed contains a Follower's counters.
 type Followed struct {
-	// Received counts records. Repeated were met before, or come after a later one; Missing are those in between that did
-	// not come; Gaps counts offsets that the reader was not given.
+	// Received counts all records, Repeated the duplicated or reordered ones, and Missing those absent from a
+	// publisher's sequence. Gaps counts the offsets that the broker reported as missed.
 	Received, Repeated, Missing, Gaps uint64
-	// Before is how many records the publishers had published when the reader came.
+	// Before is the number of records published before the subscriber's first record from each publisher.
 	Before uint64
-	// Position is how many there were with the last one that it has read.
+	// Position is the number of records published up to and including the last one received.
 	Position uint64
 }
 
-// Follow makes the account of a reader of a run with so many publishers.
+// Follow returns a Follower for a run with the given number of publishers.
 func Follow(run string, publishers int) *Follower {
 	return &Follower{run: mark(run), first: make([]uint64, publishers), next: make([]uint64, publishers)}
 }
 
-// Take enters a record that the reader was given.
+// Take adds a received record.
 func (f *Follower) Take(payload []byte, gap uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,7 +58,7 @@ func (f *Follower) Take(payload []byte, gap uint64) {
 	f.next[publisher] = number + 1
 }
 
-// Followed tells what it has met.
+// Followed returns the current counters.
 func (f *Follower) Followed() Followed {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -9,15 +9,15 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// HeaderSize is the least size of a record: whose it is, and its number.
+// HeaderSize is the minimum record size. The header contains the run, the publisher and the record's number.
 const HeaderSize = 8 + 4 + 8
 
-// Ledger is the account of one run. Its methods may be called from any goroutine.
+// Ledger tracks the records of one run. It is safe for concurrent use.
 type Ledger struct {
 	run uint64
 
 	mu sync.Mutex
-	// All guarded by mu.
+	// mu guards the following fields.
 	publishers []account
 	firstAck   time.Time
 	pause      report.Pause
@@ -28,12 +28,12 @@ type Ledger struct {
 	misplaced  uint64
 }
 
-// account is that of one publisher. The slices are indexed by a record's number.
+// publisherState tracks one publisher. Its slices are indexed by record number.
 type account struct {
 	state   []state
-	offset  []uint64 // plus 1; 0: none is known
+	offset  []uint64 // the offset plus 1, or 0 if unknown
 	lastAck time.Time
-	newest  int // of what was read; -1: nothing yet
+	newest  int // the highest record number received, or -1
 	unknown uint64
 	refused uint64
 	acked   uint64
@@ -46,7 +46,7 @@ const (
 	seen
 )
 
-// New makes the account of a run with so many publishers.
+// New returns a Ledger for a run with the given number of publishers.
 func New(run string, publishers int) *Ledger {
 	l := &Ledger{run: mark(run), publishers: make([]account, publishers)}
 	for i := range l.publishers {
@@ -55,14 +55,15 @@ func New(run string, publishers int) *Ledger {
 	return l
 }
 
-// mark is what the records of a run begin with.
+// runHash returns the value that starts every record of a run.
 func mark(run string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(run))
 	return h.Sum64()
 }
 
-// Next enters the publisher's next record and writes its header into buf, which is HeaderSize long at least.
+// Next allocates the publisher's next record number and writes the header to buf, which must have at least HeaderSize
+// bytes.
 func (l *Ledger) Next(publisher int, buf []byte) (number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,14 +76,14 @@ func (l *Ledger) Next(publisher int, buf []byte) (number uint64) {
 	return number
 }
 
-// Began says that the publisher waits for answers from now on: a pause is counted from here, too.
+// Began records when the publisher started, so that the wait for its first acknowledgement counts as a pause.
 func (l *Ledger) Began(publisher int, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.publishers[publisher].lastAck = now
 }
 
-// Acked enters an acknowledgement.
+// Acked records an acknowledgement.
 func (l *Ledger) Acked(publisher int, number, offset uint64, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +100,7 @@ func (l *Ledger) Acked(publisher int, number, offset uint64, now time.Time) {
 	a.lastAck = now
 }
 
-// place holds a record's offset against what is known of it; mu is held.
+// checkOffset stores a record's offset or compares it with the stored one. The caller must hold l.mu.
 func (l *Ledger) place(a *account, number, offset uint64) {
 	switch a.offset[number] {
 	case 0:
@@ -110,7 +111,7 @@ func (l *Ledger) place(a *account, number, offset uint64) {
 	}
 }
 
-// Failed enters a publish that was not acknowledged.
+// Failed records a publish that was not acknowledged.
 func (l *Ledger) Failed(publisher int, unknown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +122,7 @@ func (l *Ledger) Failed(publisher int, unknown bool) {
 	}
 }
 
-// Read enters a record that a reader was given as it was published. It tells whether the record is of this run.
+// Read records a live delivery. It reports whether the record belongs to this run.
 func (l *Ledger) Read(payload []byte, offset, gap uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +144,7 @@ func (l *Ledger) Read(payload []byte, offset, gap uint64) bool {
 	return true
 }
 
-// find finds whose record it is, and its number; mu is held.
+// find returns the publisher and number of a record. The caller must hold l.mu.
 func (l *Ledger) find(payload []byte) (a *account, number uint64, ok bool) {
 	if len(payload) < HeaderSize || binary.BigEndian.Uint64(payload) != l.run {
 		return nil, 0, false
@@ -156,7 +157,7 @@ func (l *Ledger) find(payload []byte) (a *account, number uint64, ok bool) {
 	return a, number, number < uint64(len(a.state))
 }
 
-// Complete tells whether every acknowledged record was read.
+// Complete reports whether every acknowledged record was received.
 func (l *Ledger) Complete() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,7 +175,7 @@ func (l *Ledger) lost() (n uint64) {
 	return n
 }
 
-// Fill writes what is known into a report.
+// Fill copies the ledger's counters into r.
 func (l *Ledger) Fill(r *report.Report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

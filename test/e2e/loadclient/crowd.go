@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// crowd is many readers of a stream's first shard, over several connections. What they read is published by another load
-// client, whose run it is told.
+// crowd runs many subscribers of a stream's first shard over several connections. Another load client, identified by
+// --run, publishes the records.
 type crowd struct {
 	settings
 	notes
@@ -52,7 +52,7 @@ func (c *crowd) report() report.Report {
 	return out
 }
 
-// work reads until the crowd is told to stop. A reader that ends before is the end of all.
+// work receives records until the crowd is stopped. If one subscriber fails, all of them stop.
 func (c *crowd) work(ctx context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -75,11 +75,11 @@ func (c *crowd) work(ctx context.Context) {
 	c.end(err)
 }
 
-// errTold is why a crowd ends that has done what it was to do.
+// errStopped is the cancellation cause of a normal stop.
 var errTold = errors.New("told to stop")
 
-// group is every so manieth reader, over a client of their own. What ends one of them before its context ends it has to
-// end all: it is given to fail.
+// runConnection runs one client with every c.connections-th subscriber, starting at first. It passes their errors to
+// fail.
 func (c *crowd) group(ctx context.Context, which int, fail func(error)) {
 	cl, err := c.dial(ctx)
 	if err != nil {
@@ -111,7 +111,7 @@ func (c *crowd) group(ctx context.Context, which int, fail func(error)) {
 	}
 }
 
-// dial waits for a broker that lets us in.
+// dial retries until a broker accepts the connection.
 func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
 	var cl *client.Client
 	err := c.letIn(ctx, c.patience, func(ctx context.Context) (final bool, err error) {
@@ -121,7 +121,7 @@ func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
 	return cl, err
 }
 
-// read reads until its context ends; any other end is an error.
+// read receives records until ctx ends. It returns an error if the subscription ends earlier.
 func (c *crowd) read(ctx context.Context, sub *client.Subscription, who int) error {
 	defer func() { _ = sub.Close() }()
 	var last time.Time

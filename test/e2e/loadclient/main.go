@@ -26,7 +26,7 @@ func main() {
 	os.Exit(code)
 }
 
-// settings are those of the command line.
+// settings are the parsed command-line flags.
 type settings struct {
 	addrs             []string
 	tenant            string
@@ -44,7 +44,7 @@ type settings struct {
 	patience          time.Duration
 }
 
-// work is what a load client does.
+// workload is a run or a crowd.
 type work interface {
 	work(ctx context.Context)
 	stop()
@@ -109,7 +109,7 @@ func printed(w work) int {
 	return 0
 }
 
-// serve runs until a signal: the test asks for the verdict, and then deletes the pod.
+// serve runs until ctx ends, so that the test can fetch the final report before it deletes the pod.
 func serve(ctx context.Context, listen string, load work, log *slog.Logger) int {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /report", func(w http.ResponseWriter, _ *http.Request) {
@@ -140,8 +140,7 @@ func serve(ctx context.Context, listen string, load work, log *slog.Logger) int 
 	return 0
 }
 
-// config is how the client reaches the brokers. The token is read again whenever one is needed: kubelet replaces it
-// before it expires.
+// config returns the client configuration. The token file is read on every use, because the kubelet rotates it.
 func (s settings) config(log *slog.Logger) client.Config {
 	return client.Config{
 		Addrs: s.addrs, Tenant: s.tenant, CAFile: s.caFile, Log: log,

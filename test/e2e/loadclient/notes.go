@@ -13,16 +13,16 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// kept is how much trouble a report tells of.
+// maxWarnings is the number of recent warnings in a report.
 const kept = 20
 
-// notes are what a load client remembers beside the account of records, and how it is told to stop.
+// progress is the state that all workloads share: the stop signal, the result and the warnings.
 type notes struct {
 	stopping chan struct{}
 	stopOnce sync.Once
 
 	mu sync.Mutex
-	// All guarded by mu.
+	// mu guards the following fields.
 	done      bool
 	failed    error
 	resumed   uint64
@@ -32,14 +32,14 @@ type notes struct {
 
 func (n *notes) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
 
-// end is the end of it all.
+// finish marks the workload as done, with err as its result.
 func (n *notes) end(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.failed, n.done = err, true
 }
 
-// fill writes what is remembered into a report; mu is held.
+// fill copies the progress into a report. The caller must hold n.mu.
 func (n *notes) fill(out *report.Report) {
 	out.Done, out.Resumed, out.ReadPause = n.done, n.resumed, n.readPause
 	out.Trouble = append(out.Trouble, n.trouble...)
@@ -53,7 +53,7 @@ func (n *notes) fill(out *report.Report) {
 	}
 }
 
-// met notes trouble that is dealt with.
+// warn records a recoverable problem.
 func (n *notes) met(format string, args ...any) {
 	line := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
 	n.mu.Lock()
@@ -64,7 +64,7 @@ func (n *notes) met(format string, args ...any) {
 	n.trouble = append(n.trouble, line)
 }
 
-// letIn tries until a broker lets us in, and notes why it does not yet.
+// retry calls try until it succeeds, fails permanently or the timeout expires. It records each failure as a warning.
 func (n *notes) letIn(ctx context.Context, patience time.Duration, try func(context.Context) (final bool, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -75,7 +75,7 @@ func (n *notes) letIn(ctx context.Context, patience time.Duration, try func(cont
 			return err
 		}
 		n.met("not reached yet: %v", err)
-		// That the time was over in the middle of the last try is not what was wrong.
+		// If the timeout interrupted this attempt, the previous error is the more useful one.
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
@@ -87,7 +87,7 @@ func (n *notes) letIn(ctx context.Context, patience time.Duration, try func(cont
 	}
 }
 
-// waited notes how long a reader has been without a record.
+// recordPause records how long a subscriber waited between deliveries.
 func (n *notes) waited(who int, from, to time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,7 +96,7 @@ func (n *notes) waited(who int, from, to time.Time) {
 	}
 }
 
-// wentOn notes that a reader goes on after its stream was lost.
+// recordResume records that a subscriber resumed after losing its stream.
 func (n *notes) wentOn(who int, how client.Resumed) {
 	n.met("reader %d went on at %d after %s at %s", who, how.Position, how.Down.Round(time.Millisecond), how.Broker)
 	n.mu.Lock()

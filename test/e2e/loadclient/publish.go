@@ -11,16 +11,16 @@ import (
 	"felix.dev/felix/test/e2e/ledger"
 )
 
-// maxInflight bounds the answers that a publisher waits for: through the longest pause it goes on at its rate.
+// maxInflight is large enough for a publisher to maintain its rate through the longest outage.
 const maxInflight = 1 << 15
 
-// publish runs all publishers until the run is told to stop, or has enough.
+// publish runs all publishers until the run is stopped or they reach the --once count.
 func (r *run) publish(ctx context.Context, c *client.Client, stream client.Stream, ended <-chan error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	over := make(chan struct{})
 	defer close(over)
-	go func() { // a reader that ends ends the run
+	go func() { // a failed subscriber ends the run
 		select {
 		case err := <-ended:
 			cancel(fmt.Errorf("a reader ended: %w", err))
@@ -39,7 +39,7 @@ func (r *run) publish(ctx context.Context, c *client.Client, stream client.Strea
 	return errors.Join(errs...)
 }
 
-// publisher publishes at the run's rate and takes the answers.
+// publisher publishes at the run's rate and collects the acknowledgements.
 func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Stream, id int) error {
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxInflight: maxInflight, MaxInflightBytes: maxInflight * r.size})
 	if err != nil {
@@ -54,11 +54,11 @@ func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Str
 	taking.Wait()
 	closing, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	_ = pub.Close(closing) // what was not answered has been counted
+	_ = pub.Close(closing) // unacknowledged publishes are already counted
 	return errors.Join(err, refused)
 }
 
-// sent is a record on its way.
+// inflight is a publish that awaits its acknowledgement.
 type sent struct {
 	number  uint64
 	pending *client.Pending
@@ -89,8 +89,8 @@ func (r *run) send(ctx context.Context, pub *client.Publisher, id int, answers c
 	return nil
 }
 
-// take enters the answers. A publish that fails for good ends the run only when nothing was acknowledged before: the
-// test wants the account of all others.
+// collectAcks records the outcome of each publish. It returns an error only if no publish was acknowledged, because the
+// test otherwise needs the results of the remaining records.
 func (r *run) take(ctx context.Context, id int, answers <-chan sent) error {
 	var acked bool
 	var first error

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// reader reads one shard from where it ended when the run began.
+// subscriber receives one shard, starting at the offset that was latest when the run began.
 type reader struct {
 	run    *run
 	client *client.Client
@@ -37,7 +37,7 @@ func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Str
 	return readers, nil
 }
 
-// read reads until its context ends; any other end is an error.
+// read receives records until ctx ends. It returns an error if the subscription ends earlier.
 func (rd *reader) read(ctx context.Context) error {
 	defer func() { _ = rd.sub.Close() }()
 	var last time.Time
@@ -60,8 +60,8 @@ func (rd *reader) read(ctx context.Context) error {
 	}
 }
 
-// audit reads everything of the run a second time, by new subscriptions: what one reader was told live, another must
-// be told afterwards, whoever leads the shards by then.
+// audit rereads the run's records through new subscriptions. They must match the live deliveries even if the shards'
+// leaders have changed.
 func (r *run) audit(ctx context.Context, readers []*reader) error {
 	ctx, cancel := context.WithTimeout(ctx, r.patience)
 	defer cancel()
@@ -86,7 +86,7 @@ func (r *run) audit(ctx context.Context, readers []*reader) error {
 				audit.Take(e.Payload, e.Offset)
 			}
 		}
-		_ = sub.Close() // it never fails
+		_ = sub.Close() // Close never fails
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -15,14 +15,14 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// run is one run, from the first publish to the verdict.
+// run is the workload that publishes, subscribes and then audits.
 type run struct {
 	settings
 	notes
 	log    *slog.Logger
 	ledger *ledger.Ledger
 
-	// All guarded by mu.
+	// progress.mu guards the following fields.
 	audited   uint64
 	auditLost uint64
 	auditBad  [2]uint64 // repeated, misplaced
@@ -44,7 +44,7 @@ func (r *run) report() report.Report {
 	return out
 }
 
-// work does all of it, and leaves the verdict in the run.
+// work executes the run and stores its result.
 func (r *run) work(ctx context.Context) { r.end(r.whole(ctx)) }
 
 func (r *run) whole(ctx context.Context) error {
@@ -81,8 +81,8 @@ func (r *run) whole(ctx context.Context) error {
 	return r.audit(ctx, readers)
 }
 
-// reach waits for a broker that lets us in and knows the stream. A refusal ends it at once only with --once: the test
-// wants to see that one; a load client may be there before its stream and its rights are.
+// connect retries until a broker accepts the client and knows the stream, because the client may start before its
+// stream and permissions exist. With --once, a forbidden error is final, because the test expects it.
 func (r *run) reach(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
 	var c *client.Client
 	var shards uint32
@@ -108,7 +108,7 @@ func (r *run) ask(ctx context.Context, stream client.Stream) (*client.Client, ui
 	return c, shards.Count, nil
 }
 
-// due waits until the readers have all that was acknowledged.
+// awaitDeliveries waits until the subscribers have received every acknowledged record.
 func (r *run) due(ctx context.Context, ended <-chan error) error {
 	late := time.NewTimer(r.patience)
 	defer late.Stop()
@@ -122,7 +122,7 @@ func (r *run) due(ctx context.Context, ended <-chan error) error {
 			return fmt.Errorf("a reader ended: %w", err)
 		case <-late.C:
 			r.met("readers still lack acknowledged records after %s", r.patience)
-			return nil // the report says how many
+			return nil // the report counts the missing records
 		case <-look.C:
 		}
 	}

@@ -5,68 +5,68 @@ import (
 	"time"
 )
 
-// Pause is the longest time without an answer, of the publisher or the reader that waited longest.
+// Pause is the longest time that any publisher waited for an acknowledgement, or any subscriber for a delivery.
 type Pause struct {
 	Longest time.Duration `json:"longest"`
-	// Began is when it began.
+	// Began is the start of the pause.
 	Began time.Time `json:"began"`
-	// Who waited: a publisher's number, or a shard's.
+	// Who is the number of the publisher, shard or crowd subscriber that waited.
 	Who int `json:"who"`
 }
 
-// Report is the state of a load client. All numbers are of records and of this run.
+// Report is the state of a load client. Its counters cover only the records of this run.
 type Report struct {
 	Run  string `json:"run"`
 	Done bool   `json:"done"`
-	// Failed says why the client could not do its work; what it counted until then stays.
+	// Failed is the error that stopped the client. The counters remain valid up to that point.
 	Failed string `json:"failed,omitempty"`
-	// Refusal is the broker's code when it refused the client for good: "forbidden".
+	// Refusal is the broker's error code if it permanently rejected the client, such as "forbidden".
 	Refusal string `json:"refusal,omitempty"`
 
-	// FirstAck is when a publish was acknowledged first.
+	// FirstAck is the time of the first acknowledgement.
 	FirstAck time.Time `json:"first_ack"`
 
 	Published uint64 `json:"published"`
 	Acked     uint64 `json:"acked"`
-	// Unknown counts publishes whose outcome nobody knows, Refused those that were certainly not stored.
+	// Unknown counts publishes with an unknown outcome, and Refused those that were rejected.
 	Unknown uint64 `json:"unknown"`
 	Refused uint64 `json:"refused"`
 
-	// Received counts what the readers got while it was published; Audited, what a second reading of everything got.
+	// Received counts live deliveries, and Audited the records of the second read.
 	Received uint64 `json:"received"`
 	Audited  uint64 `json:"audited"`
-	// What must be zero. Lost: acknowledged, and missing. Repeated: more than once. Disordered: after a later one of
-	// the same publisher. Misplaced: at another offset than the acknowledgement said, or another reader saw.
+	// These counters must be zero. Lost and AuditLost count acknowledged records that are missing, Repeated counts
+	// duplicates, and Disordered counts records that follow a later one of the same publisher. Misplaced counts records
+	// whose offset differs between acknowledgements and deliveries.
 	Lost       uint64 `json:"lost"`
 	AuditLost  uint64 `json:"audit_lost"`
 	Repeated   uint64 `json:"repeated"`
 	Disordered uint64 `json:"disordered"`
 	Misplaced  uint64 `json:"misplaced"`
-	// Gaps counts offsets that a reader was not given.
+	// Gaps counts the offsets that subscribers missed.
 	Gaps uint64 `json:"gaps"`
 
-	// Resumed counts how often readers went on after a lost stream.
+	// Resumed counts the times that a subscriber resumed after losing its stream.
 	Resumed      uint64 `json:"resumed"`
 	PublishPause Pause  `json:"publish_pause"`
 	ReadPause    Pause  `json:"read_pause"`
-	// Crowd is what a load client tells that only reads, with many subscriptions.
+	// Crowd is set if the client ran with --crowd.
 	Crowd *Crowd `json:"crowd,omitempty"`
-	// Trouble is the latest that was met and overcome, for people.
+	// Trouble lists the most recent recoverable problems.
 	Trouble []string `json:"trouble,omitempty"`
 }
 
-// Crowd is the state of many readers of another load client's run. What they have got, and what is wrong with it, is in
-// the report itself, all of them together.
+// Crowd is the state of many subscribers to another load client's run. Report has the totals of their counters.
 type Crowd struct {
-	// Subscriptions is how many are open.
+	// Subscriptions is the number of open subscriptions.
 	Subscriptions int `json:"subscriptions"`
-	// Before is how many records had been published when the one came that came last, Least how many there were with the
-	// last one read by the one that has read least.
+	// Before is the number of records published before the last subscriber joined. Least is the number published up to
+	// the slowest subscriber's position.
 	Before uint64 `json:"before"`
 	Least  uint64 `json:"least"`
 }
 
-// Wrong says what of the promises was broken; nothing if all were kept.
+// Wrong describes each violated guarantee. It returns nil if there is none.
 func (r Report) Wrong() []string {
 	var wrong []string
 	for _, c := range []struct {
@@ -93,7 +93,7 @@ func (r Report) Wrong() []string {
 	return wrong
 }
 
-// String is one line for people.
+// String returns a one-line summary.
 func (r Report) String() string {
 	return fmt.Sprintf("%d acknowledged, %d lost, %d unknown, %d refused; longest pause: publish %s, read %s; %d resumed",
 		r.Acked, r.Lost+r.AuditLost, r.Unknown, r.Refused,

@@ -1,5 +1,5 @@
-// Command coredns answers the names of a cluster of hack/k8s, and nothing else: it has the plugins that
-// cluster.yaml configures. The stock program would bring the SDK of every cloud into the build.
+// Command coredns is the DNS server of a hack/k8s cluster. It includes only the plugins that cluster.yaml configures,
+// because the standard build depends on the SDK of every cloud provider.
 package main
 
 import (

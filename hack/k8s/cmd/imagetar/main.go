@@ -1,10 +1,10 @@
-// Command imagetar writes a container image without a container engine: an OCI image layout in a tar file, with one
-// layer of local files. containerd, podman and kind import it. The same files give the same bytes.
+// Command imagetar builds a container image without a container engine. It writes a tar file in the OCI image layout,
+// with one layer of local files, which containerd, podman and kind can import. The output is reproducible.
 //
 //	imagetar -name NAME:TAG -out FILE [-user UID] [-env KEY=VALUE] [-dir PATH] PROGRAM[=PATH] [FILE[=PATH]...]
 //
-// PATH is the file's place in the image, by default "/" and its base name. The first is the entry point. Each -dir is
-// an empty folder that belongs to UID.
+// PATH is the file's path in the image, and defaults to its base name under "/". The first file is the entry point.
+// Each -dir creates an empty directory owned by UID.
 package main
 
 import (
@@ -29,7 +29,7 @@ const (
 	typeManifest = "application/vnd.oci.image.manifest.v1+json"
 	typeConfig   = "application/vnd.oci.image.config.v1+json"
 	typeLayer    = "application/vnd.oci.image.layer.v1.tar+gzip"
-	// began is the time stamp of everything, or two builds of the same files would differ.
+	// createdAt is a fixed timestamp, which makes the image reproducible.
 	began = "1970-01-01T00:00:00Z"
 )
 
@@ -65,7 +65,7 @@ type list []string
 func (l *list) String() string     { return strings.Join(*l, ",") }
 func (l *list) Set(s string) error { *l = append(*l, s); return nil }
 
-// entry is a file and its place in the image, without the leading slash.
+// entry is a local file and its path in the image, without the leading slash.
 type entry struct{ source, place string }
 
 type image struct {
@@ -75,7 +75,7 @@ type image struct {
 	files     []entry
 }
 
-// blob is content that is named by its hash.
+// blob is content-addressed data.
 type blob struct {
 	kind string
 	data []byte
@@ -97,7 +97,7 @@ func encode(kind string, v object) (blob, error) {
 	return blob{kind, data}, err
 }
 
-// write puts the image together from the inside out, and appears at its place only when it is whole.
+// write builds the layer, configuration, manifest and index, and then creates the file out atomically.
 func (img image) write(out string) error {
 	plain, err := img.layer()
 	if err != nil {
@@ -176,7 +176,7 @@ func (img image) write(out string) error {
 	return err
 }
 
-// layer is the tar of the image's files, with the folders that lead to them.
+// layer returns a tar archive of the image's files and their parent directories.
 func (img image) layer() ([]byte, error) {
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)

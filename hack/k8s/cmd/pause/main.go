@@ -1,5 +1,5 @@
-// Command pause holds the namespaces of a pod open, as its sandbox's first process: it waits for the children that
-// it inherits, and ends at once when it is told to.
+// Command pause is the first process of a pod's sandbox and keeps the pod's namespaces alive. It reaps orphaned
+// children and exits on SIGTERM or SIGINT.
 package main
 
 import (
@@ -15,7 +15,7 @@ func main() {
 		if s != syscall.SIGCHLD {
 			return
 		}
-		// One signal may stand for several children.
+		// The kernel may coalesce the SIGCHLD of several children.
 		for pid := 1; pid > 0; {
 			pid, _ = syscall.Wait4(-1, nil, syscall.WNOHANG, nil)
 		}

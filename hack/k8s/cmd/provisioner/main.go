@@ -1,9 +1,8 @@
-// Command provisioner makes the volumes of a cluster of hack/k8s: a folder of the machine for each claim, below the
-// folder of the node that the scheduler chose. A folder has no size, so a claim that grows has grown at once; a
-// volume that is released is deleted with what is in it.
+// Command provisioner provisions volumes for a hack/k8s cluster. Each PVC gets a host directory under the directory of
+// the node that the scheduler selected. Directories have no size limit, so expansion completes immediately. A released
+// volume is deleted with its contents.
 //
-// It runs beside the control plane, which works because all nodes are on this machine, and it looks every half
-// second, which is enough for tests.
+// It runs beside the control plane, because all nodes share one host, and polls twice a second.
 package main
 
 import (
@@ -26,7 +25,7 @@ import (
 )
 
 const (
-	// ours is the provisioner of the storage class in cluster.yaml.
+	// provisionerName matches the storage class in cluster.yaml.
 	ours = "felix.local/folder"
 
 	claimedBy   = "volume.kubernetes.io/storage-provisioner"
@@ -74,7 +73,7 @@ type provisioner struct {
 	base string
 }
 
-// claims gives each claim of ours the volume that it waits for, or the size that it asks for.
+// reconcileClaims provisions or expands the volume of each PVC that names this provisioner.
 func (p provisioner) claims(ctx context.Context) error {
 	all, err := p.api.CoreV1().PersistentVolumeClaims("").List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -96,7 +95,7 @@ func (p provisioner) claims(ctx context.Context) error {
 		default:
 			continue
 		}
-		// A conflict is somebody else's write in between: the next look sees it.
+		// A conflict with a concurrent write is retried at the next poll.
 		if err != nil && !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
 			failed = append(failed, fmt.Errorf("claim %s/%s: %w", claim.Namespace, claim.Name, err))
 		}
@@ -114,7 +113,7 @@ func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeCla
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
-	// Pods run as anybody; those with an fsGroup get the folder from kubelet.
+	// Pods may run as any user. For a pod with an fsGroup, the kubelet changes the directory's group.
 	if err := os.Chmod(folder, 0o777); err != nil {
 		return err
 	}
@@ -129,7 +128,7 @@ func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeCla
 			ClaimRef: &corev1.ObjectReference{
 				APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID,
 			},
-			// Not hostPath: kubelet gives only local volumes to the pod's fsGroup.
+			// The kubelet applies a pod's fsGroup to local volumes, but not to hostPath volumes.
 			PersistentVolumeSource: corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: folder}},
 			NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{
 				{MatchExpressions: []corev1.NodeSelectorRequirement{there}},
@@ -139,7 +138,7 @@ func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeCla
 	return err
 }
 
-// grow writes the volume first: what the claim's status says must be true.
+// expand updates the volume before the PVC, so that the PVC's status never overstates the capacity.
 func (p provisioner) grow(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	wanted := claim.Spec.Resources.Requests[corev1.ResourceStorage]
 	volume, err := p.api.CoreV1().PersistentVolumes().Get(ctx, claim.Spec.VolumeName, metav1.GetOptions{})
@@ -155,7 +154,7 @@ func (p provisioner) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 	return err
 }
 
-// volumes deletes those of ours that nobody claims any more.
+// deleteReleased deletes this provisioner's released volumes.
 func (p provisioner) volumes(ctx context.Context) error {
 	all, err := p.api.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 	if err != nil {
@@ -168,7 +167,7 @@ func (p provisioner) volumes(ctx context.Context) error {
 			v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete {
 			continue
 		}
-		// Nothing outside the base is ever removed, whatever an object says.
+		// Never remove a path outside the base directory, even if a volume specifies one.
 		if inside, err := filepath.Rel(p.base, v.Spec.Local.Path); err != nil || inside == "." || !filepath.IsLocal(inside) {
 			continue
 		}
