@@ -97,19 +97,19 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) error {
 	if err != nil {
 		return err
 	}
-	one := func(second bool) ([]float64, error) {
+	runSide := func(second bool) ([]float64, error) {
 		s := o.a
 		if second {
 			s = o.b
 		}
 		return s.measure(ctx, o.timeout, o.metrics, errOut)
 	}
-	seen := func(pair int, a, b []float64) {
+	onPair := func(pair int, a, b []float64) {
 		if o.verbose {
 			fmt.Fprintf(out, "%d  A %v  B %v\n", pair+1, a, b)
 		}
 	}
-	a, b, err := interleave(o.pairs, len(o.metrics), one, seen)
+	a, b, err := interleave(o.pairs, len(o.metrics), runSide, onPair)
 	if err != nil {
 		return err
 	}

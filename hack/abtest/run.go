@@ -58,7 +58,7 @@ func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metr
 
 // interleave runs both sides n times, in the order A B, B A, A B, ..., so that drift on the host affects both equally.
 // One warm-up run of each side is discarded. It returns one sample per metric and side.
-func interleave(n int, metrics int, run func(second bool) ([]float64, error), seen func(pair int, a, b []float64)) (a, b []sample, err error) {
+func interleave(n int, metrics int, run func(second bool) ([]float64, error), onPair func(pair int, a, b []float64)) (a, b []sample, err error) {
 	a, b = make([]sample, metrics), make([]sample, metrics)
 	for _, second := range []bool{false, true} {
 		if _, err := run(second); err != nil {
@@ -83,7 +83,7 @@ func interleave(n int, metrics int, run func(second bool) ([]float64, error), se
 			a[m] = append(a[m], values[0][m])
 			b[m] = append(b[m], values[1][m])
 		}
-		seen(pair, values[0], values[1])
+		onPair(pair, values[0], values[1])
 	}
 	return a, b, nil
 }

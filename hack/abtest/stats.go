@@ -51,7 +51,7 @@ func welchTest(a, b sample) welch {
 	va, vb := a.stddev()*a.stddev()/na, b.stddev()*b.stddev()/nb
 	diff := b.mean() - a.mean()
 	if va+vb == 0 {
-		return welch{t: certain(diff), df: na + nb - 2, p: pExact(diff)}
+		return welch{t: tExact(diff), df: na + nb - 2, p: pExact(diff)}
 	}
 	t := diff / math.Sqrt(va+vb)
 	df := (va + vb) * (va + vb) / (va*va/(na-1) + vb*vb/(nb-1))
@@ -100,7 +100,7 @@ func runsNeeded(cv float64, arms int) int {
 }
 
 // tExact and pExact handle samples with zero variance, for which a t-test would divide by zero.
-func certain(diff float64) float64 {
+func tExact(diff float64) float64 {
 	if diff == 0 {
 		return 0
 	}

@@ -18,10 +18,10 @@ const (
 
 // command is one run in a group. Its name is unique within the group.
 type command struct {
-	name string
-	tool tool
-	args []string
-	one  bool // also run the load generator with GOMAXPROCS=1
+	name       string
+	tool       tool
+	args       []string
+	singleProc bool // also run the load generator with GOMAXPROCS=1
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
 	// derive, if set, adds figures that are computed from the reported ones.
@@ -51,7 +51,7 @@ const (
 	atLeast relation = iota
 	atMost
 	// reportOnly has no threshold.
-	told
+	reportOnly
 )
 
 // cell defines a row of the table. The limit applies to the ratio of product to reference, or to the product's value if
@@ -98,8 +98,8 @@ func (p *plan) judge(group, name, unit string, product value, r relation, limit 
 }
 
 // report adds a cell without a threshold. reference may be nil.
-func (p *plan) tell(group, name, unit string, product value, reference *value) {
-	p.cells = append(p.cells, cell{group, name, unit, product, reference, told, 0})
+func (p *plan) report(group, name, unit string, product value, reference *value) {
+	p.cells = append(p.cells, cell{group, name, unit, product, reference, reportOnly, 0})
 }
 
 // settings are the parameters of the plan.
@@ -131,7 +131,7 @@ func (s settings) limit(name string, args ...string) command {
 }
 
 func (c command) withOneProc() command {
-	c.one = true
+	c.singleProc = true
 	if c.tool == felix {
 		c.args = append(c.args, "--procs", "1")
 	}

@@ -35,7 +35,7 @@ func TestPlanIsWhole(t *testing.T) {
 		if c.reference != nil {
 			use(c, *c.reference)
 		}
-		if c.limit == 0 && c.relation != told && c.unit != "records" && c.unit != "syncs" {
+		if c.limit == 0 && c.relation != reportOnly && c.unit != "records" && c.unit != "syncs" {
 			t.Errorf("cell %q (%s) has no target", c.name, c.group)
 		}
 	}

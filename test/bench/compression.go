@@ -10,7 +10,7 @@ var _ = addCases(func(s settings, p *plan) {
 	p.group(name, slices.Insert(commands, 1, s.peer(nats, load...))...)
 	p.versus(name, label, nats, target{efficiency, factors{4, 2}})
 	for _, t := range transports {
-		p.tell(name, label+": compression ratio, "+t, "", value{command: t, key: "compression_ratio"}, nil)
-		p.tell(name, label+": subscriber CPU per delivery, "+t, "us", value{command: t, key: "client_cpu_s_per_mdeliveries"}, nil)
+		p.report(name, label+": compression ratio, "+t, "", value{command: t, key: "compression_ratio"}, nil)
+		p.report(name, label+": subscriber CPU per delivery, "+t, "us", value{command: t, key: "client_cpu_s_per_mdeliveries"}, nil)
 	}
 })

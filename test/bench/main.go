@@ -93,7 +93,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if results = current(append(earlier, results...)); len(results) == 0 {
 		return errors.Join(err, errors.New("nothing was run"))
 	}
-	h := header{date: time.Now().Format(time.DateOnly), version: versionOf(results), machine: machine(ctx), duration: s.duration.String()}
+	h := header{date: time.Now().Format(time.DateOnly), version: versionOf(results), host: describeHost(ctx), duration: s.duration.String()}
 	var rows []row
 	done := roundsDone(results)
 	for _, c := range all.cells {
@@ -153,7 +153,7 @@ func versionOf(results []result) string {
 }
 
 // describeHost returns the CPU, platform, Go version and kernel of this host.
-func machine(ctx context.Context) string {
+func describeHost(ctx context.Context) string {
 	s := fmt.Sprintf("%d CPUs, %s/%s, %s", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version())
 	if model := cpuModel(); model != "" {
 		s = model + ", " + s

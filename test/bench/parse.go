@@ -64,7 +64,7 @@ func parseReport(out []byte) (metrics, json.RawMessage, error) {
 	}
 	m := metrics{}
 	flatten(m, "", object)
-	enterKills(m, object)
+	addFailoverTimes(m, object)
 	m["missing"] = m["expected"] - m["delivered"]
 	return m, raw, nil
 }
@@ -82,7 +82,7 @@ func flatten(m metrics, prefix string, object map[string]any) {
 }
 
 // addFailoverTimes adds the median, minimum and maximum time from a kill to the next acknowledgement.
-func enterKills(m metrics, object map[string]any) {
+func addFailoverTimes(m metrics, object map[string]any) {
 	kills, _ := object["kills"].([]any)
 	var took []float64
 	for _, k := range kills {

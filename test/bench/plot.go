@@ -19,7 +19,7 @@ func (r *row) advantage() float64 {
 func plot(rows []row) []byte {
 	const left, span, top, pitch = 480, 360, 36, 22
 	rows = slices.DeleteFunc(slices.Clone(rows), func(r row) bool {
-		return !r.measured() || r.relation == told || r.product <= 0 || r.reference <= 0
+		return !r.measured() || r.relation == reportOnly || r.product <= 0 || r.reference <= 0
 	})
 	largest := 1.0
 	for _, r := range rows {

@@ -25,19 +25,19 @@ func (s settings) quorum(p *plan) {
 			if n == 64 && bytes == 256 {
 				p.compare(name, name+", acked/s", "1/s", rate(prod), rate(jsr3), atLeast, 3)
 			} else {
-				p.tell(name, name+", acked/s", "1/s", rate(prod), reference("msgs_per_s"))
+				p.report(name, name+", acked/s", "1/s", rate(prod), reference("msgs_per_s"))
 			}
 			for _, q := range []string{"p50", "p99"} {
-				p.tell(name, name+", "+q, "us", value{command: prod, key: q + "_us"}, reference(q+"_us"))
+				p.report(name, name+", "+q, "us", value{command: prod, key: q + "_us"}, reference(q+"_us"))
 			}
 			if n == 1 && bytes == 256 {
 				p.judge(name, name+", p50 in data syncs of the idle disk", "", value{command: prod, key: "cluster.p50_per_disk_sync"}, atMost, 4.5)
-				p.tell(name, "data sync of the idle disk, p50", "us", value{command: prod, key: "cluster.disk_sync_p50_us"}, nil)
+				p.report(name, "data sync of the idle disk, p50", "us", value{command: prod, key: "cluster.disk_sync_p50_us"}, nil)
 			}
-			p.tell(name, name+", CPU of the brokers per million", "s", cpuCost(prod), reference("broker_cpu_s_per_mdeliveries"))
-			p.tell(name, name+", through a follower, acked/s", "1/s", rate(forwarded), reference("msgs_per_s"))
+			p.report(name, name+", CPU of the brokers per million", "s", cpuCost(prod), reference("broker_cpu_s_per_mdeliveries"))
+			p.report(name, name+", through a follower, acked/s", "1/s", rate(forwarded), reference("msgs_per_s"))
 			for _, q := range []string{"p50", "p99"} {
-				p.tell(name, name+", through a follower, "+q, "us", value{command: forwarded, key: q + "_us"}, nil)
+				p.report(name, name+", through a follower, "+q, "us", value{command: forwarded, key: q + "_us"}, nil)
 			}
 		}
 	}
@@ -52,7 +52,7 @@ func (s settings) failover(p *plan) {
 	}}})
 	p.judge(name, name+": from the kill to the next acknowledgement, median", "ms", value{command: prod, key: "next_ack_ms.median"}, atMost, 2000)
 	for _, q := range []string{"least", "most"} {
-		p.tell(name, name+": "+q, "ms", value{command: prod, key: "next_ack_ms." + q}, nil)
+		p.report(name, name+": "+q, "ms", value{command: prod, key: "next_ack_ms." + q}, nil)
 	}
 	for _, key := range []string{"lost", "repeated"} {
 		p.judge(name, name+": "+key, "records", value{command: prod, key: key}, atMost, 0)
@@ -69,6 +69,6 @@ func (s settings) idleCluster(p *plan) {
 	key := func(k string) value { return value{command: prod, key: "idle_cluster." + k} }
 	p.judge(name, name+": CPU of all brokers", "% of a core", key("cpu_percent"), atMost, 5)
 	p.judge(name, name+": data syncs", "syncs", key("syncs"), atMost, 0)
-	p.tell(name, name+": RSS of all brokers", "bytes", key("rss_bytes"), nil)
-	p.tell(name, name+": time to create the streams", "s", key("create_s"), nil)
+	p.report(name, name+": RSS of all brokers", "bytes", key("rss_bytes"), nil)
+	p.report(name, name+": time to create the streams", "s", key("create_s"), nil)
 }

@@ -89,7 +89,7 @@ func (r *runner) run(ctx context.Context, c command) result {
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.WaitDelay = 5 * time.Second
-	if c.one {
+	if c.singleProc {
 		cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	}
 	var out, errOut bytes.Buffer

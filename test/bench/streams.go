@@ -22,9 +22,9 @@ func (s settings) manyStreams(p *plan) {
 		if durability == "durable" {
 			p.judge(name, name+": idle RSS", "bytes", key(prod, "rss_bytes"), atMost, 200<<20)
 		} else {
-			p.tell(name, name+": idle RSS of all brokers", "bytes", key(prod, "rss_bytes"), nil)
+			p.report(name, name+": idle RSS of all brokers", "bytes", key(prod, "rss_bytes"), nil)
 		}
-		p.tell(name, name+": idle file descriptors", "", key(prod, "descriptors"), new(key(tenth, "descriptors")))
-		p.tell(name, name+": idle CPU", "% of a core", key(prod, "idle_cpu_percent"), new(key(tenth, "idle_cpu_percent")))
+		p.report(name, name+": idle file descriptors", "", key(prod, "descriptors"), new(key(tenth, "descriptors")))
+		p.report(name, name+": idle CPU", "% of a core", key(prod, "idle_cpu_percent"), new(key(tenth, "idle_cpu_percent")))
 	}
 }

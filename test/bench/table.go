@@ -75,7 +75,7 @@ func judge(c cell, results []result) row {
 		r.judged = r.product / r.reference
 		r.low, r.high = spread(product, reference)
 	}
-	if r.verdict = "met"; c.relation == told {
+	if r.verdict = "met"; c.relation == reportOnly {
 		r.verdict = "told"
 	}
 	if c.relation == atLeast && r.judged < c.limit || c.relation == atMost && r.judged > c.limit {
@@ -95,14 +95,14 @@ func spread(a, b []float64) (low, high float64) {
 
 // header describes the environment and settings of the runs.
 type header struct {
-	date, version, machine string
-	rounds                 int
-	duration               string
+	date, version, host string
+	rounds              int
+	duration            string
 }
 
 func writeTable(w io.Writer, h header, rows []row) {
 	fmt.Fprintf(w, "%s, felix %s, %s. Medians of %d interleaved runs of %s; in brackets the rounds' lowest and highest.\n\n",
-		h.date, h.version, h.machine, h.rounds, h.duration)
+		h.date, h.version, h.host, h.rounds, h.duration)
 	fmt.Fprintln(w, "| Case | Felix | Reference | Ratio | Note |")
 	fmt.Fprintln(w, "| --- | --- | --- | --- | --- |")
 	for _, r := range rows {

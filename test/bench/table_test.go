@@ -79,7 +79,7 @@ func TestWriteTable(t *testing.T) {
 	p.compare("g", "fan-out", "1/s", rate(prod), rate(ring), atLeast, 0.75)
 	p.judge("g", "memory", "bytes", value{command: prod, key: "rss"}, atMost, 64<<20)
 	p.compare("h", "ping", "us", rate(prod), rate(nats), atMost, 1.25)
-	p.tell("g", "all", "1/s", rate(prod), nil)
+	p.report("g", "all", "1/s", rate(prod), nil)
 	results := []result{
 		{Group: "g", Command: prod, Metrics: metrics{"msgs_per_s": 40000, "rss": 2 << 20}},
 		{Group: "g", Command: prod, Metrics: metrics{"msgs_per_s": 44000, "rss": 4 << 20}},
@@ -92,7 +92,7 @@ func TestWriteTable(t *testing.T) {
 		rows = append(rows, judge(c, results))
 	}
 	var out strings.Builder
-	writeTable(&out, header{date: "2026-11-30", version: "v1", machine: "2 CPUs", rounds: 2, duration: "1s"}, rows)
+	writeTable(&out, header{date: "2026-11-30", version: "v1", host: "2 CPUs", rounds: 2, duration: "1s"}, rows)
 	want := `2026-11-30, felix v1, 2 CPUs. Medians of 2 interleaved runs of 1s; in brackets the rounds' lowest and highest.
 
 | Case | Felix | Reference | Ratio | Note |

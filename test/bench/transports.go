@@ -83,7 +83,7 @@ func (p *plan) againstNATS(s settings, w workload, targets ...target) {
 	if w.rate > 0 && w.subscribers > 1 {
 		for i, t := range transports {
 			commands[i].derive = w.estimateRelays
-			p.tell(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
+			p.report(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
 				value{command: t, key: relaysKey}, nil)
 		}
 	}

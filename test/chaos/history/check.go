@@ -10,31 +10,31 @@ import (
 // Check runs all checks on h and returns the violations.
 func Check(h History) []Violation {
 	f := &findings{}
-	for _, b := range books(h, f) {
+	for _, b := range splitByShard(h, f) {
 		b.check(f)
 	}
 	checkReaders(h, f)
 	checkRealTime(h, f)
-	checkLinear(h, f, linearTime)
+	checkLinear(h, f, linearTimeout)
 	return f.list
 }
 
 // linearTimeout limits the search for a linearization of one shard.
-const linearTime = time.Minute
+const linearTimeout = time.Minute
 
 // observation is the offset at which a publisher, subscriber or final read saw a record.
-type place struct {
-	offset uint64
-	who    string
+type observation struct {
+	offset   uint64
+	observer string
 }
 
 // shardHistory collects the observations of one shard.
-type book struct {
+type shardHistory struct {
 	shard Shard
 	// recordAt maps each offset to its record, and observations maps each record to its offsets.
-	at    map[uint64]ID
-	says  map[uint64]string // the first observer of each offset
-	where map[ID][]place
+	recordAt      map[uint64]ID
+	firstObserver map[uint64]string // the first observer of each offset
+	observations  map[ID][]observation
 	// publishes is indexed by record, and sources by source number.
 	publishes map[ID]*Publish
 	sources   map[uint32]Source
@@ -42,13 +42,13 @@ type book struct {
 }
 
 // splitByShard groups a history by shard. It reports publishes from unknown sources as violations.
-func books(h History, f *findings) []*book {
-	all := map[Shard]*book{}
-	of := func(s Shard) *book {
+func splitByShard(h History, f *findings) []*shardHistory {
+	all := map[Shard]*shardHistory{}
+	of := func(s Shard) *shardHistory {
 		b := all[s]
 		if b == nil {
-			b = &book{
-				shard: s, at: map[uint64]ID{}, says: map[uint64]string{}, where: map[ID][]place{},
+			b = &shardHistory{
+				shard: s, recordAt: map[uint64]ID{}, firstObserver: map[uint64]string{}, observations: map[ID][]observation{},
 				publishes: map[ID]*Publish{}, sources: map[uint32]Source{},
 			}
 			all[s] = b
@@ -69,25 +69,25 @@ func books(h History, f *findings) []*book {
 	}
 	for i := range h.Publishes {
 		if p := &h.Publishes[i]; p.Outcome == Acked {
-			of(h.Sources[p.ID.Source].Shard).put(f, p.Offset, p.ID, "an acknowledgement")
+			of(h.Sources[p.ID.Source].Shard).observe(f, p.Offset, p.ID, "an acknowledgement")
 		}
 	}
 	for i := range h.Readers {
 		r := &h.Readers[i]
 		b := of(r.Shard)
 		for _, d := range r.Deliveries {
-			b.put(f, d.Offset, d.ID, "reader "+r.Name)
+			b.observe(f, d.Offset, d.ID, "reader "+r.Name)
 		}
 	}
 	for _, final := range h.Finals {
 		b := of(final.Shard)
 		b.finals = append(b.finals, final)
 		for _, o := range slices.Sorted(maps.Keys(final.Records)) {
-			b.put(f, o, final.Records[o], "the final log of "+final.Via)
+			b.observe(f, o, final.Records[o], "the final log of "+final.Via)
 		}
 	}
 	shards := slices.SortedFunc(maps.Keys(all), compareShards)
-	sorted := make([]*book, len(shards))
+	sorted := make([]*shardHistory, len(shards))
 	for i, s := range shards {
 		sorted[i] = all[s]
 	}
@@ -95,19 +95,19 @@ func books(h History, f *findings) []*book {
 }
 
 // observe notes that observer saw the record id at offset.
-func (b *book) put(f *findings, offset uint64, id ID, who string) {
-	before, taken := b.at[offset]
+func (b *shardHistory) observe(f *findings, offset uint64, id ID, observer string) {
+	before, taken := b.recordAt[offset]
 	switch {
 	case !taken:
-		b.at[offset], b.says[offset] = id, who
-		b.where[id] = append(b.where[id], place{offset, who})
+		b.recordAt[offset], b.firstObserver[offset] = id, observer
+		b.observations[id] = append(b.observations[id], observation{offset, observer})
 	case before != id:
-		f.add(Split, b.shard, "offset %d holds %s, says %s; it holds %s, says %s", offset, id, who, before, b.says[offset])
-		b.where[id] = append(b.where[id], place{offset, who})
+		f.add(Split, b.shard, "offset %d holds %s, says %s; it holds %s, says %s", offset, id, observer, before, b.firstObserver[offset])
+		b.observations[id] = append(b.observations[id], observation{offset, observer})
 	}
 }
 
-func (b *book) check(f *findings) {
+func (b *shardHistory) check(f *findings) {
 	b.checkRecords(f)
 	b.checkOrder(f)
 	for _, final := range b.finals {
@@ -116,32 +116,32 @@ func (b *book) check(f *findings) {
 }
 
 // checkRecords verifies that each observed record was published, was not rejected and has one offset.
-func (b *book) checkRecords(f *findings) {
-	for _, o := range slices.Sorted(maps.Keys(b.at)) {
-		id := b.at[o]
+func (b *shardHistory) checkRecords(f *findings) {
+	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
+		id := b.recordAt[o]
 		p, published := b.publishes[id]
 		switch {
 		case !published:
-			f.add(Foreign, b.shard, "%s is at offset %d, says %s, and was not published to this shard", id, o, b.says[o])
+			f.add(Foreign, b.shard, "%s is at offset %d, says %s, and was not published to this shard", id, o, b.firstObserver[o])
 		case p.Outcome == Refused:
-			f.add(Reappeared, b.shard, "%s was refused and is at offset %d, says %s", id, o, b.says[o])
+			f.add(Reappeared, b.shard, "%s was refused and is at offset %d, says %s", id, o, b.firstObserver[o])
 		}
 	}
-	for id, places := range b.where {
-		first := places[0]
-		for _, p := range places[1:] {
+	for id, observed := range b.observations {
+		first := observed[0]
+		for _, p := range observed[1:] {
 			if p.offset != first.offset && !b.sources[id.Source].Repeats {
-				f.add(Repeated, b.shard, "%s is at offset %d, says %s, and at %d, says %s", id, first.offset, first.who, p.offset, p.who)
+				f.add(Repeated, b.shard, "%s is at offset %d, says %s, and at %d, says %s", id, first.offset, first.observer, p.offset, p.observer)
 			}
 		}
 	}
 }
 
 // checkOrder verifies that each source's records are stored in publish order.
-func (b *book) checkOrder(f *findings) {
+func (b *shardHistory) checkOrder(f *findings) {
 	last := map[uint32]ID{}
-	for _, o := range slices.Sorted(maps.Keys(b.at)) {
-		id := b.at[o]
+	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
+		id := b.recordAt[o]
 		if s := b.sources[id.Source]; s.Repeats || s.Unordered {
 			continue
 		}
@@ -153,18 +153,18 @@ func (b *book) checkOrder(f *findings) {
 }
 
 // checkFinal verifies that a final log contains every acknowledged or delivered record that it should retain.
-func (b *book) checkFinal(f *findings, final Final) {
+func (b *shardHistory) checkFinal(f *findings, final Final) {
 	if final.Forgets {
 		return
 	}
-	for _, o := range slices.Sorted(maps.Keys(b.at)) {
+	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
 		if o < final.Oldest {
 			continue
 		}
-		if _, there := final.Records[o]; there {
+		if _, ok := final.Records[o]; ok {
 			continue // observe has already compared the records
 		}
-		id := b.at[o]
+		id := b.recordAt[o]
 		p := b.publishes[id]
 		how := "was read"
 		switch acked := p != nil && p.Outcome == Acked && p.Offset == o; {

@@ -53,16 +53,16 @@ var logModel = porcupine.Model{
 
 // checkLinear checks the last maxLinear operations of each shard for linearizability. A subset of a linearizable
 // history is linearizable, provided that it includes the append for each of its reads.
-func checkLinear(h History, f *findings, within time.Duration) {
+func checkLinear(h History, f *findings, timeout time.Duration) {
 	for shard, ops := range operations(h) {
 		slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 		ops = ops[max(0, len(ops)-maxLinear):]
 		ops = withAppends(ops)
-		switch porcupine.CheckOperationsTimeout(logModel, ops, within) {
+		switch porcupine.CheckOperationsTimeout(logModel, ops, timeout) {
 		case porcupine.Illegal:
 			f.add(NotLinear, shard, "there is no order of the last %d operations that explains their answers", len(ops))
 		case porcupine.Unknown:
-			f.add(NotChecked, shard, "no order of the last %d operations was found or excluded within %v", len(ops), within)
+			f.add(NotChecked, shard, "no order of the last %d operations was found or excluded within %v", len(ops), timeout)
 		case porcupine.Ok:
 		}
 	}
@@ -100,8 +100,8 @@ func withAppends(ops []porcupine.Operation) []porcupine.Operation {
 	slices.Sort(appended)
 	ops = slices.DeleteFunc(ops, func(o porcupine.Operation) bool {
 		in, _ := o.Input.(input)
-		_, there := slices.BinarySearch(appended, in.offset)
-		return in.kind == opRead && !there
+		_, ok := slices.BinarySearch(appended, in.offset)
+		return in.kind == opRead && !ok
 	})
 	for i := range ops {
 		in, _ := ops[i].Input.(input)

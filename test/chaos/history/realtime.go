@@ -8,27 +8,27 @@ import (
 // interval is an operation with a position in a log, which lasted from call to done.
 type interval struct {
 	// position is 2*offset+1 for a record, and 2*offset for a subscription that starts at that record.
-	at         uint64
+	position   uint64
 	call, done int64
-	what       string
+	name       string
 	reader     bool
 }
 
-func (i interval) offset() uint64 { return i.at / 2 }
+func (i interval) offset() uint64 { return i.position / 2 }
 
 // checkRealTime reports operations that completed before another began, yet follow it in the log. An append completes
 // at its acknowledgement or its first delivery, whichever is earlier.
 func checkRealTime(h History, f *findings) {
 	for shard, ops := range intervals(h) {
 		// Scan backwards, tracking the earliest completion among the operations later in the log.
-		slices.SortFunc(ops, func(a, b interval) int { return cmp.Compare(b.at, a.at) })
+		slices.SortFunc(ops, func(a, b interval) int { return cmp.Compare(b.position, a.position) })
 		first := interval{done: Never}
 		for i := 0; i < len(ops); {
 			j := i
-			for ; j < len(ops) && ops[j].at == ops[i].at; j++ {
+			for ; j < len(ops) && ops[j].position == ops[i].position; j++ {
 				if ops[j].call > first.done {
 					f.add(Reordered, shard, "%s began after %s was over, and stands in front of it: offset %d before %d",
-						ops[j].what, first.what, ops[j].offset(), first.offset())
+						ops[j].name, first.name, ops[j].offset(), first.offset())
 				}
 			}
 			for ; i < j; i++ {
@@ -41,7 +41,7 @@ func checkRealTime(h History, f *findings) {
 }
 
 // shardOffset is an offset in a shard.
-type spot struct {
+type shardOffset struct {
 	shard  Shard
 	offset uint64
 }
@@ -49,7 +49,7 @@ type spot struct {
 // intervals returns each shard's appends and subscriptions at the latest offset.
 func intervals(h History) map[Shard][]interval {
 	seen := firstSeen(h)
-	found := found(h)
+	offsets := observedOffsets(h)
 	all := map[Shard][]interval{}
 	for _, p := range h.Publishes {
 		source, known := h.Sources[p.ID.Source]
@@ -58,32 +58,32 @@ func intervals(h History) map[Shard][]interval {
 		}
 		offset, done := p.Offset, p.Return
 		if p.Outcome != Acked {
-			at, there := found[p.ID]
-			if !there {
+			at, ok := offsets[p.ID]
+			if !ok {
 				continue // the record was never observed
 			}
 			offset, done = at, Never
 		}
-		if at, given := seen[spot{source.Shard, offset}]; given {
+		if at, given := seen[shardOffset{source.Shard, offset}]; given {
 			done = min(done, at)
 		}
-		all[source.Shard] = append(all[source.Shard], interval{at: 2*offset + 1, call: p.Call, done: done, what: p.ID.String()})
+		all[source.Shard] = append(all[source.Shard], interval{position: 2*offset + 1, call: p.Call, done: done, name: p.ID.String()})
 	}
 	for i := range h.Readers {
 		if r := &h.Readers[i]; r.Latest {
-			all[r.Shard] = append(all[r.Shard], interval{at: 2 * r.Start, call: r.Call, done: r.Return, what: "reader " + r.Name, reader: true})
+			all[r.Shard] = append(all[r.Shard], interval{position: 2 * r.Start, call: r.Call, done: r.Return, name: "reader " + r.Name, reader: true})
 		}
 	}
 	return all
 }
 
 // firstSeen returns the time of each offset's first delivery.
-func firstSeen(h History) map[spot]int64 {
-	seen := map[spot]int64{}
+func firstSeen(h History) map[shardOffset]int64 {
+	seen := map[shardOffset]int64{}
 	for i := range h.Readers {
 		r := &h.Readers[i]
 		for _, d := range r.Deliveries {
-			k := spot{r.Shard, d.Offset}
+			k := shardOffset{r.Shard, d.Offset}
 			if before, known := seen[k]; !known || d.At < before {
 				seen[k] = d.At
 			}
@@ -93,7 +93,7 @@ func firstSeen(h History) map[spot]int64 {
 }
 
 // observedOffsets returns the offset of each record that was delivered or is in a final log.
-func found(h History) map[ID]uint64 {
+func observedOffsets(h History) map[ID]uint64 {
 	at := map[ID]uint64{}
 	for i := range h.Readers {
 		for _, d := range h.Readers[i].Deliveries {

@@ -93,10 +93,10 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 		case err == nil:
 			continue
 		case errors.Is(err, io.EOF):
-			c.print.line("c%d %s %s FIN%s", c.id, name, dir, frames.rest())
+			c.print.line("c%d %s %s FIN%s", c.id, name, dir, frames.remainder())
 			_ = out.Close() // the peer may have disconnected
 		case errors.As(err, &reset) && reset.Remote:
-			c.print.line("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.rest())
+			c.print.line("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.remainder())
 			out.CancelWrite(reset.ErrorCode)
 		}
 		return

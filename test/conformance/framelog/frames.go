@@ -96,7 +96,7 @@ func (f *frameScanner) text() string {
 }
 
 // remainder describes the incomplete frame at the end of the stream, or returns "" if there is none.
-func (f *frameScanner) rest() string {
+func (f *frameScanner) remainder() string {
 	switch {
 	case len(f.header) == 0 || f.lost:
 		return ""

@@ -40,7 +40,7 @@ func TestFrameScanner(t *testing.T) {
 		if diff := cmp.Diff(got, want); diff != "" {
 			t.Errorf("in steps of %d (-got +want)\n%s", step, diff)
 		}
-		if got, want := f.rest(), " inside a frame with flags 0x0004, 5 bytes missing"; got != want {
+		if got, want := f.remainder(), " inside a frame with flags 0x0004, 5 bytes missing"; got != want {
 			t.Errorf("in steps of %d: rest is %q, want %q", step, got, want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestFrameScannerLosesTheBoundary(t *testing.T) {
 	if len(got) != 1 || !strings.Contains(got[0], "not a frame") {
 		t.Errorf("got %q, want one line that says that this is no frame", got)
 	}
-	if rest := f.rest(); rest != "" {
+	if rest := f.remainder(); rest != "" {
 		t.Errorf("rest is %q, want nothing", rest)
 	}
 }

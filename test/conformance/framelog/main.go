@@ -152,9 +152,9 @@ func (c *connection) serve(ctx context.Context, to string, roots *x509.CertPool)
 	return nil
 }
 
-func (c *connection) closeOther(who string, closed, other *quic.Conn) {
+func (c *connection) closeOther(side string, closed, other *quic.Conn) {
 	cause := context.Cause(closed.Context())
-	c.print.line("c%d closed by the %s: %v", c.id, who, cause)
+	c.print.line("c%d closed by the %s: %v", c.id, side, cause)
 	if app, ok := errors.AsType[*quic.ApplicationError](cause); ok {
 		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // it may already be closed
 		return

@@ -13,22 +13,22 @@ import (
 )
 
 // pvcProtection is the finalizer that blocks the deletion of a PVC while a pod uses it.
-const protected = "kubernetes.io/pvc-protection"
+const pvcProtection = "kubernetes.io/pvc-protection"
 
 // syncClaims binds and expands PVCs, and releases the deleted ones that no pod uses.
-func (s *Sim) claims(ctx context.Context) error {
+func (s *Sim) syncClaims(ctx context.Context) error {
 	var all corev1.PersistentVolumeClaimList
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
 		return err
 	}
-	how := s.now()
+	injected := s.currentFaults()
 	var problems []error
 	for i := range all.Items {
 		claim := &all.Items[i]
 		switch want := claim.Spec.Resources.Requests[corev1.ResourceStorage]; {
 		case claim.DeletionTimestamp != nil:
 			problems = append(problems, s.release(ctx, claim))
-		case how.noBinding[claim.Name]:
+		case injected.noBinding[claim.Name]:
 		case claim.Status.Phase != corev1.ClaimBound, want.Cmp(claim.Status.Capacity[corev1.ResourceStorage]) > 0:
 			problems = append(problems, s.bind(ctx, claim))
 		}
@@ -54,7 +54,7 @@ func (s *Sim) bind(ctx context.Context, claim *corev1.PersistentVolumeClaim) err
 }
 
 func (s *Sim) release(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
-	i := slices.Index(claim.Finalizers, protected)
+	i := slices.Index(claim.Finalizers, pvcProtection)
 	if i < 0 {
 		return nil
 	}

@@ -45,7 +45,7 @@ func (s *Sim) collect(ctx context.Context) error {
 			problems = append(problems, s.orphan(ctx, set))
 		}
 	}
-	problems = append(problems, s.bereaved(ctx, schema.GroupVersionKind{Version: "v1", Kind: "Pod"}))
+	problems = append(problems, s.collectKind(ctx, schema.GroupVersionKind{Version: "v1", Kind: "Pod"}))
 	return errors.Join(problems...)
 }
 
@@ -69,13 +69,13 @@ func (s *Sim) orphan(ctx context.Context, set *appsv1.StatefulSet) error {
 func (s *Sim) Collect(ctx context.Context) error {
 	var problems []error
 	for _, kind := range kinds {
-		problems = append(problems, s.bereaved(ctx, kind))
+		problems = append(problems, s.collectKind(ctx, kind))
 	}
 	return errors.Join(problems...)
 }
 
 // collectKind deletes the objects of a kind whose owners no longer exist.
-func (s *Sim) bereaved(ctx context.Context, kind schema.GroupVersionKind) error {
+func (s *Sim) collectKind(ctx context.Context, kind schema.GroupVersionKind) error {
 	objects, err := s.list(ctx, kind)
 	if err != nil {
 		return err
@@ -87,11 +87,11 @@ func (s *Sim) bereaved(ctx context.Context, kind schema.GroupVersionKind) error 
 		}
 		left := 0
 		for _, owner := range object.OwnerReferences {
-			there, err := s.exists(ctx, owner)
+			exists, err := s.exists(ctx, owner)
 			if err != nil {
 				return err
 			}
-			if there {
+			if exists {
 				left++
 			}
 		}

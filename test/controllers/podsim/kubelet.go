@@ -12,29 +12,29 @@ import (
 )
 
 // syncPods schedules and starts pods, updates their readiness, and terminates the deleted ones.
-func (s *Sim) pods(ctx context.Context) error {
+func (s *Sim) syncPods(ctx context.Context) error {
 	var all corev1.PodList
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
 		return err
 	}
-	there := map[string]bool{}
-	how := s.now()
+	exists := map[string]bool{}
+	injected := s.currentFaults()
 	var problems []error
 	for i := range all.Items {
 		pod := &all.Items[i]
-		there[pod.Name] = true
+		exists[pod.Name] = true
 		switch {
 		case pod.DeletionTimestamp != nil:
-			problems = append(problems, s.end(ctx, pod, how))
+			problems = append(problems, s.terminate(ctx, pod, injected))
 		case pod.Spec.NodeName == "":
-			problems = append(problems, s.place(ctx, pod, how))
+			problems = append(problems, s.schedule(ctx, pod, injected))
 		default:
-			problems = append(problems, s.run(ctx, pod, how))
+			problems = append(problems, s.run(ctx, pod, injected))
 		}
 	}
 	// A force-deleted pod disappears without terminating, so stop its process here.
 	for _, name := range s.runningNames() {
-		if !there[name] {
+		if !exists[name] {
 			s.stop(name)
 		}
 	}
@@ -42,9 +42,9 @@ func (s *Sim) pods(ctx context.Context) error {
 }
 
 // schedule binds a pod to its own node once its PVCs are bound.
-func (s *Sim) place(ctx context.Context, pod *corev1.Pod, how behaviour) error {
-	if how.pending[pod.Name] {
-		return s.say(ctx, pod, corev1.PodPending, corev1.PodCondition{
+func (s *Sim) schedule(ctx context.Context, pod *corev1.Pod, injected faults) error {
+	if injected.pending[pod.Name] {
+		return s.setStatus(ctx, pod, corev1.PodPending, corev1.PodCondition{
 			Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
 			Message: "no node has what this pod needs",
 		}, nil)
@@ -70,13 +70,13 @@ func (s *Sim) place(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 }
 
 // run starts a pod's process if necessary and writes its readiness to the pod's status.
-func (s *Sim) run(ctx context.Context, pod *corev1.Pod, how behaviour) error {
+func (s *Sim) run(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	image := ""
 	if len(pod.Spec.Containers) > 0 {
 		image = pod.Spec.Containers[0].Image
 	}
-	if how.badImages[image] {
-		return s.say(ctx, pod, corev1.PodPending, notReady("ContainersNotReady"), []corev1.ContainerStatus{{
+	if injected.badImages[image] {
+		return s.setStatus(ctx, pod, corev1.PodPending, notReady("ContainersNotReady"), []corev1.ContainerStatus{{
 			Name: pod.Spec.Containers[0].Name, Image: image,
 			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: "there is no such image"}},
 		}})
@@ -103,7 +103,7 @@ func (s *Sim) run(ctx context.Context, pod *corev1.Pod, how behaviour) error {
 	if isReady {
 		condition = corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionTrue}
 	}
-	return s.say(ctx, pod, corev1.PodRunning, condition, []corev1.ContainerStatus{{
+	return s.setStatus(ctx, pod, corev1.PodRunning, condition, []corev1.ContainerStatus{{
 		Name: pod.Spec.Containers[0].Name, Image: image, Ready: isReady, Started: new(true),
 		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: pod.CreationTimestamp}},
 	}})
@@ -126,10 +126,10 @@ func (s *Sim) volumeOf(ctx context.Context, pod *corev1.Pod) (string, error) {
 }
 
 // terminate stops the process of a deleted pod and removes the pod.
-func (s *Sim) end(ctx context.Context, pod *corev1.Pod, how behaviour) error {
+func (s *Sim) terminate(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	s.stop(pod.Name)
-	if how.stuck[pod.Name] {
-		return s.say(ctx, pod, corev1.PodRunning, notReady("Stuck"), nil)
+	if injected.stuck[pod.Name] {
+		return s.setStatus(ctx, pod, corev1.PodRunning, notReady("Stuck"), nil)
 	}
 	err := s.client.Delete(ctx, pod, client.GracePeriodSeconds(0), client.Preconditions{UID: &pod.UID})
 	return client.IgnoreNotFound(err)
@@ -156,7 +156,7 @@ func (s *Sim) runningNames() []string {
 }
 
 // setStatus updates a pod's status if its phase or condition has changed.
-func (s *Sim) say(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, condition corev1.PodCondition, containers []corev1.ContainerStatus) error {
+func (s *Sim) setStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, condition corev1.PodCondition, containers []corev1.ContainerStatus) error {
 	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
 	same := i >= 0 && pod.Status.Conditions[i].Status == condition.Status && pod.Status.Conditions[i].Reason == condition.Reason
 	if same && pod.Status.Phase == phase {

@@ -25,7 +25,7 @@ type Brokers interface {
 }
 
 // probeInterval is the period of readiness probes. A probe causes API requests only if its result changes.
-const look = 50 * time.Millisecond
+const probeInterval = 50 * time.Millisecond
 
 // Sim simulates a Kubernetes cluster in one namespace.
 type Sim struct {
@@ -36,7 +36,7 @@ type Sim struct {
 
 	mu      sync.Mutex // guards the following fields; never held during a call
 	running map[string]process
-	behave  behaviour
+	faults  faults
 }
 
 // process is the process running in a pod.
@@ -49,7 +49,7 @@ type process struct {
 func New(c client.WithWatch, namespace string, brokers Brokers) *Sim {
 	return &Sim{
 		client: c, namespace: namespace, brokers: brokers, wake: make(chan struct{}, 1),
-		running: map[string]process{}, behave: newBehaviour(),
+		running: map[string]process{}, faults: newFaults(),
 	}
 }
 
@@ -63,7 +63,7 @@ func (s *Sim) Run(ctx context.Context) error {
 	for _, list := range []client.ObjectList{&appsv1.StatefulSetList{}, &corev1.PodList{}, &corev1.PersistentVolumeClaimList{}} {
 		watches.Go(func() { s.watch(ctx, list) })
 	}
-	probes := time.NewTicker(look)
+	probes := time.NewTicker(probeInterval)
 	defer probes.Stop()
 	for {
 		select {
@@ -76,7 +76,7 @@ func (s *Sim) Run(ctx context.Context) error {
 			}
 		}
 		if err := s.step(ctx); err != nil && ctx.Err() == nil {
-			if !passing(err) {
+			if !isTransient(err) {
 				return fmt.Errorf("simulated cluster in %s: %w", s.namespace, err)
 			}
 			s.Wake()
@@ -93,7 +93,7 @@ func (s *Sim) Wake() {
 }
 
 // isTransient reports whether retrying the step on fresh objects can resolve err.
-func passing(err error) bool {
+func isTransient(err error) bool {
 	return apierrors.IsConflict(err) || apierrors.IsNotFound(err) || apierrors.IsAlreadyExists(err) ||
 		apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 }
@@ -105,7 +105,7 @@ func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 		if err != nil {
 			select {
 			case <-ctx.Done():
-			case <-time.After(look):
+			case <-time.After(probeInterval):
 			}
 			continue
 		}
@@ -121,10 +121,10 @@ func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 func (s *Sim) step(ctx context.Context) error {
 	return errors.Join(
 		s.collect(ctx),
-		s.statefulSets(ctx),
-		s.claims(ctx),
-		s.pods(ctx),
-		s.statuses(ctx),
+		s.syncStatefulSets(ctx),
+		s.syncClaims(ctx),
+		s.syncPods(ctx),
+		s.syncStatuses(ctx),
 	)
 }
 

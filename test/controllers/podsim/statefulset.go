@@ -19,7 +19,7 @@ import (
 )
 
 // syncStatefulSets creates missing pods and PVCs, adopts orphaned pods and deletes surplus pods.
-func (s *Sim) statefulSets(ctx context.Context) error {
+func (s *Sim) syncStatefulSets(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
 		return err
@@ -38,14 +38,14 @@ func (s *Sim) populate(ctx context.Context, set *appsv1.StatefulSet) error {
 	if err != nil {
 		return err
 	}
-	there := map[int]bool{}
+	exists := map[int]bool{}
 	for i := range pods {
 		pod := &pods[i]
 		n, err := ordinal(set.Name, pod.Name)
 		if err != nil {
 			continue
 		}
-		there[n] = true
+		exists[n] = true
 		if metav1.GetControllerOf(pod) == nil {
 			pod.OwnerReferences = append(pod.OwnerReferences, ownedBy(set))
 			if err := s.client.Update(ctx, pod); err != nil {
@@ -62,7 +62,7 @@ func (s *Sim) populate(ctx context.Context, set *appsv1.StatefulSet) error {
 		if err := s.ensureClaims(ctx, set, n); err != nil {
 			return err
 		}
-		if !there[n] {
+		if !exists[n] {
 			if err := s.client.Create(ctx, newPod(set, n)); err != nil {
 				return err
 			}
@@ -81,14 +81,14 @@ func (s *Sim) podsOf(ctx context.Context, set *appsv1.StatefulSet) ([]corev1.Pod
 	if err := s.client.List(ctx, &all, client.InNamespace(s.namespace)); err != nil {
 		return nil, err
 	}
-	var ours []corev1.Pod
+	var owned []corev1.Pod
 	for i := range all.Items {
 		controller := metav1.GetControllerOf(&all.Items[i])
 		if selector.Matches(labels.Set(all.Items[i].Labels)) && (controller == nil || controller.UID == set.UID) {
-			ours = append(ours, all.Items[i])
+			owned = append(owned, all.Items[i])
 		}
 	}
-	return ours, nil
+	return owned, nil
 }
 
 func newPod(set *appsv1.StatefulSet, n int) *corev1.Pod {
@@ -135,7 +135,7 @@ func (s *Sim) ensureClaims(ctx context.Context, set *appsv1.StatefulSet, n int) 
 }
 
 // syncStatuses updates the status of every StatefulSet from its pods.
-func (s *Sim) statuses(ctx context.Context) error {
+func (s *Sim) syncStatuses(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
 		return err
@@ -152,26 +152,26 @@ func (s *Sim) status(ctx context.Context, set *appsv1.StatefulSet) error {
 	if err != nil {
 		return err
 	}
-	was := set.Status.DeepCopy()
-	is := &set.Status
-	is.ObservedGeneration, is.UpdateRevision = set.Generation, revision(set)
-	if is.CurrentRevision == "" {
-		is.CurrentRevision = is.UpdateRevision // with OnDelete updates, it never changes afterwards
+	previous := set.Status.DeepCopy()
+	status := &set.Status
+	status.ObservedGeneration, status.UpdateRevision = set.Generation, revision(set)
+	if status.CurrentRevision == "" {
+		status.CurrentRevision = status.UpdateRevision // with OnDelete updates, it never changes afterwards
 	}
-	is.Replicas, is.ReadyReplicas, is.AvailableReplicas, is.UpdatedReplicas, is.CurrentReplicas = 0, 0, 0, 0, 0
+	status.Replicas, status.ReadyReplicas, status.AvailableReplicas, status.UpdatedReplicas, status.CurrentReplicas = 0, 0, 0, 0, 0
 	for i := range pods {
-		is.Replicas++
+		status.Replicas++
 		if ready(&pods[i]) {
-			is.ReadyReplicas++
-			is.AvailableReplicas++
+			status.ReadyReplicas++
+			status.AvailableReplicas++
 		}
-		if pods[i].Labels[appsv1.ControllerRevisionHashLabelKey] == is.UpdateRevision {
-			is.UpdatedReplicas++
+		if pods[i].Labels[appsv1.ControllerRevisionHashLabelKey] == status.UpdateRevision {
+			status.UpdatedReplicas++
 		} else {
-			is.CurrentReplicas++
+			status.CurrentReplicas++
 		}
 	}
-	if equality.Semantic.DeepEqual(was, is) {
+	if equality.Semantic.DeepEqual(previous, status) {
 		return nil
 	}
 	return s.client.Status().Update(ctx, set)

@@ -29,7 +29,7 @@ type Followed struct {
 
 // Follow returns a Follower for a run with the given number of publishers.
 func Follow(run string, publishers int) *Follower {
-	return &Follower{run: mark(run), first: make([]uint64, publishers), next: make([]uint64, publishers)}
+	return &Follower{run: runHash(run), first: make([]uint64, publishers), next: make([]uint64, publishers)}
 }
 
 // Take adds a received record.

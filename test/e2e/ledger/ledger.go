@@ -18,7 +18,7 @@ type Ledger struct {
 
 	mu sync.Mutex
 	// mu guards the following fields.
-	publishers []account
+	publishers []publisherState
 	firstAck   time.Time
 	pause      report.Pause
 	gaps       uint64
@@ -29,7 +29,7 @@ type Ledger struct {
 }
 
 // publisherState tracks one publisher. Its slices are indexed by record number.
-type account struct {
+type publisherState struct {
 	state   []state
 	offset  []uint64 // the offset plus 1, or 0 if unknown
 	lastAck time.Time
@@ -48,7 +48,7 @@ const (
 
 // New returns a Ledger for a run with the given number of publishers.
 func New(run string, publishers int) *Ledger {
-	l := &Ledger{run: mark(run), publishers: make([]account, publishers)}
+	l := &Ledger{run: runHash(run), publishers: make([]publisherState, publishers)}
 	for i := range l.publishers {
 		l.publishers[i].newest = -1
 	}
@@ -56,7 +56,7 @@ func New(run string, publishers int) *Ledger {
 }
 
 // runHash returns the value that starts every record of a run.
-func mark(run string) uint64 {
+func runHash(run string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(run))
 	return h.Sum64()
@@ -90,7 +90,7 @@ func (l *Ledger) Acked(publisher int, number, offset uint64, now time.Time) {
 	a := &l.publishers[publisher]
 	a.acked++
 	a.state[number] |= acked
-	l.place(a, number, offset)
+	l.checkOffset(a, number, offset)
 	if l.firstAck.IsZero() {
 		l.firstAck = now
 	}
@@ -101,7 +101,7 @@ func (l *Ledger) Acked(publisher int, number, offset uint64, now time.Time) {
 }
 
 // checkOffset stores a record's offset or compares it with the stored one. The caller must hold l.mu.
-func (l *Ledger) place(a *account, number, offset uint64) {
+func (l *Ledger) checkOffset(a *publisherState, number, offset uint64) {
 	switch a.offset[number] {
 	case 0:
 		a.offset[number] = offset + 1
@@ -140,12 +140,12 @@ func (l *Ledger) Read(payload []byte, offset, gap uint64) bool {
 	}
 	a.newest = max(a.newest, int(number))
 	a.state[number] |= seen
-	l.place(a, number, offset)
+	l.checkOffset(a, number, offset)
 	return true
 }
 
 // find returns the publisher and number of a record. The caller must hold l.mu.
-func (l *Ledger) find(payload []byte) (a *account, number uint64, ok bool) {
+func (l *Ledger) find(payload []byte) (a *publisherState, number uint64, ok bool) {
 	if len(payload) < HeaderSize || binary.BigEndian.Uint64(payload) != l.run {
 		return nil, 0, false
 	}

@@ -19,31 +19,31 @@ import (
 // --run, publishes the records.
 type crowd struct {
 	settings
-	notes
+	progress
 	log       *slog.Logger
 	followers []*ledger.Follower
 	open      atomic.Int64
 }
 
 func newCrowd(s settings, log *slog.Logger) *crowd {
-	c := &crowd{settings: s, log: log, notes: notes{stopping: make(chan struct{})}}
+	c := &crowd{settings: s, log: log, progress: progress{stopping: make(chan struct{})}}
 	for range s.crowd {
-		c.followers = append(c.followers, ledger.Follow(s.mark, s.publishers))
+		c.followers = append(c.followers, ledger.Follow(s.runID, s.publishers))
 	}
 	return c
 }
 
 func (c *crowd) report() report.Report {
-	out := report.Report{Run: c.mark, Crowd: &report.Crowd{Subscriptions: int(c.open.Load())}}
+	out := report.Report{Run: c.runID, Crowd: &report.Crowd{Subscriptions: int(c.open.Load())}}
 	for i, f := range c.followers {
-		is := f.Followed()
-		out.Received += is.Received
-		out.Repeated += is.Repeated
-		out.Lost += is.Missing
-		out.Gaps += is.Gaps
-		out.Crowd.Before = max(out.Crowd.Before, is.Before)
-		if out.Crowd.Least = min(out.Crowd.Least, is.Position); i == 0 {
-			out.Crowd.Least = is.Position
+		counts := f.Followed()
+		out.Received += counts.Received
+		out.Repeated += counts.Repeated
+		out.Lost += counts.Missing
+		out.Gaps += counts.Gaps
+		out.Crowd.Before = max(out.Crowd.Before, counts.Before)
+		if out.Crowd.Least = min(out.Crowd.Least, counts.Position); i == 0 {
+			out.Crowd.Least = counts.Position
 		}
 	}
 	c.mu.Lock()
@@ -60,27 +60,27 @@ func (c *crowd) work(ctx context.Context) {
 	groups.Go(func() {
 		select {
 		case <-c.stopping:
-			cancel(errTold)
+			cancel(errStopped)
 		case <-ctx.Done():
 		}
 	})
 	for i := range c.connections {
-		groups.Go(func() { c.group(ctx, i, cancel) })
+		groups.Go(func() { c.runConnection(ctx, i, cancel) })
 	}
 	groups.Wait()
 	err := context.Cause(ctx)
-	if errors.Is(err, errTold) {
+	if errors.Is(err, errStopped) {
 		err = nil
 	}
-	c.end(err)
+	c.finish(err)
 }
 
 // errStopped is the cancellation cause of a normal stop.
-var errTold = errors.New("told to stop")
+var errStopped = errors.New("told to stop")
 
 // runConnection runs one client with every c.connections-th subscriber, starting at first. It passes their errors to
 // fail.
-func (c *crowd) group(ctx context.Context, which int, fail func(error)) {
+func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) {
 	cl, err := c.dial(ctx)
 	if err != nil {
 		fail(err)
@@ -90,12 +90,12 @@ func (c *crowd) group(ctx context.Context, which int, fail func(error)) {
 	namespace, name, _ := strings.Cut(c.stream, "/")
 	var readers sync.WaitGroup
 	defer readers.Wait()
-	for i := which; i < c.crowd; i += c.connections {
+	for i := first; i < c.crowd; i += c.connections {
 		sub, err := cl.Subscribe(ctx, client.Stream{Namespace: namespace, Name: name}, client.SubscribeConfig{
-			Start: client.Latest(), ResumeTimeout: c.patience,
-			OnLagged:  func(_, position uint64) { c.met("reader %d lagged at %d", i, position) },
-			OnLost:    func(err error) { c.met("reader %d lost its stream: %v", i, err) },
-			OnResumed: func(how client.Resumed) { c.wentOn(i, how) },
+			Start: client.Latest(), ResumeTimeout: c.timeout,
+			OnLagged:  func(_, position uint64) { c.warn("reader %d lagged at %d", i, position) },
+			OnLost:    func(err error) { c.warn("reader %d lost its stream: %v", i, err) },
+			OnResumed: func(resumed client.Resumed) { c.recordResume(i, resumed) },
 		})
 		if err != nil {
 			fail(fmt.Errorf("reader %d: %w", i, err))
@@ -114,7 +114,7 @@ func (c *crowd) group(ctx context.Context, which int, fail func(error)) {
 // dial retries until a broker accepts the connection.
 func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
 	var cl *client.Client
-	err := c.letIn(ctx, c.patience, func(ctx context.Context) (final bool, err error) {
+	err := c.retry(ctx, c.timeout, func(ctx context.Context) (final bool, err error) {
 		cl, err = client.Dial(ctx, c.config(c.log))
 		return false, err
 	})
@@ -122,7 +122,7 @@ func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
 }
 
 // read receives records until ctx ends. It returns an error if the subscription ends earlier.
-func (c *crowd) read(ctx context.Context, sub *client.Subscription, who int) error {
+func (c *crowd) read(ctx context.Context, sub *client.Subscription, id int) error {
 	defer func() { _ = sub.Close() }()
 	var last time.Time
 	for {
@@ -131,14 +131,14 @@ func (c *crowd) read(ctx context.Context, sub *client.Subscription, who int) err
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("reader %d: %w", who, err)
+			return fmt.Errorf("reader %d: %w", id, err)
 		}
 		now := time.Now()
 		for _, e := range events {
-			c.followers[who].Take(e.Payload, e.Gap)
+			c.followers[id].Take(e.Payload, e.Gap)
 		}
 		if !last.IsZero() {
-			c.waited(who, last, now)
+			c.recordPause(id, last, now)
 		}
 		last = now
 	}

@@ -33,7 +33,7 @@ type settings struct {
 	stream            string
 	tokenFile, caFile string
 	listen            string
-	mark              string
+	runID             string
 	publishers        int
 	rate              int
 	size              int
@@ -41,11 +41,11 @@ type settings struct {
 	readOnly          bool
 	crowd             int
 	connections       int
-	patience          time.Duration
+	timeout           time.Duration
 }
 
 // workload is a run or a crowd.
-type work interface {
+type workload interface {
 	work(ctx context.Context)
 	stop()
 	report() report.Report
@@ -62,7 +62,7 @@ func parse(args []string) (settings, error) {
 	flags.StringVar(&s.tokenFile, "token-file", "/var/run/secrets/felix/token", "file with the token")
 	flags.StringVar(&s.caFile, "ca-file", "/etc/felix/ca/ca.crt", "file with the certificates to trust")
 	flags.StringVar(&s.listen, "listen", ":9090", "address for HTTP")
-	flags.StringVar(&s.mark, "run", "", "what the run's records are marked with")
+	flags.StringVar(&s.runID, "run", "", "what the run's records are marked with")
 	flags.IntVar(&s.publishers, "publishers", 4, "publishers, each with a key of its own")
 	flags.IntVar(&s.rate, "rate", 50, "records a second of each publisher")
 	flags.IntVar(&s.size, "size", 128, "bytes of a record")
@@ -70,14 +70,14 @@ func parse(args []string) (settings, error) {
 	flags.BoolVar(&s.readOnly, "read-only", false, "only read; with --once 1, report whether that is allowed")
 	flags.IntVar(&s.crowd, "crowd", 0, "only read, with so many subscriptions, what the publishers of another client's --run publish")
 	flags.IntVar(&s.connections, "connections", 1, "connections of a crowd, at least")
-	flags.DurationVar(&s.patience, "patience", 2*time.Minute, "how long to wait for the first answer, and for what is due at the end")
+	flags.DurationVar(&s.timeout, "patience", 2*time.Minute, "how long to wait for the first answer, and for what is due at the end")
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
 	if first != "" {
 		s.addrs = append([]string{first}, s.addrs...)
 	}
-	if len(s.addrs) == 0 || s.tenant == "" || !strings.Contains(s.stream, "/") || s.mark == "" {
+	if len(s.addrs) == 0 || s.tenant == "" || !strings.Contains(s.stream, "/") || s.runID == "" {
 		return s, errors.New("--addr, --tenant, --stream NAMESPACE/NAME and --run are needed")
 	}
 	return s, nil
@@ -90,27 +90,27 @@ func realMain(ctx context.Context, args []string) int {
 		return 2
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	var w work = newRun(s, log)
+	var w workload = newRun(s, log)
 	if s.crowd > 0 {
 		w = newCrowd(s, log)
 	}
 	if s.once > 0 {
 		w.work(ctx)
-		return printed(w)
+		return printReport(w)
 	}
 	return serve(ctx, s.listen, w, log)
 }
 
-func printed(w work) int {
-	is := w.report()
-	if err := json.NewEncoder(os.Stdout).Encode(is); err != nil || is.Failed != "" || is.Refusal != "" {
+func printReport(w workload) int {
+	result := w.report()
+	if err := json.NewEncoder(os.Stdout).Encode(result); err != nil || result.Failed != "" || result.Refusal != "" {
 		return 1
 	}
 	return 0
 }
 
 // serve runs until ctx ends, so that the test can fetch the final report before it deletes the pod.
-func serve(ctx context.Context, listen string, load work, log *slog.Logger) int {
+func serve(ctx context.Context, listen string, load workload, log *slog.Logger) int {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /report", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

@@ -45,12 +45,12 @@ func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Str
 	if err != nil {
 		return err
 	}
-	answers := make(chan sent, maxInflight)
+	unacked := make(chan inflight, maxInflight)
 	var taking sync.WaitGroup
 	var refused error
-	taking.Go(func() { refused = r.take(ctx, id, answers) })
-	err = r.send(ctx, pub, id, answers)
-	close(answers)
+	taking.Go(func() { refused = r.collectAcks(ctx, id, unacked) })
+	err = r.send(ctx, pub, id, unacked)
+	close(unacked)
 	taking.Wait()
 	closing, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -59,12 +59,12 @@ func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Str
 }
 
 // inflight is a publish that awaits its acknowledgement.
-type sent struct {
+type inflight struct {
 	number  uint64
 	pending *client.Pending
 }
 
-func (r *run) send(ctx context.Context, pub *client.Publisher, id int, answers chan<- sent) error {
+func (r *run) send(ctx context.Context, pub *client.Publisher, id int, unacked chan<- inflight) error {
 	pace := time.NewTicker(time.Second / time.Duration(r.rate))
 	defer pace.Stop()
 	payload := make([]byte, max(r.size, ledger.HeaderSize))
@@ -84,21 +84,21 @@ func (r *run) send(ctx context.Context, pub *client.Publisher, id int, answers c
 			r.ledger.Failed(id, errors.Is(err, client.ErrOutcomeUnknown))
 			return fmt.Errorf("publisher %d: %w", id, err)
 		}
-		answers <- sent{number, pending}
+		unacked <- inflight{number, pending}
 	}
 	return nil
 }
 
 // collectAcks records the outcome of each publish. It returns an error only if no publish was acknowledged, because the
 // test otherwise needs the results of the remaining records.
-func (r *run) take(ctx context.Context, id int, answers <-chan sent) error {
+func (r *run) collectAcks(ctx context.Context, id int, unacked <-chan inflight) error {
 	var acked bool
 	var first error
-	for s := range answers {
+	for s := range unacked {
 		receipt, err := s.pending.Wait(ctx)
 		if err != nil {
 			r.ledger.Failed(id, errors.Is(err, client.ErrOutcomeUnknown))
-			r.met("publisher %d, record %d: %v", id, s.number, err)
+			r.warn("publisher %d, record %d: %v", id, s.number, err)
 			if first == nil && !acked {
 				first = err
 			}

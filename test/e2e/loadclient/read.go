@@ -10,7 +10,7 @@ import (
 )
 
 // subscriber receives one shard, starting at the offset that was latest when the run began.
-type reader struct {
+type subscriber struct {
 	run    *run
 	client *client.Client
 	stream client.Stream
@@ -19,14 +19,14 @@ type reader struct {
 	from   uint64
 }
 
-func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Stream, shards uint32) ([]*reader, error) {
-	var readers []*reader
+func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Stream, shards uint32) ([]*subscriber, error) {
+	var readers []*subscriber
 	for shard := range shards {
-		rd := &reader{run: r, client: c, stream: stream, shard: shard}
+		rd := &subscriber{run: r, client: c, stream: stream, shard: shard}
 		sub, err := c.Subscribe(ctx, stream, client.SubscribeConfig{
-			Start: client.Latest(), Shard: shard, ResumeTimeout: r.patience,
-			OnLost:    func(err error) { r.met("reader %d lost its stream: %v", shard, err) },
-			OnResumed: func(how client.Resumed) { r.wentOn(int(shard), how) },
+			Start: client.Latest(), Shard: shard, ResumeTimeout: r.timeout,
+			OnLost:    func(err error) { r.warn("reader %d lost its stream: %v", shard, err) },
+			OnResumed: func(resumed client.Resumed) { r.recordResume(int(shard), resumed) },
 		})
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", shard, err)
@@ -38,7 +38,7 @@ func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Str
 }
 
 // read receives records until ctx ends. It returns an error if the subscription ends earlier.
-func (rd *reader) read(ctx context.Context) error {
+func (rd *subscriber) read(ctx context.Context) error {
 	defer func() { _ = rd.sub.Close() }()
 	var last time.Time
 	for {
@@ -54,7 +54,7 @@ func (rd *reader) read(ctx context.Context) error {
 			rd.run.ledger.Read(e.Payload, e.Offset, e.Gap)
 		}
 		if !last.IsZero() {
-			rd.run.waited(int(rd.shard), last, now)
+			rd.run.recordPause(int(rd.shard), last, now)
 		}
 		last = now
 	}
@@ -62,8 +62,8 @@ func (rd *reader) read(ctx context.Context) error {
 
 // audit rereads the run's records through new subscriptions. They must match the live deliveries even if the shards'
 // leaders have changed.
-func (r *run) audit(ctx context.Context, readers []*reader) error {
-	ctx, cancel := context.WithTimeout(ctx, r.patience)
+func (r *run) audit(ctx context.Context, readers []*subscriber) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	audit := r.ledger.Audit()
 	for _, rd := range readers {
@@ -72,7 +72,7 @@ func (r *run) audit(ctx context.Context, readers []*reader) error {
 			continue
 		}
 		sub, err := rd.client.Subscribe(ctx, rd.stream, client.SubscribeConfig{
-			Start: client.At(rd.from), Shard: rd.shard, ResumeTimeout: r.patience,
+			Start: client.At(rd.from), Shard: rd.shard, ResumeTimeout: r.timeout,
 		})
 		if err != nil {
 			return fmt.Errorf("reading shard %d again: %w", rd.shard, err)

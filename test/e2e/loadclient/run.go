@@ -18,7 +18,7 @@ import (
 // run is the workload that publishes, subscribes and then audits.
 type run struct {
 	settings
-	notes
+	progress
 	log    *slog.Logger
 	ledger *ledger.Ledger
 
@@ -29,11 +29,11 @@ type run struct {
 }
 
 func newRun(s settings, log *slog.Logger) *run {
-	return &run{settings: s, log: log, ledger: ledger.New(s.mark, s.publishers), notes: notes{stopping: make(chan struct{})}}
+	return &run{settings: s, log: log, ledger: ledger.New(s.runID, s.publishers), progress: progress{stopping: make(chan struct{})}}
 }
 
 func (r *run) report() report.Report {
-	out := report.Report{Run: r.mark}
+	out := report.Report{Run: r.runID}
 	r.ledger.Fill(&out)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,12 +45,12 @@ func (r *run) report() report.Report {
 }
 
 // work executes the run and stores its result.
-func (r *run) work(ctx context.Context) { r.end(r.whole(ctx)) }
+func (r *run) work(ctx context.Context) { r.finish(r.execute(ctx)) }
 
-func (r *run) whole(ctx context.Context) error {
+func (r *run) execute(ctx context.Context) error {
 	namespace, name, _ := strings.Cut(r.stream, "/")
 	stream := client.Stream{Namespace: namespace, Name: name}
-	c, shards, err := r.reach(ctx, stream)
+	c, shards, err := r.connect(ctx, stream)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (r *run) whole(ctx context.Context) error {
 	if err := r.publish(ctx, c, stream, ended); err != nil {
 		return err
 	}
-	if err := r.due(ctx, ended); err != nil {
+	if err := r.awaitDeliveries(ctx, ended); err != nil {
 		return err
 	}
 	return r.audit(ctx, readers)
@@ -83,18 +83,18 @@ func (r *run) whole(ctx context.Context) error {
 
 // connect retries until a broker accepts the client and knows the stream, because the client may start before its
 // stream and permissions exist. With --once, a forbidden error is final, because the test expects it.
-func (r *run) reach(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
+func (r *run) connect(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
 	var c *client.Client
 	var shards uint32
-	err := r.letIn(ctx, r.patience, func(ctx context.Context) (final bool, err error) {
-		c, shards, err = r.ask(ctx, stream)
+	err := r.retry(ctx, r.timeout, func(ctx context.Context) (final bool, err error) {
+		c, shards, err = r.tryConnect(ctx, stream)
 		var refusal *client.Error
 		return r.once > 0 && errors.As(err, &refusal) && refusal.Code == wire.CodeForbidden, err
 	})
 	return c, shards, err
 }
 
-func (r *run) ask(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
+func (r *run) tryConnect(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	c, err := client.Dial(ctx, r.config(r.log))
@@ -109,21 +109,21 @@ func (r *run) ask(ctx context.Context, stream client.Stream) (*client.Client, ui
 }
 
 // awaitDeliveries waits until the subscribers have received every acknowledged record.
-func (r *run) due(ctx context.Context, ended <-chan error) error {
-	late := time.NewTimer(r.patience)
-	defer late.Stop()
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
+func (r *run) awaitDeliveries(ctx context.Context, ended <-chan error) error {
+	deadline := time.NewTimer(r.timeout)
+	defer deadline.Stop()
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
 	for !r.ledger.Complete() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case err := <-ended:
 			return fmt.Errorf("a reader ended: %w", err)
-		case <-late.C:
-			r.met("readers still lack acknowledged records after %s", r.patience)
+		case <-deadline.C:
+			r.warn("readers still lack acknowledged records after %s", r.timeout)
 			return nil // the report counts the missing records
-		case <-look.C:
+		case <-poll.C:
 		}
 	}
 	return nil

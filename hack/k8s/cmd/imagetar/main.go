@@ -30,7 +30,7 @@ const (
 	typeConfig   = "application/vnd.oci.image.config.v1+json"
 	typeLayer    = "application/vnd.oci.image.layer.v1.tar+gzip"
 	// createdAt is a fixed timestamp, which makes the image reproducible.
-	began = "1970-01-01T00:00:00Z"
+	createdAt = "1970-01-01T00:00:00Z"
 )
 
 func main() {
@@ -40,15 +40,15 @@ func main() {
 	out := flag.String("out", "", "file to write")
 	flag.IntVar(&img.user, "user", 0, "user id that runs the program")
 	flag.Var(&env, "env", "KEY=VALUE of the environment; may be repeated")
-	flag.Var(&dirs, "dir", "an empty folder for the user; may be repeated")
+	flag.Var(&dirs, "dir", "an empty directory owned by the user; may be repeated")
 	flag.Parse()
 	img.name, img.env, img.dirs = *name, env, dirs
 	for _, arg := range flag.Args() {
-		source, place, ok := strings.Cut(arg, "=")
+		source, dest, ok := strings.Cut(arg, "=")
 		if !ok {
-			place = "/" + path.Base(source)
+			dest = "/" + path.Base(source)
 		}
-		img.files = append(img.files, entry{source: source, place: strings.TrimPrefix(path.Clean(place), "/")})
+		img.files = append(img.files, entry{source: source, dest: strings.TrimPrefix(path.Clean(dest), "/")})
 	}
 	if img.name == "" || *out == "" || len(img.files) == 0 {
 		flag.Usage()
@@ -66,7 +66,7 @@ func (l *list) String() string     { return strings.Join(*l, ",") }
 func (l *list) Set(s string) error { *l = append(*l, s); return nil }
 
 // entry is a local file and its path in the image, without the leading slash.
-type entry struct{ source, place string }
+type entry struct{ source, dest string }
 
 type image struct {
 	name      string
@@ -117,7 +117,7 @@ func (img image) write(out string) error {
 	layer := blob{typeLayer, packed.Bytes()}
 
 	run := object{
-		"Entrypoint": []string{"/" + img.files[0].place},
+		"Entrypoint": []string{"/" + img.files[0].dest},
 		"Env":        append([]string{"PATH=/"}, img.env...),
 		"WorkingDir": "/",
 	}
@@ -125,7 +125,7 @@ func (img image) write(out string) error {
 		run["User"] = fmt.Sprintf("%d:%d", img.user, img.user)
 	}
 	config, err := encode(typeConfig, object{
-		"created": began, "os": "linux", "architecture": runtime.GOARCH, "config": run,
+		"created": createdAt, "os": "linux", "architecture": runtime.GOARCH, "config": run,
 		"rootfs": object{"type": "layers", "diff_ids": []string{"sha256:" + blob{data: plain}.hash()}},
 	})
 	if err != nil {
@@ -180,30 +180,30 @@ func (img image) write(out string) error {
 func (img image) layer() ([]byte, error) {
 	var buf bytes.Buffer
 	w := tar.NewWriter(&buf)
-	made := map[string]bool{".": true, "/": true}
-	var folder func(dir string, h tar.Header) error
-	folder = func(dir string, h tar.Header) error {
-		if made[dir] {
+	created := map[string]bool{".": true, "/": true}
+	var addDir func(dir string, h tar.Header) error
+	addDir = func(dir string, h tar.Header) error {
+		if created[dir] {
 			return nil
 		}
-		if err := folder(path.Dir(dir), tar.Header{Mode: 0o755}); err != nil {
+		if err := addDir(path.Dir(dir), tar.Header{Mode: 0o755}); err != nil {
 			return err
 		}
-		made[dir] = true
+		created[dir] = true
 		h.Typeflag, h.Name = tar.TypeDir, dir+"/"
 		return w.WriteHeader(&h)
 	}
-	if err := folder("tmp", tar.Header{Mode: 0o1777}); err != nil {
+	if err := addDir("tmp", tar.Header{Mode: 0o1777}); err != nil {
 		return nil, err
 	}
 	for _, d := range slices.Sorted(slices.Values(img.dirs)) {
 		own := tar.Header{Mode: 0o750, Uid: img.user, Gid: img.user}
-		if err := folder(strings.TrimPrefix(path.Clean(d), "/"), own); err != nil {
+		if err := addDir(strings.TrimPrefix(path.Clean(d), "/"), own); err != nil {
 			return nil, err
 		}
 	}
-	for _, e := range slices.SortedFunc(slices.Values(img.files), func(a, b entry) int { return strings.Compare(a.place, b.place) }) {
-		if err := folder(path.Dir(e.place), tar.Header{Mode: 0o755}); err != nil {
+	for _, e := range slices.SortedFunc(slices.Values(img.files), func(a, b entry) int { return strings.Compare(a.dest, b.dest) }) {
+		if err := addDir(path.Dir(e.dest), tar.Header{Mode: 0o755}); err != nil {
 			return nil, err
 		}
 		if err := add(w, e); err != nil {
@@ -228,7 +228,7 @@ func add(w *tar.Writer, e entry) error {
 	if info.Mode()&0o100 != 0 {
 		mode = 0o755
 	}
-	if err := w.WriteHeader(&tar.Header{Name: e.place, Mode: mode, Size: info.Size()}); err != nil {
+	if err := w.WriteHeader(&tar.Header{Name: e.dest, Mode: mode, Size: info.Size()}); err != nil {
 		return err
 	}
 	_, err = io.Copy(w, f)

@@ -26,7 +26,7 @@ import (
 
 const (
 	// provisionerName matches the storage class in cluster.yaml.
-	ours = "felix.local/folder"
+	provisionerName = "felix.local/folder"
 
 	claimedBy   = "volume.kubernetes.io/storage-provisioner"
 	chosenNode  = "volume.kubernetes.io/selected-node"
@@ -36,8 +36,8 @@ const (
 )
 
 func main() {
-	kubeconfig := flag.String("kubeconfig", "", "how the API server is reached")
-	base := flag.String("base", "", "folder that holds the nodes' folders of volumes")
+	kubeconfig := flag.String("kubeconfig", "", "path of the kubeconfig file")
+	base := flag.String("base", "", "parent of the per-node volume directories")
 	flag.Parse()
 	if err := run(*kubeconfig, *base); err != nil {
 		log.Fatal(err)
@@ -61,7 +61,7 @@ func run(kubeconfig, base string) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			if err := errors.Join(p.claims(ctx), p.volumes(ctx)); err != nil {
+			if err := errors.Join(p.reconcileClaims(ctx), p.deleteReleased(ctx)); err != nil {
 				log.Print(err)
 			}
 		}
@@ -74,7 +74,7 @@ type provisioner struct {
 }
 
 // reconcileClaims provisions or expands the volume of each PVC that names this provisioner.
-func (p provisioner) claims(ctx context.Context) error {
+func (p provisioner) reconcileClaims(ctx context.Context) error {
 	all, err := p.api.CoreV1().PersistentVolumeClaims("").List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return err
@@ -82,16 +82,16 @@ func (p provisioner) claims(ctx context.Context) error {
 	var failed []error
 	for i := range all.Items {
 		claim := &all.Items[i]
-		if claim.Annotations[claimedBy] != ours || claim.DeletionTimestamp != nil {
+		if claim.Annotations[claimedBy] != provisionerName || claim.DeletionTimestamp != nil {
 			continue
 		}
 		wanted, has := claim.Spec.Resources.Requests[corev1.ResourceStorage], claim.Status.Capacity[corev1.ResourceStorage]
 		node := claim.Annotations[chosenNode]
 		switch {
 		case claim.Spec.VolumeName == "" && node != "":
-			err = p.make(ctx, claim, node)
+			err = p.provision(ctx, claim, node)
 		case claim.Status.Phase == corev1.ClaimBound && wanted.Cmp(has) > 0:
-			err = p.grow(ctx, claim)
+			err = p.expand(ctx, claim)
 		default:
 			continue
 		}
@@ -103,23 +103,23 @@ func (p provisioner) claims(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
-func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) error {
+func (p provisioner) provision(ctx context.Context, claim *corev1.PersistentVolumeClaim, node string) error {
 	class, err := p.api.StorageV1().StorageClasses().Get(ctx, *claim.Spec.StorageClassName, metav1.GetOptions{})
 	if err != nil {
 		return err
 	}
 	name := "pvc-" + string(claim.UID)
-	folder := filepath.Join(p.base, node, name)
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	dir := filepath.Join(p.base, node, name)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	// Pods may run as any user. For a pod with an fsGroup, the kubelet changes the directory's group.
-	if err := os.Chmod(folder, 0o777); err != nil {
+	if err := os.Chmod(dir, 0o777); err != nil {
 		return err
 	}
-	there := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}
+	onNode := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: corev1.NodeSelectorOpIn, Values: []string{node}}
 	_, err = p.api.CoreV1().PersistentVolumes().Create(ctx, &corev1.PersistentVolume{
-		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{provisioned: ours}},
+		ObjectMeta: metav1.ObjectMeta{Name: name, Annotations: map[string]string{provisioned: provisionerName}},
 		Spec: corev1.PersistentVolumeSpec{
 			AccessModes:                   claim.Spec.AccessModes,
 			Capacity:                      corev1.ResourceList{corev1.ResourceStorage: claim.Spec.Resources.Requests[corev1.ResourceStorage]},
@@ -129,9 +129,9 @@ func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeCla
 				APIVersion: "v1", Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name, UID: claim.UID,
 			},
 			// The kubelet applies a pod's fsGroup to local volumes, but not to hostPath volumes.
-			PersistentVolumeSource: corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: folder}},
+			PersistentVolumeSource: corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{Path: dir}},
 			NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{
-				{MatchExpressions: []corev1.NodeSelectorRequirement{there}},
+				{MatchExpressions: []corev1.NodeSelectorRequirement{onNode}},
 			}}},
 		},
 	}, metav1.CreateOptions{})
@@ -139,7 +139,7 @@ func (p provisioner) make(ctx context.Context, claim *corev1.PersistentVolumeCla
 }
 
 // expand updates the volume before the PVC, so that the PVC's status never overstates the capacity.
-func (p provisioner) grow(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+func (p provisioner) expand(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	wanted := claim.Spec.Resources.Requests[corev1.ResourceStorage]
 	volume, err := p.api.CoreV1().PersistentVolumes().Get(ctx, claim.Spec.VolumeName, metav1.GetOptions{})
 	if err != nil {
@@ -155,7 +155,7 @@ func (p provisioner) grow(ctx context.Context, claim *corev1.PersistentVolumeCla
 }
 
 // deleteReleased deletes this provisioner's released volumes.
-func (p provisioner) volumes(ctx context.Context) error {
+func (p provisioner) deleteReleased(ctx context.Context) error {
 	all, err := p.api.CoreV1().PersistentVolumes().List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (p provisioner) volumes(ctx context.Context) error {
 	var failed []error
 	for i := range all.Items {
 		v := &all.Items[i]
-		if v.Annotations[provisioned] != ours || v.Spec.Local == nil || v.Status.Phase != corev1.VolumeReleased ||
+		if v.Annotations[provisioned] != provisionerName || v.Spec.Local == nil || v.Status.Phase != corev1.VolumeReleased ||
 			v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete {
 			continue
 		}

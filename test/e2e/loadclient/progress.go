@@ -14,10 +14,10 @@ import (
 )
 
 // maxWarnings is the number of recent warnings in a report.
-const kept = 20
+const maxWarnings = 20
 
 // progress is the state that all workloads share: the stop signal, the result and the warnings.
-type notes struct {
+type progress struct {
 	stopping chan struct{}
 	stopOnce sync.Once
 
@@ -27,22 +27,22 @@ type notes struct {
 	failed    error
 	resumed   uint64
 	readPause report.Pause
-	trouble   []string
+	warnings  []string
 }
 
-func (n *notes) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
+func (n *progress) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
 
 // finish marks the workload as done, with err as its result.
-func (n *notes) end(err error) {
+func (n *progress) finish(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.failed, n.done = err, true
 }
 
 // fill copies the progress into a report. The caller must hold n.mu.
-func (n *notes) fill(out *report.Report) {
+func (n *progress) fill(out *report.Report) {
 	out.Done, out.Resumed, out.ReadPause = n.done, n.resumed, n.readPause
-	out.Trouble = append(out.Trouble, n.trouble...)
+	out.Trouble = append(out.Trouble, n.warnings...)
 	if n.failed == nil {
 		return
 	}
@@ -54,19 +54,19 @@ func (n *notes) fill(out *report.Report) {
 }
 
 // warn records a recoverable problem.
-func (n *notes) met(format string, args ...any) {
+func (n *progress) warn(format string, args ...any) {
 	line := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.trouble) == kept {
-		n.trouble = append(n.trouble[:0], n.trouble[1:]...)
+	if len(n.warnings) == maxWarnings {
+		n.warnings = append(n.warnings[:0], n.warnings[1:]...)
 	}
-	n.trouble = append(n.trouble, line)
+	n.warnings = append(n.warnings, line)
 }
 
 // retry calls try until it succeeds, fails permanently or the timeout expires. It records each failure as a warning.
-func (n *notes) letIn(ctx context.Context, patience time.Duration, try func(context.Context) (final bool, err error)) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (n *progress) retry(ctx context.Context, timeout time.Duration, try func(context.Context) (final bool, err error)) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last error
 	for {
@@ -74,31 +74,31 @@ func (n *notes) letIn(ctx context.Context, patience time.Duration, try func(cont
 		if err == nil || final {
 			return err
 		}
-		n.met("not reached yet: %v", err)
+		n.warn("not reached yet: %v", err)
 		// If the timeout interrupted this attempt, the previous error is the more useful one.
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("no broker let us in within %s: %w", patience, last)
+			return fmt.Errorf("no broker let us in within %s: %w", timeout, last)
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }
 
 // recordPause records how long a subscriber waited between deliveries.
-func (n *notes) waited(who int, from, to time.Time) {
+func (n *progress) recordPause(id int, from, to time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if waited := to.Sub(from); waited > n.readPause.Longest {
-		n.readPause = report.Pause{Longest: waited, Began: from, Who: who}
+		n.readPause = report.Pause{Longest: waited, Began: from, Who: id}
 	}
 }
 
 // recordResume records that a subscriber resumed after losing its stream.
-func (n *notes) wentOn(who int, how client.Resumed) {
-	n.met("reader %d went on at %d after %s at %s", who, how.Position, how.Down.Round(time.Millisecond), how.Broker)
+func (n *progress) recordResume(id int, resumed client.Resumed) {
+	n.warn("reader %d went on at %d after %s at %s", id, resumed.Position, resumed.Down.Round(time.Millisecond), resumed.Broker)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.resumed++
