@@ -1,9 +1,8 @@
-# The list is by name: a linter that a new version brings is taken on purpose. Each exclusion says why.
+# Linters are listed by name, so that an upgrade enables none implicitly. Each exclusion gives its reason.
 version: "2"
 
 run:
-  # Files behind these tags are compiled by `make conformance`, `make test-chaos` and `make e2e`, and are held to the same
-  # rules.
+  # Also lint the suites that need a build tag, such as `make conformance`, `make test-chaos` and `make e2e`.
   build-tags: [chaos, chart, compat, conformance, controllers, e2e, install, newcomer]
   timeout: 25m
   modules-download-mode: readonly
@@ -32,11 +31,11 @@ linters:
     errcheck:
       check-type-assertions: true
       exclude-functions:
-        # Printing for a person: there is nobody left to tell.
+        # A failure to print cannot be reported anywhere.
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-        # The body has been read; what Close says afterwards changes nothing.
+        # An error from closing a body does not affect the data already read.
         - (io.ReadCloser).Close
 
     exhaustive:
@@ -44,15 +43,15 @@ linters:
 
     gosec:
       excludes:
-        - G104 # errcheck does this, and knows what we exclude.
-        - G115 # Integer conversions: a wire codec is made of them; bounds are checked and fuzzed where bytes come in.
-        - G304 # File names from variables: a broker's data directory is configuration.
+        - G104 # Duplicates errcheck, without its exclusions.
+        - G115 # Integer conversions are pervasive in codecs; input bounds are checked and fuzzed.
+        - G304 # File paths come from the configuration.
 
     govet:
       enable-all: true
       disable:
-        - fieldalignment # Fields are grouped by what guards them.
-        - shadow         # `err` in an inner scope is Go's own habit.
+        - fieldalignment # Fields are grouped by the lock that guards them.
+        - shadow         # Shadowing `err` is idiomatic.
 
     nolintlint:
       require-explanation: true
@@ -85,7 +84,7 @@ linters:
 
     depguard:
       rules:
-        # What this project has decided for all code.
+        # Rules for all code.
         everywhere:
           list-mode: lax
           deny:
@@ -109,8 +108,7 @@ linters:
             - { pkg: "felix.dev/felix/broker/vfs/faultfs", desc: "it is for tests" }
             - { pkg: "felix.dev/felix/broker/peer/faultnet", desc: "it is for tests" }
 
-        # The arrows inside the house, from the bottom up. hack/house/arrows.go says the same to `make test` and is
-        # the one to change first.
+        # The package layers, from the bottom up. hack/house/arrows.go enforces them in `make test`; change it first.
         wire:
           list-mode: strict
           files: ["**/broker/wire/*.go", "!$test"]
@@ -127,21 +125,21 @@ linters:
           list-mode: lax
           files: ["**/broker/udp/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix", desc: "udp stands alone" }
+            - { pkg: "felix.dev/felix", desc: "udp must not import other Felix packages" }
         metrics:
           list-mode: lax
           files: ["**/broker/metrics/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix", desc: "metrics are told by those above, and know none of them" }
+            - { pkg: "felix.dev/felix", desc: "metrics must not import the packages that update them" }
         logs-catalog-auth:
           list-mode: lax
           files: ["**/broker/seglog/**/*.go", "**/broker/catalog/**/*.go", "**/broker/auth/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix/broker$", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/server", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/admin", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/egress", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/stream", desc: "arrows point down" }
+            - { pkg: "felix.dev/felix/broker$", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/server", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/admin", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/egress", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/stream", desc: "imports must point to lower layers" }
             - { pkg: "felix.dev/felix/broker/udp", desc: "no network here" }
             - { pkg: "felix.dev/felix/client", desc: "the broker's parts do not use the client" }
             - { pkg: "github.com/quic-go/quic-go", desc: "no network here" }
@@ -149,40 +147,40 @@ linters:
           list-mode: lax
           files: ["**/broker/stream/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix/broker$", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/server", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/admin", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/egress", desc: "arrows point down" }
+            - { pkg: "felix.dev/felix/broker$", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/server", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/admin", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/egress", desc: "imports must point to lower layers" }
             - { pkg: "felix.dev/felix/client", desc: "the broker's parts do not use the client" }
             - { pkg: "github.com/quic-go/quic-go", desc: "no network here" }
         egress:
           list-mode: lax
           files: ["**/broker/egress/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix/broker$", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/server", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/admin", desc: "arrows point down" }
+            - { pkg: "felix.dev/felix/broker$", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/server", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/admin", desc: "imports must point to lower layers" }
             - { pkg: "felix.dev/felix/client", desc: "the broker's parts do not use the client" }
         server:
           list-mode: lax
           files: ["**/broker/server/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix/broker$", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/admin", desc: "server and admin do not know each other" }
+            - { pkg: "felix.dev/felix/broker$", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/admin", desc: "server and admin must not import each other" }
             - { pkg: "felix.dev/felix/client", desc: "the broker's parts do not use the client" }
         admin:
           list-mode: lax
           files: ["**/broker/admin/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix/broker$", desc: "arrows point down" }
-            - { pkg: "felix.dev/felix/broker/server", desc: "server and admin do not know each other" }
+            - { pkg: "felix.dev/felix/broker$", desc: "imports must point to lower layers" }
+            - { pkg: "felix.dev/felix/broker/server", desc: "server and admin must not import each other" }
             - { pkg: "felix.dev/felix/client", desc: "the broker's parts do not use the client" }
         client:
           list-mode: lax
           files: ["**/client/**/*.go", "!$test"]
           allow: ["felix.dev/felix/broker/wire", "felix.dev/felix/broker/udp", "felix.dev/felix/client", "felix.dev/felix/internal/freeport", "felix.dev/felix/internal/framezip", "felix.dev/felix/internal/multiplex", "felix.dev/felix/internal/transport", "felix.dev/felix/internal/usertext", "felix.dev/felix/internal/parse", "felix.dev/felix/internal/reload"]
           deny:
-            - { pkg: "felix.dev/felix", desc: "the client knows the wire, not the broker" }
+            - { pkg: "felix.dev/felix", desc: "the client may import only the wire protocol" }
         command:
           list-mode: lax
           files: ["**/cmd/felix/**/*.go", "!$test"]
@@ -194,21 +192,21 @@ linters:
           list-mode: lax
           files: ["**/api/v1alpha1/**/*.go", "!$test"]
           deny:
-            - { pkg: "felix.dev/felix", desc: "the API is types alone" }
-            - { pkg: "sigs.k8s.io/controller-runtime", desc: "whoever reads the API should not have to link it" }
+            - { pkg: "felix.dev/felix", desc: "the API package contains only types" }
+            - { pkg: "sigs.k8s.io/controller-runtime", desc: "importers of the API should not have to link it" }
         controllers:
           list-mode: lax
           files: ["**/controllers/**/*.go", "!$test"]
           allow: ["felix.dev/felix/broker/admin"]
           deny:
-            - { pkg: "felix.dev/felix/broker", desc: "the operator knows brokers by their admin API" }
-            - { pkg: "felix.dev/felix/client", desc: "the operator knows brokers by their admin API" }
+            - { pkg: "felix.dev/felix/broker", desc: "the operator uses only the admin API" }
+            - { pkg: "felix.dev/felix/client", desc: "the operator uses only the admin API" }
             - { pkg: "felix.dev/felix/controllers/fleet/fleettest", desc: "it is for tests" }
 
   exclusions:
     generated: strict
     rules:
-      # A test's helper may ignore what a closing of its own says, start what it likes, and write where it likes.
+      # Tests may ignore errors from Close, run any program and write to any path.
       - path: _test\.go
         linters: [gosec, noctx, unparam]
       - path: _test\.go

@@ -1,5 +1,5 @@
-# `make help` lists the targets. Needed: Go (the version in go.mod), make, git and bash. What a target needs
-# beyond that it builds from pinned sources (hack/tools) or, as root on Debian, installs (hack/need.sh).
+# `make help` lists the targets. They require Go (the version in go.mod), make, git and bash. Other tools are built from
+# pinned sources (hack/tools) or, as root on Debian, installed (hack/need.sh).
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -14,7 +14,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unkn
 DATA    ?= ./data
 IMAGE   ?= felix:$(VERSION)
 IMAGE_TAR_NAME ?= felix.local/felix:e2e
-# A cluster by hand has another name than that of `make e2e`, so that they do not meet.
+# `make cluster-up` uses a different cluster name from `make e2e`, so that the two do not conflict.
 CLUSTER ?= felix-hand
 LDFLAGS := -s -w -X main.version=$(VERSION)
 
@@ -44,7 +44,7 @@ all: build ## Build everything (the default)
 build: bin/felix bin/felix-operator bin/kubectl-felix ## Build bin/felix, bin/felix-operator and bin/kubectl-felix, static binaries stamped with the version
 
 .PHONY: bin/felix bin/felix-operator bin/kubectl-felix
-bin/felix bin/felix-operator bin/kubectl-felix: # Go knows what has changed
+bin/felix bin/felix-operator bin/kubectl-felix: # go build tracks the dependencies
 	go build -buildvcs=false -ldflags '$(LDFLAGS)' -o $@ ./cmd/$(@F)
 
 .PHONY: run

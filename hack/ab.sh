@@ -39,7 +39,7 @@ echo "building B: work tree on $(git describe --always --dirty)"
 build "$root" "$work/felix-b"
 go build -buildvcs=false -o "$work/abtest" ./hack/abtest
 
-# Brokers that the benchmark starts keep their data here, never in the checkout.
+# Keep the brokers' data out of the checkout.
 cd "$work"
 "$work/abtest" -v \
 	-n "${PAIRS:-10}" \

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs every fuzz target for a short, bounded time. What a target finds is kept in its package's testdata/fuzz
-# and fails `make test` from then on.
+# Runs every fuzz target for a limited time. A failing input is saved in its package's testdata/fuzz, where `make test`
+# runs it.
 #
 #   FUZZTIME=5m hack/fuzz.sh                        longer
 #   hack/fuzz.sh ./broker/wire                      one package
@@ -12,7 +12,7 @@ time=${FUZZTIME:-10s}
 
 count=0
 for package in $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"); do
-	# The names come from the source, so that a package is compiled only when it has a target.
+	# Find the targets in the source, so that packages without one are not compiled.
 	dir=$(go list -f '{{.Dir}}' "$package")
 	for target in $(sed -n -E 's/^func (Fuzz[A-Za-z0-9_]*)\(.*/\1/p' "$dir"/*_test.go); do
 		echo "--- $package $target"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes from markers what is never written by hand: the deepcopy functions, the CRDs and their reference in docs/reference/crds.md
-# (api/), and the roles of the operator and of brokers (cmd/felix-operator). `make manifests`, that is `go generate ./api/...`, calls it, and
-# `make verify` finds what it would change. The chart gets copies: it adds to them as it renders.
+# Generates the deepcopy functions, the CRDs and docs/reference/crds.md from the markers in api/, and the operator and
+# broker roles from those in cmd/felix-operator. The chart gets copies, which it extends when it renders. `make
+# manifests` runs this script through `go generate ./api/...`, and `make verify` detects stale output.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,7 +13,7 @@ generator=$(hack/tool.sh controller-gen)
 cp config/crd/bases/*.yaml charts/felix/files/crds/
 cp config/rbac/role.yaml charts/felix/files/role.yaml
 
-# Its templates and what it leaves out are in hack/apidocs.
+# hack/apidocs has the templates and exclusions of the CRD reference.
 reference=$(hack/tool.sh crd-ref-docs)
 "$reference" --log-level=ERROR --source-path=./api --config=hack/apidocs/config.yaml --templates-dir=hack/apidocs/templates \
 	--renderer=markdown --output-path=docs/reference/crds.md

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs go test through gotestsum, whose last line counts what ran. Arguments are go test's.
+# Runs go test through gotestsum, which ends with a count of the tests. Arguments are passed to go test.
 #
-#   hack/test.sh ./broker/...           what `make test` does, for some packages
+#   hack/test.sh ./broker/...           like `make test`, for some packages
 #   RACE=0 hack/test.sh -short ./...    without the race detector
 set -euo pipefail
 cd "$(dirname "$0")/.."

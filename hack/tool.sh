@@ -12,8 +12,8 @@ if prebuilt=$(./prebuilt.sh "$name"); then
 	echo "$prebuilt/$name"
 	exit 0
 fi
-# The generators for Kubernetes are a module of their own: what they require would move what the linters require. So is
-# helm, whose build takes minutes: a new pin of a generator does not build it again.
+# The Kubernetes generators have their own module, because their dependencies conflict with the linters'. So does helm,
+# whose build takes minutes, so that updating a generator does not rebuild it.
 for module in tools kubetools charttools; do
 	package=$(sed -n -E "s#^(tool)?[[:space:]]+([^ ]+/${name}(/v[0-9]+)?)\$#\2#p" "$module/go.mod")
 	[ -z "$package" ] || break
@@ -28,12 +28,11 @@ binary=$dir/$name
 if [ ! -x "$binary" ]; then
 	mkdir -p "$dir"
 	(
-		# Two makes at once build a tool once: the second waits here and finds it done.
+		# The lock lets concurrent makes share one build.
 		if command -v flock >/dev/null; then flock 9; fi
 		if [ ! -x "$binary" ]; then
 			echo "building $name (once for these pins; golangci-lint and helm take some minutes)" >&2
-			# Built beside its place and moved there, so that a build that was interrupted leaves nothing
-			# that looks like a tool.
+			# Build under a temporary name and rename, so that an interrupted build leaves no partial binary.
 			GOGC=${GOGC:-400} go build -buildvcs=false -ldflags '-s -w' -o "$binary.$$" "$package" >&2
 			mv "$binary.$$" "$binary"
 		fi

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# `make verify`: everything about the source that can be checked without running the product. It goes through
-# all checks, also after one has failed, and says at the end which did. Nothing in the checkout is changed.
+# `make verify`: runs all static checks, continuing after a failure, and then lists those that failed. It does not
+# modify the checkout.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 . hack/env.sh
@@ -39,7 +39,7 @@ formatted() {
 	"$lint" fmt --diff || { echo "    run 'make fmt'"; return 1; }
 }
 
-# What people apply can be built.
+# Every kustomization must build.
 kustomized() {
 	local kustomize dir result=0
 	kustomize=$(hack/tool.sh kustomize) || return 1

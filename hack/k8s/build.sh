@@ -17,7 +17,7 @@ case $what in control | cluster) ;; *)
 	;;
 esac
 
-# Without these the API server calls itself v0.0.0, and clients take that for an old one.
+# Without these flags the API server reports version v0.0.0, which clients treat as outdated.
 version=$(sed -n -E 's#^[[:space:]]k8s.io/kubernetes (v[0-9.]+)$#\1#p' go.mod)
 IFS=. read -r major minor _ <<<"${version#v}"
 flags="-s -w"
@@ -47,7 +47,7 @@ kubernetes() { # PROGRAM...
 	fi
 }
 
-# A marker says that a part is whole: a build that was interrupted is taken up again.
+# A marker file records each completed part, so that an interrupted build resumes.
 control() {
 	[ ! -e "$bin/.control" ] || return 0
 	build "$bin/etcd" go.etcd.io/etcd/server/v3
@@ -68,9 +68,9 @@ cluster() {
 
 mkdir -p "$bin"
 exec 9>"$bin/.lock"
-flock 9 # two makes at once build once
+flock 9 # concurrent makes share one build
 "$what"
 touch "$bin"
-# What no checkout has asked for in two weeks.
+# Delete builds that have not been used for two weeks.
 find "$home" -mindepth 1 -maxdepth 1 -type d -mtime +14 ! -path "$bin" -exec rm -rf {} +
 echo "$bin"

@@ -24,7 +24,7 @@ dir=${TMPDIR:-/tmp}/$name
 fabric=198.18.0              # the control plane is .1, node i is .(10+i)
 pods=198.18.64.0/18          # node i has 198.18.(64+i).0/24
 services=198.19.0.0/16
-first_service=198.19.0.1     # the API server's own
+first_service=198.19.0.1     # the Service address of the API server
 dns=198.19.0.10              # as in cluster.yaml
 server=https://$fabric.1:6443
 
@@ -34,7 +34,7 @@ answers() { # NAMESPACE ADDRESS PORT: reports whether the port accepts connectio
 	timeout 2 nsenter "--net=/run/netns/$1" bash -c ": </dev/tcp/$2/$3"
 }
 
-# --- Where it can run
+# --- Prerequisites
 
 check() {
 	[ "$(id -u)" -eq 0 ] || die "root is required to create namespaces, mounts and cgroups"
@@ -53,7 +53,7 @@ network() {
 	ip -n "$name" link add fabric type bridge
 	ip -n "$name" address add "$fabric.1/24" dev fabric
 	ip -n "$name" link set fabric up
-	# Services live on nodes: the first one takes what tests send to them.
+	# Route Service addresses through the first node, because only nodes run kube-proxy.
 	ip -n "$name" route add "$services" via "$fabric.11"
 }
 
@@ -65,13 +65,13 @@ control_plane() {
 	certificate admin /O=system:masters/CN=admin
 	access admin >"$dir/kubeconfig"
 
-	# Nothing here outlives the machine, so nothing is flushed to disk.
+	# The cluster is disposable, so etcd does not sync to disk.
 	daemon etcd "${inside[@]}" "$bin/etcd" --name "$name" --data-dir "$dir/etcd" --unsafe-no-fsync --log-level warn \
 		--listen-client-urls "http://$fabric.1:2379" --advertise-client-urls "http://$fabric.1:2379" \
 		--listen-peer-urls "http://$fabric.1:2380" --initial-advertise-peer-urls "http://$fabric.1:2380" \
 		--initial-cluster "$name=http://$fabric.1:2380"
-	within 180 "etcd" answers "$name" "$fabric.1" 2379 # the API server gives it 20 seconds, and ends
-	# A node that is lost is noticed within 20 seconds, and its pods are replaced 10 later: minutes would be the default.
+	within 180 "etcd" answers "$name" "$fabric.1" 2379 # the API server exits if etcd is unreachable for 20 seconds
+	# Detect a lost node within 20 seconds and evict its pods 10 seconds later. The defaults take minutes.
 	daemon kube-apiserver "${inside[@]}" "$bin/kube-apiserver" --etcd-servers "http://$fabric.1:2379" \
 		--bind-address "$fabric.1" --advertise-address "$fabric.1" --secure-port 6443 \
 		--tls-cert-file "$pki/server.crt" --tls-private-key-file "$pki/server.key" --client-ca-file "$pki/ca.crt" \
@@ -97,7 +97,7 @@ control_plane() {
 
 # --- Nodes
 
-cable() { # INDEX NODES: the node's network namespace, and the way to its pods from everywhere
+cable() { # INDEX NODES: creates the node's network namespace and the routes to its pods
 	local i=$1 space=$name-n$1 address=$fabric.$((10 + $1)) other
 	if [ ! -e "/run/netns/$space" ]; then
 		ip netns add "$space"
@@ -127,7 +127,7 @@ state = "/run/containerd"
 
 [plugins."io.containerd.grpc.v1.cri"]
   sandbox_image = "felix.local/pause:1"
-  # Where root lacks CAP_SYS_RESOURCE no process may lower its score, and no pod would start.
+  # Without CAP_SYS_RESOURCE, lowering the OOM score fails and no pod would start.
   restrict_oom_score_adj = true
   [plugins."io.containerd.grpc.v1.cri".cni]
     bin_dir = "/usr/lib/cni"
@@ -152,7 +152,7 @@ TOML
   ]
 }
 JSON
-	: >"$mine/resolv.conf" # there is no name server beyond the cluster's
+	: >"$mine/resolv.conf" # there is no upstream DNS server
 	cat >"$mine/kubelet.yaml" <<YAML
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
@@ -169,7 +169,7 @@ containerRuntimeEndpoint: unix:///run/containerd/containerd.sock
 cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false
-# The disk is the machine's, and what else fills it is not for a node to clear away.
+# The disk belongs to the host, so its usage must not trigger image garbage collection or eviction.
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 100Mi, nodefs.available: "0%", nodefs.inodesFree: "0%", imagefs.available: "0%", imagefs.inodesFree: "0%"}
 nodeStatusUpdateFrequency: 4s
@@ -183,14 +183,14 @@ mode: nftables
 hostnameOverride: $node
 clusterCIDR: $pods
 clientConnection: {kubeconfig: $dir/pki/kube-proxy.kubeconfig}
-# The table of connections is the machine's: its size stays.
+# The conntrack table belongs to the host, so do not resize it.
 conntrack: {maxPerCore: 0, min: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
 YAML
 }
 
 power() { # NODE: starts its first process, in cgroups below the caller's
 	mkdir -p "$dir/volumes/$1"
-	# The groups are read before the process moves into the first of them: they change as it moves.
+	# Read the list of cgroups first, because it changes as the process joins them.
 	daemon "$1" bash -c '
 		set -euo pipefail
 		cluster=$1 node=$2
@@ -204,7 +204,7 @@ power() { # NODE: starts its first process, in cgroups below the caller's
 			group=${group%/}
 			for part in "$cluster" "$node"; do
 				mkdir -p "$group/$part"
-				if [ "$controller" = cpuset ]; then # begins empty, and takes no process then
+				if [ "$controller" = cpuset ]; then # a new cpuset is empty and accepts no process
 					for list in cpuset.cpus cpuset.mems; do cat "$group/$list" >"$group/$part/$list"; done
 				fi
 				group+=/$part
@@ -216,7 +216,7 @@ power() { # NODE: starts its first process, in cgroups below the caller's
 	' node "$name" "$1" "$here/node.sh" "$dir" "$1" "$bin"
 }
 
-unplug() { # NODE: SIGKILL to its first process ends every process there, pods included
+unplug() { # NODE: kills its first process, which ends all of its processes and pods
 	local pid child
 	if pid=$(pid_of "$1"); then
 		for child in $(cat "/proc/$pid/task/$pid/children" 2>/dev/null); do kill -KILL "$child" 2>/dev/null || true; done
@@ -239,7 +239,7 @@ up() {
 	control_plane
 	certificate kube-proxy /CN=system:kube-proxy
 	access kube-proxy >"$dir/pki/kube-proxy.kubeconfig.new"
-	# kube-proxy ends when its files are written, so what has not changed stays.
+	# kube-proxy exits when its files are written, so replace the file only if it has changed.
 	cmp -s "$dir/pki/kube-proxy.kubeconfig.new" "$dir/pki/kube-proxy.kubeconfig" ||
 		mv "$dir/pki/kube-proxy.kubeconfig.new" "$dir/pki/kube-proxy.kubeconfig"
 	for i in $(seq "$count"); do
@@ -270,7 +270,7 @@ down() {
 		[ ! -e "/run/netns/$name-$(basename "$node")" ] || ip netns delete "$name-$(basename "$node")"
 	done
 	[ ! -e "/run/netns/$name" ] || ip netns delete "$name"
-	# Only what bears the cluster's name, which is empty now: from the deepest up.
+	# Remove the cluster's cgroups, which are now empty, deepest first.
 	while read -r group; do
 		find "$group" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done < <(find /sys/fs/cgroup -type d -name "$name" -prune 2>/dev/null)

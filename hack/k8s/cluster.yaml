@@ -1,4 +1,4 @@
-# What a cluster is expected to have by itself: rights for kube-proxy, a default storage class, and DNS.
+# Standard cluster add-ons: permissions for kube-proxy, a default storage class and DNS.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {name: felix-test-kube-proxy}
@@ -47,7 +47,7 @@ data:
       loadbalance
     }
 ---
-# Two, or the loss of one node would be the loss of all names.
+# Two replicas, so that DNS survives the loss of a node.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: coredns, namespace: kube-system, labels: {k8s-app: kube-dns}}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Tests the controllers, on a real API server too, with the race detector, and holds the share of their lines that
-# tests reach against a floor.
+# Runs the controller tests with the race detector, including those that need a real API server. Fails if statement
+# coverage is below FLOOR percent.
 #
 #   hack/k8s/controllers.sh            FLOOR=80
 #   hack/k8s/controllers.sh -run TestLeadersAreBalancedAfterUpdate
@@ -16,8 +16,8 @@ mapfile -t packages < <(go list ./controllers/... | grep -v -E '/(autoscale|desi
 hack/test.sh -tags controllers -count=1 -parallel 6 -timeout "${TIMEOUT:-15m}" -covermode=atomic -coverpkg=./controllers/... -coverprofile="$profile" \
 	"$@" ./test/controllers/... "${packages[@]}"
 
-# Each package's tests report on all packages: a block counts as reached if any of them has reached it. What stands in
-# for brokers in tests is no part of the product.
+# Every package's tests report coverage for all packages, and a block is covered if any of them ran it. The fake brokers
+# are excluded.
 awk -v floor="${FLOOR:-80}" '
 	NR > 1 && !/fleettest\// {
 		statements[$1] = $2

@@ -1,24 +1,24 @@
 #!/usr/bin/env bash
-# Runs the end-to-end tests on a cluster that is made for them and ended afterwards, whatever happens. Arguments are
-# the test binary's:
+# Runs the end-to-end tests on a temporary cluster, which is deleted even if they fail. Arguments are passed to the test
+# binary:
 #
-#   hack/k8s/e2e.sh                              all of it
-#   E2E_SHORT=1 hack/k8s/e2e.sh                  what continuous integration has time for
+#   hack/k8s/e2e.sh                              all tests
+#   E2E_SHORT=1 hack/k8s/e2e.sh                  the subset that CI runs
 #   hack/k8s/e2e.sh -test.run TestLeaderPodDeleted
-#   E2E_KEEP=1 hack/k8s/e2e.sh ...               leave the cluster as it is, to look at it or to run again
+#   E2E_KEEP=1 hack/k8s/e2e.sh ...               keep the cluster for inspection or another run
 #
-# The tests themselves need no such cluster: test/e2e/README.md.
+# To run the tests on another cluster, see test/e2e/README.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . hack/env.sh
 export FELIX_CLUSTER=${FELIX_CLUSTER:-felix-e2e}
-cluster=$PWD/hack/k8s/cluster.sh # for the end, wherever this script is by then
+cluster=$PWD/hack/k8s/cluster.sh # absolute, because cleanup may run in another directory
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-e2e-work.XXXXXX")
 
 finish() {
 	local status=$?
 	trap - EXIT INT TERM HUP
-	# The test binary first, if it still runs: it would only fail at a cluster that goes away.
+	# Stop the test binary first, so that it does not report failures caused by the teardown.
 	[ -z "${tests:-}" ] || kill "$tests" 2>/dev/null || true
 	rm -rf "$work"
 	[ -n "${E2E_KEEP:-}" ] || "$cluster" down || status=1
@@ -28,7 +28,7 @@ trap finish EXIT
 trap 'exit 143' INT TERM HUP
 
 make build
-# Named by what is in it: on a cluster that was kept, other programs are another image.
+# Tag the image with a hash of the binaries, so that a kept cluster runs the new build.
 image=felix.local/felix:$(cat bin/felix bin/felix-operator | sha256sum | cut -c 1-12)
 hack/k8s/image.sh "$image" "$work/felix.tar"
 hack/k8s/image.sh "$image-next" "$work/felix-next.tar" next
@@ -46,7 +46,7 @@ if [ -z "${E2E_SHORT:-}" ]; then
 fi
 go test -c -vet=off -tags e2e -o "$work/e2e.test" ./test/e2e
 
-# What an earlier run has left, if it was killed too hard to clean up.
+# Remove the cluster of an earlier run that was killed before it could clean up.
 [ -n "${E2E_KEEP:-}" ] || "$cluster" down
 begin=$SECONDS
 "$cluster" up
@@ -56,7 +56,7 @@ echo "cluster up after $((SECONDS - begin)) s"
 export E2E_IMAGE=$image E2E_IMAGE_NEXT=$image-next
 E2E_HELM=$(hack/tool.sh helm)
 hack/need.sh postgres
-E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the nodes have the folders of this machine
+E2E_POSTGRES=$(compgen -G '/usr/lib/postgresql/*/bin' | sort -V | tail -1) # the nodes share the host's directories
 if seaweedfs=$(hack/prebuilt.sh seaweedfs); then export E2E_SEAWEEDFS=$seaweedfs/weed; fi
 export E2E_POSTGRES E2E_HELM E2E_PLUGIN=$PWD/bin/kubectl-felix E2E_POWER=$cluster E2E_ARTIFACTS=${E2E_ARTIFACTS:-$PWD/dist/e2e}
 cd test/e2e

@@ -3,7 +3,7 @@
 #
 #   hack/k8s/image.sh NAME:TAG OUT.tar [MARK]
 #
-# MARK makes it another image with the same programs: something to roll to. BIN is the directory of the programs (bin).
+# MARK produces a distinct image with the same programs, for rolling updates. BIN is their directory (default: bin).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . hack/env.sh
@@ -15,7 +15,7 @@ bin=${BIN:-bin}
 work=$(mktemp -d "${TMPDIR:-/tmp}/felix-image.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 go build -buildvcs=false -ldflags '-s -w' -o "$work/loadclient" ./test/e2e/loadclient
-# From its own module, but alone: it needs none of what that one requires.
+# imagetar is in the hack/k8s module, but imports none of its dependencies.
 go build -C hack/k8s -buildvcs=false -o "$work/imagetar" ./cmd/imagetar
 printf '%s\n' "${3:-}" >"$work/mark"
 "$work/imagetar" -name "$name" -out "$out" -user 65532 -dir /data \

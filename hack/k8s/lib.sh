@@ -1,17 +1,16 @@
 # shellcheck shell=bash
-# What cluster.sh needs of an operating system: processes that are known by more than a number, certificates, and
-# waiting with an end. $dir is the cluster's folder.
+# Helpers for cluster.sh: process management, certificates and waits with a timeout. $dir is the cluster's directory.
 
 die() {
 	echo "hack/k8s: $*" >&2
 	exit 1
 }
 
-# --- Processes. run/NAME.pid holds a process id and the time at which that process began, so that a number which the
-# kernel has given to somebody else meanwhile is never taken for ours.
+# --- Processes. run/NAME.pid stores a process id and its start time, so that a reused id is never mistaken for one of
+# the cluster's processes.
 
 began() { # PID
-	# The name in parentheses may hold anything: cut it away first.
+	# Strip the command name first, because it can contain any character.
 	sed 's/.*) //' "/proc/$1/stat" 2>/dev/null | cut -d ' ' -f 20
 }
 
@@ -28,13 +27,13 @@ daemon() { # NAME COMMAND...
 	local name=$1 pid
 	shift
 	! running "$name" || return 0
-	# Not the lock and not the caller's pipe: whoever waits for those would wait for the cluster's end.
+	# Do not inherit the lock or the caller's pipe, which would then stay open until the cluster stops.
 	setsid "$@" </dev/null >>"$dir/log/$name.log" 2>&1 8>&- 9>&- &
 	pid=$!
 	echo "$pid $(began "$pid")" >"$dir/run/$name.pid"
 }
 
-# end sends SIGTERM to all at once, gives them five seconds together, and then SIGKILL.
+# end sends SIGTERM to all the processes, and SIGKILL to those that remain after five seconds.
 end() { # NAME...
 	local name pid signal left
 	for signal in TERM KILL; do
@@ -63,7 +62,7 @@ within() { # SECONDS WHAT COMMAND...
 	done
 }
 
-# --- Certificates: P-256, one CA for all of a cluster, made once.
+# --- Certificates use P-256 and one CA per cluster. Each is generated once.
 
 authority() {
 	[ ! -e "$dir/pki/accounts.pub" ] || return 0

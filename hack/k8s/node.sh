@@ -1,23 +1,22 @@
 #!/bin/bash
-# The first process of a node, inside the node's namespaces: cluster.sh starts it. It makes the file systems that are
-# the node's own, starts its daemons, and ends with the first of them that ends. With this process everything ends
-# that runs on the node.
+# The init process of a node, which cluster.sh starts inside the node's namespaces. It mounts the node's file systems,
+# starts its daemons and exits when any of them does. Its exit kills every process on the node.
 #
-#   node.sh CLUSTER-FOLDER NODE PROGRAMS
+#   node.sh CLUSTER-DIR NODE BIN-DIR
 set -euo pipefail
 dir=$1 node=$2 bin=$3
 mine=$dir/nodes/$node
 export PATH=$bin:$PATH
 
 hostname "$node"
-# These mounts are nobody else's since unshare; kubelet needs that those of volumes reach the pods.
+# unshare has isolated these mounts from the host. The kubelet needs shared mounts to propagate volumes to pods.
 mount --make-rshared /
 mount --bind "$mine/lib" /var/lib
 mount --bind "$mine/log" /var/log
 mount -t tmpfs -o mode=0755 none /run
 mkdir /run/lock
 
-# The control groups anew, with those of the node as the root of all.
+# Remount the cgroup hierarchies, so that the node's cgroups become their roots.
 controllers=$(cut -d : -f 2 /proc/self/cgroup)
 umount --recursive /sys/fs/cgroup
 mount -t tmpfs -o mode=0755 none /sys/fs/cgroup
@@ -31,7 +30,7 @@ done
 mkdir /sys/fs/cgroup/unified
 mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified
 
-# kubelet wants these settings of the kernel, which are the whole machine's. It is shown files that say so.
+# The kubelet requires these sysctl values. They are host-wide, so mount files over them instead of changing them.
 mkdir /run/settings
 while read -r setting value; do
 	echo "$value" >"/run/settings/${setting//\//.}"

@@ -54,7 +54,7 @@ prepare() {
 	fi
 }
 (
-	if command -v flock >/dev/null; then flock 9; fi # two runs at once prepare it once
+	if command -v flock >/dev/null; then flock 9; fi # concurrent runs share one environment
 	prepare
 ) 9>"$cache/.lock" || exit
 

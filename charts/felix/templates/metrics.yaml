@@ -18,7 +18,7 @@ spec:
 {{- with .Values.metrics.podMonitor }}
 {{- if .enabled }}
 ---
-# The operator's own metrics. Each FelixBroker gets a PodMonitor from the operator.
+# Scrapes the operator. The operator creates a PodMonitor for each FelixBroker.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
