@@ -90,7 +90,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 	return out, nil
 }
 
-// serveHTTP serves until stop is called.
+// serveHTTP starts an admin server on addr, which runs until stop is called. name prefixes its errors.
 func (b *Broker) serveHTTP(ctx context.Context, what, addr string, cfg *admin.Config) (ln net.Listener, stop context.CancelFunc, err error) {
 	none := func() {}
 	srv, err := admin.New(*cfg)

@@ -26,28 +26,25 @@ type OIDCIssuer = oidc.Issuer
 // OIDCRule grants permissions to the tokens that have a group or claim values.
 type OIDCRule = oidc.Rule
 
-// Kubernetes believes the tokens of a Kubernetes cluster's ServiceAccounts, and has its
-// API server say what they may do.
+// Kubernetes configures authentication with ServiceAccount tokens, and authorization by the Kubernetes API server.
 type Kubernetes struct {
-	// Audience is what tokens must be for. Required. The operator gives
-	// felix.dev/NAMESPACE/NAME.
+	// Audience is the audience that tokens must have. Required. The operator sets it to felix.dev/NAMESPACE/NAME.
 	Audience string `json:"audience,omitempty"`
-	// Broker is the FelixBroker, NAMESPACE/NAME, that permissions on the cluster of
-	// brokers are looked up on (what an audience of the operator's form names).
+	// Broker is the FelixBroker, as NAMESPACE/NAME, against which cluster-wide permissions are checked. It defaults to
+	// the one that an audience in the operator's format names.
 	Broker string `json:"broker,omitempty"`
-	// APIServer is the URL of the API server, CAFile has the certificates that it is
-	// trusted by, and TokenFile is the broker's own token there (those of the pod).
+	// APIServer is the URL of the API server, CAFile contains its CA certificates, and TokenFile contains the broker's
+	// own token. They default to the pod's in-cluster configuration.
 	APIServer string `json:"api_server,omitempty"`
 	CAFile    string `json:"ca_file,omitempty"`
 	TokenFile string `json:"token_file,omitempty"`
-	// AllowTTL and DenyTTL are how long an answer is used (60 s, 10 s), Timeout how long
-	// one is waited for (2 s).
+	// AllowTTL and DenyTTL are how long a decision is cached (60 s and 10 s). Timeout limits each review (2 s).
 	AllowTTL Duration `json:"allow_ttl,omitzero"`
 	DenyTTL  Duration `json:"deny_ttl,omitzero"`
 	Timeout  Duration `json:"timeout,omitzero"`
 }
 
-// validate reports every problem at once; nil is fine.
+// validate returns all problems of k, which may be nil.
 func (k *Kubernetes) validate() error {
 	if k == nil {
 		return nil
@@ -69,7 +66,7 @@ func (k *Kubernetes) validate() error {
 	return errors.Join(errs...)
 }
 
-// withDefaults is a copy with what is not set filled in; nil of nil.
+// withDefaults returns a copy of k with the defaults filled in, or nil if k is nil.
 func (k *Kubernetes) withDefaults() *Kubernetes {
 	if k == nil {
 		return nil
@@ -84,7 +81,7 @@ func (k *Kubernetes) withDefaults() *Kubernetes {
 	return &own
 }
 
-// kubernetesAuth is what Kubernetes is asked with.
+// kubernetesAuth is the API server connection and the authenticator that uses it.
 type kubernetesAuth struct {
 	api           *kubeauth.API
 	authenticator *kubeauth.Authenticator
@@ -125,7 +122,7 @@ func (b *Broker) closeAuth() {
 	}
 }
 
-// tokens checks tokens of all kinds: signed ones with v.
+// tokenVerifier returns a verifier for all configured token types. It passes Felix's own signed tokens to v.
 func (b *Broker) tokens(v *auth.Verifier) auth.TokenVerifier {
 	var all auth.TokenVerifier = v
 	if b.kubernetes != nil {
@@ -137,10 +134,9 @@ func (b *Broker) tokens(v *auth.Verifier) auth.TokenVerifier {
 	return all
 }
 
-// streamObject names the FelixStream that permissions on a stream are looked up on: the
-// one that owns it. A stream that nobody owns, or that there is none of yet, has the
-// permissions of the object of its name in the namespace of its tenant. A relay knows of
-// no owners, and has upstream say.
+// streamObject returns the FelixStream against which a stream's permissions are checked, which is the stream's owner.
+// If the stream has no owner or does not exist, it is the object of the same name in the tenant's namespace. A relay
+// does not know the owners, so it queries its upstream.
 func (b *Broker) streamObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
 	if b.relay != nil {
 		return b.relay.upstream.Relay.Object(ctx, stream.Name{Tenant: tenant, Namespace: namespace, Stream: name})
@@ -159,8 +155,8 @@ func (b *Broker) cacheObject(ctx context.Context, tenant, namespace, name string
 
 // keys combines the key files with the key of development mode.
 type keys struct {
-	files *auth.FileKeys // nil: none
-	dev   *auth.KeySet   // nil: not in development mode
+	files *auth.FileKeys // nil without auth.keys
+	dev   *auth.KeySet   // nil outside development mode
 }
 
 // KeySet implements auth.KeySource.

@@ -34,24 +34,24 @@ type Broker struct {
 	log     *slog.Logger
 	metrics *metrics.Metrics
 
-	lock       *datadir.Lock // nil: no data directory
+	lock       *datadir.Lock // nil without a data directory
 	reserve    *datadir.Reserve
 	clock      *wallclock.Clock
 	keys       keys
 	verifier   *auth.Verifier
-	kubernetes *kubernetesAuth // nil: Kubernetes is not asked
+	kubernetes *kubernetesAuth // nil without auth.kubernetes
 	oidc       *oidc.Verifier  // nil without auth.oidc
 	cert       *server.CertificateFiles
 	publicCert *server.CertificateFiles // nil if there is none
 	caFile     string
-	devKey     *auth.SigningKey // nil: not in development mode
+	devKey     *auth.SigningKey // nil outside development mode
 	mode       mode
 	member     *member    // the mode, if the broker is in a cluster
 	relay      *relayMode // the mode, if the broker is a relay
 	env        *backend.Env
 	streams    *registry.Registry
 	api        adminapi.Streams
-	wal        *wal.Log // nil: no data directory
+	wal        *wal.Log // nil without a data directory, and on a relay
 	journals   *local.Journals
 	databases  *pglog.Databases
 	engine     *egress.Engine
@@ -62,28 +62,28 @@ type Broker struct {
 	upgrades          admin.Upgrades     // nil on a relay
 	standaloneVersion capability.Version // of the standalone data found at the start; 0 if there was none
 
-	admin, health         net.Listener // nil: none
+	admin, health         net.Listener // nil if disabled
 	stopAdmin, stopHealth context.CancelFunc
 	stopDiskWatch         func()            // nil without a reserve
 	stopClock             func()            // nil unless the clock is being updated
-	adminCAs              *server.ClientCAs // nil: no client of the admin is known by its certificate
-	tasks                 sync.WaitGroup    // the HTTP servers, and who watches for failures
+	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
+	tasks                 sync.WaitGroup    // the HTTP servers and the goroutine that watches for server failure
 
 	loaded   atomic.Bool // the streams of the catalog are known
-	opened   atomic.Bool // what readiness looks at is there
+	opened   atomic.Bool // the fields that readiness reads are initialized
 	serving  atomic.Bool
 	once     iolock.Once
 	shutdown error         // guarded by once
-	down     chan struct{} // closed when Shutdown is through
+	down     chan struct{} // closed when Shutdown has stopped all components
 	failOnce sync.Once
-	failed   chan struct{} // closed at the first failure that ends the broker
+	failed   chan struct{} // closed at the first fatal error
 	failure  error         // set before failed is closed
 }
 
-// Addr is the address that clients connect to.
+// Addr returns the address that clients connect to.
 func (b *Broker) Addr() net.Addr { return b.server.Addr() }
 
-// AdminAddr is the address of the admin server; nil: there is none.
+// AdminAddr returns the address of the admin server, or nil if it is disabled.
 func (b *Broker) AdminAddr() net.Addr {
 	if b.admin == nil {
 		return nil
@@ -91,7 +91,7 @@ func (b *Broker) AdminAddr() net.Addr {
 	return b.admin.Addr()
 }
 
-// HealthAddr is the address of the port for probes; nil: there is none.
+// HealthAddr returns the address of the health port, or nil if it is disabled.
 func (b *Broker) HealthAddr() net.Addr {
 	if b.health == nil {
 		return nil
@@ -99,15 +99,13 @@ func (b *Broker) HealthAddr() net.Addr {
 	return b.health.Addr()
 }
 
-// CAFile is the certificate file that clients can trust this broker by, if it made
-// the certificate itself; otherwise it is the configured certificate.
+// CAFile returns the path of the broker's certificate. If the broker generated it, clients can use it as their CA file.
 func (b *Broker) CAFile() string { return b.caFile }
 
-// Network says what the kernel granted the QUIC socket.
+// Network returns the QUIC socket settings that the kernel granted.
 func (b *Broker) Network() server.Network { return b.server.Network() }
 
-// Admin is the broker for whoever is in the same process: what the admin server
-// serves, without HTTP and without permissions.
+// Admin returns the admin API for callers in the same process. It bypasses HTTP and authorization.
 func (b *Broker) Admin() interface {
 	admin.Streams
 	admin.Subscriptions
@@ -115,7 +113,7 @@ func (b *Broker) Admin() interface {
 	return b.api
 }
 
-// fail notes why the broker cannot go on.
+// fail records the first fatal error and unblocks Wait.
 func (b *Broker) fail(err error) {
 	b.failOnce.Do(func() {
 		b.failure = err
@@ -123,8 +121,8 @@ func (b *Broker) fail(err error) {
 	})
 }
 
-// Wait returns when the broker cannot go on, with the reason, or nil once Shutdown
-// is through. A broker that has failed still has to be shut down.
+// Wait blocks until the broker fails or has shut down. It returns the fatal error, or nil if there was none. The caller
+// must still shut down a failed broker.
 func (b *Broker) Wait() error {
 	select {
 	case <-b.failed:
@@ -134,7 +132,7 @@ func (b *Broker) Wait() error {
 	}
 }
 
-// Err is why the broker cannot go on; nil: it can.
+// Err returns the broker's fatal error, or nil if there is none.
 func (b *Broker) Err() error {
 	select {
 	case <-b.failed:
@@ -144,7 +142,7 @@ func (b *Broker) Err() error {
 	}
 }
 
-// Run serves until ctx ends or the broker fails, and shuts it down.
+// Run starts a broker, serves until ctx ends or the broker fails, and then shuts it down.
 func Run(ctx context.Context, cfg Config) error {
 	b, err := Start(ctx, cfg)
 	if err != nil {

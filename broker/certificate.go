@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// certificateSoon is how long before its certificate expires a broker says so.
+// certificateWarningPeriod is how long before its certificate expires a broker starts to warn.
 const certificateSoon = 21 * 24 * time.Hour
 
 func (b *Broker) openCertificate(context.Context) error {
@@ -64,7 +64,7 @@ func (b *Broker) certificateExpiry() time.Time {
 	return b.cert.NotAfter()
 }
 
-// openClientAuth reads who signs the certificates of clients.
+// openClientAuth configures client certificate authentication and loads the client CAs.
 func (b *Broker) openClientAuth(cfg *server.Config) (err error) {
 	if cfg.ClientAuth, err = b.cfg.TLS.clientAuth(); err != nil || cfg.ClientAuth == server.ClientAuthNone {
 		return err
@@ -77,7 +77,7 @@ func (b *Broker) openClientAuth(cfg *server.Config) (err error) {
 	return nil
 }
 
-// certificateHosts are the names that clients may know this broker by.
+// certificateHosts returns the host names and addresses for a generated certificate.
 func (b *Broker) certificateHosts() (hosts []string) {
 	hosts = append(hosts, hostname())
 	for _, addr := range []string{b.cfg.Advertise, b.cfg.Listen} {
@@ -92,8 +92,8 @@ func (b *Broker) certificateHosts() (hosts []string) {
 	return hosts
 }
 
-// certificateCheck says that the certificate expires soon, or has. Who is connected
-// goes on with one that has, so that this takes nobody out of service either.
+// certificateCheck reports a certificate that has expired or soon will. The broker stays ready, because established
+// connections are unaffected.
 func (b *Broker) certificateCheck(now time.Time) admin.Check {
 	c := admin.Check{Name: "certificate", Ready: true}
 	at := b.certificateExpiry()

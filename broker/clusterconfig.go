@@ -13,53 +13,49 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Cluster makes a broker one of a cluster. Zero values are the defaults in brackets.
+// Cluster configures the broker as a cluster member. Zero values select the defaults in parentheses.
 type Cluster struct {
-	// Listen is the TCP address for the other brokers (":5002").
+	// Listen is the TCP address for connections from other brokers (":5002").
 	Listen string `json:"listen,omitempty"`
-	// Advertise is the host:port by which the others reach it. A host name is looked
-	// up again for each connection. Required, unless Listen names a host.
+	// Advertise is the host:port at which other brokers reach this one. A host name is resolved for each connection.
+	// Required, unless Listen or Config.Advertise names a host.
 	Advertise string `json:"advertise,omitempty"`
-	// Join are the peer addresses of brokers of the cluster, this one's may be among
-	// them. With no data and without Join, a broker founds a cluster of its own.
+	// Join lists the peer addresses of cluster members, and may include this broker's own. A broker with no data and no
+	// Join bootstraps a new cluster.
 	Join []string `json:"join,omitempty"`
-	// Found, with Join, founds the cluster if all of Join answer that they belong to
-	// none: so that all brokers of a new cluster may start at once, one with Found (false).
+	// Found bootstraps the cluster if every broker in Join reports that it belongs to none. Setting it on one broker
+	// lets all brokers of a new cluster start at once (false).
 	Found bool `json:"found,omitempty"`
-	// Founder says the same for all brokers at once: the node id of the one with Found. It
-	// goes with Join, and not with Found (none).
+	// Founder is the node id of the bootstrap broker. Unlike Found, it can be the same on all brokers. It requires Join
+	// and excludes Found (none).
 	Founder string `json:"founder,omitempty"`
-	// Rejoin has a broker that was removed from its cluster join it again when it is
-	// started, as a new one, with what it had quarantined under DataDir/removed (false: it
-	// refuses to start). It is for brokers whose membership follows from being started.
+	// Rejoin lets a removed broker join again as a new instance when it starts, after quarantining its data under
+	// DataDir/removed. Otherwise it refuses to start. Use it where starting a broker implies membership (false).
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Recover forces the cluster to continue from one broker, which can lose acknowledged records (none).
 	Recover *Recovery `json:"recover,omitempty"`
 	// AlwaysProxy serves all shards through this broker to clients that cannot request proxying, such as the Python and
 	// Rust clients, instead of redirecting them (false).
 	AlwaysProxy bool `json:"always_proxy,omitempty"`
-	// Zone is where the broker is; replicas are spread over zones ("").
+	// Zone is the broker's failure domain. Replicas are spread across zones (none).
 	Zone string `json:"zone,omitempty"`
-	// CAFile, CertFile and KeyFile are what brokers recognise each other by: the
-	// certificate names the node. Required.
+	// CAFile, CertFile and KeyFile configure mutual TLS between brokers. The certificate must name the node. Required.
 	CAFile   string `json:"ca_file,omitempty"`
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// Groups is how many quorum groups a cluster is founded with (8), Replicas how
-	// many brokers hold each of them (3), and Voters how many vote about the catalog: 1, 3
-	// or 5 (5). The last two can be changed later, through the admin only.
+	// Groups is the number of Raft groups for Quorum streams (8), Replicas the number of brokers in each (3), and
+	// Voters the number of catalog voters: 1, 3 or 5 (5). They apply at bootstrap. Afterwards, only the admin API can
+	// change Replicas and Voters.
 	Groups   int `json:"groups,omitempty"`
 	Replicas int `json:"replicas,omitempty"`
 	Voters   int `json:"voters,omitempty"`
-	// Heartbeat is how long a follower waits to hear of its leader, Election how long
-	// a candidate waits for votes (500ms each), and Lease how long a leader that
-	// cannot reach a majority goes on (the heartbeat).
+	// Heartbeat is how long a follower waits for contact from its leader (500ms), Election how long a candidate waits
+	// for votes, and Lease how long a leader continues without a majority (both equal to Heartbeat).
 	Heartbeat Duration `json:"heartbeat,omitzero"`
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`
 
-	// DialNet makes the connections to other brokers, below TLS; nil: TCP. Tests put
-	// faults there.
+	// DialNet dials other brokers, below TLS. Tests use it to inject faults. If it is nil, the broker uses TCP.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error) `json:"-"`
 }
 
@@ -68,11 +64,11 @@ const (
 	defaultReplicas = 3
 	defaultVoters   = 5
 	maxGroups       = 64
-	// minTimeout is what a busy machine still manages: below it elections never end.
+	// minTimeout is the shortest timeout at which elections still complete on a busy host.
 	minTimeout = Duration(100 * time.Millisecond)
 )
 
-// nodeName is what a node of a cluster may be called: it is part of addresses and names.
+// nodeName matches a valid node id. It is a DNS label, because node ids appear in addresses and other names.
 var nodeName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (c *Cluster) setDefaults(advertise string) {
@@ -89,17 +85,17 @@ func (c *Cluster) setDefaults(advertise string) {
 	if host, port, err := net.SplitHostPort(c.Listen); err == nil && routable(host) && port != "0" {
 		c.Advertise = c.Listen
 	} else if clientHost, _, err := net.SplitHostPort(advertise); err == nil && clientHost != "" && port != "0" {
-		c.Advertise = net.JoinHostPort(clientHost, port) // one host, two ports
+		c.Advertise = net.JoinHostPort(clientHost, port) // the clients' host, with the peer port
 	}
 }
 
-// founds says whether a broker of a name is to found the cluster, if there is none.
+// bootstraps reports whether the given node should bootstrap the cluster if none exists.
 func (c *Cluster) founds(node string) bool {
 	return c.Found || len(c.Join) == 0 || c.Founder != "" && c.Founder == node
 }
 
-// settings are what a cluster is founded with. What nobody has said otherwise is not
-// written down: brokers of earlier releases can read that, too.
+// settings returns the settings of a new cluster. It omits the default number of voters, so that earlier releases can
+// read them.
 func (c *Cluster) settings() catalog.Settings {
 	s := catalog.Settings{Groups: uint32(c.Groups), Replicas: c.Replicas, Voters: c.Voters}
 	if s.Voters == defaultVoters {
@@ -108,13 +104,13 @@ func (c *Cluster) settings() catalog.Settings {
 	return s
 }
 
-// routable says whether others can reach a host by that name.
+// routable reports whether host is neither empty nor a wildcard address.
 func routable(host string) bool {
 	ip := net.ParseIP(host)
 	return host != "" && (ip == nil || !ip.IsUnspecified())
 }
 
-// validate reports every problem of c, which has its defaults, in the configuration of.
+// validate returns all problems of c, which is part of parent. Both must have their defaults set.
 func (c *Cluster) validate(of *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: cluster: "+format, args...)) }

@@ -23,31 +23,29 @@ import (
 	"felix.dev/felix/internal/tuning"
 )
 
-// Duration is a time.Duration that is text in the file: "30s".
+// Duration is a time.Duration that is encoded as text, such as "30s".
 type Duration = admin.Duration
 
-// Config says what a broker is. Zero values are the defaults in brackets.
+// Config configures a broker. Zero values select the defaults in parentheses.
 type Config struct {
-	// DataDir is where everything is kept. Empty: nothing is, and only memory
-	// streams can be made. In development mode ("./data").
+	// DataDir is the directory for all persistent state. If it is empty, the broker stores nothing and cannot create
+	// Durable streams (none; in development mode "./data").
 	DataDir string `json:"data_dir,omitempty"`
 	// Listen is the UDP and TCP address for clients (":5000"; in development mode
 	// "127.0.0.1:5000").
 	Listen string `json:"listen,omitempty"`
-	// Advertise is the host:port that clients are told for this broker (none).
+	// Advertise is the host:port that the broker reports to clients as its address (none).
 	Advertise string `json:"advertise,omitempty"`
-	// NodeID names the broker (the host's name).
+	// NodeID identifies the broker (the host name).
 	NodeID string `json:"node_id,omitempty"`
-	// RequireALPN refuses clients that offer no protocol, as the published ones do
-	// by default (false).
+	// RequireALPN rejects clients that offer no ALPN protocol, which is the default of the published clients (false).
 	RequireALPN bool `json:"require_alpn,omitempty"`
 	// DisableTCP serves clients over QUIC only (false).
 	DisableTCP bool `json:"disable_tcp,omitempty"`
 	// RecordPublishers stores the subject of the publisher's token with each record. Relays ignore it (false).
 	RecordPublishers bool `json:"record_publishers,omitempty"`
-	// Dev makes a broker that is ready to use: a key, a token that may do everything
-	// in the tenant "dev", the stream dev/default/demo, and a context file for the
-	// command line, all under DataDir (false).
+	// Dev enables development mode. It creates under DataDir a signing key, a token with all permissions in the tenant
+	// "dev", the stream dev/default/demo, and a context file for the felix command (false).
 	Dev bool `json:"dev,omitempty"`
 
 	TLS     TLS            `json:"tls,omitzero"`
@@ -61,21 +59,21 @@ type Config struct {
 	HTTP *HTTP `json:"http,omitempty"`
 	// TenantLimits limits what each tenant can use (unlimited).
 	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
-	// Postgres is about streams that are kept in PostgreSQL.
+	// Postgres configures streams stored in PostgreSQL.
 	Postgres Postgres `json:"postgres,omitzero"`
-	// Cluster makes it one of several brokers (alone).
+	// Cluster runs the broker as a cluster member (standalone).
 	Cluster *Cluster `json:"cluster,omitempty"`
-	// Relay makes it one that serves the streams of another broker or cluster (none).
+	// Relay runs the broker as a relay for the streams of another broker or cluster (none).
 	Relay *Relay `json:"relay,omitempty"`
 
-	// ShutdownTimeout is what Run gives a shutdown (15 s).
+	// ShutdownTimeout limits the graceful shutdown in Run (15 s).
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
 	// DiskReserveBytes is the space held back so that a full disk can still be freed, at most an
 	// eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables the reserve.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
-	// FS is where the logs of streams are; nil: on the disk, like everything else.
+	// FS is the file system for logs. If it is nil, they are stored with the rest of the data directory.
 	FS vfs.FS `json:"-"`
 	// Network, Volume and Tuning are for Felix's own simulations. Leave them unset. Network replaces the operating system's
 	// sockets. Volume holds the data directory, except development files and a generated certificate, and is the default of FS.
@@ -85,21 +83,20 @@ type Config struct {
 	// Now is the clock of records, retention and tokens. The broker trusts it. If Now is nil, the broker uses the host's
 	// clock, which it checks for jumps and compares with its peers' clocks.
 	Now func() time.Time `json:"-"`
-	// Log; nil: none. Registry is where metrics are registered and what /metrics
-	// shows; nil: one of the broker's own. Version and Revision are shown there.
+	// Log receives the broker's log, which is discarded if Log is nil. Registry receives the metrics that /metrics
+	// exports, and is created if nil. Version and Revision are exported as build information.
 	Log               *slog.Logger         `json:"-"`
 	Registry          *prometheus.Registry `json:"-"`
 	Version, Revision string               `json:"-"`
 }
 
-// TLS is the certificate. Without files the broker makes one for itself under
-// DataDir, which clients can use as their file of CA certificates.
+// TLS configures the server certificate. If no files are set, the broker generates a self-signed certificate under
+// DataDir, which clients can use as their CA file.
 type TLS struct {
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// ClientCAFile has the certificates that sign those of clients (none), and
-	// ClientAuth says whether clients present one: "None", "Optional" or "Required"
-	// ("Required" with a ClientCAFile, "None" without).
+	// ClientCAFile contains the CAs of client certificates (none). ClientAuth is "None", "Optional" or "Required"
+	// ("Required" if ClientCAFile is set, otherwise "None").
 	ClientCAFile string `json:"client_ca_file,omitempty"`
 	ClientAuth   string `json:"client_auth,omitempty"`
 	// PublicCertFile and PublicKeyFile are an optional second certificate, for clients that request one of its names (SNI).
@@ -108,7 +105,7 @@ type TLS struct {
 	PublicKeyFile  string `json:"public_key_file,omitempty"`
 }
 
-// clientAuth reads ClientAuth.
+// clientAuth parses ClientAuth, applies its default and checks it against ClientCAFile.
 func (t *TLS) clientAuth() (server.ClientAuth, error) {
 	a, ok := server.ClientAuthNone, true
 	switch {
@@ -126,15 +123,13 @@ func (t *TLS) clientAuth() (server.ClientAuth, error) {
 	return a, nil
 }
 
-// Auth says who is believed.
+// Auth configures how clients are authenticated.
 type Auth struct {
-	// Keys is tenant to JWK set file. Required, except in development mode and with
-	// Kubernetes or OIDC.
+	// Keys maps each tenant to its JWK set file. Required, except in development mode and with Kubernetes or OIDC.
 	Keys map[string]string `json:"keys,omitempty"`
-	// SystemTenant is a tenant whose tokens may manage streams of all tenants, as
-	// far as their permissions reach (none).
+	// SystemTenant is a tenant whose tokens can manage the streams of all tenants, subject to their permissions (none).
 	SystemTenant string `json:"system_tenant,omitempty"`
-	// Kubernetes believes tokens of ServiceAccounts as well (none).
+	// Kubernetes also accepts ServiceAccount tokens (none).
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// OIDC lists the OpenID Connect issuers that tenants trust (none).
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
@@ -148,7 +143,7 @@ type TenantLimits = server.TenantLimits
 // TenantLimit is one tenant's limits.
 type TenantLimit = server.TenantLimit
 
-// Limits bound what clients may hold; see server.Config for each.
+// Limits restricts the resources that clients can use. server.Config describes each field.
 type Limits struct {
 	Connections            int      `json:"connections,omitempty"`
 	ConnectionsPerAddress  int      `json:"connections_per_address,omitempty"`
@@ -163,12 +158,11 @@ type Limits struct {
 	MaxRecordBytes         int      `json:"max_record_bytes,omitempty"`
 	MaxBatchBytes          int      `json:"max_batch_bytes,omitempty"`
 	PartialFrameBytes      int64    `json:"partial_frame_bytes,omitempty"`
-	// MaxStreams bounds the streams of the catalog (10000).
+	// MaxStreams limits the number of streams in the catalog (10000).
 	MaxStreams int `json:"streams,omitempty"`
 }
 
-// StreamDefaults are for streams that do not say otherwise; see stream.Config and
-// seglog.Config for each.
+// StreamDefaults apply to streams that do not override them. stream.Config and seglog.Config describe each field.
 type StreamDefaults struct {
 	TailBytes    int64    `json:"tail_bytes,omitempty"`
 	QueueEntries int      `json:"queue_entries,omitempty"`
@@ -185,7 +179,7 @@ type StreamDefaults struct {
 	FsyncEvery Duration `json:"fsync_every,omitzero"`
 }
 
-// Egress is how subscriptions are written; see egress.Config for each.
+// Egress configures how records are written to subscribers. egress.Config describes each field.
 type Egress struct {
 	Lanes                 int      `json:"lanes,omitempty"`
 	LanePolicy            string   `json:"lane_policy,omitempty"`
@@ -259,8 +253,8 @@ const (
 	fsyncInterval = "Interval"
 )
 
-// Validate reports every problem of the configuration at once. What it cannot know
-// (whether files can be read, whether a port is free) is an error of Start.
+// Validate returns all problems of the configuration. It does not check whether files are readable or ports are free;
+// Start reports those errors.
 func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: "+format, args...)) }
@@ -327,7 +321,7 @@ func (c *Config) Validate() error {
 }
 
 func (e Egress) config() egress.Config {
-	policy, _ := egress.ParseLanePolicy(e.LanePolicy) // validated
+	policy, _ := egress.ParseLanePolicy(e.LanePolicy) // checked by Validate
 	return egress.Config{
 		Lanes: e.Lanes, Policy: policy, SpreadConnections: e.SpreadConnections,
 		SlowConsumerTimeout:   time.Duration(e.SlowConsumerTimeout),
@@ -336,10 +330,10 @@ func (e Egress) config() egress.Config {
 	}
 }
 
-// shardConfig is what all shards have in common.
+// shardConfig returns the default configuration of shards.
 func (c *Config) shardConfig() stream.Config {
 	s := &c.Streams
-	onFull, _ := stream.ParseOnFull(s.OnFull) // validated
+	onFull, _ := stream.ParseOnFull(s.OnFull) // checked by Validate
 	return stream.Config{
 		TailBytes:    s.TailBytes,
 		Queue:        stream.Queue{Entries: s.QueueEntries, Bytes: s.QueueBytes, OnFull: onFull},
@@ -355,20 +349,20 @@ func (c *Config) path(elem ...string) string {
 
 // Admin configures the admin API server.
 type Admin struct {
-	// Listen is its TCP address (":5001"; in development mode "127.0.0.1:5001").
+	// Listen is the TCP address (":5001"; in development mode "127.0.0.1:5001").
 	Listen string `json:"listen,omitempty"`
 	// TLS serves HTTPS with the broker's certificate (false).
 	TLS bool `json:"tls,omitempty"`
-	// ClientCAFile has the certificates that sign those of clients that may do everything:
-	// a client that presents one with the URI admin.OperatorURI needs no token. Requires TLS (none).
+	// ClientCAFile contains the CAs of admin client certificates. A client whose certificate has the URI
+	// admin.OperatorURI has all permissions and needs no token. Requires TLS (none).
 	ClientCAFile string `json:"client_ca_file,omitempty"`
-	// Disabled leaves it out (false).
+	// Disabled turns off the admin server (false).
 	Disabled bool `json:"disabled,omitempty"`
 }
 
 // Health configures an unauthenticated plain HTTP port for probes and scrapes. It opens before recovery.
 type Health struct {
-	// Listen is its TCP address (none).
+	// Listen is the TCP address. If it is empty, the port is disabled.
 	Listen string `json:"listen,omitempty"`
 }
 
@@ -397,15 +391,14 @@ type Postgres struct {
 	// and no others. Empty: a stream names any file by its absolute path, so that any user who may
 	// create streams can use every database that this broker has a file for.
 	Dir string `json:"dir,omitempty"`
-	// Flat has Dir hold the files of all tenants beside each other, as a Kubernetes Secret
-	// does: TENANT.NAME, with the tenant's dots doubled (false).
+	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
+	// TENANT.NAME, with any dots in the tenant doubled (false).
 	Flat bool `json:"flat,omitempty"`
-	// Connections bounds those to one database, beside one that listens (8);
-	// at least 4.
+	// Connections limits the connections to each database, excluding the one for LISTEN. The minimum is 4 (8).
 	Connections int `json:"connections,omitempty"`
-	// StatementTimeout bounds what the broker asks of a database (10s).
+	// StatementTimeout limits each database statement (10s).
 	StatementTimeout Duration `json:"statement_timeout,omitzero"`
-	// NoListen has streams read at the poll interval only (false).
+	// NoListen disables LISTEN, so streams find new records only by polling (false).
 	NoListen bool `json:"no_listen,omitempty"`
 }
 

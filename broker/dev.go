@@ -17,14 +17,14 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Development mode: what it takes to try the broker without setting anything up.
+// Settings of development mode, in which the broker needs no setup.
 const (
 	devTenant   = "dev"
 	devStream   = "demo"
 	devTokenFor = 30 * 24 * time.Hour
 )
 
-// devContext is the file that the command line finds the broker by.
+// devContext is the context file that the felix command reads to connect to the broker.
 type devContext struct {
 	Addr   string `json:"addr"`
 	Admin  string `json:"admin,omitempty"`
@@ -33,7 +33,7 @@ type devContext struct {
 	CAFile string `json:"ca_file"`
 }
 
-// devKey reads the key of development mode, or makes it.
+// devKey loads the signing key of development mode, generating it on first use.
 func devKey(dir string) (auth.SigningKey, error) {
 	path := filepath.Join(dir, "key.pem")
 	key, err := auth.LoadKey(vfs.OS, path)
@@ -49,7 +49,7 @@ func devKey(dir string) (auth.SigningKey, error) {
 	return key, auth.SaveKey(vfs.OS, path, key)
 }
 
-// devToken may do everything in the development tenant.
+// devToken returns a token with all permissions in the development tenant.
 func devToken(key auth.SigningKey, now time.Time) (string, error) {
 	const streams, caches = ":stream:" + devTenant + "/*", ":cache:" + devTenant + "/*"
 	return auth.Mint(key, auth.Claims{
@@ -61,7 +61,7 @@ func devToken(key auth.SigningKey, now time.Time) (string, error) {
 	})
 }
 
-// writeDev leaves the token and the context file, now that the addresses are known.
+// writeDev writes the token and the context file. The listeners must be open, so that their addresses are known.
 func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 	token, err := devToken(key, time.Now())
 	if err != nil {
@@ -75,7 +75,7 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 			c.Admin = "https://" + c.Admin
 		}
 	}
-	// Relative to the file, so that the data directory can be moved.
+	// Use a relative path, so that the data directory can be moved.
 	if rel, err := filepath.Rel(dir, caFile); err == nil {
 		c.CAFile = rel
 	}
@@ -91,7 +91,7 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 	return nil
 }
 
-// makeDevStream makes the stream that the first examples use.
+// createDevStream creates the stream that the introductory examples use.
 func (b *Broker) makeDevStream(ctx context.Context) error {
 	name := catalog.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: devStream}
 	if b.streams.Get(name) != nil || b.reserve.Full() {
@@ -104,7 +104,7 @@ func (b *Broker) makeDevStream(ctx context.Context) error {
 	return err
 }
 
-// reachable is an address to connect to, for one that was bound.
+// dialAddr returns an address that reaches the listener at a, replacing a wildcard host with loopback.
 func reachable(a net.Addr) string {
 	host, port, err := net.SplitHostPort(a.String())
 	if err != nil {
@@ -116,8 +116,7 @@ func reachable(a net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-// DevContext is where a broker in development mode leaves the file that the command
-// line reads.
+// DevContext returns the path of the context file that a broker in development mode writes for the felix command.
 func DevContext(dataDir string) string { return filepath.Join(dataDir, datadir.DevDir, "context.yaml") }
 
 // openDev creates the demo stream and the credentials of development mode.

@@ -14,46 +14,45 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Relay makes a broker that keeps no records: it serves those of upstream.
+// Relay configures the broker as a relay, which serves an upstream's records without storing them.
 type Relay struct {
 	Upstream Upstream `json:"upstream,omitzero"`
-	// Pool are the client addresses of relays that serve the same upstream: clients learn
-	// them, and are sent there when this one shuts down. PoolSRV is a DNS name instead that
-	// has them as SRV records, like "_quic._udp.NAME-brokers.NAMESPACE.svc" (none).
+	// Pool lists the client addresses of relays with the same upstream. Clients discover them, and are redirected to
+	// them when this relay shuts down. Alternatively, PoolSRV is a DNS name with their SRV records, such as
+	// "_quic._udp.NAME-brokers.NAMESPACE.svc" (none).
 	Pool    []string `json:"pool,omitempty"`
 	PoolSRV string   `json:"pool_srv,omitempty"`
-	// IdleTimeout, HistoryReaders and Backfill are those of relay.Config (1 min, 256, 4096).
+	// IdleTimeout, HistoryReaders and Backfill are described in relay.Config (1 min, 256, 4096).
 	IdleTimeout    Duration `json:"idle_timeout,omitzero"`
 	HistoryReaders int      `json:"history_readers,omitempty"`
 	Backfill       int      `json:"backfill,omitempty"`
-	// RingBytes bounds what the rings of all shards hold together (half of GOMEMLIMIT, and
-	// 4 GiB without one).
+	// RingBytes limits the total size of all tail rings (half of GOMEMLIMIT, or 4 GiB if that is unset).
 	RingBytes int64 `json:"ring_bytes,omitempty"`
 }
 
-// Upstream is where a relay's records are, and how it gets there.
+// Upstream configures a relay's connection to the broker or cluster whose streams it serves.
 type Upstream struct {
-	// Addrs are its client addresses, tried in this order. Required.
+	// Addrs are the upstream's client addresses, which are tried in order. Required.
 	Addrs []string `json:"addrs,omitempty"`
 	// Transport is "quic", "tcp" or "auto" ("quic").
 	Transport client.Transport `json:"transport,omitempty"`
-	// CAFile has the certificates that it is trusted by (those of the system), ServerName
-	// is the name in its certificate, if that is not the one in the address.
+	// CAFile contains the upstream's CA certificates (the system roots). ServerName is the name in the upstream's
+	// certificate (the host of the address).
 	CAFile     string `json:"ca_file,omitempty"`
 	ServerName string `json:"server_name,omitempty"`
 	// CertFile and KeyFile are the client certificate for an upstream that requires one.
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// TokenFile has the relay's token there, for all tenants, as ServiceAccounts have one;
-	// Tokens has one for each tenant and wins. One of the two is required.
+	// TokenFile contains the relay's upstream token for all tenants, such as a ServiceAccount token. Tokens maps
+	// tenants to their own token files and takes precedence. One of the two is required.
 	TokenFile string            `json:"token_file,omitempty"`
 	Tokens    map[string]string `json:"tokens,omitempty"`
 }
 
-// pooled says that other relays may be known.
+// pooled reports whether the relay belongs to a pool.
 func (r *Relay) pooled() bool { return r != nil && (len(r.Pool) > 0 || r.PoolSRV != "") }
 
-// withDefaults is a copy with what is not set filled in; nil of nil.
+// withDefaults returns a copy of r with the defaults filled in, or nil if r is nil.
 func (r *Relay) withDefaults() *Relay {
 	if r == nil {
 		return nil
@@ -67,13 +66,13 @@ func (r *Relay) withDefaults() *Relay {
 }
 
 func defaultRingBytes() int64 {
-	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 { // it only asks
+	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 { // a negative value only reads the limit
 		return limit / 2
 	}
 	return relay.DefaultRingBytes
 }
 
-// validate reports every problem at once; c has its defaults.
+// validate returns all problems of r, which is part of c. Both must have their defaults set.
 func (r *Relay) validate(c *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: relay: "+format, args...)) }
@@ -118,7 +117,7 @@ func (r *Relay) validate(c *Config) error {
 
 var errNoToken = errors.New("the relay has no token for the tenant")
 
-// client is how upstream is reached for a tenant.
+// client returns the configuration of the upstream client for a tenant.
 func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 	file := u.TokenFile
 	if own := u.Tokens[tenant]; own != "" {
@@ -127,7 +126,8 @@ func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
 		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
-		// A publisher is told by his own client before he is by a relay that waits for upstream.
+		// These are shorter than a client's defaults, so that the relay responds before the downstream client times
+		// out.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}
 	if file == "" {

@@ -206,7 +206,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 	return b.metrics.Collect(adminapi.Metrics{Registry: b.streams, Proxy: b.api.Proxy, Broker: b.metricsState}, metrics.CollectorConfig{})
 }
 
-// describe returns what a relay needs to serve a stream as this broker does.
+// describe returns the stream settings that a relay needs to serve the stream as this broker does.
 func (b *Broker) describe(name stream.Name, _ []string) (server.Description, error) {
 	st, err := b.streams.Entry(name)
 	if err != nil {
