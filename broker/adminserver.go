@@ -46,7 +46,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	api.Loading = func() bool { return !b.loaded.Load() }
 	cfg := admin.Config{
 		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(), Upgrades: b.upgrades,
-		Authorizer: admin.TokenAuthorizer{Verifier: b.tokens(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
+		Authorizer: admin.TokenAuthorizer{Verifier: b.tokenVerifier(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
 	}
 	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.adminRecords
@@ -83,27 +83,27 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 	out.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
 	base := out.Clone()
 	out.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		now := base.Clone()
-		now.ClientCAs = b.adminCAs.Pool()
-		return now, nil
+		current := base.Clone()
+		current.ClientCAs = b.adminCAs.Pool()
+		return current, nil
 	}
 	return out, nil
 }
 
 // serveHTTP starts an admin server on addr, which runs until stop is called. name prefixes its errors.
-func (b *Broker) serveHTTP(ctx context.Context, what, addr string, cfg *admin.Config) (ln net.Listener, stop context.CancelFunc, err error) {
+func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Config) (ln net.Listener, stop context.CancelFunc, err error) {
 	none := func() {}
 	srv, err := admin.New(*cfg)
 	if err != nil {
 		return nil, none, err
 	}
 	if ln, err = network.Listen(ctx, b.cfg.Network, &net.ListenConfig{}, addr); err != nil {
-		return nil, none, fmt.Errorf("broker: %s: %w", what, err)
+		return nil, none, fmt.Errorf("broker: %s: %w", name, err)
 	}
 	serve, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.tasks.Go(func() {
 		if err := srv.Serve(serve, ln); err != nil {
-			b.fail(fmt.Errorf("broker: %s: %w", what, err))
+			b.fail(fmt.Errorf("broker: %s: %w", name, err))
 		}
 	})
 	return ln, stop, nil

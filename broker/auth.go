@@ -71,14 +71,14 @@ func (k *Kubernetes) withDefaults() *Kubernetes {
 	if k == nil {
 		return nil
 	}
-	own := *k
+	out := *k
 	if namespace, name, ok := kubeauth.BrokerOf(k.Audience); ok && k.Broker == "" {
-		own.Broker = namespace + "/" + name
+		out.Broker = namespace + "/" + name
 	}
-	own.AllowTTL = cmp.Or(k.AllowTTL, Duration(kubeauth.DefaultAllowFor))
-	own.DenyTTL = cmp.Or(k.DenyTTL, Duration(kubeauth.DefaultDenyFor))
-	own.Timeout = cmp.Or(k.Timeout, Duration(kubeauth.DefaultTimeout))
-	return &own
+	out.AllowTTL = cmp.Or(k.AllowTTL, Duration(kubeauth.DefaultAllowFor))
+	out.DenyTTL = cmp.Or(k.DenyTTL, Duration(kubeauth.DefaultDenyFor))
+	out.Timeout = cmp.Or(k.Timeout, Duration(kubeauth.DefaultTimeout))
+	return &out
 }
 
 // kubernetesAuth is the API server connection and the authenticator that uses it.
@@ -123,7 +123,7 @@ func (b *Broker) closeAuth() {
 }
 
 // tokenVerifier returns a verifier for all configured token types. It passes Felix's own signed tokens to v.
-func (b *Broker) tokens(v *auth.Verifier) auth.TokenVerifier {
+func (b *Broker) tokenVerifier(v *auth.Verifier) auth.TokenVerifier {
 	var all auth.TokenVerifier = v
 	if b.kubernetes != nil {
 		all = auth.ByIssuer{Signed: v, Others: b.kubernetes.authenticator}
@@ -170,7 +170,7 @@ func (k keys) KeySet(tenant string) (*auth.KeySet, error) {
 	return nil, auth.ErrUnknownTenant
 }
 
-func (b *Broker) keyProblem(tenant string, err error) {
+func (b *Broker) logKeyProblem(tenant string, err error) {
 	if err != nil {
 		b.log.Error("failed to reload key file, using the last valid keys", slog.String("tenant", tenant), slog.Any("error", err))
 		return
@@ -182,7 +182,7 @@ func (b *Broker) openAuth(context.Context) error {
 	source := &b.keys
 	if len(b.cfg.Auth.Keys) > 0 {
 		var err error
-		source.files, err = auth.NewFileKeys(auth.FileKeysConfig{Paths: b.cfg.Auth.Keys, OnProblem: b.keyProblem})
+		source.files, err = auth.NewFileKeys(auth.FileKeysConfig{Paths: b.cfg.Auth.Keys, OnProblem: b.logKeyProblem})
 		if err != nil {
 			return err
 		}

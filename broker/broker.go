@@ -69,15 +69,15 @@ type Broker struct {
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
 	tasks                 sync.WaitGroup    // the HTTP servers and the goroutine that watches for server failure
 
-	loaded   atomic.Bool // the streams of the catalog are known
-	opened   atomic.Bool // the fields that readiness reads are initialized
-	serving  atomic.Bool
-	once     iolock.Once
-	shutdown error         // guarded by once
-	down     chan struct{} // closed when Shutdown has stopped all components
-	failOnce sync.Once
-	failed   chan struct{} // closed at the first fatal error
-	failure  error         // set before failed is closed
+	loaded       atomic.Bool // the streams of the catalog are known
+	opened       atomic.Bool // the fields that readiness reads are initialized
+	serving      atomic.Bool
+	shutdownOnce iolock.Once
+	shutdownErr  error         // guarded by shutdownOnce
+	stopped      chan struct{} // closed when Shutdown has stopped all components
+	failOnce     sync.Once
+	failed       chan struct{} // closed at the first fatal error
+	failure      error         // set before failed is closed
 }
 
 // Addr returns the address that clients connect to.
@@ -127,7 +127,7 @@ func (b *Broker) Wait() error {
 	select {
 	case <-b.failed:
 		return b.failure
-	case <-b.down:
+	case <-b.stopped:
 		return b.Err()
 	}
 }
@@ -166,18 +166,18 @@ var ErrLocked = datadir.ErrLocked
 // for publishes and subscribers; everything is closed regardless. A second call waits for
 // the first and returns the same error.
 func (b *Broker) Shutdown(ctx context.Context) error {
-	b.once.Do(func() {
-		b.shutdown = b.stop(ctx)
-		close(b.down)
+	b.shutdownOnce.Do(func() {
+		b.shutdownErr = b.stop(ctx)
+		close(b.stopped)
 		if b.nodeInfo != nil {
 			b.nodeInfo.Stop()
 		}
 		b.tasks.Wait()
 		if b.lock != nil {
-			b.shutdown = errors.Join(b.shutdown, b.reserve.Close(), b.lock.Release())
+			b.shutdownErr = errors.Join(b.shutdownErr, b.reserve.Close(), b.lock.Release())
 		}
 	})
-	return b.shutdown
+	return b.shutdownErr
 }
 
 // stop also handles a broker that started only partially.

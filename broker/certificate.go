@@ -15,19 +15,19 @@ import (
 )
 
 // certificateWarningPeriod is how long before its certificate expires a broker starts to warn.
-const certificateSoon = 21 * 24 * time.Hour
+const certificateWarningPeriod = 21 * 24 * time.Hour
 
 func (b *Broker) openCertificate(context.Context) error {
 	files := b.cfg.TLS
 	if files.CertFile == "" {
-		made, err := server.EnsureSelfSigned(b.cfg.path(datadir.TLSDir), b.certificateHosts(), time.Now())
+		generated, err := server.EnsureSelfSigned(b.cfg.path(datadir.TLSDir), b.certificateHosts(), time.Now())
 		if err != nil {
 			return err
 		}
-		files = TLS{CertFile: made.CertFile, KeyFile: made.KeyFile}
-		if made.Made {
+		files = TLS{CertFile: generated.CertFile, KeyFile: generated.KeyFile}
+		if generated.Made {
 			b.log.Warn("generated a self-signed certificate: use it as the CA file of clients, or set tls.cert_file and tls.key_file",
-				slog.String("file", made.CertFile))
+				slog.String("file", generated.CertFile))
 		}
 	}
 	b.caFile = files.CertFile
@@ -100,7 +100,7 @@ func (b *Broker) certificateCheck(now time.Time) admin.Check {
 	switch left := at.Sub(now); {
 	case left <= 0:
 		c.Message = fmt.Sprintf("expired at %s, no client can connect: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))
-	case left < certificateSoon:
+	case left < certificateWarningPeriod:
 		c.Message = fmt.Sprintf("expires at %s: replace the certificate files, which are reloaded automatically", at.UTC().Format(time.RFC3339))
 	}
 	return c

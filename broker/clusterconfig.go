@@ -90,7 +90,7 @@ func (c *Cluster) setDefaults(advertise string) {
 }
 
 // bootstraps reports whether the given node should bootstrap the cluster if none exists.
-func (c *Cluster) founds(node string) bool {
+func (c *Cluster) bootstraps(node string) bool {
 	return c.Found || len(c.Join) == 0 || c.Founder != "" && c.Founder == node
 }
 
@@ -111,16 +111,16 @@ func routable(host string) bool {
 }
 
 // validate returns all problems of c, which is part of parent. Both must have their defaults set.
-func (c *Cluster) validate(of *Config) error {
+func (c *Cluster) validate(parent *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: cluster: "+format, args...)) }
-	if of.DataDir == "" {
+	if parent.DataDir == "" {
 		fail("data_dir is required in a cluster")
 	}
-	if !nodeName.MatchString(of.NodeID) {
-		fail("node_id %q: must be at most 63 lowercase letters, digits and dashes", of.NodeID)
+	if !nodeName.MatchString(parent.NodeID) {
+		fail("node_id %q: must be at most 63 lowercase letters, digits and dashes", parent.NodeID)
 	}
-	if of.Advertise == "" {
+	if parent.Advertise == "" {
 		fail("the top-level advertise address is required: other brokers redirect clients to it")
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {

@@ -220,9 +220,9 @@ func (c *Config) setDefaults() {
 	c.Streams.OnFull = cmp.Or(c.Streams.OnFull, stream.DropNew.String())
 	c.Streams.Fsync = cmp.Or(c.Streams.Fsync, fsyncAlways)
 	if c.Cluster != nil {
-		own := *c.Cluster
-		own.setDefaults(c.Advertise)
-		c.Cluster = &own
+		clusterConfig := *c.Cluster
+		clusterConfig.setDefaults(c.Advertise)
+		c.Cluster = &clusterConfig
 	}
 	c.Auth.Kubernetes = c.Auth.Kubernetes.withDefaults()
 	c.Relay = c.Relay.withDefaults()
@@ -375,11 +375,11 @@ func (a *Admin) validate() error {
 
 func (c *Config) validateAddresses() error {
 	var errs []error
-	for _, of := range []struct{ name, addr string }{
+	for _, listener := range []struct{ name, addr string }{
 		{"listen", c.Listen}, {"admin: listen", c.Admin.Listen}, {"health: listen", cmp.Or(c.Health.Listen, ":0")},
 	} {
-		if _, _, err := net.SplitHostPort(of.addr); err != nil {
-			errs = append(errs, fmt.Errorf("broker: %s: %w", of.name, err))
+		if _, _, err := net.SplitHostPort(listener.addr); err != nil {
+			errs = append(errs, fmt.Errorf("broker: %s: %w", listener.name, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -19,9 +19,9 @@ import (
 
 // Settings of development mode, in which the broker needs no setup.
 const (
-	devTenant   = "dev"
-	devStream   = "demo"
-	devTokenFor = 30 * 24 * time.Hour
+	devTenant        = "dev"
+	devStream        = "demo"
+	devTokenLifetime = 30 * 24 * time.Hour
 )
 
 // devContext is the context file that the felix command reads to connect to the broker.
@@ -53,7 +53,7 @@ func devKey(dir string) (auth.SigningKey, error) {
 func devToken(key auth.SigningKey, now time.Time) (string, error) {
 	const streams, caches = ":stream:" + devTenant + "/*", ":cache:" + devTenant + "/*"
 	return auth.Mint(key, auth.Claims{
-		Subject: "developer", Tenant: devTenant, IssuedAt: now, Expires: now.Add(devTokenFor),
+		Subject: "developer", Tenant: devTenant, IssuedAt: now, Expires: now.Add(devTokenLifetime),
 		Permissions: []string{
 			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams,
 			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*",
@@ -68,9 +68,9 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 		return err
 	}
 	dir := b.cfg.path(datadir.DevDir)
-	c := devContext{Addr: reachable(b.Addr()), Tenant: devTenant, Token: token, CAFile: caFile}
+	c := devContext{Addr: dialAddr(b.Addr()), Tenant: devTenant, Token: token, CAFile: caFile}
 	if a := b.AdminAddr(); a != nil {
-		c.Admin = reachable(a)
+		c.Admin = dialAddr(a)
 		if b.cfg.Admin.TLS {
 			c.Admin = "https://" + c.Admin
 		}
@@ -92,7 +92,7 @@ func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 }
 
 // createDevStream creates the stream that the introductory examples use.
-func (b *Broker) makeDevStream(ctx context.Context) error {
+func (b *Broker) createDevStream(ctx context.Context) error {
 	name := catalog.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: devStream}
 	if b.streams.Get(name) != nil || b.reserve.Full() {
 		return nil
@@ -105,7 +105,7 @@ func (b *Broker) makeDevStream(ctx context.Context) error {
 }
 
 // dialAddr returns an address that reaches the listener at a, replacing a wildcard host with loopback.
-func reachable(a net.Addr) string {
+func dialAddr(a net.Addr) string {
 	host, port, err := net.SplitHostPort(a.String())
 	if err != nil {
 		return a.String()
@@ -124,7 +124,7 @@ func (b *Broker) openDev(ctx context.Context) error {
 	if !b.cfg.Dev {
 		return nil
 	}
-	if err := b.makeDevStream(ctx); err != nil {
+	if err := b.createDevStream(ctx); err != nil {
 		return err
 	}
 	return b.writeDev(*b.devKey, b.caFile)

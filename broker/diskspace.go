@@ -67,7 +67,7 @@ func (b *Broker) reclaim(ctx context.Context) {
 			b.log.Warn("failed to trim replicas on a full disk; retrying", slog.Any("error", err))
 		}
 	}
-	b.relieve(b.wal.Stats().Pinned)
+	b.relieveWAL(b.wal.Stats().Pinned)
 	if err := b.wal.RemoveSpares(); err != nil {
 		b.log.Warn("failed to free write-ahead log space on a full disk", slog.Any("error", err))
 	}

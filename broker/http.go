@@ -37,9 +37,9 @@ func (b *Broker) HTTPURL() string {
 	case b.cfg.HTTP == nil:
 		return ""
 	case b.cfg.HTTP.Plaintext:
-		return "http://" + reachable(b.HTTPAddr())
+		return "http://" + dialAddr(b.HTTPAddr())
 	}
-	return "https://" + reachable(b.HTTPAddr())
+	return "https://" + dialAddr(b.HTTPAddr())
 }
 
 // dataAPI returns the HTTP data API for the admin port, which opens before the broker serves clients.

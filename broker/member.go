@@ -99,7 +99,7 @@ func (m *member) open(ctx context.Context) error {
 	settings := cfg.settings()
 	settings.MaxStreams = b.cfg.Limits.MaxStreams
 	m.cluster, err = cluster.New(cluster.Config{
-		Self: m.self, Book: book, Found: cfg.founds(m.self.Node), Join: cfg.Join, Import: imported,
+		Self: m.self, Book: book, Found: cfg.bootstraps(m.self.Node), Join: cfg.Join, Import: imported,
 		ImportVersion: b.standaloneVersion, Capabilities: b.capabilities,
 		Broker: catalog.Broker{
 			Peer: b.advertisedPeer(), Client: b.cfg.Advertise, Admin: b.advertisedAdmin(), Zone: cfg.Zone, Version: b.cfg.Version,
@@ -183,7 +183,7 @@ func (m *member) openForwarding() error {
 // start joins the cluster and serves its catalog, however long that takes.
 func (m *member) start(ctx context.Context) error {
 	b := m.b
-	m.warnOfRemovedData()
+	m.warnAboutRemovedData()
 	b.nodeInfo.Start()
 	m.peers.Serve()
 	if err := m.cluster.Start(ctx); err != nil {
@@ -267,12 +267,12 @@ func (m *member) checks() []admin.Check { return []admin.Check{m.check()} }
 // broker then stays ready, so that one impaired group does not take the others out of service.
 func (m *member) check() admin.Check {
 	c := admin.Check{Name: "cluster", Ready: true}
-	lacks := m.cluster.Lacks()
-	if len(lacks) == 0 {
+	problems := m.cluster.Lacks()
+	if len(problems) == 0 {
 		m.caughtUp.Store(true)
 	}
 	c.Ready = m.caughtUp.Load()
-	c.Message = strings.Join(lacks, "; ")
+	c.Message = strings.Join(problems, "; ")
 	return c
 }
 
@@ -329,7 +329,7 @@ func (b *Broker) advertisedPeer() string {
 	if cfg.Advertise != "" {
 		return cfg.Advertise
 	}
-	return reachable(b.member.peers.Addr())
+	return dialAddr(b.member.peers.Addr())
 }
 
 // advertisedAdmin returns the address of the admin API, or "" if it is unknown.

@@ -19,7 +19,7 @@ func (m *member) checkRemovedData() ([]string, error) {
 	return dirs, err
 }
 
-func (m *member) warnOfRemovedData() {
+func (m *member) warnAboutRemovedData() {
 	if dirs, err := m.checkRemovedData(); err != nil || len(dirs) > 0 {
 		m.b.log.Warn("the quarantined data of a removed instance may be the only copy of some records: "+
 			"read it with 'felix export', and delete it with 'felix cluster delete-quarantine'", slog.Any("directories", dirs), slog.Any("error", err))

@@ -57,12 +57,12 @@ func (r *Relay) withDefaults() *Relay {
 	if r == nil {
 		return nil
 	}
-	own := *r
-	own.IdleTimeout = cmp.Or(r.IdleTimeout, Duration(relay.DefaultIdleTimeout))
-	own.HistoryReaders = cmp.Or(r.HistoryReaders, relay.DefaultHistoryReaders)
-	own.RingBytes = cmp.Or(r.RingBytes, defaultRingBytes())
-	own.Backfill = cmp.Or(r.Backfill, relay.DefaultBackfill)
-	return &own
+	out := *r
+	out.IdleTimeout = cmp.Or(r.IdleTimeout, Duration(relay.DefaultIdleTimeout))
+	out.HistoryReaders = cmp.Or(r.HistoryReaders, relay.DefaultHistoryReaders)
+	out.RingBytes = cmp.Or(r.RingBytes, defaultRingBytes())
+	out.Backfill = cmp.Or(r.Backfill, relay.DefaultBackfill)
+	return &out
 }
 
 func defaultRingBytes() int64 {
@@ -120,8 +120,8 @@ var errNoToken = errors.New("the relay has no token for the tenant")
 // client returns the configuration of the upstream client for a tenant.
 func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
 	file := u.TokenFile
-	if own := u.Tokens[tenant]; own != "" {
-		file = own
+	if tenantFile := u.Tokens[tenant]; tenantFile != "" {
+		file = tenantFile
 	}
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,

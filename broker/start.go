@@ -50,16 +50,16 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		text, err := yaml.Marshal(cfg.Effective())
 		cfg.Log.Debug("effective configuration", slog.String("config", string(text)), slog.Any("error", err))
 	}
-	b := &Broker{cfg: cfg, log: cfg.Log, down: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
+	b := &Broker{cfg: cfg, log: cfg.Log, stopped: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
 		b.openData, b.openClock, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
 		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
-			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
+			stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(cfg.ShutdownTimeout))
 			defer cancel()
-			return nil, errors.Join(err, b.Shutdown(undo))
+			return nil, errors.Join(err, b.Shutdown(stopCtx))
 		}
 	}
 	b.serving.Store(true)
@@ -112,10 +112,10 @@ func (b *Broker) openWAL(context.Context) error {
 	}
 	l, recovery, err := wal.Open(wal.Config{
 		FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), FileBytes: b.cfg.Tuning.WALFileBytes, MaxBytes: b.cfg.Tuning.WALMaxBytes,
-		Pressure: b.relieve, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log,
+		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log,
 	})
 	if err != nil {
-		if _, damaged := errors.AsType[*wal.CorruptionError](err); damaged {
+		if _, corrupt := errors.AsType[*wal.CorruptionError](err); corrupt {
 			err = fmt.Errorf("%w; the write-ahead log may hold the only copy of recently acknowledged records: to start without them, move the directory %s elsewhere", err, b.cfg.path(datadir.WALDir))
 		}
 		return fmt.Errorf("broker: %w", err)
@@ -129,8 +129,8 @@ func (b *Broker) walSynced(took time.Duration, _ error) {
 	b.metrics.Log.WALSync.Observe(took.Seconds())
 }
 
-// relieve receives the keys whose records prevent the write-ahead log from removing its oldest file.
-func (b *Broker) relieve(keys []string) {
+// relieveWAL receives the keys whose records prevent the write-ahead log from removing its oldest file.
+func (b *Broker) relieveWAL(keys []string) {
 	if !b.serving.Load() { // the log repeats the request later
 		return
 	}
@@ -171,7 +171,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		b.log.Warn("another listener of this broker uses the client port for TCP; serving QUIC only", slog.String("addr", cfg.Addr))
 		cfg.DisableTCP = true
 	}
-	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokens(b.verifier), b.streams, b.engine
+	cfg.Certificate, cfg.Auth, cfg.Directory, cfg.Egress = b.certificateFor, b.tokenVerifier(b.verifier), b.streams, b.engine
 	cfg.Describe, cfg.Watch = b.describe, b.streams.Watch
 	cfg.Inspector, cfg.Capabilities = b.api, b.capabilities
 	b.mode.configureServer(cfg)
@@ -192,7 +192,7 @@ func (b *Broker) openServer(ctx context.Context) error {
 		select {
 		case <-b.server.Failed():
 			b.fail(b.server.Err())
-		case <-b.down:
+		case <-b.stopped:
 		}
 	})
 	if b.oidc != nil {
