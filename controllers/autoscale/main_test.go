@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the plots into docs/guides/autoscaling.md")
+var update = flag.Bool("update", false, "write the plots into testdata/plots.md")
 
 func TestMain(m *testing.M) {
 	flag.Parse()

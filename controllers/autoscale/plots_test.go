@@ -10,9 +10,9 @@ import (
 	"github.com/guptarohit/asciigraph"
 )
 
-const document = "../../docs/guides/autoscaling.md"
+const document = "testdata/plots.md"
 
-// plots are the simulations that docs/guides/autoscaling.md shows.
+// plots are the simulations that the golden file records.
 var plots = map[string]func() string{
 	"step": func() string {
 		return plot(newTestEnv(2, step(150e6, 750e6, 20*time.Minute, 80*time.Minute)), 4*time.Hour, "150 MB/s, rising to 750 MB/s for one hour")
@@ -46,8 +46,8 @@ func plot(w *testEnv, d time.Duration, caption string) string {
 	return fmt.Sprintf("%s\n   %s\n   %d minutes; steps up: %d, down: %d\n", strings.Join(lines, "\n"), caption, int(d.Minutes()), w.ups, w.downs)
 }
 
-// The plots in the document are what the simulator draws.
-func TestPlotsInTheDocument(t *testing.T) {
+// TestPlots compares the simulated replica counts with the golden file.
+func TestPlots(t *testing.T) {
 	text, err := os.ReadFile(document)
 	if err != nil {
 		t.Fatal(err)
