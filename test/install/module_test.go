@@ -24,10 +24,10 @@ func TestModule(t *testing.T) {
 	t.Run("go install", func(t *testing.T) { checkInstalled(t, felix) })
 
 	for name, replacement := range map[string]string{"git URL": gitModule + "@" + version, "checkout": repo} {
-		t.Run("README program from "+name, func(t *testing.T) {
+		t.Run("Go program from "+name, func(t *testing.T) {
 			t.Parallel()
 			b := startBroker(t, felix)
-			program := readmeProgram(t, b.addr)
+			program := manualProgram(t, b.addr)
 			app := proc.Runner{Dir: b.Dir, Env: env}
 			testkit.Must(t, os.WriteFile(filepath.Join(app.Dir, "main.go"), []byte(program), 0o644))
 			app.Run(t, "go", "mod", "init", "example.com/app")
@@ -43,13 +43,13 @@ func TestModule(t *testing.T) {
 
 var goBlock = regexp.MustCompile("(?ms)^```go\n(.*?)^```")
 
-// readmeProgram returns the first Go block of README.md, changed only to dial addr.
-func readmeProgram(t *testing.T, addr string) string {
+// manualProgram returns the first Go block of docs/start/install.md, changed only to dial addr.
+func manualProgram(t *testing.T, addr string) string {
 	t.Helper()
 	const defaultAddr = "127.0.0.1:5000"
-	block := goBlock.FindStringSubmatch(string(testkit.ReadFile(t, root, "README.md")))
+	block := goBlock.FindStringSubmatch(string(testkit.ReadFile(t, root, "docs/start/install.md")))
 	if block == nil || !strings.Contains(block[1], defaultAddr) {
-		t.Fatalf("the first Go block of README.md must be a program that dials %s", defaultAddr)
+		t.Fatalf("the first Go block of docs/start/install.md must be a program that dials %s", defaultAddr)
 	}
 	return strings.ReplaceAll(block[1], defaultAddr, addr)
 }

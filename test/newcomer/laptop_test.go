@@ -19,8 +19,7 @@ var expectedOutput = map[string][][]string{
 	readme: {
 		{`publisher +offset +0  hello 1 .* on disk after`, `published [0-9]+ records; the subscribers received [0-9]+ and [0-9]+`},
 		devBrokerOutput,
-		nil,
-		{`created orders \(Durable, 1 shard\)`, `on disk at offset 0`, `(?m)^from Go$`},
+		{`created orders \(Durable, 1 shard\)`, `published 2 records`, `(?m)^hello\nworld$`},
 	},
 	"docs/start/local.md": {
 		devBrokerOutput,
