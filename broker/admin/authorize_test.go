@@ -93,7 +93,7 @@ func TestSystemTenant(t *testing.T) {
 	if err := narrow.DeleteStream(t.Context(), named("s")); !errors.Is(err, &Error{Code: CodeForbidden}) {
 		t.Errorf("got %v", err)
 	}
-	// Without a system tenant its tokens are like any others.
+	// If no system tenant is configured, that tenant's tokens have no special permissions.
 	plain := newHouse(t, func(c *Config) {
 		a, ok := c.Authorizer.(TokenAuthorizer)
 		if !ok {
@@ -109,7 +109,7 @@ func TestSystemTenant(t *testing.T) {
 
 type brokenAuthorizer struct{ err error }
 
-// Authorize fails.
+// Authorize always fails.
 func (b brokenAuthorizer) Authorize(context.Context, string) (Principal, error) { return nil, b.err }
 
 func TestAuthorizerThatCannotTell(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// fakeCluster notes what it was asked for.
+// fakeCluster records the operations requested of it.
 type fakeCluster struct {
 	status ClusterStatus
 	asked  []string

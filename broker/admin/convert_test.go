@@ -22,7 +22,7 @@ func TestSpecOfAQuorumStream(t *testing.T) {
 	}
 }
 
-// What is the default may be said, and is the same.
+// An explicit DropOldest is equivalent to the default.
 func TestDropOldestIsLeftOut(t *testing.T) {
 	for _, said := range []string{"", "DropOldest"} {
 		got, err := StreamSpec{Retention: Retention{MaxBytes: 1, OnFull: said}}.CatalogSpec()

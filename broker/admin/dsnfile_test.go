@@ -11,7 +11,7 @@ func TestFlatDSNFile(t *testing.T) {
 		{"a.b", "c", "a..b.c"},
 		{"a.", "b", "a...b"},
 		{"a", "b.c", "a.b.c"},
-		{"a", ".b.c", ""}, // would be a.b's
+		{"a", ".b.c", ""}, // would belong to tenant a.b
 		{"a", "..", ""},
 		{"a", "b/c", ""},
 		{"a", "/b", ""},
@@ -27,7 +27,7 @@ func TestFlatDSNFile(t *testing.T) {
 	}
 }
 
-// No two tenants reach one file, whatever they name: all names of up to five characters that matter.
+// No two tenants can resolve to the same file. The test covers all names of up to five significant characters.
 func TestFlatDSNFilesAreOfOneTenant(t *testing.T) {
 	var words []string
 	var grow func(string)
@@ -44,7 +44,7 @@ func TestFlatDSNFilesAreOfOneTenant(t *testing.T) {
 	whose := map[string]string{}
 	for _, tenant := range words {
 		if tenant[0] == '.' {
-			continue // no tenant begins so
+			continue // not a valid start of a tenant name
 		}
 		for _, name := range words {
 			file, err := FlatDSNFile(tenant, name)

@@ -76,7 +76,7 @@ func TestErrorIs(t *testing.T) {
 	}
 }
 
-// Codes and classes speak the language of the wire.
+// Error codes and retry classes are those of the wire protocol.
 func TestCodesAreThoseOfTheWire(t *testing.T) {
 	for _, c := range []Code{
 		CodeUnauthenticated, CodeForbidden, CodeNotFound, CodeInvalidRequest, CodeLimitExceeded,

@@ -19,10 +19,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// fakeStreams is Streams over a real catalog.
+// fakeStreams implements Streams with a real catalog.
 type fakeStreams struct {
 	cat *catalog.Catalog
-	err error // returned by everything, if set
+	err error // if set, returned by the methods
 }
 
 func (f *fakeStreams) view(e catalog.Entry) Stream {
@@ -91,7 +91,7 @@ func (f *fakeStreams) DeleteStreamIf(_ context.Context, n Name, only StreamCondi
 	return errors.Join(f.err, err)
 }
 
-// fakeSubscriptions is Subscriptions over a list.
+// fakeSubscriptions implements Subscriptions with a slice.
 type fakeSubscriptions struct {
 	mu   sync.Mutex
 	subs []Subscription
@@ -135,7 +135,7 @@ func (f *fakeSubscriptions) EndSubscription(_ context.Context, id uint64) error 
 	return noSubscription(id)
 }
 
-// house is a server with all that it needs, and a key to mint tokens with.
+// testServer is an admin server with fake dependencies and keys for minting tokens.
 type house struct {
 	t       *testing.T
 	cfg     Config
@@ -190,7 +190,7 @@ func newHouse(t *testing.T, change ...func(*Config)) *house {
 	return h
 }
 
-// token mints a token of a tenant with permissions.
+// token mints a token for a tenant with the given permissions.
 func (h *house) token(tenant string, perms ...string) string {
 	h.t.Helper()
 	now := time.Now()
@@ -208,10 +208,10 @@ func (h *house) client(tenant string, perms ...string) *Client {
 	return &Client{BaseURL: h.server.URL, Token: h.token(tenant, perms...), HTTP: h.server.Client()}
 }
 
-// manager may manage all streams of t1.
+// manager returns a client that may manage all streams of t1.
 func (h *house) manager() *Client { return h.client("t1", "stream.manage:*") }
 
-// request sends anything and returns status, headers and body.
+// request sends a raw request and returns the status, headers and body.
 func (h *house) request(method, path, token, body string) (int, http.Header, string) {
 	h.t.Helper()
 	req, err := http.NewRequestWithContext(h.t.Context(), method, h.server.URL+path, strings.NewReader(body))
@@ -233,7 +233,7 @@ func (h *house) request(method, path, token, body string) (int, http.Header, str
 	return resp.StatusCode, resp.Header, string(data)
 }
 
-// codeOf reads the code of an error's body.
+// codeOf returns the code in an error response body.
 func codeOf(t *testing.T, body string) Code {
 	t.Helper()
 	var e Error

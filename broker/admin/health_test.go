@@ -46,7 +46,7 @@ func TestLiveness(t *testing.T) {
 	var sick error
 	h := newHouse(t, func(c *Config) {
 		c.Liveness = func() error { return sick }
-		c.Readiness = func(context.Context) []Check { return []Check{{Name: "log"}} } // not ready is not sick
+		c.Readiness = func(context.Context) []Check { return []Check{{Name: "log"}} } // readiness does not affect liveness
 	})
 	c := &Client{BaseURL: h.server.URL, HTTP: h.server.Client()}
 	if err := c.Live(t.Context()); err != nil {

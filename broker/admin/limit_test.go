@@ -86,13 +86,13 @@ func probeBesideIdleConnections(t *testing.T, cfg Config) {
 	if took := time.Since(begun); took > readHeaderTimeout-time.Second {
 		t.Errorf("8 probes took %s", took)
 	}
-	// One connection more of the stranger is closed unheard.
+	// A further connection from the same address is closed immediately.
 	c := ln.dialFrom(t, stranger)
 	_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
 	if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, net.ErrClosed) || isTimeout(err) {
 		t.Errorf("got %v, want the end of the connection", err)
 	}
-	// Nor do they hold the end up.
+	// The idle connections do not delay shutdown.
 	begun = time.Now()
 	stop()
 	if err := wait(t, done); err != nil {
@@ -121,7 +121,7 @@ func TestAddressLimitGivesPlacesBack(t *testing.T) {
 			t.Errorf("%d open", n)
 		}
 		_ = c.Close()
-		_ = c.Close() // as net/http may
+		_ = c.Close() // net/http may close a connection twice
 		if _, err := io.ReadAll(client); err != nil {
 			t.Error(err)
 		}

@@ -13,8 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Who shows the certificate of the operator may do everything; who shows another one,
-// or none, is asked for a token.
+// The operator's client certificate grants every permission. Clients with another certificate, or none, need a token.
 func TestOperatorsCertificate(t *testing.T) {
 	h, f := newClusterHouse(t)
 	trusted := testkit.NewCA(t, "clients")
@@ -56,7 +55,7 @@ func TestOperatorsCertificate(t *testing.T) {
 	}
 }
 
-// A port for probes shows what probes and scrapes need, and nothing else.
+// A health-only server exposes only the probe and metrics endpoints.
 func TestHealthOnly(t *testing.T) {
 	s, err := New(Config{HealthOnly: true, Gatherer: prometheus.NewRegistry()})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Two objects that want one stream: whoever is later is told, and changes nothing.
+// When two objects claim one stream, the second receives a conflict and changes nothing.
 func TestStreamsHaveOwners(t *testing.T) {
 	h := newHouse(t)
 	c, ctx := h.client(systemTenant, "stream.manage:*", "tenant.manage:cluster"), t.Context()
@@ -35,10 +35,10 @@ func TestStreamsHaveOwners(t *testing.T) {
 	update(StreamChange{Shards: &more, If: StreamCondition{Owner: &other}}, CodeConflict)
 	update(StreamChange{Shards: &more, If: StreamCondition{Incarnation: "x"}}, CodeConflict)
 	update(StreamChange{Owner: &Owner{Name: "half"}}, CodeInvalidRequest)
-	update(StreamChange{Owner: &other, If: StreamCondition{Owner: &Owner{}}}, CodeConflict) // only if it is nobody's
+	update(StreamChange{Owner: &other, If: StreamCondition{Owner: &Owner{}}}, CodeConflict) // requires an unowned stream
 	update(StreamChange{Shards: &more, If: StreamCondition{Owner: &mine, Incarnation: st.Incarnation}}, "")
 	update(StreamChange{Owner: &other, If: StreamCondition{Owner: &mine}}, "")
-	update(StreamChange{Owner: &other, If: StreamCondition{Owner: &mine}}, "") // its answer was lost
+	update(StreamChange{Owner: &other, If: StreamCondition{Owner: &mine}}, "") // a retry after a lost response
 	now, err := c.Stream(ctx, spec.Name)
 	if err != nil {
 		t.Fatal(err)
@@ -54,8 +54,8 @@ func TestStreamsHaveOwners(t *testing.T) {
 	}
 }
 
-// Who manages a stream does not thereby decide whose permissions it goes by: an object of a namespace of his own would
-// let him read what he may only manage.
+// Permission to manage a stream does not allow changing its owner. Otherwise a manager could gain read access by
+// assigning the stream to an object in its own namespace.
 func TestWhoManagesAStreamDoesNotGiveItAway(t *testing.T) {
 	h := newHouse(t)
 	h.create(named("orders"))
@@ -84,7 +84,7 @@ func TestSufficientUDPBuffers(t *testing.T) {
 		want bool
 	}{
 		{UDPBuffers{}, true},
-		{UDPBuffers{Wanted: 10}, true}, // not known
+		{UDPBuffers{Wanted: 10}, true}, // sizes unknown
 		{UDPBuffers{Wanted: 10, Receive: 10, Send: 12}, true},
 		{UDPBuffers{Wanted: 10, Receive: 9, Send: 12}, false},
 		{UDPBuffers{Wanted: 10, Receive: 12, Send: 9}, false},

@@ -24,7 +24,7 @@ func listen(t *testing.T) net.Listener {
 	return ln
 }
 
-// serve starts a server and returns what Serve will return.
+// serve starts a server. done receives the result of Serve.
 func serve(t *testing.T, cfg Config, ln net.Listener) (stop func(), done <-chan error) {
 	t.Helper()
 	s, err := New(cfg)
@@ -49,13 +49,13 @@ func wait(t *testing.T, done <-chan error) error {
 	}
 }
 
-// slowStreams holds a call up until it is released.
+// slowStreams blocks a call until it is released.
 type slowStreams struct {
 	*fakeStreams
 	entered, release chan struct{}
 }
 
-// Streams waits.
+// Streams blocks until release is closed or ctx ends.
 func (s slowStreams) Streams(ctx context.Context) ([]Stream, error) {
 	close(s.entered)
 	select {
@@ -84,7 +84,7 @@ func TestServeLetsRequestsFinish(t *testing.T) {
 	}()
 	<-slow.entered
 	stop()
-	for { // wait until nobody new is let in
+	for { // wait until new connections are refused
 		conn, err := net.DialTimeout("tcp", ln.Addr().String(), time.Second)
 		if err != nil {
 			break

@@ -67,7 +67,7 @@ func TestStreamLifeCycle(t *testing.T) {
 	}
 }
 
-// The reply is lost, the request is sent again with its id: success.
+// A retry with the same request id succeeds after a lost response.
 func TestCreateIsRetriedAfterALostReply(t *testing.T) {
 	h := newHouse(t)
 	c := h.manager()
@@ -77,7 +77,7 @@ func TestCreateIsRetriedAfterALostReply(t *testing.T) {
 	if _, _, err := lost.CreateStream(t.Context(), StreamSpec{Name: named("s")}, "r1"); !errors.Is(err, errDropped) {
 		t.Fatalf("got %v", err)
 	}
-	// In the meantime somebody has changed a setting.
+	// Another client changes a setting before the retry.
 	if _, err := c.UpdateStream(t.Context(), named("s"), StreamChange{Retention: &Retention{MaxBytes: 1}}); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ var errDropped = errors.New("reply dropped")
 
 type dropReply struct{ http.RoundTripper }
 
-// RoundTrip lets the request through and loses the answer.
+// RoundTrip sends the request and discards the response.
 func (d dropReply) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := d.RoundTripper.RoundTrip(r)
 	if err != nil {
@@ -200,7 +200,7 @@ func TestListStreamsInPages(t *testing.T) {
 	if !strings.Contains(first, `"next":"t1/default/2"`) {
 		t.Fatalf("got %s", first)
 	}
-	// The stream that the page ended with is gone when the next one is asked for.
+	// Delete the first page's last stream before requesting the next page.
 	if err := h.manager().DeleteStream(t.Context(), named("2")); err != nil {
 		t.Fatal(err)
 	}
@@ -235,8 +235,7 @@ func TestClientReadsAllPages(t *testing.T) {
 	}
 }
 
-// What a caller may not do is refused before it is looked at whether the stream
-// exists.
+// Authorization precedes the lookup, so an error does not reveal whether a stream exists.
 func TestAnswersDoNotTell(t *testing.T) {
 	h := newHouse(t)
 	h.create(named("there"), Name{"t2", "default", "there"})

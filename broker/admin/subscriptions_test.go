@@ -27,8 +27,7 @@ func ids(list SubscriptionList) []uint64 {
 	return out
 }
 
-// Somebody asks who is slow, and is told which subscription, from where and
-// whose.
+// Sorting by lag identifies the slowest subscription, with its address and subject.
 func TestWhoIsSlow(t *testing.T) {
 	h := newHouse(t)
 	for id, lag := range []uint64{1: 5, 2: 900, 3: 0, 4: 900} {
@@ -99,7 +98,7 @@ func TestEndSubscription(t *testing.T) {
 	if err := c.EndSubscription(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	for id, who := range map[uint64]*Client{1: c, 2: c, 3: c} { // gone, somebody else's, never there
+	for id, who := range map[uint64]*Client{1: c, 2: c, 3: c} { // already ended, not authorized, nonexistent
 		err := who.EndSubscription(t.Context(), id)
 		if !errors.Is(err, &Error{Code: CodeNotFound}) {
 			t.Errorf("%d: got %v", id, err)
@@ -109,7 +108,7 @@ func TestEndSubscription(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	token := h.token("t1", "stream.manage:*")
-	// What a caller may not see answers like what is not there, to the letter.
+	// A subscription that the caller may not see yields exactly the same response as a nonexistent one.
 	_, _, others := h.request(http.MethodDelete, "/v1/subscriptions/2", token, "")
 	_, _, never := h.request(http.MethodDelete, "/v1/subscriptions/3", token, "")
 	if diff := cmp.Diff(strings.ReplaceAll(others, "2", "3"), never); diff != "" {

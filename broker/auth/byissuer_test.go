@@ -8,7 +8,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// others notes what it is asked.
+// recordingVerifier records the tokens that it is asked to verify.
 type others struct{ asked []string }
 
 func (o *others) Verify(_ context.Context, tenant, token string) (*Principal, error) {
@@ -20,8 +20,8 @@ func (o *others) VerifyBearer(ctx context.Context, token string) (*Principal, er
 	return o.Verify(ctx, "", token)
 }
 
-// Tokens of our issuer are never taken to others, nor theirs to our keys; what is no
-// token is refused here.
+// Tokens of the broker's own issuer are verified only with its keys, and other tokens only by Others. Malformed tokens
+// are rejected without calling Others.
 func TestByIssuer(t *testing.T) {
 	key := newKey(t)
 	o := &others{}
@@ -34,7 +34,7 @@ func TestByIssuer(t *testing.T) {
 	nobodys := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, claims)
 	for name, tc := range map[string]struct {
 		token   string
-		subject string // empty: refused
+		subject string // empty if the token is rejected
 	}{
 		"ours": {ours, "alice"}, "ours, forged": {ours[:len(ours)-4], ""}, "theirs": {theirs, "other"}, "nobody's": {nobodys, "other"},
 		"none": {"", ""}, "no token": {"x", ""}, "no JSON": {"a.b.c", ""},

@@ -15,16 +15,16 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// keyDir is a directory of key files with a clock and a log of problems.
+// keyDir is a directory of key files, with a fake clock and a record of reported problems.
 type keyDir struct {
 	t        *testing.T
 	path     string
 	now      time.Time
-	stat     int // how often a file was looked at
+	stat     int // number of Stat calls
 	problems []string
 }
 
-// Stat counts.
+// Stat counts the call and delegates to os.Stat.
 func (d *keyDir) Stat(name string) (fs.FileInfo, error) { d.stat++; return os.Stat(name) }
 
 func newKeyDir(t *testing.T) *keyDir {
@@ -145,7 +145,7 @@ func TestSameContentKeepsTheSet(t *testing.T) {
 	d.write(key)
 	f := d.mustOpen()
 	before, _ := f.KeySet("t1")
-	d.write(key) // another file, another time, the same keys
+	d.write(key) // a new file and modification time with the same keys
 	d.now = d.now.Add(time.Second)
 	if after, _ := f.KeySet("t1"); after != before {
 		t.Error("tokens would be verified again for nothing")
@@ -165,7 +165,7 @@ func TestChangeWithinTheSameTickIsSeen(t *testing.T) {
 	}
 	write(a)
 	f := d.mustOpen()
-	write(b) // same size, same time
+	write(b) // same size and modification time
 	d.now = stamp.Add(time.Second)
 	if got := d.kid(f); got != b.ID {
 		t.Error("change not seen")

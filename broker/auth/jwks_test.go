@@ -17,7 +17,7 @@ func TestParseJWKS(t *testing.T) {
 	const good = `{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","use":"sig","kid":"a","x":"` + rfcX + `"}`
 	for _, tc := range []struct {
 		name, doc string
-		want      []string // kids
+		want      []string // key ids
 		wantErr   string
 	}{
 		{"one", `{"keys":[` + good + `]}`, []string{"a"}, ""},

@@ -41,7 +41,7 @@ func TestPatternMatch(t *testing.T) {
 	}
 }
 
-// matchSlow is the definition: a star takes any run of bytes.
+// matchSlow is the reference implementation, in which a star matches any sequence of bytes.
 func matchSlow(p, s string) bool {
 	if p == "" {
 		return s == ""

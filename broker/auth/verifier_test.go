@@ -64,7 +64,7 @@ func goodClaims() map[string]any {
 	}
 }
 
-// sign makes a token with any claims and headers, also wrong ones.
+// sign returns a token with arbitrary claims and headers, which may be invalid.
 func sign(t *testing.T, method jwt.SigningMethod, key any, header, claims map[string]any) string {
 	t.Helper()
 	tok := jwt.NewWithClaims(method, jwt.MapClaims(claims))
@@ -98,7 +98,7 @@ func TestVerify(t *testing.T) {
 	good := header(map[string]any{"kid": key.ID})
 	for _, tc := range []struct {
 		name, tenant, token string
-		want                Reason // empty: accepted
+		want                Reason // empty if the token is accepted
 	}{
 		{"good", "t1", good, ""},
 		{"no kid", "t1", header(nil), ""},
@@ -146,7 +146,7 @@ func TestVerify(t *testing.T) {
 		{"perms holds a number", "t1", with("perms", []any{1}), ReasonMalformed},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			for range 2 { // the second answer comes from memory
+			for range 2 { // the second result is cached
 				p, err := v.Verify(t.Context(), tc.tenant, tc.token)
 				if tc.want == "" {
 					if err != nil {
@@ -195,7 +195,7 @@ func TestVerifyBearer(t *testing.T) {
 	if p, err := v.VerifyBearer(t.Context(), good); err != nil || p.Tenant != "t1" {
 		t.Fatalf("got %v, %v", p, err)
 	}
-	// A key of t1 cannot speak for t2 by claiming to.
+	// A token signed with a key of t1 cannot claim tenant t2.
 	c := goodClaims()
 	c["tid"] = "t2"
 	forged := sign(t, jwt.SigningMethodEdDSA, k1.Private, nil, c)
@@ -229,7 +229,7 @@ func TestKidChoosesTheFirstKeyToTry(t *testing.T) {
 	}
 }
 
-// switchKeys is a source whose set can be replaced and whose uses are counted.
+// switchKeys is a key source that counts its calls and whose set can be replaced.
 type switchKeys struct {
 	set   atomic.Pointer[KeySet]
 	calls atomic.Int64
@@ -277,7 +277,7 @@ func TestWithdrawnKeyTakesEffectAtOnce(t *testing.T) {
 	if _, err := v.Verify(t.Context(), "t1", token); err == nil {
 		t.Fatal("token of a withdrawn key accepted")
 	}
-	// And the refusal is forgotten as fast when the key is back.
+	// Restoring the key immediately invalidates the cached rejection.
 	keys.set.Store(setOf(t, old))
 	if _, err := v.Verify(t.Context(), "t1", token); err != nil {
 		t.Fatal(err)
@@ -337,8 +337,8 @@ func TestMemoryIsBounded(t *testing.T) {
 
 func TestVerifyConcurrently(t *testing.T) {
 	key := newKey(t)
-	// Whoever comes finds the verification under way or its result, nothing in
-	// between: one principal for all.
+	// Each caller either joins the verification in progress or finds its cached result, so all receive the same
+	// principal.
 	const n = 50
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": setOf(t, key)}})
 	token := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, goodClaims())
@@ -366,7 +366,7 @@ func TestWaitingForAnotherVerificationEndsWithTheContext(t *testing.T) {
 	set := setOf(t, key)
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": set}})
 	token := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, goodClaims())
-	// A verification that never ends.
+	// Simulate a verification that never completes.
 	v.flights[flightKey{token: newCacheKey("t1", token), set: set}] = &verification{done: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	errs := make(chan error, 1)

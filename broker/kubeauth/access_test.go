@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// lines is a log that a test reads.
+// logRecorder is a log handler that records messages.
 type lines struct {
 	slog.Handler
 
@@ -49,7 +49,7 @@ func (l *lines) last() string {
 
 var orders = auth.Stream{Tenant: "shop", Namespace: "default", Name: "orders"}
 
-// Each action is one verb on the FelixStream that stands for the stream.
+// Each action maps to one verb on the stream's FelixStream.
 func TestDecide(t *testing.T) {
 	w := newTestEnv(t, func(c *Config) {
 		c.Object = func(_ context.Context, tenant, namespace, stream string) (string, string, error) {
@@ -135,13 +135,13 @@ func TestDecideCluster(t *testing.T) {
 	}
 }
 
-// A decision is used for its time, says when that is over, and is shared by tokens of one
-// user; while the API server is away it is used until then.
+// A decision is cached until the expiry that it reports, and is shared by all tokens of a user. It remains usable until
+// then while the API server is down.
 func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	log := newLines()
 	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })
 	ask := func() (auth.Decision, error) {
-		// A new token each time, as projected ones are.
+		// Use a new token each time, because projected tokens rotate.
 		token := jwtOf(t, map[string]any{"aud": audience, "jti": w.now().String()})
 		w.api.set(func() { w.api.users[token] = app })
 		u := newUser(authenticationv1.UserInfo{
@@ -180,7 +180,7 @@ func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	}
 }
 
-// Users that differ in anything but the token they came with are asked for apart.
+// Users that differ in anything except their credential id have different fingerprints.
 func TestFingerprint(t *testing.T) {
 	base := authenticationv1.UserInfo{Username: "u", UID: "1", Groups: []string{"a", "b"}, Extra: map[string]authenticationv1.ExtraValue{"k": {"v"}}}
 	with := func(change func(*authenticationv1.UserInfo)) authenticationv1.UserInfo {
@@ -212,7 +212,7 @@ func TestFingerprint(t *testing.T) {
 	}
 }
 
-// A list asks for whole namespaces first, and for single objects where that is not allowed.
+// Authorizing a list checks whole namespaces first, and single objects only in namespaces that are denied.
 func TestJudgeStreams(t *testing.T) {
 	w := newTestEnv(t)
 	p := w.principal(w.userToken(app), "shop")

@@ -21,11 +21,11 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// apiServer speaks the two reviews like the real one, by TLS, to who has its token.
+// apiServer serves TokenReviews and SubjectAccessReviews over TLS to clients that present its token.
 type apiServer struct {
 	*httptest.Server
 
-	token atomic.Value // that the broker must have
+	token atomic.Value // the token that the broker must present
 	away  atomic.Bool
 	hang  atomic.Bool
 }
@@ -56,7 +56,7 @@ func startAPI(t *testing.T) *apiServer {
 		}
 		switch {
 		case s.hang.Load():
-			_, _ = io.Copy(io.Discard, r.Body) // only then the end of the connection is noticed
+			_, _ = io.Copy(io.Discard, r.Body) // the server detects a closed connection only after reading the body
 			<-r.Context().Done()
 		case s.away.Load():
 			http.Error(w, "etcd has no leader", http.StatusServiceUnavailable)
@@ -82,7 +82,7 @@ func serve(t *testing.T, w http.ResponseWriter, r *http.Request, in any, answer 
 	}
 }
 
-// connect makes an Authenticator for the API server, with the broker's own token in a file.
+// connect returns an Authenticator for the API server, with the broker's own token in a file.
 func (s *apiServer) connect(t *testing.T, timeout time.Duration) (a *Authenticator, tokenFile string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -108,7 +108,7 @@ func fresh(t *testing.T, id string) string {
 	return jwtOf(t, map[string]any{"aud": []string{audience}, "jti": id, "exp": time.Now().Add(time.Hour).Unix()})
 }
 
-// The questions are those that an API server understands, and so are its answers.
+// Requests and responses use the API server's REST format.
 func TestReviewsByREST(t *testing.T) {
 	s := startAPI(t)
 	a, _ := s.connect(t, 20*time.Second)
@@ -125,7 +125,7 @@ func TestReviewsByREST(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", action, d, err)
 		}
 	}
-	// 5xx, 401 and no answer at all are no answers; the next attempt may be.
+	// A 5xx, a 401 or a failed connection leaves the result undecided, and a retry may succeed.
 	s.away.Store(true)
 	if _, err := a.Verify(ctx, "shop", fresh(t, "2")); auth.AsUndecided(err) == nil || !apierrors.IsServiceUnavailable(err) {
 		t.Errorf("got %v", err)
@@ -153,11 +153,10 @@ func TestReviewsByREST(t *testing.T) {
 	}
 }
 
-// An API server that takes a question and does not answer holds nobody up for long, and
-// not the next question either.
+// A request to an unresponsive API server times out and does not block the next request.
 func TestAPIServerHangs(t *testing.T) {
 	s := startAPI(t)
-	a, _ := s.connect(t, 3*time.Second) // for the good answers, too
+	a, _ := s.connect(t, 3*time.Second) // also applies to the successful requests
 	if _, err := a.Verify(t.Context(), "shop", fresh(t, "0")); err != nil {
 		t.Fatal(err)
 	}

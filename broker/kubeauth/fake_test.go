@@ -18,20 +18,20 @@ import (
 
 const audience = "felix.dev/prod/orders-broker"
 
-// epoch is when tests begin.
+// epoch is the initial time of the fake clock.
 var epoch = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// fakeReviews is an API server in memory.
+// fakeReviews is an in-memory API server.
 type fakeReviews struct {
 	mu      sync.Mutex
-	err     error             // of everything, if set
+	err     error             // if set, returned by every review
 	users   map[string]string // token to user name
-	allowed map[string]bool   // "user verb namespace/name"; an empty name is all of the namespace
+	allowed map[string]bool   // keyed by "user verb namespace/name"; an empty name is the whole namespace
 	change  func(*authenticationv1.TokenReviewStatus)
-	tokens  int // reviews
+	tokens  int // number of token reviews
 	access  []string
-	hold    chan struct{} // closed: reviews go on; nil: they do not wait
-	entered chan struct{} // gets one for each review that waits
+	hold    chan struct{} // if not nil, reviews block until it is closed
+	entered chan struct{} // receives a value for each blocked review
 }
 
 func newFake() *fakeReviews {
@@ -103,7 +103,7 @@ func (f *fakeReviews) asked() (tokens, access int) {
 
 var errAway = errors.New("connection refused")
 
-// testEnv is an Authenticator with a clock and an API server of the test's.
+// testEnv is an Authenticator with a fake clock and a fake API server.
 type testEnv struct {
 	*Authenticator
 
@@ -140,7 +140,7 @@ func (w *testEnv) pass(d time.Duration) {
 	w.time = w.time.Add(d)
 }
 
-// user makes a token of a user that the API server knows.
+// userToken returns a token that the API server accepts for the named user.
 func (w *testEnv) userToken(name string) string {
 	token := jwtOf(w.t, map[string]any{"iss": "https://kubernetes", "sub": name, "aud": []string{audience}, "exp": epoch.Add(time.Hour).Unix()})
 	w.api.set(func() { w.api.users[token] = name })
@@ -156,7 +156,7 @@ func (w *testEnv) principal(token, tenant string) *auth.Principal {
 	return p
 }
 
-// jwtOf makes a token that says something; who signed it only the API server knows.
+// jwtOf returns a token with the given claims and a dummy signature, which only the API server would check.
 func jwtOf(t *testing.T, claims map[string]any) string {
 	t.Helper()
 	body, err := json.Marshal(claims)

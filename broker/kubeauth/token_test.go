@@ -38,7 +38,7 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// What says itself that it is not good is no load on the API server.
+// A token that is invalid by its own claims is rejected without a request to the API server.
 func TestJunkIsNotAskedFor(t *testing.T) {
 	w := newTestEnv(t)
 	claims := func(change func(map[string]any)) string {
@@ -85,7 +85,7 @@ func TestRefusedTokens(t *testing.T) {
 		want   auth.Reason
 	}{
 		"unknown": {func(s *authenticationv1.TokenReviewStatus) { s.Authenticated, s.Error = false, "invalid bearer token" }, auth.ReasonReview},
-		// An API server that knows no audiences has checked the token for its own.
+		// An API server without audience support has validated the token for its own audience.
 		"no audience confirmed":  {func(s *authenticationv1.TokenReviewStatus) { s.Audiences = nil }, auth.ReasonAudience},
 		"another one confirmed":  {func(s *authenticationv1.TokenReviewStatus) { s.Audiences = []string{"x"} }, auth.ReasonAudience},
 		"a user without a name":  {func(s *authenticationv1.TokenReviewStatus) { s.User.Username = "" }, auth.ReasonSubject},
@@ -94,7 +94,7 @@ func TestRefusedTokens(t *testing.T) {
 		w := newTestEnv(t)
 		token := w.userToken(app)
 		w.api.change = tc.change
-		for range 2 { // the second answer comes from memory
+		for range 2 { // the second result is cached
 			_, err := w.Verify(t.Context(), "shop", token)
 			if reasonOf(err) != tc.want || (tc.want == "") != (err == nil) {
 				t.Errorf("%s: got %v, want %q", name, err, tc.want)
@@ -106,8 +106,8 @@ func TestRefusedTokens(t *testing.T) {
 	}
 }
 
-// Answers are used as long as they may be and no longer; a refusal is short, and a good
-// token ends with its exp.
+// Results are cached for exactly their TTL. Rejections have a short TTL, and an accepted token expires at its exp
+// claim.
 func TestHowLongTokensAreRemembered(t *testing.T) {
 	w := newTestEnv(t)
 	late := jwtOf(t, map[string]any{"aud": audience, "exp": epoch.Add(10 * time.Second).Unix()})
@@ -132,8 +132,8 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 		{1, unknown, 1},
 		{DefaultAllowFor - DefaultDenyFor - 1, good, 0},
 		{1, good, 1},
-		{10*time.Second - 1, late, 1}, // its allowed time is over by now
-		{1, late, 0},                  // and itself, with the skew: nobody is asked
+		{10*time.Second - 1, late, 1}, // its cache entry has expired
+		{1, late, 0},                  // the token has expired, including skew, so there is no review
 	} {
 		w.pass(step.pass)
 		if got := reviews(step.token); got != step.want {
@@ -142,8 +142,8 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 	}
 }
 
-// While the API server is away, answers are used until their time is over, and who
-// is unknown is told that trying again helps. Nothing of it is remembered.
+// While the API server is down, cached results are used until they expire, and unknown tokens receive a retryable error
+// that is not cached.
 func TestAPIServerAway(t *testing.T) {
 	w := newTestEnv(t)
 	known, stranger := w.userToken(app), w.userToken("system:serviceaccount:shop:new")
@@ -165,8 +165,7 @@ func TestAPIServerAway(t *testing.T) {
 	w.principal(stranger, "shop")
 }
 
-// One question is asked once, however many wait; who gives up does not take the answer
-// from the others.
+// Concurrent callers share one review, and a caller that cancels does not fail the others.
 func TestOneQuestionAtATime(t *testing.T) {
 	w := newTestEnv(t)
 	token := w.userToken(app)
@@ -197,7 +196,7 @@ func TestOneQuestionAtATime(t *testing.T) {
 	}
 }
 
-// What waits is bounded: in time, in number, and by Close.
+// Pending reviews are limited in duration and in number.
 func TestQuestionsAreBounded(t *testing.T) {
 	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Millisecond })
 	w.api.hold = make(chan struct{})
@@ -223,9 +222,9 @@ func TestQuestionsAreBounded(t *testing.T) {
 	}
 }
 
-// Whoever comes with tokens that nobody knows, one after the other, does not keep the permissions of others waiting.
+// Reviews of unknown tokens do not block the access reviews of authenticated users.
 func TestStrangersDoNotHoldUpPermissions(t *testing.T) {
-	// Two may wait: what alice has asked may count for a moment after it was answered.
+	// MaxWaiting is 2 because alice's review may still be counted briefly after it completes.
 	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Second })
 	p := w.principal(w.userToken("alice"), "shop")
 	w.api.set(func() { w.api.hold, w.api.allowed["alice publish shop/orders"] = make(chan struct{}), true })
@@ -256,7 +255,7 @@ func TestCloseEndsQuestions(t *testing.T) {
 	}
 }
 
-// Junk does not push good tokens out, and neither is kept beyond its bound.
+// Rejected tokens do not evict accepted ones, and both caches respect their size limit.
 func TestLRUCacheIsBounded(t *testing.T) {
 	w := newTestEnv(t, func(c *Config) { c.MaxTokens = 4 })
 	good := w.userToken(app)
@@ -287,7 +286,7 @@ func TestLRUCacheIsBounded(t *testing.T) {
 	}
 }
 
-// A missing permission of the broker's own is named, and is no refusal of its clients.
+// If the broker itself lacks a permission, the log names it, and clients are not rejected as unauthorized.
 func TestBrokerMayNotAsk(t *testing.T) {
 	log := newLines()
 	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })

@@ -129,8 +129,8 @@ func TestScrape(t *testing.T) {
 	}
 }
 
-// The metrics name the subscription that is slow. What is gone
-// leaves nothing behind, and no gauge is counted down, so none can be negative.
+// The metrics identify a slow subscription. Ended subscriptions leave no series, and gauges are never decremented, so
+// none can be negative.
 func TestSubscriptionGaugesFollowTheRegistry(t *testing.T) {
 	src := &fakeSource{streams: []StreamState{{Stream: "t/n/s"}}}
 	reg := newRegistry(t, src, CollectorConfig{})

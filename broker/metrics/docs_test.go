@@ -16,7 +16,7 @@ import (
 
 const docFile = "../../docs/reference/metrics.md"
 
-// documented reads the table rows of docs/reference/metrics.md: name to the columns.
+// documented returns the columns of each table row in docs/reference/metrics.md, by metric name.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
 	data, err := os.ReadFile(docFile)
@@ -45,14 +45,14 @@ func documented(t *testing.T) map[string][]string {
 	return rows
 }
 
-// described is what the code says of a metric.
+// metricDesc is a metric's description in the code.
 type described struct {
 	Type, Labels, Meaning string
 }
 
 var descPattern = regexp.MustCompile(`^Desc\{fqName: "(.*?)", help: "(.*?)", unit: ".*?", constLabels: \{\}, variableLabels: \{(.*)\}\}$`)
 
-// everything gathers every metric there is, with its type, labels and help.
+// allMetrics returns the type, labels and help of every metric.
 func everything(t *testing.T) map[string]described {
 	t.Helper()
 	reg := prometheus.NewRegistry()
@@ -104,7 +104,7 @@ func everything(t *testing.T) map[string]described {
 	return out
 }
 
-// recorder remembers the descriptions of what is registered.
+// recorder records the descriptions of registered collectors.
 type recorder struct {
 	prometheus.Registerer
 	descs []string
@@ -156,7 +156,7 @@ func TestNamesFollowTheRules(t *testing.T) {
 	}
 }
 
-// The documents list the values of every closed label set.
+// The reference lists the values of every closed label set.
 func TestLabelValuesAreDocumented(t *testing.T) {
 	data, err := os.ReadFile(docFile)
 	if err != nil {

@@ -73,8 +73,8 @@ func TestSetBuildReplaces(t *testing.T) {
 	}
 }
 
-// The label sets name what other packages name: they must not drift apart. That all
-// of them can happen is held by the test of the whole broker.
+// The label sets must include the values that other packages define. A broker-level test verifies that each value can
+// occur.
 func TestLabelSetsAreComplete(t *testing.T) {
 	m, err := New(nil)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestRefusals: every way not to be let in, by either side.
+// TestHandshakeRejections covers every reason for which either side rejects a connection.
 func TestRefusals(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -35,7 +35,7 @@ func TestRefusals(t *testing.T) {
 	d.node("foreign", func(c *Config) { c.Cluster = func() string { return "c2" } })
 	d.node("new", func(c *Config) { c.Cluster = func() string { return "" } }).Handle(KindRaft, echo)
 	any1 := d.certify("felix-peer")
-	liar := d.node("liar", func(c *Config) { c.NodeID = "other"; c.Resolve = d.resolve }) // certificate names liar
+	liar := d.node("liar", func(c *Config) { c.NodeID = "other"; c.Resolve = d.resolve }) // its certificate names "liar"
 	wild := d.node("wild", func(c *Config) { c.Certificate = any1.Certificate })
 	wild.Handle(KindRaft, echo)
 	d.moved("mistaken", b.Addr().String())
@@ -46,7 +46,7 @@ func TestRefusals(t *testing.T) {
 		from   *Transport
 		node   string
 		kind   Kind
-		reason Reason // 0: another error, or none
+		reason Reason // 0 for another error, or none
 		is     error
 		temp   bool
 	}{
@@ -87,12 +87,12 @@ func TestRefusals(t *testing.T) {
 			}
 		})
 	}
-	// One that lies about itself is found out also by whoever means nobody in particular.
+	// A node id that differs from the certificate is detected even when dialing by address alone.
 	var refused *RefusedError
 	if _, err := a.DialAddr(t.Context(), liar.Addr().String(), KindCall, ""); !errors.As(err, &refused) || refused.Reason != RefusedCertificate {
 		t.Errorf("an answer from another than the certificate: %v", err)
 	}
-	// Room again.
+	// Closing a connection frees its slot.
 	if err := second.Close(); err != nil {
 		t.Error(err)
 	}
@@ -105,7 +105,7 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// TestAnswersCluster: the side that knows its cluster refuses, also if it is the one that dialed.
+// The dialer rejects a response from another cluster, even if the listener accepted the connection.
 func TestAnswersCluster(t *testing.T) {
 	d := newTestCluster(t)
 	var mu sync.Mutex
@@ -115,7 +115,7 @@ func TestAnswersCluster(t *testing.T) {
 		c.Cluster = func() string {
 			mu.Lock()
 			defer mu.Unlock()
-			defer func() { cluster = "c2" }() // it is told in between
+			defer func() { cluster = "c2" }() // it learns its cluster id during the handshake
 			return cluster
 		}
 	})
@@ -127,7 +127,7 @@ func TestAnswersCluster(t *testing.T) {
 	}
 }
 
-// raw is a TCP connection to a transport.
+// dialTCP opens a plain TCP connection to a transport.
 func raw(t *testing.T, to *Transport) net.Conn {
 	t.Helper()
 	var d net.Dialer
@@ -139,7 +139,7 @@ func raw(t *testing.T, to *Transport) net.Conn {
 	return c
 }
 
-// secured is one with TLS, with a certificate that is good.
+// dialTLS opens a TLS connection to a transport with a valid client certificate.
 func secured(t *testing.T, to *Transport, files *pki.Files) *tls.Conn {
 	t.Helper()
 	pair, err := files.Certificate()
@@ -153,7 +153,7 @@ func secured(t *testing.T, to *Transport, files *pki.Files) *tls.Conn {
 	return c
 }
 
-// TestHostileClient: whatever comes instead of a hello ends, is reported, and leaves nothing behind.
+// Any input other than a valid hello closes the connection, is logged, and leaks nothing.
 func TestHostileClient(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
@@ -163,7 +163,7 @@ func TestHostileClient(t *testing.T) {
 		b.Handle(KindRaft, echo)
 		return b
 	}
-	hurried, patient := listen(5*time.Second), listen(patience) // TLS has to be through within either
+	hurried, patient := listen(5*time.Second), listen(patience) // both must allow the TLS handshake to complete
 	evil := d.certify("evil")
 	good := hello{kind: KindRaft, cluster: "c1", from: "evil", to: "b"}
 	text := good.encode()
@@ -176,7 +176,7 @@ func TestHostileClient(t *testing.T) {
 		name   string
 		tls    bool
 		text   []byte
-		answer Reason // with TLS; 0: none
+		answer Reason // expected rejection over TLS, or 0 for none
 	}{
 		{name: "silence"},
 		{name: "garbage", text: bytes.Repeat([]byte("garbage "), 64<<10)},
@@ -190,7 +190,7 @@ func TestHostileClient(t *testing.T) {
 		{name: "another version", tls: true, text: strange, answer: RefusedVersion},
 		{name: "another cluster", tls: true, text: other.encode(), answer: RefusedCluster},
 	}
-	conns := make([]net.Conn, len(cases)) // all at the same time: some take all of theirs
+	conns := make([]net.Conn, len(cases)) // run concurrently, because some cases wait for the timeout
 	for i, c := range cases {
 		switch {
 		case !c.tls:
@@ -200,7 +200,7 @@ func TestHostileClient(t *testing.T) {
 		default:
 			conns[i] = secured(t, patient, evil)
 		}
-		go send(conns[i], string(c.text)) // it may be closed before all of it is written
+		go send(conns[i], string(c.text)) // the connection may close during the write
 	}
 	for i, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestHostileClient(t *testing.T) {
 	c.Close()
 }
 
-// TestSilentCrowd: those who say nothing keep nobody out.
+// Connections that never send a hello do not lock out other peers.
 func TestSilentCrowd(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a")

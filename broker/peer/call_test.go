@@ -44,7 +44,7 @@ func TestCall(t *testing.T) {
 	over := make(chan struct{})
 	defer close(over)
 	b.HandleCall("deaf", func(context.Context, string, json.RawMessage) (any, error) {
-		<-over // one that heeds the caller's time may answer before the caller gives up
+		<-over // a handler that observed the deadline could respond before the caller times out
 		return nil, nil
 	})
 
@@ -129,7 +129,7 @@ func TestCall(t *testing.T) {
 	})
 }
 
-// TestHandlerOutOfTime: the caller's time is the handler's, and its error says that it was that.
+// The caller's deadline applies to the handler, and the error reports that it was exceeded.
 func TestHandlerOutOfTime(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a")

@@ -11,7 +11,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestPeerGoesAway: a call that was sent is unanswered; one that finds only dead connections gets a new one.
+// When the peer stops, a call in flight fails with ErrUnanswered. A call that finds only dead connections dials a new
+// one.
 func TestPeerGoesAway(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -45,7 +46,7 @@ func TestPeerGoesAway(t *testing.T) {
 	}
 }
 
-// TestDeadConnectionIsReplaced: one that broke at this side is found out by writing, and nothing was sent.
+// A locally broken connection fails on the write, so the call was not sent and is retried on a new connection.
 func TestDeadConnectionIsReplaced(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -64,14 +65,14 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 	}
 }
 
-// TestHostileAnswers: a caller gets an error that says that nothing is known.
+// A malformed response fails the call with an unknown outcome.
 func TestHostileAnswers(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a", func(c *Config) { c.MaxCallBytes = 1000 })
 	b := d.config("b")
 	for _, c := range []struct {
 		name, text string
-		is         error // nil: the call succeeds
+		is         error // nil if the call succeeds
 	}{
 		{"garbage", "\x00\x00\x00\x05\x09xxxx", ErrProtocol},
 		{"huge", "\x7f\xff\xff\xff", ErrTooLarge},

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestCallAtOnce: many calls at once get their own answers, within the bound.
+// Concurrent calls each receive their own response, and respect MaxCallsPerPeer.
 func TestCallAtOnce(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
@@ -45,7 +45,7 @@ func TestCallAtOnce(t *testing.T) {
 	testkit.Eventually(t, "few connections are kept", func() bool { return len(connsOf(b)) <= maxIdle })
 }
 
-// TestCallWaitsForRoom: and no longer than its context.
+// A call waits for a free slot until its context ends.
 func TestCallWaitsForRoom(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a", func(c *Config) { c.MaxCallsPerPeer = 1 }), d.node("b")
@@ -87,7 +87,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 		return len(a.calls.byDest) == 0
 	})
 
-	// A handler may take longer than connections idle. The call has to come before that, on a busy machine too.
+	// A handler may run for longer than the idle timeout. The timeout must let the call arrive even on a busy host.
 	c := d.node("c", func(c *Config) { c.IdleTimeout = time.Second })
 	c.HandleCall("slow", func(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
 		select {
@@ -100,7 +100,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 	if err := b.Call(t.Context(), "c", "slow", nil, nil); err != nil {
 		t.Error(err)
 	}
-	// And the other side closes what this one keeps, in the end.
+	// The server eventually closes an idle connection that the client leaves open.
 	quiet, err := b.Dial(t.Context(), "c", KindCall, "")
 	if err != nil {
 		t.Fatal(err)

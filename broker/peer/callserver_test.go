@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestCallerGoesAway: a handler hears of it.
+// The handler's context is cancelled when the caller gives up.
 func TestCallerGoesAway(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -44,7 +44,7 @@ func TestCallerGoesAway(t *testing.T) {
 	}
 }
 
-// TestHostileCaller: calls that are no calls end the connection, and are answered where that is possible.
+// Malformed requests receive an error response where possible, and close the connection.
 func TestHostileCaller(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
@@ -63,13 +63,13 @@ func TestHostileCaller(t *testing.T) {
 	notJSON := request{timeout: patience, method: "ok", body: []byte("{")}
 	large := request{timeout: patience, method: "ok", body: make([]byte, 200<<10)}
 	halfLarge := large.encode()[:1000]
-	halfLarge[1], halfLarge[2] = 1, 0xff // one that may be
+	halfLarge[1], halfLarge[2] = 1, 0xff // a length within the limit
 
 	for _, c := range []struct {
 		name string
 		text []byte
-		want []string // of each answer
-		ends bool     // then, at once
+		want []string // one for each response
+		ends bool     // the connection then closes immediately
 	}{
 		{"one after the other", append(ok.encode(), ok.encode()...), []string{`"fine"`, `"fine"`}, false},
 		{"no time", noTime, []string{`"fine"`}, false},
@@ -91,7 +91,7 @@ func TestHostileCaller(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			go send(conn, string(c.text)) // it may be closed before all of it is written
+			go send(conn, string(c.text)) // the connection may close during the write
 			if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
 				t.Fatal(err)
 			}
@@ -116,7 +116,7 @@ func TestHostileCaller(t *testing.T) {
 	}
 }
 
-// TestCallerThatDoesNotRead: its answers go nowhere, and it is let go.
+// The server closes the connection of a caller that does not read its responses.
 func TestCallerThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestCloseWhileStuck: closing a connection whose peer takes nothing does not wait for it.
+// Close does not wait for a peer that has stopped reading.
 func TestCloseWhileStuck(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")
@@ -18,7 +18,7 @@ func TestCloseWhileStuck(t *testing.T) {
 		t.Fatal(err)
 	}
 	nw.Cut("a", "b")
-	// Fill every buffer on the way.
+	// Fill every buffer on the path.
 	if err := conn.SetWriteDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestCloseWhileStuck(t *testing.T) {
 	socket := &deadlineRecorder{Conn: conn.socket.Conn}
 	conn.socket.Conn = socket
 	start := time.Now()
-	_ = conn.Close() // what it says is not what this is about
+	_ = conn.Close() // only its duration matters
 	testkit.TimeLimit(t, "Close", time.Since(start), 3*time.Second)
 	if socket.longest > 3*time.Second {
 		t.Errorf("Close allowed a write to block for %v; TLS alone allows five seconds", socket.longest)

@@ -63,7 +63,7 @@ func TestDial(t *testing.T) {
 	testkit.Eventually(t, "connections that were closed are forgotten", func() bool { return count(a) == 0 && count(b) == 0 })
 }
 
-// server is something else that listens where a peer should.
+// fakeServer listens in place of a peer, and runs serve for each connection.
 func server(t *testing.T, serve func(c net.Conn)) (addr string) {
 	t.Helper()
 	var lc net.ListenConfig
@@ -91,7 +91,7 @@ func server(t *testing.T, serve func(c net.Conn)) (addr string) {
 	return l.Addr().String()
 }
 
-// TestHostileServer: dialing one ends in time, with an error that says what it is.
+// Dialing a misbehaving server fails within the timeout, with an error that names the cause.
 func TestHostileServer(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
@@ -166,8 +166,8 @@ func TestHostileServer(t *testing.T) {
 	})
 }
 
-// TestMove: a node that comes back at another address is reached there at the next connection, also if
-// the address is a name; and one that is at its old address by now is not taken for it.
+// The next connection reaches a node at its new address, even if the address is a host name. Another node at the old
+// address is not mistaken for it.
 func TestMove(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -185,7 +185,7 @@ func TestMove(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Error(err)
 	}
-	d.moved("b", d.node("c").Addr().String()) // somebody else has its address now
+	d.moved("b", d.node("c").Addr().String()) // another node now has b's address
 	testkit.Eventually(t, "the connection is given up", func() bool { return len(connsOf(a)) == 0 })
 	if _, err := call(); !errors.Is(err, ErrCertificate) {
 		t.Errorf("another node was taken for it: %v", err)

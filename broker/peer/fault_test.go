@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// onNetwork starts nodes that reach each other through a network that fails on demand.
+// onNetwork starts nodes that are connected by a network with injectable faults.
 func onNetwork(t *testing.T, change func(*Config), names ...string) (*faultnet.Network, map[string]*Transport) {
 	t.Helper()
 	d, nw, nodes := newTestCluster(t), faultnet.New(t, testkit.Seed(t)), map[string]*Transport{}
@@ -30,7 +30,7 @@ func onNetwork(t *testing.T, change func(*Config), names ...string) (*faultnet.N
 	return nw, nodes
 }
 
-// TestCut: nothing that goes through a network that swallows everything takes longer than it may.
+// Every operation across a partition returns by its deadline.
 func TestCut(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b", "c")
@@ -41,7 +41,7 @@ func TestCut(t *testing.T) {
 		err = a.Call(ctx, to, "ok", nil, &who)
 		return who, err
 	}
-	const short, enough = 100 * time.Millisecond, 2 * time.Second // enough to send it, on a busy machine too
+	const short, enough = 100 * time.Millisecond, 2 * time.Second // enough allows sending even on a busy host
 	if who, err := call("b", patience); err != nil || who != "b" {
 		t.Fatal(who, err)
 	}
@@ -53,7 +53,7 @@ func TestCut(t *testing.T) {
 		func() { nw.Cut("a", "b") }, func() { nw.CutOneWay("a", "b") }, func() { nw.CutOneWay("b", "a") },
 	} {
 		cut()
-		// On the connection that is there: whether it arrived is not known.
+		// A call on the existing connection has an unknown outcome.
 		if _, err := call("b", enough); !errors.Is(err, ErrUnanswered) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a call got %v", err)
 		}
@@ -74,13 +74,13 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestStranded: a peer that came back without a word costs one call, however many connections idled.
+// After a peer's connections die silently, only one call fails, however many connections were idle.
 func TestStranded(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")
 	a, b := nodes["a"], nodes["b"]
 	meet := make(chan struct{})
-	b.HandleCall("meet", func(context.Context, string, json.RawMessage) (any, error) { // two at once need two connections
+	b.HandleCall("meet", func(context.Context, string, json.RawMessage) (any, error) { // two concurrent calls need two connections
 		select {
 		case meet <- struct{}{}:
 		case <-meet:
@@ -97,7 +97,7 @@ func TestStranded(t *testing.T) {
 	}
 	calls.Wait()
 	nw.Strand("a", "b")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // it has to be sent within it
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // long enough to send the call
 	defer cancel()
 	if err := a.Call(ctx, "b", "ok", nil, nil); !errors.Is(err, ErrUnanswered) {
 		t.Errorf("got %v", err)
@@ -107,7 +107,7 @@ func TestStranded(t *testing.T) {
 	}
 }
 
-// TestDialTimeout: dialing what swallows everything is bounded without a context that is.
+// Dialing an isolated node times out even if the context has no deadline.
 func TestDialTimeout(t *testing.T) {
 	nw, nodes := onNetwork(t, func(c *Config) { c.HandshakeTimeout = 50 * time.Millisecond }, "a", "b")
 	nw.Isolate("b")
@@ -116,7 +116,7 @@ func TestDialTimeout(t *testing.T) {
 	}
 }
 
-// TestChurn: connections that break at random break nothing else.
+// With random connection failures, each call either succeeds or fails with a transport error.
 func TestChurn(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")

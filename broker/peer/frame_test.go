@@ -13,7 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestGolden holds the bytes against files that stay for ever; docs/internals/formats/peer.md explains them.
+// TestGolden compares the encodings with golden files that must never change. docs/internals/formats/peer.md describes
+// them.
 func TestGolden(t *testing.T) {
 	h := hello{kind: KindRaft, cluster: "c0ffee", from: "felix-0", to: "felix-1", target: "3/0badf00d"}
 	opened := helloResponse{node: "felix-1", cluster: "c0ffee"}
@@ -92,7 +93,7 @@ func TestFrames(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 
-	// What is announced is not what memory is taken for.
+	// Memory is allocated for the bytes received, not for the announced length.
 	announced := append([]byte{0x03, 0xff, 0xff, 0xff}, 'x')
 	if r, err := readFrame(bytes.NewReader(announced), maxFrame, nil); !errors.Is(err, io.ErrUnexpectedEOF) || cap(r) > 4096 {
 		t.Errorf("got %d bytes, %v", cap(r), err)

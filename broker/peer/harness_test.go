@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 )
 
-// patience is how long a test waits for what must happen soon.
+// waitTimeout limits the wait for an expected event.
 const patience = time.Minute
 
 // testCluster is a cluster's CA and the addresses of its nodes.
@@ -34,7 +34,7 @@ func newTestCluster(t *testing.T) *testCluster {
 	return d
 }
 
-// certify makes a certificate for a name.
+// certify issues a certificate for name.
 func (d *testCluster) certify(name string) *pki.Files {
 	d.t.Helper()
 	dir := filepath.Join(d.t.TempDir(), "certs")
@@ -66,7 +66,7 @@ func (d *testCluster) moved(node, addr string) {
 	d.addr[node] = addr
 }
 
-// config is that of a node with its own certificate.
+// config returns the configuration of a node with its own certificate.
 func (d *testCluster) config(node string) Config {
 	files := d.certify(node)
 	return Config{
@@ -75,7 +75,7 @@ func (d *testCluster) config(node string) Config {
 	}
 }
 
-// node starts one that serves, and is known by its address.
+// node starts a transport and registers its address.
 func (d *testCluster) node(node string, change ...func(*Config)) *Transport {
 	d.t.Helper()
 	cfg := d.config(node)
@@ -102,13 +102,13 @@ func (d *testCluster) listen(cfg Config) *Transport {
 	return t
 }
 
-// echo sends back what comes.
+// echo writes back everything that it reads.
 func echo(_ context.Context, c *Conn) {
 	defer c.Close()
 	_, _ = io.Copy(c, c)
 }
 
-// logBuffer is where a test finds what was logged.
+// logBuffer collects log output and is safe for concurrent use.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -143,7 +143,7 @@ func connsOf(t *Transport) (conns []*Conn) {
 	return conns
 }
 
-// wantEnd waits for the other side to close, and gives what it said before.
+// wantEnd waits for the peer to close the connection, and returns the bytes received until then.
 func wantEnd(t *testing.T, c net.Conn) []byte {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -156,5 +156,5 @@ func wantEnd(t *testing.T, c net.Conn) []byte {
 	return text
 }
 
-// send writes to one that may close the connection before all of it is written.
+// send ignores write errors, because the peer may close the connection first.
 func send(c net.Conn, text string) { _, _ = io.WriteString(c, text) }

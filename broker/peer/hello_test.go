@@ -40,7 +40,7 @@ func TestGreetingsThatAreWrong(t *testing.T) {
 	}
 }
 
-// TestAnswersOfLaterVersions: why they refuse is understood, that they do not is not.
+// A rejection in a later protocol version is decoded, but an acceptance is an error.
 func TestAnswersOfLaterVersions(t *testing.T) {
 	for _, reason := range []Reason{0, RefusedVersion} {
 		a := helloResponse{reason: reason, node: "b"}

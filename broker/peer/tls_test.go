@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/peer/pki"
 )
 
-// expired is a certificate that was good until an hour ago.
+// expired returns a certificate that expired an hour ago.
 func (d *testCluster) expired(name string) *pki.Files {
 	d.t.Helper()
 	dir := filepath.Join(d.t.TempDir(), "certs")
@@ -24,14 +24,14 @@ func (d *testCluster) expired(name string) *pki.Files {
 	return open(d.t, dir)
 }
 
-// TestCertificates: both sides refuse what they must, and both get an error that says so.
+// Each side rejects invalid certificates, and both sides receive an error that gives the cause.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	d, elsewhere := newTestCluster(t), newTestCluster(t)
 	with := func(files *pki.Files) func(*Config) { return func(c *Config) { c.Certificate = files.Certificate } }
 	good := d.node("good")
 	good.Handle(KindRaft, echo)
-	stranger := d.node("stranger", with(elsewhere.certify("stranger"))) // trusts us, but is not of us
+	stranger := d.node("stranger", with(elsewhere.certify("stranger"))) // trusts the cluster's CA, but is signed by another
 	stranger.Handle(KindRaft, echo)
 	old := d.node("old", with(d.expired("old")))
 	old.Handle(KindRaft, echo)
@@ -68,7 +68,7 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// TestNoCertificate: TLS 1.3 tells a client only when it reads.
+// In TLS 1.3, a client without a certificate learns of the rejection only on its first read.
 func TestNoCertificate(t *testing.T) {
 	d := newTestCluster(t)
 	b := d.node("b")
@@ -91,8 +91,7 @@ func TestNoCertificate(t *testing.T) {
 	}
 }
 
-// TestCertificatesThatChange: what is in the files holds at the next handshake, of
-// transports that run; connections that are open stay.
+// A running transport uses changed certificate files from the next handshake on. Open connections are unaffected.
 func TestCertificatesThatChange(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
@@ -139,7 +138,7 @@ func TestCertificatesThatChange(t *testing.T) {
 	issue("a", d.ca, time.Now())
 	both("a has a new one", nil)
 
-	// Another CA: for a while both are trusted, then certificates change, then only the new one is.
+	// Rotate the CA in three steps: trust both CAs, replace the certificates, then trust only the new CA.
 	next := t.TempDir()
 	if err := pki.CreateCA(next, time.Now()); err != nil {
 		t.Fatal(err)
@@ -164,7 +163,7 @@ func TestCertificatesThatChange(t *testing.T) {
 	issue("a", next, time.Now())
 	trust("a", d.ca, next)
 	both("a is of the new one", nil)
-	issue("b", next, time.Now()) // trusts only that
+	issue("b", next, time.Now()) // b trusts only the new CA
 	both("both are of the new one", nil)
 	trust("a", d.ca)
 	both("a does not trust it", ErrCertificate)

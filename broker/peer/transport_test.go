@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestClose: everything that waits ends, and nothing begins anymore.
+// Close unblocks all pending operations and rejects new ones.
 func TestClose(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
@@ -59,7 +59,7 @@ func TestClose(t *testing.T) {
 	a.Serve()
 }
 
-// TestCloseWithoutServe: those that wait to be accepted are let go.
+// Closing a transport that never served fails the dials waiting to be accepted.
 func TestCloseWithoutServe(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a")

@@ -9,20 +9,20 @@ import (
 	"time"
 )
 
-// TestDead: a connection whose other side takes nothing ends by itself, at either end. No
-// FIN comes from a host that is gone.
+// Either end closes a connection whose peer has stopped reading. A failed host sends no FIN, so only a timeout can
+// detect it.
 func TestDead(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
 	hurry := func(c *Config) { c.DeadAfter = time.Second }
 	a, b := d.node("a", hurry), d.node("b", hurry)
 	failed := make(chan error, 1)
-	b.Handle(KindFetch, func(_ context.Context, c *Conn) { // it sends, and nobody takes it
+	b.Handle(KindFetch, func(_ context.Context, c *Conn) { // sends data that is never read
 		_, err := io.Copy(c, zeros{})
 		failed <- errors.Join(err, c.Close())
 	})
 	held := make(chan *Conn, 1)
-	b.Handle(KindRaft, func(_ context.Context, c *Conn) { held <- c }) // nor reads it
+	b.Handle(KindRaft, func(_ context.Context, c *Conn) { held <- c }) // never reads
 	in, err := a.Dial(t.Context(), "b", KindFetch, "")
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A DSN file is a file of some size: what may never end is not read.
+// ReadDSN reads only regular files of limited size, because other files may never end.
 func TestReadDSN(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
@@ -47,7 +47,7 @@ func TestReadDSN(t *testing.T) {
 	}
 }
 
-// Each kind of work has a share of the connections, and some are left, however few there are.
+// Each kind of work has a share of the connections, and some remain unassigned for any pool size.
 func TestShares(t *testing.T) {
 	for n := 1; n < 100; n++ {
 		c := Config{MaxConns: n}

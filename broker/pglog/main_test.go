@@ -6,5 +6,5 @@ import (
 	"go.uber.org/goleak"
 )
 
-// What needs a database is tested in test/postgres.
+// Tests that need a database are in test/postgres.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

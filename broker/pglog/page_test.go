@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Records become runs of bounded size that follow each other, and holes show.
+// A page groups records into ordered runs of limited size, and preserves skipped offsets.
 func TestPageRuns(t *testing.T) {
 	p := &page{}
 	for i := range uint64(150) {
@@ -32,11 +32,11 @@ func TestPageRuns(t *testing.T) {
 	}
 }
 
-// filled is a stream whose pages are in the cache, with holes at 70 and 71.
+// cachedLog returns a log whose pages are all cached, with no records at offsets 70 and 71.
 func filled(upTo uint64) *Log {
 	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.l = l
-	l.publisher.closed = true // what is not in the cache is an error at once
+	l.publisher.closed = true // a cache miss fails immediately
 	p := &page{from: 0}
 	for i := range upTo {
 		if i != 70 && i != 71 {
@@ -48,7 +48,7 @@ func filled(upTo uint64) *Log {
 	return l
 }
 
-// A reader gets every record below its limit once, in frames of at most what it takes, wherever it begins.
+// From any start offset, a reader receives each record below its limit once, in frames within its size limit.
 func TestReaderCutsFrames(t *testing.T) {
 	const upTo = 200
 	l := filled(upTo)
@@ -75,7 +75,7 @@ func TestReaderCutsFrames(t *testing.T) {
 	}
 }
 
-// frames checks a page that begins at an offset, and gives where it ends.
+// checkFrames verifies a page that starts at the given offset, and returns its end offset.
 func frames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
 	t.Helper()
 	for b := p.Frames; len(b) > 0; {
@@ -109,7 +109,7 @@ func frames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
 	return p.Next
 }
 
-// A large frame is asked for; what retention took, and a log that is closed, are said.
+// A large frame is returned only when the caller's limit allows it. A read of trimmed offsets returns a TooOldError.
 func TestReaderRefusals(t *testing.T) {
 	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.closed = true
@@ -132,7 +132,7 @@ func TestReaderRefusals(t *testing.T) {
 	}
 }
 
-// The cache stays within its bound, and forgets a stream with its pages.
+// The cache respects its size limit, and evict removes all pages of a log.
 func TestCache(t *testing.T) {
 	c := newPageCache(100)
 	l := &Log{}

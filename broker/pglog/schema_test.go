@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// The migrations lead from nothing to this release's version, one after the other.
+// The migrations are consecutive, from an empty database to the latest schema version.
 func TestMigrations(t *testing.T) {
 	for i := range migrations {
 		if migrations[i].version != i+1 || migrations[i].serves > migrations[i].version {
@@ -31,7 +31,7 @@ func TestMigrations(t *testing.T) {
 	}
 }
 
-// No text of a DSN file is in an error.
+// Errors never include the text of a DSN.
 func TestParseHidesTheDSN(t *testing.T) {
 	for _, dsn := range []string{"postgres://u:secret@h:port/x", "secret", "host=h password=secret port=secret"} {
 		if _, err := parseDSN(dsn); err == nil || strings.Contains(err.Error(), "secret") {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Only of an error behind which the records may be committed the outcome is unknown.
+// An error has an unknown outcome only if the records may have been committed.
 func TestRefused(t *testing.T) {
 	pg := func(code string) error { return fmt.Errorf("pglog: append: %w", &pgconn.PgError{Code: code}) }
 	for _, c := range []struct {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A log is another one if it ends before what readers know, or has another record there.
+// A log has been replaced if it ends before the watermark, or has a different record there.
 func TestSeen(t *testing.T) {
 	at := func(v int64) pgtype.Int8 { return pgtype.Int8{Int64: v, Valid: true} }
 	none := pgtype.Int8{}

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// claim is what one append of the benchmarks takes: 64 publishes of a record each.
+// writeGroup is the input of one benchmark append, 64 publishes of one record each.
 type claim struct {
 	recs []Record
 	size int64
@@ -24,7 +24,7 @@ func newClaim(size int) *claim {
 	return c
 }
 
-// at moves the claim to where the log ends.
+// at renumbers the records to start at base.
 func (c *claim) at(base uint64) []Record {
 	for i := range c.recs {
 		r := &c.recs[i]
@@ -35,8 +35,7 @@ func (c *claim) at(base uint64) []Record {
 	return c.recs
 }
 
-// Allocation on the publish path is a budget: an append and its flush may allocate
-// for a new index entry now and then, never for a record.
+// An append and its flush may allocate for an occasional index entry, but never per record.
 func TestAppendAllocations(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -57,7 +56,7 @@ func TestAppendAllocations(t *testing.T) {
 	}
 }
 
-// Reading on with a buffer that is large enough allocates nothing.
+// A sequential read into a large enough buffer does not allocate.
 func TestReadAllocations(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
@@ -97,7 +96,7 @@ func BenchmarkAppend(b *testing.B) {
 				for b.Loop() {
 					mustAppend(b, l, cl.at(l.Next())...)
 				}
-				if err := c.wait(l.Next()); err != nil { // flushes are pipelined; the last one counts too
+				if err := c.wait(l.Next()); err != nil { // flushes are pipelined, so wait for the last one
 					b.Fatal(err)
 				}
 			})
@@ -131,7 +130,7 @@ func BenchmarkReadPage(b *testing.B) {
 	}
 }
 
-// BenchmarkReadFromAnywhere is a reader that has to search first.
+// BenchmarkReadFromAnywhere measures reads that must seek first.
 func BenchmarkReadFromAnywhere(b *testing.B) {
 	l, _ := mustOpen(b, Config{Dir: b.TempDir(), Fsync: FsyncInterval, SegmentBytes: 8 << 20})
 	cl := newClaim(256)

@@ -8,12 +8,12 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// A log that keeps all loses nothing to its size, and what is too old goes when it is asked
-// for room, the active segment included.
+// A log that retains all records ignores its size limit. Expired segments, including the active one, are removed on
+// request.
 func TestExpire(t *testing.T) {
 	d := newDisk(t)
 	var now atomic.Int64
-	now.Store(1_700_000_000_000_000) // when the first record of a test is written
+	now.Store(1_700_000_000_000_000) // the timestamp of a test's first record
 	c := newCommits()
 	cfg := d.config()
 	cfg.Committed, cfg.Now = c.report, func() time.Time { return time.UnixMicro(now.Load()) }
@@ -29,7 +29,7 @@ func TestExpire(t *testing.T) {
 		t.Fatalf("nothing is too old: oldest %d, %v", l.Oldest(), err)
 	}
 	now.Add((2 * time.Hour).Microseconds())
-	for range 2 { // the second time there is nothing to do
+	for range 2 { // the second call has no effect
 		if err := l.Expire(); err != nil || l.Oldest() != 40 || l.Stats().Bytes != segmentHeaderLen {
 			t.Fatalf("all is too old: oldest %d, %d bytes, %v", l.Oldest(), l.Stats().Bytes, err)
 		}
@@ -57,7 +57,7 @@ func TestExpire(t *testing.T) {
 	mustClose(t, l)
 }
 
-// The size is that of all segments, also as their list changes.
+// Size is the sum of all segments, including after the segment list changes.
 func TestSize(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()

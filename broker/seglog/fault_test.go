@@ -9,9 +9,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// A full disk, met by each write in turn and after any number of its bytes: nothing
-// of that append is there, readers go on, and when there is room it goes on without
-// being reopened.
+// Each write in turn fails with ENOSPC after a varying number of bytes. The failed append leaves no records, reads
+// continue, and the log accepts appends again without a reopen once there is free space.
 func TestDiskFullAtEachWrite(t *testing.T) {
 	for n := range 30 {
 		for _, part := range []int{0, 1, 50, 200, 1 << 20} {
@@ -20,7 +19,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 			cfg := d.config()
 			cfg.Committed, cfg.SegmentBytes = c.report, 1<<10
 			l, _ := mustOpen(t, cfg)
-			noIndex := func(name string) bool { return !strings.Contains(name, indexSuffix) } // those are written in the background
+			noIndex := func(name string) bool { return !strings.Contains(name, indexSuffix) } // indexes are written in the background
 			d.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: noIndex, Skip: n, Times: 2, Err: syscall.ENOSPC, Bytes: part})
 			refused := 0
 			for l.Next() < 80 {
@@ -38,7 +37,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 				}
 				checkDense(t, l, 0, next)
 				if part > 0 && part < 1<<20 {
-					// What the failed write left must not come back to life.
+					// Recovery must not restore the bytes of the failed write.
 					if err := c.wait(next); err != nil {
 						t.Fatal(err)
 					}
@@ -68,7 +67,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 	}
 }
 
-// The disk really fills up, with segments that are filled ahead, rolled and trimmed.
+// The disk fills up while segments are prefilled, rolled and trimmed.
 func TestDiskFillsUp(t *testing.T) {
 	for _, prefill := range []bool{false, true} {
 		d := newDisk(t)
@@ -108,14 +107,14 @@ func TestDiskFillsUp(t *testing.T) {
 	}
 }
 
-// A file system that turns read-only and back, under a log that is open.
+// The file system becomes read-only and then writable again while the log is open.
 func TestReadOnlyAndBack(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()
 	cfg.Committed, cfg.SegmentBytes = c.report, 1<<10
 	l, _ := mustOpen(t, cfg)
-	for round := range 12 { // so that it also happens when a segment must be begun
+	for round := range 12 { // some rounds fail during a segment roll
 		fillLog(t, l, c, l.Next()+1+uint64(round%3), 100)
 		next := l.Next()
 		d.fs.SetReadOnly(true)
@@ -134,7 +133,7 @@ func TestReadOnlyAndBack(t *testing.T) {
 	checkDense(t, l, 0, l.Next())
 }
 
-// The same when it is found at Open: offsets never begin anew.
+// A log that is opened on a read-only file system must not restart its offsets.
 func TestOpenOnReadOnlyDisk(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -144,7 +143,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 	at := fillLog(t, l, c, 10, 100)
 	image := d.copy()
 	path := image.path(0, segmentSuffix)
-	image.write(path, image.read(path)[:at[9]+20]) // with a torn tail, so that there is something to repair
+	image.write(path, image.read(path)[:at[9]+20]) // a torn tail, which needs repair
 	image.fs.SetReadOnly(true)
 	c = newCommits()
 	c.next = 9
@@ -168,7 +167,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 	checkDense(t, l, 0, 20)
 	mustClose(t, l)
 
-	// A directory that can't even be made.
+	// The directory cannot be created.
 	empty := newDisk(t)
 	empty.fs.SetReadOnly(true)
 	c = newCommits()
@@ -193,8 +192,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 	mustClose(t, l)
 }
 
-// Each operation of Open, append, roll and trim fails once with each error: no
-// failure makes the log forget or invent anything.
+// Each file operation of Open, append, roll and trim fails once with each error. No failure loses or invents records.
 func TestAnyOperationFails(t *testing.T) {
 	ops := []faultfs.Op{
 		faultfs.OpOpen, faultfs.OpWrite, faultfs.OpTruncate, faultfs.OpRename,
@@ -226,7 +224,7 @@ func failAt(t *testing.T, op faultfs.Op, errno syscall.Errno, n int) {
 			if !errors.Is(err, errno) {
 				t.Fatalf("%d: open: %v", n, err)
 			}
-			continue // the fault is used up
+			continue // the fault fires only once
 		}
 		if rec.Next < acked {
 			t.Fatalf("%d: %d acked: %+v", n, acked, rec)
@@ -259,10 +257,10 @@ func failAt(t *testing.T, op faultfs.Op, errno syscall.Errno, n int) {
 			checkDense(t, reopened, rec.Oldest, rec.Next)
 			mustClose(t, reopened)
 		}
-		if _, err := l.Trim(); err != nil && !errors.Is(err, errno) { // or the maintainer does while we read
+		if _, err := l.Trim(); err != nil && !errors.Is(err, errno) { // a background trim would race with the reads below
 			t.Fatalf("%d: trim: %v", n, err)
 		}
-		if _, err := l.Read(l.Oldest(), acked, 100, nil); err != nil && !errors.Is(err, errno) { // it may open a file
+		if _, err := l.Read(l.Oldest(), acked, 100, nil); err != nil && !errors.Is(err, errno) { // Read may open a file
 			t.Fatalf("%d: read: %v", n, err)
 		}
 		checkDense(t, l, l.Oldest(), acked)

@@ -11,8 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// One flush serves everything that was written before it began, and writes go on
-// while it runs.
+// One flush covers every write that preceded it, and writes continue while it runs.
 func TestGroupCommit(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -29,7 +28,7 @@ func TestGroupCommit(t *testing.T) {
 	if got := c.committed(); got != 0 {
 		t.Fatalf("committed %d before the flush is done", got)
 	}
-	checkDense(t, l, 0, 100) // what is written can be read; who must not see it gives a limit
+	checkDense(t, l, 0, 100) // unflushed records are readable unless the caller sets a limit
 	if l.Durable() != 0 {
 		t.Fatalf("durable %d", l.Durable())
 	}
@@ -48,7 +47,7 @@ func TestGroupCommit(t *testing.T) {
 	}
 }
 
-// A flush that hangs holds up nobody who reads, nor retention, nor statistics.
+// A hung flush does not block reads, retention or statistics.
 func TestHangingFlushBlocksNoReader(t *testing.T) {
 	for _, mode := range []Fsync{FsyncAlways, FsyncInterval} {
 		synctest.Test(t, func(t *testing.T) {
@@ -68,7 +67,7 @@ func TestHangingFlushBlocksNoReader(t *testing.T) {
 			_, release := d.fs.Hold(faultfs.OpDatasync, nil)
 			mustAppend(t, l, batch(fill, 1, 10))
 			synctest.Wait()
-			time.Sleep(2 * defaultFsyncEvery) // in interval mode the flush begins in here
+			time.Sleep(2 * defaultFsyncEvery) // in interval mode, the flush starts during this sleep
 			synctest.Wait()
 			full := make(chan error, 1)
 			go func() { // an append that needs the next segment waits for the flush
@@ -102,7 +101,7 @@ func TestHangingFlushBlocksNoReader(t *testing.T) {
 	}
 }
 
-// In interval mode commits follow writes at once, flushes after the interval.
+// In interval mode, a write is committed immediately and flushed after the interval.
 func TestInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -138,7 +137,7 @@ func TestInterval(t *testing.T) {
 	})
 }
 
-// In interval mode a failed flush ends the log as well, and is told once.
+// In interval mode, a failed flush also poisons the log and is reported once.
 func TestIntervalPoison(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -165,8 +164,7 @@ func TestIntervalPoison(t *testing.T) {
 	})
 }
 
-// Logs that nobody appends to never flush, however long they are open, and
-// opening and closing them again doesn't either.
+// A log without appends never flushes, even when it is closed and reopened.
 func TestIdleLogsNeverSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -210,8 +208,8 @@ func TestIdleLogsNeverSync(t *testing.T) {
 	})
 }
 
-// The nth flush fails, for each n; what was acknowledged before is there after a
-// power cut, and nothing is acknowledged after it.
+// The nth flush fails, for each n. Records acknowledged earlier survive a power failure, and no later record is
+// acknowledged.
 func TestFlushFailsAtAnyTime(t *testing.T) {
 	for n := range 40 {
 		d := newDisk(t)
@@ -230,7 +228,7 @@ func TestFlushFailsAtAnyTime(t *testing.T) {
 				t.Fatal("no flush failed")
 			}
 		}
-		// The flush of a new segment's header may fail without harm to the rest.
+		// A failed flush of a new segment's header does not poison the log.
 		if !errors.Is(failed, syscall.EIO) {
 			t.Fatalf("flush %d: %v", n, failed)
 		}
@@ -263,7 +261,7 @@ func TestFlushFailsAtAnyTime(t *testing.T) {
 	}
 }
 
-// Who counts is told of each flush, and of what came of it.
+// The Synced callback receives the result of each flush.
 func TestSyncedIsToldOfEachFlush(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -290,7 +288,7 @@ func TestSyncedIsToldOfEachFlush(t *testing.T) {
 	if err := <-told; !errors.Is(err, syscall.EIO) {
 		t.Errorf("told of %v", err)
 	}
-	_ = l.Close() // poisoned
+	_ = l.Close() // fails because the log is poisoned
 	if st := l.Stats(); len(told) != 0 || st.Syncs != 4 {
 		t.Errorf("%d more reports, stats %+v", len(told), st)
 	}

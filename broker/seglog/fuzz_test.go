@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// FuzzRecordHeader: no input makes the parser panic or read past its end, and what
-// it accepts is what appendRecord writes.
+// FuzzRecordHeader checks that the parser never panics or reads past its input, and accepts only headers that
+// appendRecord would write.
 func FuzzRecordHeader(f *testing.F) {
 	seed := seedOf(testIncarnation, 40)
 	for _, r := range []Record{batch(40, 1, 20), withProducer(batch(42, 3, 15), 1, 9), generation(41)} {
@@ -28,15 +28,15 @@ func FuzzRecordHeader(f *testing.F) {
 		}
 		r := h.record(b[h.headerLen():h.size()])
 		again := appendRecord(nil, &r, seed, h.stable)
-		// The header vouches for the body's checksum, not for the body.
+		// Parsing verifies the header but not the body, so the leading checksum bytes are not compared.
 		if !bytes.Equal(again[8:h.headerLen()], b[8:h.headerLen()]) {
 			t.Fatalf("header\n%x is written as\n%x", b[:h.headerLen()], again[:h.headerLen()])
 		}
 	})
 }
 
-// FuzzOpen: whatever is in a log's files, Open returns, a log that is opened can be
-// read to an end, and what Inspect says agrees with it.
+// FuzzOpen checks that Open returns for any file content, that an opened log can be read to its end, and that Inspect
+// agrees with Open.
 func FuzzOpen(f *testing.F) {
 	d := newDisk(f)
 	l, _ := mustOpen(f, d.config())

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files of the current format version")
 
-// goldenLog writes the log whose files are the golden ones: every kind of record and
-// every kind of file. Its content must not change within a format version.
+// goldenLog writes the log of the golden files, which has every kind of record and file. Its content must not change
+// within a format version.
 func goldenLog(t *testing.T) *disk {
 	d := newDisk(t)
 	c := newCommits()
@@ -47,8 +47,7 @@ func goldenLog(t *testing.T) *disk {
 
 func goldenDir(version int) string { return filepath.Join("testdata", fmt.Sprintf("v%d", version)) }
 
-// What this program writes is byte for byte what the format's description and its
-// golden files say.
+// The written files match the golden files byte for byte.
 func TestGoldenFilesAreWritten(t *testing.T) {
 	d := goldenLog(t)
 	entries, err := d.fs.ReadDir(diskDir)
@@ -89,7 +88,7 @@ func TestGoldenFilesAreWritten(t *testing.T) {
 	}
 }
 
-// Every version that there ever was can be read.
+// The golden files of every format version can be read.
 func TestGoldenFilesAreRead(t *testing.T) {
 	for version := 1; version <= formatVersion; version++ {
 		t.Run(fmt.Sprintf("v%d", version), func(t *testing.T) {

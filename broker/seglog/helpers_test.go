@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var testIncarnation = [16]byte{0xf0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
 
-// commits collects what a log reports, for tests to wait on.
+// commits collects a log's commit notifications, so that tests can wait for them.
 type commits struct {
 	mu    sync.Mutex
 	cond  *sync.Cond
@@ -29,7 +29,7 @@ type commits struct {
 	err   error
 	calls int
 	errs  int
-	wrong error // a call that broke the order
+	wrong error // set by an out-of-order notification
 }
 
 func newCommits() *commits {
@@ -80,13 +80,13 @@ func (c *commits) committed() uint64 {
 	return c.next
 }
 
-// payload is what the event at an offset holds, so that any page can be checked.
+// payload returns the expected content of the event at offset, so that any page can be verified.
 func payload(offset uint64, size int) []byte {
 	s := fmt.Sprintf("event %d ", offset)
 	return []byte(s + strings.Repeat(string(rune('a'+offset%26)), max(size-len(s), 0)))
 }
 
-// batch makes a record of count events.
+// batch returns a record of count events.
 func batch(base uint64, count, size int) Record {
 	var region []byte
 	for i := range count {
@@ -117,7 +117,7 @@ func mustOpen(t testing.TB, cfg Config) (*Log, Recovery) {
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	t.Cleanup(func() { _ = l.Close() }) // what a test must know of Close it checks itself
+	t.Cleanup(func() { _ = l.Close() }) // tests that depend on Close check it themselves
 	return l, rec
 }
 
@@ -135,13 +135,13 @@ func mustClose(t testing.TB, l *Log) {
 	}
 }
 
-// event is one delivered event, or a hole that a page reported.
+// event is one event decoded from a page.
 type event struct {
 	offset  uint64
-	skipped uint64 // hidden offsets directly before it
+	skipped uint64 // control record offsets immediately before this event
 }
 
-// decodePage checks a page's frames against each other and against payload.
+// decodePage decodes a page, and verifies that its frames are contiguous and have the expected payloads.
 func decodePage(p Page) ([]event, error) {
 	var out []event
 	next, b, n := p.First, p.Frames, 0
@@ -208,7 +208,7 @@ func readUntil(l *Log, from, limit uint64, pageBytes int) ([]event, error) {
 	return out, nil
 }
 
-// checkDense reads everything and fails unless it is the events of [from, to).
+// checkDense fails the test unless the log returns exactly the events in [from, to).
 func checkDense(t testing.TB, l *Log, from, to uint64) {
 	t.Helper()
 	evs, err := readUntil(l, from, to, 8<<10)
@@ -246,7 +246,7 @@ func isCorruption(err error) (*CorruptionError, bool) {
 	return c, errors.As(err, &c)
 }
 
-// disk is a log's configuration on a file system in memory, and ways to damage it.
+// disk is an in-memory file system for one log, with methods that corrupt its files.
 type disk struct {
 	t  testing.TB
 	fs *faultfs.FS
@@ -256,17 +256,17 @@ const diskDir = "/data/log"
 
 func newDisk(t testing.TB) *disk { return &disk{t: t, fs: faultfs.New(1)} }
 
-// config is that of a log with small segments.
+// config returns the configuration of a log with small segments.
 func (d *disk) config() Config {
 	return Config{FS: d.fs, Dir: diskDir, SegmentBytes: 4 << 10, IndexEvery: 256, Incarnation: testIncarnation}
 }
 
-// crash returns what a power cut would leave.
+// crash returns the disk as a power failure would leave it.
 func (d *disk) crash(p faultfs.Policy, seed uint64) *disk {
 	return &disk{t: d.t, fs: d.fs.CrashImage(p, seed)}
 }
 
-// copy returns what is there now.
+// copy returns a copy of the disk, including unflushed data.
 func (d *disk) copy() *disk { return d.crash(faultfs.Keep, 0) }
 
 func (d *disk) path(base uint64, suffix string) string { return pathIn(diskDir, base, suffix) }
@@ -316,8 +316,8 @@ func (d *disk) bases(suffix string) []uint64 {
 	return ls.segments
 }
 
-// fill appends records of one event until the log holds n, each committed before
-// the next; it returns the position of each in its segment.
+// fillLog appends and commits one event at a time until the next offset is n. It returns each record's position in its
+// segment.
 func fillLog(t testing.TB, l *Log, c *commits, n uint64, size int) []int64 {
 	t.Helper()
 	var at []int64
@@ -332,13 +332,13 @@ func fillLog(t testing.TB, l *Log, c *commits, n uint64, size int) []int64 {
 	return at
 }
 
-// batchOf makes a record of one event with the given payload.
+// batchOf returns a record of one event with the given payload.
 func batchOf(base uint64, payload []byte) Record {
 	region := wire.AppendRecord(nil, payload)
 	return Record{Kind: KindEvents, Base: base, Count: 1, Frame: append(wire.BeginOffsetFrame(nil, base, 1, len(region)), region...)}
 }
 
-// reseal makes the checksum of a changed segment header right again.
+// reseal recomputes the checksum of a modified segment header.
 func reseal(h []byte) []byte {
 	binary.BigEndian.PutUint32(h[60:], crc32.Checksum(h[:60], castagnoli))
 	return h

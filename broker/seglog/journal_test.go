@@ -12,18 +12,18 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// memJournal is a journal in memory that can lose power: what is known to be durable
-// stays, and some of what came after it.
+// memJournal is an in-memory journal that simulates power failures. Durable operations survive, and so may a prefix of
+// the later ones.
 type memJournal struct {
 	mu      sync.Mutex
 	changed *sync.Cond
 	ops     []journalOp
-	durable int                   // of ops
-	work    []func()              // commits under way
-	decline func(n int) bool      // nil: takes everything
-	fail    func(n int) error     // nil: none fails
-	hold    bool                  // nothing is committed
-	commits func(n int, f func()) // how; nil: at once, from a goroutine of its own
+	durable int                   // number of durable ops
+	work    []func()              // pending commits
+	decline func(n int) bool      // nil accepts every append
+	fail    func(n int) error     // nil fails no append
+	hold    bool                  // pauses commits
+	commits func(n int, f func()) // schedules a commit; nil runs it on a separate goroutine
 	appends int
 
 	discardErr error
@@ -31,7 +31,7 @@ type memJournal struct {
 }
 
 type journalOp struct {
-	from, next uint64 // of an append
+	from, next uint64 // offsets of an append
 	data       []byte
 	release    uint64
 	discard    bool
@@ -152,7 +152,7 @@ func (j *memJournal) held(t testing.TB) (n int) {
 	return n
 }
 
-// crash is what a power cut leaves.
+// crash returns the journal as a power failure would leave it.
 func (j *memJournal) crash(more func(n int) int) *memJournal {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -173,8 +173,8 @@ func journaledDisk(t *testing.T) (*disk, *memJournal, *commits, Config) {
 	return d, j, c, cfg
 }
 
-// What was acknowledged with the journal's flush alone survives a power cut that
-// takes everything from the segment, and the owner sees it.
+// Records acknowledged after only a journal flush survive a power failure that empties the segment, and are replayed to
+// the log's owner.
 func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
@@ -211,7 +211,7 @@ func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 		mustClose(t, reopened)
 		left.stop()
 
-		// It is in the segment now, whatever becomes of the journal.
+		// The records are now durable in the segment, independently of the journal.
 		again, rec := mustOpen(t, image.crash(faultfs.Drop, 1).config())
 		if rec.Next != 1001 || rec.Cut != nil {
 			t.Fatalf("seed %d: without a journal: %+v", seed, rec)
@@ -224,8 +224,8 @@ func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 	}
 }
 
-// Small appends go to the journal and large ones have the segment flushed, in turn:
-// nothing is committed before everything below it is durable somewhere.
+// Small appends use the journal and large ones flush the segment. A record is committed only when all earlier records
+// are durable in one of the two.
 func TestJournalAndSegmentInTurn(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes, cfg.JournalMax = 1<<20, 200
@@ -235,7 +235,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 	if err := c.wait(1); err != nil {
 		t.Fatal(err)
 	}
-	mustAppend(t, l, batch(1, 1, 1000)) // large: its flush hangs
+	mustAppend(t, l, batch(1, 1, 1000)) // large, and its flush hangs
 	<-entered
 	mustAppend(t, l, batch(2, 1, 10), batch(3, 1, 10))
 	mustAppend(t, l, batch(4, 1, 1000))
@@ -244,7 +244,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 	if l.Durable() != 1 || c.committed() != 1 {
 		t.Fatalf("durable to %d, committed to %d, while offset 1 is not", l.Durable(), c.committed())
 	}
-	// A power cut now: the small ones behind the gap are worth nothing.
+	// After a power failure, the journaled records that follow the gap are discarded.
 	left := j.crash(nothingMore)
 	cfg = d.crash(faultfs.Drop, 1).config()
 	cfg.SegmentBytes, cfg.Journal = 1<<20, left
@@ -263,8 +263,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 	mustClose(t, l)
 }
 
-// What an earlier life left in the journal behind a gap is not found once its offsets
-// are used again.
+// Journal records that follow a gap are not replayed after a later run has reused their offsets.
 func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	d, j, _, cfg := journaledDisk(t)
 	cfg.JournalMax, cfg.SegmentBytes = 200, 1<<20
@@ -272,7 +271,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
 	mustAppend(t, l, batch(0, 2, 1000)) // large
 	<-entered
-	mustAppend(t, l, batch(2, 3, 10)) // takes 2 to 5 in the journal
+	mustAppend(t, l, batch(2, 3, 10)) // journals offsets [2, 5)
 	testkit.Eventually(t, "it is there", func() bool { return l.journalInFlight.Load() == 0 })
 	left := j.crash(nothingMore)
 	image := d.crash(faultfs.Drop, 1)
@@ -282,7 +281,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	c := newCommits()
 	cfg = image.config()
 	cfg.SegmentBytes, cfg.Journal, cfg.Committed = 1<<20, left, c.report
-	left.discardErr = syscall.ENOSPC // nothing is appended before it is discarded
+	left.discardErr = syscall.ENOSPC // appends must fail until the discard succeeds
 	l, rec := mustOpen(t, cfg)
 	if rec.Next != 0 || !errors.Is(rec.ReadOnly, ErrDiskFull) {
 		t.Fatalf("recovery: %+v", rec)
@@ -312,7 +311,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	left.stop()
 }
 
-// A journal that declines or fails costs flushes of the segment, nothing else.
+// If the journal declines or fails an append, the log flushes the segment instead.
 func TestJournalFails(t *testing.T) {
 	_, j, c, cfg := journaledDisk(t)
 	j.decline = func(n int) bool { return n%5 == 0 }
@@ -336,7 +335,7 @@ func TestJournalFails(t *testing.T) {
 	mustClose(t, l)
 }
 
-// A checkpoint flushes the segment and empties the journal, while appends go on.
+// A checkpoint flushes the segment and empties the journal while appends continue.
 func TestCheckpoint(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	l, _ := mustOpen(t, cfg)
@@ -355,7 +354,7 @@ func TestCheckpoint(t *testing.T) {
 	checked := make(chan error, 1)
 	go func() { checked <- l.Checkpoint() }()
 	<-entered
-	fillLog(t, l, c, 15, 50) // committed by the journal meanwhile
+	fillLog(t, l, c, 15, 50) // committed through the journal during the checkpoint
 	release()
 	if err := <-checked; err != nil {
 		t.Fatal(err)
@@ -375,8 +374,7 @@ func TestCheckpoint(t *testing.T) {
 	}
 }
 
-// Damage stays damage: what the segment had durably and lost is not taken from the
-// journal, and nothing is changed, the journal included.
+// Corruption of durable segment data is not repaired from the journal. Neither the segment nor the journal is modified.
 func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
@@ -407,7 +405,7 @@ func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 		left.stop()
 	}
 
-	// A log that is gone altogether, of which the journal knows.
+	// The whole log is missing, but the journal has records for it.
 	left := j.crash(nothingMore)
 	empty := newDisk(t)
 	cfg = empty.config()
@@ -421,8 +419,8 @@ func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 	mustClose(t, l)
 }
 
-// A disk that is full when the journal's records must go to the segment: the log is not
-// opened, nothing is lost, and it is when there is room.
+// If the disk is full while journal records are replayed into the segment, Open fails without losing them. It succeeds
+// once there is free space.
 func TestDiskFullWhenRecordsComeFromTheJournal(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
@@ -448,7 +446,7 @@ func TestDiskFullWhenRecordsComeFromTheJournal(t *testing.T) {
 	mustClose(t, l)
 }
 
-// randomJournal takes some of what it is offered.
+// randomJournal returns a journal that declines some appends.
 func randomJournal(rng *rand.Rand) *memJournal {
 	j := newMemJournal()
 	skip := 1 + rng.IntN(5)
@@ -456,8 +454,7 @@ func randomJournal(rng *rand.Rand) *memJournal {
 	return j
 }
 
-// A flush that was asked for while a segment ends, and that comes to its file when the
-// maintainer has closed it, is no failure.
+// A flush requested during a segment roll does not fail if background maintenance has closed the file in the meantime.
 func TestCheckpointMeetsTheEndOfASegment(t *testing.T) {
 	_, _, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 300

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// Segments are filled ahead in steps that grow with what they hold; small logs
-// aren't, and closed segments give back what they did not need.
+// Segments are prefilled in steps that grow with their size. Small logs are not prefilled, and sealed segments release
+// their unused space.
 func TestFilledAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -68,8 +68,7 @@ func TestFilledAhead(t *testing.T) {
 	})
 }
 
-// A disk that has no room for zeros is left alone for a while, and records still go
-// where there is room for them.
+// When prefilling fails on a full disk, it backs off, and appends that fit still succeed.
 func TestNoRoomForZeros(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -77,12 +76,12 @@ func TestNoRoomForZeros(t *testing.T) {
 		cfg := d.config()
 		cfg.SegmentBytes, cfg.Prefill, cfg.prefill, cfg.Committed = 64<<10, true, testPrefill, c.report
 		l, _ := mustOpen(t, cfg)
-		// Only writes of zeros fail, they are a chunk each.
+		// Only the prefill writes fail. Each writes one chunk.
 		entered := 0
 		d.fs.Inject(faultfs.Fault{
 			Op: faultfs.OpWrite, Times: -1, Err: syscall.ENOSPC,
 			Name: func(name string) bool {
-				if strings.HasSuffix(name, segmentSuffix) { // the maintainer's handle; the writer's has the name it was created by
+				if strings.HasSuffix(name, segmentSuffix) { // the maintenance handle; the writer's has the file's temporary name
 					entered++
 					return true
 				}
@@ -110,7 +109,7 @@ func TestNoRoomForZeros(t *testing.T) {
 	})
 }
 
-// A flush of zeros is a flush of the records beside them: its failure counts.
+// A prefill flush also covers the records in the file, so its failure poisons the log.
 func TestFailedFlushOfZerosPoisons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)

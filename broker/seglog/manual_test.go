@@ -17,8 +17,7 @@ func (d *disk) manual() Config {
 	return cfg
 }
 
-// Nothing is flushed but on demand and at the end of a segment, and everything is
-// committed when it is written.
+// In manual mode, records are committed when written, and flushed only on demand or when a segment is sealed.
 func TestManualFlushesOnDemand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -55,7 +54,7 @@ func TestManualFlushesOnDemand(t *testing.T) {
 	})
 }
 
-// A failed flush on demand is told to who asked, and poisons.
+// A failed manual flush returns its error to the caller and poisons the log.
 func TestManualFailedFlush(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.manual())
@@ -86,7 +85,7 @@ func TestTrimTo(t *testing.T) {
 		to      uint64
 		oldest  uint64
 		removed int
-		first   uint64 // segment that is left
+		first   uint64 // base of the first remaining segment
 	}{
 		{0, 0, 0, 0},
 		{bases[1] - 1, bases[1] - 1, 0, 0},
@@ -94,7 +93,7 @@ func TestTrimTo(t *testing.T) {
 		{bases[1], bases[1], 1, bases[1]},
 		{bases[3] + 1, bases[3] + 1, 2, bases[3]},
 		{59, 59, len(bases) - 4, bases[len(bases)-1]},
-		{1000, 60, 1, 60}, // nothing is left
+		{1000, 60, 1, 60}, // no records remain
 	} {
 		removed, err := l.TrimTo(step.to)
 		if err != nil || removed != step.removed || l.Oldest() != step.oldest {
@@ -125,8 +124,7 @@ func TestTrimTo(t *testing.T) {
 	}
 }
 
-// A log that is reset goes on at its new base, forwards and backwards, and readers of
-// what it held are told.
+// A reset log continues at its new base, whether higher or lower. Readers of the old records receive an error.
 func TestReset(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -171,7 +169,7 @@ func TestReset(t *testing.T) {
 	}
 }
 
-// On a full disk there is no room for another segment, and what can go goes all the same.
+// A full disk prevents a roll, but TrimTo still removes the sealed segments.
 func TestTrimToMakesRoom(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -196,8 +194,8 @@ func TestTrimToMakesRoom(t *testing.T) {
 	}
 }
 
-// Power is lost, or the disk fails, at any operation of a reset: the log opens with a
-// earliest part of what it held or with nothing, and can be reset again.
+// After a power failure or a disk error at any step of a reset, the log opens with a prefix of its records or none, and
+// can be reset again.
 func TestResetInterrupted(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpRemove, faultfs.OpSyncDir, faultfs.OpOpen, faultfs.OpWrite, faultfs.OpDatasync, faultfs.OpRename} {
 		for skip := range 8 {
@@ -236,7 +234,7 @@ func TestResetInterrupted(t *testing.T) {
 				}
 				d.fs.Heal()
 				if l.Err() == nil {
-					if l.Next() != 500 { // the fault met something before the reset
+					if l.Next() != 500 { // the fault hit an operation before the reset
 						t.Fatalf("%s: next %d, %v", name, l.Next(), err)
 					}
 					mustAppend(t, l, batch(500, 1, 10))

@@ -9,9 +9,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Indexes that are missing, empty, stale or damaged, segments without index and
-// indexes without segment: the log opens, or refuses appends with one clear message;
-// it never loops and never deletes records.
+// With missing, empty, stale, corrupt or orphaned indexes, the log either opens or rejects appends with one clear
+// error. It never loops or deletes records.
 func TestIndexAndSegmentOrphans(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -25,7 +24,7 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 	if n < 4 {
 		t.Fatalf("segments %v", bases)
 	}
-	crashed := d.copy() // without a mark
+	crashed := d.copy() // has no clean-close marker
 	mustClose(t, l)
 	closed := d
 
@@ -35,7 +34,7 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 	tests := []struct {
 		name    string
 		damage  func(*disk)
-		corrupt int // number of the segment that is refused, -1: none
+		corrupt int // index of the rejected segment, or -1
 		next    uint64
 		reason  string
 		onlyAt  string // "closed" or "crashed"
@@ -92,7 +91,7 @@ func TestIndexAndSegmentOrphans(t *testing.T) {
 				image := &disk{t: t, fs: from.fs.CrashImage(faultfs.Keep, 1)}
 				test.damage(image)
 				segments := image.bases(segmentSuffix)
-				for range 3 { // however often it is tried
+				for range 3 { // every attempt has the same result
 					l, rec := mustOpen(t, image.config())
 					if test.corrupt >= 0 {
 						if rec.Corruption == nil || rec.Corruption.Segment != bases[test.corrupt] || !strings.Contains(rec.Corruption.Reason, test.reason) {

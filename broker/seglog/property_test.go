@@ -12,9 +12,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestRandomHistories does random things to a log, power cuts at random moments
-// among them, and compares it with a model after each. A failure prints the seed;
-// FELIX_SEED=n starts with that seed.
+// TestRandomHistories applies random operations and power failures to a log, and compares it with a model after each. A
+// failure prints the seed, and FELIX_SEED=n starts with that seed.
 func TestRandomHistories(t *testing.T) {
 	seeds := 300
 	if testing.Short() || raceEnabled {
@@ -28,7 +27,7 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-// history is a log under test and the model of it.
+// history is a log under test and its model.
 type history struct {
 	t   *testing.T
 	rng *rand.Rand
@@ -37,11 +36,11 @@ type history struct {
 	l   *Log
 	c   *commits
 	own *ledger
-	j   *memJournal // nil: the log has none
+	j   *memJournal // nil if the log has no journal
 
-	records []Record // the model: every record ever appended that may still be there
-	next    uint64   // of the model
-	safe    uint64   // what a power cut must not take
+	records []Record // the model: every appended record that may still exist
+	next    uint64   // the model's next offset
+	safe    uint64   // offsets below this must survive a power failure
 	oldest  uint64
 	steps   []string
 }
@@ -57,9 +56,9 @@ func randomHistory(t *testing.T, seed uint64) {
 	h.cfg.FsyncEvery = time.Millisecond
 	h.cfg.Prefill, h.cfg.prefill = rng.IntN(2) == 0, testPrefill
 	if rng.IntN(2) == 0 {
-		h.cfg.MaxBytes = 1 // what Trim is called for, see step
+		h.cfg.MaxBytes = 1 // gives the Trim calls in step something to remove
 	}
-	if rng.IntN(2) == 0 { // also with a mode that only reads it
+	if rng.IntN(2) == 0 { // includes modes that only replay the journal
 		h.j, h.cfg.JournalMax = randomJournal(rng), 1+rng.IntN(1000)
 	}
 	h.next, h.safe, h.oldest = h.cfg.First, h.cfg.First, h.cfg.First
@@ -91,7 +90,7 @@ func (h *history) step() {
 		h.append()
 	case 0, 1:
 		h.did("wait")
-		_ = h.c.wait(h.next) // a failure is met by the next append
+		_ = h.c.wait(h.next) // the next append reports any failure
 	case 2:
 		h.did("trim")
 		_, _ = h.l.Trim()
@@ -118,7 +117,7 @@ func (h *history) step() {
 	case 9:
 		h.did("lose an index")
 		segs := *h.l.segs.Load()
-		_ = h.d.fs.Remove(h.d.path(segs[h.rng.IntN(len(segs))].base, indexSuffix)) // it may have none
+		_ = h.d.fs.Remove(h.d.path(segs[h.rng.IntN(len(segs))].base, indexSuffix)) // the segment may have no index
 	case 10:
 		h.d.fs.SetWriteback(h.rng.Float64())
 	}
@@ -148,7 +147,7 @@ func (h *history) append() {
 		h.records = append(h.records, recs...)
 		h.next = next
 	case errors.Is(err, ErrPoisoned):
-		// Whether its bytes got to the disk is unknown: they may be back.
+		// The failed append may have reached the disk, so recovery may restore it.
 		h.records = append(h.records, recs...)
 		_ = h.l.Close()
 		if h.rng.IntN(2) == 0 {
@@ -156,8 +155,8 @@ func (h *history) append() {
 		} else {
 			h.d.fs.Heal()
 			h.open("reopen the poisoned")
-			// Until something is flushed again, a power cut may still bring back what
-			// was cut off before: nobody was told that it isn't there.
+			// Until the next flush, a power failure may restore records that recovery truncated. That is allowed,
+			// because their outcome was reported as unknown.
 			mustAppend(h.t, h.l, batch(h.next, 1, 1))
 			h.records = append(h.records, batch(h.next, 1, 1))
 			h.own.apply(h.records[len(h.records)-1])
@@ -175,7 +174,7 @@ func (h *history) append() {
 	}
 }
 
-// powerCut goes on with what one leaves.
+// powerCut simulates a power failure and continues with the resulting disk.
 func (h *history) powerCut() {
 	h.d.fs.Heal()
 	if h.cfg.Fsync == FsyncAlways {
@@ -189,7 +188,7 @@ func (h *history) powerCut() {
 
 func (h *history) replaceDisk(p faultfs.Policy) {
 	old, oldJournal := h.l, h.j
-	if h.j != nil { // before the disk: what it has released by now is there
+	if h.j != nil { // crash the journal first, so that its released records are in the disk image
 		h.j = h.j.crash(h.rng.IntN)
 	}
 	h.d = h.d.crash(p, h.rng.Uint64())
@@ -201,7 +200,7 @@ func (h *history) replaceDisk(p faultfs.Policy) {
 }
 
 func (h *history) open(what string) {
-	for range 20 { // faults that were injected may hit it
+	for range 20 { // injected faults may fail an attempt
 		h.c = newCommits()
 		h.own = &ledger{}
 		cfg := h.own.config(h.cfg)
@@ -238,7 +237,7 @@ func (h *history) open(what string) {
 	h.t.Fatal("the log can't be opened")
 }
 
-// truncateModel forgets what the log does: it must end where a record ends.
+// truncateModel drops the records that the log lost. next must be a record boundary.
 func (h *history) truncateModel(next uint64) {
 	h.next = h.cfg.First
 	for i, r := range h.records {
@@ -285,7 +284,7 @@ func (h *history) check() {
 	got, err := readUntil(h.l, from, h.next, 1+h.rng.IntN(3000))
 	var old *TooOldError
 	if errors.As(err, &old) || errors.Is(err, syscall.EIO) {
-		return // retention by the maintainer; a fault
+		return // background retention or an injected fault
 	}
 	if err != nil {
 		h.t.Fatalf("read from %d: %v", from, err)

@@ -19,7 +19,7 @@ import (
 
 func TestPages(t *testing.T) {
 	l, _ := mustOpen(t, Config{FS: faultfs.New(1), Dir: diskDir, First: 100})
-	// 100-102 events, 103 hidden, 104 hidden, 105-106 events, 107 event, 108 hidden
+	// Events are at 100-102 and 105-107. Control records are at 103, 104 and 108.
 	mustAppend(t, l, batch(100, 3, 10), generation(103), generation(104), batch(105, 2, 10), batch(107, 1, 10), generation(108))
 	frame := func(r Record) []byte { return r.Frame }
 	from := func(r Record, offset uint64) []byte {
@@ -83,8 +83,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// Hidden records are counted whatever lies between them: a page, a segment's end,
-// the end of the log for now.
+// Skipped control records are counted across page and segment boundaries, and across the current end of the log.
 func TestHiddenAcrossSegments(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
@@ -109,7 +108,7 @@ func TestHiddenAcrossSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range got {
-			// The hidden ones of an empty page at the end belong to nobody yet.
+			// Trailing control records are not counted until an event follows them.
 			if got[i] != want[i] {
 				t.Fatalf("page of %d: event %d is %+v, want %+v", pageBytes, i, got[i], want[i])
 			}
@@ -120,7 +119,7 @@ func TestHiddenAcrossSegments(t *testing.T) {
 	}
 }
 
-// Records larger than a page, a window or the caller's buffer come alone.
+// A record that is larger than a page, the read window or the caller's buffer is returned on its own.
 func TestLargeRecords(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
@@ -185,9 +184,8 @@ func TestAppendRefusesWrongRecords(t *testing.T) {
 	checkDense(t, l, 0, 4)
 }
 
-// A read that fails for the disk's reasons can be tried again and loses nothing.
-// A reader that wants to be asked gets no large frame unasked, also behind hidden
-// records, and gets it when it says that it has room.
+// A frame larger than AskAbove is returned only when the caller's limit allows it, even if control records precede it.
+// Until then, the page reports the size needed.
 func TestReadAsks(t *testing.T) {
 	const large = 300 << 10
 	l, _ := mustOpen(t, Config{FS: faultfs.New(1), Dir: diskDir})
@@ -261,7 +259,7 @@ func TestReadErrorsAreTemporary(t *testing.T) {
 	}
 }
 
-// Many segments that are read now and then don't stay open for ever.
+// The files of rarely read segments are eventually closed.
 func TestIdleSegmentsAreClosed(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
@@ -276,8 +274,7 @@ func TestIdleSegmentsAreClosed(t *testing.T) {
 	}
 }
 
-// Readers that begin anywhere see consecutive offsets, over many segments,
-// while the log is appended to and trimmed.
+// Readers that start at any offset see consecutive offsets across segments, during appends and trims.
 func TestRandomReaders(t *testing.T) {
 	records, readers, rounds := uint64(1_000_000), 8, 10
 	if testing.Short() || raceEnabled {
@@ -302,7 +299,7 @@ func TestRandomReaders(t *testing.T) {
 			rng := rand.New(rand.NewPCG(uint64(round), uint64(reader)))
 			wg.Go(func() {
 				from := rng.Uint64N(records)
-				limit := min(from+records/10, records) / perBatch * perBatch // as commits are: between batches
+				limit := min(from+records/10, records) / perBatch * perBatch // commits end on batch boundaries
 				evs, err := readUntil(l, from, limit, 1<<10<<rng.IntN(8))
 				if err != nil {
 					t.Errorf("from %d: %v", from, err)
@@ -320,7 +317,7 @@ func TestRandomReaders(t *testing.T) {
 	}
 }
 
-// Appends, reads of all kinds, retention and statistics at once.
+// Appends, all kinds of reads, retention and statistics run concurrently.
 func TestConcurrentUse(t *testing.T) {
 	c := newCommits()
 	l, _ := mustOpen(t, Config{
@@ -352,7 +349,7 @@ func TestConcurrentUse(t *testing.T) {
 					return
 				}
 				buf = p.Frames
-				if oldest := l.Oldest(); rng.IntN(20) == 0 && oldest < limit { // retention may have passed the limit by now
+				if oldest := l.Oldest(); rng.IntN(20) == 0 && oldest < limit { // retention may have passed the limit
 					cur.Seek(oldest + rng.Uint64N(limit-oldest))
 				}
 				select {
@@ -396,7 +393,7 @@ func TestConcurrentUse(t *testing.T) {
 	}
 }
 
-// What readers of history hold is a page each, however long the log is.
+// Each history reader retains one page of memory, regardless of the log's size.
 func TestManyHistoryReaders(t *testing.T) {
 	l, _ := mustOpen(t, Config{Dir: t.TempDir(), SegmentBytes: 1 << 20, Fsync: FsyncInterval})
 	for l.Stats().Bytes < 16<<20 {

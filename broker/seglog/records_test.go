@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Records gives back what was appended, hidden records and producers included, across
-// segments and from any offset, in pages that are not larger than asked for.
+// Records returns the appended records, including control records and producer fields, from any offset and across
+// segments. Pages respect the size limit.
 func TestRecords(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
@@ -83,7 +83,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// TrimPoint says what retention keeps and removes nothing.
+// TrimPoint reports where retention would trim, without removing anything.
 func TestTrimPoint(t *testing.T) {
 	d := newDisk(t)
 	now := time.UnixMicro(1_700_000_000_000_000)
@@ -118,7 +118,7 @@ func TestTrimPoint(t *testing.T) {
 			t.Errorf("%d bytes, %v: %d, %v; want %d (segments %v)", c.bytes, c.age, got, err, c.want, bases)
 		}
 	}
-	want := append(bases, 12) // so that what comes now is not in the way of what is too old
+	want := append(bases, 12) // the expired active segment was rolled, so new records do not pin it
 	if got := d.bases(segmentSuffix); !slices.Equal(got, want) || l.Oldest() != 0 {
 		t.Errorf("segments %v from %d, want %v", got, l.Oldest(), want)
 	}

@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// Whatever a power cut leaves of the last records, the log opens with the
-// longest valid prefix and goes on there.
+// After a power failure truncates the last records at any byte, the log opens with the longest valid prefix and
+// continues from there.
 func TestTruncatedTail(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -25,7 +25,7 @@ func TestTruncatedTail(t *testing.T) {
 	end := l.active.Load().seg.end.Load()
 
 	for cut := at[5]; cut <= end; cut++ {
-		for _, zeros := range []int{0, 700} { // the file ends there, or zeros follow
+		for _, zeros := range []int{0, 700} { // the file either ends at the cut or continues with zeros
 			image := d.copy()
 			image.write(image.path(0, segmentSuffix), append(slices.Clone(whole[:cut]), make([]byte, zeros)...))
 			var recovered []uint64
@@ -58,7 +58,7 @@ func TestTruncatedTail(t *testing.T) {
 	}
 }
 
-// The same cuts, but the log had been closed: then nothing may be missing.
+// After a clean close, any truncation is corruption.
 func TestTruncatedAfterCleanClose(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -84,7 +84,7 @@ func TestTruncatedAfterCleanClose(t *testing.T) {
 		}
 	}
 
-	// A log that goes on after the close is not confused by the mark that is left.
+	// A stale clean-close marker does not affect a log that was appended to afterwards.
 	l, _ = mustOpen(t, cfg)
 	c.next = 8
 	at = fillLog(t, l, c, 10, 100)
@@ -114,8 +114,8 @@ func (d *disk) snapshot() string {
 	return b.String()
 }
 
-// checkReadOnlyUpTo checks what a damaged log promises: everything before the damage
-// can be read, then comes the typed error, and appends are refused with it.
+// checkReadOnlyUpTo verifies that a corrupt log is readable up to offset, returns a CorruptionError there, and rejects
+// appends with that error.
 func checkReadOnlyUpTo(t *testing.T, l *Log, offset uint64) {
 	t.Helper()
 	if l.Next() <= offset {
@@ -148,7 +148,7 @@ func checkReadOnlyUpTo(t *testing.T, l *Log, offset uint64) {
 	}
 }
 
-// Zeros behind the last record are no reason to refuse anything.
+// Zeros after the last record are not corruption.
 func TestZeroTail(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -168,8 +168,7 @@ func TestZeroTail(t *testing.T) {
 	checkDense(t, reopened, 0, 9)
 }
 
-// Damage in the middle of the active segment: later records say that what is
-// damaged had been durable.
+// A flipped bit in the active segment is corruption if later records show that the affected record was durable.
 func TestFlipInActiveSegment(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -185,8 +184,8 @@ func TestFlipInActiveSegment(t *testing.T) {
 		i, _ := slices.BinarySearch(at, pos+1)
 		hit := uint64(i - 1)
 		l, rec := mustOpen(t, image.config())
-		// The last two committed one by one: nothing vouches for the last record, and
-		// for the one before it only the last.
+		// Each record was committed separately, so only its successor proves that it was durable. The last record has
+		// no successor and is truncated as a torn write.
 		if hit == 7 {
 			if rec.Corruption != nil || rec.Cut == nil || rec.Next != 7 {
 				t.Fatalf("flip at %d: %+v", pos, rec)
@@ -202,8 +201,7 @@ func TestFlipInActiveSegment(t *testing.T) {
 	}
 }
 
-// Damage in the tail that was never acknowledged: records written together, of
-// which none says that another was durable.
+// A flipped bit in unacknowledged records is a torn write, because none of them shows that another was durable.
 func TestFlipInUnacknowledgedTail(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
@@ -220,7 +218,7 @@ func TestFlipInUnacknowledgedTail(t *testing.T) {
 		t.Fatalf("recovery: %+v", rec)
 	}
 	checkDense(t, l, 0, 1)
-	mustAppend(t, l, batch(1, 1, 100)) // the valid records behind the cut are gone for good
+	mustAppend(t, l, batch(1, 1, 100)) // the valid records after the truncation never return
 	mustClose(t, l)
 	l, rec = mustOpen(t, image.config())
 	if rec.Next != 2 || rec.Cut != nil || rec.Corruption != nil {
@@ -229,7 +227,7 @@ func TestFlipInUnacknowledgedTail(t *testing.T) {
 	checkDense(t, l, 0, 2)
 }
 
-// Damage in a closed segment: Open needn't see it, readers do, and stop there.
+// Open may miss corruption in a sealed segment. Readers detect it and stop there.
 func TestFlipInSealedSegment(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
@@ -257,8 +255,8 @@ func TestFlipInSealedSegment(t *testing.T) {
 		if !ok || bad.Segment != bases[1] || bad.Offset != hit || uint64(len(evs)) != hit {
 			t.Fatalf("flip at %d: read %d events, then %v; want damage at %d", pos, len(evs), err, hit)
 		}
-		checkDense(t, l, bases[2], 100)     // a reader who begins behind it has no hole
-		mustAppend(t, l, batch(100, 1, 10)) // and publishing goes on
+		checkDense(t, l, bases[2], 100)     // reads that start after the corruption succeed
+		mustAppend(t, l, batch(100, 1, 10)) // appends continue
 		if got := l.Stats().DamagedReads; got == 0 {
 			t.Fatal("the damaged read isn't counted")
 		}
@@ -266,7 +264,7 @@ func TestFlipInSealedSegment(t *testing.T) {
 	}
 }
 
-// What was reported as committed is there after a power cut.
+// Committed records survive a power failure.
 func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 	for _, prefill := range []bool{false, true} {
 		d := newDisk(t)
@@ -277,7 +275,7 @@ func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 		for i := range uint64(1000) {
 			mustAppend(t, l, batch(i, 1, 30))
 			if i%50 == 49 {
-				acked := c.committed() // whatever it is just now
+				acked := c.committed() // however many are committed so far
 				for seed := range uint64(3) {
 					for _, policy := range []faultfs.Policy{faultfs.Drop, faultfs.Random} {
 						image := d.crash(policy, seed)
@@ -305,8 +303,8 @@ func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 
 var testPrefill = prefillSizes{after: 256, min: 1 << 10, max: 2 << 10, chunk: 512}
 
-// Names that weren't synced may be gone, or back, after a power cut; each step
-// that creates or removes one is stopped before its sync.
+// A power failure may undo the creation or removal of a file whose directory was not synced. Each such step is
+// interrupted before its sync.
 func TestUnsyncedNames(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -390,8 +388,8 @@ func TestUnsyncedNames(t *testing.T) {
 	check("trimmed", segs[len(segs)-1].base)
 }
 
-// What a failed flush left in memory only must not be built upon: an Open in the
-// same boot sees it, and a later power cut would take it from under what follows.
+// After a failed flush, data may exist only in the page cache. An Open in the same boot sees that data and must rewrite
+// it, or a later power failure would leave a gap before newer records.
 func TestReopenAfterFailedFlushWritesAgain(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -470,8 +468,7 @@ func TestOpenRefusesForeignSegments(t *testing.T) {
 	}
 }
 
-// Published bytes that look like the log's own records must not be taken for
-// records when a torn tail is judged.
+// Torn-write detection must not mistake a payload that looks like log records for real records.
 func TestPublishedSegmentBytesAreNoEvidence(t *testing.T) {
 	other := newDisk(t)
 	c := newCommits()
@@ -479,7 +476,7 @@ func TestPublishedSegmentBytesAreNoEvidence(t *testing.T) {
 	cfg.Committed, cfg.Incarnation = c.report, [16]byte{1}
 	l, _ := mustOpen(t, cfg)
 	at := fillLog(t, l, c, 8, 100)
-	inner := other.read(other.path(0, segmentSuffix))[at[5]:] // records that say that offsets up to 7 are durable
+	inner := other.read(other.path(0, segmentSuffix))[at[5]:] // records that mark offsets up to 7 as durable
 
 	d := newDisk(t)
 	l, _ = mustOpen(t, d.config())

@@ -19,7 +19,7 @@ func TestRemove(t *testing.T) {
 	}
 	mustClose(t, l)
 
-	for n := range 40 { // interrupted anywhere, it can be finished
+	for n := range 40 { // a removal interrupted at any step can be completed
 		for _, op := range []faultfs.Op{faultfs.OpRemove, faultfs.OpSyncDir} {
 			image := d.copy()
 			image.fs.Inject(faultfs.Fault{Op: op, Skip: n})
@@ -58,8 +58,8 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// What is left of a log when its removal is interrupted is its beginning, if anything: who
-// opens it, to have the rest from elsewhere, must not find the end that it had.
+// An interrupted removal leaves a prefix of the log, or nothing. A replica that opens it to fetch the rest must not see
+// the old end offset.
 func TestRemoveInterruptedLeavesTheBeginning(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.manual()
@@ -73,7 +73,7 @@ func TestRemoveInterruptedLeavesTheBeginning(t *testing.T) {
 	for n := range segments {
 		for seed := range uint64(3) {
 			image := d.copy()
-			image.fs.Inject(faultfs.Fault{Op: faultfs.OpRemove, Skip: n + 1 + segments}) // mark and indexes go before
+			image.fs.Inject(faultfs.Fault{Op: faultfs.OpRemove, Skip: n + 1 + segments}) // the marker and indexes are removed first
 			_ = Remove(image.fs, diskDir)
 			left, rec := mustOpen(t, image.crash(faultfs.Random, seed).manual())
 			if rec.Oldest != 0 || rec.Corruption != nil {

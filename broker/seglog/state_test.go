@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// ledger is an owner whose state is what it has seen: the number of records and the
-// sum of their sequences.
+// testOwner is a log owner whose state is the number of records and the sum of their sequences.
 type ledger struct {
 	Records, Sum uint64
 	refuse       func(string) bool
@@ -111,8 +110,8 @@ func TestOwnerState(t *testing.T) {
 	}, nil, false)
 }
 
-// A segment that must be read to rebuild the state is damaged: the log can be read,
-// but not appended to, because the owner can't know what it has accepted.
+// If a segment needed to rebuild the owner's state is corrupt, the log is read-only, because the owner cannot know
+// which batches it has accepted.
 func TestOwnerStateBehindDamage(t *testing.T) {
 	d := newDisk(t)
 	owner := &ledger{}

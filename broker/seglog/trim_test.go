@@ -28,7 +28,7 @@ func TestTrimByBytes(t *testing.T) {
 	}
 	mustClose(t, l)
 
-	cfg.MaxBytes = 64 << 10 // segments of 8 KiB would do, the smaller setting counts
+	cfg.MaxBytes = 64 << 10 // allows 8 KiB segments, but the smaller SegmentBytes applies
 	var told atomic.Uint64
 	cfg.Trimmed = func(n int) { told.Add(uint64(n)) }
 	c.next = 200
@@ -61,8 +61,7 @@ func TestTrimByBytes(t *testing.T) {
 	}
 }
 
-// With a bound of its own size a log would keep nearly nothing right after a roll;
-// so segments are cut smaller.
+// Segments are sized below MaxBytes. Otherwise a log would retain almost nothing immediately after a roll.
 func TestMaxBytesCutsSegments(t *testing.T) {
 	for _, c := range []struct{ segment, max, want int64 }{
 		{0, 0, 64 << 20}, {0, 1 << 30, 64 << 20}, {0, 64 << 20, 8 << 20}, {0, 1, 64 << 10}, {1 << 10, 1 << 30, 1 << 10},
@@ -75,7 +74,7 @@ func TestMaxBytesCutsSegments(t *testing.T) {
 	}
 }
 
-// Retention, then restart: it begins at the oldest kept offset.
+// After retention and a restart, the log starts at the oldest retained offset.
 func TestTrimByAgeThenReopen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -93,13 +92,13 @@ func TestTrimByAgeThenReopen(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		segs := *l.segs.Load()
-		// Not before the newest record of the first segment is a minute old.
+		// Nothing is removed until the first segment's newest record is a minute old.
 		first := time.UnixMicro(at(0).TimeMicros).Add(-time.Duration(l.Next()-segs[1].base+1) * time.Second)
 		time.Sleep(time.Until(first.Add(time.Minute)))
 		if n, err := l.Trim(); n != 0 || err != nil {
 			t.Fatalf("%d removed, %v", n, err)
 		}
-		time.Sleep(20 * time.Second) // by itself
+		time.Sleep(20 * time.Second) // the background trim runs
 		synctest.Wait()
 		if got := l.Oldest(); got != segs[1].base {
 			t.Fatalf("oldest %d, want %d", got, segs[1].base)
@@ -115,11 +114,11 @@ func TestTrimByAgeThenReopen(t *testing.T) {
 			checkDense(t, l, rec.Oldest, next)
 			mustClose(t, l)
 		}
-		// What is all too old goes at the first look, but for the active segment.
+		// The first check removes every expired segment except the active one.
 		time.Sleep(time.Hour)
 		c.next = next
 		for _, name := range d.bases(indexSuffix)[1:2] {
-			d.remove(d.path(name, indexSuffix)) // its age must then be found in the segment
+			d.remove(d.path(name, indexSuffix)) // its age must then be read from the segment
 		}
 		l, _ = mustOpen(t, cfg)
 		time.Sleep(time.Minute)
@@ -132,7 +131,7 @@ func TestTrimByAgeThenReopen(t *testing.T) {
 	})
 }
 
-// A reader inside a segment finishes its read; the next one is told.
+// A read in progress on a trimmed segment completes, and the next read returns an error.
 func TestTrimUnderReader(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -186,7 +185,7 @@ func TestTrimUnderReader(t *testing.T) {
 	}
 }
 
-// What can't be removed stays hidden, keeps the order, and is removed later.
+// Segments that cannot be removed stay invisible to readers, and are removed later in order.
 func TestTrimFailsAndGoesOn(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
@@ -222,7 +221,7 @@ func TestTrimFailsAndGoesOn(t *testing.T) {
 	}
 }
 
-// Segments aren't removed before they are durable, nor is the active one.
+// Trim removes neither the active segment nor segments that are not yet durable.
 func TestTrimKeepsActive(t *testing.T) {
 	d := newDisk(t)
 	var now atomic.Int64
@@ -237,12 +236,12 @@ func TestTrimKeepsActive(t *testing.T) {
 	checkDense(t, l, 0, 1)
 }
 
-// What keeps retention from its work is said once, not at every attempt.
+// A persistent retention error is logged once, not on every attempt.
 func TestTrimTroubleIsSaidOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		c := newCommits()
-		var lines bytes.Buffer // written by the maintainer, read when all is idle
+		var lines bytes.Buffer // written by background maintenance, read when it is idle
 		cfg := d.config()
 		cfg.Committed, cfg.MaxAge, cfg.Log = c.report, time.Minute, slog.New(slog.NewTextHandler(&lines, nil))
 		l, _ := mustOpen(t, cfg)

@@ -22,7 +22,7 @@ func sendTrain(t *testing.T, c *Conn, to *net.UDPAddr, data string, seg int, tos
 	}
 }
 
-// receiveTOS asks for the ECN bits, as quic-go does.
+// receiveTOS enables reception of the ECN bits, as quic-go does.
 func receiveTOS(t *testing.T, c *Conn) {
 	t.Helper()
 	rc, err := c.SyscallConn()
@@ -35,7 +35,7 @@ func receiveTOS(t *testing.T, c *Conn) {
 	}
 }
 
-// ecnOf is the TOS byte in the control messages.
+// ecnOf returns the TOS byte in the control messages.
 func ecnOf(t *testing.T, oob []byte) int {
 	t.Helper()
 	for len(oob) > 0 {
@@ -54,8 +54,8 @@ func ecnOf(t *testing.T, oob []byte) int {
 	return -1
 }
 
-// Trains from a real socket: cut up, in order, each datagram with the sender
-// and the ECN bits of its own train, with and without GRO.
+// ReadBatch splits trains from a real socket into ordered datagrams, each with the sender and ECN bits of its train,
+// with and without GRO.
 func TestReadBatch(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "GRO": {GRO: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestReadBatchSmallBuffers(t *testing.T) {
 	}
 }
 
-// The steady state allocates nothing: the address of a peer is kept.
+// The steady state does not allocate, because peer addresses are cached.
 func TestReadAndWriteDoNotAllocate(t *testing.T) {
 	r, report := listen(t, Options{GRO: true})
 	s, _ := listen(t, Options{})
@@ -169,8 +169,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// Only EINVAL, and only for a train, becomes the error that quic-go
-// falls back on.
+// Only an EINVAL for a train is converted to the error that makes quic-go disable GSO.
 func TestTrainError(t *testing.T) {
 	sys := func(e error) error { return &net.OpError{Op: "write", Err: os.NewSyscallError("sendmsg", e)} }
 	segment := cmsg(unix.SOL_UDP, unix.UDP_SEGMENT, []byte{1, 2})

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// listen opens a socket on 127.0.0.1 for the length of the test.
+// listen opens a socket on 127.0.0.1 that is closed when the test ends.
 func listen(t testing.TB, o Options) (*Conn, Report) {
 	t.Helper()
 	c, report, err := Listen(context.Background(), "127.0.0.1:0", o)
@@ -57,14 +57,14 @@ func TestListenErrors(t *testing.T) {
 	}
 }
 
-// Buffers smaller than wanted are one line that names the wanted size.
+// Undersized buffers produce one log line, which includes the requested size.
 func TestOneLineForSmallBuffers(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
-	if err := os.Unsetenv(quicGoWarning); err != nil { // t.Setenv puts back what was there
+	if err := os.Unsetenv(quicGoWarning); err != nil { // t.Setenv restores the original value
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	// No kernel grants this much, whatever the process may do.
+	// No kernel grants this size, even to a privileged process.
 	_, report := listen(t, Options{ReadBuffer: math.MaxInt32, Log: slog.New(slog.NewTextHandler(&out, nil))})
 	if report.ReadBuffer == 0 {
 		t.Skip("sizes of socket buffers cannot be read here")
@@ -95,7 +95,7 @@ func TestNoLineForLargeBuffers(t *testing.T) {
 	}
 }
 
-// What net.PacketConn promises holds with and without GRO.
+// Conn satisfies the net.PacketConn contract with and without GRO.
 func TestPacketConn(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "GRO": {GRO: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestPacketConn(t *testing.T) {
 	}
 }
 
-// Close ends a read that waits.
+// Close unblocks a pending read.
 func TestCloseEndsRead(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "GRO": {GRO: true}} {
 		t.Run(name, func(t *testing.T) {

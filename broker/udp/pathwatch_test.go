@@ -7,7 +7,7 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// TestPathWatch holds the verdict on counters as they were seen on real paths.
+// TestPathWatch checks dead-path detection against counters observed on real paths.
 func TestPathWatch(t *testing.T) {
 	type look struct {
 		sent, received uint64
@@ -17,8 +17,8 @@ func TestPathWatch(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		srtt time.Duration
-		each []look // one a second
-		dead int    // the look that finds it dead, -1: none
+		each []look // one per second
+		dead int    // index of the sample that detects a dead path, or -1
 	}{
 		{"idle", srtt, []look{{1000, 10, 1}, {1000, 10, 1}, {1000, 10, 1}, {1000, 10, 1}, {1000, 10, 1}, {1000, 10, 1}}, -1},
 		{"idle with pings of the peer", srtt, []look{{1000, 10, 1}, {1026, 11, 1}, {1052, 12, 1}, {1078, 13, 1}, {1104, 14, 1}}, -1},

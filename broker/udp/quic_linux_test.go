@@ -104,8 +104,7 @@ func transfer(t *testing.T, server, client *Conn, size int, started func()) quic
 	return <-state
 }
 
-// countTrains counts what quic-go sends with a segment size, and gives the
-// n-th of them to fail instead of the socket.
+// countTrains counts quic-go's segmented writes. The nth write returns fail[n], if set, instead of reaching the socket.
 func countTrains(c *Conn, fail map[int64]error) *atomic.Int64 {
 	var trains atomic.Int64
 	c.writeMsg = func(b, oob []byte, addr *net.UDPAddr) (int, int, error) {
@@ -119,8 +118,7 @@ func countTrains(c *Conn, fail map[int64]error) *atomic.Int64 {
 	return &trains
 }
 
-// quic-go takes the wrapper for a UDP socket: it sends trains through it and
-// reads through ReadBatch.
+// quic-go treats Conn as a UDP socket, so it sends trains and reads with ReadBatch.
 func TestQUIC(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "GRO": {GRO: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -138,7 +136,7 @@ func TestQUIC(t *testing.T) {
 	}
 }
 
-// Offload turned off by the environment.
+// QUIC_GO_DISABLE_GSO disables segmentation offload.
 func TestOffloadOff(t *testing.T) {
 	t.Setenv("QUIC_GO_DISABLE_GSO", "true")
 	server, report := listen(t, Options{GRO: true})
@@ -149,8 +147,8 @@ func TestOffloadOff(t *testing.T) {
 	}
 }
 
-// The kernel refuses a train, the first one or after it had worked: the
-// connection survives, its bytes arrive, and it sends no more trains.
+// If the kernel rejects the first or a later train, the connection survives, delivers its data and sends no more
+// trains.
 func TestTrainRefused(t *testing.T) {
 	if raceDetector {
 		t.Skip("quic-go's fallback is not clean under the race detector")
@@ -181,7 +179,7 @@ func TestTrainRefused(t *testing.T) {
 				}
 				return
 			}
-			// Some may have been formed already when the first was refused.
+			// Some trains may already have been queued when the first was rejected.
 			if n < tt.at || n > tt.at+64 {
 				t.Errorf("%d trains, the refused one was number %d", n, tt.at)
 			}
@@ -189,8 +187,7 @@ func TestTrainRefused(t *testing.T) {
 	}
 }
 
-// Buffers of 208 KiB and a burst of 100 MB: one line, and all of it
-// arrives.
+// A 100 MB burst through 208 KiB buffers arrives completely and produces one log line.
 func TestSmallBuffersDeliver(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
 	if err := os.Unsetenv(quicGoWarning); err != nil {
@@ -207,7 +204,7 @@ func TestSmallBuffersDeliver(t *testing.T) {
 		size = 10 << 20
 	}
 	transfer(t, server, client, size, func() {
-		// A privileged process gets what it asks for, here and from quic-go.
+		// Shrink the buffers, because Listen and quic-go both obtain larger ones in a privileged process.
 		for _, c := range []*Conn{client, server} {
 			if err := c.SetReadBuffer(208 << 10); err != nil {
 				t.Error(err)

@@ -2,7 +2,6 @@
 
 package udp
 
-// raceDetector: quic-go marks a connection whose trains were refused in a plain
-// bool, written by its sending goroutine and read by its main one. Nothing comes
-// of it, but the detector fails the test that makes it happen.
+// raceDetector skips the tests of GSO fallback. quic-go records a rejected train in a plain bool that its send
+// goroutine writes and its main goroutine reads. The race is harmless, but the detector reports it.
 const raceDetector = true

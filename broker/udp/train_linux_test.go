@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cmsg lays out one control message, padded as the kernel does.
+// cmsg encodes one control message with the kernel's padding.
 func cmsg(level, typ int32, body []byte) []byte {
 	b := make([]byte, unix.CmsgSpace(len(body)))
 	binary.NativeEndian.PutUint64(b, uint64(unix.CmsgLen(len(body))))
@@ -25,7 +25,7 @@ func word(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 
 func segmentMsg(n int) []byte { return cmsg(unix.SOL_UDP, unix.UDP_GRO, word(uint32(n))) }
 
-// messages for a batch, each with its own storage.
+// messages returns n messages, each with its own buffers.
 func messages(n, size, oob int) []ipv4.Message {
 	ms := make([]ipv4.Message, n)
 	for i := range ms {
@@ -78,7 +78,7 @@ func TestTrain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var tr train
-			for range 2 { // storage is used again
+			for range 2 { // the second round reuses the buffers
 				tr.load([]byte(tt.data), tt.oob, &net.UDPAddr{})
 				got, oobs, flags := drain(&tr, 100, 128)
 				if diff := cmp.Diff(tt.want, got); diff != "" {
@@ -97,7 +97,7 @@ func TestTrain(t *testing.T) {
 	}
 }
 
-// A buffer smaller than a segment cuts that datagram and no other.
+// A buffer smaller than a segment truncates only that datagram.
 func TestTrainSmallBuffers(t *testing.T) {
 	var tr train
 	tr.load([]byte("aaaabbbbc"), segmentMsg(4), nil)
@@ -112,7 +112,7 @@ func TestTrainSmallBuffers(t *testing.T) {
 	if m.N != 7 || string(m.Buffers[0])+string(m.Buffers[1][:4]) != "aaabbbb" {
 		t.Errorf("%d bytes, %q", m.N, m.Buffers)
 	}
-	// No buffer at all still takes the datagram.
+	// A message without buffers still consumes the datagram.
 	m = ipv4.Message{}
 	tr.next(&m)
 	if m.N != 0 || m.Flags != unix.MSG_TRUNC || !tr.done() {
@@ -120,8 +120,7 @@ func TestTrainSmallBuffers(t *testing.T) {
 	}
 }
 
-// Control messages that do not fit are left out whole: quic-go gives its
-// socket up on half a one.
+// Control messages that do not fit are omitted entirely, because quic-go abandons its socket on a partial one.
 func TestTrainSmallControlSpace(t *testing.T) {
 	tos := cmsg(unix.IPPROTO_IP, unix.IP_TOS, []byte{2})
 	info := cmsg(unix.IPPROTO_IP, unix.IP_PKTINFO, make([]byte, 12))

@@ -14,8 +14,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// each runs a test against the real file system and the one for tests: what one
-// promises, the other must.
+// forEachFS runs a test against both the real file system and faultfs, which must behave alike.
 func each(t *testing.T, test func(t *testing.T, fsys vfs.FS, dir string)) {
 	t.Run("os", func(t *testing.T) { test(t, vfs.OS, t.TempDir()) })
 	t.Run("faultfs", func(t *testing.T) { test(t, faultfs.New(1), "/") })
@@ -76,7 +75,7 @@ func TestFile(t *testing.T) {
 func TestDirectory(t *testing.T) {
 	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		deep := filepath.Join(dir, "a", "b", "c")
-		for range 2 { // the second time it is all there
+		for range 2 { // the second time, the directories exist
 			if err := vfs.MkdirAllSync(fsys, deep, 0o750); err != nil {
 				t.Fatal(err)
 			}

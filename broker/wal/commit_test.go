@@ -15,14 +15,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// All who come while a flush is under way share the next one, journals and stores
-// alike, and those of one journal hear of it in order.
+// All journal and entry appends that arrive during a flush share the next flush. Each journal's appends are
+// acknowledged in order.
 func TestOneFlushForAllThatWait(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
 	cfg.BatchBytes = 1 << 20
 	l, _ := mustOpen(t, cfg)
-	do(t, put(mustJournal(t, l, "first"), 0, 1, []byte("x"))) // so that the file is there
+	do(t, put(mustJournal(t, l, "first"), 0, 1, []byte("x"))) // creates the file
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
 	a := newAcks()
 	first := mustJournal(t, l, "first")
@@ -66,8 +66,7 @@ func TestOneFlushForAllThatWait(t *testing.T) {
 	}
 }
 
-// Who would exceed what may wait, waits; the rest of the log goes on when there is
-// room. Close ends the waiting.
+// An append blocks while the pending bytes are at their limit, and resumes when they drain.
 func TestWhatWaitsIsBounded(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))
@@ -75,7 +74,7 @@ func TestWhatWaitsIsBounded(t *testing.T) {
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
 	a := newAcks()
 	j := mustJournal(t, l, "j")
-	j.Append(1, 2, make([]byte, 10<<10), a.done) // larger than a batch, and goes
+	j.Append(1, 2, make([]byte, 10<<10), a.done) // accepted although it is larger than a batch
 	<-entered
 	j.Append(2, 3, make([]byte, 1<<10), a.done)
 	through := make(chan struct{})
@@ -96,8 +95,7 @@ func TestWhatWaitsIsBounded(t *testing.T) {
 	}
 }
 
-// A log that nobody appends to writes nothing and flushes nothing, whatever is noted
-// to go along with the next commit.
+// A log without appends neither writes nor flushes, even if records are deferred to the next commit.
 func TestIdleNeverFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := faultfs.New(1)
@@ -124,7 +122,7 @@ func TestIdleNeverFlushes(t *testing.T) {
 	})
 }
 
-// A journal declines while nobody else appends.
+// A journal declines appends while it is the only writer.
 func TestAloneDeclines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(faultfs.New(1))
@@ -159,7 +157,7 @@ func TestAloneDeclines(t *testing.T) {
 	})
 }
 
-// The fast path of a journal allocates nothing once its buffers have grown.
+// A journal append does not allocate once its buffers have grown.
 func TestJournalAppendAllocatesNothing(t *testing.T) {
 	l, _ := mustOpen(t, Config{FS: faultfs.New(1), Dir: testDir, Alone: -1})
 	j := mustJournal(t, l, "j")
@@ -180,7 +178,7 @@ func TestJournalAppendAllocatesNothing(t *testing.T) {
 		step()
 	}
 	before := l.commits.Load()
-	if n := testing.AllocsPerRun(200, step); n > 1.5 { // the file system in memory takes one now and then
+	if n := testing.AllocsPerRun(200, step); n > 1.5 { // the in-memory file system allocates occasionally
 		t.Errorf("%.1f allocations for an append", n)
 	}
 	if l.commits.Load() == before {

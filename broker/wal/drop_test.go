@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// While there is too much, those who keep the oldest file are asked, and only they;
-// when they have let go it is dropped, and the next is asked for.
+// While the log is over its size limit, only the owners that pin the oldest file are asked to release it. Once they
+// have, the file is dropped and the next file's owners are asked.
 func TestPressure(t *testing.T) {
 	var mu sync.Mutex
 	var asked []string
@@ -58,7 +58,7 @@ func TestPressure(t *testing.T) {
 	}
 }
 
-// A file stays for as long as anybody needs something in it or in an older one.
+// A file is retained while any record in it or in an older file is needed.
 func TestFilesGoOldestFirst(t *testing.T) {
 	cfg := testConfig(faultfs.New(1))
 	cfg.FileBytes = 500
@@ -82,7 +82,7 @@ func TestFilesGoOldestFirst(t *testing.T) {
 	testkit.Eventually(t, "all but the last are dropped", func() bool { return l.Stats().Files == 1 })
 }
 
-// A disk that refuses to drop files is tried again; nothing is lost meanwhile.
+// A failed drop is retried, and no data is lost in the meantime.
 func TestDropFails(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpRename, faultfs.OpSyncDir} {
 		fsys := faultfs.New(1)
@@ -93,7 +93,7 @@ func TestDropFails(t *testing.T) {
 		for i := range uint64(3) {
 			do(t, e.Append(entryRange(i+1, i+1, 1, 500)))
 		}
-		do(t, e.Append(entryRange(4, 4, 1, 100))) // the truncation does not begin a file then
+		do(t, e.Append(entryRange(4, 4, 1, 100))) // so that the truncation does not start a new file
 		fsys.Inject(faultfs.Fault{Op: op, Times: 2, Err: syscall.EIO})
 		do(t, e.TruncateTo(4))
 		testkit.Eventually(t, "it works in the end", func() bool { return l.Stats().Dropped >= 3 })
@@ -104,8 +104,7 @@ func TestDropFails(t *testing.T) {
 	}
 }
 
-// What a journal holds can be carried to the end of the log, and is all there, before
-// and after a crash.
+// A journal's records can be rewritten at the end of the log, and are complete before and after a crash.
 func TestCarry(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)

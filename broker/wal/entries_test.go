@@ -10,8 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// What a store holds after each step is what it holds after being opened again, with
-// the cache and without.
+// After each step, a store has the same entries as after a reopen, with and without the cache.
 func TestEntries(t *testing.T) {
 	steps := []struct {
 		name string

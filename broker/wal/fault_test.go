@@ -12,9 +12,8 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// A full disk, met by each write in turn and after any number of its bytes:
-// nothing of that append is there, not after a crash either, and when there is room it
-// goes on without being reopened.
+// Each write in turn fails with ENOSPC after a varying number of bytes. The failed append leaves no records, even after
+// a crash, and the log continues without a reopen once there is free space.
 func TestDiskFullAtEachWrite(t *testing.T) {
 	for n := range 20 {
 		for _, part := range []int{0, 1, 50, 1 << 20} {
@@ -73,8 +72,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 	}
 }
 
-// An append that a full disk refused when half of it was written, in a batch of its
-// own, leaves nothing that a later one could not follow.
+// If the disk fills up after the first batch of a multi-batch append, the written part does not prevent later appends.
 func TestDiskFullBetweenTheBatchesOfAnAppend(t *testing.T) {
 	for _, follow := range []uint64{1, 40, 3} {
 		fsys := faultfs.New(1)
@@ -94,8 +92,8 @@ func TestDiskFullBetweenTheBatchesOfAnAppend(t *testing.T) {
 	}
 }
 
-// The first flush that fails poisons: everybody who waits is told, nothing is taken
-// any more, and what was acknowledged before is there when the log is opened again.
+// The first failed flush poisons the log. All pending appends fail, new ones are rejected, and acknowledged records
+// survive a reopen.
 func TestFailedFlushPoisons(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))
@@ -117,8 +115,7 @@ func TestFailedFlushPoisons(t *testing.T) {
 		t.Errorf("close: %v", err)
 	}
 
-	// The process goes on: what the failed flush left in memory only is on the disk
-	// before anybody relies on it.
+	// A reopen in the same boot must persist any data that the failed flush left only in the page cache.
 	again, rec := mustOpen(t, testConfig(fsys))
 	do(t, rec.ReadOnly)
 	have := replayed(t, mustJournal(t, again, "j"))
@@ -131,8 +128,8 @@ func TestFailedFlushPoisons(t *testing.T) {
 	}
 }
 
-// Each operation fails once with each error: nothing acknowledged is lost, and
-// unless the log was poisoned it goes on.
+// Each file operation fails once with each error. No acknowledged record is lost, and the log continues unless it was
+// poisoned.
 func TestAnyOperationFails(t *testing.T) {
 	for _, op := range []faultfs.Op{faultfs.OpOpen, faultfs.OpWrite, faultfs.OpDatasync, faultfs.OpRename, faultfs.OpRemove, faultfs.OpSyncDir} {
 		for _, with := range []error{syscall.EIO, syscall.ENOSPC, syscall.EROFS} {
@@ -173,7 +170,7 @@ func TestAnyOperationFails(t *testing.T) {
 				again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
 				got := all(t, mustEntries(t, again, "e"))
 				if len(got) > len(want) {
-					got = got[:len(want)] // the outcome of the last one is unknown
+					got = got[:len(want)] // the outcome of the last append is unknown
 				}
 				if len(want) == 0 {
 					want = nil
@@ -188,8 +185,7 @@ func TestAnyOperationFails(t *testing.T) {
 	}
 }
 
-// A file system that is read-only when the log is opened, with files and without,
-// and later is not.
+// The file system is read-only when a new or existing log is opened, and becomes writable later.
 func TestOpenOnReadOnlyDisk(t *testing.T) {
 	for _, with := range []bool{false, true} {
 		fsys := faultfs.New(1)
@@ -220,7 +216,7 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 	}
 }
 
-// A disk that really fills up refuses, and goes on when there is room.
+// Appends fail when the disk fills up, and succeed again once there is free space.
 func TestDiskFillsUp(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files of the current format version")
 
-// goldenLog writes the log whose files are the golden ones: every kind of record, and
-// two files. Its content must not change within a format version.
+// goldenLog writes the log of the golden files, which has two files and every kind of record. Its content must not
+// change within a format version.
 func goldenLog(t *testing.T) *faultfs.FS {
 	t.Helper()
 	fsys := faultfs.New(1)
@@ -46,8 +46,7 @@ func goldenLog(t *testing.T) *faultfs.FS {
 
 func goldenDir(version int) string { return filepath.Join("testdata", fmt.Sprintf("v%d", version)) }
 
-// What this program writes is byte for byte what the format's description and its
-// golden files say.
+// The written files match the golden files byte for byte.
 func TestGoldenFilesAreWritten(t *testing.T) {
 	fsys := goldenLog(t)
 	entries, err := fsys.ReadDir(testDir)
@@ -77,7 +76,7 @@ func TestGoldenFilesAreWritten(t *testing.T) {
 	}
 }
 
-// The golden files of every version are read for what they hold.
+// The golden files of every format version decode to the expected content.
 func TestGoldenFilesAreRead(t *testing.T) {
 	for version := 1; version <= formatVersion; version++ {
 		files, err := filepath.Glob(filepath.Join(goldenDir(version), "*.hex"))
@@ -123,14 +122,14 @@ func undump(t *testing.T, dump string) (out []byte) {
 	return out
 }
 
-// A file of another version is refused, and nothing is changed.
+// A file of an unknown version is rejected and left unchanged.
 func TestAnotherVersionIsRefused(t *testing.T) {
 	fsys := goldenLog(t)
 	path := filepath.Join(testDir, fileName(1))
 	b := content(t, fsys, path)
 	b[9] = formatVersion + 1
 	h := fileHeader{}
-	copy(b[60:], encodeFileHeader(&h)[60:]) // a wrong checksum: damage, not a version
+	copy(b[60:], encodeFileHeader(&h)[60:]) // a wrong checksum is corruption, not an unknown version
 	do(t, vfs.WriteFileAtomic(fsys, path, b, filePerm))
 	if _, _, err := Open(testConfig(fsys)); mustBe(ErrFormat, err) == nil {
 		t.Errorf("a damaged header counts as another version: %v", err)

@@ -27,7 +27,7 @@ func mustOpen(t testing.TB, cfg Config) (*Log, Recovery) {
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
-	t.Cleanup(func() { _ = l.Close() }) // what a test must know of Close it checks itself
+	t.Cleanup(func() { _ = l.Close() }) // tests that depend on Close check it themselves
 	return l, rec
 }
 
@@ -59,7 +59,7 @@ func mustEntries(t testing.TB, l *Log, key string) *Entries {
 	return e
 }
 
-// put appends to a journal and waits.
+// put appends to a journal and waits for the result.
 func put(j *Journal, from, next uint64, data []byte) error {
 	done := make(chan error, 1)
 	if !j.Append(from, next, data, func(_, _ uint64, err error) { done <- err }) {
@@ -87,7 +87,7 @@ func entryRange(from, to, term uint64, size int) (out []Entry) {
 	return out
 }
 
-// all reads everything that a store holds.
+// allEntries returns every entry of a store.
 func all(t testing.TB, e *Entries) (out []Entry) {
 	t.Helper()
 	first, last := e.First(), e.Last()
@@ -118,7 +118,7 @@ func replayed(t testing.TB, j *Journal) (out []piece) {
 	return out
 }
 
-// acks collects what a journal reports.
+// acks collects a journal's acknowledgements.
 type acks struct {
 	mu   sync.Mutex
 	cond *sync.Cond

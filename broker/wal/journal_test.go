@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// What a journal holds is the same for who opened the log and for who has used it.
+// After each step, a journal replays the same records as after a reopen.
 func TestJournal(t *testing.T) {
 	steps := []struct {
 		name string
@@ -58,7 +58,7 @@ func TestJournal(t *testing.T) {
 	}
 }
 
-// A discard that a full disk refused has not happened.
+// A discard that fails on a full disk has no effect.
 func TestDiscardOnAFullDisk(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/vfs/faultfs"
 )
 
-// hookFS calls before every operation that changes the disk.
+// hookFS calls a hook before every mutating operation.
 type hookFS struct {
 	*faultfs.FS
 	before func(op string)
@@ -49,12 +49,12 @@ func (f hookFile) Datasync() error {
 	return f.File.Datasync()
 }
 
-// model is what a log must hold.
+// model is the expected content of a log.
 type model struct {
 	stores   map[string][]Entry
 	journals map[string][]piece // acknowledged and not released
-	extra    map[string][]piece // of each journal, what may be there as well
-	key      string             // what the operation under way is about, and what it may leave
+	extra    map[string][]piece // records that each journal may also contain
+	key      string             // target of the operation in progress; maybe has its possible results
 	maybe    [][]Entry
 }
 
@@ -116,8 +116,8 @@ func show(es []Entry) (out []string) {
 	return out
 }
 
-// Power is lost before every single operation of a random history, and again before
-// those of the recovery: what was acknowledged is there, and nothing is invented.
+// Power fails before each operation of a random history, and again before each operation of the recovery. Acknowledged
+// records survive, and none are invented.
 func TestPowerLossAtEveryOperation(t *testing.T) {
 	seeds, ops := uint64(3), 80
 	if raceEnabled || testing.Short() {
@@ -135,7 +135,7 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 	m := &model{stores: map[string][]Entry{"e1": nil, "e2": nil}, journals: map[string][]piece{"j1": nil, "j2": nil}, extra: map[string][]piece{}}
 	var mu sync.Mutex
 	images := uint64(0)
-	// open opens an image and looks at it; deep says that power is lost during that too.
+	// open recovers and verifies a disk image. If deep is set, power also fails during that recovery.
 	var open func(image *faultfs.FS, op string, deep bool)
 	open = func(image *faultfs.FS, op string, deep bool) {
 		var opening atomic.Bool

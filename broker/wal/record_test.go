@@ -38,7 +38,7 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// Whatever the bytes are, parsing them neither panics nor takes more than there is.
+// FuzzRecord checks that parsing never panics or reads past its input.
 func FuzzRecord(f *testing.F) {
 	e := entry(6, 3, 17)
 	f.Add(appendEntry(nil, 7, &e))

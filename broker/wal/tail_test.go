@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// written makes a log of one file with ten batches of one entry and returns where each
-// begins, and where the last ends.
+// writeTenBatches writes a single-file log of ten one-entry batches. It returns each batch's start position, followed
+// by the end of the last.
 func written(t *testing.T) (fsys *faultfs.FS, path string, at []int64) {
 	t.Helper()
 	fsys = faultfs.New(1)
@@ -39,8 +39,8 @@ func content(t *testing.T, fsys *faultfs.FS, path string) []byte {
 	return b
 }
 
-// The last batch is cut off after every one of its bytes, or what follows is
-// zeros: what is before is there, and the log goes on.
+// The last batch is truncated or zeroed from each of its bytes in turn. Earlier batches survive, and the log accepts
+// appends.
 func TestTornTail(t *testing.T) {
 	fsys, path, at := written(t)
 	for cut := at[9]; cut < at[10]; cut++ {
@@ -71,7 +71,7 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// Damage anywhere but in the last batch is told, and nothing is changed.
+// Corruption before the last batch is reported, and the file is left unchanged.
 func TestDamage(t *testing.T) {
 	fsys, path, at := written(t)
 	for pos := int64(0); pos < at[10]; pos += 3 {
@@ -81,7 +81,7 @@ func TestDamage(t *testing.T) {
 		do(t, vfs.WriteFileAtomic(image, path, b, filePerm))
 		before := image.Counts()
 		l, rec, err := Open(testConfig(image))
-		if pos >= at[9] { // as after a crash
+		if pos >= at[9] { // indistinguishable from a torn write
 			if err != nil || rec.Entries == nil {
 				t.Fatalf("byte %d: %v", pos, err)
 			}
@@ -104,7 +104,7 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// A file that is missing, one of another log, one of a later version.
+// Open detects a missing file, a file of another log and a file of a later version.
 func TestFilesThatDoNotBelong(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
@@ -151,7 +151,7 @@ func TestFilesThatDoNotBelong(t *testing.T) {
 	}
 }
 
-// What a recycled file held before is never taken for what it holds now.
+// The old content of a recycled file is never read as current records.
 func TestRecycledFile(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
@@ -211,7 +211,7 @@ func TestRemoveSparesFreesSpace(t *testing.T) {
 	}
 }
 
-// resealHeader makes the checksum of a changed file header right again.
+// resealHeader recomputes the checksum of a modified file header.
 func resealHeader(b []byte) {
 	binary.BigEndian.PutUint32(b[60:], crc32.Checksum(b[:60], castagnoli))
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestDialWaits: a dial that began during a cut comes through after it.
+// A dial that starts during a partition completes when the partition heals.
 func TestDialWaits(t *testing.T) {
 	nw, a, b, _ := three(t)
 	nw.Cut("a", "b")
@@ -54,7 +54,7 @@ func TestRefuse(t *testing.T) {
 	if _, ok := a.n.Resolve("nobody"); ok {
 		t.Error("nobody has an address")
 	}
-	// Somebody's address that is no node's: a proxy, a seed by another name.
+	// An address that belongs to no node, such as a proxy or a seed's alias, is dialed directly.
 	stranger := newHost(t, New(t, 1).Node("x"))
 	conn, err := a.n.Dial(t.Context(), stranger.l.Addr().String())
 	if err != nil {

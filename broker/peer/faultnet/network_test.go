@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// patience is how long what must happen may take, a while how long something must
-	// not happen.
+	// waitTimeout limits the wait for an expected event. quietPeriod is how long a test checks that an event does not
+	// occur.
 	patience = time.Minute
 	aWhile   = 50 * time.Millisecond
 )
 
-// host is a node that has every connection that comes in.
+// host is a node that accepts and collects every incoming connection.
 type host struct {
 	t  *testing.T
 	n  *Node
@@ -51,7 +51,7 @@ func newHost(t *testing.T, n *Node) *host {
 	return h
 }
 
-// dial connects to another host; both ends are closed with the test.
+// dial connects to another host. Both ends are closed when the test ends.
 func (h *host) dial(to *host) (near, far net.Conn) {
 	h.t.Helper()
 	near, err := h.try(to, patience)
@@ -136,7 +136,7 @@ func TestPass(t *testing.T) {
 	wantText(t, far, "last words")
 	wantClosed(t, far)
 
-	// Much, and somebody who stops reading for a while.
+	// A large transfer arrives completely.
 	near, far = a.dial(b)
 	const size = 8 << 20
 	var sending sync.WaitGroup
@@ -157,7 +157,7 @@ func TestSeedOfTheEnvironment(t *testing.T) {
 	}
 }
 
-// TestEnd: a network that ends closes what is open, and what is cut.
+// Closing the network closes all connections, including partitioned ones.
 func TestEnd(t *testing.T) {
 	var near, far net.Conn
 	var n *Node

@@ -11,13 +11,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestCuts: who hears whom, on connections that exist, whoever dialed them; and afterwards all of it comes.
+// A partition blocks the given directions of existing connections, regardless of which side dialed. The blocked data
+// arrives after it heals.
 func TestCuts(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		cut, heal  func(nw *Network)
-		there, bak bool // heard from a to b, and back
-		other      bool // from a to c
+		there, bak bool // whether data passes from a to b, and from b to a
+		other      bool // whether data passes from a to c
 	}{
 		{"cut", func(nw *Network) { nw.Cut("b", "a") }, func(nw *Network) { nw.Heal("a", "b") }, false, false, true},
 		{"one way", func(nw *Network) { nw.CutOneWay("a", "b") }, func(nw *Network) { nw.Heal("b", "a") }, false, true, true},
@@ -28,7 +29,7 @@ func TestCuts(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			nw, a, b, other := three(t)
 			ab, ba := a.dial(b)
-			ba2, ab2 := b.dial(a) // the same, dialed from the other side
+			ba2, ab2 := b.dial(a) // the same pair, dialed from the other side
 			ac, ca := a.dial(other)
 			c.cut(nw)
 			expect := func(at net.Conn, heard bool, text string) {
@@ -50,7 +51,7 @@ func TestCuts(t *testing.T) {
 			expect(ab, c.bak, "from b")
 			expect(ab2, c.bak, "from b")
 			expect(ca, c.other, "from a")
-			// Dialing takes both ways.
+			// Dialing needs both directions.
 			if conn, err := a.try(b, aWhile); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("dialed through a cut: %v, %v", conn, err)
 			}
@@ -79,7 +80,7 @@ func TestCuts(t *testing.T) {
 	}
 }
 
-// TestEndsWait: the end of a connection does not pass a cut either.
+// A partition also delays the close of a connection.
 func TestEndsWait(t *testing.T) {
 	nw, a, b, _ := three(t)
 	near, far := a.dial(b)
@@ -100,7 +101,7 @@ func TestDelay(t *testing.T) {
 	const chunks = 10
 	for range chunks {
 		send(t, near, "x")
-		time.Sleep(time.Millisecond) // so that they are chunks of their own
+		time.Sleep(time.Millisecond) // so that each write is a separate chunk
 	}
 	send(t, far, "y")
 	wantText(t, near, "y")
@@ -116,7 +117,7 @@ func TestDelay(t *testing.T) {
 	if d := time.Since(start); d < aWhile {
 		t.Errorf("dialed within %v", d)
 	}
-	// A delay that ends lets what waits arrive when it is due, and the rest at once.
+	// After the delay is removed, queued data arrives when it is due and new data is not delayed.
 	nw.Heal("a", "b")
 	send(t, near, "z")
 	wantText(t, far, "z")
@@ -135,7 +136,7 @@ func TestReset(t *testing.T) {
 	wantText(t, ca, "still there")
 }
 
-// TestFlaky: the same seed closes the same connections.
+// The same seed closes the same connections.
 func TestFlaky(t *testing.T) {
 	survivors := func(seed uint64) (alive []bool) {
 		nw := New(t, seed)
@@ -167,7 +168,7 @@ func TestFlaky(t *testing.T) {
 	}
 }
 
-// TestStrand: connections that exist are dead and nobody is told; new ones work.
+// Strand silently kills the existing connections, and new connections work.
 func TestStrand(t *testing.T) {
 	nw, a, b, c := three(t)
 	near, far := a.dial(b)

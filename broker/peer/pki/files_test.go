@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// issued makes a CA and a node's certificate in one directory.
+// issuedDir returns a directory with a new CA and a node certificate.
 func issued(t *testing.T, node string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -50,7 +50,7 @@ func TestFilesThatChange(t *testing.T) {
 		t.Error("Names and NotAfter do not follow")
 	}
 
-	// A new CA beside the old one.
+	// Add a second CA to the bundle.
 	other := t.TempDir()
 	if err := CreateCA(other, time.Now()); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestFilesThatChange(t *testing.T) {
 	}
 }
 
-// TestFilesThatBreak: the last good ones stay in use, and trouble is told once.
+// When the files become invalid, the last valid ones stay in use and the error is reported once.
 func TestFilesThatBreak(t *testing.T) {
 	dir := issued(t, "a")
 	spare := t.TempDir()
@@ -77,7 +77,7 @@ func TestFilesThatBreak(t *testing.T) {
 	}
 	for name, content := range map[string][]byte{
 		"node.crt": []byte("garbage"),
-		"node.key": read(t, filepath.Join(spare, "node.key")), // of another certificate
+		"node.key": read(t, filepath.Join(spare, "node.key")), // the key of another certificate
 		"ca.crt":   read(t, filepath.Join(dir, "node.crt")),   // not a CA
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -104,7 +104,7 @@ func TestCAIsMadeOnce(t *testing.T) {
 	}
 }
 
-// TestIssueAfterChangeOfCA: ca.crt may hold older CAs too; the one that the key belongs to signs.
+// ca.crt may also contain older CAs. Issue signs with the CA that matches the key.
 func TestIssueAfterChangeOfCA(t *testing.T) {
 	older, ca := t.TempDir(), t.TempDir()
 	for _, dir := range []string{older, ca} {

@@ -10,7 +10,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A folder that is named is preferred to what is installed, if the programs are in it.
+// FELIX_POSTGRES_BIN takes precedence over an installed server if the directory contains the programs.
 func TestFind(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("FELIX_POSTGRES_BIN", dir)

@@ -92,7 +92,7 @@ func TestCrashContent(t *testing.T) {
 	do(t, h.Close())
 }
 
-// Every sector that wasn't flushed has a fate of its own, and sizes have one too.
+// In a crash, each unflushed sector and the file size persist or revert independently.
 func TestCrashRandomSectors(t *testing.T) {
 	f := New(1)
 	h := create(t, f, "/f")
@@ -225,7 +225,7 @@ func TestFailedDatasyncLosesWhatItClaims(t *testing.T) {
 	if err := h.Datasync(); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("datasync: %v", err)
 	}
-	do(t, h.Datasync()) // like Linux, it says that all is well
+	do(t, h.Datasync()) // as on Linux, the retry reports success
 	if err := other.Datasync(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the other handle isn't told: %v", err)
 	}
@@ -253,7 +253,7 @@ func TestSpaceAndReadOnly(t *testing.T) {
 	if n != 10 || !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("write of 13 into 10: %d, %v", n, err)
 	}
-	write(t, h, []byte("abc"), 0) // there is room for what is there
+	write(t, h, []byte("abc"), 0) // overwriting needs no free space
 	do(t, h.Truncate(4))
 	write(t, h, []byte("def"), 4)
 	f.SetReadOnly(true)
@@ -289,7 +289,7 @@ func TestFaultsAndCounts(t *testing.T) {
 	if name := <-entered; name != "/h" {
 		t.Errorf("%s hangs", name)
 	}
-	do(t, g.Datasync()) // others don't
+	do(t, g.Datasync()) // other files are not blocked
 	release()
 	do(t, <-done)
 	got := f.Counts()

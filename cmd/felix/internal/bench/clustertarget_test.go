@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestCluster runs a load on a cluster of processes, through a broker that forwards.
+// TestCluster runs a load against a multi-process cluster, through a broker that forwards it.
 func TestCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts three processes")
@@ -50,16 +50,16 @@ func TestCluster(t *testing.T) {
 			synced++
 		}
 	}
-	if synced < 2 { // a majority: the third one may come to it later
+	if synced < 2 { // a majority; the third broker may flush later
 		t.Errorf("brokers %+v", c.Brokers)
 	}
 	left, err := filepath.Glob(filepath.Join(dir, "*"))
-	if err != nil || len(left) != 4 { // the report, and a profile of each broker
+	if err != nil || len(left) != 4 { // the report and one profile per broker
 		t.Errorf("it left %v, %v", left, err)
 	}
 }
 
-// TestIdleCluster: the streams are alive after they were left alone.
+// Streams still work after an idle period.
 func TestIdleCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts three processes")

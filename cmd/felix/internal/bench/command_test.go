@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// root is a program with the command, as felix is.
+// newRoot returns a root command with the bench subcommand, as in felix.
 func root() *cobra.Command {
 	cmd := &cobra.Command{Use: "felix", Version: "v-test", SilenceUsage: true}
 	cmd.AddCommand(NewCommand())
@@ -95,7 +95,7 @@ func TestHelpSaysWhatAScenarioIs(t *testing.T) {
 	}
 }
 
-// sample is a report with everything in it.
+// sample returns a report with every field set.
 func sample() *report {
 	cpu, perM, rss, diff, kept, on := 1.5, 17.7, int64(30<<20), int64(1<<20), 0.97, true
 	p := valid()
@@ -153,7 +153,7 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-// TestReportIsOneObject: what scripts and compare rely on.
+// Scripts and the compare command rely on a report being one JSON object.
 func TestReportIsOneObject(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "r.json")
 	if err := sample().writeJSON(name, nil); err != nil {

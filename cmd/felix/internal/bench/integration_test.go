@@ -46,7 +46,7 @@ func (p *inProcess) Close() error {
 	return p.b.Shutdown(ctx)
 }
 
-// tiny is a load that is over at once.
+// tiny returns the parameters of a very short load.
 func tiny(scenario string, f func(*params)) params {
 	p := valid()
 	p.Scenario, p.Size, p.Fanout, p.Window, p.Seed = scenario, 100, 3, 1600, 1
@@ -124,8 +124,8 @@ func TestScenarios(t *testing.T) {
 			},
 		},
 		{
-			// The stalled reader's window takes 512 KiB, its queue 64 records; the rest of 2 MiB
-			// it is told about.
+			// The stalled subscriber's window buffers 512 KiB and its queue 64 records. The rest of the 2 MiB is
+			// reported to it as a gap.
 			name: "slow, the queue overflows",
 			p: tiny(scenarioSlow, func(p *params) {
 				p.Size, p.Batch, p.Window, p.Queue, p.Volume, p.Stalled = 4096, 1, 16*4096, 64, 2<<20, 1
@@ -166,7 +166,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestOwnProcess runs a bench as a user does: the broker is another process.
+// TestBrokerSubprocess runs a benchmark as a user does, with the broker in another process.
 func TestOwnProcess(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "r.json")
@@ -205,14 +205,14 @@ func TestOwnProcess(t *testing.T) {
 	}
 }
 
-// TestOwnProcessThatFails: what the broker says is what the user gets.
+// A broker that fails to start fails the command.
 func TestOwnProcessThatFails(t *testing.T) {
 	if _, err := execute(t, "fanout", "--dir", filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("a broker has started in a directory that is not there")
 	}
 }
 
-// TestSomebodyElsesBroker loads a broker that the bench has not started.
+// TestExternalBroker runs a load against a broker that the benchmark did not start.
 func TestSomebodyElsesBroker(t *testing.T) {
 	p := startInProcess(t)
 	defer func() {
@@ -258,7 +258,7 @@ func TestSomebodyElsesBroker(t *testing.T) {
 	}
 }
 
-// TestInterrupted: half a run is no report.
+// An interrupted run produces no report.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cmd := root()

@@ -11,7 +11,7 @@ import (
 func TestRecorder(t *testing.T) {
 	r := newRecorder(time.Now(), 0)
 	r.from.Store(int64(time.Second))
-	// 1..1000 ms over all shards; half a millisecond of each was lateness.
+	// Record latencies of 1 to 1000 ms across all shards, each including 0.5 ms of publisher lateness.
 	for i := 1; i <= 1000; i++ {
 		st := stamp{due: 2 * time.Second, late: 500 * time.Microsecond}
 		r.record(i, st, 2*time.Second+time.Duration(i)*time.Millisecond)
@@ -36,7 +36,7 @@ func TestRecorder(t *testing.T) {
 
 func TestRecorderClamps(t *testing.T) {
 	r := newRecorder(time.Now(), 0)
-	r.record(0, stamp{due: time.Second}, time.Second) // before the measured part
+	r.record(0, stamp{due: time.Second}, time.Second) // before the measured period
 	r.from.Store(1)
 	r.record(0, stamp{due: time.Second}, time.Second-1)
 	r.record(0, stamp{due: 1}, time.Hour)
@@ -49,7 +49,7 @@ func TestRecorderClamps(t *testing.T) {
 func TestSeries(t *testing.T) {
 	r := newRecorder(time.Now(), plotSlots*time.Second)
 	r.from.Store(1)
-	for _, at := range []int{0, 1, 5, 500} { // the last is beyond the plot, and goes to its end
+	for _, at := range []int{0, 1, 5, 500} { // the last is beyond the plot and counts in its final column
 		due := time.Duration(at)*time.Second + 1
 		r.record(at, stamp{due: due}, due+time.Duration(at+1)*time.Microsecond)
 	}
@@ -67,7 +67,7 @@ func TestSeries(t *testing.T) {
 			want[i] = 501
 		}
 	}
-	// Columns have two digits.
+	// Columns have two significant digits.
 	rounded := cmp.Comparer(func(a, b float64) bool { return a <= b*1.01 && b <= a*1.01 })
 	if diff := cmp.Diff(p50, want, rounded); diff != "" {
 		t.Errorf("p50 (-got +want)\n%s", diff)

@@ -8,11 +8,10 @@ import (
 	"go.uber.org/goleak"
 )
 
-// scriptVariable makes the test program a process that prints these lines.
+// scriptVariable makes the test binary act as a fake broker that prints the variable's lines.
 const scriptVariable = "FELIX_BENCH_TEST_SCRIPT"
 
-// TestMain lets the test program be started as a broker: like felix it has the
-// command `bench broker`.
+// TestMain lets the test binary run as a broker, with the same `bench broker` command as felix.
 func TestMain(m *testing.M) {
 	if script, ok := os.LookupEnv(scriptVariable); ok {
 		if script != "" {

@@ -18,7 +18,7 @@ func TestParamsValidate(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		f    func(*params)
-		want []string // parts of the error; none: valid
+		want []string // parts of the error; empty if the parameters are valid
 	}{
 		{name: "valid", f: func(*params) {}},
 		{name: "small record", f: func(p *params) { p.Size = 8 }, want: []string{"--size 8"}},

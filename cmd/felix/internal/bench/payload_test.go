@@ -36,7 +36,7 @@ func TestPatternSeesDamage(t *testing.T) {
 		}
 		b[i] ^= 1
 	}
-	b[7]++ // the sequence says 6, the body is that of 5
+	b[7]++ // sequence 6 with the body of record 5
 	if _, v := p.read(b); v != verdictCorrupt {
 		t.Errorf("another sequence: verdict %d, want damaged", v)
 	}

@@ -14,8 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// scripted is what a broker process prints that is none: the next line for each line
-// it is told.
+// runScript acts as a fake broker process. It prints each line and then waits for a line of input.
 func scripted(lines []string) {
 	in := bufio.NewScanner(os.Stdin)
 	for _, l := range lines {

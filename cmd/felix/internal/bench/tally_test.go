@@ -13,7 +13,7 @@ import (
 
 const testSize = 40
 
-// events makes the events of records, each written as publisher and sequence.
+// events returns one event for each pair of publisher and sequence.
 func events(p *pattern, ids ...[2]uint64) []client.Event {
 	var es []client.Event
 	for _, id := range ids {
@@ -24,7 +24,7 @@ func events(p *pattern, ids ...[2]uint64) []client.Event {
 	return es
 }
 
-// sequence is publisher's records from to until.
+// sequence returns the ids of a publisher's records in [from, until).
 func sequence(publisher, from, until uint64) (ids [][2]uint64) {
 	for i := from; i < until; i++ {
 		ids = append(ids, [2]uint64{publisher, i})
@@ -128,7 +128,7 @@ func TestTally(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			tally := newTally(p, first, 2)
 			tally.start, tally.startKnown = 100, true
-			// In two batches, as they may come.
+			// Deliver the events in two batches.
 			tally.observe(c.events[:len(c.events)/2])
 			tally.observe(c.events[len(c.events)/2:])
 			if c.end != nil {
@@ -183,7 +183,7 @@ func TestAccountAdds(t *testing.T) {
 	}
 }
 
-// TestTakeAllocates: what every delivery costs is no memory.
+// Observing deliveries does not allocate.
 func TestTakeAllocates(t *testing.T) {
 	p := newPattern(1, testSize)
 	es := events(p, sequence(0, 0, 64)...)

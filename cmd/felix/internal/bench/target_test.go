@@ -43,8 +43,7 @@ func TestSpec(t *testing.T) {
 	}
 }
 
-// TestStreamsComeAndGo: streams that were made for a run are removed after it,
-// others are left alone.
+// Streams created for a run are deleted afterwards, and existing streams are retained.
 func TestStreamsComeAndGo(t *testing.T) {
 	var made, gone []string
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

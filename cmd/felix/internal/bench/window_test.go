@@ -44,11 +44,11 @@ func TestWindowHoldsThePublisher(t *testing.T) {
 			step(4)
 			readers[0].delivered.Store(4)
 			readers[1].delivered.Store(4)
-			step(4) // the third has nothing
+			step(4) // the third subscriber has received nothing
 			readers[2].delivered.Store(2)
 			w.delivered()
 			step(6)
-			readers[2].ended.Store(true) // nobody waits for it any more
+			readers[2].ended.Store(true) // the window no longer waits for it
 			step(8)
 			readers[0].delivered.Store(10)
 			readers[1].delivered.Store(10)
@@ -120,7 +120,7 @@ func TestWindowGivesUp(t *testing.T) {
 	})
 }
 
-// TestWindowIsPatient: slow is not stalled.
+// A slow subscriber is not treated as stalled.
 func TestWindowIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(1)

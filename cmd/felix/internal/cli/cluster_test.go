@@ -14,14 +14,14 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// fakeAdmin answers as a broker of a cluster does whose status changes with every question.
+// fakeAdmin is the admin API of a cluster whose status changes with each request.
 type fakeAdmin struct {
 	*httptest.Server
 
 	mu     sync.Mutex
 	asked  []string
-	pages  []admin.ClusterStatus // the last one stays
-	refuse *admin.Error          // what changes are answered with
+	pages  []admin.ClusterStatus // successive statuses; the last one repeats
+	refuse *admin.Error          // if set, the response to changes
 }
 
 func newFakeAdmin(t *testing.T, pages ...admin.ClusterStatus) *fakeAdmin {
@@ -36,27 +36,27 @@ func (f *fakeAdmin) answer(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if r.Method == http.MethodGet {
-		_ = json.NewEncoder(w).Encode(f.pages[0]) // the test sees what is missing
+		_ = json.NewEncoder(w).Encode(f.pages[0]) // a failure shows in the command's output
 		if len(f.pages) > 1 {
 			f.pages = f.pages[1:]
 		}
 		return
 	}
 	var req admin.ClusterRequest
-	_ = json.NewDecoder(r.Body).Decode(&req) // likewise
+	_ = json.NewDecoder(r.Body).Decode(&req) // as above
 	f.asked = append(f.asked, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", r.Method, r.URL, req.From, req.To)))
 	if req.RequestID == "" {
 		f.asked = append(f.asked, "without a request id")
 	}
 	if f.refuse != nil {
 		w.WriteHeader(http.StatusConflict)
-		_ = json.NewEncoder(w).Encode(f.refuse) // likewise
+		_ = json.NewEncoder(w).Encode(f.refuse) // as above
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// run runs a command line against it.
+// run runs a command against the server and checks its exit status.
 func (f *fakeAdmin) run(t *testing.T, status int, args ...string) (out, errs string) {
 	t.Helper()
 	var stdout, stderr screen
@@ -72,7 +72,7 @@ func member(node string, voter bool, lag uint64) admin.ClusterMember {
 	return admin.ClusterMember{Node: node, Instance: "1", Voter: voter, Up: true, CaughtUp: lag == 0, Lag: lag}
 }
 
-// seen is a cluster of a, b and c, with one group that a leads.
+// clusterStatus returns the status of brokers a, b and c, with one group that a leads.
 func seen(members ...admin.ClusterMember) admin.ClusterStatus {
 	st := admin.ClusterStatus{Cluster: "c1", Asked: "a", Leader: "b", Replicas: 3}
 	for _, node := range []string{"a", "b", "c"} {

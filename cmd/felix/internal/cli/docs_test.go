@@ -23,7 +23,7 @@ func page(t *testing.T, name string) string {
 	return string(text)
 }
 
-// fields are the names of a type's fields in JSON, below a prefix if within is true, each once.
+// fields adds the JSON field names of a type to found. If within is set, nested names include their parent's prefix.
 func fields(of reflect.Type, within bool, prefix string, found map[string]bool) {
 	for of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice {
 		of = of.Elem()
@@ -42,7 +42,7 @@ func fields(of reflect.Type, within bool, prefix string, found map[string]bool) 
 		}
 		below := map[string]bool{}
 		fields(f.Type, within, "", below)
-		if !within || len(below) == 0 || f.Type.Kind() == reflect.Pointer { // one may be there or not
+		if !within || len(below) == 0 || f.Type.Kind() == reflect.Pointer { // an optional section is itself a setting
 			found[prefix+name] = true
 		}
 		for b := range below {
@@ -54,7 +54,7 @@ func fields(of reflect.Type, within bool, prefix string, found map[string]bool) 
 	}
 }
 
-// TestConfigurationPage holds docs/reference/configuration.md to the fields of the configuration, both ways.
+// TestConfigurationPage verifies that docs/reference/configuration.md lists exactly the configuration's fields.
 func TestConfigurationPage(t *testing.T) {
 	want, got := map[string]bool{}, map[string]bool{}
 	fields(reflect.TypeFor[broker.Config](), true, "", want)
@@ -86,7 +86,7 @@ func TestConfigurationExample(t *testing.T) {
 	}
 }
 
-// TestJSONPage holds docs/reference/scripting.md to what commands print as JSON: every field is there.
+// TestJSONPage verifies that docs/reference/scripting.md mentions every field of the commands' JSON output.
 func TestJSONPage(t *testing.T) {
 	text := page(t, "reference/scripting.md")
 	for _, of := range []reflect.Type{

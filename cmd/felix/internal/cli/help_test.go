@@ -9,8 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestHelpFits holds every help text to 80 columns, but for examples, which are to be copied, and words that are too
-// long.
+// Help texts fit in 80 columns, except for overlong words and for examples, which are meant to be copied.
 func TestHelpFits(t *testing.T) {
 	root := newRoot(Env{Stdout: &bytes.Buffer{}})
 	var visit func(cmd *cobra.Command)
@@ -30,7 +29,7 @@ func TestHelpFits(t *testing.T) {
 			}
 		}
 		for _, c := range cmd.Commands() {
-			if c.Name() != "completion" && c.IsAvailableCommand() { // that one's texts are the library's
+			if c.Name() != "completion" && c.IsAvailableCommand() { // Cobra supplies the help of completion
 				visit(c)
 			}
 		}

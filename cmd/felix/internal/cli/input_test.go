@@ -87,7 +87,7 @@ func TestInput(t *testing.T) {
 	}
 }
 
-// shortened says of a long payload only how long it is.
+// shortened replaces each long payload with its length.
 func shortened(messages []client.Message) []client.Message {
 	for i, m := range messages {
 		if len(m.Payload) > 100 {

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// screen is standard output or error that a test may look at while it is written on.
+// syncBuffer is an output that a test can read during writes.
 type screen struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -35,7 +35,7 @@ func (s *screen) String() string {
 	return s.text.String()
 }
 
-// house is a broker of a test and its surroundings.
+// testBroker is an in-process broker with its directory and configuration.
 type house struct {
 	dir string
 	cfg broker.Config
@@ -61,7 +61,7 @@ func (h *house) open(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Broker = b
-	h.cfg.Listen = b.Addr().String() // the same the next time
+	h.cfg.Listen = b.Addr().String() // reuse the address after a restart
 }
 
 func (h *house) close(t *testing.T) {
@@ -73,14 +73,14 @@ func (h *house) close(t *testing.T) {
 	}
 }
 
-// command is a run of the command line.
+// command is one run of the CLI.
 type command struct {
 	out, err screen
 	status   int
 	ended    chan struct{}
 }
 
-// start runs a command line beside the test. stdout nil: the command's own screen.
+// start runs a command in the background. If stdout is nil, the output is collected in the command.
 func (h *house) start(ctx context.Context, stdin io.Reader, stdout io.Writer, args ...string) *command {
 	c := &command{ended: make(chan struct{})}
 	if stdout == nil {
@@ -98,7 +98,7 @@ func (h *house) start(ctx context.Context, stdin io.Reader, stdout io.Writer, ar
 	return c
 }
 
-// wait waits for the end of a command and wants its exit status.
+// wait waits for the command to end and checks its exit status.
 func (c *command) wait(t *testing.T, status int) {
 	t.Helper()
 	select {
@@ -120,7 +120,7 @@ func (h *house) readers(t *testing.T) int {
 	return len(list)
 }
 
-// TestSubOverRestart: a reader goes on after the broker has restarted, and says so.
+// A subscriber resumes after a broker restart, and reports that it did.
 func TestSubOverRestart(t *testing.T) {
 	h := newHouse(t, nil)
 	sub := h.start(t.Context(), nil, nil, "sub", "demo", "--from", "earliest", "-n", "4")
@@ -141,9 +141,9 @@ func TestSubOverRestart(t *testing.T) {
 	}
 }
 
-// TestSubSlow: a reader whose output nobody takes is ended by the broker, goes on by itself, and misses nothing.
+// The broker ends a subscription whose output is blocked. The subscriber resumes automatically and misses no record.
 func TestSubSlow(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { // it is to be ended for its lag, however long the publishing takes
+	h := newHouse(t, func(c *broker.Config) { // lag must end the subscription, however long publishing takes
 		c.Egress.SlowConsumerTimeout = broker.Duration(10 * time.Minute)
 	})
 	name := admin.Name{Tenant: "dev", Namespace: "default", Stream: "small"}
@@ -156,7 +156,7 @@ func TestSubSlow(t *testing.T) {
 	sub := h.start(t.Context(), nil, writes, "sub", "small", "-n", fmt.Sprint(records))
 	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
 
-	// Nobody takes its output yet. 4000 KiB are more than its receive window and eight batches.
+	// The output is not being read yet. 4000 KiB exceeds the receive window plus eight batches.
 	var input strings.Builder
 	for i := range records {
 		fmt.Fprintf(&input, "%04d%s\n", i, strings.Repeat("x", 1000))
@@ -177,8 +177,8 @@ func TestSubSlow(t *testing.T) {
 		t.Errorf("it does not say that it was too slow:\n%s", got)
 	}
 
-	// With --no-resume the same is an error that says where to go on.
-	testkit.Eventually(t, "the first reader is gone", func() bool { return h.readers(t) == 0 }) // or it would count as the next one
+	// With --no-resume, the command fails and prints the offset to resume from.
+	testkit.Eventually(t, "the first reader is gone", func() bool { return h.readers(t) == 0 }) // otherwise it would be counted as the next one
 	sub = h.start(t.Context(), nil, blocked{h, t, input.String()}, "sub", "small", "--no-resume", "-n", fmt.Sprint(records))
 	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
 	h.start(t.Context(), nil, nil, "pub", "small", "first").wait(t, 0)
@@ -188,7 +188,7 @@ func TestSubSlow(t *testing.T) {
 	}
 }
 
-// blocked is an output that takes nothing until a lot was published.
+// blockedWriter is an output that blocks until a large input has been published.
 type blocked struct {
 	h     *house
 	t     *testing.T
@@ -220,7 +220,7 @@ func readAllLines(r io.Reader, n int) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"), nil
 }
 
-// TestInterrupted: what Ctrl-C means to each command.
+// TestInterrupted checks how each command handles Ctrl-C.
 func TestInterrupted(t *testing.T) {
 	h := newHouse(t, nil)
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -241,13 +241,13 @@ func TestInterrupted(t *testing.T) {
 	if got := pub.err.String(); !strings.Contains(got, "published 1 record") || !strings.Contains(got, "felix: interrupted before the end of the input") {
 		t.Errorf("pub says\n%s", got)
 	}
-	// The goroutine that waits for input ends with it.
+	// Closing the input ends the goroutine that reads it.
 	if err := typist.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestPubRefused: publishing stops at the first record that is refused, and says which one was why.
+// Publishing stops at the first rejected record, and the command reports the cause.
 func TestPubRefused(t *testing.T) {
 	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 1000 })
 	pub := h.start(t.Context(), nil, nil, "pub", "demo", "fine", strings.Repeat("x", 2000))

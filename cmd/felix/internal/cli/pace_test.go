@@ -21,7 +21,7 @@ func TestPacer(t *testing.T) {
 			t.Errorf("1000 at 1000/s took %v after the first", took)
 		}
 
-		// After a pause it catches up by a tenth of a second.
+		// After a pause, the pacer catches up by at most a tenth of a second.
 		time.Sleep(time.Hour)
 		begin = time.Now()
 		for range 201 {
@@ -33,7 +33,7 @@ func TestPacer(t *testing.T) {
 			t.Errorf("200 after a pause took %v, want 100ms for the half that is not made up for", took)
 		}
 
-		// Slower than that it is late by one at most.
+		// A rate below one per second is paced exactly.
 		p = newPacer(0.5)
 		begin = time.Now()
 		for range 3 {

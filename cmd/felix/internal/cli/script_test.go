@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/freeport"
 )
 
-// leakTested counts goroutines after the tests of this process. The commands of the scripts are processes of their
-// own.
+// leakTested checks for leaked goroutines after the tests. The scripts' commands run in separate processes and are not
+// checked.
 type leakTested struct{ *testing.M }
 
 func (m leakTested) Run() int {
@@ -50,10 +50,10 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// patience is how long a script waits for another process.
+// waitTimeout limits the wait for another process.
 const patience = time.Minute
 
-// exits STATUS COMMAND... runs a command and wants that exit status.
+// exits STATUS COMMAND... runs a command and checks its exit status.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits STATUS COMMAND...")
@@ -97,7 +97,7 @@ func waitFor(ts *testscript.TestScript, neg bool, args []string) {
 			}
 			got = string(text)
 		} else {
-			_ = ts.Exec(args[1], args[2:]...) // it may fail until it is what we wait for
+			_ = ts.Exec(args[1], args[2:]...) // the command may fail until the condition is met
 			got = ts.ReadFile("stdout")
 		}
 		if want.MatchString(got) {
@@ -107,7 +107,7 @@ func waitFor(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("%q does not come; there is\n%s", args[0], got)
 }
 
-// logFile is the last of the files that match a pattern: the newest segment of a log.
+// logFile opens the file named by the first argument, and parses the second as a position.
 func logFile(ts *testscript.TestScript, args []string) (*os.File, int64) {
 	if len(args) != 2 {
 		ts.Fatalf("usage: COMMAND FILE POSITION")
@@ -119,14 +119,14 @@ func logFile(ts *testscript.TestScript, args []string) (*os.File, int64) {
 	return f, pos
 }
 
-// cut FILE POSITION ends a file there.
+// cut FILE POSITION truncates a file.
 func cut(ts *testscript.TestScript, _ bool, args []string) {
 	f, pos := logFile(ts, args)
 	ts.Check(f.Truncate(pos))
 	ts.Check(f.Close())
 }
 
-// flip FILE POSITION turns all bits of a byte.
+// flip FILE POSITION inverts one byte.
 func flip(ts *testscript.TestScript, _ bool, args []string) {
 	f, pos := logFile(ts, args)
 	b := make([]byte, 1)

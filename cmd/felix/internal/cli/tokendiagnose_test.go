@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// What a token's own text tells of why it was refused, for both kinds.
+// A rejection is diagnosed from the token's own claims, for both Felix and Kubernetes tokens.
 func TestTokenTrouble(t *testing.T) {
 	now := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	token := func(claims map[string]any) string {
@@ -24,7 +24,7 @@ func TestTokenTrouble(t *testing.T) {
 	later, earlier := now.Add(time.Hour).Unix(), now.Add(-time.Hour).Unix()
 	for name, tc := range map[string]struct {
 		token string
-		want  string // empty: nothing
+		want  string // empty if there is no diagnosis
 	}{
 		"none":              {"x", "is not a valid JWT"},
 		"good":              {token(map[string]any{"iss": "felix-auth", "tid": "shop", "exp": later}), ""},

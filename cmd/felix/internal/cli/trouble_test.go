@@ -11,20 +11,19 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestTroubleIsShown: a log that failed is in the list of streams with what to do, and a reader that stalls is the
-// first of the readers.
+// The stream list shows a failed log with its remedy, and the subscriber list shows a stalled subscriber first.
 func TestTroubleIsShown(t *testing.T) {
 	disk := faultfs.New(1)
 	dir := t.TempDir()
 	h := &house{dir: dir, cfg: broker.Config{
 		DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"}, FS: disk,
-		Egress: broker.Egress{SlowConsumerTimeout: broker.Duration(10 * time.Minute)}, // the one that stalls is there to the end
+		Egress: broker.Egress{SlowConsumerTimeout: broker.Duration(10 * time.Minute)}, // the stalled subscriber stays connected
 	}}
 	h.open(t)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		_ = h.Shutdown(ctx) // says that the log failed
+		_ = h.Shutdown(ctx) // returns the log's failure
 	})
 	run := func(args ...string) string {
 		t.Helper()
@@ -32,7 +31,7 @@ func TestTroubleIsShown(t *testing.T) {
 		c.wait(t, 0)
 		return c.out.String()
 	}
-	// The last column is only there when there is something in it.
+	// The last column is omitted while it is empty.
 	if got := run("stream", "list"); strings.Contains(got, "disk") {
 		t.Errorf("all is well, and the list says\n%s", got)
 	}
@@ -51,7 +50,7 @@ func TestTroubleIsShown(t *testing.T) {
 	h.start(t.Context(), nil, blocked, "sub", "slow")
 	reading := h.start(t.Context(), nil, nil, "sub", "slow")
 	testkit.Eventually(t, "two readers", func() bool { return h.readers(t) == 2 })
-	// More than the client's window and the pipe behind it take.
+	// Publish more than the client's window and the pipe can buffer.
 	record := strings.Repeat("x", 1<<20)
 	pub := []string{"pub", "slow"}
 	for range 8 {
@@ -70,7 +69,7 @@ func TestTroubleIsShown(t *testing.T) {
 	close(blocked.released)
 }
 
-// stalled is an output that takes nothing until it is released.
+// stalledWriter is an output that blocks until it is released.
 type stalled struct {
 	screen
 	begun, released chan struct{}

@@ -43,7 +43,7 @@ func TestWatchModel(t *testing.T) {
 		t.Errorf("after an answer it shows\n%s", got)
 	}
 
-	// An error is shown beside the last answer.
+	// An error is shown together with the last response.
 	m.Update(subscribersMsg{err: errors.New("gone")})
 	if got := m.View().Content; !strings.Contains(got, "gone") || !strings.Contains(got, "3 subscribers") {
 		t.Errorf("after an error it shows\n%s", got)

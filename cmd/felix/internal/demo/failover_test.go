@@ -9,14 +9,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// plain does not paint.
+// plainStyle formats text without colours.
 type plain struct{}
 
 func (plain) Good(s string) string { return s }
 func (plain) Bad(s string) string  { return "!" + s }
 func (plain) Dim(s string) string  { return s }
 
-// numbered is a record of a publisher.
+// numbered returns the payload of a publisher's nth record.
 func numbered(source, n uint64) []byte {
 	b := make([]byte, 2*minSize)
 	binary.BigEndian.PutUint64(b, source)
@@ -24,7 +24,7 @@ func numbered(source, n uint64) []byte {
 	return b
 }
 
-// A counter finds what is lost and what is repeated, of each publisher.
+// A counter detects lost and duplicate records for each publisher.
 func TestCounter(t *testing.T) {
 	publishers := []*seqPublisher{{source: 1, published: 4, acked: 4}, {source: 2, published: 3, acked: 2}}
 	tests := []struct {
@@ -53,7 +53,7 @@ func TestCounter(t *testing.T) {
 	}
 }
 
-// What did not hold is said, and is an error of whoever looks.
+// A violated guarantee is printed and reported as an error.
 func TestFailoverResult(t *testing.T) {
 	good := FailoverResult{
 		Brokers: 3, Published: 10, Acknowledged: 10, LongestPause: Millis(time.Second),

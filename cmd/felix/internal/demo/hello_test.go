@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker"
 )
 
-// screen is a terminal that a test may look at while it is written on.
+// syncBuffer is an output that a test can read during writes.
 type screen struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -34,7 +34,7 @@ func TestHello(t *testing.T) {
 	dir := t.TempDir()
 	for round, wants := range [][]string{
 		{"on disk after", "subscriber (earliest)  offset    0  hello 1", "subscriber (latest)    offset    0  hello 1", "SUGGESTED " + broker.DevContext(dir)},
-		// The data is still there the second time.
+		// The second run finds the records of the first.
 		{"earlier records, offsets 0 to ", "SUGGESTED"},
 	} {
 		var out screen
@@ -72,7 +72,7 @@ func TestHelloEnds(t *testing.T) {
 }
 
 func TestHelloElsewhere(t *testing.T) {
-	// Whether the usual ports are free or not when this runs: afterwards one of them is not.
+	// Ensure that one default port is in use, whether or not it was free before.
 	if taken, err := net.Listen("tcp", "127.0.0.1:5001"); err == nil {
 		defer taken.Close()
 	}

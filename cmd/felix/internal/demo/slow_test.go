@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// TestSlowConsumer is the demonstration itself, over real QUIC.
+// TestSlowConsumer runs the demo over real QUIC.
 func TestSlowConsumer(t *testing.T) {
 	results, err := SlowConsumer(t.Context(), SlowConfig{Records: minRecords(4096), Say: t.Logf})
 	if err != nil {

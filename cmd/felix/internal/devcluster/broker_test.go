@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// script makes a program that is called like felix.
+// script writes a shell script that stands in for the felix binary.
 func script(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "felix")
@@ -30,7 +30,7 @@ func one(t *testing.T, text string) *Broker {
 	return b
 }
 
-// saysWithin waits for a line in the log.
+// waitForLog waits until the broker's log contains want.
 func saysWithin(t *testing.T, b *Broker, want string) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(b.LogTail(1<<10), want); time.Sleep(5 * time.Millisecond) {
@@ -88,7 +88,7 @@ func TestProcess(t *testing.T) {
 	}
 }
 
-// One that does not end is killed when the time is up; one that ends in disorder is told with what it has said last.
+// A process that does not stop is killed at the deadline. The error for a failed process includes its last output.
 func TestProcessThatDoesNotEnd(t *testing.T) {
 	b := one(t, `trap '' TERM; echo deaf; while :; do sleep 0.05; done`)
 	if err := b.Start(); err != nil {

@@ -27,7 +27,7 @@ func prepare(t *testing.T, cfg Config) *Cluster {
 	return c
 }
 
-// What brokers read fits together, and one of them founds the cluster.
+// The brokers' configurations are consistent, and exactly one broker bootstraps the cluster.
 func TestPrepare(t *testing.T) {
 	c := prepare(t, Config{Dir: t.TempDir(), Brokers: 5, Change: func(node string, cfg *broker.Config) {
 		cfg.Cluster.Zone = "zone-of-" + node
@@ -73,7 +73,7 @@ func TestPrepare(t *testing.T) {
 	}
 }
 
-// The second time keys and certificates are those of the first one.
+// A second Prepare reuses the keys and certificates of the first.
 func TestPrepareAgain(t *testing.T) {
 	dir := t.TempDir()
 	keep := []string{"key.pem", "ca/ca.crt", "tls/node.crt", "n1/peer/node.crt", "n1/peer/ca.crt"}
@@ -96,7 +96,7 @@ func TestPrepareAgain(t *testing.T) {
 	if len(again.Brokers) != 3 {
 		t.Errorf("%d brokers, want 3", len(again.Brokers))
 	}
-	// A context where the command line looks names the same certificates.
+	// A context file copied to the CLI's default location refers to the same certificates.
 	left := filepath.Join(t.TempDir(), "dev", "context.yaml")
 	for range 2 {
 		if err := again.CopyContext(left); err != nil {

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// The first broker that can be reached is asked, also with a body, and the next request goes there at once.
+// A request, including its body, is sent to the first reachable broker. The next request starts with that broker.
 func TestAdminOfACluster(t *testing.T) {
 	var got []string
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -53,7 +53,7 @@ func TestAdminOfACluster(t *testing.T) {
 	}
 }
 
-// If nobody can be reached, all that was tried is in the error; the end of the context is not tried again.
+// If no broker is reachable, the error lists every address. A cancelled request is not retried.
 func TestAdminOfNobody(t *testing.T) {
 	a, b := testkit.FreeAddr(t), testkit.FreeAddr(t)
 	s := &Settings{AdminAddr: Value{Value: a + "," + b, From: "--admin"}, Token: Value{Value: "x", From: "--token"}}
@@ -72,7 +72,7 @@ func TestAdminOfNobody(t *testing.T) {
 	}
 }
 
-// A broker that takes connections and does not answer is passed over for a question, and not for a change.
+// A read fails over from an unresponsive broker, but a change does not.
 func TestAdminOfABrokerThatHangs(t *testing.T) {
 	hangs, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// world is a folder with a context file in each place that is looked at by default.
+// testEnv provides the environment and the default locations of context files.
 type world struct {
 	dir, user string
 	env       map[string]string
@@ -172,7 +172,7 @@ func TestClientConfig(t *testing.T) {
 		t.Errorf("got %v, want a *MissingError for --admin", err)
 	}
 
-	// A token of the file is read anew, others are not.
+	// Only a token from the context file is reloaded.
 	write(t, w.devPath(), "addr: a:1, b:2\ntenant: dev\ntoken: old\nadmin: h:1\n")
 	if s, err = Resolve(Flags{}, w.sources()); err != nil {
 		t.Fatal(err)
@@ -202,7 +202,7 @@ func TestClientConfig(t *testing.T) {
 		t.Errorf("got %+v, %v", c, err)
 	}
 
-	// One in a file of its own is read anew for each connection and request.
+	// A token file is reread for each connection and request.
 	secret := filepath.Join(t.TempDir(), "token")
 	write(t, secret, "one")
 	if s, err = Resolve(Flags{TokenFile: secret, Admin: "h:1"}, w.sources()); err != nil {
@@ -220,7 +220,7 @@ func TestClientConfig(t *testing.T) {
 		t.Errorf("got %q, %v, want the token of now", token, err)
 	}
 
-	// An https admin is checked against the certificates of the settings, and a file without any is an error.
+	// An HTTPS admin API is verified with the configured CA file, which must contain a certificate.
 	empty := filepath.Join(t.TempDir(), "empty.pem")
 	write(t, empty, "nothing")
 	if s, err = Resolve(Flags{Token: "x", Admin: "https://h:1", CAFile: empty}, w.sources()); err != nil {

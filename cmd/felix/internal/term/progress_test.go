@@ -18,13 +18,13 @@ func TestProgress(t *testing.T) {
 
 	now := time.Now()
 	late := &lateWriter{w: &out, from: now.Add(progressDelay), now: func() time.Time { return now }}
-	p = newProgress(late, "reading", 100) // as if it were one
+	p = newProgress(late, "reading", 100) // as if the output were a terminal
 	p.Add(20)
 	if out.Len() > 0 {
 		t.Errorf("it appeared at once: %q", out.String())
 	}
 	now = now.Add(progressDelay)
-	p.Add(80) // the last is never held back for the next redraw
+	p.Add(80) // the final update is drawn immediately
 	if got := out.String(); !strings.Contains(got, "reading") || !strings.Contains(got, "100/100") {
 		t.Errorf("after a while it says %q, want the label and 100/100", got)
 	}

@@ -22,7 +22,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// A column for what is rarely there takes no room when it is not.
+// An optional column is omitted when it is empty.
 func TestRareColumn(t *testing.T) {
 	for problem, want := range map[string]string{
 		"":     "NAME     SIZE\norders      1\n",
