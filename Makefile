@@ -25,7 +25,7 @@ CLUSTERS = ./test/sim ./test/faults ./broker ./broker/quorum ./broker/cluster ./
 RACED_CLUSTER_TESTS = ThreeBrokersServeOneStream PlainPublisherSurvivesLeaderStop DrainedBrokerHoldsNothing \
 	CacheInClusterBehindOneAddress ConsumerGroupAcrossLeaderChangeAndRelay ForcedRecoveryFromAStaleSurvivor \
 	BrokerRebuildsAfterMajorityRollback RandomFaults Replace LeaderFailsDuringARemoval WipedVolume MoveAndTransfer \
-	FailoversUnderLoad CatchingUpIsResumed DamageIsRepaired
+	FailoversUnderLoad CatchUpIsResumed CorruptionIsRepaired
 # `make test-controllers` runs the concurrent controller packages with the race detector. The others start no goroutines.
 NO_RACE = $(CLUSTERS) ./controllers ./controllers/% ./api/% ./hack/house
 # These run twice, because the race detector changes allocations and needs smaller cases.

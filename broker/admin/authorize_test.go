@@ -12,7 +12,7 @@ import (
 )
 
 func TestTokens(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	good := h.token("t1", "stream.manage:*")
 	now := time.Now()
 	mint := func(c auth.Claims) string {
@@ -70,7 +70,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestEveryCallNeedsAToken(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for _, call := range []string{
 		"GET /v1/streams", "POST /v1/streams", "GET /v1/streams/t1/default/s", "PATCH /v1/streams/t1/default/s",
 		"DELETE /v1/streams/t1/default/s", "GET /v1/subscriptions", "DELETE /v1/subscriptions/1",
@@ -84,7 +84,7 @@ func TestEveryCallNeedsAToken(t *testing.T) {
 }
 
 func TestSystemTenant(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	everywhere := h.client(systemTenant, "stream.manage:*")
 	if _, _, err := everywhere.CreateStream(t.Context(), StreamSpec{Name: named("s")}, ""); err != nil {
 		t.Error(err)
@@ -94,7 +94,7 @@ func TestSystemTenant(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	// If no system tenant is configured, that tenant's tokens have no special permissions.
-	plain := newHouse(t, func(c *Config) {
+	plain := newTestServer(t, func(c *Config) {
 		a, ok := c.Authorizer.(TokenAuthorizer)
 		if !ok {
 			t.Fatal("no token authorizer")
@@ -112,7 +112,7 @@ type brokenAuthorizer struct{ err error }
 // Authorize always fails.
 func (b brokenAuthorizer) Authorize(context.Context, string) (Principal, error) { return nil, b.err }
 
-func TestAuthorizerThatCannotTell(t *testing.T) {
+func TestAuthorizerErrors(t *testing.T) {
 	for _, tc := range []struct {
 		err  error
 		want int
@@ -120,7 +120,7 @@ func TestAuthorizerThatCannotTell(t *testing.T) {
 		{errors.New("api server away: secret"), 500},
 		{&Error{Code: CodeDraining, Retry: RetryNow, Message: "later"}, 503},
 	} {
-		h := newHouse(t, func(c *Config) { c.Authorizer = brokenAuthorizer{tc.err} })
+		h := newTestServer(t, func(c *Config) { c.Authorizer = brokenAuthorizer{tc.err} })
 		status, _, body := h.request(http.MethodGet, "/v1/streams", "x", "")
 		if status != tc.want || strings.Contains(body, "secret") {
 			t.Errorf("got %d %s", status, body)

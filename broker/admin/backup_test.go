@@ -26,7 +26,7 @@ func (echoBackups) FinishRestore(_ context.Context, _ Name, req FinishRestoreReq
 }
 
 func TestBackupPermissions(t *testing.T) {
-	h, _ := newClusterHouse(t)
+	h, _ := newClusterTestServer(t)
 	name := named("orders")
 	for _, c := range []struct {
 		permissions []string

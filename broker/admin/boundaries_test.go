@@ -16,7 +16,7 @@ import (
 )
 
 func TestRequestSizeBoundaries(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for i, c := range []struct{ idBytes, bodyBytes, status int }{
 		{128, 1000, http.StatusCreated},
 		{129, 1000, http.StatusBadRequest},
@@ -33,7 +33,7 @@ func TestRequestSizeBoundaries(t *testing.T) {
 
 func TestHeaderSizeBoundary(t *testing.T) {
 	ln := listen(t)
-	stop, done := serve(t, newHouse(t).cfg, ln)
+	stop, done := serve(t, newTestServer(t).cfg, ln)
 	const slack = 4096 // net/http adds the size of its read buffer
 	for size, want := range map[int]string{96 << 10: " 200 ", 96<<10 + slack + 1: " 431 "} {
 		const head, end = "GET /healthz HTTP/1.0\r\nPadding: ", "\r\n\r\n"
@@ -49,7 +49,7 @@ func TestHeaderSizeBoundary(t *testing.T) {
 }
 
 func TestSubscriptionListBoundary(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for id := range uint64(10_001) {
 		h.subscribe(id+1, named("s"), 0)
 	}
@@ -75,7 +75,7 @@ func TestConcurrentScrapeBoundary(t *testing.T) {
 	blocked := blockedCollector{make(chan struct{}, 5), make(chan struct{})}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(blocked)
-	h := newHouse(t, func(c *Config) { c.Gatherer = registry })
+	h := newTestServer(t, func(c *Config) { c.Gatherer = registry })
 	var scrapes sync.WaitGroup
 	defer scrapes.Wait()
 	defer close(blocked.release)

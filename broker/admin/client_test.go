@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestAnswersThatAreNotFromABroker(t *testing.T) {
+func TestClientHandlesNonBrokerResponses(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		status int
@@ -42,7 +42,7 @@ func TestAnswersThatAreNotFromABroker(t *testing.T) {
 	}
 }
 
-func TestClientReportsWhatKeepsItFromTheBroker(t *testing.T) {
+func TestClientReportsTransportErrors(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	srv.Close()
 	c := &Client{BaseURL: srv.URL}

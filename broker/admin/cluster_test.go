@@ -14,12 +14,12 @@ import (
 // fakeCluster records the operations requested of it.
 type fakeCluster struct {
 	status ClusterStatus
-	asked  []string
+	calls  []string
 	err    error
 }
 
-func (f *fakeCluster) note(format string, args ...any) error {
-	f.asked = append(f.asked, fmt.Sprintf(format, args...))
+func (f *fakeCluster) record(format string, args ...any) error {
+	f.calls = append(f.calls, fmt.Sprintf(format, args...))
 	return f.err
 }
 
@@ -28,33 +28,33 @@ func (f *fakeCluster) ClusterStatus(context.Context) (ClusterStatus, error) { re
 
 // SetDraining implements Cluster.
 func (f *fakeCluster) SetDraining(_ context.Context, node string, draining bool) error {
-	return f.note("draining %s %v", node, draining)
+	return f.record("draining %s %v", node, draining)
 }
 
 // RemoveBroker implements Cluster.
 func (f *fakeCluster) RemoveBroker(_ context.Context, node string, force bool) error {
-	return f.note("remove %s %v", node, force)
+	return f.record("remove %s %v", node, force)
 }
 
 // MoveReplica implements Cluster.
 func (f *fakeCluster) MoveReplica(_ context.Context, group uint32, from, to string) error {
-	return f.note("move %d %s %s", group, from, to)
+	return f.record("move %d %s %s", group, from, to)
 }
 
 // TransferLeader implements Cluster.
 func (f *fakeCluster) TransferLeader(_ context.Context, group uint32, to string) error {
-	return f.note("transfer %d %s", group, to)
+	return f.record("transfer %d %s", group, to)
 }
 
 // SetCluster implements Cluster.
 func (f *fakeCluster) SetCluster(_ context.Context, change ClusterChange) error {
-	return f.note("set %d %d", change.Replicas, change.Voters)
+	return f.record("set %d %d", change.Replicas, change.Voters)
 }
 
 // BalanceLeaders implements Cluster.
-func (f *fakeCluster) BalanceLeaders(context.Context) error { return f.note("balance") }
+func (f *fakeCluster) BalanceLeaders(context.Context) error { return f.record("balance") }
 
-func newClusterHouse(t *testing.T) (*house, *fakeCluster) {
+func newClusterTestServer(t *testing.T) (*testServer, *fakeCluster) {
 	t.Helper()
 	f := &fakeCluster{status: ClusterStatus{
 		Cluster: "c1", Asked: "a", Leader: "b", Index: 7, Replicas: 3,
@@ -65,13 +65,13 @@ func newClusterHouse(t *testing.T) (*house, *fakeCluster) {
 		Groups: []ClusterGroup{{Group: 1, Target: []string{"a", "b"}, Leader: "a", Term: 4, Members: []ClusterMember{{Node: "a", Instance: "1", Voter: true}}}},
 		Moves:  []ClusterMove{{Name: named("s"), Shard: 2, From: "a", To: "b"}},
 	}}
-	return newHouse(t, func(c *Config) {
+	return newTestServer(t, func(c *Config) {
 		c.Cluster, c.Consistency, c.Backups, c.Upgrades = f, f, echoBackups{}, &fakeUpgrades{}
 	}), f
 }
 
 func TestClusterCalls(t *testing.T) {
-	h, f := newClusterHouse(t)
+	h, f := newClusterTestServer(t)
 	c := h.client(systemTenant, "tenant.manage:*")
 	ctx := t.Context()
 	got, err := c.ClusterStatus(ctx)
@@ -94,7 +94,7 @@ func TestClusterCalls(t *testing.T) {
 		"draining a true", "draining a false", "remove a false", "remove a true", "move 3 a b", "transfer 4 b", "transfer 4 ", "balance",
 		"set 5 0", "set 0 3",
 	}
-	if diff := cmp.Diff(f.asked, want); diff != "" {
+	if diff := cmp.Diff(f.calls, want); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 	f.err = &Error{Code: CodeRefused, Retry: RetryFatal, Message: "it still holds something"}
@@ -108,8 +108,8 @@ func TestClusterCalls(t *testing.T) {
 }
 
 func TestClusterPermissions(t *testing.T) {
-	h, _ := newClusterHouse(t)
-	alone := newHouse(t)
+	h, _ := newClusterTestServer(t)
+	alone := newTestServer(t)
 	for _, tc := range []struct {
 		tenant, perm  string
 		look, change  int
@@ -134,8 +134,8 @@ func TestClusterPermissions(t *testing.T) {
 	}
 }
 
-func TestClusterRequestsThatMakeNoSense(t *testing.T) {
-	h, f := newClusterHouse(t)
+func TestInvalidClusterRequests(t *testing.T) {
+	h, f := newClusterTestServer(t)
 	token := h.token(systemTenant, "tenant.manage:*")
 	for _, tc := range []struct {
 		method, path, body string
@@ -158,7 +158,7 @@ func TestClusterRequestsThatMakeNoSense(t *testing.T) {
 			t.Errorf("%s %s: got %d, %s", tc.method, tc.path, got, body)
 		}
 	}
-	if len(f.asked) > 0 {
-		t.Errorf("asked for %q", f.asked)
+	if len(f.calls) > 0 {
+		t.Errorf("asked for %q", f.calls)
 	}
 }

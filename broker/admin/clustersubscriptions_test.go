@@ -26,7 +26,7 @@ func (s remoteSubscription) End(ctx context.Context, node string, id uint64, all
 }
 
 func TestClusterSubscriptionsRequireManage(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for name, c := range map[string]struct {
 		client *Client
 		total  int

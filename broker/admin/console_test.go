@@ -10,7 +10,7 @@ import (
 )
 
 func TestAmbientCredentials(t *testing.T) {
-	cfg := newHouse(t).cfg
+	cfg := newTestServer(t).cfg
 	cfg.Records = func(http.ResponseWriter, *http.Request, bool) error { return nil }
 	s, err := New(cfg)
 	if err != nil {

@@ -20,7 +20,7 @@ func (s groupsOnStreams) ConsumerGroups(ctx context.Context, allowed StreamFilte
 }
 
 func TestConsumerGroupsAreFilteredAndAuthorized(t *testing.T) {
-	h := newHouse(t, func(c *Config) {
+	h := newTestServer(t, func(c *Config) {
 		c.ConsumerGroups = groupsOnStreams{named("a"), named("b"), {Tenant: "other", Namespace: "default", Stream: "a"}}
 	})
 	token := h.token(named("a").Tenant, "stream.manage:*")

@@ -23,7 +23,7 @@ func TestSpecOfAQuorumStream(t *testing.T) {
 }
 
 // An explicit DropOldest is equivalent to the default.
-func TestDropOldestIsLeftOut(t *testing.T) {
+func TestDefaultDropOldestIsOmitted(t *testing.T) {
 	for _, said := range []string{"", "DropOldest"} {
 		got, err := StreamSpec{Retention: Retention{MaxBytes: 1, OnFull: said}}.CatalogSpec()
 		if err != nil || got.Retention != (catalog.Retention{MaxBytes: 1}) || SpecOf(got).Retention.OnFull != "" {

@@ -28,7 +28,7 @@ func TestFlatDSNFile(t *testing.T) {
 }
 
 // No two tenants can resolve to the same file. The test covers all names of up to five significant characters.
-func TestFlatDSNFilesAreOfOneTenant(t *testing.T) {
+func TestFlatDSNFilesAreUniquePerTenant(t *testing.T) {
 	var words []string
 	var grow func(string)
 	grow = func(w string) {

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-func TestErrorsOfTheBroker(t *testing.T) {
+func TestBrokerErrorMapping(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		err    error
@@ -42,7 +42,7 @@ func TestErrorsOfTheBroker(t *testing.T) {
 		{"unknown", errors.New("secret"), 500, Error{Code: CodeInternal, Retry: RetryOutcomeUnknown}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			h := newHouse(t)
+			h := newTestServer(t)
 			h.streams.err = tc.err
 			_, err := h.manager().Stream(t.Context(), named("s"))
 			got, ok := errors.AsType[*Error](err)
@@ -61,7 +61,7 @@ func TestErrorsOfTheBroker(t *testing.T) {
 }
 
 func TestRetryAfterHeader(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	h.streams.err = &Error{Code: CodeOverloaded, Retry: RetryAfter, Message: "m", Detail: &Detail{RetryAfterMS: 1500}}
 	_, header, _ := h.request(http.MethodGet, "/v1/streams", h.token("t1"), "")
 	if got := header.Get("Retry-After"); got != "2" {
@@ -77,7 +77,7 @@ func TestErrorIs(t *testing.T) {
 }
 
 // Error codes and retry classes are those of the wire protocol.
-func TestCodesAreThoseOfTheWire(t *testing.T) {
+func TestCodesMatchWireProtocol(t *testing.T) {
 	for _, c := range []Code{
 		CodeUnauthenticated, CodeForbidden, CodeNotFound, CodeInvalidRequest, CodeLimitExceeded,
 		CodeOverloaded, CodeDraining, CodeShardUnavailable, CodeStorage, CodeInternal,

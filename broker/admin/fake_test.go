@@ -136,7 +136,7 @@ func (f *fakeSubscriptions) EndSubscription(_ context.Context, id uint64) error 
 }
 
 // testServer is an admin server with fake dependencies and keys for minting tokens.
-type house struct {
+type testServer struct {
 	t       *testing.T
 	cfg     Config
 	keys    map[string]auth.SigningKey
@@ -147,9 +147,9 @@ type house struct {
 
 const systemTenant = "felix-system"
 
-func newHouse(t *testing.T, change ...func(*Config)) *house {
+func newTestServer(t *testing.T, change ...func(*Config)) *testServer {
 	t.Helper()
-	h := &house{t: t, keys: map[string]auth.SigningKey{}, subs: &fakeSubscriptions{}}
+	h := &testServer{t: t, keys: map[string]auth.SigningKey{}, subs: &fakeSubscriptions{}}
 	cat, err := catalog.Open(catalog.Config{Path: filepath.Join(t.TempDir(), "catalog.json")})
 	if err != nil {
 		t.Fatal(err)
@@ -191,7 +191,7 @@ func newHouse(t *testing.T, change ...func(*Config)) *house {
 }
 
 // token mints a token for a tenant with the given permissions.
-func (h *house) token(tenant string, perms ...string) string {
+func (h *testServer) token(tenant string, perms ...string) string {
 	h.t.Helper()
 	now := time.Now()
 	token, err := auth.Mint(h.keys[tenant], auth.Claims{
@@ -203,16 +203,16 @@ func (h *house) token(tenant string, perms ...string) string {
 	return token
 }
 
-func (h *house) client(tenant string, perms ...string) *Client {
+func (h *testServer) client(tenant string, perms ...string) *Client {
 	h.t.Helper()
 	return &Client{BaseURL: h.server.URL, Token: h.token(tenant, perms...), HTTP: h.server.Client()}
 }
 
 // manager returns a client that may manage all streams of t1.
-func (h *house) manager() *Client { return h.client("t1", "stream.manage:*") }
+func (h *testServer) manager() *Client { return h.client("t1", "stream.manage:*") }
 
 // request sends a raw request and returns the status, headers and body.
-func (h *house) request(method, path, token, body string) (int, http.Header, string) {
+func (h *testServer) request(method, path, token, body string) (int, http.Header, string) {
 	h.t.Helper()
 	req, err := http.NewRequestWithContext(h.t.Context(), method, h.server.URL+path, strings.NewReader(body))
 	if err != nil {
@@ -245,7 +245,7 @@ func codeOf(t *testing.T, body string) Code {
 
 func named(s string) Name { return Name{Tenant: "t1", Namespace: "default", Stream: s} }
 
-func (h *house) create(names ...Name) {
+func (h *testServer) create(names ...Name) {
 	h.t.Helper()
 	for _, n := range names {
 		if _, _, err := h.streams.CreateStream(h.t.Context(), StreamSpec{Name: n}, ""); err != nil {

@@ -19,7 +19,7 @@ func (f *fakeUpgrades) Finalize(ctx context.Context) (FormatVersions, error) {
 
 func TestFinalizeRequiresPermissionToChangeTheCluster(t *testing.T) {
 	f := &fakeUpgrades{finalized: 6}
-	h := newHouse(t, func(c *Config) { c.Upgrades = f })
+	h := newTestServer(t, func(c *Config) { c.Upgrades = f })
 	for _, tc := range []struct {
 		tenant, perm            string
 		read, change, finalized int

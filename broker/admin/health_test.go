@@ -11,7 +11,7 @@ import (
 
 func TestReadiness(t *testing.T) {
 	checks := []Check{{Name: "log", Ready: true}, {Name: "quic", Ready: true}}
-	h := newHouse(t, func(c *Config) {
+	h := newTestServer(t, func(c *Config) {
 		c.Readiness = func(context.Context) []Check { return checks }
 	})
 	c := &Client{BaseURL: h.server.URL + "/", HTTP: h.server.Client()} // no token
@@ -36,7 +36,7 @@ func TestReadiness(t *testing.T) {
 }
 
 func TestReadinessWithoutChecks(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	if status, _, body := h.request("GET", "/readyz", "", ""); status != 200 || body != `{"ready":true,"checks":[]}`+"\n" {
 		t.Errorf("got %d %s", status, body)
 	}
@@ -44,7 +44,7 @@ func TestReadinessWithoutChecks(t *testing.T) {
 
 func TestLiveness(t *testing.T) {
 	var sick error
-	h := newHouse(t, func(c *Config) {
+	h := newTestServer(t, func(c *Config) {
 		c.Liveness = func() error { return sick }
 		c.Readiness = func(context.Context) []Check { return []Check{{Name: "log"}} } // readiness does not affect liveness
 	})

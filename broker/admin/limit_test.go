@@ -53,7 +53,7 @@ func (c pipeConn) RemoteAddr() net.Addr { return c.remote }
 
 // A client that opens connections and sends nothing does not delay probes.
 func TestIdleConnectionsDoNotStarveProbes(t *testing.T) {
-	cfg := newHouse(t).cfg // opens a real socket, which would stop the clock of synctest
+	cfg := newTestServer(t).cfg // opens a real socket, which would stop the clock of synctest
 	synctest.Test(t, func(t *testing.T) { probeBesideIdleConnections(t, cfg) })
 }
 
@@ -108,7 +108,7 @@ func isTimeout(err error) bool {
 	return ok && n.Timeout()
 }
 
-func TestAddressLimitGivesPlacesBack(t *testing.T) {
+func TestAddressLimitReleasesSlots(t *testing.T) {
 	ln := limitAddresses(listen(t), 1)
 	defer ln.Close()
 	for range 3 {

@@ -16,7 +16,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.Egress.LogReads.Add(42)
-	h := newHouse(t, func(c *Config) { c.Gatherer = reg })
+	h := newTestServer(t, func(c *Config) { c.Gatherer = reg })
 	status, header, body := h.request("GET", "/metrics", "", "")
 	if status != 200 || !strings.Contains(body, "\nfelix_egress_log_reads_total 42\n") {
 		t.Errorf("got %d %s", status, body)

@@ -103,7 +103,7 @@ type routeRecorder map[string]http.Handler
 func (r routeRecorder) Handle(pattern string, h http.Handler) { r[pattern] = h }
 
 func TestDocumentedRoutesMatchServer(t *testing.T) {
-	s, err := New(newHouse(t).cfg)
+	s, err := New(newTestServer(t).cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestOpenAPIExamples(t *testing.T) {
 		}
 		for method, op := range item.operations() {
 			t.Run(method+target, func(t *testing.T) {
-				h, _ := newClusterHouse(t)
+				h, _ := newClusterTestServer(t)
 				orders := Name{Tenant: "shop", Namespace: "default", Stream: "orders"}
 				h.create(orders)
 				h.create(orders.CacheName().EntryName())

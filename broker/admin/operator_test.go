@@ -14,8 +14,8 @@ import (
 )
 
 // The operator's client certificate grants every permission. Clients with another certificate, or none, need a token.
-func TestOperatorsCertificate(t *testing.T) {
-	h, f := newClusterHouse(t)
+func TestOperatorCertificate(t *testing.T) {
+	h, f := newClusterTestServer(t)
 	trusted := testkit.NewCA(t, "clients")
 	srv := httptest.NewUnstartedServer(h.server.Config.Handler)
 	srv.TLS = &tls.Config{ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: trusted.Pool(), MinVersion: tls.VersionTLS12}
@@ -33,8 +33,8 @@ func TestOperatorsCertificate(t *testing.T) {
 	if _, err := op.ClusterStatus(ctx); err != nil {
 		t.Error(err)
 	}
-	if err := op.DrainBroker(ctx, "a", ""); err != nil || len(f.asked) != 1 {
-		t.Errorf("got %v, %q", err, f.asked)
+	if err := op.DrainBroker(ctx, "a", ""); err != nil || len(f.calls) != 1 {
+		t.Errorf("got %v, %q", err, f.calls)
 	}
 	if _, _, err := op.CreateStream(ctx, StreamSpec{Name: Name{Tenant: "anybody", Stream: "s"}}, ""); err != nil {
 		t.Error(err)

@@ -8,8 +8,8 @@ import (
 )
 
 // When two objects claim one stream, the second receives a conflict and changes nothing.
-func TestStreamsHaveOwners(t *testing.T) {
-	h := newHouse(t)
+func TestStreamOwnership(t *testing.T) {
+	h := newTestServer(t)
 	c, ctx := h.client(systemTenant, "stream.manage:*", "tenant.manage:cluster"), t.Context()
 	mine, other := Owner{Namespace: "shop", Name: "orders", UID: "u-1"}, Owner{Namespace: "shop", Name: "orders-2", UID: "u-2"}
 	spec := StreamSpec{Name: named("orders"), Owner: mine}
@@ -56,8 +56,8 @@ func TestStreamsHaveOwners(t *testing.T) {
 
 // Permission to manage a stream does not allow changing its owner. Otherwise a manager could gain read access by
 // assigning the stream to an object in its own namespace.
-func TestWhoManagesAStreamDoesNotGiveItAway(t *testing.T) {
-	h := newHouse(t)
+func TestManagePermissionCannotChangeOwner(t *testing.T) {
+	h := newTestServer(t)
 	h.create(named("orders"))
 	c, ctx := h.manager(), t.Context()
 	evil := Owner{Namespace: "evil", Name: "mine", UID: "u"}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestPathsAndMethods(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	token := h.token("t1", "stream.manage:*")
 	for _, tc := range []struct {
 		method, path string
@@ -42,7 +42,7 @@ func TestPathsAndMethods(t *testing.T) {
 }
 
 func TestContentType(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for _, tc := range []struct {
 		contentType string
 		want        int
@@ -58,7 +58,7 @@ func TestContentType(t *testing.T) {
 	}
 }
 
-func checkContentType(t *testing.T, h *house, ct string, want int) {
+func checkContentType(t *testing.T, h *testServer, ct string, want int) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, h.server.URL+"/v1/streams",
 		strings.NewReader(`{"spec":{"tenant":"t1","stream":"s"}}`))

@@ -67,7 +67,7 @@ func (s slowStreams) Streams(ctx context.Context) ([]Stream, error) {
 }
 
 func TestServeLetsRequestsFinish(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	slow := slowStreams{h.streams, make(chan struct{}), make(chan struct{})}
 	h.cfg.Streams = slow
 	ln := listen(t)
@@ -106,7 +106,7 @@ func TestServeLetsRequestsFinish(t *testing.T) {
 }
 
 func TestServeDoesNotWaitForever(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	slow := slowStreams{h.streams, make(chan struct{}), make(chan struct{})}
 	h.cfg.Streams = slow
 	h.cfg.ShutdownTimeout = 10 * time.Millisecond
@@ -133,7 +133,7 @@ func TestServeDoesNotWaitForever(t *testing.T) {
 }
 
 func TestServeReportsABrokenListener(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	ln := listen(t)
 	_, done := serve(t, h.cfg, ln)
 	ln.Close()
@@ -143,7 +143,7 @@ func TestServeReportsABrokenListener(t *testing.T) {
 }
 
 func TestServeTLS(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	donor := httptest.NewTLSServer(http.NotFoundHandler()) // for its certificate
 	donor.Close()
 	h.cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: donor.TLS.Certificates}
@@ -165,7 +165,7 @@ func TestServeTLS(t *testing.T) {
 
 func TestChangesAreLogged(t *testing.T) {
 	var out bytes.Buffer
-	h := newHouse(t, func(c *Config) { c.Log = slog.New(slog.NewTextHandler(&out, nil)) })
+	h := newTestServer(t, func(c *Config) { c.Log = slog.New(slog.NewTextHandler(&out, nil)) })
 	c := h.manager()
 	h.subscribe(7, named("s"), 0)
 	if _, _, err := c.CreateStream(t.Context(), StreamSpec{Name: named("s")}, ""); err != nil {

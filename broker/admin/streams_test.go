@@ -14,7 +14,7 @@ import (
 )
 
 func TestStreamLifeCycle(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	c := h.manager()
 	spec := StreamSpec{
 		Name: named("orders"), Shards: 2, Durability: "Durable", Routing: "jump_hash",
@@ -69,7 +69,7 @@ func TestStreamLifeCycle(t *testing.T) {
 
 // A retry with the same request id succeeds after a lost response.
 func TestCreateIsRetriedAfterALostReply(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	c := h.manager()
 	dropped := &http.Client{Transport: dropReply{h.server.Client().Transport}}
 	lost := *c
@@ -105,8 +105,8 @@ func (d dropReply) RoundTrip(r *http.Request) (*http.Response, error) {
 	return nil, errDropped
 }
 
-func TestCreateRefuses(t *testing.T) {
-	h := newHouse(t)
+func TestCreateRejectsInvalidRequests(t *testing.T) {
+	h := newTestServer(t)
 	token := h.token("t1", "stream.manage:*")
 	for _, tc := range []struct {
 		name, body string
@@ -141,7 +141,7 @@ func TestCreateRefuses(t *testing.T) {
 }
 
 func TestCreateInTheDefaultNamespaceNeedsPermissionThere(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	spec := StreamSpec{Name: Name{Tenant: "t1", Stream: "s"}}
 	if _, _, err := h.client("t1", "stream.manage:stream:t1/other/*").CreateStream(t.Context(), spec, ""); !errors.Is(err, &Error{Code: CodeForbidden}) {
 		t.Errorf("got %v", err)
@@ -152,7 +152,7 @@ func TestCreateInTheDefaultNamespaceNeedsPermissionThere(t *testing.T) {
 }
 
 func TestListStreams(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	var all []string
 	for _, n := range []string{"a", "b", "c"} {
 		for _, tenant := range []string{"t1", "t2"} {
@@ -190,7 +190,7 @@ func TestListStreams(t *testing.T) {
 }
 
 func TestListStreamsInPages(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	for i := range 7 {
 		h.create(named(fmt.Sprint(i)))
 	}
@@ -220,7 +220,7 @@ func TestListStreamsInPages(t *testing.T) {
 }
 
 func TestClientReadsAllPages(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	cat, err := catalog.Open(catalog.Config{InMemory: true})
 	if err != nil {
 		t.Fatal(err)
@@ -236,8 +236,8 @@ func TestClientReadsAllPages(t *testing.T) {
 }
 
 // Authorization precedes the lookup, so an error does not reveal whether a stream exists.
-func TestAnswersDoNotTell(t *testing.T) {
-	h := newHouse(t)
+func TestErrorsDoNotRevealStreamExistence(t *testing.T) {
+	h := newTestServer(t)
 	h.create(named("there"), Name{"t2", "default", "there"})
 	reader := h.token("t1", "stream.subscribe:*")
 	stranger := h.token("t1", "stream.publish:*")

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func (h *house) subscribe(id uint64, n Name, lag uint64) {
+func (h *testServer) subscribe(id uint64, n Name, lag uint64) {
 	h.subs.subs = append(h.subs.subs, Subscription{
 		ID: id, Name: n, Shard: 1, Remote: fmt.Sprintf("10.0.0.%d:5000", id), Principal: "t1/bob", State: "blocked", OnFull: "DropNew",
 		NextOffset: 100, LagRecords: lag, LagEntries: lag / 2, LagBytes: lag * 10, Delivered: 7, Dropped: 10 - id,
@@ -28,8 +28,8 @@ func ids(list SubscriptionList) []uint64 {
 }
 
 // Sorting by lag identifies the slowest subscription, with its address and subject.
-func TestWhoIsSlow(t *testing.T) {
-	h := newHouse(t)
+func TestSortByLagFindsSlowestSubscription(t *testing.T) {
+	h := newTestServer(t)
 	for id, lag := range []uint64{1: 5, 2: 900, 3: 0, 4: 900} {
 		if id > 0 {
 			h.subscribe(uint64(id), named("s"), lag)
@@ -50,7 +50,7 @@ func TestWhoIsSlow(t *testing.T) {
 }
 
 func TestListSubscriptions(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	h.subscribe(3, named("a"), 1)
 	h.subscribe(1, named("b"), 3)
 	h.subscribe(2, Name{"t2", "default", "a"}, 2)
@@ -91,7 +91,7 @@ func TestListSubscriptions(t *testing.T) {
 }
 
 func TestEndSubscription(t *testing.T) {
-	h := newHouse(t)
+	h := newTestServer(t)
 	h.subscribe(1, named("a"), 0)
 	h.subscribe(2, Name{"t2", "default", "a"}, 0)
 	c := h.manager()

@@ -9,14 +9,14 @@ import (
 )
 
 // recordingVerifier records the tokens that it is asked to verify.
-type others struct{ asked []string }
+type recordingVerifier struct{ tokens []string }
 
-func (o *others) Verify(_ context.Context, tenant, token string) (*Principal, error) {
-	o.asked = append(o.asked, token)
+func (o *recordingVerifier) Verify(_ context.Context, tenant, token string) (*Principal, error) {
+	o.tokens = append(o.tokens, token)
 	return NewPrincipal("other", tenant, nil), nil
 }
 
-func (o *others) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
+func (o *recordingVerifier) VerifyBearer(ctx context.Context, token string) (*Principal, error) {
 	return o.Verify(ctx, "", token)
 }
 
@@ -24,7 +24,7 @@ func (o *others) VerifyBearer(ctx context.Context, token string) (*Principal, er
 // are rejected without calling Others.
 func TestByIssuer(t *testing.T) {
 	key := newKey(t)
-	o := &others{}
+	o := &recordingVerifier{}
 	b := ByIssuer{Signed: newVerifier(t, Config{Keys: StaticKeys{"t1": setOf(t, key)}}), Others: o}
 	claims := goodClaims()
 	ours := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, claims)
@@ -53,8 +53,8 @@ func TestByIssuer(t *testing.T) {
 			t.Errorf("%s: got %+v, %v and %+v, %v", name, p, err, q, bearerErr)
 		}
 	}
-	if len(o.asked) != 4 {
-		t.Errorf("others were asked for %d tokens, want 4", len(o.asked))
+	if len(o.tokens) != 4 {
+		t.Errorf("others were asked for %d tokens, want 4", len(o.tokens))
 	}
 }
 

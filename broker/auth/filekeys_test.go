@@ -87,7 +87,7 @@ func (d *keyDir) kid(f *FileKeys) string {
 	return set.Keys()[0].ID
 }
 
-func TestFileKeysFollowTheFile(t *testing.T) {
+func TestFileKeysReloadOnChange(t *testing.T) {
 	d := newKeyDir(t)
 	a, b := newKey(t), newKey(t)
 	d.write(a)
@@ -108,7 +108,7 @@ func TestFileKeysFollowTheFile(t *testing.T) {
 	}
 }
 
-func TestFileKeysLookAtMostOnceASecond(t *testing.T) {
+func TestFileKeysPollAtMostOnceASecond(t *testing.T) {
 	d := newKeyDir(t)
 	d.write(newKey(t))
 	f := d.mustOpen()
@@ -172,7 +172,7 @@ func TestChangeWithinTheSameTickIsSeen(t *testing.T) {
 	}
 }
 
-func TestBrokenFileKeepsTheKeys(t *testing.T) {
+func TestInvalidFileRetainsKeys(t *testing.T) {
 	d := newKeyDir(t)
 	a, b := newKey(t), newKey(t)
 	d.write(a)
@@ -213,7 +213,7 @@ func TestBrokenFileKeepsTheKeys(t *testing.T) {
 	}
 }
 
-func TestBrokenFileAtStartIsAnError(t *testing.T) {
+func TestInvalidFileAtStartIsAnError(t *testing.T) {
 	d := newKeyDir(t)
 	if _, err := d.open(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)

@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-type yes struct{ until time.Time }
+type allowAll struct{ until time.Time }
 
-func (y yes) JudgeStream(_ context.Context, a Action, s Stream) (Decision, error) {
+func (y allowAll) JudgeStream(_ context.Context, a Action, s Stream) (Decision, error) {
 	return Decision{Allowed: a == StreamPublish && s.Tenant == "far", Until: y.until}, nil
 }
 
-func (y yes) JudgeStreams(_ context.Context, _ Action, all []Stream) ([]bool, error) {
+func (y allowAll) JudgeStreams(_ context.Context, _ Action, all []Stream) ([]bool, error) {
 	return make([]bool, len(all)), nil
 }
 
-func (y yes) JudgeCluster(_ context.Context, change bool) (Decision, error) {
+func (y allowAll) JudgeCluster(_ context.Context, change bool) (Decision, error) {
 	return Decision{Allowed: !change}, nil
 }
 
 func TestDecide(t *testing.T) {
 	near, far := Stream{Tenant: "t1", Namespace: "default", Name: "s"}, Stream{Tenant: "far", Namespace: "default", Name: "s"}
 	signed := NewPrincipal("a", "t1", []string{"stream.publish:*"})
-	judged := NewJudged("b", "t1", "home", yes{epoch})
+	judged := NewJudged("b", "t1", "home", allowAll{epoch})
 	for name, tc := range map[string]struct {
 		p        *Principal
 		s        Stream
@@ -38,8 +38,8 @@ func TestDecide(t *testing.T) {
 		"nobody":                     {p: nil, s: near},
 		"judged, where it may":       {p: judged, s: far, want: Decision{Allowed: true, Until: epoch}, judged: true, lookOver: true},
 		"judged, where it may not":   {p: judged, s: near, want: Decision{Until: epoch}, judged: true, lookOver: true},
-		"judged, in its own":         {p: NewJudged("b", "far", "far", yes{}), s: far, want: Decision{Allowed: true}, judged: true, atHome: true, lookOver: true},
-		"judged, of an unnamed home": {p: NewJudged("b", "far", "", yes{}), s: near, judged: true, lookOver: true},
+		"judged, in its own":         {p: NewJudged("b", "far", "far", allowAll{}), s: far, want: Decision{Allowed: true}, judged: true, atHome: true, lookOver: true},
+		"judged, of an unnamed home": {p: NewJudged("b", "far", "", allowAll{}), s: near, judged: true, lookOver: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := tc.p.Decide(t.Context(), StreamPublish, tc.s)

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestPrincipalEndsWithItsTokenOrKey(t *testing.T) {
+func TestPrincipalExpiresWithTokenOrKey(t *testing.T) {
 	a, b, c := newKey(t), newKey(t), newKey(t)
 	keys, now := StaticKeys{"t1": setOf(t, a, b, c)}, epoch
 	v := newVerifier(t, Config{Keys: keys, Now: func() time.Time { return now }})

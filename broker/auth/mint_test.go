@@ -26,7 +26,7 @@ func TestMintAndVerify(t *testing.T) {
 	}
 }
 
-func TestMintRefuses(t *testing.T) {
+func TestMintRejectsInvalidInput(t *testing.T) {
 	_, err := Mint(newKey(t), Claims{Permissions: []string{"stream.fly:x", "y"}})
 	if err == nil {
 		t.Fatal("minted")
@@ -41,7 +41,7 @@ func TestMintRefuses(t *testing.T) {
 	}
 }
 
-func TestMintedClaimsSuitEarlierBrokers(t *testing.T) {
+func TestMintedClaimsAreBackwardCompatible(t *testing.T) {
 	token, err := Mint(newKey(t), Claims{Subject: "a", Tenant: "t", IssuedAt: epoch, Expires: epoch.Add(1500 * time.Millisecond)})
 	if err != nil {
 		t.Fatal(err)

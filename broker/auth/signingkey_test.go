@@ -26,7 +26,7 @@ func TestPEMRoundTrip(t *testing.T) {
 	}
 }
 
-func TestParsePEMRefuses(t *testing.T) {
+func TestParsePEMRejectsInvalidInput(t *testing.T) {
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)

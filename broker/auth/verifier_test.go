@@ -240,7 +240,7 @@ func (s *switchKeys) KeySet(string) (*KeySet, error) {
 	return s.set.Load(), nil
 }
 
-func TestVerifiedTokenIsRememberedUntilItExpires(t *testing.T) {
+func TestVerifiedTokenIsCachedUntilExpiry(t *testing.T) {
 	key := newKey(t)
 	now := epoch
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": setOf(t, key)}, Now: func() time.Time { return now }})
@@ -264,7 +264,7 @@ func TestVerifiedTokenIsRememberedUntilItExpires(t *testing.T) {
 	}
 }
 
-func TestWithdrawnKeyTakesEffectAtOnce(t *testing.T) {
+func TestKeyRemovalTakesEffectImmediately(t *testing.T) {
 	old, fresh := newKey(t), newKey(t)
 	var keys switchKeys
 	keys.set.Store(setOf(t, old, fresh))
@@ -284,7 +284,7 @@ func TestWithdrawnKeyTakesEffectAtOnce(t *testing.T) {
 	}
 }
 
-func TestRefusalIsRememberedBriefly(t *testing.T) {
+func TestRejectionIsCachedBriefly(t *testing.T) {
 	key := newKey(t)
 	now := epoch
 	v := newVerifier(t, Config{
@@ -304,7 +304,7 @@ func TestRefusalIsRememberedBriefly(t *testing.T) {
 	}
 }
 
-func TestMemoryIsBounded(t *testing.T) {
+func TestTokenCacheIsBounded(t *testing.T) {
 	key := newKey(t)
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": setOf(t, key)}, CacheSize: 3, RefusedCacheSize: 5})
 	good := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, goodClaims())
@@ -361,7 +361,7 @@ func TestVerifyConcurrently(t *testing.T) {
 	}
 }
 
-func TestWaitingForAnotherVerificationEndsWithTheContext(t *testing.T) {
+func TestSharedVerificationRespectsContext(t *testing.T) {
 	key := newKey(t)
 	set := setOf(t, key)
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": set}})

@@ -10,7 +10,7 @@ import (
 )
 
 func TestRegister(t *testing.T) {
-	c := found(t, 2)
+	c := bootstrapCluster(t, 2)
 	moved := member(2)
 	moved.Peer, moved.Client, moved.Version = "elsewhere:1", "elsewhere:2", "1.1"
 	moved.Draining = true // registration ignores this field
@@ -32,8 +32,8 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-func TestRegisterRefuses(t *testing.T) {
-	c := found(t, 1)
+func TestRegisterRejections(t *testing.T) {
+	c := bootstrapCluster(t, 1)
 	for what, change := range map[string]func(*Broker){
 		"node":         func(b *Broker) { b.NodeID = "N 1" },
 		"no node":      func(b *Broker) { b.NodeID = "" },
@@ -48,24 +48,24 @@ func TestRegisterRefuses(t *testing.T) {
 			t.Errorf("%s: accepted", what)
 		}
 	}
-	c.refused(SetDraining{Node: "n9", Draining: true}, ErrNoBroker)
-	c.refused(RemoveBroker{Node: "n9"}, ErrNoBroker)
+	c.wantRejected(SetDraining{Node: "n9", Draining: true}, ErrNoBroker)
+	c.wantRejected(RemoveBroker{Node: "n9"}, ErrNoBroker)
 	for i := 2; i <= MaxBrokers; i++ {
 		c.do(RegisterBroker{Broker: member(i)})
 	}
-	c.refused(RegisterBroker{Broker: member(MaxBrokers + 1)}, ErrFull)
+	c.wantRejected(RegisterBroker{Broker: member(MaxBrokers + 1)}, ErrFull)
 	c.do(RegisterBroker{Broker: member(MaxBrokers)})
 }
 
 // A wiped volume is a new instance. It is admitted only if it names the instance that it replaces, which then
 // cannot rejoin. The old instance's shards are not treated as empty.
 func TestReplacedInstance(t *testing.T) {
-	c := found(t, 2)
-	durable, memory := c.create("d", Durable, on(2), on(1)), c.create("m", Memory, on(1), on(2))
+	c := bootstrapCluster(t, 2)
+	durable, memory := c.create("d", Durable, ownedBy(2), ownedBy(1)), c.create("m", Memory, ownedBy(1), ownedBy(2))
 	wiped := member(2)
 	wiped.Instance = "fresh"
-	c.refused(RegisterBroker{Broker: wiped}, ErrNodeTaken)
-	c.refused(RegisterBroker{Broker: wiped, Replaces: "i1"}, ErrNodeTaken)
+	c.wantRejected(RegisterBroker{Broker: wiped}, ErrNodeTaken)
+	c.wantRejected(RegisterBroker{Broker: wiped, Replaces: "i1"}, ErrNodeTaken)
 	c.do(SetDraining{Node: "n2", Draining: true})
 	c.do(RegisterBroker{Broker: wiped, Replaces: "i2"})
 	if got, _ := c.state.Broker("n2"); got.Instance != "fresh" || !got.Draining {
@@ -74,8 +74,8 @@ func TestReplacedInstance(t *testing.T) {
 	if !c.state.WasRemoved("n2", "i2") || c.state.WasRemoved("n2", "fresh") {
 		t.Error("the wrong one was removed")
 	}
-	c.refused(RegisterBroker{Broker: member(2)}, ErrRemoved)
-	c.refused(RegisterBroker{Broker: member(2), Replaces: "fresh"}, ErrRemoved)
+	c.wantRejected(RegisterBroker{Broker: member(2)}, ErrRemoved)
+	c.wantRejected(RegisterBroker{Broker: member(2), Replaces: "fresh"}, ErrRemoved)
 	d, _ := c.state.Get(durable.Spec.Name)
 	if diff := cmp.Diff(durable.Places, d.Places); diff != "" {
 		t.Errorf("a durable shard follows (-before +now):\n%s", diff)
@@ -88,11 +88,11 @@ func TestReplacedInstance(t *testing.T) {
 }
 
 func TestRemove(t *testing.T) {
-	c := found(t, 4)
+	c := bootstrapCluster(t, 4)
 	c.do(SetTargets{Targets: []GroupTarget{{ID: 1, Nodes: []string{"n2", "n1"}}}})
 	c.do(ReportGroup{ID: 2, Term: 3, Leader: "n1", Members: []Member{{"n1", "i1", true}, {"n3", "i3", false}}})
 	c.do(ReportGroup{ID: MetadataGroup, Term: 3, Leader: "n1", Members: []Member{{"n1", "i1", true}, {"n4", "i4", false}}})
-	e := c.create("s", Durable, on(4), on(1))
+	e := c.create("s", Durable, ownedBy(4), ownedBy(1))
 	holds := func(i int, groups []uint32, shards int) {
 		t.Helper()
 		err := c.try(RemoveBroker{Node: node(i)}).Err
@@ -116,7 +116,7 @@ func TestRemove(t *testing.T) {
 	}
 	// The removed instance is rejected. A new instance is admitted, and a late retry of the removal does not
 	// remove it.
-	c.refused(RegisterBroker{Broker: member(4)}, ErrRemoved)
+	c.wantRejected(RegisterBroker{Broker: member(4)}, ErrRemoved)
 	back := member(4)
 	back.Instance = "fresh"
 	c.do(RegisterBroker{Broker: back})
@@ -124,18 +124,18 @@ func TestRemove(t *testing.T) {
 	if _, ok := c.state.Broker("n4"); !ok {
 		t.Error("the new instance is gone")
 	}
-	c.refused(RemoveBroker{Node: "n4", Instance: "other"}, ErrNoBroker)
+	c.wantRejected(RemoveBroker{Node: "n4", Instance: "other"}, ErrNoBroker)
 	encoded(t, c.state)
 }
 
 func TestRemoveByForce(t *testing.T) {
-	c := found(t, 3)
-	e := c.create("s", Durable, on(2), on(1), on(1))
+	c := bootstrapCluster(t, 3)
+	e := c.create("s", Durable, ownedBy(2), ownedBy(1), ownedBy(1))
 	for _, shard := range []uint32{1, 2} {
 		c.do(BeginMove{MoveShard{Name: name("s"), Incarnation: e.Incarnation, Shard: shard, Epoch: 1, To: "n2"}})
 	}
 	c.do(SetTargets{Targets: []GroupTarget{{ID: 1, Nodes: []string{"n2"}}}})
-	c.refused(RemoveBroker{Node: "n2", Force: true}, nil) // groups have to move first
+	c.wantRejected(RemoveBroker{Node: "n2", Force: true}, nil) // groups have to move first
 	c.do(SetTargets{Targets: []GroupTarget{{ID: 1, Nodes: []string{"n1"}}}})
 	c.do(RemoveBroker{Node: "n2", Force: true})
 	got, _ := c.state.Get(name("s"))
@@ -147,7 +147,7 @@ func TestRemoveByForce(t *testing.T) {
 }
 
 func TestRemovedAreBounded(t *testing.T) {
-	c := found(t, 1)
+	c := bootstrapCluster(t, 1)
 	for i := range maxRemoved + 5 {
 		b := member(2)
 		b.Instance = fmt.Sprintf("x%d", i)

@@ -9,23 +9,23 @@ import (
 
 func TestRecoverCluster(t *testing.T) {
 	const resume = 1 << 50
-	c := found(t, 3)
-	c.create("memory", Memory, on(1), on(2))
-	c.create("quorum", Quorum, in(1))
-	durable := c.create("durable", Durable, on(1), on(2))
+	c := bootstrapCluster(t, 3)
+	c.create("memory", Memory, ownedBy(1), ownedBy(2))
+	c.create("quorum", Quorum, inGroup(1))
+	durable := c.create("durable", Durable, ownedBy(1), ownedBy(2))
 	c.do(BeginMove{MoveShard{Name: name("durable"), Incarnation: durable.Incarnation, Shard: 1, Epoch: 1, To: "n3"}})
-	c.do(SealStream{Name: name("deleting"), Incarnation: c.create("deleting", Durable, on(3)).Incarnation})
-	c.do(DeleteStream{Name: name("deleted"), Incarnation: c.create("deleted", Quorum, in(1)).Incarnation, Ends: []uint64{2 * resume}})
+	c.do(SealStream{Name: name("deleting"), Incarnation: c.create("deleting", Durable, ownedBy(3)).Incarnation})
+	c.do(DeleteStream{Name: name("deleted"), Incarnation: c.create("deleted", Quorum, inGroup(1)).Incarnation, Ends: []uint64{2 * resume}})
 	c.do(SetDraining{Node: "n2", Draining: true})
 
-	c.refused(RecoverCluster{Cluster: "c2", Survivor: "n9", Resume: resume}, ErrNoBroker)
+	c.wantRejected(RecoverCluster{Cluster: "c2", Survivor: "n9", Resume: resume}, ErrNoBroker)
 	c.do(RecoverCluster{Cluster: "c2", Survivor: "n2", Resume: resume})
 	encoded(t, c.state)
 
 	if b := c.state.Brokers(); c.state.Cluster() != "c2" || len(b) != 1 || b[0].NodeID != "n2" || b[0].Draining {
 		t.Errorf("cluster %s has brokers %+v", c.state.Cluster(), b)
 	}
-	c.refused(RegisterBroker{Broker: member(1)}, ErrRemoved)
+	c.wantRejected(RegisterBroker{Broker: member(1)}, ErrRemoved)
 	for _, g := range c.state.Groups() {
 		if !slices.Equal(g.Target, []string{"n2"}) {
 			t.Errorf("group %+v", g)
@@ -37,13 +37,13 @@ func TestRecoverCluster(t *testing.T) {
 			t.Errorf("%s (-got +want):\n%s", s, diff)
 		}
 	}
-	grown := c.do(UpdateStream{Name: name("quorum"), Change: Change{Shards: new(uint32(2))}, Places: []ShardPlace{in(2)}}).Entry
+	grown := c.do(UpdateStream{Name: name("quorum"), Change: Change{Shards: new(uint32(2))}, Places: []ShardPlace{inGroup(2)}}).Entry
 	got := [][]uint64{
 		c.state.Lookup(name("memory")).StartOffsets(),
 		grown.FirstOffsets,
-		c.create("unknown", Quorum, in(1)).FirstOffsets,
-		c.create("deleting", Quorum, in(1)).FirstOffsets,
-		c.create("deleted", Quorum, in(1), in(2)).FirstOffsets,
+		c.create("unknown", Quorum, inGroup(1)).FirstOffsets,
+		c.create("deleting", Quorum, inGroup(1)).FirstOffsets,
+		c.create("deleted", Quorum, inGroup(1), inGroup(2)).FirstOffsets,
 	}
 	want := [][]uint64{{resume, resume}, {0, resume}, {resume}, {resume}, {2*resume + 1 + recoveryMargin, resume}}
 	if diff := cmp.Diff(got, want); diff != "" {

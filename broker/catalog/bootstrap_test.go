@@ -11,8 +11,8 @@ import (
 
 const testPage = 1500
 
-// many returns a standalone catalog that needs several import pages.
-func many(t *testing.T) *Catalog {
+// largeCatalog returns a standalone catalog that needs several import pages.
+func largeCatalog(t *testing.T) *Catalog {
 	t.Helper()
 	cfg := testConfig(t)
 	cfg.Random, cfg.InMemory, cfg.Path, cfg.MaxGraves = nil, true, "", 2
@@ -32,8 +32,8 @@ func many(t *testing.T) *Catalog {
 }
 
 // A standalone broker bootstraps a cluster. It owns all of its streams, with their offsets unchanged.
-func TestFounding(t *testing.T) {
-	single := many(t).State()
+func TestBootstrap(t *testing.T) {
+	single := largeCatalog(t).State()
 	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Settings: Settings{MaxGraves: 2}, Founder: member(1)}, single, testPage)
 	if err != nil {
 		t.Fatal(err)
@@ -47,8 +47,8 @@ func TestFounding(t *testing.T) {
 			if !c.state.Importing() {
 				t.Error("done before the end")
 			}
-			c.refused(CreateStream{Spec: spec("early"), Incarnation: incarnation(1), Places: []ShardPlace{on(1)}}, ErrImporting)
-			c.refused(RegisterBroker{Broker: member(2)}, ErrImporting)
+			c.wantRejected(CreateStream{Spec: spec("early"), Incarnation: incarnation(1), Places: []ShardPlace{ownedBy(1)}}, ErrImporting)
+			c.wantRejected(RegisterBroker{Broker: member(2)}, ErrImporting)
 		}
 		c.do(cmd)
 	}
@@ -76,8 +76,8 @@ func TestFounding(t *testing.T) {
 }
 
 // The bootstrap can fail at any point and restart from the first command.
-func TestFoundingIsResumed(t *testing.T) {
-	single := many(t).State()
+func TestBootstrapIsResumed(t *testing.T) {
+	single := largeCatalog(t).State()
 	all, err := bootstrapCommands(FoundCluster{Cluster: "c1", Founder: member(1)}, single, testPage)
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestFoundingIsResumed(t *testing.T) {
 }
 
 // Every import command fits the size limit, however large the catalog is.
-func TestFoundingPagesAreBounded(t *testing.T) {
+func TestBootstrapPagesAreBounded(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.Random, cfg.InMemory, cfg.Path = nil, true, ""
 	c := open(t, cfg)

@@ -58,15 +58,15 @@ func create(t *testing.T, c *Catalog, s StreamSpec) Entry {
 	return e
 }
 
-// same compares the contents of two catalogs.
-func same(t *testing.T, got, want *Catalog) {
+// wantSameContent compares the contents of two catalogs.
+func wantSameContent(t *testing.T, got, want *Catalog) {
 	t.Helper()
 	if diff := cmp.Diff(got.current.Load(), want.current.Load(), equalStates); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 }
 
-func TestOpenAgain(t *testing.T) {
+func TestReopen(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
 	full := StreamSpec{
@@ -84,7 +84,7 @@ func TestOpenAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := open(t, cfg)
-	same(t, again, c)
+	wantSameContent(t, again, c)
 	got, err := again.Get(name("full"))
 	if err != nil {
 		t.Fatal(err)
@@ -169,7 +169,7 @@ func TestReadersAndWriters(t *testing.T) {
 	writers.Wait()
 	close(stop)
 	readers.Wait()
-	same(t, open(t, cfg), c)
+	wantSameContent(t, open(t, cfg), c)
 }
 
 func TestInMemory(t *testing.T) {

@@ -33,8 +33,8 @@ func member(i int) Broker {
 	}
 }
 
-// found returns a cluster of n brokers with small limits.
-func found(t reporter, n int) *cluster {
+// bootstrapCluster returns a cluster of n brokers with small limits.
+func bootstrapCluster(t reporter, n int) *cluster {
 	t.Helper()
 	c := &cluster{t: t, state: New()}
 	c.do(FoundCluster{Cluster: "c1", Settings: Settings{Groups: 2, ReserveBlock: 100, MaxStreams: 20}, Founder: member(1)})
@@ -78,8 +78,8 @@ func (c *cluster) do(cmd Command) Result {
 	return first
 }
 
-// refused applies a command that must be rejected with the given error.
-func (c *cluster) refused(cmd Command, want error) {
+// wantRejected applies a command that must be rejected with the given error.
+func (c *cluster) wantRejected(cmd Command, want error) {
 	c.t.Helper()
 	r := c.try(cmd)
 	if r.Err == nil || want != nil && !errors.Is(r.Err, want) {
@@ -98,9 +98,9 @@ func (c *cluster) create(s string, durability Durability, places ...ShardPlace) 
 	}).Entry
 }
 
-func on(i int) ShardPlace { return ShardPlace{Owner: node(i)} }
+func ownedBy(i int) ShardPlace { return ShardPlace{Owner: node(i)} }
 
-func in(group uint32) ShardPlace { return ShardPlace{Group: group} }
+func inGroup(group uint32) ShardPlace { return ShardPlace{Group: group} }
 
 // equalStates compares all fields of two states. It includes the indexes, so it detects one that commands left
 // out of date.
@@ -128,7 +128,7 @@ func encoded(t reporter, s *State) []byte {
 }
 
 func TestFoundCluster(t *testing.T) {
-	c := found(t, 3)
+	c := bootstrapCluster(t, 3)
 	if c.state.Cluster() != "c1" || c.state.Settings() != (Settings{Groups: 2, Replicas: 3, MaxStreams: 20, MaxGraves: 10_000, ReserveBlock: 100}) {
 		t.Errorf("cluster %q, %+v", c.state.Cluster(), c.state.Settings())
 	}
@@ -139,7 +139,7 @@ func TestFoundCluster(t *testing.T) {
 	if len(brokers) != 3 || brokers[2].NodeID != "n3" || !brokers[2].Joined.Equal(epoch) {
 		t.Errorf("brokers %+v", brokers)
 	}
-	c.refused(FoundCluster{Cluster: "c2", Founder: member(1)}, ErrOtherCluster)
+	c.wantRejected(FoundCluster{Cluster: "c2", Founder: member(1)}, ErrOtherCluster)
 	encoded(t, c.state)
 
 	empty := &cluster{t: t, state: New()}
@@ -172,23 +172,23 @@ func TestWithoutACluster(t *testing.T) {
 		ImportStreams{},
 		FinishImport{},
 	} {
-		c.refused(cmd, ErrNoCluster)
+		c.wantRejected(cmd, ErrNoCluster)
 	}
 }
 
 func TestSetSettings(t *testing.T) {
-	c := found(t, 1)
+	c := bootstrapCluster(t, 1)
 	c.do(SetSettings{Settings: Settings{Replicas: 5, MaxStreams: 7, MaxGraves: 8, ReserveBlock: 9}})
 	if got := c.state.Settings(); got != (Settings{Groups: 2, Replicas: 5, MaxStreams: 7, MaxGraves: 8, ReserveBlock: 9}) {
 		t.Errorf("got %+v", got)
 	}
-	c.refused(SetSettings{Settings: Settings{Groups: 3}}, nil)
-	c.refused(SetSettings{Settings: Settings{Replicas: MaxReplicas + 1}}, nil)
+	c.wantRejected(SetSettings{Settings: Settings{Groups: 3}}, nil)
+	c.wantRejected(SetSettings{Settings: Settings{Replicas: MaxReplicas + 1}}, nil)
 }
 
 // Commands that were already applied are skipped, as when a log is replayed from before a snapshot.
 func TestReplay(t *testing.T) {
-	c := found(t, 1)
+	c := bootstrapCluster(t, 1)
 	data, err := EncodeCommand(SetDraining{Node: "n1", Draining: true}, epoch)
 	if err != nil {
 		t.Fatal(err)
@@ -203,15 +203,15 @@ func TestReplay(t *testing.T) {
 }
 
 // A standalone broker cannot open a cluster's state.
-func TestOpenRefusesAClustersState(t *testing.T) {
+func TestOpenRejectsClusterState(t *testing.T) {
 	cfg := testConfig(t)
-	writeFile(t, cfg.Path, encoded(t, found(t, 1).state))
+	writeFile(t, cfg.Path, encoded(t, bootstrapCluster(t, 1).state))
 	if _, err := Open(cfg); !errors.Is(err, ErrOfCluster) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestSingleBrokerRefusesQuorum(t *testing.T) {
+func TestStandaloneBrokerRejectsQuorum(t *testing.T) {
 	cfg := testConfig(t)
 	c := open(t, cfg)
 	_, _, err := c.Create(StreamSpec{Name: name("q"), Durability: Quorum}, "")
@@ -224,9 +224,9 @@ func TestSingleBrokerRefusesQuorum(t *testing.T) {
 	}
 }
 
-func TestStateDoesNotChange(t *testing.T) {
-	c := found(t, 2)
-	c.create("s", Durable, on(1), on(2))
+func TestStateIsImmutable(t *testing.T) {
+	c := bootstrapCluster(t, 2)
+	c.create("s", Durable, ownedBy(1), ownedBy(2))
 	before := c.state
 	data := encoded(t, before)
 	c.do(SetDraining{Node: "n2", Draining: true})

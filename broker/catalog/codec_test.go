@@ -130,7 +130,7 @@ func TestCommandsAreValues(t *testing.T) {
 
 // An old broker must detect a command of a later release and stop.
 func TestCommandsOfALaterRelease(t *testing.T) {
-	st := found(t, 1).state
+	st := bootstrapCluster(t, 1).state
 	before := encoded(t, st)
 	refuse := func(what string, data []byte, later bool) {
 		t.Helper()
@@ -177,7 +177,7 @@ func FuzzDecodeCommand(f *testing.F) {
 		f.Add(data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		st := found(t, 2).state
+		st := bootstrapCluster(t, 2).state
 		next, _, err := st.ApplyEncoded(st.Index()+1, data)
 		if err != nil {
 			return

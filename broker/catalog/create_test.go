@@ -55,7 +55,7 @@ func TestCreateCanBeRetried(t *testing.T) {
 	}
 }
 
-func TestNoRequestIsNotTheSameRequest(t *testing.T) {
+func TestEmptyRequestIDIsNotARetry(t *testing.T) {
 	c := open(t, testConfig(t))
 	create(t, c, spec("s"))
 	other := spec("s")
@@ -65,7 +65,7 @@ func TestNoRequestIsNotTheSameRequest(t *testing.T) {
 	}
 }
 
-func TestCreateRefuses(t *testing.T) {
+func TestCreateRejections(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.MaxStreams = 2
 	c := open(t, cfg)

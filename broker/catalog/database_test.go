@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-// inShop returns the spec of a Postgres stream.
-func inShop() StreamSpec {
+// postgresSpec returns the spec of a Postgres stream.
+func postgresSpec() StreamSpec {
 	return StreamSpec{Name: name("paid"), Durability: Postgres, Database: Database{DSNFile: "shop", Stream: "shop_paid"}}
 }
 
 // Exactly the commands with Postgres streams are encoded in version 3, because earlier releases cannot serve
 // them.
 func TestCommandsGoldenOfVersion3(t *testing.T) {
-	entry := Entry{Spec: inShop().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch, Owner: anna}
+	entry := Entry{Spec: postgresSpec().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch, Owner: ownerA}
 	seen := golden(t, "testdata/commands-v3.jsonl", 3, []Command{
 		ImportStreams{Entries: []Entry{*entry.withShards(1)}},
-		CreateStream{Spec: inShop().Normalized(), Incarnation: incarnation(1), RequestID: "r", Owner: anna, Places: []ShardPlace{{}}},
+		CreateStream{Spec: postgresSpec().Normalized(), Incarnation: incarnation(1), RequestID: "r", Owner: ownerA, Places: []ShardPlace{{}}},
 	})
 	if len(seen) != 2 {
 		t.Errorf("%d of 2 commands are in the golden file", len(seen))
@@ -30,11 +30,11 @@ func TestGoldenOfVersion4(t *testing.T) {
 	const golden = "testdata/catalog-v4.json"
 	cfg := testConfig(t)
 	c := sample(t, cfg)
-	if _, _, err := c.CreateFor(anna, inShop(), "request-2"); err != nil {
+	if _, _, err := c.CreateFor(ownerA, postgresSpec(), "request-2"); err != nil {
 		t.Fatal(err)
 	}
 	goldenFile(t, golden, cfg, c)
-	if e, err := open(t, Config{Path: golden}).Get(name("paid")); err != nil || e.Spec.Database != inShop().Database || e.Owner != anna {
+	if e, err := open(t, Config{Path: golden}).Get(name("paid")); err != nil || e.Spec.Database != postgresSpec().Database || e.Owner != ownerA {
 		t.Errorf("read %+v, %v", e, err)
 	}
 	if _, err := c.Delete(name("paid"), []uint64{7}); err != nil {
@@ -45,9 +45,9 @@ func TestGoldenOfVersion4(t *testing.T) {
 
 func TestGoldenClusterOfVersion4(t *testing.T) {
 	const golden = "testdata/catalog-v4-cluster.json"
-	c := found(t, 3)
-	c.create("orders", Quorum, in(1))
-	c.do(CreateStream{Spec: inShop(), Incarnation: incarnation(99), RequestID: "r-paid", Places: []ShardPlace{{}}})
+	c := bootstrapCluster(t, 3)
+	c.create("orders", Quorum, inGroup(1))
+	c.do(CreateStream{Spec: postgresSpec(), Incarnation: incarnation(99), RequestID: "r-paid", Places: []ShardPlace{{}}})
 	goldenCluster(t, golden, c.state)
 }
 

@@ -59,7 +59,7 @@ func TestFloorsOutliveSmallerIncarnations(t *testing.T) {
 	if diff := cmp.Diff(e.FirstOffsets, []uint64{11, 21, 31, 41, 0}); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
-	same(t, open(t, cfg), c)
+	wantSameContent(t, open(t, cfg), c)
 }
 
 func TestTombstonesAreBounded(t *testing.T) {
@@ -97,7 +97,7 @@ func TestTombstonesAreBounded(t *testing.T) {
 	}
 }
 
-func TestDeleteRefuses(t *testing.T) {
+func TestDeleteRejections(t *testing.T) {
 	c := open(t, testConfig(t))
 	if _, err := c.Delete(name("x"), nil); !errors.Is(err, ErrNotFound) {
 		t.Errorf("got %v", err)

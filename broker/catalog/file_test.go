@@ -77,7 +77,7 @@ func listing(t *testing.T, dir string) map[string]string {
 }
 
 // A corrupt file is rejected with a useful message, and nothing is removed.
-func TestDamagedFile(t *testing.T) {
+func TestCorruptFile(t *testing.T) {
 	cfg := testConfig(t)
 	sample(t, cfg)
 	intact, err := os.ReadFile(cfg.Path)
@@ -143,7 +143,7 @@ func envelope(version int, body string) []byte {
 	return fmt.Appendf(nil, `{"format":"felix-catalog","version":%d,"crc32c":"%s","body":%s}`, version, checksum([]byte(body)), body)
 }
 
-func TestContentThatMakesNoSense(t *testing.T) {
+func TestInvalidFileContent(t *testing.T) {
 	const good = `{"tenant":"t","namespace":"n","stream":"s","incarnation":"01010101010101010101010101010101","created":"2026-11-30T12:00:00Z","shards":1,"durability":"Durable","routing":"modulo"}`
 	with := func(old, changed string) string { return strings.Replace(good, old, changed, 1) }
 	for what, streams := range map[string]string{

@@ -13,11 +13,11 @@ import (
 // sampleCluster returns a state that uses every feature.
 func sampleCluster(t *testing.T) *State {
 	t.Helper()
-	c := found(t, 3)
-	q := c.create("orders", Quorum, in(1), in(2))
-	m := c.create("ticks", Memory, on(2))
-	c.create("events", Durable, on(1))
-	gone := c.create("gone", Durable, on(1))
+	c := bootstrapCluster(t, 3)
+	q := c.create("orders", Quorum, inGroup(1), inGroup(2))
+	m := c.create("ticks", Memory, ownedBy(2))
+	c.create("events", Durable, ownedBy(1))
+	gone := c.create("gone", Durable, ownedBy(1))
 	c.do(DeleteStream{Name: name("gone"), Incarnation: gone.Incarnation, Ends: []uint64{41}})
 	c.do(BeginMove{MoveShard{Name: name("ticks"), Incarnation: m.Incarnation, Epoch: 1, To: "n1"}})
 	c.do(SealStream{Name: name("orders"), Incarnation: q.Incarnation})
@@ -37,7 +37,7 @@ func TestGoldenCluster(t *testing.T) {
 // goldenCluster checks a state's encoding against a golden file, and decodes that file.
 func goldenCluster(t *testing.T, golden string, st *State) {
 	t.Helper()
-	heldAgainst(t, golden, encoded(t, st))
+	checkGolden(t, golden, encoded(t, st))
 	want, err := os.ReadFile(golden)
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func goldenCluster(t *testing.T, golden string, st *State) {
 }
 
 // Any corruption of a snapshot is rejected. It is never read as a cluster with fewer streams.
-func TestDamagedSnapshot(t *testing.T) {
+func TestCorruptSnapshot(t *testing.T) {
 	intact := encoded(t, sampleCluster(t))
 	refused := func(what string, at int, data []byte) {
 		t.Helper()
@@ -74,7 +74,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-func TestClustersThatMakeNoSense(t *testing.T) {
+func TestInvalidClusterSnapshots(t *testing.T) {
 	intact := string(encoded(t, sampleCluster(t)))
 	body := intact[strings.Index(intact, `"body":`)+len(`"body":`) : len(intact)-2]
 	if _, err := decode("c", envelope(2, body)); err != nil {

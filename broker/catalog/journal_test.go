@@ -108,7 +108,7 @@ func TestGoldenJournal(t *testing.T) {
 	}
 }
 
-func TestLostOrAlteredJournalIsRefused(t *testing.T) {
+func TestLostOrAlteredJournalIsRejected(t *testing.T) {
 	data, _ := smallJournal(t)
 	refused := func(what string, damaged []byte) {
 		t.Helper()

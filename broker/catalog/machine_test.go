@@ -7,14 +7,14 @@ import (
 	"pgregory.net/rapid"
 )
 
-// aCommand draws a random command, which may be invalid.
-func aCommand(t *rapid.T, s *State) Command {
+// drawCommand draws a random command, which may be invalid.
+func drawCommand(t *rapid.T, s *State) Command {
 	one := func(label string, upTo int) int { return rapid.IntRange(1, upTo).Draw(t, label) }
 	aNode := func() string { return node(one("node", 5)) }
 	aName := func() Name { return name([]string{"a", "b", "c"}[one("name", 3)-1]) }
 	place := func() ShardPlace {
 		if rapid.Bool().Draw(t, "group") {
-			return in(uint32(one("group", 3)))
+			return inGroup(uint32(one("group", 3)))
 		}
 		return ShardPlace{Owner: aNode()}
 	}
@@ -30,7 +30,7 @@ func aCommand(t *rapid.T, s *State) Command {
 		d := []Durability{Memory, Durable, Quorum}[one("durability", 3)-1]
 		for i := range places {
 			if places[i] = place(); d == Quorum {
-				places[i] = in(uint32(one("group", 2)))
+				places[i] = inGroup(uint32(one("group", 2)))
 			}
 		}
 		return CreateStream{
@@ -75,11 +75,11 @@ func aCommand(t *rapid.T, s *State) Command {
 // reused under a name.
 func TestMachineProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := found(t, 3)
+		c := bootstrapCluster(t, 3)
 		other := c.state
 		highest := map[string][]uint64{} // highest offset that may have been assigned, by name and shard
 		for range rapid.IntRange(1, 40).Draw(t, "commands") {
-			cmd := aCommand(t, c.state)
+			cmd := drawCommand(t, c.state)
 			data, err := EncodeCommand(cmd, epoch)
 			if err != nil {
 				t.Fatal(err)
@@ -117,7 +117,7 @@ func TestMachineProperties(t *testing.T) {
 				}
 			}
 			if first.Err == nil && first.Entry != nil && first.Changed {
-				noteOffsets(highest, first.Entry, c.state)
+				recordOffsets(highest, first.Entry, c.state)
 			}
 		}
 	})
@@ -131,8 +131,8 @@ func bytesOf(t *rapid.T, s *State) []byte {
 	return data
 }
 
-// noteOffsets records the final offsets of deleted streams.
-func noteOffsets(highest map[string][]uint64, e *Entry, s *State) {
+// recordOffsets records the final offsets of deleted streams.
+func recordOffsets(highest map[string][]uint64, e *Entry, s *State) {
 	if s.Lookup(e.Spec.Name) != nil {
 		return
 	}

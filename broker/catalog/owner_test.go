@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	anna  = Owner{Namespace: "shop", Name: "orders", UID: "u-1"}
-	bruno = Owner{Namespace: "shop", Name: "orders-2", UID: "u-2"}
+	ownerA = Owner{Namespace: "shop", Name: "orders", UID: "u-1"}
+	ownerB = Owner{Namespace: "shop", Name: "orders-2", UID: "u-2"}
 )
 
 func TestOwnerValidate(t *testing.T) {
@@ -20,7 +20,7 @@ func TestOwnerValidate(t *testing.T) {
 		good  bool
 	}{
 		{Owner{}, true},
-		{anna, true},
+		{ownerA, true},
 		{Owner{Namespace: "a", Name: "b.c-d", UID: "0f9e"}, true},
 		{Owner{Namespace: "a", Name: "b"}, false},
 		{Owner{UID: "u"}, false},
@@ -35,10 +35,10 @@ func TestOwnerValidate(t *testing.T) {
 
 // Of two owners that claim a stream, exactly one succeeds, in either order.
 func TestOwnersExcludeEachOther(t *testing.T) {
-	c := found(t, 1)
-	made := CreateStream{Spec: spec("s"), Incarnation: incarnation(1), Owner: anna, Places: []ShardPlace{{Owner: "n1"}}}
+	c := bootstrapCluster(t, 1)
+	made := CreateStream{Spec: spec("s"), Incarnation: incarnation(1), Owner: ownerA, Places: []ShardPlace{{Owner: "n1"}}}
 	c.do(made)
-	made.Owner, made.Incarnation = bruno, incarnation(2)
+	made.Owner, made.Incarnation = ownerB, incarnation(2)
 	if r := c.try(made); !errors.Is(r.Err, ErrExists) {
 		t.Errorf("the same settings for another owner: got %+v", r)
 	}
@@ -50,15 +50,15 @@ func TestOwnersExcludeEachOther(t *testing.T) {
 	}
 	update := func(ch Change) UpdateStream { return UpdateStream{Name: name("s"), Change: ch} }
 	bytes := &Retention{MaxBytes: 7}
-	conflict("a setting, by another", update(Change{Retention: bytes, If: Condition{Owner: &bruno}}))
-	conflict("of another incarnation", update(Change{Retention: bytes, If: Condition{Owner: &anna, Incarnation: incarnation(2)}}))
-	conflict("taken, as if it was nobody's", update(Change{Owner: &bruno, If: Condition{Owner: &Owner{}}}))
-	conflict("deleted by another", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &bruno}})
-	c.do(update(Change{Retention: bytes, If: Condition{Owner: &anna}}))
-	c.do(update(Change{Owner: &bruno, If: Condition{Owner: &anna}})) // do applies it twice, and the retry succeeds
-	conflict("what it was before", update(Change{Owner: &anna, If: Condition{Owner: &Owner{}}}))
-	c.do(update(Change{Owner: &Owner{}, If: Condition{Owner: &bruno, Incarnation: incarnation(1)}}))
-	conflict("deleted by who let go of it", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &bruno}})
+	conflict("a setting, by another", update(Change{Retention: bytes, If: Condition{Owner: &ownerB}}))
+	conflict("of another incarnation", update(Change{Retention: bytes, If: Condition{Owner: &ownerA, Incarnation: incarnation(2)}}))
+	conflict("taken, as if it was nobody's", update(Change{Owner: &ownerB, If: Condition{Owner: &Owner{}}}))
+	conflict("deleted by another", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &ownerB}})
+	c.do(update(Change{Retention: bytes, If: Condition{Owner: &ownerA}}))
+	c.do(update(Change{Owner: &ownerB, If: Condition{Owner: &ownerA}})) // do applies it twice, and the retry succeeds
+	conflict("what it was before", update(Change{Owner: &ownerA, If: Condition{Owner: &Owner{}}}))
+	c.do(update(Change{Owner: &Owner{}, If: Condition{Owner: &ownerB, Incarnation: incarnation(1)}}))
+	conflict("deleted by who let go of it", SealStream{Name: name("s"), Incarnation: incarnation(1), If: Condition{Owner: &ownerB}})
 	var invalid *InvalidError
 	if r := c.try(update(Change{Owner: &Owner{Name: "half"}})); !errors.As(r.Err, &invalid) {
 		t.Errorf("half an owner: got %+v", r)
@@ -76,7 +76,7 @@ func TestGoldenOwned(t *testing.T) {
 	const golden = "testdata/catalog-v3.json"
 	cfg := testConfig(t)
 	c := sample(t, cfg)
-	if _, err := c.Update(name("orders"), Change{Owner: &anna}); err != nil {
+	if _, err := c.Update(name("orders"), Change{Owner: &ownerA}); err != nil {
 		t.Fatal(err)
 	}
 	goldenFile(t, golden, cfg, c)
@@ -88,9 +88,9 @@ func TestGoldenOwned(t *testing.T) {
 
 func TestGoldenClusterOfVersion3(t *testing.T) {
 	const golden = "testdata/catalog-v3-cluster.json"
-	c := found(t, 3)
-	c.create("orders", Quorum, in(1))
-	c.do(UpdateStream{Name: name("orders"), Change: Change{Owner: &anna}})
+	c := bootstrapCluster(t, 3)
+	c.create("orders", Quorum, inGroup(1))
+	c.do(UpdateStream{Name: name("orders"), Change: Change{Owner: &ownerA}})
 	c.do(SetSettings{Settings{Replicas: 5}})
 	goldenCluster(t, golden, c.state)
 }
@@ -102,8 +102,8 @@ func goldenFile(t *testing.T, golden string, cfg Config, c *Catalog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	heldAgainst(t, golden, got)
-	same(t, open(t, Config{Path: golden}), c)
+	checkGolden(t, golden, got)
+	wantSameContent(t, open(t, Config{Path: golden}), c)
 }
 
 // isVersion1 checks that the file uses no feature unknown to earlier releases.
@@ -114,7 +114,7 @@ func isVersion1(t *testing.T, cfg Config) {
 	}
 }
 
-func heldAgainst(t *testing.T, golden string, got []byte) {
+func checkGolden(t *testing.T, golden string, got []byte) {
 	t.Helper()
 	if *update {
 		writeFile(t, golden, got)
@@ -144,7 +144,7 @@ func TestVotersOnlyGrow(t *testing.T) {
 		t.Errorf("%d voters", got)
 	}
 	// A cluster that predates the setting has 5 voters, and its encoding is unchanged.
-	old := found(t, 1)
+	old := bootstrapCluster(t, 1)
 	before := encoded(t, old.state)
 	if r := old.try(SetSettings{Settings{Voters: 3}}); r.Err == nil {
 		t.Errorf("fewer than it has: got %+v", r)

@@ -10,22 +10,22 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// failing is a file system whose n-th mutating operation fails. If stays is set, all later ones fail too.
-type failing struct {
+// failingFS is a file system whose n-th mutating operation fails. If persistent is set, all later ones fail too.
+type failingFS struct {
 	vfs.FS
-	err   error
-	n     int // operations until the failure; negative: none fails
-	stays bool
-	ops   int // done so far
+	err        error
+	n          int // operations until the failure; negative: none fails
+	persistent bool
+	ops        int // done so far
 }
 
-func (f *failing) step() error {
+func (f *failingFS) step() error {
 	f.ops++
 	switch {
 	case f.n < 0:
 		return nil
 	case f.n == 0:
-		if !f.stays {
+		if !f.persistent {
 			f.n = -1
 		}
 		return f.err
@@ -35,7 +35,7 @@ func (f *failing) step() error {
 }
 
 // OpenFile fails on demand for files opened for writing.
-func (f *failing) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+func (f *failingFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	if flag != os.O_RDONLY {
 		if err := f.step(); err != nil {
 			return nil, err
@@ -46,7 +46,7 @@ func (f *failing) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, e
 }
 
 // Rename fails on demand.
-func (f *failing) Rename(a, b string) error {
+func (f *failingFS) Rename(a, b string) error {
 	if err := f.step(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (f *failing) Rename(a, b string) error {
 }
 
 // SyncDir fails on demand.
-func (f *failing) SyncDir(name string) error {
+func (f *failingFS) SyncDir(name string) error {
 	if err := f.step(); err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (f *failing) SyncDir(name string) error {
 
 type failingFile struct {
 	vfs.File
-	fs *failing
+	fs *failingFS
 }
 
 // WriteAt writes half of p before it fails.
@@ -85,7 +85,7 @@ func (f *failingFile) Datasync() error {
 
 // If any file operation of a change fails, the change is visible neither to readers nor after a restart, and
 // the next change succeeds.
-func TestFailedChangeHasNotHappened(t *testing.T) {
+func TestFailedChangeHasNoEffect(t *testing.T) {
 	changes := map[string]func(*Catalog) error{
 		"create":  func(c *Catalog) error { _, _, err := c.Create(spec("new"), "r"); return err },
 		"delete":  func(c *Catalog) error { _, err := c.Delete(name("old"), []uint64{9}); return err },
@@ -99,7 +99,7 @@ func TestFailedChangeHasNotHappened(t *testing.T) {
 		for _, errno := range []error{syscall.ENOSPC, syscall.EROFS, syscall.EIO} {
 			for n := range 5 { // create, write, sync, rename, sync of the directory
 				cfg := testConfig(t)
-				disk := &failing{FS: vfs.OS, err: errno, n: -1}
+				disk := &failingFS{FS: vfs.OS, err: errno, n: -1}
 				cfg.FS = disk
 				c := open(t, cfg)
 				create(t, c, spec("old"))
@@ -112,27 +112,27 @@ func TestFailedChangeHasNotHappened(t *testing.T) {
 				if !errors.As(err, &write) || !errors.Is(err, errno) {
 					t.Fatalf("%s, operation %d: got %v", what, n, err)
 				}
-				same(t, c, before)
-				same(t, open(t, cfg), before)
+				wantSameContent(t, c, before)
+				wantSameContent(t, open(t, cfg), before)
 
 				if err := change(c); err != nil {
 					t.Fatalf("%s, after operation %d had failed: %v", what, n, err)
 				}
-				same(t, open(t, cfg), c)
+				wantSameContent(t, open(t, cfg), c)
 			}
 		}
 	}
 }
 
 // A full or read-only disk blocks only changes, and they resume without a restart.
-func TestDiskThatStaysFull(t *testing.T) {
+func TestPersistentlyFullDisk(t *testing.T) {
 	cfg := testConfig(t)
-	disk := &failing{FS: vfs.OS, err: syscall.ENOSPC, n: -1}
+	disk := &failingFS{FS: vfs.OS, err: syscall.ENOSPC, n: -1}
 	cfg.FS = disk
 	c := open(t, cfg)
 	create(t, c, spec("s"))
 	for n := range 5 {
-		disk.n, disk.stays = n, true
+		disk.n, disk.persistent = n, true
 		for range 3 {
 			if _, err := c.Delete(name("s"), []uint64{1}); !errors.Is(err, syscall.ENOSPC) {
 				t.Fatalf("got %v", err)
@@ -146,13 +146,13 @@ func TestDiskThatStaysFull(t *testing.T) {
 	}
 	disk.n = -1
 	create(t, c, spec("more"))
-	same(t, open(t, cfg), c)
+	wantSameContent(t, open(t, cfg), c)
 }
 
 func TestOpenWritesNothing(t *testing.T) {
 	cfg := testConfig(t)
 	create(t, open(t, cfg), memory("m", 1))
-	disk := &failing{FS: vfs.OS, n: -1}
+	disk := &failingFS{FS: vfs.OS, n: -1}
 	cfg.FS = disk
 	open(t, cfg)
 	if disk.ops != 0 {

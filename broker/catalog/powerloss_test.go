@@ -15,44 +15,44 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// watched calls a hook before every mutating operation.
-type watched struct {
+// hookFS calls a hook before every mutating operation.
+type hookFS struct {
 	vfs.FS
 	hook func()
 }
 
 // OpenFile calls the hook.
-func (w *watched) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+func (w *hookFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	w.hook()
 	f, err := w.FS.OpenFile(name, flag, perm)
-	return &watchedFile{f, w}, err
+	return &hookFile{f, w}, err
 }
 
 // Rename calls the hook.
-func (w *watched) Rename(a, b string) error {
+func (w *hookFS) Rename(a, b string) error {
 	w.hook()
 	return w.FS.Rename(a, b)
 }
 
 // SyncDir calls the hook.
-func (w *watched) SyncDir(name string) error {
+func (w *hookFS) SyncDir(name string) error {
 	w.hook()
 	return w.FS.SyncDir(name)
 }
 
-type watchedFile struct {
+type hookFile struct {
 	vfs.File
-	w *watched
+	w *hookFS
 }
 
 // WriteAt calls the hook.
-func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
+func (f *hookFile) WriteAt(p []byte, off int64) (int, error) {
 	f.w.hook()
 	return f.File.WriteAt(p, off)
 }
 
 // Datasync calls the hook.
-func (f *watchedFile) Datasync() error {
+func (f *hookFile) Datasync() error {
 	f.w.hook()
 	return f.File.Datasync()
 }
@@ -71,7 +71,7 @@ func testPowerLoss(t *testing.T, streams int) {
 	if err := vfs.MkdirAllSync(disk, "/data", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	watch := &watched{FS: disk, hook: func() {}}
+	watch := &hookFS{FS: disk, hook: func() {}}
 	cfg := testConfig(t)
 	cfg.Path, cfg.FS, cfg.MaxGraves = "/data/catalog.json", watch, 2
 	c := open(t, cfg)

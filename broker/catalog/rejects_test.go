@@ -2,18 +2,18 @@ package catalog
 
 import "testing"
 
-// full returns the spec of a stream with RejectNew retention.
-func full() StreamSpec {
+// rejectNewSpec returns the spec of a stream with RejectNew retention.
+func rejectNewSpec() StreamSpec {
 	return StreamSpec{Name: name("ledger"), Durability: Durable, Retention: Retention{MaxBytes: 1 << 30, OnFull: RejectNew}}
 }
 
 // Exactly the commands with RejectNew are encoded in version 4, because earlier releases would drop such a
 // stream's oldest records.
 func TestCommandsGoldenOfVersion4(t *testing.T) {
-	entry := Entry{Spec: full().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch}
+	entry := Entry{Spec: rejectNewSpec().Normalized(), Incarnation: incarnation(1), CreatedAt: epoch}
 	seen := golden(t, "testdata/commands-v4.jsonl", 4, []Command{
 		ImportStreams{Entries: []Entry{*entry.withShards(1)}},
-		CreateStream{Spec: full().Normalized(), Incarnation: incarnation(1), RequestID: "r", Places: []ShardPlace{{Group: 1}}},
+		CreateStream{Spec: rejectNewSpec().Normalized(), Incarnation: incarnation(1), RequestID: "r", Places: []ShardPlace{{Group: 1}}},
 		UpdateStream{Name: name("s"), Change: Change{Retention: &Retention{MaxBytes: 5, OnFull: RejectNew}}},
 	})
 	fourth := 0
@@ -35,11 +35,11 @@ func TestGoldenOfVersion5(t *testing.T) {
 	const golden = "testdata/catalog-v5.json"
 	cfg := testConfig(t)
 	c := sample(t, cfg)
-	if _, _, err := c.Create(full(), "request-2"); err != nil {
+	if _, _, err := c.Create(rejectNewSpec(), "request-2"); err != nil {
 		t.Fatal(err)
 	}
 	goldenFile(t, golden, cfg, c)
-	if e, err := open(t, Config{Path: golden}).Get(name("ledger")); err != nil || e.Spec.Retention != full().Retention {
+	if e, err := open(t, Config{Path: golden}).Get(name("ledger")); err != nil || e.Spec.Retention != rejectNewSpec().Retention {
 		t.Errorf("read %+v, %v", e, err)
 	}
 	if _, err := c.Update(name("ledger"), Change{Retention: &Retention{MaxBytes: 1 << 30}}); err != nil {
@@ -50,9 +50,9 @@ func TestGoldenOfVersion5(t *testing.T) {
 
 func TestGoldenClusterOfVersion5(t *testing.T) {
 	const golden = "testdata/catalog-v5-cluster.json"
-	c := found(t, 3)
-	c.create("orders", Quorum, in(1))
-	spec := full()
+	c := bootstrapCluster(t, 3)
+	c.create("orders", Quorum, inGroup(1))
+	spec := rejectNewSpec()
 	spec.Durability = Quorum
 	c.do(CreateStream{Spec: spec, Incarnation: incarnation(99), RequestID: "r-full", Places: []ShardPlace{{Group: 1}}})
 	goldenCluster(t, golden, c.state)

@@ -69,10 +69,10 @@ func TestReserveSharesAWrite(t *testing.T) {
 	if writes != 1 {
 		t.Errorf("got %d writes, want 1", writes)
 	}
-	same(t, open(t, cfg), c)
+	wantSameContent(t, open(t, cfg), c)
 }
 
-func TestReserveRefuses(t *testing.T) {
+func TestReserveRejections(t *testing.T) {
 	c := open(t, testConfig(t))
 	create(t, c, spec("d"))
 	create(t, c, memory("m", 1))

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// travel returns a result as the proposer would decode it.
-func travel(t *testing.T, r Result) Result {
+// roundTrip returns a result as the proposer would decode it.
+func roundTrip(t *testing.T, r Result) Result {
 	t.Helper()
 	data, err := json.Marshal(r)
 	if err != nil {
@@ -23,16 +23,16 @@ func travel(t *testing.T, r Result) Result {
 	return out
 }
 
-func TestResultTravels(t *testing.T) {
-	c := found(t, 2)
-	e := c.create("s", Quorum, in(1), in(2))
-	got := travel(t, Result{Changed: true, Created: true, Entry: &e})
+func TestResultRoundTrip(t *testing.T) {
+	c := bootstrapCluster(t, 2)
+	e := c.create("s", Quorum, inGroup(1), inGroup(2))
+	got := roundTrip(t, Result{Changed: true, Created: true, Entry: &e})
 	if diff := cmp.Diff(Result{Changed: true, Created: true, Entry: &e}, got, cmp.AllowUnexported(Entry{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	for reason, is := range errorsByReason {
 		err := fmt.Errorf("catalog: do something: %w", is)
-		got := travel(t, Result{Err: err})
+		got := roundTrip(t, Result{Err: err})
 		if !errors.Is(got.Err, is) || got.Err.Error() != err.Error() {
 			t.Errorf("%s: got %v", reason, got.Err)
 		}
@@ -44,9 +44,9 @@ func TestResultTravels(t *testing.T) {
 	}
 }
 
-func TestTypedRefusalsTravel(t *testing.T) {
-	c := found(t, 1)
-	c.create("s", Durable, on(1))
+func TestTypedErrorsRoundTrip(t *testing.T) {
+	c := bootstrapCluster(t, 1)
+	c.create("s", Durable, ownedBy(1))
 	for _, cmd := range []Command{
 		RemoveBroker{Node: "n1"},
 		RegisterBroker{Broker: Broker{NodeID: "?"}},
@@ -55,7 +55,7 @@ func TestTypedRefusalsTravel(t *testing.T) {
 		SetSettings{Settings: Settings{Groups: 5}},
 	} {
 		want := c.try(cmd).Err
-		got := travel(t, Result{Err: want}).Err
+		got := roundTrip(t, Result{Err: want}).Err
 		if got == nil || got.Error() != want.Error() {
 			t.Errorf("%T: got %v, want %v", cmd, got, want)
 		}
@@ -63,7 +63,7 @@ func TestTypedRefusalsTravel(t *testing.T) {
 			t.Errorf("%T: got a %T, want a %T", cmd, got, want)
 		}
 	}
-	if err := travel(t, c.try(RemoveBroker{Node: "n1"})).Err; !errors.As(err, new(*HoldsError)) {
+	if err := roundTrip(t, c.try(RemoveBroker{Node: "n1"})).Err; !errors.As(err, new(*HoldsError)) {
 		t.Errorf("got %v", err)
 	}
 	var r Result

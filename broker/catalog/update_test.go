@@ -33,7 +33,7 @@ func TestUpdate(t *testing.T) {
 	if diff := cmp.Diff(got.FirstOffsets, []uint64{0, 0, 0}); diff != "" {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
-	same(t, open(t, cfg), c)
+	wantSameContent(t, open(t, cfg), c)
 
 	before := c.current.Load()
 	if _, err := c.Update(name("s"), ch); err != nil {
@@ -44,7 +44,7 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-func TestUpdateRefuses(t *testing.T) {
+func TestUpdateRejections(t *testing.T) {
 	c := open(t, testConfig(t))
 	create(t, c, StreamSpec{Name: name("s"), Shards: 2})
 	one, many, tail := uint32(1), uint32(1000), int64(1)

@@ -29,7 +29,7 @@ func (b *Book) resolves(t *testing.T, node, want string) {
 	}
 }
 
-func TestBookRemembers(t *testing.T) {
+func TestBookPersistsAddresses(t *testing.T) {
 	dir := t.TempDir()
 	b := openBook(t, dir)
 	if b.Cluster() != "" || b.owner() != (quorum.Server{}) {
@@ -66,7 +66,7 @@ func TestBookRemembers(t *testing.T) {
 }
 
 // A reported address takes effect before the catalog has it, and an older catalog entry does not override it.
-func TestBookHears(t *testing.T) {
+func TestBookPrefersReportedAddress(t *testing.T) {
 	b := openBook(t, t.TempDir())
 	if err := b.setCluster("c1", quorum.Server{Node: "a", Instance: "1"}, false); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestBookHears(t *testing.T) {
 	b.resolves(t, "b", "")
 }
 
-func TestBookIsDamaged(t *testing.T) {
+func TestCorruptBook(t *testing.T) {
 	for _, tc := range []struct {
 		name, text string
 		want       Code

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// balanceScene is a set of groups with leaders, and a clock.
-type balanceScene struct {
+// balanceFixture is a set of groups with leaders, and a clock.
+type balanceFixture struct {
 	now     time.Time
 	groups  []catalog.Group
 	leaders map[uint32]string
@@ -18,8 +18,8 @@ type balanceScene struct {
 	b       *balancer
 }
 
-func newBalanceScene(targets ...string) *balanceScene {
-	s := &balanceScene{
+func newBalanceFixture(targets ...string) *balanceFixture {
+	s := &balanceFixture{
 		now: time.Unix(1000, 0), leaders: make(map[uint32]string), unfit: make(map[string]bool), b: newBalancer(10 * time.Second),
 	}
 	for i, target := range targets {
@@ -29,12 +29,12 @@ func newBalanceScene(targets ...string) *balanceScene {
 	return s
 }
 
-func (s *balanceScene) next() (leaderTransfer, bool, bool) {
+func (s *balanceFixture) next() (leaderTransfer, bool, bool) {
 	return s.b.next(s.now, s.groups, func(g uint32) string { return s.leaders[g] }, func(_ uint32, node string) bool { return !s.unfit[node] })
 }
 
 // after advances the clock in steps and returns the transfers and their times.
-func (s *balanceScene) after(d time.Duration) (moved []leaderTransfer, at []time.Duration) {
+func (s *balanceFixture) after(d time.Duration) (moved []leaderTransfer, at []time.Duration) {
 	for past := time.Duration(0); past < d; past += time.Second {
 		if h, ok, _ := s.next(); ok {
 			moved, at = append(moved, h), append(at, past)
@@ -45,8 +45,8 @@ func (s *balanceScene) after(d time.Duration) (moved []leaderTransfer, at []time
 	return moved, at
 }
 
-func TestBalanceIsGentle(t *testing.T) {
-	s := newBalanceScene("a b c", "b c a", "c a b", "b a c")
+func TestBalanceIsRateLimited(t *testing.T) {
+	s := newBalanceFixture("a b c", "b c a", "c a b", "b a c")
 	if _, ok, pending := s.next(); ok || !pending {
 		t.Fatalf("a leader is left alone at first: got %v, %v", ok, pending)
 	}
@@ -64,8 +64,8 @@ func TestBalanceIsGentle(t *testing.T) {
 	}
 }
 
-func TestBalanceTakesWhoIsFit(t *testing.T) {
-	s := newBalanceScene("b c a")
+func TestBalanceChoosesEligibleBroker(t *testing.T) {
+	s := newBalanceFixture("b c a")
 	s.unfit["b"] = true
 	if moved, _ := s.after(30 * time.Second); len(moved) != 1 || moved[0].to != "c" {
 		t.Errorf("got %v", moved)
@@ -84,7 +84,7 @@ func TestBalanceTakesWhoIsFit(t *testing.T) {
 
 // A group that needs repeated transfers is backed off, except when a rebalance is requested.
 func TestBalanceBacksOff(t *testing.T) {
-	s := newBalanceScene("b a")
+	s := newBalanceFixture("b a")
 	var tries []time.Duration
 	for past := time.Duration(0); past < time.Hour; past += time.Second {
 		if _, ok, _ := s.next(); ok {
@@ -113,7 +113,7 @@ func TestBalanceBacksOff(t *testing.T) {
 
 // The brokers restart one after another, as in a rolling update. Two minutes after the last restart, the
 // leaders are evenly spread without a rebalance request.
-func TestBalanceAfterARoll(t *testing.T) {
+func TestBalanceAfterRollingRestart(t *testing.T) {
 	nodes := []string{"a", "b", "c", "d", "e"}
 	for _, n := range []int{3, 5} {
 		for _, away := range []time.Duration{5 * time.Second, 30 * time.Second, 2 * time.Minute} {
@@ -125,7 +125,7 @@ func TestBalanceAfterARoll(t *testing.T) {
 				}
 				targets = append(targets, strings.Join(target, " "))
 			}
-			s := newBalanceScene(targets...)
+			s := newBalanceFixture(targets...)
 			for _, g := range s.groups {
 				s.leaders[g.ID] = g.Target[0]
 			}

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestFoundAlone(t *testing.T) {
+func TestBootstrapSingleBroker(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -21,7 +21,7 @@ func TestFoundAlone(t *testing.T) {
 			t.Errorf("got %d groups", n)
 		}
 		a.stop()
-		a.must() // a restart needs no bootstrap or join settings
+		a.mustStart() // a restart needs no bootstrap or join settings
 		if again := a.cluster.State(); again.Cluster() != st.Cluster() || again.Version() < st.Version() {
 			t.Errorf("after a restart: cluster %q, version %d", again.Cluster(), again.Version())
 		}
@@ -29,7 +29,7 @@ func TestFoundAlone(t *testing.T) {
 	})
 }
 
-func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
+func TestScaleFromOneToThreeToFive(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -42,11 +42,11 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 			}
 		}
 		for _, node := range []string{"d", "e"} {
-			all = append(all, w.newBroker(node).must(joins(all[1], all[2])))
+			all = append(all, w.newBroker(node).mustStart(withJoin(all[1], all[2])))
 		}
 		w.converged(all...)
 		for group := range uint32(3) {
-			w.until("every replica has what was counted", func() error {
+			w.waitUntil("every replica has what was counted", func() error {
 				for _, h := range all {
 					if n := h.machines.sum(group + 1); n != 10 && n != -1 {
 						return errAt(h, "has counted %d", n)
@@ -72,7 +72,7 @@ func TestOneBrokerBecomesThreeAndFive(t *testing.T) {
 }
 
 // Close with an expired context still closes every replica, so its files can be reopened immediately.
-func TestCloseWithoutTime(t *testing.T) {
+func TestCloseWithExpiredContext(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -89,7 +89,7 @@ func TestCloseWithoutTime(t *testing.T) {
 			}
 		}
 		all[1].stop()
-		all[1].must()
+		all[1].mustStart()
 		w.converged(all...)
 	})
 }

@@ -32,7 +32,7 @@ func TestWipedVolume(t *testing.T) {
 		old := all[2].instance
 		all[2].kill()
 		all[2].wipe()
-		all[2].must(joins(all[0]))
+		all[2].mustStart(withJoin(all[0]))
 		w.converged(all...)
 		for _, g := range all[0].cluster.State().Groups() {
 			for _, m := range g.Members {
@@ -41,7 +41,7 @@ func TestWipedVolume(t *testing.T) {
 				}
 			}
 		}
-		w.until("it has what was counted", func() error {
+		w.waitUntil("it has what was counted", func() error {
 			if n := all[2].machines.sum(1); n != 20 {
 				return errAt(all[2], "has counted %d", n)
 			}
@@ -53,23 +53,23 @@ func TestWipedVolume(t *testing.T) {
 		// The old instance cannot rejoin.
 		again := &testBroker{w: w, node: "c", instance: old, disk: w.newDisk()}
 		all[2].stop()
-		if err := again.start(waitTimeout, joins(all[0])); !errors.Is(err, ErrRemoved) {
+		if err := again.start(waitTimeout, withJoin(all[0])); !errors.Is(err, ErrRemoved) {
 			t.Errorf("the old instance comes back: %v", err)
 		}
 	})
 }
 
 // A second broker with the same node id is rejected while the first is running.
-func TestNodeIDIsTaken(t *testing.T) {
+func TestDuplicateNodeIDIsRejected(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, b := w.newBroker("a").must(founds), w.newBroker("b")
-		b.must(joins(a))
+		a, b := w.newBroker("a").mustStart(withBootstrap), w.newBroker("b")
+		b.mustStart(withJoin(a))
 		w.converged(a, b)
-		twin := &testBroker{w: w, node: "b", instance: newInstance(), disk: w.newDisk(), numbered: true}
+		twin := &testBroker{w: w, node: "b", instance: newInstance(), disk: w.newDisk(), numericAddr: true}
 		addr := w.names[b.name()]
-		if err := twin.open(joins(a)); err != nil {
+		if err := twin.open(withJoin(a)); err != nil {
 			t.Fatal(err)
 		}
 		w.mu.Lock()
@@ -102,7 +102,7 @@ func TestDrainAndRemove(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.until("a is drained", func() error {
+		w.waitUntil("a is drained", func() error {
 			for _, b := range all[1].cluster.Status(ctx).Brokers {
 				if b.NodeID == "a" && !b.Holds.Nothing() {
 					return errAt(all[0], "holds %+v", b.Holds)
@@ -110,7 +110,7 @@ func TestDrainAndRemove(t *testing.T) {
 			}
 			return nil
 		})
-		w.until("a has no replica", func() error {
+		w.waitUntil("a has no replica", func() error {
 			if n := all[0].machines.groups(); n != 0 {
 				return errAt(all[0], "has %d", n)
 			}
@@ -126,7 +126,7 @@ func TestDrainAndRemove(t *testing.T) {
 		if err := all[1].cluster.SetDraining(ctx, "a", true); err != nil {
 			t.Fatal(err)
 		}
-		w.until("a is removed", func() error { return all[2].cluster.Remove(ctx, "a", false) })
+		w.waitUntil("a is removed", func() error { return all[2].cluster.Remove(ctx, "a", false) })
 		select {
 		case <-all[0].cluster.Done():
 		case <-time.After(waitTimeout):
@@ -141,17 +141,17 @@ func TestDrainAndRemove(t *testing.T) {
 		w.converged(all[1:]...)
 		// The broker is rejected with its data, and joins as a new broker without it.
 		all[0].stop()
-		if err := all[0].start(waitTimeout, joins(all[1])); !errors.Is(err, ErrRemoved) {
+		if err := all[0].start(waitTimeout, withJoin(all[1])); !errors.Is(err, ErrRemoved) {
 			t.Errorf("a comes back with its data: %v", err)
 		}
 		all[0].wipe()
-		all[0].must(joins(all[1]))
+		all[0].mustStart(withJoin(all[1]))
 		w.converged(all...)
 	})
 }
 
 // A broker that was removed while it was down learns of it on its return, and deposes no leader.
-func TestRemovedWhileAway(t *testing.T) {
+func TestRemovedWhileDown(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -161,7 +161,7 @@ func TestRemovedWhileAway(t *testing.T) {
 		if err := all[0].cluster.SetDraining(ctx, "d", true); err != nil {
 			t.Fatal(err)
 		}
-		w.until("d is removed", func() error { return all[0].cluster.Remove(ctx, "d", false) })
+		w.waitUntil("d is removed", func() error { return all[0].cluster.Remove(ctx, "d", false) })
 		w.converged(all[:3]...)
 		_, before, _ := all[0].cluster.Leader(catalog.MetadataGroup)
 		w.net.HealAll()
@@ -207,25 +207,25 @@ func TestNewPorts(t *testing.T) {
 		b, c := w.newBroker("b"), w.newBroker("c")
 		all := []*testBroker{a, b, c}
 		for _, h := range all {
-			h.numbered = true
+			h.numericAddr = true
 		}
-		a.must(founds)
-		b.must(joins(a))
-		c.must(joins(a))
+		a.mustStart(withBootstrap)
+		b.mustStart(withJoin(a))
+		c.mustStart(withJoin(a))
 		w.converged(all...)
 		b.stop()
-		b.must()
+		b.mustStart()
 		w.converged(all...)
 		at, _ := b.cluster.State().Broker("b")
 		for _, h := range []*testBroker{a, c} {
-			w.until("the new port is known", func() error {
+			w.waitUntil("the new port is known", func() error {
 				if addr, _ := h.cluster.Resolve("b"); addr != at.Peer {
 					return errAt(h, "thinks that b is at %s instead of %s", addr, at.Peer)
 				}
 				return nil
 			})
 		}
-		restartAll(t, all, joins(a, b, c))
+		restartAll(t, all, withJoin(a, b, c))
 		w.converged(all...)
 	})
 }
@@ -254,20 +254,20 @@ func restartAll(t *testing.T, all []*testBroker, change ...func(*Config)) {
 }
 
 // An isolated broker rejects changes and gives the reason, while the others continue.
-func TestMinorityRefuses(t *testing.T) {
+func TestMinorityRejectsChanges(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		all := w.bootstrap(3)
 		w.net.Isolate("a")
-		w.until("the others go on", func() error {
+		w.waitUntil("the others go on", func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			_, err := all[1].cluster.Propose(ctx, catalog.SetSettings{Settings: catalog.Settings{MaxStreams: 77}})
 			return err
 		})
 		var err error
-		w.until("the minority knows that it is one", func() error {
+		w.waitUntil("the minority knows that it is one", func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer cancel()
 			_, err = all[0].cluster.Propose(ctx, catalog.SetSettings{Settings: catalog.Settings{MaxStreams: 78}})

@@ -12,7 +12,7 @@ import (
 func TestOlderBrokerDoesNotLowerTheFinalizedVersion(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newTestCluster(t).newBroker("a").must(founds).cluster
+		c := newTestCluster(t).newBroker("a").mustStart(withBootstrap).cluster
 		old := catalog.Broker{NodeID: "b", Instance: "1", Peer: c.cfg.Broker.Peer}
 		testkit.Must(t, resultError(c.Propose(t.Context(), catalog.RegisterBroker{Broker: old})))
 		c.peers.recordReport(&report{Node: "b", Instance: "1", Supported: capability.Baseline})

@@ -9,7 +9,7 @@ import (
 )
 
 // A restarted broker reports that it is out of sync until the leaders confirm that it has caught up.
-func TestLacks(t *testing.T) {
+func TestRestartedBrokerReportsOutOfSync(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -23,10 +23,10 @@ func TestLacks(t *testing.T) {
 			}
 		}
 		for _, h := range all {
-			w.until("all is well", upToDate(h))
+			w.waitUntil("all is well", upToDate(h))
 		}
 		w.net.Isolate("c")
-		w.until("it notices that it is cut off", func() error {
+		w.waitUntil("it notices that it is cut off", func() error {
 			if upToDate(all[2])() == nil {
 				return errors.New("it lacks nothing")
 			}
@@ -38,7 +38,7 @@ func TestLacks(t *testing.T) {
 			}
 		}
 		w.net.HealAll()
-		w.until("it has caught up", func() error {
+		w.waitUntil("it has caught up", func() error {
 			if err := upToDate(all[2])(); err != nil {
 				return err
 			}
@@ -49,8 +49,8 @@ func TestLacks(t *testing.T) {
 			return nil
 		})
 		all[1].stop()
-		all[1].must()
-		w.until("it is up to date after a restart", upToDate(all[1]))
+		all[1].mustStart()
+		w.waitUntil("it is up to date after a restart", upToDate(all[1]))
 		all[0].stop()
 		if err := all[0].open(); err != nil {
 			t.Fatal(err)

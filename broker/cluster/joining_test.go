@@ -15,20 +15,20 @@ import (
 )
 
 // A broker with another cluster's data fails to join, and reports why.
-func TestAnotherClustersData(t *testing.T) {
+func TestJoinRejectsDataOfAnotherCluster(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a, x := w.newBroker("a").must(founds), w.newBroker("x").must(founds)
+		a, x := w.newBroker("a").mustStart(withBootstrap), w.newBroker("x").mustStart(withBootstrap)
 		x.stop()
-		x.must(joins(a)) // it has a cluster already and ignores the join list
+		x.mustStart(withJoin(a)) // it has a cluster already and ignores the join list
 		// A member whose cluster is unreachable tries the join list.
 		y := w.newBroker("y")
-		y.must(joins(x))
+		y.mustStart(withJoin(x))
 		w.converged(x, y)
 		x.stop()
 		y.stop()
-		if err := y.start(waitTimeout, joins(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
+		if err := y.start(waitTimeout, withJoin(a)); !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), a.cluster.State().Cluster()) {
 			t.Errorf("got %v", err)
 		}
 		if n := len(a.cluster.State().Brokers()); n != 1 {
@@ -38,11 +38,11 @@ func TestAnotherClustersData(t *testing.T) {
 }
 
 // A broker with standalone streams cannot join an existing cluster.
-func TestStreamsOfItsOwn(t *testing.T) {
+func TestJoinRejectsStandaloneStreams(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.newBroker("a").must(founds)
+		a := w.newBroker("a").mustStart(withBootstrap)
 		single, err := catalog.Open(catalog.Config{InMemory: true})
 		if err != nil {
 			t.Fatal(err)
@@ -52,10 +52,10 @@ func TestStreamsOfItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		own := func(c *Config) { c.Import = single.State() }
-		if err := w.newBroker("b").start(waitTimeout, joins(a), own); !errors.Is(err, ErrForeign) {
+		if err := w.newBroker("b").start(waitTimeout, withJoin(a), own); !errors.Is(err, ErrForeign) {
 			t.Errorf("got %v", err)
 		}
-		c := w.newBroker("c").must(founds, own)
+		c := w.newBroker("c").mustStart(withBootstrap, own)
 		e, err := c.cluster.State().Get(name)
 		if err != nil || len(e.Places) != 1 || e.Places[0].Owner != "c" || c.cluster.State().Importing() {
 			t.Errorf("founding with streams: %+v, %v", e, err)
@@ -64,11 +64,11 @@ func TestStreamsOfItsOwn(t *testing.T) {
 }
 
 // The node id of a data directory cannot change.
-func TestAnotherNodesData(t *testing.T) {
+func TestNodeIDCannotChange(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		a := w.newBroker("a").must(founds)
+		a := w.newBroker("a").mustStart(withBootstrap)
 		a.stop()
 		b := &testBroker{w: w, node: "b", instance: a.instance, disk: a.disk}
 		if err := b.start(waitTimeout); !errors.Is(err, ErrForeign) {
@@ -78,7 +78,7 @@ func TestAnotherNodesData(t *testing.T) {
 }
 
 // Brokers that start at once with the same configuration form one cluster, in any order.
-func TestAllStartAtOnce(t *testing.T) {
+func TestConcurrentStartFormsOneCluster(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -86,7 +86,7 @@ func TestAllStartAtOnce(t *testing.T) {
 		for _, node := range []string{"a", "b", "c"} {
 			all = append(all, w.newBroker(node))
 		}
-		list := joins(all...)
+		list := withJoin(all...)
 		for i, h := range all {
 			// Even two bootstrap brokers do not create two clusters.
 			if err := h.open(list, func(c *Config) { c.Found = i < 2 }); err != nil {
@@ -110,12 +110,12 @@ func TestAllStartAtOnce(t *testing.T) {
 
 // A broker does not bootstrap while a join address is unresponsive, because that address may belong to a
 // cluster.
-func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
+func TestNoBootstrapWhileJoinAddressIsUnresponsive(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		a, b := w.newBroker("a"), w.newBroker("b")
-		err := a.start(time.Second, founds, joins(a, b))
+		err := a.start(time.Second, withBootstrap, withJoin(a, b))
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "b.test:1") {
 			t.Errorf("got %v", err)
 		}
@@ -126,7 +126,7 @@ func TestNobodyAnswersIsNoReasonToFound(t *testing.T) {
 }
 
 // A broker that has lost its metadata group state does not rejoin as if it were new.
-func TestMetadataIsGone(t *testing.T) {
+func TestLostMetadataPreventsRejoin(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -160,7 +160,7 @@ func TestRollingRestart(t *testing.T) {
 				counted++
 			}
 			h.stop()
-			w.until("the others say that no other may be stopped", func() error {
+			w.waitUntil("the others say that no other may be stopped", func() error {
 				for _, other := range all {
 					if other == h {
 						continue
@@ -173,11 +173,11 @@ func TestRollingRestart(t *testing.T) {
 				}
 				return nil
 			})
-			h.must()
+			h.mustStart()
 			w.converged(all...)
 		}
 		for _, h := range all {
-			w.until("everything is there", func() error {
+			w.waitUntil("everything is there", func() error {
 				if n := h.machines.sum(1); n != counted {
 					return errAt(h, "has counted %d of %d", n, counted)
 				}
@@ -188,7 +188,7 @@ func TestRollingRestart(t *testing.T) {
 }
 
 // A corrupt Raft file is reported and stops the broker, which can then be rebuilt from the others.
-func TestDamagedRaftFiles(t *testing.T) {
+func TestCorruptRaftFiles(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -212,7 +212,7 @@ func TestDamagedRaftFiles(t *testing.T) {
 			}
 			all[2].stop()
 			all[2].wipe()
-			all[2].must(joins(all[0]))
+			all[2].mustStart(withJoin(all[0]))
 			w.converged(all...)
 		}
 	})
@@ -224,13 +224,13 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		a, b := w.newBroker("a"), w.newBroker("b")
-		if err := errors.Join(a.open(founds), b.open(joins(a))); err != nil {
+		if err := errors.Join(a.open(withBootstrap), b.open(withJoin(a))); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.cluster.openMetadata(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		w.until("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
+		w.waitUntil("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
 		if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
 			t.Errorf("got %v, want a retryable error", err)
 		}

@@ -124,24 +124,24 @@ func tableView(self, members, reported, voters, learners, registered, away, behi
 
 // For any desired membership and any temporary outage, the steps converge, always retain a reachable majority,
 // and never promote a learner that is behind.
-func TestStepsArrive(t *testing.T) {
+func TestMembershipStepsConverge(t *testing.T) {
 	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 500 {
-		if err := arrives(r); err != nil {
+		if err := checkConvergence(r); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func arrives(r *rand.Rand) error {
+func checkConvergence(r *rand.Rand) error {
 	nodes := strings.Split("abcdefg", "")
 	instance := make(map[string]int)
 	pick := func(n int) []string {
 		r.Shuffle(len(nodes), func(i, k int) { nodes[i], nodes[k] = nodes[k], nodes[i] })
 		return slices.Clone(nodes[:n])
 	}
-	g := &fakeGroup{away: map[string]bool{}}
+	g := &fakeGroup{unreachable: map[string]bool{}}
 	for _, node := range pick(1 + r.IntN(5)) {
 		g.members = append(g.members, quorum.Member{Server: quorum.Server{Node: node, Instance: "0"}, Voter: true})
 	}
@@ -161,17 +161,17 @@ func arrives(r *rand.Rand) error {
 	for n := range 200 {
 		v := membershipView{
 			self: g.leader, members: slices.Clone(g.members), reported: slices.Clone(g.reported), desired: want, server: at,
-			up:       func(node string) bool { return !g.away[node] },
-			caughtUp: func(s quorum.Server) (bool, uint64) { return g.caught[s] && !g.away[s.Node], 1 },
+			up:       func(node string) bool { return !g.unreachable[node] },
+			caughtUp: func(s quorum.Server) (bool, uint64) { return g.caughtUp[s] && !g.unreachable[s.Node], 1 },
 		}
 		s := nextStep(v)
 		if s.kind == stepNone {
-			return g.is(want, at)
+			return g.checkMembers(want, at)
 		}
-		if err := g.do(s, at); err != nil {
+		if err := g.apply(s, at); err != nil {
 			return fmt.Errorf("step %d, %s in %v, wanted %v: %w", n, s.brief(), g.members, want, err)
 		}
-		g.rest(r, n)
+		g.advance(r, n)
 	}
 	return fmt.Errorf("does not arrive at %v: %v", want, g.members)
 }
@@ -180,8 +180,8 @@ func arrives(r *rand.Rand) error {
 type fakeGroup struct {
 	leader            quorum.Server
 	members, reported []quorum.Member
-	caught            map[quorum.Server]bool
-	away              map[string]bool
+	caughtUp          map[quorum.Server]bool
+	unreachable       map[string]bool
 }
 
 func (g *fakeGroup) voters() (n int) {
@@ -193,25 +193,25 @@ func (g *fakeGroup) voters() (n int) {
 	return n
 }
 
-// rest advances time. Learners catch up, and a node is unreachable in the early rounds.
-func (g *fakeGroup) rest(r *rand.Rand, n int) {
-	if g.caught == nil {
-		g.caught = make(map[quorum.Server]bool)
+// advance advances time. Learners catch up, and a node is unreachable in the early rounds.
+func (g *fakeGroup) advance(r *rand.Rand, n int) {
+	if g.caughtUp == nil {
+		g.caughtUp = make(map[quorum.Server]bool)
 	}
-	clear(g.away)
+	clear(g.unreachable)
 	for _, m := range g.members {
 		if m.Server == g.leader {
 			continue
 		}
-		if n < 20 && len(g.away) == 0 && g.voters() > 2 && r.IntN(4) == 0 {
-			g.away[m.Node] = true
+		if n < 20 && len(g.unreachable) == 0 && g.voters() > 2 && r.IntN(4) == 0 {
+			g.unreachable[m.Node] = true
 			continue
 		}
-		g.caught[m.Server] = true
+		g.caughtUp[m.Server] = true
 	}
 }
 
-func (g *fakeGroup) do(s step, at func(string) (quorum.Server, bool)) error {
+func (g *fakeGroup) apply(s step, at func(string) (quorum.Server, bool)) error {
 	i := slices.IndexFunc(g.members, func(m quorum.Member) bool { return m.Server == s.server })
 	switch s.kind {
 	case stepReport:
@@ -229,12 +229,12 @@ func (g *fakeGroup) do(s step, at func(string) (quorum.Server, bool)) error {
 	}
 	switch s.kind {
 	case stepPromote:
-		if !g.caught[s.server] || g.away[s.server.Node] {
+		if !g.caughtUp[s.server] || g.unreachable[s.server.Node] {
 			return fmt.Errorf("it has not caught up")
 		}
 		g.members[i].Voter = true
 	case stepTransfer:
-		if !g.members[i].Voter || g.away[s.server.Node] {
+		if !g.members[i].Voter || g.unreachable[s.server.Node] {
 			return fmt.Errorf("it cannot lead")
 		}
 		g.leader, g.reported = s.server, nil
@@ -249,7 +249,7 @@ func (g *fakeGroup) do(s step, at func(string) (quorum.Server, bool)) error {
 		}
 		alive := 0
 		for _, m := range g.members {
-			if is, _ := at(m.Node); m.Voter && !g.away[m.Node] && is == m.Server {
+			if is, _ := at(m.Node); m.Voter && !g.unreachable[m.Node] && is == m.Server {
 				alive++
 			}
 		}
@@ -261,7 +261,7 @@ func (g *fakeGroup) do(s step, at func(string) (quorum.Server, bool)) error {
 	return nil
 }
 
-func (g *fakeGroup) is(want desiredMembers, at func(string) (quorum.Server, bool)) error {
+func (g *fakeGroup) checkMembers(want desiredMembers, at func(string) (quorum.Server, bool)) error {
 	var expect []quorum.Member
 	for _, node := range want.voters {
 		s, _ := at(node)

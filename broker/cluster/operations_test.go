@@ -29,7 +29,7 @@ func TestMoveAndTransfer(t *testing.T) {
 		if err := w.retry(func() error { return c.TransferLeader(ctx, 1, to) }); !errors.Is(err, ErrRefused) {
 			t.Errorf("a broker without a replica is to lead: %v", err)
 		}
-		w.until("it is moved", func() error { return c.Move(ctx, 1, from, to) })
+		w.waitUntil("it is moved", func() error { return c.Move(ctx, 1, from, to) })
 		if err := w.retry(func() error { return c.Move(ctx, 1, from, to) }); err != nil { // a repeated request succeeds
 			t.Errorf("again: %v", err)
 		}
@@ -37,7 +37,7 @@ func TestMoveAndTransfer(t *testing.T) {
 		if g, _ := c.State().Group(1); !slices.Contains(g.Target, to) || slices.Contains(g.Target, from) || g.Has(from) || !g.Has(to) {
 			t.Errorf("got %+v", g)
 		}
-		w.until("the one that moved in leads", func() error { return c.TransferLeader(ctx, 1, to) })
+		w.waitUntil("the one that moved in leads", func() error { return c.TransferLeader(ctx, 1, to) })
 		if err := c.TransferLeader(ctx, 9, ""); !errors.Is(err, ErrNotFound) {
 			t.Errorf("got %v", err)
 		}
@@ -76,7 +76,7 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 			if h.node == leader {
 				continue
 			}
-			w.until("it leads", func() error { // repeat in case it loses the leadership before that is observed
+			w.waitUntil("it leads", func() error { // repeat in case it loses the leadership before that is observed
 				if err := all[0].cluster.TransferLeader(t.Context(), catalog.MetadataGroup, h.node); err != nil {
 					return err
 				}
@@ -92,14 +92,14 @@ func TestTransferOfTheMetadataGroup(t *testing.T) {
 }
 
 // Groups shrink and grow under load without losing entries.
-func TestReplicasAreChanged(t *testing.T) {
+func TestReplicaCountChangesUnderLoad(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
 		one := func(c *Config) { c.Settings.Voters = 1 }
-		all := []*testBroker{w.newBroker("a").must(founds, one)}
+		all := []*testBroker{w.newBroker("a").mustStart(withBootstrap, one)}
 		for _, node := range []string{"b", "c"} {
-			all = append(all, w.newBroker(node).must(joins(all[0]), one))
+			all = append(all, w.newBroker(node).mustStart(withJoin(all[0]), one))
 		}
 		ctx := t.Context()
 		counted := 0
@@ -118,7 +118,7 @@ func TestReplicasAreChanged(t *testing.T) {
 			if err := all[1].cluster.SetSettings(ctx, s); err != nil {
 				t.Fatal(err)
 			}
-			w.until("all groups are of that size", func() error {
+			w.waitUntil("all groups are of that size", func() error {
 				for _, h := range all {
 					for _, g := range h.cluster.Status(ctx).Groups {
 						want, vote := replicas, 0
@@ -152,7 +152,7 @@ func TestReplicasAreChanged(t *testing.T) {
 			t.Errorf("fewer voters: got %v", err)
 		}
 		for _, h := range all {
-			w.until("everything is there", func() error {
+			w.waitUntil("everything is there", func() error {
 				if n := h.machines.sum(1); n != counted {
 					return errAt(h, "has counted %d of %d", n, counted)
 				}

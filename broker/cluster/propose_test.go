@@ -17,7 +17,7 @@ import (
 
 // Every broker proposes changes while the metadata leader is killed. Each acknowledged change is applied once,
 // and each other change returns an error.
-func TestChangesOverALeadersDeath(t *testing.T) {
+func TestChangesAcrossLeaderFailure(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
@@ -70,14 +70,14 @@ func TestChangesOverALeadersDeath(t *testing.T) {
 				t.Errorf("%v: %+v, %v", o.name, o.r, o.err)
 			default:
 				if _, err := alive[0].cluster.State().Get(o.name); err != nil {
-					w.until("it is everywhere", func() error {
+					w.waitUntil("it is everywhere", func() error {
 						_, err := alive[0].cluster.State().Get(o.name)
 						return err
 					})
 				}
 			}
 		}
-		dies.must()
+		dies.mustStart()
 		w.converged(all...)
 	})
 }
@@ -103,7 +103,7 @@ func TestSync(t *testing.T) {
 	})
 }
 
-func TestErrorsTravel(t *testing.T) {
+func TestErrorsRoundTrip(t *testing.T) {
 	for _, code := range []Code{
 		CodeNoLeader, CodeOutcomeUnknown, CodeBusy, CodeClosed, CodeNotFound, CodeInvalid, CodeRefused, CodeForeign, CodeTaken, CodeRemoved,
 		CodeVersion, CodeDamaged,
@@ -121,7 +121,7 @@ func TestErrorsTravel(t *testing.T) {
 	}
 }
 
-func TestMaybeDone(t *testing.T) {
+func TestUnknownOutcomeErrors(t *testing.T) {
 	for _, tc := range []struct {
 		err  error
 		want bool
@@ -158,7 +158,7 @@ func TestConfigIsChecked(t *testing.T) {
 func TestAllSupportRequiresAReportFromEveryBroker(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newTestCluster(t).newBroker("a").must(founds).cluster
+		c := newTestCluster(t).newBroker("a").mustStart(withBootstrap).cluster
 		version := catalog.Knows()
 		if !c.AllSupport(version) || c.AllSupport(version+1) {
 			t.Error("a cluster of one must support exactly the versions of its broker")

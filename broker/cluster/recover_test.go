@@ -11,11 +11,11 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func resumes(c *Config) { c.ResumeOffset = func(uint64) uint64 { return 1 << 50 } }
+func withResumeOffset(c *Config) { c.ResumeOffset = func(uint64) uint64 { return 1 << 50 } }
 
-func recovers(cluster string, survivor *testBroker) func(*Config) {
+func withRecovery(cluster string, survivor *testBroker) func(*Config) {
 	return func(c *Config) {
-		resumes(c)
+		withResumeOffset(c)
 		c.Recover = &Recovery{Cluster: cluster, Survivor: survivor.node}
 	}
 }
@@ -43,10 +43,10 @@ func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
 		all := w.bootstrap(3)
 		a, b, c := all[0], all[1], all[2]
 		old := a.cluster.State().Cluster()
-		request := recovers(old, b)
+		request := withRecovery(old, b)
 		b.stop()
 		c.stop()
-		if err := b.open(recovers("other", b)); !errors.Is(err, ErrForeign) {
+		if err := b.open(withRecovery("other", b)); !errors.Is(err, ErrForeign) {
 			t.Fatalf("with the id of another cluster: %v", err)
 		}
 		if err := b.open(request); !errors.Is(err, ErrRefused) {
@@ -67,32 +67,32 @@ func TestForcedRecoveryResumesAfterInterruptions(t *testing.T) {
 		a.stop()
 		b.stop() // before any Raft state has changed
 
-		id := b.must(resumes).cluster.State().Cluster()
+		id := b.mustStart(withResumeOffset).cluster.State().Cluster()
 		interrupted := errors.New("interrupted")
 		if err := b.cluster.FinishRecovery(ctx, func(context.Context) error { return interrupted }); !errors.Is(err, interrupted) {
 			t.Fatal(err)
 		}
 		a.wipe()
-		if err := a.start(500*time.Millisecond, request, founds, joins(b)); err == nil {
+		if err := a.start(500*time.Millisecond, request, withBootstrap, withJoin(b)); err == nil {
 			t.Fatal("a broker joined before the recovery had finished")
 		}
 		a.stop()
 		b.stop()
 
-		finishRecovery(t, b.must(request))
+		finishRecovery(t, b.mustStart(request))
 		requireFenced(t, c.start(waitTimeout))
 		c.stop()
 		b.stop()
 		requireFenced(t, c.start(waitTimeout)) // although the recovered cluster is down
 		c.stop()
 
-		b.must(request)
+		b.mustStart(request)
 		if got := b.cluster.State().Cluster(); got != id || !clusterid.Supersedes(id, old) || b.cluster.cfg.Book.Recovering() {
 			t.Fatalf("cluster %s became %s and then %s", old, id, got)
 		}
 		c.wipe()
-		a.must(request, founds, joins(b))
-		c.must(joins(b))
+		a.mustStart(request, withBootstrap, withJoin(b))
+		c.mustStart(withJoin(b))
 		w.balanced(all...)
 	})
 }
@@ -103,11 +103,11 @@ func TestForcedRecoveryFencesAPartitionedMajority(t *testing.T) {
 		w := newTestCluster(t)
 		// With one replica per group, the survivor has no state of two groups.
 		single := func(c *Config) { c.Settings.Replicas = 1 }
-		a := w.newBroker("a").must(single, founds)
-		b, c := w.newBroker("b").must(joins(a)), w.newBroker("c").must(joins(a))
+		a := w.newBroker("a").mustStart(single, withBootstrap)
+		b, c := w.newBroker("b").mustStart(withJoin(a)), w.newBroker("c").mustStart(withJoin(a))
 		c.stop()
 		w.net.Partition([]string{"a", "b"}, []string{"c"})
-		finishRecovery(t, c.must(recovers(a.cluster.State().Cluster(), c)))
+		finishRecovery(t, c.mustStart(withRecovery(a.cluster.State().Cluster(), c)))
 		for group := uint32(1); group <= 3; group++ {
 			if err := add(t.Context(), []*testBroker{c}, group); err != nil {
 				t.Fatalf("group %d: %v", group, err)
@@ -115,7 +115,7 @@ func TestForcedRecoveryFencesAPartitionedMajority(t *testing.T) {
 		}
 		w.net.HealAll()
 		for _, h := range []*testBroker{a, b} {
-			w.until("the old member stops", func() error {
+			w.waitUntil("the old member stops", func() error {
 				if h.cluster.Err() == nil {
 					return errAt(h, "is running")
 				}

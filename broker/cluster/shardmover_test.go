@@ -12,17 +12,17 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// mover records the requested migrations, and fails the first attempt.
-type mover struct {
-	mu    sync.Mutex
-	asked []string
+// fakeMover records the requested migrations, and fails the first attempt.
+type fakeMover struct {
+	mu       sync.Mutex
+	requests []string
 }
 
-func (m *mover) move(_ context.Context, s ShardMove) error {
+func (m *fakeMover) move(_ context.Context, s ShardMove) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.asked = append(m.asked, fmt.Sprintf("%s/%d from %s at %d", s.Entry.Spec.Name.Stream, s.Shard, s.From, s.Epoch))
-	if len(m.asked) == 1 {
+	m.requests = append(m.requests, fmt.Sprintf("%s/%d from %s at %d", s.Entry.Spec.Name.Stream, s.Shard, s.From, s.Epoch))
+	if len(m.requests) == 1 {
 		return errors.New("no route")
 	}
 	return nil
@@ -30,14 +30,14 @@ func (m *mover) move(_ context.Context, s ShardMove) error {
 
 // Unreplicated shards leave a draining broker. The new owner copies durable shards, with retries, and Memory
 // shards move without a copy.
-func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
+func TestDrainMigratesShards(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		w := newTestCluster(t)
-		movers := map[string]*mover{"a": {}, "b": {}}
+		movers := map[string]*fakeMover{"a": {}, "b": {}}
 		moving := func(node string) func(*Config) { return func(c *Config) { c.MoveShard = movers[node].move } }
-		a := w.newBroker("a").must(founds, moving("a"))
-		b := w.newBroker("b").must(joins(a), moving("b"))
+		a := w.newBroker("a").mustStart(withBootstrap, moving("a"))
+		b := w.newBroker("b").mustStart(withJoin(a), moving("b"))
 		w.converged(a, b)
 		name := func(s string) catalog.Name { return catalog.Name{Tenant: "t", Namespace: "n", Stream: s} }
 		for i, d := range []catalog.Durability{catalog.Durable, catalog.Memory} {
@@ -55,7 +55,7 @@ func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
 		if err := b.cluster.SetDraining(t.Context(), "b", true); !errors.Is(err, ErrRefused) {
 			t.Errorf("the last one is drained, too: %v", err)
 		}
-		w.until("nothing is left", func() error {
+		w.waitUntil("nothing is left", func() error {
 			for _, s := range b.cluster.Status(t.Context()).Brokers {
 				if s.NodeID == "a" && s.Holds.Shards+s.Holds.Replicas != 0 {
 					return errAt(a, "holds %+v", s.Holds)
@@ -74,7 +74,7 @@ func TestShardsLeaveABrokerThatIsDrained(t *testing.T) {
 		}
 		movers["b"].mu.Lock()
 		defer movers["b"].mu.Unlock()
-		if got := strings.Join(movers["b"].asked, ", "); got != "Durable/0 from a at 1, Durable/0 from a at 1" {
+		if got := strings.Join(movers["b"].requests, ", "); got != "Durable/0 from a at 1, Durable/0 from a at 1" {
 			t.Errorf("asked for %s", got)
 		}
 	})

@@ -16,8 +16,8 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// tape is a state machine and the entries applied to it.
-type tape struct {
+// machineFixture is a state machine and the entries applied to it.
+type machineFixture struct {
 	t       *testing.T
 	m       *stateMachine
 	changes int
@@ -25,13 +25,13 @@ type tape struct {
 	entries [][]byte // by index, from 1
 }
 
-func newTape(t *testing.T) *tape {
-	tp := &tape{t: t}
+func newMachineFixture(t *testing.T) *machineFixture {
+	tp := &machineFixture{t: t}
 	tp.m = newMachine(func(*catalog.State) { tp.changes++ }, func(err error) { tp.lost = err })
 	return tp
 }
 
-func (tp *tape) entry(cmd catalog.Command) (id string, data []byte) {
+func (tp *machineFixture) entry(cmd catalog.Command) (id string, data []byte) {
 	tp.t.Helper()
 	id, data, err := newEntry(cmd, noon)
 	if err != nil {
@@ -40,7 +40,7 @@ func (tp *tape) entry(cmd catalog.Command) (id string, data []byte) {
 	return id, data
 }
 
-func (tp *tape) apply(data []byte) applyResult {
+func (tp *machineFixture) apply(data []byte) applyResult {
 	tp.t.Helper()
 	tp.entries = append(tp.entries, data)
 	done, ok := tp.m.Apply(uint64(len(tp.entries)), 1, data).(applyResult)
@@ -50,17 +50,17 @@ func (tp *tape) apply(data []byte) applyResult {
 	return done
 }
 
-func (tp *tape) do(cmd catalog.Command) catalog.Result {
+func (tp *machineFixture) do(cmd catalog.Command) catalog.Result {
 	tp.t.Helper()
 	_, data := tp.entry(cmd)
 	return tp.apply(data).result
 }
 
-func founding() catalog.FoundCluster {
+func bootstrapCommand() catalog.FoundCluster {
 	return catalog.FoundCluster{Cluster: "c1", Founder: catalog.Broker{NodeID: "a", Instance: "1", Peer: "a:1"}}
 }
 
-func (tp *tape) manifest() []byte {
+func (tp *machineFixture) manifest() []byte {
 	tp.t.Helper()
 	s, err := tp.m.Snapshot()
 	if err != nil {
@@ -75,9 +75,9 @@ func (tp *tape) manifest() []byte {
 }
 
 // The catalog is the same after restoring any snapshot and replaying from any earlier entry.
-func TestMachineFollowsTheLog(t *testing.T) {
-	tp := newTape(t)
-	if r := tp.do(founding()); r.Err != nil {
+func TestStateMachineRestoresAndReplays(t *testing.T) {
+	tp := newMachineFixture(t)
+	if r := tp.do(bootstrapCommand()); r.Err != nil {
 		t.Fatal(r.Err)
 	}
 	var manifests [][]byte
@@ -92,7 +92,7 @@ func TestMachineFollowsTheLog(t *testing.T) {
 	}
 	for from, manifest := range manifests {
 		for first := range tp.entries {
-			again := newTape(t)
+			again := newMachineFixture(t)
 			if err := again.m.Recover(manifest); err != nil {
 				t.Fatal(err)
 			}
@@ -110,10 +110,10 @@ func TestMachineFollowsTheLog(t *testing.T) {
 			}
 		}
 	}
-	if err := newTape(t).m.Recover(nil); err != nil {
+	if err := newMachineFixture(t).m.Recover(nil); err != nil {
 		t.Error(err)
 	}
-	restored := newTape(t)
+	restored := newMachineFixture(t)
 	if err := restored.m.Restore(7, manifests[2], quorum.Server{}); err != nil || restored.changes != 1 {
 		t.Errorf("got %v, %d changes", err, restored.changes)
 	}
@@ -125,8 +125,8 @@ func TestMachineFollowsTheLog(t *testing.T) {
 // An entry that is in the log twice is applied once, even across a snapshot, and its waiter receives the first
 // result.
 func TestEntryIsAppliedOnce(t *testing.T) {
-	tp := newTape(t)
-	tp.do(founding())
+	tp := newMachineFixture(t)
+	tp.do(bootstrapCommand())
 	id, data := tp.entry(catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "b", Instance: "1", Peer: "b:1"}})
 	outcome, forget := tp.m.addWaiter(id)
 	defer forget()
@@ -142,7 +142,7 @@ func TestEntryIsAppliedOnce(t *testing.T) {
 	if done := <-outcome; !done.result.Changed || done.index != 2 {
 		t.Errorf("got %+v", done)
 	}
-	again := newTape(t)
+	again := newMachineFixture(t)
 	if err := again.m.Recover(manifest); err != nil {
 		t.Fatal(err)
 	}
@@ -160,9 +160,9 @@ func TestEntryIsAppliedOnce(t *testing.T) {
 	}
 }
 
-func TestMachineForgetsOldEntries(t *testing.T) {
-	tp := newTape(t)
-	tp.do(founding())
+func TestStateMachineExpiresOldEntryIDs(t *testing.T) {
+	tp := newMachineFixture(t)
+	tp.do(bootstrapCommand())
 	for i := range 2 * maxRecent {
 		tp.do(catalog.SetDraining{Node: "a", Draining: i%2 == 0})
 	}
@@ -181,8 +181,8 @@ func TestEntryOfALaterRelease(t *testing.T) {
 		{"no JSON", `}`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tp := newTape(t)
-			tp.do(founding())
+			tp := newMachineFixture(t)
+			tp.do(bootstrapCommand())
 			tp.apply([]byte(tc.entry))
 			if !errors.Is(tp.lost, &Error{Code: CodeVersion}) {
 				t.Errorf("got %v", tp.lost)
@@ -203,14 +203,14 @@ func TestEntryOfALaterRelease(t *testing.T) {
 	}
 }
 
-func TestDamagedManifest(t *testing.T) {
-	tp := newTape(t)
-	tp.do(founding())
+func TestCorruptManifest(t *testing.T) {
+	tp := newMachineFixture(t)
+	tp.do(bootstrapCommand())
 	manifest := string(tp.manifest())
 	for _, bad := range []string{
 		"", "{}", manifest[:len(manifest)/2], strings.Replace(manifest, `"v":1`, `"v":2`, 1), strings.Replace(manifest, `"state":"`, `"state":"AAAA`, 1),
 	} {
-		again := newTape(t)
+		again := newMachineFixture(t)
 		if err := again.m.Recover([]byte(bad)); err == nil {
 			t.Errorf("%.60q is taken", bad)
 		}
@@ -222,7 +222,7 @@ func TestDamagedManifest(t *testing.T) {
 
 // Entries written by earlier releases can be decoded.
 func TestGoldenEntries(t *testing.T) {
-	tp := newTape(t)
+	tp := newMachineFixture(t)
 	for _, name := range []string{"entry-1.json", "entry-2.json"} {
 		data, err := os.ReadFile(filepath.Join("testdata", "v1", name))
 		if err != nil {
@@ -236,7 +236,7 @@ func TestGoldenEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again := newTape(t)
+	again := newMachineFixture(t)
 	if err := again.m.Recover(manifest); err != nil {
 		t.Fatal(err)
 	}

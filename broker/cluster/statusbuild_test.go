@@ -10,16 +10,16 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// scene is a catalog with brokers a, b and c, and their status reports. Group 1 is on all three and a leads
+// statusFixture is a catalog with brokers a, b and c, and their status reports. Group 1 is on all three and a leads
 // it.
-type scene struct {
+type statusFixture struct {
 	st          *catalog.State
 	lastReports map[string]lastReport
 	index       uint64
 }
 
-func newScene(t *testing.T) *scene {
-	s := &scene{st: catalog.New(), lastReports: make(map[string]lastReport)}
+func newStatusFixture(t *testing.T) *statusFixture {
+	s := &statusFixture{st: catalog.New(), lastReports: make(map[string]lastReport)}
 	s.do(t, catalog.FoundCluster{Cluster: "c1", Settings: catalog.Settings{Groups: 1}, Founder: catalog.Broker{NodeID: "a", Instance: "1", Peer: "a:1"}})
 	for _, node := range []string{"b", "c"} {
 		s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: node, Instance: "1", Peer: node + ":1"}})
@@ -49,7 +49,7 @@ func newScene(t *testing.T) *scene {
 	return s
 }
 
-func (s *scene) do(t *testing.T, cmd catalog.Command) {
+func (s *statusFixture) do(t *testing.T, cmd catalog.Command) {
 	t.Helper()
 	s.index++
 	var r catalog.Result
@@ -58,15 +58,15 @@ func (s *scene) do(t *testing.T, cmd catalog.Command) {
 	}
 }
 
-func (s *scene) status() Status {
+func (s *statusFixture) status() Status {
 	return statusOf(s.st, s.lastReports, func(id uint32) (string, uint64) {
 		g, _ := s.st.Group(id)
 		return g.Leader, g.Term
 	})
 }
 
-// briefly summarizes whether each broker is up, in sync and can stop, with the reasons.
-func briefly(s Status) (lines []string) {
+// summarize reports whether each broker is up, in sync and can stop, with the reasons.
+func summarize(s Status) (lines []string) {
 	for _, b := range s.Brokers {
 		lines = append(lines, fmt.Sprintf("%s up=%v sync=%v stop=%v %+v %s", b.NodeID, b.Up, b.InSync, b.CanStop, b.Holds, strings.Join(b.Because, "; ")))
 	}
@@ -74,22 +74,22 @@ func briefly(s Status) (lines []string) {
 }
 
 // The status shows which broker can be restarted next.
-func TestStatusSaysWhoMayStop(t *testing.T) {
+func TestStatusReportsWhichBrokersCanStop(t *testing.T) {
 	const (
 		one   = "{Replicas:1 Leads:0 Shards:0 Voter:true}"
 		leads = "{Replicas:1 Leads:1 Shards:0 Voter:true}"
 	)
 	for _, tc := range []struct {
 		name   string
-		change func(t *testing.T, s *scene)
+		change func(t *testing.T, s *statusFixture)
 		want   []string
 	}{
-		{"all is well", func(*testing.T, *scene) {}, []string{
+		{"all is well", func(*testing.T, *statusFixture) {}, []string{
 			"a up=true sync=true stop=true " + leads + " ",
 			"b up=true sync=true stop=true " + one + " ",
 			"c up=true sync=true stop=true " + one + " ",
 		}},
-		{"one is behind", func(_ *testing.T, s *scene) {
+		{"one is behind", func(_ *testing.T, s *statusFixture) {
 			m := &s.lastReports["a"].report.Groups[1].Members[1]
 			m.CaughtUp, m.Lag = false, 500
 		}, []string{
@@ -97,19 +97,21 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=false stop=true " + one + " its replica of group 1 is behind by 500 entries",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
-		{"one is away", func(_ *testing.T, s *scene) {
+		{"one is away", func(_ *testing.T, s *statusFixture) {
 			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, at: noon, failure: "connection refused"}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=false sync=false stop=true " + one + " it is unreachable",
 		}},
-		{"one is stuck", func(_ *testing.T, s *scene) { s.lastReports["b"].report.Groups[1].Stuck = "no space left on device" }, []string{
+		{"one is stuck", func(_ *testing.T, s *statusFixture) {
+			s.lastReports["b"].report.Groups[1].Stuck = "no space left on device"
+		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=true " + one + " its replica of group 1: no space left on device",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
-		{"all of its replicas are stuck for one reason", func(_ *testing.T, s *scene) {
+		{"all of its replicas are stuck for one reason", func(_ *testing.T, s *statusFixture) {
 			for i := range s.lastReports["b"].report.Groups {
 				s.lastReports["b"].report.Groups[i].Stuck = "no space left on device"
 			}
@@ -118,7 +120,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=false stop=true " + one + " its replicas of groups 0 1: no space left on device",
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 		}},
-		{"one was wiped and is nowhere yet", func(t *testing.T, s *scene) {
+		{"one was wiped and is nowhere yet", func(t *testing.T, s *statusFixture) {
 			s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "c", Instance: "2", Peer: "c:1"}, Replaces: "1"})
 			s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
 		}, []string{
@@ -126,7 +128,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
-		{"the leader is dead and has no successor", func(_ *testing.T, s *scene) {
+		{"the leader is dead and has no successor", func(_ *testing.T, s *statusFixture) {
 			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, at: noon, failure: "connection refused"}
 			for _, node := range []string{"b", "c"} {
 				s.lastReports[node].report.Groups[0].Leader, s.lastReports[node].report.Groups[1].Leader = "", ""
@@ -136,16 +138,16 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 			"b up=true sync=false stop=false " + one + " no known leader for groups 0 1; stopping it would leave no majority in groups 0 1",
 			"c up=true sync=false stop=false " + one + " no known leader for groups 0 1; stopping it would leave no majority in groups 0 1",
 		}},
-		{"nobody leads", func(_ *testing.T, s *scene) { s.lastReports["a"].report.Groups[1].Leading = false }, []string{
+		{"nobody leads", func(_ *testing.T, s *statusFixture) { s.lastReports["a"].report.Groups[1].Leading = false }, []string{
 			"a up=true sync=false stop=false " + leads + " no known leader for group 1; stopping it would leave no majority in group 1",
 			"b up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
 			"c up=true sync=false stop=false " + one + " no known leader for group 1; stopping it would leave no majority in group 1",
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := newScene(t)
+			s := newStatusFixture(t)
 			tc.change(t, s)
-			if diff := cmp.Diff(briefly(s.status()), tc.want); diff != "" {
+			if diff := cmp.Diff(summarize(s.status()), tc.want); diff != "" {
 				t.Errorf("(-got +want):\n%s", diff)
 			}
 		})
@@ -153,7 +155,7 @@ func TestStatusSaysWhoMayStop(t *testing.T) {
 }
 
 func TestStatusShowsShards(t *testing.T) {
-	s := newScene(t)
+	s := newStatusFixture(t)
 	name := catalog.Name{Tenant: "t", Namespace: "n", Stream: "s"}
 	s.do(t, catalog.CreateStream{
 		Spec: catalog.StreamSpec{Name: name, Shards: 2}, Incarnation: strings.Repeat("ab", 16), Places: []catalog.ShardPlace{{Owner: "b"}, {Owner: "c"}},
@@ -167,12 +169,12 @@ func TestStatusShowsShards(t *testing.T) {
 		t.Errorf("(-got +want):\n%s", diff)
 	}
 	if got.Brokers[1].Holds.Shards != 1 || got.Brokers[2].Holds.Shards != 1 || got.Brokers[0].Holds.Shards != 0 {
-		t.Errorf("got %v", briefly(got))
+		t.Errorf("got %v", summarize(got))
 	}
 }
 
 func TestMinorityIsDescribed(t *testing.T) {
-	s := newScene(t)
+	s := newStatusFixture(t)
 	if got := describeMinority(s.st, "a", s.lastReports); !strings.Contains(got, "electing") {
 		t.Errorf("got %q", got)
 	}

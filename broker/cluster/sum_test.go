@@ -18,7 +18,7 @@ type machines struct {
 	removed []uint32
 }
 
-func (m *machines) make(group uint32) (quorum.Machine, func(quorum.Leadership), error) {
+func (m *machines) create(group uint32) (quorum.Machine, func(quorum.Leadership), error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.by[group] = &sum{}

@@ -59,11 +59,11 @@ func (w *testCluster) dial(node string) func(context.Context, string) (net.Conn,
 
 // testBroker is a broker whose data directory persists across restarts.
 type testBroker struct {
-	w        *testCluster
-	node     string
-	instance string
-	disk     *simdisk.Disk
-	numbered bool // it registers a numeric address instead of its name
+	w           *testCluster
+	node        string
+	instance    string
+	disk        *simdisk.Disk
+	numericAddr bool // it registers a numeric address instead of its name
 
 	cluster  *Cluster
 	machines *machines
@@ -125,12 +125,12 @@ func (h *testBroker) open(change ...func(*Config)) error {
 	h.machines = &machines{by: make(map[uint32]*sum)}
 	cfg := Config{
 		Self: self, Broker: catalog.Broker{Peer: h.name()}, Book: book, Settings: catalog.Settings{Groups: 3}, Peer: tr, Node: node,
-		NewMachine: h.machines.make, Stopped: h.machines.stopped, Log: log,
+		NewMachine: h.machines.create, Stopped: h.machines.stopped, Log: log,
 		Timings: Timings{
 			Exchange: 400 * time.Millisecond, Retry: 100 * time.Millisecond, Call: time.Second, Change: 5 * time.Second, Propose: 5 * time.Second, Settle: 500 * time.Millisecond,
 		},
 	}
-	if h.numbered {
+	if h.numericAddr {
 		cfg.Broker.Peer = addr
 	}
 	for _, f := range change {
@@ -173,9 +173,9 @@ func (h *testBroker) start(within time.Duration, change ...func(*Config)) error 
 	return h.cluster.Start(ctx)
 }
 
-func founds(c *Config) { c.Found = true }
+func withBootstrap(c *Config) { c.Found = true }
 
-func joins(others ...*testBroker) func(*Config) {
+func withJoin(others ...*testBroker) func(*Config) {
 	return func(c *Config) {
 		for _, h := range others {
 			c.Join = append(c.Join, h.name())
@@ -183,8 +183,8 @@ func joins(others ...*testBroker) func(*Config) {
 	}
 }
 
-// must starts a broker, or fails the test.
-func (h *testBroker) must(change ...func(*Config)) *testBroker {
+// mustStart starts a broker, or fails the test.
+func (h *testBroker) mustStart(change ...func(*Config)) *testBroker {
 	h.w.t.Helper()
 	if err := h.start(waitTimeout, change...); err != nil {
 		h.w.t.Fatalf("%s: %v", h.node, err)
@@ -195,9 +195,9 @@ func (h *testBroker) must(change ...func(*Config)) *testBroker {
 // bootstrap creates a cluster of brokers a, b, c and so on, and waits until it has converged.
 func (w *testCluster) bootstrap(n int, change ...func(*Config)) []*testBroker {
 	w.t.Helper()
-	all := []*testBroker{w.newBroker("a").must(append(change, founds)...)}
+	all := []*testBroker{w.newBroker("a").mustStart(append(change, withBootstrap)...)}
 	for i := 1; i < n; i++ {
-		all = append(all, w.newBroker(string(rune('a'+i))).must(append(change, joins(all[0]))...))
+		all = append(all, w.newBroker(string(rune('a'+i))).mustStart(append(change, withJoin(all[0]))...))
 	}
 	w.balanced(all...)
 	return all
@@ -206,13 +206,13 @@ func (w *testCluster) bootstrap(n int, change ...func(*Config)) []*testBroker {
 // balanced is like converged, but does not wait for automatic rebalancing.
 func (w *testCluster) balanced(all ...*testBroker) {
 	w.t.Helper()
-	w.until("the cluster is whole", func() error {
-		return errors.Join(all[0].cluster.Balance(w.t.Context()), isWhole(w.t.Context(), all))
+	w.waitUntil("the cluster is whole", func() error {
+		return errors.Join(all[0].cluster.Balance(w.t.Context()), checkConverged(w.t.Context(), all))
 	})
 }
 
-// until waits until check returns nil.
-func (w *testCluster) until(what string, check func() error) {
+// waitUntil waits until check returns nil.
+func (w *testCluster) waitUntil(what string, check func() error) {
 	w.t.Helper()
 	testkit.Retry(w.t, what, 100*time.Millisecond, func(context.Context) error { return check() })
 }
@@ -221,10 +221,10 @@ func (w *testCluster) until(what string, check func() error) {
 // preferred leader.
 func (w *testCluster) converged(all ...*testBroker) {
 	w.t.Helper()
-	w.until("the cluster is whole", func() error { return isWhole(w.t.Context(), all) })
+	w.waitUntil("the cluster is whole", func() error { return checkConverged(w.t.Context(), all) })
 }
 
-func isWhole(ctx context.Context, all []*testBroker) error {
+func checkConverged(ctx context.Context, all []*testBroker) error {
 	for _, h := range all {
 		s := h.cluster.Status(ctx)
 		if len(s.Brokers) != len(all) {
@@ -276,7 +276,7 @@ func add(ctx context.Context, all []*testBroker, group uint32) error {
 func (w *testCluster) retry(ask func() error) error {
 	w.t.Helper()
 	var err error
-	w.until("there is an answer", func() error {
+	w.waitUntil("there is an answer", func() error {
 		if err = ask(); err != nil {
 			if e, ok := errors.AsType[*Error](err); ok && e.Retryable() {
 				return err

@@ -18,27 +18,27 @@ import (
 )
 
 // logRecorder is a log handler that records messages.
-type lines struct {
+type logRecorder struct {
 	slog.Handler
 
 	mu  sync.Mutex
 	all []string
 }
 
-func newLines() *lines { return &lines{Handler: slog.DiscardHandler} }
+func newLogRecorder() *logRecorder { return &logRecorder{Handler: slog.DiscardHandler} }
 
-func (l *lines) logger() *slog.Logger { return slog.New(l) }
+func (l *logRecorder) logger() *slog.Logger { return slog.New(l) }
 
-func (l *lines) Enabled(context.Context, slog.Level) bool { return true }
+func (l *logRecorder) Enabled(context.Context, slog.Level) bool { return true }
 
-func (l *lines) Handle(_ context.Context, r slog.Record) error {
+func (l *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all = append(l.all, r.Message)
 	return nil
 }
 
-func (l *lines) last() string {
+func (l *logRecorder) last() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.all) == 0 {
@@ -57,7 +57,7 @@ func TestDecide(t *testing.T) {
 			case "owned":
 				return "team", "their-name", nil
 			case "not-known":
-				return "", "", errAway
+				return "", "", errUnreachable
 			}
 			return tenant, stream, nil
 		}
@@ -96,7 +96,7 @@ func TestDecide(t *testing.T) {
 	}
 	unknown := auth.Stream{Tenant: "shop", Namespace: "default", Name: "not-known"}
 	d, err := p.Decide(t.Context(), auth.StreamPublish, unknown)
-	if d.Allowed || auth.AsUndecided(err) == nil || !errors.Is(err, errAway) {
+	if d.Allowed || auth.AsUndecided(err) == nil || !errors.Is(err, errUnreachable) {
 		t.Errorf("whose stream it is is not known: got %v, %v", d.Allowed, err)
 	}
 	if _, err := p.DecideEach(t.Context(), auth.StreamSubscribe, []auth.Stream{orders, unknown}); auth.AsUndecided(err) == nil {
@@ -137,8 +137,8 @@ func TestDecideCluster(t *testing.T) {
 
 // A decision is cached until the expiry that it reports, and is shared by all tokens of a user. It remains usable until
 // then while the API server is down.
-func TestHowLongDecisionsAreRemembered(t *testing.T) {
-	log := newLines()
+func TestDecisionCacheExpiry(t *testing.T) {
+	log := newLogRecorder()
 	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })
 	ask := func() (auth.Decision, error) {
 		// Use a new token each time, because projected tokens rotate.
@@ -152,10 +152,10 @@ func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	}
 	step := func(pass time.Duration, allowed bool, asked int) {
 		t.Helper()
-		w.pass(pass)
-		_, before := w.api.asked()
+		w.advance(pass)
+		_, before := w.api.reviewCounts()
 		d, err := ask()
-		_, after := w.api.asked()
+		_, after := w.api.reviewCounts()
 		if err != nil || d.Allowed != allowed || after-before != asked || !d.Until.After(w.now()) {
 			t.Fatalf("at %v: got %+v, %v after %d questions, want %v after %d", w.now().Sub(epoch), d, err, after-before, allowed, asked)
 		}
@@ -167,9 +167,9 @@ func TestHowLongDecisionsAreRemembered(t *testing.T) {
 	w.api.set(func() { w.api.allowed[app+" publish shop/orders"] = true })
 	step(DefaultDenyFor-1, false, 0)
 	step(1, true, 1)
-	w.api.set(func() { w.api.err = errAway })
+	w.api.set(func() { w.api.err = errUnreachable })
 	step(DefaultAllowFor-1, true, 0)
-	w.pass(1)
+	w.advance(1)
 	if _, err := ask(); auth.AsUndecided(err) == nil {
 		t.Errorf("got %v, want an error that may be tried again", err)
 	}
@@ -243,7 +243,7 @@ func TestJudgeStreams(t *testing.T) {
 	if _, err = p.DecideEach(t.Context(), auth.StreamSubscribe, all); !errors.Is(err, auth.ErrTooManyStreams) {
 		t.Errorf("got %v", err)
 	}
-	w.api.set(func() { w.api.err = errAway })
+	w.api.set(func() { w.api.err = errUnreachable })
 	for _, some := range [][]auth.Stream{{{Tenant: "away", Name: "a"}}, {{Tenant: "team", Name: "c"}}} {
 		if _, err = p.DecideEach(t.Context(), auth.StreamManage, some); auth.AsUndecided(err) == nil {
 			t.Errorf("got %v", err)

@@ -26,7 +26,7 @@ type apiServer struct {
 	*httptest.Server
 
 	token atomic.Value // the token that the broker must present
-	away  atomic.Bool
+	down  atomic.Bool
 	hang  atomic.Bool
 }
 
@@ -58,7 +58,7 @@ func startAPI(t *testing.T) *apiServer {
 		case s.hang.Load():
 			_, _ = io.Copy(io.Discard, r.Body) // the server detects a closed connection only after reading the body
 			<-r.Context().Done()
-		case s.away.Load():
+		case s.down.Load():
 			http.Error(w, "etcd has no leader", http.StatusServiceUnavailable)
 		case r.Header.Get("Authorization") != fmt.Sprint("Bearer ", s.token.Load()):
 			http.Error(w, "who?", http.StatusUnauthorized)
@@ -104,7 +104,7 @@ func (s *apiServer) connect(t *testing.T, timeout time.Duration) (a *Authenticat
 	return a, tokenFile
 }
 
-func fresh(t *testing.T, id string) string {
+func freshToken(t *testing.T, id string) string {
 	return jwtOf(t, map[string]any{"aud": []string{audience}, "jti": id, "exp": time.Now().Add(time.Hour).Unix()})
 }
 
@@ -113,11 +113,11 @@ func TestReviewsByREST(t *testing.T) {
 	s := startAPI(t)
 	a, _ := s.connect(t, 20*time.Second)
 	ctx := t.Context()
-	p, err := a.Verify(ctx, "shop", fresh(t, "1"))
+	p, err := a.Verify(ctx, "shop", freshToken(t, "1"))
 	if err != nil || p.Subject != app {
 		t.Fatalf("got %+v, %v", p, err)
 	}
-	if _, err := a.Verify(ctx, "shop", fresh(t, "1")+"x"); reasonOf(err) != auth.ReasonReview {
+	if _, err := a.Verify(ctx, "shop", freshToken(t, "1")+"x"); reasonOf(err) != auth.ReasonReview {
 		t.Errorf("got %v", err)
 	}
 	for action, want := range map[auth.Action]bool{auth.StreamPublish: true, auth.StreamSubscribe: false} {
@@ -126,26 +126,26 @@ func TestReviewsByREST(t *testing.T) {
 		}
 	}
 	// A 5xx, a 401 or a failed connection leaves the result undecided, and a retry may succeed.
-	s.away.Store(true)
-	if _, err := a.Verify(ctx, "shop", fresh(t, "2")); auth.AsUndecided(err) == nil || !apierrors.IsServiceUnavailable(err) {
+	s.down.Store(true)
+	if _, err := a.Verify(ctx, "shop", freshToken(t, "2")); auth.AsUndecided(err) == nil || !apierrors.IsServiceUnavailable(err) {
 		t.Errorf("got %v", err)
 	}
-	s.away.Store(false)
+	s.down.Store(false)
 	s.token.Store("broker-2")
-	if _, err := a.Verify(ctx, "shop", fresh(t, "2")); auth.AsUndecided(err) == nil || !apierrors.IsUnauthorized(err) {
+	if _, err := a.Verify(ctx, "shop", freshToken(t, "2")); auth.AsUndecided(err) == nil || !apierrors.IsUnauthorized(err) {
 		t.Errorf("got %v", err)
 	}
 	s.token.Store("broker-1")
-	if _, err := a.Verify(ctx, "shop", fresh(t, "2")); err != nil {
+	if _, err := a.Verify(ctx, "shop", freshToken(t, "2")); err != nil {
 		t.Error(err)
 	}
 	s.CloseClientConnections()
-	known := fresh(t, "3")
+	known := freshToken(t, "3")
 	if _, err := a.Verify(ctx, "shop", known); err != nil {
 		t.Errorf("after its connections were lost: %v", err)
 	}
 	s.Close()
-	if _, err := a.Verify(ctx, "shop", fresh(t, "4")); auth.AsUndecided(err) == nil {
+	if _, err := a.Verify(ctx, "shop", freshToken(t, "4")); auth.AsUndecided(err) == nil {
 		t.Errorf("got %v", err)
 	}
 	if _, err := a.Verify(ctx, "shop", known); err != nil {
@@ -157,15 +157,15 @@ func TestReviewsByREST(t *testing.T) {
 func TestAPIServerHangs(t *testing.T) {
 	s := startAPI(t)
 	a, _ := s.connect(t, 3*time.Second) // also applies to the successful requests
-	if _, err := a.Verify(t.Context(), "shop", fresh(t, "0")); err != nil {
+	if _, err := a.Verify(t.Context(), "shop", freshToken(t, "0")); err != nil {
 		t.Fatal(err)
 	}
 	s.hang.Store(true)
-	if _, err := a.Verify(t.Context(), "shop", fresh(t, "1")); auth.AsUndecided(err) == nil {
+	if _, err := a.Verify(t.Context(), "shop", freshToken(t, "1")); auth.AsUndecided(err) == nil {
 		t.Errorf("got %v", err)
 	}
 	s.hang.Store(false)
-	if _, err := a.Verify(t.Context(), "shop", fresh(t, "1")); err != nil {
+	if _, err := a.Verify(t.Context(), "shop", freshToken(t, "1")); err != nil {
 		t.Error(err)
 	}
 }

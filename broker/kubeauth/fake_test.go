@@ -95,13 +95,13 @@ func (f *fakeReviews) set(do func()) {
 	do()
 }
 
-func (f *fakeReviews) asked() (tokens, access int) {
+func (f *fakeReviews) reviewCounts() (tokens, access int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.tokens, len(f.access)
 }
 
-var errAway = errors.New("connection refused")
+var errUnreachable = errors.New("connection refused")
 
 // testEnv is an Authenticator with a fake clock and a fake API server.
 type testEnv struct {
@@ -134,7 +134,7 @@ func (w *testEnv) now() time.Time {
 	return w.time
 }
 
-func (w *testEnv) pass(d time.Duration) {
+func (w *testEnv) advance(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.time = w.time.Add(d)

@@ -33,13 +33,13 @@ func TestVerify(t *testing.T) {
 	if err != nil || p.Tenant != "" || p.Subject != app {
 		t.Errorf("got %+v, %v", p, err)
 	}
-	if tokens, _ := w.api.asked(); tokens != 1 {
+	if tokens, _ := w.api.reviewCounts(); tokens != 1 {
 		t.Errorf("%d reviews of one token", tokens)
 	}
 }
 
 // A token that is invalid by its own claims is rejected without a request to the API server.
-func TestJunkIsNotAskedFor(t *testing.T) {
+func TestInvalidTokensSkipReview(t *testing.T) {
 	w := newTestEnv(t)
 	claims := func(change func(map[string]any)) string {
 		c := map[string]any{"aud": audience, "exp": epoch.Add(time.Hour).Unix()}
@@ -67,7 +67,7 @@ func TestJunkIsNotAskedFor(t *testing.T) {
 	if _, err := w.Verify(t.Context(), "", w.userToken(app)); reasonOf(err) != auth.ReasonTenant {
 		t.Errorf("no tenant: %v", err)
 	}
-	if tokens, _ := w.api.asked(); tokens != 0 {
+	if tokens, _ := w.api.reviewCounts(); tokens != 0 {
 		t.Errorf("%d reviews of junk", tokens)
 	}
 	for _, good := range []string{
@@ -79,7 +79,7 @@ func TestJunkIsNotAskedFor(t *testing.T) {
 	}
 }
 
-func TestRefusedTokens(t *testing.T) {
+func TestRejectedTokens(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*authenticationv1.TokenReviewStatus)
 		want   auth.Reason
@@ -100,7 +100,7 @@ func TestRefusedTokens(t *testing.T) {
 				t.Errorf("%s: got %v, want %q", name, err, tc.want)
 			}
 		}
-		if tokens, _ := w.api.asked(); tokens != 1 {
+		if tokens, _ := w.api.reviewCounts(); tokens != 1 {
 			t.Errorf("%s: %d reviews, want 1", name, tokens)
 		}
 	}
@@ -108,16 +108,16 @@ func TestRefusedTokens(t *testing.T) {
 
 // Results are cached for exactly their TTL. Rejections have a short TTL, and an accepted token expires at its exp
 // claim.
-func TestHowLongTokensAreRemembered(t *testing.T) {
+func TestTokenCacheExpiry(t *testing.T) {
 	w := newTestEnv(t)
 	late := jwtOf(t, map[string]any{"aud": audience, "exp": epoch.Add(10 * time.Second).Unix()})
 	good, unknown := w.userToken(app), jwtOf(t, map[string]any{"aud": audience})
 	w.api.set(func() { w.api.users[late] = app })
 	reviews := func(token string) int {
 		t.Helper()
-		before, _ := w.api.asked()
+		before, _ := w.api.reviewCounts()
 		_, _ = w.Verify(t.Context(), "shop", token)
-		after, _ := w.api.asked()
+		after, _ := w.api.reviewCounts()
 		return after - before
 	}
 	for _, step := range []struct {
@@ -135,7 +135,7 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 		{10*time.Second - 1, late, 1}, // its cache entry has expired
 		{1, late, 0},                  // the token has expired, including skew, so there is no review
 	} {
-		w.pass(step.pass)
+		w.advance(step.pass)
 		if got := reviews(step.token); got != step.want {
 			t.Errorf("at %v: %d reviews, want %d", w.now().Sub(epoch), got, step.want)
 		}
@@ -144,21 +144,21 @@ func TestHowLongTokensAreRemembered(t *testing.T) {
 
 // While the API server is down, cached results are used until they expire, and unknown tokens receive a retryable error
 // that is not cached.
-func TestAPIServerAway(t *testing.T) {
+func TestAPIServerUnavailable(t *testing.T) {
 	w := newTestEnv(t)
 	known, stranger := w.userToken(app), w.userToken("system:serviceaccount:shop:new")
 	w.principal(known, "shop")
-	w.api.set(func() { w.api.err = errAway })
+	w.api.set(func() { w.api.err = errUnreachable })
 	w.principal(known, "shop")
 	undecided := func(token string) {
 		t.Helper()
 		_, err := w.Verify(t.Context(), "shop", token)
-		if u := auth.AsUndecided(err); u == nil || u.What != "token" || u.RetryAfter <= 0 || !errors.Is(err, errAway) {
+		if u := auth.AsUndecided(err); u == nil || u.What != "token" || u.RetryAfter <= 0 || !errors.Is(err, errUnreachable) {
 			t.Errorf("got %v, want an error that may be tried again", err)
 		}
 	}
 	undecided(stranger)
-	w.pass(DefaultAllowFor)
+	w.advance(DefaultAllowFor)
 	undecided(known)
 	w.api.set(func() { w.api.err = nil })
 	w.principal(known, "shop")
@@ -166,7 +166,7 @@ func TestAPIServerAway(t *testing.T) {
 }
 
 // Concurrent callers share one review, and a caller that cancels does not fail the others.
-func TestOneQuestionAtATime(t *testing.T) {
+func TestConcurrentCallersShareOneReview(t *testing.T) {
 	w := newTestEnv(t)
 	token := w.userToken(app)
 	w.api.hold = make(chan struct{})
@@ -191,13 +191,13 @@ func TestOneQuestionAtATime(t *testing.T) {
 	}
 	close(w.api.hold)
 	wg.Wait()
-	if tokens, _ := w.api.asked(); tokens != 1 {
+	if tokens, _ := w.api.reviewCounts(); tokens != 1 {
 		t.Errorf("%d reviews, want 1", tokens)
 	}
 }
 
 // Pending reviews are limited in duration and in number.
-func TestQuestionsAreBounded(t *testing.T) {
+func TestPendingReviewsAreBounded(t *testing.T) {
 	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Millisecond })
 	w.api.hold = make(chan struct{})
 	errs := make(chan error, 3)
@@ -213,7 +213,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if tokens, _ := w.api.asked(); tokens != 0 {
+	if tokens, _ := w.api.reviewCounts(); tokens != 0 {
 		t.Errorf("%d reviews were answered", tokens)
 	}
 	w.Close()
@@ -223,7 +223,7 @@ func TestQuestionsAreBounded(t *testing.T) {
 }
 
 // Reviews of unknown tokens do not block the access reviews of authenticated users.
-func TestStrangersDoNotHoldUpPermissions(t *testing.T) {
+func TestTokenReviewsDoNotBlockAccessReviews(t *testing.T) {
 	// MaxWaiting is 2 because alice's review may still be counted briefly after it completes.
 	w := newTestEnv(t, func(c *Config) { c.MaxAsking, c.MaxWaiting, c.Timeout = 1, 2, 20*time.Second })
 	p := w.principal(w.userToken("alice"), "shop")
@@ -239,7 +239,7 @@ func TestStrangersDoNotHoldUpPermissions(t *testing.T) {
 	}
 }
 
-func TestCloseEndsQuestions(t *testing.T) {
+func TestCloseCancelsReviews(t *testing.T) {
 	w := newTestEnv(t, func(c *Config) { c.Timeout = time.Hour })
 	w.api.hold = make(chan struct{})
 	token := w.userToken(app)
@@ -269,9 +269,9 @@ func TestLRUCacheIsBounded(t *testing.T) {
 	if got := w.tokens.denied.Len(); got != 1 {
 		t.Errorf("%d refused tokens are remembered, want 1", got)
 	}
-	before, _ := w.api.asked()
+	before, _ := w.api.reviewCounts()
 	w.principal(good, "shop")
-	if after, _ := w.api.asked(); after != before {
+	if after, _ := w.api.reviewCounts(); after != before {
 		t.Error("junk pushed a good token out")
 	}
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
@@ -287,8 +287,8 @@ func TestLRUCacheIsBounded(t *testing.T) {
 }
 
 // If the broker itself lacks a permission, the log names it, and clients are not rejected as unauthorized.
-func TestBrokerMayNotAsk(t *testing.T) {
-	log := newLines()
+func TestBrokerLacksReviewPermission(t *testing.T) {
+	log := newLogRecorder()
 	w := newTestEnv(t, func(c *Config) { c.Log = log.logger() })
 	for _, tc := range []struct {
 		err  error
@@ -296,7 +296,7 @@ func TestBrokerMayNotAsk(t *testing.T) {
 	}{
 		{apierrors.NewForbidden(schema.GroupResource{Resource: "tokenreviews"}, "", errors.New("no")), "needs the verb create on tokenreviews"},
 		{apierrors.NewUnauthorized("no"), "does not accept the broker's own token"},
-		{errAway, "review request failed"},
+		{errUnreachable, "review request failed"},
 	} {
 		w.api.set(func() { w.api.err = tc.err })
 		if _, err := w.Verify(t.Context(), "shop", w.userToken(app)); auth.AsUndecided(err) == nil {
@@ -308,7 +308,7 @@ func TestBrokerMayNotAsk(t *testing.T) {
 	}
 }
 
-func TestPrincipalEndsAfterExpiry(t *testing.T) {
+func TestPrincipalExpires(t *testing.T) {
 	now := epoch.Add(skew - time.Second)
 	a := &Authenticator{cfg: Config{Now: func() time.Time { return now }}}
 	p := a.principal(&user{expires: epoch}, "shop")

@@ -162,7 +162,7 @@ func TestSubscriptionSeriesAreBounded(t *testing.T) {
 	}
 }
 
-func TestSubscriptionsThatKeepUpHaveNoSeries(t *testing.T) {
+func TestSubscriptionsWithoutLagHaveNoSeries(t *testing.T) {
 	src := &fakeSource{
 		streams: []StreamState{{Stream: "t/n/s"}},
 		subs:    []SubscriptionState{{ID: 1, Stream: "t/n/s", State: "live"}},
@@ -172,7 +172,7 @@ func TestSubscriptionsThatKeepUpHaveNoSeries(t *testing.T) {
 	}
 }
 
-func TestBadLabelCostsOneLine(t *testing.T) {
+func TestInvalidLabelDoesNotDropOtherMetrics(t *testing.T) {
 	src := &fakeSource{streams: []StreamState{{Stream: "t/n/\xff"}}}
 	reg := newRegistry(t, src, CollectorConfig{})
 	families, err := reg.Gather()

@@ -46,14 +46,14 @@ func documented(t *testing.T) map[string][]string {
 }
 
 // metricDesc is a metric's description in the code.
-type described struct {
+type metricDesc struct {
 	Type, Labels, Meaning string
 }
 
 var descPattern = regexp.MustCompile(`^Desc\{fqName: "(.*?)", help: "(.*?)", unit: ".*?", constLabels: \{\}, variableLabels: \{(.*)\}\}$`)
 
 // allMetrics returns the type, labels and help of every metric.
-func everything(t *testing.T) map[string]described {
+func allMetrics(t *testing.T) map[string]metricDesc {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	rec := &recorder{Registerer: reg}
@@ -79,7 +79,7 @@ func everything(t *testing.T) map[string]described {
 	if err := m.Collect(src, CollectorConfig{}); err != nil {
 		t.Fatal(err)
 	}
-	out := make(map[string]described)
+	out := make(map[string]metricDesc)
 	for _, d := range rec.descs {
 		m := descPattern.FindStringSubmatch(d)
 		if m == nil {
@@ -87,7 +87,7 @@ func everything(t *testing.T) map[string]described {
 		}
 		labels := strings.FieldsFunc(m[3], func(r rune) bool { return r == ',' })
 		slices.Sort(labels)
-		out[m[1]] = described{Labels: strings.Join(labels, ", "), Meaning: m[2]}
+		out[m[1]] = metricDesc{Labels: strings.Join(labels, ", "), Meaning: m[2]}
 	}
 	families, err := reg.Gather()
 	if err != nil {
@@ -121,7 +121,7 @@ func (r *recorder) Register(c prometheus.Collector) error {
 }
 
 func TestEveryMetricIsDocumented(t *testing.T) {
-	docs, code := documented(t), everything(t)
+	docs, code := documented(t), allMetrics(t)
 	if diff := cmp.Diff(slices.Sorted(maps.Keys(docs)), slices.Sorted(maps.Keys(code))); diff != "" {
 		t.Fatalf("%s and the code name different metrics (-docs +code):\n%s", docFile, diff)
 	}
@@ -132,16 +132,16 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 			labels = append(labels, l[1])
 		}
 		slices.Sort(labels)
-		got := described{Type: row[1], Labels: strings.Join(labels, ", "), Meaning: row[5]}
+		got := metricDesc{Type: row[1], Labels: strings.Join(labels, ", "), Meaning: row[5]}
 		if diff := cmp.Diff(got, c); diff != "" {
 			t.Errorf("%s (-docs +code):\n%s", name, diff)
 		}
 	}
 }
 
-func TestNamesFollowTheRules(t *testing.T) {
+func TestMetricNamingConventions(t *testing.T) {
 	docs := documented(t)
-	for name, c := range everything(t) {
+	for name, c := range allMetrics(t) {
 		if !strings.HasPrefix(name, "felix_") {
 			t.Errorf("%s has no felix_ prefix", name)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestWorstAgainstSorting(t *testing.T) {
+func TestTopLagMatchesSort(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for limit := range 6 {
 		var all []SubscriptionState

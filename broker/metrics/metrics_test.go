@@ -36,7 +36,7 @@ func TestWithoutRegistry(t *testing.T) {
 	}
 }
 
-func TestCountersOutsideTheSetAreOther(t *testing.T) {
+func TestUnknownLabelValuesCountAsOther(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	m, err := New(reg)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // TestHandshakeRejections covers every reason for which either side rejects a connection.
-func TestRefusals(t *testing.T) {
+func TestHandshakeRejections(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	b.Handle(KindRaft, echo)
@@ -38,8 +38,8 @@ func TestRefusals(t *testing.T) {
 	liar := d.node("liar", func(c *Config) { c.NodeID = "other"; c.Resolve = d.resolve }) // its certificate names "liar"
 	wild := d.node("wild", func(c *Config) { c.Certificate = any1.Certificate })
 	wild.Handle(KindRaft, echo)
-	d.moved("mistaken", b.Addr().String())
-	d.moved("impostor", wild.Addr().String())
+	d.setAddr("mistaken", b.Addr().String())
+	d.setAddr("impostor", wild.Addr().String())
 
 	for _, c := range []struct {
 		name   string
@@ -106,7 +106,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // The dialer rejects a response from another cluster, even if the listener accepted the connection.
-func TestAnswersCluster(t *testing.T) {
+func TestDialerRejectsOtherCluster(t *testing.T) {
 	d := newTestCluster(t)
 	var mu sync.Mutex
 	cluster := ""
@@ -128,7 +128,7 @@ func TestAnswersCluster(t *testing.T) {
 }
 
 // dialTCP opens a plain TCP connection to a transport.
-func raw(t *testing.T, to *Transport) net.Conn {
+func dialTCP(t *testing.T, to *Transport) net.Conn {
 	t.Helper()
 	var d net.Dialer
 	c, err := d.DialContext(t.Context(), "tcp", to.Addr().String())
@@ -140,13 +140,13 @@ func raw(t *testing.T, to *Transport) net.Conn {
 }
 
 // dialTLS opens a TLS connection to a transport with a valid client certificate.
-func secured(t *testing.T, to *Transport, files *pki.Files) *tls.Conn {
+func dialTLS(t *testing.T, to *Transport, files *pki.Files) *tls.Conn {
 	t.Helper()
 	pair, err := files.Certificate()
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := tls.Client(raw(t, to), &tls.Config{Certificates: []tls.Certificate{*pair}, InsecureSkipVerify: true, NextProtos: []string{protocol}})
+	c := tls.Client(dialTCP(t, to), &tls.Config{Certificates: []tls.Certificate{*pair}, InsecureSkipVerify: true, NextProtos: []string{protocol}})
 	if err := c.HandshakeContext(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +163,7 @@ func TestHostileClient(t *testing.T) {
 		b.Handle(KindRaft, echo)
 		return b
 	}
-	hurried, patient := listen(5*time.Second), listen(patience) // both must allow the TLS handshake to complete
+	hurried, patient := listen(5*time.Second), listen(waitTimeout) // both must allow the TLS handshake to complete
 	evil := d.certify("evil")
 	good := hello{kind: KindRaft, cluster: "c1", from: "evil", to: "b"}
 	text := good.encode()
@@ -194,11 +194,11 @@ func TestHostileClient(t *testing.T) {
 	for i, c := range cases {
 		switch {
 		case !c.tls:
-			conns[i] = raw(t, hurried)
+			conns[i] = dialTCP(t, hurried)
 		case c.answer == 0:
-			conns[i] = secured(t, hurried, evil)
+			conns[i] = dialTLS(t, hurried, evil)
 		default:
-			conns[i] = secured(t, patient, evil)
+			conns[i] = dialTLS(t, patient, evil)
 		}
 		go send(conns[i], string(c.text)) // the connection may close during the write
 	}
@@ -214,7 +214,7 @@ func TestHostileClient(t *testing.T) {
 			}
 		})
 	}
-	testkit.Eventually(t, "nothing is left of them", func() bool { return count(hurried)+count(patient) == 0 })
+	testkit.Eventually(t, "nothing is left of them", func() bool { return connCount(hurried)+connCount(patient) == 0 })
 	testkit.Eventually(t, "all are reported", func() bool { return strings.Count(log.String(), "peer connection refused") == len(cases) })
 	a := d.node("a")
 	c, err := a.Dial(t.Context(), "b", KindRaft, "")
@@ -225,7 +225,7 @@ func TestHostileClient(t *testing.T) {
 }
 
 // Connections that never send a hello do not lock out other peers.
-func TestSilentCrowd(t *testing.T) {
+func TestIdleHandshakesDoNotBlockPeers(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a")
 	b := d.node("b", func(c *Config) {
@@ -235,7 +235,7 @@ func TestSilentCrowd(t *testing.T) {
 	b.Handle(KindRaft, echo)
 	crowd := make([]net.Conn, 0, 40)
 	for range cap(crowd) {
-		crowd = append(crowd, raw(t, b))
+		crowd = append(crowd, dialTCP(t, b))
 	}
 	for _, c := range crowd[:len(crowd)-4] {
 		wantEnd(t, c)

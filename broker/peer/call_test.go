@@ -130,7 +130,7 @@ func TestCall(t *testing.T) {
 }
 
 // The caller's deadline applies to the handler, and the error reports that it was exceeded.
-func TestHandlerOutOfTime(t *testing.T) {
+func TestHandlerDeadlineExceeded(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a")
 	a.HandleCall("slow", func(ctx context.Context, _ string, _ json.RawMessage) (any, error) {

@@ -13,7 +13,7 @@ import (
 
 // When the peer stops, a call in flight fails with ErrUnanswered. A call that finds only dead connections dials a new
 // one.
-func TestPeerGoesAway(t *testing.T) {
+func TestCallWhenPeerStops(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	ok := func(context.Context, string, json.RawMessage) (any, error) { return nil, nil }
@@ -66,7 +66,7 @@ func TestDeadConnectionIsReplaced(t *testing.T) {
 }
 
 // A malformed response fails the call with an unknown outcome.
-func TestHostileAnswers(t *testing.T) {
+func TestMalformedResponses(t *testing.T) {
 	d := newTestCluster(t)
 	a := d.node("a", func(c *Config) { c.MaxCallBytes = 1000 })
 	b := d.config("b")
@@ -101,7 +101,7 @@ func TestHostileAnswers(t *testing.T) {
 			} else if !errors.Is(err, ErrUnanswered) || !errors.Is(err, c.is) {
 				t.Errorf("got %v, want %v", err, c.is)
 			}
-			testkit.Eventually(t, "the connection is gone", func() bool { return count(a) == 0 })
+			testkit.Eventually(t, "the connection is gone", func() bool { return connCount(a) == 0 })
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // Concurrent calls each receive their own response, and respect MaxCallsPerPeer.
-func TestCallAtOnce(t *testing.T) {
+func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
 	const bound = 8
@@ -30,7 +30,7 @@ func TestCallAtOnce(t *testing.T) {
 	var calls sync.WaitGroup
 	for i := range 200 {
 		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			var got int
 			if err := a.Call(ctx, "b", "echo", i, &got); err != nil || got != i {
@@ -46,7 +46,7 @@ func TestCallAtOnce(t *testing.T) {
 }
 
 // A call waits for a free slot until its context ends.
-func TestCallWaitsForRoom(t *testing.T) {
+func TestCallWaitsForFreeSlot(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a", func(c *Config) { c.MaxCallsPerPeer = 1 }), d.node("b")
 	entered, leave := make(chan struct{}), make(chan struct{})
@@ -70,7 +70,7 @@ func TestCallWaitsForRoom(t *testing.T) {
 	}
 }
 
-func TestIdleConnectionsEnd(t *testing.T) {
+func TestIdleConnectionsAreClosed(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
 	a, b := d.node("a", func(c *Config) { c.IdleTimeout = 10 * time.Millisecond }), d.node("b")
@@ -79,7 +79,7 @@ func TestIdleConnectionsEnd(t *testing.T) {
 		if err := a.Call(t.Context(), "b", "ok", nil, nil); err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "idle connections end", func() bool { return count(a) == 0 && count(b) == 0 })
+		testkit.Eventually(t, "idle connections end", func() bool { return connCount(a) == 0 && connCount(b) == 0 })
 	}
 	testkit.Eventually(t, "no pool is left", func() bool {
 		a.calls.mu.Lock()

@@ -18,7 +18,7 @@ import (
 )
 
 // The handler's context is cancelled when the caller gives up.
-func TestCallerGoesAway(t *testing.T) {
+func TestCallerCancelsHandler(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	entered, left := make(chan time.Duration), make(chan error)
@@ -55,13 +55,13 @@ func TestHostileCaller(t *testing.T) {
 		b.HandleCall("ok", func(context.Context, string, json.RawMessage) (any, error) { return "fine", nil })
 		return b
 	}
-	patient, hurried := listen("patient", patience), listen("hurried", 200*time.Millisecond)
+	patient, hurried := listen("patient", waitTimeout), listen("hurried", 200*time.Millisecond)
 	a := d.node("a")
-	ok := request{timeout: patience, method: "ok", body: []byte("null")}
+	ok := request{timeout: waitTimeout, method: "ok", body: []byte("null")}
 	noTime := ok.encode()
 	clear(noTime[4:8])
-	notJSON := request{timeout: patience, method: "ok", body: []byte("{")}
-	large := request{timeout: patience, method: "ok", body: make([]byte, 200<<10)}
+	notJSON := request{timeout: waitTimeout, method: "ok", body: []byte("{")}
+	large := request{timeout: waitTimeout, method: "ok", body: make([]byte, 200<<10)}
 	halfLarge := large.encode()[:1000]
 	halfLarge[1], halfLarge[2] = 1, 0xff // a length within the limit
 
@@ -92,7 +92,7 @@ func TestHostileCaller(t *testing.T) {
 			}
 			defer conn.Close()
 			go send(conn, string(c.text)) // the connection may close during the write
-			if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			if err := conn.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			for _, want := range c.want {
@@ -109,7 +109,7 @@ func TestHostileCaller(t *testing.T) {
 		})
 	}
 	for _, b := range []*Transport{patient, hurried} {
-		testkit.Eventually(t, "nothing is left of them", func() bool { return count(b) == 0 })
+		testkit.Eventually(t, "nothing is left of them", func() bool { return connCount(b) == 0 })
 		if !b.largeCalls.TryAcquire(largeCalls * int64(b.cfg.MaxCallBytes)) {
 			t.Error("memory of calls is still held")
 		}
@@ -137,7 +137,7 @@ func TestCallerThatDoesNotRead(t *testing.T) {
 			}
 		}
 	})
-	testkit.Eventually(t, "it is let go", func() bool { return count(b) == 0 })
+	testkit.Eventually(t, "it is let go", func() bool { return connCount(b) == 0 })
 }
 
 // failingReader returns its errors in order, and then io.EOF.

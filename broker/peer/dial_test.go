@@ -60,11 +60,11 @@ func TestDial(t *testing.T) {
 			}
 		}
 	}
-	testkit.Eventually(t, "connections that were closed are forgotten", func() bool { return count(a) == 0 && count(b) == 0 })
+	testkit.Eventually(t, "connections that were closed are forgotten", func() bool { return connCount(a) == 0 && connCount(b) == 0 })
 }
 
 // fakeServer listens in place of a peer, and runs serve for each connection.
-func server(t *testing.T, serve func(c net.Conn)) (addr string) {
+func fakeServer(t *testing.T, serve func(c net.Conn)) (addr string) {
 	t.Helper()
 	var lc net.ListenConfig
 	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -137,7 +137,7 @@ func TestHostileServer(t *testing.T) {
 			if strings.HasPrefix(c.name, "silence") {
 				from = hurried
 			}
-			d.moved("b", server(t, c.serve))
+			d.setAddr("b", fakeServer(t, c.serve))
 			conn, err := from.Dial(t.Context(), "b", KindRaft, "")
 			if err == nil {
 				conn.Close()
@@ -157,7 +157,7 @@ func TestHostileServer(t *testing.T) {
 		})
 	}
 	t.Run("context", func(t *testing.T) {
-		d.moved("b", server(t, afterTLS(config, hold)))
+		d.setAddr("b", fakeServer(t, afterTLS(config, hold)))
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 		defer cancel()
 		if _, err := a.Dial(ctx, "b", KindRaft, ""); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrUnreachable) {
@@ -168,7 +168,7 @@ func TestHostileServer(t *testing.T) {
 
 // The next connection reaches a node at its new address, even if the address is a host name. Another node at the old
 // address is not mistaken for it.
-func TestMove(t *testing.T) {
+func TestPeerChangesAddress(t *testing.T) {
 	d := newTestCluster(t)
 	a, b := d.node("a"), d.node("b")
 	ok := func(who string) CallHandler {
@@ -185,7 +185,7 @@ func TestMove(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Error(err)
 	}
-	d.moved("b", d.node("c").Addr().String()) // another node now has b's address
+	d.setAddr("b", d.node("c").Addr().String()) // another node now has b's address
 	testkit.Eventually(t, "the connection is given up", func() bool { return len(connsOf(a)) == 0 })
 	if _, err := call(); !errors.Is(err, ErrCertificate) {
 		t.Errorf("another node was taken for it: %v", err)
@@ -196,7 +196,7 @@ func TestMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.moved("b", "localhost:"+port)
+	d.setAddr("b", "localhost:"+port)
 	if who, err := call(); err != nil || who != "new" {
 		t.Errorf("got %q, %v", who, err)
 	}

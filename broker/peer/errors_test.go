@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNames(t *testing.T) {
+func TestKindAndReasonStrings(t *testing.T) {
 	for k, want := range map[Kind]string{KindRaft: "raft", KindForward: "forward", KindFetch: "fetch", KindCall: "call", 1: "kind 0x01"} {
 		if got := k.String(); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -31,7 +31,7 @@ func onNetwork(t *testing.T, change func(*Config), names ...string) (*faultnet.N
 }
 
 // Every operation across a partition returns by its deadline.
-func TestCut(t *testing.T) {
+func TestOperationsTimeOutInPartition(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b", "c")
 	a := nodes["a"]
@@ -42,7 +42,7 @@ func TestCut(t *testing.T) {
 		return who, err
 	}
 	const short, enough = 100 * time.Millisecond, 2 * time.Second // enough allows sending even on a busy host
-	if who, err := call("b", patience); err != nil || who != "b" {
+	if who, err := call("b", waitTimeout); err != nil || who != "b" {
 		t.Fatal(who, err)
 	}
 	conn, err := a.Dial(t.Context(), "b", KindRaft, "")
@@ -60,11 +60,11 @@ func TestCut(t *testing.T) {
 		if _, err := call("b", short); !errors.Is(err, ErrUnreachable) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a call that needs a new connection got %v", err)
 		}
-		if _, err := call("c", patience); err != nil {
+		if _, err := call("c", waitTimeout); err != nil {
 			t.Errorf("a call to another one: %v", err)
 		}
 		nw.HealAll()
-		if who, err := call("b", patience); err != nil || who != "b" {
+		if who, err := call("b", waitTimeout); err != nil || who != "b" {
 			t.Errorf("after it: %q, %v", who, err)
 		}
 	}
@@ -75,7 +75,7 @@ func TestCut(t *testing.T) {
 }
 
 // After a peer's connections die silently, only one call fails, however many connections were idle.
-func TestStranded(t *testing.T) {
+func TestSilentlyDeadConnectionsFailOneCall(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")
 	a, b := nodes["a"], nodes["b"]
@@ -117,7 +117,7 @@ func TestDialTimeout(t *testing.T) {
 }
 
 // With random connection failures, each call either succeeds or fails with a transport error.
-func TestChurn(t *testing.T) {
+func TestFlakyConnections(t *testing.T) {
 	t.Parallel()
 	nw, nodes := onNetwork(t, func(*Config) {}, "a", "b")
 	nw.Flaky("a", "b", 5)

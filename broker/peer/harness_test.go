@@ -15,7 +15,7 @@ import (
 )
 
 // waitTimeout limits the wait for an expected event.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // testCluster is a cluster's CA and the addresses of its nodes.
 type testCluster struct {
@@ -60,7 +60,7 @@ func (d *testCluster) resolve(node string) (string, bool) {
 	return addr, ok
 }
 
-func (d *testCluster) moved(node, addr string) {
+func (d *testCluster) setAddr(node, addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.addr[node] = addr
@@ -98,7 +98,7 @@ func (d *testCluster) listen(cfg Config) *Transport {
 			d.t.Errorf("close %s: %v", cfg.NodeID, err)
 		}
 	})
-	d.moved(cfg.NodeID, t.Addr().String())
+	d.setAddr(cfg.NodeID, t.Addr().String())
 	return t
 }
 
@@ -128,7 +128,7 @@ func (l *logBuffer) String() string {
 
 func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-func count(t *Transport) int {
+func connCount(t *Transport) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.conns) + t.incoming + len(t.incomingByNode) + len(t.handshakes)
@@ -146,7 +146,7 @@ func connsOf(t *Transport) (conns []*Conn) {
 // wantEnd waits for the peer to close the connection, and returns the bytes received until then.
 func wantEnd(t *testing.T, c net.Conn) []byte {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(c)

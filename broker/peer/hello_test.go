@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestGreetingsThatAreWrong(t *testing.T) {
+func TestInvalidHellos(t *testing.T) {
 	good := hello{kind: KindCall, cluster: "c", from: "a", to: "b", target: "t"}
 	change := func(f func(b []byte) []byte) []byte { return f(good.encode()) }
 	long := hello{from: string(bytes.Repeat([]byte("a"), maxName+1))}
@@ -41,7 +41,7 @@ func TestGreetingsThatAreWrong(t *testing.T) {
 }
 
 // A rejection in a later protocol version is decoded, but an acceptance is an error.
-func TestAnswersOfLaterVersions(t *testing.T) {
+func TestHelloResponsesOfLaterVersions(t *testing.T) {
 	for _, reason := range []Reason{0, RefusedVersion} {
 		a := helloResponse{reason: reason, node: "b"}
 		text := a.encode()

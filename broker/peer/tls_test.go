@@ -72,8 +72,8 @@ func TestCertificates(t *testing.T) {
 func TestNoCertificate(t *testing.T) {
 	d := newTestCluster(t)
 	b := d.node("b")
-	c := tls.Client(raw(t, b), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{protocol}})
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	c := tls.Client(dialTCP(t, b), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{protocol}})
+	if err := c.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	err := c.HandshakeContext(t.Context())
@@ -92,7 +92,7 @@ func TestNoCertificate(t *testing.T) {
 }
 
 // A running transport uses changed certificate files from the next handshake on. Open connections are unaffected.
-func TestCertificatesThatChange(t *testing.T) {
+func TestCertificateRotation(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
 	dirs := map[string]string{}

@@ -38,7 +38,7 @@ func TestClose(t *testing.T) {
 	default:
 		t.Error("Close did not wait for the handler")
 	}
-	if err := out.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := out.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Error(err)
 	}
 	if _, err := out.Read(make([]byte, 1)); err == nil || isTimeout(err) {

@@ -11,7 +11,7 @@ import (
 
 // Either end closes a connection whose peer has stopped reading. A failed host sends no FIN, so only a timeout can
 // detect it.
-func TestDead(t *testing.T) {
+func TestUnresponsiveConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	d := newTestCluster(t)
 	hurry := func(c *Config) { c.DeadAfter = time.Second }
@@ -35,7 +35,7 @@ func TestDead(t *testing.T) {
 	defer out.Close()
 	defer func() { (<-held).Close() }()
 
-	if err := out.SetWriteDeadline(time.Now().Add(2 * patience)); err != nil {
+	if err := out.SetWriteDeadline(time.Now().Add(2 * waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(out, zeros{}); !errors.Is(err, syscall.ETIMEDOUT) {
@@ -46,7 +46,7 @@ func TestDead(t *testing.T) {
 		if !errors.Is(err, syscall.ETIMEDOUT) {
 			t.Errorf("the side that listens got %v", err)
 		}
-	case <-time.After(2 * patience):
+	case <-time.After(2 * waitTimeout):
 		t.Error("the side that listens still waits")
 	}
 }

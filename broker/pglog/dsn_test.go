@@ -48,7 +48,7 @@ func TestReadDSN(t *testing.T) {
 }
 
 // Each kind of work has a share of the connections, and some remain unassigned for any pool size.
-func TestShares(t *testing.T) {
+func TestConnectionShares(t *testing.T) {
 	for n := 1; n < 100; n++ {
 		c := Config{MaxConns: n}
 		c.setDefaults()

@@ -33,7 +33,7 @@ func TestPageRuns(t *testing.T) {
 }
 
 // cachedLog returns a log whose pages are all cached, with no records at offsets 70 and 71.
-func filled(upTo uint64) *Log {
+func cachedLog(upTo uint64) *Log {
 	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.l = l
 	l.publisher.closed = true // a cache miss fails immediately
@@ -49,9 +49,9 @@ func filled(upTo uint64) *Log {
 }
 
 // From any start offset, a reader receives each record below its limit once, in frames within its size limit.
-func TestReaderCutsFrames(t *testing.T) {
+func TestReaderSplitsFrames(t *testing.T) {
 	const upTo = 200
-	l := filled(upTo)
+	l := cachedLog(upTo)
 	for _, begin := range []uint64{0, 1, 63, 64, 65, 70, 71, 72, 199} {
 		for _, limit := range []uint64{begin + 1, 72, 128, upTo} {
 			if limit <= begin {
@@ -65,7 +65,7 @@ func TestReaderCutsFrames(t *testing.T) {
 					if err != nil || p.Next <= at {
 						t.Fatalf("from %d below %d: at %d: %+v %v", begin, limit, at, p.Next, err)
 					}
-					at = frames(t, p, at, limit)
+					at = checkFrames(t, p, at, limit)
 				}
 				if at != limit {
 					t.Fatalf("from %d below %d: ended at %d", begin, limit, at)
@@ -76,7 +76,7 @@ func TestReaderCutsFrames(t *testing.T) {
 }
 
 // checkFrames verifies a page that starts at the given offset, and returns its end offset.
-func frames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
+func checkFrames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
 	t.Helper()
 	for b := p.Frames; len(b) > 0; {
 		f, err := wire.PeekOffsetFrame(b)
@@ -110,7 +110,7 @@ func frames(t *testing.T, p seglog.Page, at, limit uint64) uint64 {
 }
 
 // A large frame is returned only when the caller's limit allows it. A read of trimmed offsets returns a TooOldError.
-func TestReaderRefusals(t *testing.T) {
+func TestReaderLargeFrameAndTrimmedOffset(t *testing.T) {
 	l := &Log{db: &database{pages: newPageCache(1 << 20)}}
 	l.publisher.closed = true
 	large := bytes.Repeat([]byte{1}, maxUnreservedFrame+1)

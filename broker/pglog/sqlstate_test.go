@@ -13,7 +13,7 @@ import (
 )
 
 // An error has an unknown outcome only if the records may have been committed.
-func TestRefused(t *testing.T) {
+func TestErrorClassification(t *testing.T) {
 	pg := func(code string) error { return fmt.Errorf("pglog: append: %w", &pgconn.PgError{Code: code}) }
 	for _, c := range []struct {
 		err   error

@@ -9,7 +9,7 @@ import (
 )
 
 // A log has been replaced if it ends before the watermark, or has a different record there.
-func TestSeen(t *testing.T) {
+func TestWatermarkDetectsReplacedLog(t *testing.T) {
 	at := func(v int64) pgtype.Int8 { return pgtype.Int8{Int64: v, Valid: true} }
 	none := pgtype.Int8{}
 	for _, c := range []struct {

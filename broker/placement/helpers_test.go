@@ -18,10 +18,10 @@ type reporter interface {
 
 // testEnv is a state that commands are applied to.
 type testEnv struct {
-	t     reporter
-	state *catalog.State
-	down  map[string]bool
-	made  int
+	t       reporter
+	state   *catalog.State
+	down    map[string]bool
+	created int
 }
 
 func newTestEnv(t reporter, settings catalog.Settings, zones ...string) *testEnv {
@@ -59,17 +59,17 @@ func (w *testEnv) drain(i int) { w.do(catalog.SetDraining{Node: node(i), Drainin
 
 func (w *testEnv) view() View { return View{State: w.state, Down: w.down} }
 
-// follow applies a plan and finishes its moves.
-func (w *testEnv) follow(c Changes) {
+// applyAndFinish applies a plan and finishes its moves.
+func (w *testEnv) applyAndFinish(c Changes) {
 	w.t.Helper()
-	w.begin(c)
+	w.applyPlan(c)
 	for _, m := range c.Moves {
 		w.do(catalog.FinishMove{MoveShard: m})
 	}
 }
 
-// begin applies a plan.
-func (w *testEnv) begin(c Changes) {
+// applyPlan applies a plan.
+func (w *testEnv) applyPlan(c Changes) {
 	w.t.Helper()
 	if len(c.Targets) > 0 {
 		w.do(catalog.SetTargets{Targets: c.Targets})
@@ -86,7 +86,7 @@ func (w *testEnv) begin(c Changes) {
 func (w *testEnv) settle() Changes {
 	w.t.Helper()
 	c := Plan(w.view())
-	w.follow(c)
+	w.applyAndFinish(c)
 	if again := Plan(w.view()); !again.Empty() {
 		w.t.Fatalf("a plan that is followed is not the end:\nfirst %+v\nthen  %+v\nstate %+v", c, again, w.state.Groups())
 	}
@@ -95,12 +95,12 @@ func (w *testEnv) settle() Changes {
 
 func (w *testEnv) create(durability catalog.Durability, shards uint32) catalog.Entry {
 	w.t.Helper()
-	w.made++
+	w.created++
 	spec := catalog.StreamSpec{
-		Name:   catalog.Name{Tenant: "t", Namespace: "n", Stream: fmt.Sprintf("s%d", w.made)},
+		Name:   catalog.Name{Tenant: "t", Namespace: "n", Stream: fmt.Sprintf("s%d", w.created)},
 		Shards: shards, Durability: durability,
 	}
-	r := w.do(catalog.CreateStream{Spec: spec, Incarnation: fmt.Sprintf("%032x", w.made), Places: Shards(w.view(), spec, 0)})
+	r := w.do(catalog.CreateStream{Spec: spec, Incarnation: fmt.Sprintf("%032x", w.created), Places: Shards(w.view(), spec, 0)})
 	return *r.Entry
 }
 

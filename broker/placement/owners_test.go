@@ -16,13 +16,13 @@ func owner(t *testing.T, w *testEnv, e *catalog.Entry) catalog.ShardPlace {
 }
 
 // A migration to a draining broker is cancelled and redirected.
-func TestDestinationThatIsDrained(t *testing.T) {
+func TestMoveToDrainingBrokerIsRedirected(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, "", "", "")
 	w.settle()
 	e := w.create(catalog.Durable, 1)
 	w.drain(0)
 	c := Plan(w.view())
-	w.begin(c)
+	w.applyPlan(c)
 	if len(c.Moves) != 1 || c.Moves[0].To != "n2" || owner(t, w, &e).Moving != "n2" {
 		t.Fatalf("got %+v", c)
 	}
@@ -60,7 +60,7 @@ func TestOwnerWithoutItsVolume(t *testing.T) {
 			t.Errorf("moved %+v", m)
 		}
 	}
-	w.follow(c)
+	w.applyAndFinish(c)
 	if p := owner(t, w, &memory); p.Owner == b.NodeID {
 		t.Errorf("a memory shard stays: %+v", p)
 	}

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// check verifies the invariants that hold after any plan is applied.
-func check(w *testEnv) {
+// checkInvariants verifies the invariants that hold after any plan is applied.
+func checkInvariants(w *testEnv) {
 	w.t.Helper()
 	stay := 0
 	zones := map[string]int{} // non-draining brokers, by zone
@@ -66,14 +66,14 @@ func check(w *testEnv) {
 	}
 }
 
-func TestPlanOfSizes(t *testing.T) {
+func TestPlanForClusterSizes(t *testing.T) {
 	for _, tc := range []struct{ brokers, replicas, voters int }{
 		{1, 1, 1}, {2, 2, 2}, {3, 3, 3}, {4, 3, 3}, {5, 3, 5}, {7, 3, 5},
 	} {
 		t.Run(fmt.Sprint(tc.brokers), func(t *testing.T) {
 			w := newTestEnv(t, catalog.Settings{}, make([]string, tc.brokers)...)
 			w.settle()
-			check(w)
+			checkInvariants(w)
 			for _, g := range w.state.Groups() {
 				want := tc.replicas
 				if g.ID == catalog.MetadataGroup {
@@ -105,7 +105,7 @@ func TestZones(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			w := newTestEnv(t, catalog.Settings{}, tc.zones...)
 			w.settle()
-			check(w)
+			checkInvariants(w)
 			if _, leaders := w.counts(); spread(leaders) > 1 && tc.name != "one broker in a zone" {
 				t.Errorf("leaders %v", leaders)
 			}
@@ -144,7 +144,7 @@ func TestDrain(t *testing.T) {
 	held, _ := w.counts()
 	w.drain(1)
 	c := w.settle()
-	check(w)
+	checkInvariants(w)
 	if count, _ := moved(before, c); count != held[node(1)] {
 		t.Errorf("%d replicas moved, it held %d", count, held[node(1)])
 	}
@@ -160,7 +160,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-func TestDrainOfAll(t *testing.T) {
+func TestDrainAllBrokers(t *testing.T) {
 	w := newTestEnv(t, catalog.Settings{}, "", "", "")
 	w.settle()
 	w.create(catalog.Durable, 2)
@@ -238,7 +238,7 @@ func TestPlanProperties(t *testing.T) {
 		}
 		clear(w.down)
 		w.settle()
-		check(w)
+		checkInvariants(w)
 		replicas, leaders := w.counts()
 		apart := 2 // the metadata leader may have no peer that can take another leadership
 		if settings.Replicas >= 3 && int(settings.Groups) >= len(replicas) && len(replicas) > 2 {

@@ -17,7 +17,7 @@ func TestReplicasGrowAndShrink(t *testing.T) {
 		}
 		w.do(catalog.SetSettings{Settings: catalog.Settings{Replicas: want}})
 		w.settle()
-		check(w)
+		checkInvariants(w)
 		for _, g := range w.state.Groups() {
 			had := before[g.ID]
 			if g.ID == catalog.MetadataGroup {
@@ -50,7 +50,7 @@ func TestVotersGrow(t *testing.T) {
 	for _, want := range []int{1, 3, 5} {
 		w.do(catalog.SetSettings{Settings: catalog.Settings{Voters: want}})
 		w.settle()
-		check(w)
+		checkInvariants(w)
 		if g, _ := w.state.Group(catalog.MetadataGroup); len(g.Target) != want || g.Target[0] != node(0) {
 			t.Errorf("%d voters: %v", want, g.Target)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // Followers apply the last entry promptly, although no entry follows it.
-func TestFollowersHearOfCommits(t *testing.T) {
+func TestFollowersLearnCommitIndexPromptly(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *NodeConfig) { cfg.Timings.Commit = time.Hour })

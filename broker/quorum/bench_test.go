@@ -21,9 +21,9 @@ func BenchmarkPropose(b *testing.B) {
 		b.Run(bench.name, func(b *testing.B) {
 			c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })
 			c.listen = c.listenOnSocket
-			c.begin()
+			c.start()
 			for _, h := range c.hosts {
-				h.machine.forget = true
+				h.machine.discard = true
 			}
 			g := c.leader().group
 			data := make([]byte, bench.size)

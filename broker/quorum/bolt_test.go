@@ -24,7 +24,7 @@ func testGroup() *Group {
 }
 
 // Opening a corrupt bolt file either fails or returns the stored values. It never crashes the process.
-func TestBoltDamage(t *testing.T) {
+func TestBoltCorruption(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "whole")
 	store, err := openBolt(path)
@@ -149,7 +149,7 @@ func TestBoltStaysSmall(t *testing.T) {
 }
 
 // A directory that belongs to another server is rejected.
-func TestStateOfAnother(t *testing.T) {
+func TestStateOfAnotherServerIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state")
 	store, err := openBolt(path)
 	if err != nil {

@@ -18,7 +18,7 @@ func testConfiguration() raft.Configuration {
 	}}
 }
 
-func encodeWhole(a *raft.AppendEntriesRequest) []byte {
+func encodeRequest(a *raft.AppendEntriesRequest) []byte {
 	b := appendHead(nil, a)
 	for _, e := range a.Entries {
 		b = append(appendEntryHead(b, e, len(e.Data)), e.Data...)
@@ -35,7 +35,7 @@ func TestCodec(t *testing.T) {
 			{Index: 303, Term: 7, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(testConfiguration())},
 		},
 	}
-	got, err := decodeAppend(encodeWhole(a), leaderName)
+	got, err := decodeAppend(encodeRequest(a), leaderName)
 	if diff := cmp.Diff(a, got); diff != "" || err != nil {
 		t.Errorf("append: %v (-want +got):\n%s", err, diff)
 	}
@@ -71,7 +71,7 @@ func TestCodec(t *testing.T) {
 }
 
 // Entries that would make raft panic are rejected during decoding.
-func TestEntriesThatRaftPanicsAt(t *testing.T) {
+func TestDecodeRejectsEntriesThatPanicRaft(t *testing.T) {
 	for name, e := range map[string]raft.Log{
 		"old format":        {Index: 1, Term: 1, Type: raft.LogAddPeerDeprecated},
 		"unknown type":      {Index: 1, Term: 1, Type: 77},
@@ -79,14 +79,14 @@ func TestEntriesThatRaftPanicsAt(t *testing.T) {
 		"no term":           {Index: 1, Type: raft.LogNoop},
 		"no index":          {Term: 1, Type: raft.LogNoop},
 	} {
-		if _, err := decodeAppend(encodeWhole(&raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{&e}}), leaderName); err == nil {
+		if _, err := decodeAppend(encodeRequest(&raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{&e}}), leaderName); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(encodeWhole(&raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Index: 1, Term: 7, Data: []byte("x")}}}))
+	f.Add(encodeRequest(&raft.AppendEntriesRequest{Term: 7, Entries: []*raft.Log{{Index: 1, Term: 7, Data: []byte("x")}}}))
 	f.Add(append(encodeInstall(&raft.InstallSnapshotRequest{Configuration: raft.EncodeConfiguration(testConfiguration()), Size: 1}), 'm'))
 	f.Add(encodeVote(1, 2, 3, true))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -41,7 +41,7 @@ func TestMetrics(t *testing.T) {
 			told[what] = true
 		}
 		c := newCluster(t, 3, func(cfg *NodeConfig) {
-			littleTrail(cfg)
+			minimalTrailingLog(cfg)
 			cfg.AppendTimeout = time.Second
 			cfg.Metrics = Metrics{
 				Leadership: func(uint32, bool) { say("leadership") },
@@ -87,7 +87,7 @@ func TestMetrics(t *testing.T) {
 func TestNodeClosesWhileStuck(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, quickToWorry)
+		c := newCluster(t, 3, shortAppendTimeout)
 		leader := c.put("before")
 		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
 		defer release()

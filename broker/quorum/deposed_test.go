@@ -15,7 +15,7 @@ import (
 func TestDeposedLeaderSendsNoRequestOfItsOldTerm(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		leader := c.put("before")
 		c.settled()
 		g, state := leader.group, leader.group.State()

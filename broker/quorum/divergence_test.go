@@ -201,7 +201,7 @@ func TestRunningLeaderDiverges(t *testing.T) {
 			h.kill()
 			h.disk = backup[slices.Index(c.hosts, h)]
 		}
-		c.world = newWorld(t)
+		c.machines = newMachineSet(t)
 		for _, h := range c.others(old) {
 			h.restart()
 		}
@@ -287,7 +287,7 @@ func TestQuarantineResumesAfterCrash(t *testing.T) {
 			h.disk = diverged.CrashImage(faultfs.Drop, 1)
 			h.start()
 			h.disk.Inject(faultfs.Fault{Op: faultfs.OpRename, Skip: step, Times: -1, Name: func(name string) bool { return !strings.HasPrefix(name, "/data/wal") }})
-			m := &commandRecorder{Machine: c.world.machine(h.self())}
+			m := &commandRecorder{Machine: c.machines.machine(h.self())}
 			_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: m})
 			interrupted = err != nil
 			image := h.disk.CrashImage(faultfs.Drop, 1)

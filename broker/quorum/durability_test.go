@@ -13,7 +13,7 @@ import (
 )
 
 // Acknowledged entries survive a simultaneous power failure of all brokers.
-func TestPowerCutOfAll(t *testing.T) {
+func TestPowerFailureOfAllBrokers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		for _, policy := range []faultfs.Policy{faultfs.Drop, faultfs.Random} {
@@ -45,7 +45,7 @@ func TestPowerCutOfAll(t *testing.T) {
 }
 
 // Corrupt state is rejected with one clear error, and nothing is changed.
-func TestDamageAtOpen(t *testing.T) {
+func TestCorruptionAtOpen(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -78,7 +78,7 @@ func TestDamageAtOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.start()
-			_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: c.world.machine(h.self())})
+			_, err := h.node.Open(t.Context(), 1, GroupConfig{Machine: c.machines.machine(h.self())})
 			var damaged *DamagedError
 			if !errors.As(err, &damaged) || damaged.Group != 1 || damaged.Path == "" {
 				t.Errorf("%s: %v", what, err)
@@ -195,8 +195,8 @@ func TestBoltAcrossRestarts(t *testing.T) {
 			if err := n.start(); err != nil {
 				t.Fatal(err)
 			}
-			m := c.world.machine(h.self())
-			g, err := n.Open(t.Context(), 1, GroupConfig{Machine: m, Bootstrap: c.first})
+			m := c.machines.machine(h.self())
+			g, err := n.Open(t.Context(), 1, GroupConfig{Machine: m, Bootstrap: c.initialVoters})
 			if err != nil {
 				t.Fatal(err)
 			}

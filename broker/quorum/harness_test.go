@@ -29,29 +29,29 @@ var fast = Timings{Heartbeat: 500 * time.Millisecond, Election: 500 * time.Milli
 
 // cluster is a test's brokers. They have one group, unless the test opens more.
 type cluster struct {
-	t      testing.TB
-	nw     *simpeer.Network
-	hosts  []*host
-	world  *machineSet
-	tune   func(*NodeConfig)
-	first  []Server // the group's initial voters
-	listen func(peer.Config) *peer.Transport
+	t             testing.TB
+	nw            *simpeer.Network
+	hosts         []*host
+	machines      *machineSet
+	tune          func(*NodeConfig)
+	initialVoters []Server // the group's initial voters
+	listen        func(peer.Config) *peer.Transport
 
 	mayDiverge bool
 }
 
 // host is one broker.
 type host struct {
-	c       *cluster
-	name    string
-	life    int // incarnation of its volume
-	disk    *faultfs.FS
-	fs      vfs.FS // disk, with a sync latency in simulated time
-	peer    *peer.Transport
-	log     *wal.Log
-	node    *Node
-	group   *Group
-	machine *machine
+	c           *cluster
+	name        string
+	incarnation int // incarnation of its volume
+	disk        *faultfs.FS
+	fs          vfs.FS // disk, with a sync latency in simulated time
+	peer        *peer.Transport
+	log         *wal.Log
+	node        *Node
+	group       *Group
+	machine     *machine
 
 	open atomic.Pointer[Group] // group, for use by other goroutines
 }
@@ -59,27 +59,27 @@ type host struct {
 func newCluster(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	t.Helper()
 	c := prepare(t, n, tune)
-	c.begin()
+	c.start()
 	return c
 }
 
 // prepare creates a cluster without starting it.
 func prepare(t testing.TB, n int, tune func(*NodeConfig)) *cluster {
 	t.Helper()
-	c := &cluster{t: t, nw: simpeer.New(t), world: newWorld(t), tune: tune}
+	c := &cluster{t: t, nw: simpeer.New(t), machines: newMachineSet(t), tune: tune}
 	c.listen = c.nw.Listen
 	for range n {
 		h := c.add()
-		c.first = append(c.first, h.self())
+		c.initialVoters = append(c.initialVoters, h.self())
 	}
 	return c
 }
 
-func (c *cluster) begin() {
+func (c *cluster) start() {
 	c.t.Helper()
 	for _, h := range c.hosts {
 		h.start()
-		h.join(c.first)
+		h.join(c.initialVoters)
 	}
 }
 
@@ -92,7 +92,9 @@ func (c *cluster) add() *host {
 	return h
 }
 
-func (h *host) self() Server { return Server{Node: h.name, Instance: "i" + strconv.Itoa(h.life)} }
+func (h *host) self() Server {
+	return Server{Node: h.name, Instance: "i" + strconv.Itoa(h.incarnation)}
+}
 
 func (h *host) config() NodeConfig {
 	cfg := NodeConfig{
@@ -134,9 +136,9 @@ func (h *host) start() {
 // join opens the group.
 func (h *host) join(bootstrap []Server) {
 	h.c.t.Helper()
-	h.machine = h.c.world.machine(h.self())
+	h.machine = h.c.machines.machine(h.self())
 	var err error
-	h.group, err = h.node.Open(h.c.t.Context(), 1, GroupConfig{Machine: h.machine, Bootstrap: bootstrap, OnLeader: h.machine.led})
+	h.group, err = h.node.Open(h.c.t.Context(), 1, GroupConfig{Machine: h.machine, Bootstrap: bootstrap, OnLeader: h.machine.onLeadership})
 	if err != nil {
 		h.c.t.Fatal(err)
 	}
@@ -156,16 +158,16 @@ func (c *cluster) leading(from int) *Group {
 func (h *host) up() bool { return h.node != nil }
 
 // stop shuts the broker down cleanly.
-func (h *host) stop() { h.end(waitTimeout) }
+func (h *host) stop() { h.stopWithin(waitTimeout) }
 
 // kill closes the broker's sockets and then stops it. It also ends an isolation.
 func (h *host) kill() {
 	h.c.nw.Host(h.name).Kill()
-	h.end(waitTimeout)
+	h.stopWithin(waitTimeout)
 	h.c.nw.Rejoin(h.name)
 }
 
-func (h *host) end(within time.Duration) {
+func (h *host) stopWithin(within time.Duration) {
 	if h.node == nil {
 		return
 	}
@@ -189,7 +191,7 @@ func (h *host) restart() {
 
 // wipe gives the broker an empty disk.
 func (h *host) wipe() {
-	h.life++
+	h.incarnation++
 	h.disk = faultfs.New(1)
 }
 

@@ -13,10 +13,10 @@ import (
 func BenchmarkIdle(b *testing.B) {
 	c := prepare(b, 3, func(cfg *NodeConfig) { cfg.Timings = Timings{} })
 	c.listen = c.listenOnSocket
-	c.begin()
+	c.start()
 	for id := uint32(2); id <= 9; id++ {
 		for _, h := range c.hosts {
-			if _, err := h.node.Open(b.Context(), id, GroupConfig{Machine: h.c.world.machine(h.self()), Bootstrap: c.first}); err != nil {
+			if _, err := h.node.Open(b.Context(), id, GroupConfig{Machine: h.c.machines.machine(h.self()), Bootstrap: c.initialVoters}); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -11,14 +11,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// littleTrail makes compaction retain almost no entries before a snapshot.
-func littleTrail(cfg *NodeConfig) { cfg.TrailingBytes = 1 }
+// minimalTrailingLog makes compaction retain almost no entries before a snapshot.
+func minimalTrailingLog(cfg *NodeConfig) { cfg.TrailingBytes = 1 }
 
 // A follower with conflicting entries that its leader has compacted past installs one snapshot and continues.
 func TestConflictingEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail) // each leader may install once
+		c := newCluster(t, 3, minimalTrailingLog) // each leader may install once
 		old := c.put("before")
 		c.settled()
 		rest := c.others(old)
@@ -84,7 +84,7 @@ func TestSnapshotEndsAtLastConflictingEntry(t *testing.T) {
 func TestSlowRestore(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail)
+		c := newCluster(t, 3, minimalTrailingLog)
 		leader := c.put("before")
 		c.settled()
 		away := c.others(leader)[0]
@@ -103,7 +103,7 @@ func TestSlowRestore(t *testing.T) {
 		var fetching atomic.Bool
 		goOn := make(chan struct{})
 		away.start()
-		away.machine = c.world.machine(away.self())
+		away.machine = c.machines.machine(away.self())
 		away.machine.onFetch = func(int) error {
 			fetching.Store(true)
 			<-goOn
@@ -144,7 +144,7 @@ func TestSlowRestore(t *testing.T) {
 func TestInstallInterrupted(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail)
+		c := newCluster(t, 3, minimalTrailingLog)
 		leader := c.put("before")
 		c.settled()
 		away := c.others(leader)[0]
@@ -158,7 +158,7 @@ func TestInstallInterrupted(t *testing.T) {
 			}
 		}
 		away.start()
-		away.machine = c.world.machine(away.self())
+		away.machine = c.machines.machine(away.self())
 		halfway := make(chan struct{})
 		closed := away.machine.closed
 		away.machine.onFetch = func(i int) error {

@@ -112,7 +112,7 @@ func TestLearnerNeverLeads(t *testing.T) {
 }
 
 // A closing leader transfers the leadership, so the others need not wait for a timeout.
-func TestCloseGivesLeadershipAway(t *testing.T) {
+func TestCloseTransfersLeadership(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -173,7 +173,7 @@ func BenchmarkFailover(b *testing.B) {
 		node.SetAddr(transport.Addr().String())
 		return transport
 	}
-	c.begin()
+	c.start()
 	var took []time.Duration
 	for i := range b.N {
 		old := c.put(fmt.Sprint("before ", i))
@@ -185,7 +185,7 @@ func BenchmarkFailover(b *testing.B) {
 		began := time.Now()
 		c.put(fmt.Sprint("after ", i), c.others(old)...)
 		took = append(took, time.Since(began))
-		old.end(waitTimeout)
+		old.stopWithin(waitTimeout)
 		faults.Rejoin(old.name)
 		old.restart()
 		c.settled()

@@ -133,7 +133,7 @@ func TestLogStore(t *testing.T) {
 }
 
 // After a failed append, the entries that it was to replace are absent and match no other entries.
-func TestAppendThatFails(t *testing.T) {
+func TestFailedAppend(t *testing.T) {
 	s, disk := testLog(t, 0)
 	if err := store(t, s, 1, 1, 5); err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestAppendThatFails(t *testing.T) {
 }
 
 // An install retains the entries that follow it, until it ends or the write-ahead log is full.
-func TestHolds(t *testing.T) {
+func TestInstallRetainsLaterEntries(t *testing.T) {
 	s, _ := testLog(t, 0)
 	if err := store(t, s, 1, 1, 10); err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func TestHolds(t *testing.T) {
 	}
 }
 
-func TestLogWithAHole(t *testing.T) {
+func TestLogWithGap(t *testing.T) {
 	s, _ := testLog(t, 9)
 	if err := store(t, s, 1, 10, 12); err != nil {
 		t.Fatal(err)

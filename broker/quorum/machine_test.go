@@ -18,7 +18,7 @@ type machineSet struct {
 	machines map[Server]*machine
 }
 
-func newWorld(t testing.TB) *machineSet {
+func newMachineSet(t testing.TB) *machineSet {
 	return &machineSet{t: t, at: map[uint64][]byte{}, machines: map[Server]*machine{}}
 }
 
@@ -67,7 +67,7 @@ type machine struct {
 	fetched  int
 	onApply  func(index uint64)      // may block
 	onFetch  func(entries int) error // called before each entry is fetched
-	forget   bool                    // discard applied entries; for benchmarks
+	discard  bool                    // discard applied entries; for benchmarks
 }
 
 type manifest struct {
@@ -96,7 +96,7 @@ func (m *machine) Apply(index, _ uint64, data []byte) any {
 	if hook != nil {
 		hook(index)
 	}
-	if m.forget {
+	if m.discard {
 		return nil
 	}
 	m.w.applied(index, data)
@@ -160,7 +160,7 @@ func (m *machine) Restore(index uint64, b []byte, from Server) error {
 
 func (m *machine) Interrupt() { m.once.Do(func() { close(m.closed) }) }
 
-func (m *machine) led(l Leadership) {
+func (m *machine) onLeadership(l Leadership) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.Leading == m.leading {

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestThreeAgree(t *testing.T) {
+func TestReplicatesToThreeServers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

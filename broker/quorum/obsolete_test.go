@@ -12,7 +12,7 @@ import (
 // isolatedLeader returns a former leader with uncommitted entries, and the servers that it cannot reach.
 func isolatedLeader(t *testing.T, entries int) (*cluster, *host, []*host) {
 	t.Helper()
-	c := newCluster(t, 3, littleTrail)
+	c := newCluster(t, 3, minimalTrailingLog)
 	old := c.put("before")
 	c.settled()
 	rest := c.others(old)
@@ -114,7 +114,7 @@ func TestForcedRecoveryIgnoresEntriesReplacedBySnapshot(t *testing.T) {
 			h.kill()
 		}
 		old.start()
-		old.machine = c.world.machine(old.self())
+		old.machine = c.machines.machine(old.self())
 		var err error
 		old.group, err = old.node.Open(t.Context(), 1, GroupConfig{Machine: old.machine, ForceSoleVoter: true})
 		testkit.Must(t, err)

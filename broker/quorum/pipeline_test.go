@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// steady disables the timers that would replace a leader whose disk is held.
-func steady(cfg *NodeConfig) {
+// disableFailover disables the timers that would replace a leader whose disk is held.
+func disableFailover(cfg *NodeConfig) {
 	cfg.AppendTimeout, cfg.ProposeTimeout = time.Hour, time.Hour
 }
 
@@ -18,7 +18,7 @@ func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *NodeConfig) {
-			steady(cfg)
+			disableFailover(cfg)
 			cfg.Timings.Commit = time.Hour // this timer would send the remainder
 		})
 		leader := c.put("before")

@@ -12,7 +12,7 @@ import (
 )
 
 // A rejected proposal was not appended, and the error gives the reason.
-func TestRefusals(t *testing.T) {
+func TestRejectedProposals(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -48,7 +48,7 @@ func TestRefusals(t *testing.T) {
 		if _, err := follower.group.Propose(nil).Wait(t.Context()); !errors.Is(err, ErrClosed) {
 			t.Errorf("to a closed group: %v", err)
 		}
-		if _, err := follower.node.Open(t.Context(), 1, GroupConfig{Machine: c.world.machine(follower.self())}); err != nil {
+		if _, err := follower.node.Open(t.Context(), 1, GroupConfig{Machine: c.machines.machine(follower.self())}); err != nil {
 			t.Errorf("open again: %v", err)
 		}
 		if _, err := follower.node.Open(t.Context(), 1, GroupConfig{Machine: follower.machine}); !errors.Is(err, ErrExists) {
@@ -58,7 +58,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // Entries are applied in call order.
-func TestOrder(t *testing.T) {
+func TestProposalsApplyInOrder(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -81,7 +81,7 @@ func TestOrder(t *testing.T) {
 }
 
 // A minority rejects proposals without blocking the caller.
-func TestMinority(t *testing.T) {
+func TestMinorityRejectsProposals(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 5, nil)
@@ -106,7 +106,7 @@ func TestMinority(t *testing.T) {
 }
 
 // raft's futures still have the ShutdownCh field that setShutdownCh sets.
-func TestEndWith(t *testing.T) {
+func TestSetShutdownCh(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

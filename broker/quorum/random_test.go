@@ -124,17 +124,17 @@ func (x *chaos) heal() {
 // writers propose entries and record the outcomes.
 type writers struct {
 	c      *cluster
-	stopIt chan struct{}
+	stopCh chan struct{}
 	wg     sync.WaitGroup
 
-	mu      sync.Mutex
-	acked   []string
-	refused []string
-	unknown int
+	mu       sync.Mutex
+	acked    []string
+	rejected []string
+	unknown  int
 }
 
 func startWriters(c *cluster, n int) *writers {
-	w := &writers{c: c, stopIt: make(chan struct{})}
+	w := &writers{c: c, stopCh: make(chan struct{})}
 	for i := range n {
 		w.wg.Go(func() { w.write(i) })
 	}
@@ -144,7 +144,7 @@ func startWriters(c *cluster, n int) *writers {
 func (w *writers) write(id int) {
 	for i := 0; ; i++ {
 		select {
-		case <-w.stopIt:
+		case <-w.stopCh:
 			return
 		default:
 		}
@@ -162,7 +162,7 @@ func (w *writers) write(id int) {
 		case errors.Is(err, ErrOutcomeUnknown):
 			w.unknown++
 		default:
-			w.refused = append(w.refused, text)
+			w.rejected = append(w.rejected, text)
 		}
 		w.mu.Unlock()
 		time.Sleep(time.Millisecond)
@@ -170,13 +170,13 @@ func (w *writers) write(id int) {
 }
 
 func (w *writers) stop() {
-	close(w.stopIt)
+	close(w.stopCh)
 	w.wg.Wait()
 }
 
 func (w *writers) check() {
 	w.c.t.Helper()
-	w.c.t.Logf("%d acknowledged, %d refused, %d unknown", len(w.acked), len(w.refused), w.unknown)
+	w.c.t.Logf("%d acknowledged, %d refused, %d unknown", len(w.acked), len(w.rejected), w.unknown)
 	if len(w.acked) == 0 {
 		w.c.t.Error("nothing was acknowledged")
 	}
@@ -186,7 +186,7 @@ func (w *writers) check() {
 			w.c.t.Errorf("%q was acknowledged and is there %d times", text, texts[text])
 		}
 	}
-	for _, text := range w.refused {
+	for _, text := range w.rejected {
 		if texts[text] != 0 {
 			w.c.t.Errorf("%q was refused and is there", text)
 		}

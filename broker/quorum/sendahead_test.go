@@ -63,7 +63,7 @@ func (e heldEntry) expectAppliedOnce(c *cluster) {
 func TestEntrySentAheadCommitsAfterLeaderWrite(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		e := holdEntry(c)
 		for _, h := range c.hosts {
 			if s := h.group.State(); s.Commit > e.leader.group.State().Last || h.machine.texts()[e.text] != 0 {
@@ -81,7 +81,7 @@ func TestEntrySentAheadCommitsAfterLeaderWrite(t *testing.T) {
 func TestLeaderLosesEntrySentAhead(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		e := holdEntry(c)
 		image := e.leader.disk.CrashImage(faultfs.Drop, 1)
 		c.nw.Isolate(e.leader.name)
@@ -96,7 +96,7 @@ func TestLeaderLosesEntrySentAhead(t *testing.T) {
 func TestFullDiskAfterSendingAheadIsUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		e := holdEntry(c)
 		e.leader.disk.Inject(faultfs.Fault{Op: faultfs.OpWrite, Name: inWAL, Err: syscall.ENOSPC})
 		e.release()
@@ -149,7 +149,7 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 func TestFollowerAppliesWhileItStoresLaterEntries(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		e := holdEntry(c)
 		e.leader.group.announcer.leading.Store(false) // only the next entry carries the commit index
 		follower := c.others(e.leader)[0]
@@ -180,7 +180,7 @@ func TestFollowerAppliesWhileItStoresLaterEntries(t *testing.T) {
 func TestDeletedLastEntryIsReplicatedAgain(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, steady)
+		c := newCluster(t, 3, disableFailover)
 		e := holdEntry(c)
 		follower := c.others(e.leader)[0]
 		last := follower.group.State().Last

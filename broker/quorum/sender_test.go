@@ -39,7 +39,7 @@ func TestUnknownGroup(t *testing.T) {
 				t.Errorf("request %c: %v", kind, err)
 			}
 		}
-		if a := l.heartbeats.send(77, 1, always{}, nil); !errors.Is(a.err, errGroupNotOpen) {
+		if a := l.heartbeats.send(77, 1, alwaysLeader{}, nil); !errors.Is(a.err, errGroupNotOpen) {
 			t.Errorf("heartbeat: %+v", a)
 		}
 		// A malformed request is rejected too, and the connection stays open.
@@ -91,7 +91,7 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 		for range rounds {
 			done := make(chan heartbeatResponse, groups)
 			for g := range uint32(groups) {
-				go func() { done <- l.heartbeats.send(1000+g, 1, always{}, nil) }()
+				go func() { done <- l.heartbeats.send(1000+g, 1, alwaysLeader{}, nil) }()
 			}
 			for range groups {
 				if a := <-done; !errors.Is(a.err, errGroupNotOpen) {
@@ -110,9 +110,9 @@ func TestHeartbeatsShareFrames(t *testing.T) {
 	})
 }
 
-type always struct{}
+type alwaysLeader struct{}
 
-func (always) leads(uint64) bool { return true }
+func (alwaysLeader) leads(uint64) bool { return true }
 
 func TestTarget(t *testing.T) {
 	a, b := Server{Node: "n.1", Instance: "ia"}, Server{Node: "n2", Instance: "ib"}

@@ -15,7 +15,7 @@ import (
 func TestSnapshotIndexCoversStateAfterFailedInstall(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail)
+		c := newCluster(t, 3, minimalTrailingLog)
 		leader := c.put("before")
 		c.settled()
 		follower := c.others(leader)[0]

@@ -10,7 +10,7 @@ import (
 func TestSnapshotInstallClearsLogWriteError(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, littleTrail)
+		c := newCluster(t, 3, minimalTrailingLog)
 		leader := c.put("before")
 		c.settled()
 		follower := c.others(leader)[0]

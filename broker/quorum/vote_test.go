@@ -164,7 +164,7 @@ func TestEmptyReplicaRejectsADeposedLeader(t *testing.T) {
 		leader, added := c.put("before"), c.add()
 		minTerm := leader.group.State().Term + 5
 		added.start()
-		added.machine = c.world.machine(added.self())
+		added.machine = c.machines.machine(added.self())
 		var err error
 		added.group, err = added.node.Open(t.Context(), 1, GroupConfig{Machine: added.machine, MinTerm: minTerm})
 		testkit.Must(t, err)
@@ -212,7 +212,7 @@ func TestOneVoterCanBootstrapAGroup(t *testing.T) {
 		c := prepare(t, 3, nil)
 		for i, h := range c.hosts {
 			h.start()
-			h.join(map[bool][]Server{true: c.first}[i == 0])
+			h.join(map[bool][]Server{true: c.initialVoters}[i == 0])
 		}
 		c.put("first")
 		c.settled()

@@ -17,13 +17,13 @@ import (
 
 func inWAL(name string) bool { return strings.Contains(name, "/wal/") }
 
-func quickToWorry(cfg *NodeConfig) { cfg.AppendTimeout = 300 * time.Millisecond }
+func shortAppendTimeout(cfg *NodeConfig) { cfg.AppendTimeout = 300 * time.Millisecond }
 
 // A leader whose log write hangs is replaced, and recovers when the write returns.
-func TestDiskThatHangs(t *testing.T) {
+func TestHungDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, quickToWorry)
+		c := newCluster(t, 3, shortAppendTimeout)
 		leader := c.put("before")
 		rest := c.others(leader)
 		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
@@ -65,7 +65,7 @@ func TestDiskThatHangs(t *testing.T) {
 func TestCloseWhileStuck(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, quickToWorry)
+		c := newCluster(t, 3, shortAppendTimeout)
 		leader := c.put("before")
 		_, release := leader.disk.Hold(faultfs.OpDatasync, inWAL)
 		defer release()
@@ -128,10 +128,10 @@ func TestFullDisk(t *testing.T) {
 }
 
 // A leader whose state machine hangs is replaced.
-func TestMachineThatHangs(t *testing.T) {
+func TestHungStateMachine(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newCluster(t, 3, quickToWorry)
+		c := newCluster(t, 3, shortAppendTimeout)
 		leader := c.put("before")
 		var once sync.Once
 		let := make(chan struct{})

@@ -17,13 +17,13 @@ func isFull(r stream.Result) bool {
 	return errors.As(r.Err, &e) && e.Reason == stream.ReasonStreamFull
 }
 
-func numbered(sequence uint64, payload string) *stream.Publish {
+func idempotentPublish(sequence uint64, payload string) *stream.Publish {
 	return &stream.Publish{Records: region(payload), HasProducer: true, Producer: 7, Sequence: sequence}
 }
 
 // Every leader rejects publishes to a full shard. No records are removed for size, but they still expire by
 // age.
-func TestAFullShard(t *testing.T) {
+func TestFullShardRejectsPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
@@ -31,26 +31,26 @@ func TestAFullShard(t *testing.T) {
 		set := testSpec{MaxBytes: 100 << 10, KeepAll: true}
 		key := b.openShard(a, 0, Opening{Spec: spec(set)})
 		big := strings.Repeat("x", 10<<10)
-		if r := a.wait(a.begin(key, numbered(0, big))); r.Err != nil {
+		if r := a.wait(a.publishAsync(key, idempotentPublish(0, big))); r.Err != nil {
 			t.Fatal(r.Err)
 		}
 		for range 8 {
-			a.must(key, big)
+			a.mustPublish(key, big)
 		}
 		for i := range 2 {
 			k := b.lead(i)
 			if r := k.publish(key, big); !isFull(r) || !strings.Contains(r.Err.Error(), "102400 bytes") {
 				t.Fatalf("leader %d: %v", i, r.Err)
 			}
-			if r := k.wait(k.begin(key, numbered(0, big))); r.Err != nil || r.Offset != 0 {
+			if r := k.wait(k.publishAsync(key, idempotentPublish(0, big))); r.Err != nil || r.Offset != 0 {
 				t.Errorf("leader %d: a repeat of the first batch: %+v", i, r)
 			}
-			if r := k.wait(k.begin(key, numbered(1, big))); !isFull(r) {
+			if r := k.wait(k.publishAsync(key, idempotentPublish(1, big))); !isFull(r) {
 				t.Errorf("leader %d: the second batch of a producer: %v", i, r.Err)
 			}
 			k.g.proposeTrims()
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 		if s := a.shard(key); s.Oldest() != 0 || s.Mark() != 9 {
 			t.Errorf("there is %d to %d", s.Oldest(), s.Mark())
 		}
@@ -64,12 +64,12 @@ func TestAFullShard(t *testing.T) {
 		if r := c.publish(key, big); !isFull(r) {
 			t.Errorf("nothing is an hour old: %v", r.Err)
 		}
-		b.later.Store(int64(2 * time.Hour))
+		b.clockOffset.Store(int64(2 * time.Hour))
 		c.g.proposeTrims()
 		for _, k := range b.nodes {
 			k.awaitLogBytes(t, key, 1<<10)
 		}
-		if r := c.wait(c.begin(key, numbered(1, big))); r.Err != nil || r.Offset != 10 { // after the generation-start record
+		if r := c.wait(c.publishAsync(key, idempotentPublish(1, big))); r.Err != nil || r.Offset != 10 { // after the generation-start record
 			t.Errorf("with room: %+v", r)
 		}
 		b.settle()
@@ -84,14 +84,14 @@ func TestAFullShard(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 20 {
-			c.must(key, big)
+			c.mustPublish(key, big)
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }
 
 // Pending publishes reserve capacity, and release it if they are not written.
-func TestRoomOfWhatIsUnderWay(t *testing.T) {
+func TestPendingPublishesReserveCapacity(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 1, nil)

@@ -14,10 +14,10 @@ func TestDigestDependsOnlyOnOffsetsAndPayloads(t *testing.T) {
 		b := newFixture(t, 1, nil)
 		a := b.lead(0)
 		batched, single, changed := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{}), b.openShard(a, 2, Opening{})
-		a.must(batched, "a", "b", "c", "d")
-		a.must(changed, "a", "b", "x", "d")
+		a.mustPublish(batched, "a", "b", "c", "d")
+		a.mustPublish(changed, "a", "b", "x", "d")
 		for _, payload := range []string{"a", "b", "c", "d"} {
-			a.must(single, payload)
+			a.mustPublish(single, payload)
 		}
 		for _, tc := range []struct {
 			from, to, next uint64

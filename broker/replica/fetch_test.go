@@ -36,7 +36,7 @@ func (c countedConn) Read(b []byte) (int, error) {
 
 // A follower catches up in pages, resumes after a broken connection or a restart, and receives no record
 // twice.
-func TestCatchingUpIsResumed(t *testing.T) {
+func TestCatchUpIsResumed(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		var read atomic.Int64
@@ -55,18 +55,18 @@ func TestCatchingUpIsResumed(t *testing.T) {
 		a, f := b.lead(0), b.nodes[1]
 		key := b.openShard(a, 0, Opening{})
 		other := b.openShard(a, 1, Opening{First: 9})
-		a.must(key, "early")
+		a.mustPublish(key, "early")
 		b.settle()
 		f.pause(true)
 		const records, size = 20, 90 << 10
 		for i := range records {
-			a.must(key, fmt.Sprint(i)+strings.Repeat("x", size))
+			a.mustPublish(key, fmt.Sprint(i)+strings.Repeat("x", size))
 		}
-		a.must(other, "y")
+		a.mustPublish(other, "y")
 		b.lead(0)
-		a.must(other, "z")
+		a.mustPublish(other, "z")
 		third := b.openShard(a, 2, Opening{})
-		a.must(third, "new")
+		a.mustPublish(third, "new")
 		a.snapshot()
 		cut.Store(true)
 		tries := 0
@@ -86,24 +86,24 @@ func TestCatchingUpIsResumed(t *testing.T) {
 			t.Errorf("%d bytes were sent for %d, in %d attempts", sent, records*size, tries+1)
 		}
 		f.pause(false)
-		a.must(key, "later")
-		b.same(key, other, third)
+		a.mustPublish(key, "later")
+		b.checkReplicasEqual(key, other, third)
 	})
 }
 
 // A follower that is behind the leader's retention starts at the leader's oldest record.
-func TestCatchingUpBehindRetention(t *testing.T) {
+func TestCatchUpBehindRetention(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a, f := b.lead(0), b.nodes[2]
 		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 40 << 10})})
-		a.must(key, "first")
+		a.mustPublish(key, "first")
 		b.settle()
 		f.pause(true)
 		big := strings.Repeat("x", 3000)
 		for range 100 {
-			a.must(key, big)
+			a.mustPublish(key, big)
 		}
 		a.g.proposeTrims()
 		b.settle(a, b.nodes[1])
@@ -129,8 +129,8 @@ func TestCatchingUpBehindRetention(t *testing.T) {
 		}
 		f.pause(false)
 		c := b.lead(2)
-		c.must(key, "last")
-		b.same(key)
+		c.mustPublish(key, "last")
+		b.checkReplicasEqual(key)
 	})
 }
 
@@ -145,7 +145,7 @@ func TestPowerCuts(t *testing.T) {
 			keys := []ShardKey{b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{First: 3})}
 			for round := range 4 {
 				for i := range 30 {
-					a.must(keys[i%2], fmt.Sprint(round, ".", i), strings.Repeat("x", i*40))
+					a.mustPublish(keys[i%2], fmt.Sprint(round, ".", i), strings.Repeat("x", i*40))
 					if i == 10 && round > 0 {
 						b.settle()
 						f.snapshot()
@@ -156,7 +156,7 @@ func TestPowerCuts(t *testing.T) {
 				f.stop()
 				f.fs = image
 				f.open()
-				b.same(keys...)
+				b.checkReplicasEqual(keys...)
 				b.lead(0)
 			}
 		}
@@ -171,36 +171,36 @@ func TestLostLogsAreFetched(t *testing.T) {
 		a, f := b.lead(0), b.nodes[1]
 		key := b.openShard(a, 0, Opening{First: 4})
 		for i := range 50 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
 		b.settle()
 		f.snapshot()
 		f.stop()
 		f.fs = faultfs.New(9)
 		f.open()
-		b.until("the shard is whole", func() bool { return f.g.Status().Repairing == 0 && f.g.find(key).log.Next() >= 104 })
-		b.same(key)
+		b.waitUntil("the shard is whole", func() bool { return f.g.Status().Repairing == 0 && f.g.find(key).log.Next() >= 104 })
+		b.checkReplicasEqual(key)
 		c := b.lead(1)
-		if at := c.must(key, "new"); at != 105 {
+		if at := c.mustPublish(key, "new"); at != 105 {
 			t.Errorf("the next record is at %d, want 105", at)
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }
 
 // Corruption found by a reader makes the broker transfer its leadership and fetch the shard again, without a
 // restart.
-func TestDamageIsRepaired(t *testing.T) {
+func TestCorruptionIsRepaired(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
 		for i := range 60 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
 		b.settle()
-		damage(t, a, key, 0, 8000)
+		corruptSegment(t, a, key, 0, 8000)
 		s := a.shard(key)
 		s.Unlead(stream.EndDeposed, nil) // the tail ring would hide the corruption
 		s.Lead()
@@ -213,9 +213,9 @@ func TestDamageIsRepaired(t *testing.T) {
 		if len(got) >= 120 || sub.End().Reason != stream.EndCorrupt {
 			t.Fatalf("a reader got %d records and %+v", len(got), sub.End())
 		}
-		b.until("another leads", func() bool { return !a.g.Serving() && (b.nodes[1].g.Serving() || b.nodes[2].g.Serving()) })
-		b.until("the shard is whole", func() bool { return a.g.Status().Repairing == 0 })
-		b.same(key)
+		b.waitUntil("another leads", func() bool { return !a.g.Serving() && (b.nodes[1].g.Serving() || b.nodes[2].g.Serving()) })
+		b.waitUntil("the shard is whole", func() bool { return a.g.Status().Repairing == 0 })
+		b.checkReplicasEqual(key)
 		if got := a.events(key, 0); len(got) != 120 {
 			t.Errorf("%d records are there again, want 120", len(got))
 		}
@@ -231,8 +231,8 @@ func TestDamageIsRepaired(t *testing.T) {
 	})
 }
 
-// damage corrupts a shard's segment. A negative which counts from the last segment.
-func damage(t *testing.T, k *node, key ShardKey, which int, pos int64) {
+// corruptSegment corrupts a shard's segment. A negative which counts from the last segment.
+func corruptSegment(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 	t.Helper()
 	entries, err := k.fs.ReadDir(shardPath(key))
 	if err != nil {
@@ -258,19 +258,19 @@ func damage(t *testing.T, k *node, key ShardKey, which int, pos int64) {
 }
 
 // A corrupt log is retained while no other broker can supply its records.
-func TestDamageWithoutOthers(t *testing.T) {
+func TestCorruptLogIsRetainedWithoutPeers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 1, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
 		for i := range 60 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
-		damage(t, a, key, 0, 8000)
+		corruptSegment(t, a, key, 0, 8000)
 		a.g.find(key).onCorruption(errors.New("a reader says so"))
-		b.until("it is seen", func() bool { return a.g.Status().Repairing == 1 })
-		if at := a.must(key, "goes on"); at != 120 {
+		b.waitUntil("it is seen", func() bool { return a.g.Status().Repairing == 1 })
+		if at := a.mustPublish(key, "goes on"); at != 120 {
 			t.Errorf("the next record is at %d", at)
 		}
 		records, _, err := a.g.find(key).log.Records(0, 100, nil)
@@ -281,7 +281,7 @@ func TestDamageWithoutOthers(t *testing.T) {
 }
 
 // Corruption found at start-up is repaired before the broker can lead.
-func TestDamageAtStart(t *testing.T) {
+func TestCorruptionAtStart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		var broken atomic.Int64
@@ -289,51 +289,51 @@ func TestDamageAtStart(t *testing.T) {
 		a, f := b.lead(0), b.nodes[1]
 		key := b.openShard(a, 0, Opening{})
 		for i := range 17 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
 		b.settle()
 		f.snapshot()
-		a.must(key, "what was there was on disk", "")
+		a.mustPublish(key, "what was there was on disk", "")
 		b.settle()
 		f.stop()
-		damage(t, f, key, -1, 700)
+		corruptSegment(t, f, key, -1, 700)
 		f.open()
-		b.until("the shard is whole", func() bool { return f.g.Status().Repairing == 0 })
-		b.same(key)
+		b.waitUntil("the shard is whole", func() bool { return f.g.Status().Repairing == 0 })
+		b.checkReplicasEqual(key)
 		if broken.Load() != 1 {
 			t.Errorf("%d shards were found broken", broken.Load())
 		}
 		c := b.lead(1)
-		c.must(key, "new")
-		b.same(key)
+		c.mustPublish(key, "new")
+		b.checkReplicasEqual(key)
 	})
 }
 
 // A follower with a corrupt log still catches up. Records that the leader cannot read come from a third
 // broker.
-func TestCatchingUpOverDamage(t *testing.T) {
+func TestCatchUpWithCorruptLogs(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a, f := b.lead(0), b.nodes[1]
 		key, gone := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
 		for i := range 17 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
-			a.must(gone, "x")
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(gone, "x")
 		}
 		b.settle()
 		f.snapshot()
-		a.must(key, "what was there was on disk", "")
+		a.mustPublish(key, "what was there was on disk", "")
 		b.settle()
 		f.stop()
-		damage(t, f, key, -1, 700)
+		corruptSegment(t, f, key, -1, 700)
 		for i := range 40 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("y", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("y", 1000))
 		}
 		b.settle(a, b.nodes[2])
 		a.snapshot()
 		b.nodes[2].pause(true) // prevent a leadership transfer
-		damage(t, a, key, 0, 8000)
+		corruptSegment(t, a, key, 0, 8000)
 		if err := a.g.Drop(t.Context(), gone); err != nil { // after the snapshot
 			t.Fatal(err)
 		}
@@ -357,15 +357,15 @@ func TestCatchingUpOverDamage(t *testing.T) {
 
 // A restarted broker that has not opened a shard yet must not be mistaken for one that dropped it, or the
 // follower would reset the shard without its records. A real drop is recognized.
-func TestCatchingUpFromOneThatBegins(t *testing.T) {
+func TestCatchUpFromRestartingBroker(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a, f := b.lead(0), b.nodes[2]
 		f.pause(true)
 		key, dropped := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
-		a.must(key, "one", "two")
-		a.must(dropped, "gone")
+		a.mustPublish(key, "one", "two")
+		a.mustPublish(dropped, "gone")
 		a.snapshot()
 		if err := a.g.Drop(t.Context(), dropped); err != nil {
 			t.Fatal(err)
@@ -392,8 +392,8 @@ func TestCatchingUpFromOneThatBegins(t *testing.T) {
 		}
 		f.pause(false)
 		c := b.lead(2)
-		c.must(key, "three")
-		b.same(key)
+		c.mustPublish(key, "three")
+		b.checkReplicasEqual(key)
 		if got := c.events(key, 0); len(got) != 4 || got[0] != "0 one" {
 			t.Errorf("the new leader has %q", got)
 		}
@@ -404,7 +404,7 @@ func TestCatchingUpFromOneThatBegins(t *testing.T) {
 }
 
 // A snapshot install marks the shard as intact, so it must also fetch the records that a reader found corrupt.
-func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
+func TestCatchUpRepairsCorruptionFoundByReaders(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		var alone atomic.Bool
@@ -420,11 +420,11 @@ func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 		a, f := b.lead(0), b.nodes[1]
 		key := b.openShard(a, 0, Opening{})
 		for i := range 40 {
-			a.must(key, fmt.Sprint(i), strings.Repeat("x", 1000))
+			a.mustPublish(key, fmt.Sprint(i), strings.Repeat("x", 1000))
 		}
 		b.settle()
 		alone.Store(true)
-		damage(t, f, key, 0, 8000)
+		corruptSegment(t, f, key, 0, 8000)
 		s := f.g.find(key)
 		_, _, err := s.log.Records(0, 1<<20, nil)
 		for from := uint64(0); err == nil && from < 80; from++ {
@@ -435,7 +435,7 @@ func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 		}
 		s.onCorruption(err)
 		f.pause(true)
-		a.must(key, "more")
+		a.mustPublish(key, "more")
 		a.snapshot()
 		alone.Store(false)
 		if err := f.install(a); err != nil {
@@ -445,6 +445,6 @@ func TestCatchingUpRepairsWhatReadersFound(t *testing.T) {
 			t.Errorf("%d records are there", len(got))
 		}
 		f.pause(false)
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }

@@ -21,26 +21,26 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // fixture is a few brokers with one replica each. The test owns their shared log, and every proposal is
 // committed immediately.
 type fixture struct {
-	t     *testing.T
-	nodes []*node
-	later atomic.Int64 // offset added to the clock
+	t           *testing.T
+	nodes       []*node
+	clockOffset atomic.Int64 // offset added to the clock
 
-	mu      sync.Mutex
-	cond    *sync.Cond
-	entries []logged
-	term    uint64
-	leader  int // -1 if there is no leader
-	over    bool
-	conns   sync.WaitGroup
-	taken   map[string]int // number of fetches, by serving node
+	mu          sync.Mutex
+	cond        *sync.Cond
+	entries     []logEntry
+	term        uint64
+	leader      int // -1 if there is no leader
+	closed      bool
+	conns       sync.WaitGroup
+	fetchCounts map[string]int // number of fetches, by serving node
 }
 
-type logged struct {
+type logEntry struct {
 	term uint64
 	data []byte
 	by   *node
@@ -77,7 +77,7 @@ type node struct {
 
 func newFixture(t *testing.T, n int, change func(*Config)) *fixture {
 	t.Helper()
-	b := &fixture{t: t, leader: -1, taken: make(map[string]int)}
+	b := &fixture{t: t, leader: -1, fetchCounts: make(map[string]int)}
 	b.cond = sync.NewCond(&b.mu)
 	for i := range n {
 		k := &node{b: b, name: string(rune('a' + i)), fs: faultfs.New(uint64(i))}
@@ -94,7 +94,7 @@ func newFixture(t *testing.T, n int, change func(*Config)) *fixture {
 	return b
 }
 
-func (b *fixture) now() time.Time { return time.Now().Add(time.Duration(b.later.Load())) }
+func (b *fixture) now() time.Time { return time.Now().Add(time.Duration(b.clockOffset.Load())) }
 
 type testSpec struct {
 	MaxBytes int64
@@ -180,10 +180,10 @@ func (b *fixture) dial(_ context.Context, name string) (net.Conn, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.IndexFunc(b.nodes, func(k *node) bool { return k.name == name })
-	if i < 0 || b.nodes[i].stopped || b.over {
+	if i < 0 || b.nodes[i].stopped || b.closed {
 		return nil, errors.New("nobody is there")
 	}
-	b.taken[name]++
+	b.fetchCounts[name]++
 	here, there := net.Pipe()
 	f := b.nodes[i].fetches
 	b.conns.Go(func() { f.Serve(b.t.Context(), there) })
@@ -216,10 +216,10 @@ func (k *node) shard(key ShardKey) *stream.Shard {
 // publish publishes and waits for the result.
 func (k *node) publish(key ShardKey, payloads ...string) stream.Result {
 	k.b.t.Helper()
-	return k.wait(k.begin(key, &stream.Publish{Records: region(payloads...)}))
+	return k.wait(k.publishAsync(key, &stream.Publish{Records: region(payloads...)}))
 }
 
-func (k *node) must(key ShardKey, payloads ...string) uint64 {
+func (k *node) mustPublish(key ShardKey, payloads ...string) uint64 {
 	k.b.t.Helper()
 	r := k.publish(key, payloads...)
 	if r.Err != nil {
@@ -228,7 +228,7 @@ func (k *node) must(key ShardKey, payloads ...string) uint64 {
 	return r.Offset
 }
 
-func (k *node) begin(key ShardKey, p *stream.Publish) <-chan stream.Result {
+func (k *node) publishAsync(key ShardKey, p *stream.Publish) <-chan stream.Result {
 	k.b.t.Helper()
 	c := make(chan stream.Result, 2) // leaves space to detect a second result
 	p.Done = func(r stream.Result) { c <- r }
@@ -241,7 +241,7 @@ func (k *node) wait(c <-chan stream.Result) stream.Result {
 	select {
 	case r := <-c:
 		return r
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		k.b.t.Fatal("a publish was not answered")
 	}
 	return stream.Result{}

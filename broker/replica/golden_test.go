@@ -140,7 +140,7 @@ func TestGoldenManifest(t *testing.T) {
 }
 
 // Corrupt input is detected and never causes a panic.
-func TestDamagedBytesAreRefused(t *testing.T) {
+func TestCorruptInputIsRejected(t *testing.T) {
 	m, err := goldenManifest().encode()
 	if err != nil {
 		t.Fatal(err)

@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// same checks that every running node has the same manifest bytes and records as the first.
-func (b *fixture) same(keys ...ShardKey) {
+// checkReplicasEqual checks that every running node has the same manifest bytes and records as the first.
+func (b *fixture) checkReplicasEqual(keys ...ShardKey) {
 	b.t.Helper()
 	b.settle()
 	var first *node
@@ -79,7 +79,7 @@ func TestPublishesOfManyShards(t *testing.T) {
 			})
 		}
 		all.Wait()
-		b.same(keys...)
+		b.checkReplicasEqual(keys...)
 		total := uint64(0)
 		for i, key := range keys {
 			total += a.shard(key).Mark() - uint64(10*i)
@@ -95,13 +95,13 @@ func TestPublishesOfManyShards(t *testing.T) {
 }
 
 // A follower's rejection reports that nothing was written and that another broker leads.
-func TestFollowersRefuse(t *testing.T) {
+func TestFollowersRejectPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 2, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
-		a.must(key, "x")
+		a.mustPublish(key, "x")
 		b.settle()
 		f := b.nodes[1]
 		if r := f.publish(key, "no"); !errors.Is(r.Err, stream.ErrNotLeader) {
@@ -117,7 +117,7 @@ func TestFollowersRefuse(t *testing.T) {
 }
 
 // A new leader serves no client until it has applied every entry.
-func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
+func TestLeaderServesOnlyAfterReplay(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
@@ -127,7 +127,7 @@ func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 		behind := b.nodes[1]
 		behind.pause(true)
 		for i := range 50 {
-			a.must(key, fmt.Sprint(i))
+			a.mustPublish(key, fmt.Sprint(i))
 		}
 		b.mu.Lock()
 		b.term++
@@ -146,7 +146,7 @@ func TestNobodyIsServedBeforeReplayIsOver(t *testing.T) {
 			t.Error("it serves before its replay is over")
 		}
 		behind.pause(false)
-		b.until("the leader serves", behind.g.Serving)
+		b.waitUntil("the leader serves", behind.g.Serving)
 		sub, err := behind.shard(key).Subscribe(stream.SubscribeOptions{ID: 2, Start: wire.Start{Kind: wire.StartEarliest}, Offsets: true})
 		if err != nil {
 			t.Fatal(err)
@@ -170,7 +170,7 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 			for j := range 10 {
 				batch = append(batch, fmt.Sprint(10*i+j))
 			}
-			a.must(key, batch...)
+			a.mustPublish(key, batch...)
 		}
 		a.stop()
 		c := b.lead(2)
@@ -185,7 +185,7 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 		if got := readAll(t, sub); len(got) != 100 || got[99] != "99 99" {
 			t.Errorf("%d records from the new leader, want 100: %v", len(got), got)
 		}
-		if at := c.must(key, "new"); at != 101 {
+		if at := c.mustPublish(key, "new"); at != 101 {
 			t.Errorf("the first record of the term is at %d, want 101", at)
 		}
 		if got := readAll(t, sub); len(got) != 1 || got[0] != "101 new" {
@@ -195,14 +195,14 @@ func TestNewLeaderReplaysEverything(t *testing.T) {
 }
 
 // A subscription from the latest offset receives no existing records, even while publishes continue.
-func TestLatestWhileRecordsFlow(t *testing.T) {
+func TestSubscribeFromLatestDuringPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
 		for i := range 15 {
-			a.must(key, fmt.Sprint(i))
+			a.mustPublish(key, fmt.Sprint(i))
 		}
 		a = b.lead(1)
 		stop, flowing := make(chan struct{}), sync.WaitGroup{}
@@ -212,7 +212,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 				case <-stop:
 					return
 				case <-time.After(time.Millisecond):
-					a.must(key, "flow")
+					a.mustPublish(key, "flow")
 				}
 			}
 		})
@@ -226,7 +226,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 				t.Errorf("latest begins at %d, the mark was %d", sub.StartOffset(), before)
 			}
 			first := sub.StartOffset()
-			b.until("something new", func() bool {
+			b.waitUntil("something new", func() bool {
 				got := readAll(t, sub)
 				if len(got) == 0 {
 					return false
@@ -258,20 +258,20 @@ func readAll(t *testing.T, sub *stream.Subscription) (out []string) {
 }
 
 // A subscription from the latest offset resumes at its position after a leader change, and misses no record.
-func TestNewOnlyAcrossFailover(t *testing.T) {
+func TestSubscribeFromLatestAcrossFailover(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
-		a.must(key, "old")
+		a.mustPublish(key, "old")
 		sub, err := a.shard(key).Subscribe(stream.SubscribeOptions{ID: 1, Start: wire.Start{Kind: wire.StartLatest}, Offsets: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer sub.Close()
 		c := b.lead(1)
-		b.until("the reader is sent away", func() bool { _, st := sub.Next(1<<10, 1<<10); return st == stream.Ended })
+		b.waitUntil("the reader is sent away", func() bool { _, st := sub.Next(1<<10, 1<<10); return st == stream.Ended })
 		e := sub.End()
 		if e.Reason != stream.EndMoved || e.Next != 1 || e.Moved == nil || e.Moved.NodeID != "b" || e.Moved.Generation != 2 {
 			t.Fatalf("it ended with %+v %+v", e, e.Moved)
@@ -282,7 +282,7 @@ func TestNewOnlyAcrossFailover(t *testing.T) {
 		}
 		defer again.Close()
 		for i := range 3 {
-			c.must(key, fmt.Sprint("new", i))
+			c.mustPublish(key, fmt.Sprint("new", i))
 		}
 		if d := cmp.Diff([]string{"2 new0", "3 new1", "4 new2"}, readAll(t, again)); d != "" {
 			t.Errorf("(-want +got):\n%s", d)
@@ -299,7 +299,7 @@ func TestIdempotenceAcrossFailover(t *testing.T) {
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
 		send := func(k *node, sequence uint64, payload string) stream.Result {
-			return k.wait(k.begin(key, &stream.Publish{Records: region(payload), HasProducer: true, Producer: 7, Sequence: sequence}))
+			return k.wait(k.publishAsync(key, &stream.Publish{Records: region(payload), HasProducer: true, Producer: 7, Sequence: sequence}))
 		}
 		for i := range uint64(8) {
 			if r := send(a, i, fmt.Sprint(i)); r.Err != nil || r.Offset != i {
@@ -324,7 +324,7 @@ func TestIdempotenceAcrossFailover(t *testing.T) {
 			t.Errorf("the next: %v, want 9, behind the hidden record", r)
 		}
 		a.open()
-		b.same(key)
+		b.checkReplicasEqual(key)
 		d := b.lead(0)
 		if r := send(d, 8, "8"); r.Err != nil || r.Offset != 9 {
 			t.Errorf("again at the one that came back: %v", r)
@@ -339,7 +339,7 @@ func TestSealAndDrop(t *testing.T) {
 		b := newFixture(t, 3, nil)
 		a := b.lead(0)
 		key, other := b.openShard(a, 0, Opening{First: 5}), b.openShard(a, 1, Opening{})
-		a.must(key, "x", "y")
+		a.mustPublish(key, "x", "y")
 		for range 2 { // Seal is idempotent
 			if end, err := a.g.Seal(t.Context(), key); err != nil || end != 7 {
 				t.Fatalf("sealed at %d: %v; want 7", end, err)
@@ -361,15 +361,15 @@ func TestSealAndDrop(t *testing.T) {
 			if _, ok := k.g.Shard(key); ok {
 				t.Errorf("%s still has it", k.name)
 			}
-			b.until("its data is gone", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
+			b.waitUntil("its data is gone", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
 		}
-		a.must(other, "z")
-		b.same(other)
+		a.mustPublish(other, "z")
+		b.checkReplicasEqual(other)
 	})
 }
 
 // Settings change on all replicas.
-func TestConfigureOnAll(t *testing.T) {
+func TestConfigureAppliesOnEveryReplica(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 2, nil)
@@ -382,7 +382,7 @@ func TestConfigureOnAll(t *testing.T) {
 		if err := a.g.Configure(t.Context(), key, want); err != nil {
 			t.Fatal(err)
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 		for _, k := range b.nodes {
 			if got := k.g.Shards(); len(got) != 1 || string(got[0].Spec) != string(want) {
 				t.Errorf("%s: %+v", k.name, got)

@@ -91,7 +91,7 @@ func (k *node) stop() {
 	k.b.mu.Unlock()
 	k.g.Interrupt()
 	k.loop.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	k.fetches.Remove(k.g)
 	if err := k.g.Close(ctx); err != nil && !errors.Is(err, seglog.ErrPoisoned) && !errors.Is(err, fs.ErrInvalid) {
@@ -104,7 +104,7 @@ func (b *fixture) close() {
 		k.stop()
 	}
 	b.mu.Lock()
-	b.over = true
+	b.closed = true
 	b.mu.Unlock()
 	b.conns.Wait()
 }
@@ -124,7 +124,7 @@ func (b *fixture) lead(i int) *node {
 	}
 	k := b.nodes[i]
 	k.g.OnLeader(quorum.Leadership{Leading: true, Term: term})
-	b.until("the leader serves", k.g.Serving)
+	b.waitUntil("the leader serves", k.g.Serving)
 	return k
 }
 
@@ -139,7 +139,7 @@ func (k *node) Propose(data []byte) proposal {
 		close(p.done)
 		return p
 	}
-	b.entries = append(b.entries, logged{b.term, data, k, p})
+	b.entries = append(b.entries, logEntry{b.term, data, k, p})
 	b.cond.Broadcast()
 	return p
 }
@@ -245,7 +245,7 @@ func (b *fixture) settle(nodes ...*node) {
 	if len(nodes) == 0 {
 		nodes = b.nodes
 	}
-	b.until("all is applied", func() bool {
+	b.waitUntil("all is applied", func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, k := range nodes {
@@ -257,7 +257,7 @@ func (b *fixture) settle(nodes ...*node) {
 	})
 }
 
-func (b *fixture) until(what string, ok func() bool) {
+func (b *fixture) waitUntil(what string, ok func() bool) {
 	b.t.Helper()
 	testkit.Eventually(b.t, what, ok)
 }

@@ -27,7 +27,7 @@ func (b *fixture) sizes() (out []int) {
 func (b *fixture) publishMany(k *node, key ShardKey, n, bytes int) (out []<-chan stream.Result) {
 	for i := range n {
 		p := region(fmt.Sprint(i) + string(make([]byte, bytes)))
-		out = append(out, k.begin(key, &stream.Publish{Records: p}))
+		out = append(out, k.publishAsync(key, &stream.Publish{Records: p}))
 	}
 	return out
 }
@@ -96,7 +96,7 @@ func TestProposerIsBounded(t *testing.T) {
 
 // When the leadership is lost, proposed publishes have an unknown outcome and queued ones are rejected. Each
 // completes once.
-func TestLeadershipIsLostUnderPublishes(t *testing.T) {
+func TestLeadershipLossCompletesPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 1, nil)
@@ -136,7 +136,7 @@ func TestLeadershipIsLostUnderPublishes(t *testing.T) {
 }
 
 // Closing a group completes every publish.
-func TestCloseAnswersEverything(t *testing.T) {
+func TestCloseCompletesPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 1, nil)

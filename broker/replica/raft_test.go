@@ -45,7 +45,7 @@ func TestFailoversUnderLoad(t *testing.T) {
 			h.start()
 		}
 		all.Wait()
-		r.same(key)
+		r.checkReplicasEqual(key)
 		want := map[string]bool{}
 		for _, e := range r.records(r.hosts[0], key) {
 			var offset uint64
@@ -100,7 +100,7 @@ func TestFollowerFarBehind(t *testing.T) {
 			t.Fatal(err)
 		}
 		away.start()
-		r.same(key)
+		r.checkReplicasEqual(key)
 		if n := fetched.Load(); n < size || n > (records+5)*size {
 			t.Errorf("%d bytes were fetched of %d", n, records*size)
 		}
@@ -134,13 +134,13 @@ func TestLeaderWithAFullDisk(t *testing.T) {
 			t.Error("it leads still")
 		}
 		old.fault.SetSpace(-1)
-		r.same(key)
+		r.checkReplicasEqual(key)
 	})
 }
 
 // A leadership transfer redirects subscribers to the next leader after they have received all committed
 // records.
-func TestTransferSendsReadersOn(t *testing.T) {
+func TestTransferRedirectsSubscribers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		r := newTestCluster(t, 3, "", nil)
@@ -161,7 +161,7 @@ func TestTransferSendsReadersOn(t *testing.T) {
 		if err := old.q.Transfer(t.Context(), quorum.Server{}); err != nil {
 			t.Fatal(err)
 		}
-		r.until("the reader is sent away", func() bool { _, st := sub.Next(1<<10, 1<<10); return st == stream.Ended })
+		r.waitUntil("the reader is sent away", func() bool { _, st := sub.Next(1<<10, 1<<10); return st == stream.Ended })
 		next := r.leader()
 		if e := sub.End(); e.Reason != stream.EndMoved || e.Moved.NodeID != next.name || e.Next != 1 || next == old {
 			t.Errorf("it ended with %+v %+v, %s leads", e, e.Moved, next.name)
@@ -193,6 +193,6 @@ func TestLargestPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 		away.start()
-		r.same(key)
+		r.checkReplicasEqual(key)
 	})
 }

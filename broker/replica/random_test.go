@@ -78,13 +78,13 @@ func (h *history) step() {
 		i := h.rng.IntN(len(h.nodes))
 		h.nodes[i].pause(false)
 		h.settle(h.nodes[i])
-		h.whole(h.nodes[i])
+		h.awaitRepair(h.nodes[i])
 		h.lead(i)
 	case n < 74:
 		h.other().pause(h.rng.IntN(2) == 0)
 	case n < 80:
 		h.settle(k)
-		h.whole(k)
+		h.awaitRepair(k)
 		k.snapshot()
 	case n < 86:
 		h.catchUp(k)
@@ -93,11 +93,11 @@ func (h *history) step() {
 	case n < 96:
 		h.settle(k)
 		if h.rng.IntN(2) == 0 { // expire all records of the third shard
-			h.later.Add(int64(time.Hour))
+			h.clockOffset.Add(int64(time.Hour))
 		}
 		k.g.proposeTrims()
 	default:
-		h.spoil()
+		h.corruptFollower()
 	}
 }
 
@@ -116,7 +116,7 @@ func (h *history) write(k *node) {
 			h.last[key] = text
 		}
 	}
-	r := k.wait(k.begin(key, p))
+	r := k.wait(k.publishAsync(key, p))
 	if r.Err != nil {
 		h.t.Fatalf("publish: %v", r.Err)
 	}
@@ -144,7 +144,7 @@ func (h *history) cutPower() {
 	f := h.other()
 	f.pause(false)
 	h.settle(f)
-	h.whole(f)
+	h.awaitRepair(f)
 	if h.rng.IntN(2) == 0 {
 		f.snapshot()
 	}
@@ -154,8 +154,8 @@ func (h *history) cutPower() {
 	f.open()
 }
 
-// spoil corrupts a follower's log and reports it as a reader would.
-func (h *history) spoil() {
+// corruptFollower corrupts a follower's log and reports it as a reader would.
+func (h *history) corruptFollower() {
 	f := h.other()
 	for _, k := range h.nodes { // another node must have all records
 		k.pause(false)
@@ -165,7 +165,7 @@ func (h *history) spoil() {
 	if f.shard(key).Info().LogBytes < 2000 {
 		return
 	}
-	damage(h.t, f, key, 0, 200)
+	corruptSegment(h.t, f, key, 0, 200)
 	s := f.g.find(key)
 	var err error
 	for at := s.log.Oldest(); at < s.log.Next() && err == nil; {
@@ -177,12 +177,12 @@ func (h *history) spoil() {
 	if bad, ok := errors.AsType[*seglog.CorruptionError](err); ok {
 		s.onCorruption(bad)
 	}
-	h.whole(f)
+	h.awaitRepair(f)
 }
 
-// whole waits until a node has no repair in progress, during which it would give up the leadership.
-func (h *history) whole(k *node) {
-	h.until("all shards to be whole", func() bool { return k.g.Status().Repairing == 0 })
+// awaitRepair waits until a node has no repair in progress, during which it would give up the leadership.
+func (h *history) awaitRepair(k *node) {
+	h.waitUntil("all shards to be whole", func() bool { return k.g.Status().Repairing == 0 })
 }
 
 func (h *history) finish() {
@@ -191,9 +191,9 @@ func (h *history) finish() {
 	}
 	h.settle()
 	for _, k := range h.nodes {
-		h.whole(k)
+		h.awaitRepair(k)
 	}
-	h.same(h.keys...)
+	h.checkReplicasEqual(h.keys...)
 	for _, key := range h.keys {
 		for _, k := range h.nodes {
 			oldest := k.shard(key).Oldest()

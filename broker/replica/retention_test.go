@@ -21,13 +21,13 @@ func TestRetentionExpiresQuietShard(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer stalled.Close()
-		if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil {
+		if r := a.wait(a.publishAsync(key, idempotentPublish(0, "old"))); r.Err != nil {
 			t.Fatal(r.Err)
 		}
-		b.later.Store(int64(40 * time.Minute))
-		a.must(key, "new")
+		b.clockOffset.Store(int64(40 * time.Minute))
+		a.mustPublish(key, "new")
 		for want, minutes := range []time.Duration{50, 80, 120} {
-			b.later.Store(int64(minutes * time.Minute))
+			b.clockOffset.Store(int64(minutes * time.Minute))
 			a.g.proposeTrims()
 			b.settle()
 			for _, k := range b.nodes {
@@ -42,13 +42,13 @@ func TestRetentionExpiresQuietShard(t *testing.T) {
 		if _, st := stalled.Next(1<<10, 1<<10); st != stream.Ended || stalled.End().Reason != stream.EndTooOld {
 			t.Errorf("stalled subscriber: status %v, want too_old", st)
 		}
-		if r := a.wait(a.begin(key, numbered(0, "old"))); r.Err != nil || r.Offset != 0 {
+		if r := a.wait(a.publishAsync(key, idempotentPublish(0, "old"))); r.Err != nil || r.Offset != 0 {
 			t.Errorf("duplicate of an expired batch: %+v", r)
 		}
-		if got := a.must(key, "next"); got != 2 {
+		if got := a.mustPublish(key, "next"); got != 2 {
 			t.Errorf("next offset %d, want 2", got)
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }
 
@@ -64,7 +64,7 @@ func TestRetentionBySizeKeepsTailRing(t *testing.T) {
 		}
 		defer lagging.Close()
 		for range 10 {
-			a.must(key, string(make([]byte, 4<<10)))
+			a.mustPublish(key, string(make([]byte, 4<<10)))
 		}
 		for range 2 { // the second check starts from the advanced oldest offset
 			a.g.proposeTrims()
@@ -91,13 +91,13 @@ func TestFreeingSpaceDoesNotBlockApply(t *testing.T) {
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{Spec: spec(testSpec{MaxBytes: 32 << 10})})
 		for range 20 {
-			a.must(key, string(make([]byte, 4<<10)))
+			a.mustPublish(key, string(make([]byte, 4<<10)))
 		}
 		entered, release := a.fs.Hold(faultfs.OpRemove, faultfs.HasSuffix(".log"))
 		defer release()
 		a.g.proposeTrims()
 		<-entered
-		a.must(key, "during the removal")
+		a.mustPublish(key, "during the removal")
 		release()
 		a.awaitLogBytes(t, key, 32<<10)
 	})

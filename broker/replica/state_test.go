@@ -52,7 +52,7 @@ func TestStateConvergesAfterCrashesInstallsAndRepairs(t *testing.T) {
 		write := func() {
 			for range rng.IntN(4) {
 				if rng.IntN(3) == 0 {
-					a.must(key, "plain")
+					a.mustPublish(key, "plain")
 				} else if count++; a.increment(key, rng.IntN(2) == 0) != count {
 					t.Fatalf("command %d returned another count", count)
 				}
@@ -90,8 +90,8 @@ func TestStateConvergesAfterCrashesInstallsAndRepairs(t *testing.T) {
 				f.open()
 			}
 			f.pause(false)
-			b.until("the repair ends", func() bool { return f.g.Status().Repairing == 0 })
-			b.same(key) // also leaves state files that are ahead of the manifests
+			b.waitUntil("the repair ends", func() bool { return f.g.Status().Repairing == 0 })
+			b.checkReplicasEqual(key) // also leaves state files that are ahead of the manifests
 			if e, _ := f.shard(key).Tables().Get(shardstate.TableCounters, "n"); e.Version != count {
 				t.Fatalf("%s counted %d of %d commands", f.name, e.Version, count)
 			}
@@ -115,7 +115,7 @@ func TestInstallOfAShardThatWasDroppedMeanwhile(t *testing.T) {
 		testkit.Must(t, f.install(a))
 		f.pause(false)
 		for _, k := range b.nodes {
-			b.until("the files are removed", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
+			b.waitUntil("the files are removed", func() bool { _, err := k.fs.Stat(shardPath(key)); return err != nil })
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestTrimAppliesOnEveryReplica(t *testing.T) {
 		b := newFixture(t, 2, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
-		a.must(key, "a", "b")
+		a.mustPublish(key, "a", "b")
 		a = b.lead(1)
 		_, err := a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 2})
 		if e, ok := errors.AsType[*stream.OffsetMismatchError](err); !ok || e.Tail != 3 {
@@ -135,9 +135,9 @@ func TestTrimAppliesOnEveryReplica(t *testing.T) {
 		_, err = a.shard(key).Trim(t.Context(), stream.Trim{Before: 1, Expected: 3})
 		testkit.Must(t, err)
 		for _, k := range b.nodes {
-			b.until("the log is trimmed", func() bool { return k.g.find(key).log.Oldest() == 1 })
+			b.waitUntil("the log is trimmed", func() bool { return k.g.find(key).log.Oldest() == 1 })
 		}
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestDeposedLeaderServesNoStaleState(t *testing.T) {
 		r := newTestCluster(t, 3, "", nil)
 		key := r.open(0, Opening{})
 		commit := func(except *host, value string) (by *host, s *stream.Shard) {
-			r.until("a commit that can be read", func() bool {
+			r.waitUntil("a commit that can be read", func() bool {
 				for _, by = range r.hosts {
 					if s, _ = by.g.Load().Shard(key); s == nil || by == except {
 						continue

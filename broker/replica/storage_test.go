@@ -14,7 +14,7 @@ import (
 
 // While storage rejects committed entries, the group reports that it is stuck and rejects publishes unwritten.
 // It recovers without a restart.
-func TestStorageRefuses(t *testing.T) {
+func TestRecoversFromStorageErrors(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ fail, heal func(*faultfs.FS) }{
 		"full":      {func(f *faultfs.FS) { f.SetSpace(1) }, func(f *faultfs.FS) { f.SetSpace(-1) }},
@@ -29,11 +29,11 @@ func TestStorageRefuses(t *testing.T) {
 				b := newFixture(t, 3, nil)
 				a := b.lead(0)
 				key, other := b.openShard(a, 0, Opening{}), b.openShard(a, 1, Opening{})
-				a.must(key, "before")
+				a.mustPublish(key, "before")
 				b.settle()
 				c.fail(a.fs)
-				under := a.begin(key, &stream.Publish{Records: region("under way", strings.Repeat("x", 40<<10))})
-				b.until("the group is stuck", func() bool { return a.g.Stuck() != nil })
+				under := a.publishAsync(key, &stream.Publish{Records: region("under way", strings.Repeat("x", 40<<10))})
+				b.waitUntil("the group is stuck", func() bool { return a.g.Stuck() != nil })
 				var e *stream.Error
 				if r := a.publish(other, "no"); !errors.As(r.Err, &e) || e.Code != wire.CodeStorage || e.Retry != wire.RetryAfter {
 					t.Errorf("a publish meanwhile: %v", r)
@@ -43,16 +43,16 @@ func TestStorageRefuses(t *testing.T) {
 				if r := a.wait(under); r.Err != nil || r.Offset != 1 {
 					t.Errorf("what was under way: %v", r)
 				}
-				b.until("it goes on", func() bool { return a.g.Stuck() == nil })
-				a.must(other, "after")
-				b.same(key, other)
+				b.waitUntil("it goes on", func() bool { return a.g.Stuck() == nil })
+				a.mustPublish(other, "after")
+				b.checkReplicasEqual(key, other)
 			})
 		})
 	}
 }
 
 // A shard that cannot be opened on a full disk is opened once there is free space.
-func TestOpeningIsInsistedOn(t *testing.T) {
+func TestOpenIsRetriedOnFullDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 2, nil)
@@ -60,10 +60,10 @@ func TestOpeningIsInsistedOn(t *testing.T) {
 		f := b.nodes[1]
 		f.fs.SetReadOnly(true)
 		key := b.openShard(b.nodes[0], 0, Opening{})
-		b.nodes[0].must(key, "x")
-		b.until("the follower is stuck", func() bool { return f.g.Stuck() != nil })
+		b.nodes[0].mustPublish(key, "x")
+		b.waitUntil("the follower is stuck", func() bool { return f.g.Stuck() != nil })
 		f.fs.SetReadOnly(false)
-		b.same(key)
+		b.checkReplicasEqual(key)
 	})
 }
 
@@ -74,7 +74,7 @@ func TestUnreadableEntryStops(t *testing.T) {
 		b := newFixture(t, 1, nil)
 		a := b.lead(0)
 		p := a.Propose([]byte{entryVersion + 1, kindBatch})
-		b.until("it is stuck", func() bool { return a.g.Stuck() != nil })
+		b.waitUntil("it is stuck", func() bool { return a.g.Stuck() != nil })
 		if !errors.Is(a.g.Stuck(), errBadEntry) {
 			t.Error(a.g.Stuck())
 		}
@@ -85,7 +85,7 @@ func TestUnreadableEntryStops(t *testing.T) {
 
 // Invalid settings are rejected. If they arrive in an entry, as from another release, they do not stop the
 // group.
-func TestImpossibleSettings(t *testing.T) {
+func TestInvalidSettings(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		b := newFixture(t, 2, nil)
@@ -100,12 +100,12 @@ func TestImpossibleSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			<-a.Propose(data).Done()
-			a.must(testKey(0), "x")
-			b.same(testKey(0))
+			a.mustPublish(testKey(0), "x")
+			b.checkReplicasEqual(testKey(0))
 			if err := a.g.Drop(t.Context(), testKey(0)); err != nil {
 				t.Fatal(err)
 			}
-			b.until("its data is gone", func() bool {
+			b.waitUntil("its data is gone", func() bool {
 				_, e1 := b.nodes[0].fs.Stat(shardPath(testKey(0)))
 				_, e2 := b.nodes[1].fs.Stat(shardPath(testKey(0)))
 				return e1 != nil && e2 != nil
@@ -122,7 +122,7 @@ func TestSnapshotAfterFailedFlush(t *testing.T) {
 		b := newFixture(t, 2, nil)
 		a := b.lead(0)
 		key := b.openShard(a, 0, Opening{})
-		a.must(key, "one", "two")
+		a.mustPublish(key, "one", "two")
 		b.settle()
 		a.fs.Inject(faultfs.Fault{Op: faultfs.OpDatasync, Err: syscall.EIO})
 		persist := func() error {
@@ -140,8 +140,8 @@ func TestSnapshotAfterFailedFlush(t *testing.T) {
 			t.Fatal("the flush did not fail")
 		}
 		a.fs.Heal()
-		b.until("snapshots are taken again", func() bool { return persist() == nil })
-		a.must(key, "three")
-		b.same(key)
+		b.waitUntil("snapshots are taken again", func() bool { return persist() == nil })
+		a.mustPublish(key, "three")
+		b.checkReplicasEqual(key)
 	})
 }

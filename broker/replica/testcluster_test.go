@@ -28,11 +28,11 @@ import (
 
 // testCluster is a set of brokers with one group each, on real Raft and a network with injectable faults.
 type testCluster struct {
-	t     testing.TB
-	nw    *simpeer.Network
-	hosts []*host
-	first []quorum.Server
-	tune  func(*quorum.NodeConfig, *Config)
+	t             testing.TB
+	nw            *simpeer.Network
+	hosts         []*host
+	initialVoters []quorum.Server
+	tune          func(*quorum.NodeConfig, *Config)
 }
 
 type host struct {
@@ -63,7 +63,7 @@ func newTestCluster(t testing.TB, n int, dir string, tune func(*quorum.NodeConfi
 			h.fs = h.fault
 		}
 		r.hosts = append(r.hosts, h)
-		r.first = append(r.first, h.self())
+		r.initialVoters = append(r.initialVoters, h.self())
 		t.Cleanup(h.stop)
 	}
 	for _, h := range r.hosts {
@@ -118,7 +118,7 @@ func (h *host) start() {
 	h.peer.Serve()
 	g, err := New(cfg)
 	must(err)
-	h.q, err = h.node.Open(t.Context(), cfg.Group, quorum.GroupConfig{Machine: g, Bootstrap: h.r.first, OnLeader: g.OnLeader})
+	h.q, err = h.node.Open(t.Context(), cfg.Group, quorum.GroupConfig{Machine: g, Bootstrap: h.r.initialVoters, OnLeader: g.OnLeader})
 	must(err)
 	h.fetches.Add(g)
 	g.Start(h.q)
@@ -170,7 +170,7 @@ func (h *host) stop() {
 	if g == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := h.node.Close(ctx); err != nil {
 		h.r.t.Errorf("%s: close node: %v", h.name, err)
@@ -190,7 +190,7 @@ func (h *host) kill() {
 	h.stop()
 }
 
-func (r *testCluster) until(what string, ok func() bool) {
+func (r *testCluster) waitUntil(what string, ok func() bool) {
 	r.t.Helper()
 	testkit.Eventually(r.t, what, ok, func() string {
 		var states strings.Builder
@@ -206,7 +206,7 @@ func (r *testCluster) until(what string, ok func() bool) {
 // leader waits until a broker serves.
 func (r *testCluster) leader() (found *host) {
 	r.t.Helper()
-	r.until("a leader that serves", func() bool {
+	r.waitUntil("a leader that serves", func() bool {
 		i := slices.IndexFunc(r.hosts, func(h *host) bool { g := h.g.Load(); return g != nil && g.Serving() })
 		if i >= 0 {
 			found = r.hosts[i]
@@ -220,7 +220,7 @@ func (r *testCluster) leader() (found *host) {
 func (r *testCluster) open(n int, o Opening) ShardKey {
 	r.t.Helper()
 	o.Key = testKey(n)
-	r.until("a shard", func() bool {
+	r.waitUntil("a shard", func() bool {
 		g := r.leader().g.Load()
 		return g != nil && g.OpenShard(r.t.Context(), o) == nil
 	})
@@ -230,7 +230,7 @@ func (r *testCluster) open(n int, o Opening) ShardKey {
 // send publishes to the serving leader until it is acknowledged. It uses a producer id, so the record is
 // stored once.
 func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload string) (uint64, error) {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, h := range r.hosts {
 			g := h.g.Load()
 			if g == nil || !g.Serving() {
@@ -250,7 +250,7 @@ func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload stri
 				if res.Err == nil || errors.As(res.Err, &refused) {
 					return res.Offset, res.Err
 				}
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 				return 0, errors.New("a publish was not answered")
 			}
 		}
@@ -258,10 +258,10 @@ func (r *testCluster) send(key ShardKey, producer, sequence uint64, payload stri
 	return 0, errors.New("nobody took it")
 }
 
-// same waits until all brokers have caught up, and compares their shards.
-func (r *testCluster) same(keys ...ShardKey) {
+// checkReplicasEqual waits until all brokers have caught up, and compares their shards.
+func (r *testCluster) checkReplicasEqual(keys ...ShardKey) {
 	r.t.Helper()
-	r.until("all to have applied everything", func() bool {
+	r.waitUntil("all to have applied everything", func() bool {
 		var first []ShardInfo
 		for _, h := range r.hosts {
 			g := h.g.Load()
@@ -305,7 +305,7 @@ func (r *testCluster) records(h *host, key ShardKey) []string {
 // follow reads from the serving leader, and resumes when the subscription ends.
 func (r *testCluster) follow(key ShardKey, n int) (out []string) {
 	next := uint64(0)
-	for end := time.Now().Add(3 * patience); len(out) < n && time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(3 * waitTimeout); len(out) < n && time.Now().Before(end); time.Sleep(time.Millisecond) {
 		for _, h := range r.hosts {
 			g := h.g.Load()
 			if g == nil {

@@ -9,13 +9,13 @@ import (
 )
 
 // writeGroup is the input of one benchmark append, 64 publishes of one record each.
-type claim struct {
+type writeGroup struct {
 	recs []Record
 	size int64
 }
 
-func newClaim(size int) *claim {
-	c := &claim{}
+func newWriteGroup(size int) *writeGroup {
+	c := &writeGroup{}
 	for i := range 64 {
 		r := batchOf(uint64(i), make([]byte, size))
 		c.recs = append(c.recs, r)
@@ -25,7 +25,7 @@ func newClaim(size int) *claim {
 }
 
 // at renumbers the records to start at base.
-func (c *claim) at(base uint64) []Record {
+func (c *writeGroup) at(base uint64) []Record {
 	for i := range c.recs {
 		r := &c.recs[i]
 		r.Base = base + uint64(i)
@@ -43,7 +43,7 @@ func TestAppendAllocations(t *testing.T) {
 	for _, mode := range []Fsync{FsyncAlways, FsyncInterval} {
 		c := newCommits()
 		l, _ := mustOpen(t, Config{Dir: t.TempDir(), Fsync: mode, FsyncEvery: time.Millisecond, Committed: c.report, Prefill: true})
-		cl := newClaim(256)
+		cl := newWriteGroup(256)
 		per := testing.AllocsPerRun(200, func() {
 			mustAppend(t, l, cl.at(l.Next())...)
 			if err := c.wait(l.Next()); err != nil {
@@ -62,7 +62,7 @@ func TestReadAllocations(t *testing.T) {
 		t.Skip("the race detector allocates")
 	}
 	l, _ := mustOpen(t, Config{Dir: t.TempDir(), Fsync: FsyncInterval})
-	cl := newClaim(256)
+	cl := newWriteGroup(256)
 	for l.Next() < 64*200 {
 		mustAppend(t, l, cl.at(l.Next())...)
 	}
@@ -90,7 +90,7 @@ func BenchmarkAppend(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/%d", mode.name, size), func(b *testing.B) {
 				c := newCommits()
 				l, _ := mustOpen(b, Config{Dir: b.TempDir(), Fsync: mode.fsync, Committed: c.report, Prefill: true, MaxBytes: 1 << 30})
-				cl := newClaim(size)
+				cl := newWriteGroup(size)
 				b.SetBytes(cl.size)
 				b.ReportAllocs()
 				for b.Loop() {
@@ -109,7 +109,7 @@ func BenchmarkReadPage(b *testing.B) {
 		for _, page := range []int{32 << 10, 256 << 10} {
 			b.Run(fmt.Sprintf("%d/%dKiB", size, page>>10), func(b *testing.B) {
 				l, _ := mustOpen(b, Config{Dir: b.TempDir(), Fsync: FsyncInterval})
-				cl := newClaim(size)
+				cl := newWriteGroup(size)
 				for l.Stats().Bytes < 64<<20 {
 					mustAppend(b, l, cl.at(l.Next())...)
 				}
@@ -130,10 +130,10 @@ func BenchmarkReadPage(b *testing.B) {
 	}
 }
 
-// BenchmarkReadFromAnywhere measures reads that must seek first.
-func BenchmarkReadFromAnywhere(b *testing.B) {
+// BenchmarkReadAtRandomOffset measures reads that must seek first.
+func BenchmarkReadAtRandomOffset(b *testing.B) {
 	l, _ := mustOpen(b, Config{Dir: b.TempDir(), Fsync: FsyncInterval, SegmentBytes: 8 << 20})
-	cl := newClaim(256)
+	cl := newWriteGroup(256)
 	for l.Stats().Bytes < 64<<20 {
 		mustAppend(b, l, cl.at(l.Next())...)
 	}

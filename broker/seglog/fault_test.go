@@ -108,7 +108,7 @@ func TestDiskFillsUp(t *testing.T) {
 }
 
 // The file system becomes read-only and then writable again while the log is open.
-func TestReadOnlyAndBack(t *testing.T) {
+func TestRecoversFromReadOnlyDisk(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()
@@ -230,7 +230,7 @@ func failAt(t *testing.T, op faultfs.Op, errno syscall.Errno, n int) {
 			t.Fatalf("%d: %d acked: %+v", n, acked, rec)
 		}
 		c.mu.Lock()
-		c.next, c.err, c.errs, c.wrong = rec.Next, nil, 0, nil
+		c.next, c.err, c.errs, c.orderErr = rec.Next, nil, 0, nil
 		c.mu.Unlock()
 		for range 30 {
 			next := l.Next()

@@ -158,8 +158,8 @@ func TestIntervalPoison(t *testing.T) {
 		if err := l.Close(); !errors.Is(err, ErrPoisoned) {
 			t.Errorf("close: %v", err)
 		}
-		if c.errs != 1 || c.wrong != nil {
-			t.Errorf("told %d times, %v", c.errs, c.wrong)
+		if c.errs != 1 || c.orderErr != nil {
+			t.Errorf("told %d times, %v", c.errs, c.orderErr)
 		}
 	})
 }
@@ -252,8 +252,8 @@ func TestFlushFailsAtAnyTime(t *testing.T) {
 		if err := l.Close(); poisoned != errors.Is(err, ErrPoisoned) {
 			t.Fatalf("flush %d: close: %v", n, err)
 		}
-		if c.wrong != nil {
-			t.Fatal(c.wrong)
+		if c.orderErr != nil {
+			t.Fatal(c.orderErr)
 		}
 		if n := d.fs.OpenFiles(); n != 0 {
 			t.Fatalf("%d files are open", n)
@@ -262,7 +262,7 @@ func TestFlushFailsAtAnyTime(t *testing.T) {
 }
 
 // The Synced callback receives the result of each flush.
-func TestSyncedIsToldOfEachFlush(t *testing.T) {
+func TestSyncedReportsEachFlush(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()

@@ -23,13 +23,13 @@ var testIncarnation = [16]byte{0xf0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 
 
 // commits collects a log's commit notifications, so that tests can wait for them.
 type commits struct {
-	mu    sync.Mutex
-	cond  *sync.Cond
-	next  uint64
-	err   error
-	calls int
-	errs  int
-	wrong error // set by an out-of-order notification
+	mu       sync.Mutex
+	cond     *sync.Cond
+	next     uint64
+	err      error
+	calls    int
+	errs     int
+	orderErr error // set by an out-of-order notification
 }
 
 func newCommits() *commits {
@@ -47,12 +47,12 @@ func (c *commits) report(next uint64, err error) {
 		c.errs++
 		c.err = err
 		if c.errs > 1 {
-			c.wrong = fmt.Errorf("failure reported %d times", c.errs)
+			c.orderErr = fmt.Errorf("failure reported %d times", c.errs)
 		}
 	case c.err != nil:
-		c.wrong = fmt.Errorf("offset %d reported after the failure", next)
+		c.orderErr = fmt.Errorf("offset %d reported after the failure", next)
 	case next <= c.next:
-		c.wrong = fmt.Errorf("offset %d reported after %d", next, c.next)
+		c.orderErr = fmt.Errorf("offset %d reported after %d", next, c.next)
 	}
 	c.next = max(c.next, next)
 	c.cond.Broadcast()
@@ -65,8 +65,8 @@ func (c *commits) wait(next uint64) error {
 	for c.next < next && c.err == nil {
 		c.cond.Wait()
 	}
-	if c.wrong != nil {
-		return c.wrong
+	if c.orderErr != nil {
+		return c.orderErr
 	}
 	if c.next < next {
 		return c.err

@@ -144,7 +144,7 @@ func (j *memJournal) note(op journalOp) {
 	j.ops = append(j.ops, op)
 }
 
-func (j *memJournal) held(t testing.TB) (n int) {
+func (j *memJournal) replayCount(t testing.TB) (n int) {
 	t.Helper()
 	if err := j.Replay(func(_, _ uint64, _ []byte) error { n++; return nil }); err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func (j *memJournal) crash(more func(n int) int) *memJournal {
 	return left
 }
 
-func nothingMore(int) int { return 0 }
+func durableOnly(int) int { return 0 }
 
 func journaledDisk(t *testing.T) (*disk, *memJournal, *commits, Config) {
 	t.Helper()
@@ -175,7 +175,7 @@ func journaledDisk(t *testing.T) (*disk, *memJournal, *commits, Config) {
 
 // Records acknowledged after only a journal flush survive a power failure that empties the segment, and are replayed to
 // the log's owner.
-func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
+func TestJournalRestoresUnflushedRecords(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
 	l, _ := mustOpen(t, cfg)
@@ -185,7 +185,7 @@ func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 		t.Fatalf("%d flushes of the segment, durable to %d", n, l.Durable())
 	}
 	for seed := range uint64(8) {
-		left := j.crash(nothingMore)
+		left := j.crash(durableOnly)
 		image := d.crash([]faultfs.Policy{faultfs.Drop, faultfs.Random}[seed%2], seed)
 		cfg := image.config()
 		cfg.SegmentBytes, cfg.Journal = 1<<20, left
@@ -204,7 +204,7 @@ func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 			t.Fatalf("seed %d: %d from the journal", seed, rec.Journaled)
 		}
 		checkDense(t, reopened, 0, 1000)
-		if n := left.held(t); n != 0 {
+		if n := left.replayCount(t); n != 0 {
 			t.Fatalf("seed %d: the journal still holds %d", seed, n)
 		}
 		mustAppend(t, reopened, batch(1000, 1, 10))
@@ -219,14 +219,14 @@ func TestJournalHoldsWhatTheSegmentLost(t *testing.T) {
 		mustClose(t, again)
 	}
 	mustClose(t, l)
-	if n := j.held(t); n != 0 {
+	if n := j.replayCount(t); n != 0 {
 		t.Errorf("closed: the journal still holds %d", n)
 	}
 }
 
 // Small appends use the journal and large ones flush the segment. A record is committed only when all earlier records
 // are durable in one of the two.
-func TestJournalAndSegmentInTurn(t *testing.T) {
+func TestCommitOrderAcrossJournalAndSegment(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes, cfg.JournalMax = 1<<20, 200
 	l, _ := mustOpen(t, cfg)
@@ -245,7 +245,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 		t.Fatalf("durable to %d, committed to %d, while offset 1 is not", l.Durable(), c.committed())
 	}
 	// After a power failure, the journaled records that follow the gap are discarded.
-	left := j.crash(nothingMore)
+	left := j.crash(durableOnly)
 	cfg = d.crash(faultfs.Drop, 1).config()
 	cfg.SegmentBytes, cfg.Journal = 1<<20, left
 	reopened, rec := mustOpen(t, cfg)
@@ -264,7 +264,7 @@ func TestJournalAndSegmentInTurn(t *testing.T) {
 }
 
 // Journal records that follow a gap are not replayed after a later run has reused their offsets.
-func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
+func TestJournalDiscardsRecordsAfterGap(t *testing.T) {
 	d, j, _, cfg := journaledDisk(t)
 	cfg.JournalMax, cfg.SegmentBytes = 200, 1<<20
 	l, _ := mustOpen(t, cfg)
@@ -273,7 +273,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	<-entered
 	mustAppend(t, l, batch(2, 3, 10)) // journals offsets [2, 5)
 	testkit.Eventually(t, "it is there", func() bool { return l.journalInFlight.Load() == 0 })
-	left := j.crash(nothingMore)
+	left := j.crash(durableOnly)
 	image := d.crash(faultfs.Drop, 1)
 	release()
 	mustClose(t, l)
@@ -296,7 +296,7 @@ func TestJournalForgetsWhatWasBehindAGap(t *testing.T) {
 	if err := c.wait(6); err != nil {
 		t.Fatal(err)
 	}
-	final := left.crash(nothingMore)
+	final := left.crash(durableOnly)
 	defer final.stop()
 	cfg = image.crash(faultfs.Drop, 1).config()
 	cfg.SegmentBytes, cfg.Journal = 1<<20, final
@@ -340,13 +340,13 @@ func TestCheckpoint(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	l, _ := mustOpen(t, cfg)
 	fillLog(t, l, c, 10, 50)
-	if j.held(t) == 0 {
+	if j.replayCount(t) == 0 {
 		t.Fatal("the journal holds nothing")
 	}
 	if err := l.Checkpoint(); err != nil {
 		t.Fatal(err)
 	}
-	if n := j.held(t); n != 0 {
+	if n := j.replayCount(t); n != 0 {
 		t.Errorf("the journal still holds %d", n)
 	}
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
@@ -359,7 +359,7 @@ func TestCheckpoint(t *testing.T) {
 	if err := <-checked; err != nil {
 		t.Fatal(err)
 	}
-	left := j.crash(nothingMore)
+	left := j.crash(durableOnly)
 	cfg = d.crash(faultfs.Drop, 1).config()
 	cfg.Journal = left
 	reopened, rec := mustOpen(t, cfg)
@@ -375,7 +375,7 @@ func TestCheckpoint(t *testing.T) {
 }
 
 // Corruption of durable segment data is not repaired from the journal. Neither the segment nor the journal is modified.
-func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
+func TestCorruptionIsNotRepairedFromJournal(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
 	l, _ := mustOpen(t, cfg)
@@ -388,17 +388,17 @@ func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 		pos     int64
 		corrupt bool
 	}{{at[4] + 20, true}, {at[9] + 20, true}} {
-		left := j.crash(nothingMore)
+		left := j.crash(durableOnly)
 		image := d.crash(faultfs.Drop, 1) // the segment has 10 records, the journal 5 more
 		image.flip(image.path(0, segmentSuffix), where.pos, 3)
 		cfg := image.config()
 		cfg.SegmentBytes, cfg.Journal = 1<<20, left
-		held := left.held(t)
+		held := left.replayCount(t)
 		l, rec := mustOpen(t, cfg)
 		if _, bad := isCorruption(rec.ReadOnly); bad != where.corrupt || rec.Next != 15 {
 			t.Errorf("damage at %d: %+v", where.pos, rec)
 		}
-		if n := left.held(t); n != held {
+		if n := left.replayCount(t); n != held {
 			t.Errorf("damage at %d: the journal holds %d of %d", where.pos, n, held)
 		}
 		mustClose(t, l)
@@ -406,7 +406,7 @@ func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 	}
 
 	// The whole log is missing, but the journal has records for it.
-	left := j.crash(nothingMore)
+	left := j.crash(durableOnly)
 	empty := newDisk(t)
 	cfg = empty.config()
 	cfg.Journal = left
@@ -421,13 +421,13 @@ func TestDamageIsNotMendedFromTheJournal(t *testing.T) {
 
 // If the disk is full while journal records are replayed into the segment, Open fails without losing them. It succeeds
 // once there is free space.
-func TestDiskFullWhenRecordsComeFromTheJournal(t *testing.T) {
+func TestDiskFullDuringJournalReplay(t *testing.T) {
 	d, j, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 1 << 20
 	l, _ := mustOpen(t, cfg)
 	fillLog(t, l, c, 20, 100)
 	for n := range 20 {
-		left := j.crash(nothingMore)
+		left := j.crash(durableOnly)
 		image := d.crash(faultfs.Drop, 1)
 		image.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Skip: n, Err: syscall.ENOSPC, Bytes: 30})
 		cfg := image.config()
@@ -455,7 +455,7 @@ func randomJournal(rng *rand.Rand) *memJournal {
 }
 
 // A flush requested during a segment roll does not fail if background maintenance has closed the file in the meantime.
-func TestCheckpointMeetsTheEndOfASegment(t *testing.T) {
+func TestCheckpointDuringSegmentRoll(t *testing.T) {
 	_, _, c, cfg := journaledDisk(t)
 	cfg.SegmentBytes = 300
 	l, _ := mustOpen(t, cfg)

@@ -13,7 +13,7 @@ import (
 
 // Segments are prefilled in steps that grow with their size. Small logs are not prefilled, and sealed segments release
 // their unused space.
-func TestFilledAhead(t *testing.T) {
+func TestPrefill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		cfg := d.config()
@@ -69,7 +69,7 @@ func TestFilledAhead(t *testing.T) {
 }
 
 // When prefilling fails on a full disk, it backs off, and appends that fit still succeed.
-func TestNoRoomForZeros(t *testing.T) {
+func TestPrefillBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		c := newCommits()
@@ -110,7 +110,7 @@ func TestNoRoomForZeros(t *testing.T) {
 }
 
 // A prefill flush also covers the records in the file, so its failure poisons the log.
-func TestFailedFlushOfZerosPoisons(t *testing.T) {
+func TestFailedPrefillFlushPoisons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		c := newCommits()

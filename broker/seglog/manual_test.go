@@ -170,7 +170,7 @@ func TestReset(t *testing.T) {
 }
 
 // A full disk prevents a roll, but TrimTo still removes the sealed segments.
-func TestTrimToMakesRoom(t *testing.T) {
+func TestTrimToFreesSpaceOnFullDisk(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.manual()

@@ -29,18 +29,18 @@ func TestRandomHistories(t *testing.T) {
 
 // history is a log under test and its model.
 type history struct {
-	t   *testing.T
-	rng *rand.Rand
-	cfg Config
-	d   *disk
-	l   *Log
-	c   *commits
-	own *ledger
-	j   *memJournal // nil if the log has no journal
+	t     *testing.T
+	rng   *rand.Rand
+	cfg   Config
+	d     *disk
+	l     *Log
+	c     *commits
+	owner *testOwner
+	j     *memJournal // nil if the log has no journal
 
 	records []Record // the model: every appended record that may still exist
 	next    uint64   // the model's next offset
-	safe    uint64   // offsets below this must survive a power failure
+	durable uint64   // offsets below this must survive a power failure
 	oldest  uint64
 	steps   []string
 }
@@ -61,7 +61,7 @@ func randomHistory(t *testing.T, seed uint64) {
 	if rng.IntN(2) == 0 { // includes modes that only replay the journal
 		h.j, h.cfg.JournalMax = randomJournal(rng), 1+rng.IntN(1000)
 	}
-	h.next, h.safe, h.oldest = h.cfg.First, h.cfg.First, h.cfg.First
+	h.next, h.durable, h.oldest = h.cfg.First, h.cfg.First, h.cfg.First
 	defer func() {
 		if t.Failed() {
 			t.Logf("seed %d, config %+v, steps: %v", seed, h.cfg, h.steps)
@@ -80,7 +80,7 @@ func randomHistory(t *testing.T, seed uint64) {
 	}
 }
 
-func (h *history) did(format string, args ...any) {
+func (h *history) logStep(format string, args ...any) {
 	h.steps = append(h.steps, fmt.Sprintf(format, args...))
 }
 
@@ -89,33 +89,33 @@ func (h *history) step() {
 	default:
 		h.append()
 	case 0, 1:
-		h.did("wait")
+		h.logStep("wait")
 		_ = h.c.wait(h.next) // the next append reports any failure
 	case 2:
-		h.did("trim")
+		h.logStep("trim")
 		_, _ = h.l.Trim()
 	case 3:
-		h.did("close")
+		h.logStep("close")
 		if err := h.l.Close(); err != nil && !errors.Is(err, ErrPoisoned) {
 			h.t.Fatalf("close: %v", err)
 		} else if err == nil {
-			h.safe = h.next
+			h.durable = h.next
 		}
 		h.open("reopen")
 	case 4, 5:
 		h.powerCut()
 	case 6:
-		h.did("killed")
+		h.logStep("killed")
 		h.replaceDisk(faultfs.Keep)
 	case 7:
-		h.did("disk full")
+		h.logStep("disk full")
 		h.d.fs.Inject(faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC, Bytes: h.rng.IntN(400)})
 	case 8:
 		op := faultfs.Op(h.rng.IntN(int(faultfs.OpLink)))
-		h.did("%s fails", op)
+		h.logStep("%s fails", op)
 		h.d.fs.Inject(faultfs.Fault{Op: op, Skip: h.rng.IntN(3)})
 	case 9:
-		h.did("lose an index")
+		h.logStep("lose an index")
 		segs := *h.l.segs.Load()
 		_ = h.d.fs.Remove(h.d.path(segs[h.rng.IntN(len(segs))].base, indexSuffix)) // the segment may have no index
 	case 10:
@@ -138,11 +138,11 @@ func (h *history) append() {
 		next += uint64(r.Count)
 	}
 	err := h.l.Append(recs)
-	h.did("append to %d: %v", next, err)
+	h.logStep("append to %d: %v", next, err)
 	switch {
 	case err == nil:
 		for _, r := range recs {
-			h.own.apply(r)
+			h.owner.apply(r)
 		}
 		h.records = append(h.records, recs...)
 		h.next = next
@@ -159,13 +159,13 @@ func (h *history) append() {
 			// because their outcome was reported as unknown.
 			mustAppend(h.t, h.l, batch(h.next, 1, 1))
 			h.records = append(h.records, batch(h.next, 1, 1))
-			h.own.apply(h.records[len(h.records)-1])
+			h.owner.apply(h.records[len(h.records)-1])
 			h.next++
 			if err := h.c.wait(h.next); err != nil {
 				h.t.Fatal(err)
 			}
 			testkit.Eventually(h.t, "a flush", func() bool { return h.l.Durable() == h.next })
-			h.safe = h.next
+			h.durable = h.next
 		}
 	default:
 		if h.l.Next() != h.next {
@@ -178,11 +178,11 @@ func (h *history) append() {
 func (h *history) powerCut() {
 	h.d.fs.Heal()
 	if h.cfg.Fsync == FsyncAlways {
-		h.safe = max(h.safe, h.c.committed())
+		h.durable = max(h.durable, h.c.committed())
 	} else {
-		h.safe = max(h.safe, h.l.Durable())
+		h.durable = max(h.durable, h.l.Durable())
 	}
-	h.did("power cut, safe %d of %d", h.safe, h.next)
+	h.logStep("power cut, safe %d of %d", h.durable, h.next)
 	h.replaceDisk(faultfs.Policy(h.rng.IntN(2)) * faultfs.Random)
 }
 
@@ -202,8 +202,8 @@ func (h *history) replaceDisk(p faultfs.Policy) {
 func (h *history) open(what string) {
 	for range 20 { // injected faults may fail an attempt
 		h.c = newCommits()
-		h.own = &ledger{}
-		cfg := h.own.config(h.cfg)
+		h.owner = &testOwner{}
+		cfg := h.owner.config(h.cfg)
 		cfg.FS, cfg.Committed = h.d.fs, func(next uint64, err error) { h.c.report(next, err) }
 		c := h.c
 		cfg.Committed = c.report
@@ -211,7 +211,7 @@ func (h *history) open(what string) {
 			cfg.Journal = h.j
 		}
 		l, rec, err := Open(cfg)
-		h.did("%s: %+v, %v", what, rec, err)
+		h.logStep("%s: %+v, %v", what, rec, err)
 		if err != nil {
 			if !errors.Is(err, syscall.EIO) {
 				h.t.Fatalf("open: %v", err)
@@ -222,15 +222,15 @@ func (h *history) open(what string) {
 		if rec.Corruption != nil {
 			h.t.Fatalf("open: %v", rec.Corruption)
 		}
-		if rec.Next < h.safe {
-			h.t.Fatalf("opened at %d, but %d was safe", rec.Next, h.safe)
+		if rec.Next < h.durable {
+			h.t.Fatalf("opened at %d, but %d was safe", rec.Next, h.durable)
 		}
 		h.truncateModel(rec.Next)
 		if rec.ReadOnly != nil {
 			_ = l.Close()
 			continue
 		}
-		h.safe = rec.Next
+		h.durable = rec.Next
 		c.next = rec.Next
 		return
 	}
@@ -250,12 +250,12 @@ func (h *history) truncateModel(next uint64) {
 	if h.next != next {
 		h.t.Fatalf("the log ends at %d, between records", next)
 	}
-	var want ledger
+	var want testOwner
 	for _, r := range h.records {
 		want.apply(r)
 	}
-	if h.own.Records != want.Records || h.own.Sum != want.Sum {
-		h.t.Fatalf("the owner's state is %d %d, want %d %d", h.own.Records, h.own.Sum, want.Records, want.Sum)
+	if h.owner.Records != want.Records || h.owner.Sum != want.Sum {
+		h.t.Fatalf("the owner's state is %d %d, want %d %d", h.owner.Records, h.owner.Sum, want.Records, want.Sum)
 	}
 }
 
@@ -265,7 +265,7 @@ func (h *history) check() {
 		h.t.Fatalf("next %d, durable %d, want next %d", h.l.Next(), h.l.Durable(), h.next)
 	}
 	oldest := h.l.Oldest()
-	if oldest > h.safe && h.cfg.Fsync == FsyncAlways && oldest > h.l.Durable() {
+	if oldest > h.durable && h.cfg.Fsync == FsyncAlways && oldest > h.l.Durable() {
 		h.t.Fatalf("oldest %d is above what is durable", oldest)
 	}
 	from := oldest + h.rng.Uint64N(h.next-oldest+1)

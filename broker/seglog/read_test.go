@@ -84,7 +84,7 @@ func TestPages(t *testing.T) {
 }
 
 // Skipped control records are counted across page and segment boundaries, and across the current end of the log.
-func TestHiddenAcrossSegments(t *testing.T) {
+func TestControlRecordsAcrossSegments(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.config()
 	cfg.SegmentBytes = 200
@@ -152,7 +152,7 @@ func TestLargeRecords(t *testing.T) {
 	}
 }
 
-func TestAppendRefusesWrongRecords(t *testing.T) {
+func TestAppendRejectsInvalidRecords(t *testing.T) {
 	l, _ := mustOpen(t, Config{FS: faultfs.New(1), Dir: diskDir})
 	mustAppend(t, l, batch(0, 3, 10))
 	change := func(f func(*Record)) Record { r := batch(3, 2, 10); f(&r); return r }
@@ -186,7 +186,7 @@ func TestAppendRefusesWrongRecords(t *testing.T) {
 
 // A frame larger than AskAbove is returned only when the caller's limit allows it, even if control records precede it.
 // Until then, the page reports the size needed.
-func TestReadAsks(t *testing.T) {
+func TestReadReportsSizeOfLargeFrame(t *testing.T) {
 	const large = 300 << 10
 	l, _ := mustOpen(t, Config{FS: faultfs.New(1), Dir: diskDir})
 	mustAppend(t, l, batch(0, 1, 10), generation(1), batch(2, 1, large), batch(3, 1, 10))

@@ -169,7 +169,7 @@ func TestZeroTail(t *testing.T) {
 }
 
 // A flipped bit in the active segment is corruption if later records show that the affected record was durable.
-func TestFlipInActiveSegment(t *testing.T) {
+func TestBitFlipInActiveSegment(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()
@@ -202,7 +202,7 @@ func TestFlipInActiveSegment(t *testing.T) {
 }
 
 // A flipped bit in unacknowledged records is a torn write, because none of them shows that another was durable.
-func TestFlipInUnacknowledgedTail(t *testing.T) {
+func TestBitFlipInUnacknowledgedTail(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
 	entered, release := d.fs.Hold(faultfs.OpDatasync, nil)
@@ -228,7 +228,7 @@ func TestFlipInUnacknowledgedTail(t *testing.T) {
 }
 
 // Open may miss corruption in a sealed segment. Readers detect it and stop there.
-func TestFlipInSealedSegment(t *testing.T) {
+func TestBitFlipInSealedSegment(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
 	for l.Next() < 100 {
@@ -305,7 +305,7 @@ var testPrefill = prefillSizes{after: 256, min: 1 << 10, max: 2 << 10, chunk: 51
 
 // A power failure may undo the creation or removal of a file whose directory was not synced. Each such step is
 // interrupted before its sync.
-func TestUnsyncedNames(t *testing.T) {
+func TestCrashBeforeDirectorySync(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()
@@ -425,7 +425,7 @@ func TestReopenAfterFailedFlushWritesAgain(t *testing.T) {
 	checkDense(t, reopened, 0, 9)
 }
 
-func TestOpenRefusesForeignSegments(t *testing.T) {
+func TestOpenRejectsForeignSegments(t *testing.T) {
 	d := newDisk(t)
 	l, _ := mustOpen(t, d.config())
 	mustAppend(t, l, batch(0, 1, 10))
@@ -469,7 +469,7 @@ func TestOpenRefusesForeignSegments(t *testing.T) {
 }
 
 // Torn-write detection must not mistake a payload that looks like log records for real records.
-func TestPublishedSegmentBytesAreNoEvidence(t *testing.T) {
+func TestPayloadIsNotMistakenForRecords(t *testing.T) {
 	other := newDisk(t)
 	c := newCommits()
 	cfg := other.config()

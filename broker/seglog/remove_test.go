@@ -60,7 +60,7 @@ func TestRemove(t *testing.T) {
 
 // An interrupted removal leaves a prefix of the log, or nothing. A replica that opens it to fetch the rest must not see
 // the old end offset.
-func TestRemoveInterruptedLeavesTheBeginning(t *testing.T) {
+func TestInterruptedRemoveLeavesPrefix(t *testing.T) {
 	d := newDisk(t)
 	cfg := d.manual()
 	cfg.SegmentBytes = 500

@@ -11,18 +11,22 @@ import (
 )
 
 // testOwner is a log owner whose state is the number of records and the sum of their sequences.
-type ledger struct {
+type testOwner struct {
 	Records, Sum uint64
 	refuse       func(string) bool
 	restored     int
 	seen         []uint64
 }
 
-func (o *ledger) apply(r Record) { o.Records++; o.Sum += r.Sequence; o.seen = append(o.seen, r.Base) }
+func (o *testOwner) apply(r Record) {
+	o.Records++
+	o.Sum += r.Sequence
+	o.seen = append(o.seen, r.Base)
+}
 
-func (o *ledger) snapshot() []byte { return fmt.Appendf(nil, "%d %d", o.Records, o.Sum) }
+func (o *testOwner) snapshot() []byte { return fmt.Appendf(nil, "%d %d", o.Records, o.Sum) }
 
-func (o *ledger) restore(b []byte) error {
+func (o *testOwner) restore(b []byte) error {
 	if o.refuse != nil && o.refuse(string(b)) {
 		return errors.New("I don't know this")
 	}
@@ -31,7 +35,7 @@ func (o *ledger) restore(b []byte) error {
 	return err
 }
 
-func (o *ledger) config(cfg Config) Config {
+func (o *testOwner) config(cfg Config) Config {
 	cfg.RestoreState, cfg.SnapshotState, cfg.OnRecover = o.restore, o.snapshot, o.apply
 	return cfg
 }
@@ -39,7 +43,7 @@ func (o *ledger) config(cfg Config) Config {
 func TestOwnerState(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
-	owner := &ledger{}
+	owner := &testOwner{}
 	cfg := owner.config(d.config())
 	cfg.Committed = c.report
 	l, _ := mustOpen(t, cfg)
@@ -51,7 +55,7 @@ func TestOwnerState(t *testing.T) {
 	if err := c.wait(200); err != nil {
 		t.Fatal(err)
 	}
-	want := ledger{Records: owner.Records, Sum: owner.Sum}
+	want := testOwner{Records: owner.Records, Sum: owner.Sum}
 	bases := d.bases(segmentSuffix)
 	n := len(bases)
 	if states := d.bases(stateSuffix); len(states) != n-1 || states[0] != bases[1] {
@@ -66,7 +70,7 @@ func TestOwnerState(t *testing.T) {
 				if damage != nil {
 					damage(image)
 				}
-				got := &ledger{refuse: refuse}
+				got := &testOwner{refuse: refuse}
 				cfg := got.config(image.config())
 				l, rec := mustOpen(t, cfg)
 				if rec.StateFrom != bases[from] || rec.StateLost != lost || rec.Next != 200 || rec.ReadOnly != nil {
@@ -112,9 +116,9 @@ func TestOwnerState(t *testing.T) {
 
 // If a segment needed to rebuild the owner's state is corrupt, the log is read-only, because the owner cannot know
 // which batches it has accepted.
-func TestOwnerStateBehindDamage(t *testing.T) {
+func TestOwnerStateAfterCorruption(t *testing.T) {
 	d := newDisk(t)
-	owner := &ledger{}
+	owner := &testOwner{}
 	l, _ := mustOpen(t, owner.config(d.config()))
 	for i := range uint64(100) {
 		mustAppend(t, l, batch(i, 1, 100))
@@ -124,7 +128,7 @@ func TestOwnerStateBehindDamage(t *testing.T) {
 	d.remove(d.path(bases[2], stateSuffix))
 	d.remove(d.path(bases[3], stateSuffix))
 	d.flip(d.path(bases[1], segmentSuffix), 1000, 0)
-	owner = &ledger{}
+	owner = &testOwner{}
 	for _, base := range bases[4:] {
 		d.remove(d.path(base, stateSuffix))
 	}

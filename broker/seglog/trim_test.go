@@ -62,7 +62,7 @@ func TestTrimByBytes(t *testing.T) {
 }
 
 // Segments are sized below MaxBytes. Otherwise a log would retain almost nothing immediately after a roll.
-func TestMaxBytesCutsSegments(t *testing.T) {
+func TestMaxBytesLimitsSegmentSize(t *testing.T) {
 	for _, c := range []struct{ segment, max, want int64 }{
 		{0, 0, 64 << 20}, {0, 1 << 30, 64 << 20}, {0, 64 << 20, 8 << 20}, {0, 1, 64 << 10}, {1 << 10, 1 << 30, 1 << 10},
 	} {
@@ -186,7 +186,7 @@ func TestTrimUnderReader(t *testing.T) {
 }
 
 // Segments that cannot be removed stay invisible to readers, and are removed later in order.
-func TestTrimFailsAndGoesOn(t *testing.T) {
+func TestFailedTrimIsRetried(t *testing.T) {
 	d := newDisk(t)
 	c := newCommits()
 	cfg := d.config()
@@ -237,7 +237,7 @@ func TestTrimKeepsActive(t *testing.T) {
 }
 
 // A persistent retention error is logged once, not on every attempt.
-func TestTrimTroubleIsSaidOnce(t *testing.T) {
+func TestTrimErrorIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
 		c := newCommits()

@@ -173,7 +173,7 @@ func TestReport(t *testing.T) {
 func TestTrainError(t *testing.T) {
 	sys := func(e error) error { return &net.OpError{Op: "write", Err: os.NewSyscallError("sendmsg", e)} }
 	segment := cmsg(unix.SOL_UDP, unix.UDP_SEGMENT, []byte{1, 2})
-	tos := cmsg(unix.IPPROTO_IP, unix.IP_TOS, word(2))
+	tos := cmsg(unix.IPPROTO_IP, unix.IP_TOS, nativeUint32(2))
 	other := errors.New("other")
 	for name, tt := range map[string]struct {
 		err  error

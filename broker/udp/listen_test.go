@@ -35,7 +35,7 @@ func addrOf(t testing.TB, c *Conn) *net.UDPAddr {
 	return addr
 }
 
-func TestListenRefusesBadOptions(t *testing.T) {
+func TestListenRejectsInvalidOptions(t *testing.T) {
 	_, _, err := Listen(context.Background(), "127.0.0.1:0", Options{ReadBuffer: -1, WriteBuffer: -1})
 	if err == nil || !strings.Contains(err.Error(), "read buffer") || !strings.Contains(err.Error(), "write buffer") {
 		t.Errorf("error %v, want both problems", err)
@@ -58,7 +58,7 @@ func TestListenErrors(t *testing.T) {
 }
 
 // Undersized buffers produce one log line, which includes the requested size.
-func TestOneLineForSmallBuffers(t *testing.T) {
+func TestSmallBuffersLogOneWarning(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
 	if err := os.Unsetenv(quicGoWarning); err != nil { // t.Setenv restores the original value
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestOneLineForSmallBuffers(t *testing.T) {
 	}
 }
 
-func TestNoLineForLargeBuffers(t *testing.T) {
+func TestLargeBuffersLogNoWarning(t *testing.T) {
 	t.Setenv(quicGoWarning, "")
 	if err := os.Unsetenv(quicGoWarning); err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestPacketConn(t *testing.T) {
 }
 
 // Close unblocks a pending read.
-func TestCloseEndsRead(t *testing.T) {
+func TestCloseUnblocksRead(t *testing.T) {
 	for name, o := range map[string]Options{"plain": {}, "GRO": {GRO: true}} {
 		t.Run(name, func(t *testing.T) {
 			c, _ := listen(t, o)

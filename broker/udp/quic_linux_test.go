@@ -149,7 +149,7 @@ func TestOffloadOff(t *testing.T) {
 
 // If the kernel rejects the first or a later train, the connection survives, delivers its data and sends no more
 // trains.
-func TestTrainRefused(t *testing.T) {
+func TestFallbackAfterRejectedTrain(t *testing.T) {
 	if raceDetector {
 		t.Skip("quic-go's fallback is not clean under the race detector")
 	}

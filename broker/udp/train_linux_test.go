@@ -21,9 +21,9 @@ func cmsg(level, typ int32, body []byte) []byte {
 	return b
 }
 
-func word(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
+func nativeUint32(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 
-func segmentMsg(n int) []byte { return cmsg(unix.SOL_UDP, unix.UDP_GRO, word(uint32(n))) }
+func segmentMsg(n int) []byte { return cmsg(unix.SOL_UDP, unix.UDP_GRO, nativeUint32(uint32(n))) }
 
 // messages returns n messages, each with its own buffers.
 func messages(n, size, oob int) []ipv4.Message {
@@ -47,7 +47,7 @@ func drain(tr *train, size, oob int) (payloads []string, oobs [][]byte, flags in
 
 func TestTrain(t *testing.T) {
 	tos := cmsg(unix.IPPROTO_IP, unix.IP_TOS, []byte{2})
-	tclass := cmsg(unix.IPPROTO_IPV6, unix.IPV6_TCLASS, word(2))
+	tclass := cmsg(unix.IPPROTO_IPV6, unix.IPV6_TCLASS, nativeUint32(2))
 	info4 := cmsg(unix.IPPROTO_IP, unix.IP_PKTINFO, make([]byte, 12))
 	info6 := cmsg(unix.IPPROTO_IPV6, unix.IPV6_PKTINFO, make([]byte, 20))
 	join := func(bs ...[]byte) []byte {
@@ -72,7 +72,7 @@ func TestTrain(t *testing.T) {
 		"no bytes":              {"", tos, []string{""}, tos},
 		"segment above size":    {"abc", segmentMsg(1000), []string{"abc"}, nil},
 		"segment 0":             {"abc", segmentMsg(0), []string{"abc"}, nil},
-		"segment negative":      {"abc", cmsg(unix.SOL_UDP, unix.UDP_GRO, word(1<<31)), []string{"abc"}, nil},
+		"segment negative":      {"abc", cmsg(unix.SOL_UDP, unix.UDP_GRO, nativeUint32(1<<31)), []string{"abc"}, nil},
 		"segment without size":  {"abc", cmsg(unix.SOL_UDP, unix.UDP_GRO, nil), []string{"abc"}, nil},
 		"cut short":             {"aab", join(segmentMsg(2), tos[:10]), []string{"aa", "b"}, nil},
 	} {

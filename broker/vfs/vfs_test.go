@@ -15,13 +15,13 @@ import (
 )
 
 // forEachFS runs a test against both the real file system and faultfs, which must behave alike.
-func each(t *testing.T, test func(t *testing.T, fsys vfs.FS, dir string)) {
+func forEachFS(t *testing.T, test func(t *testing.T, fsys vfs.FS, dir string)) {
 	t.Run("os", func(t *testing.T) { test(t, vfs.OS, t.TempDir()) })
 	t.Run("faultfs", func(t *testing.T) { test(t, faultfs.New(1), "/") })
 }
 
 func TestFile(t *testing.T) {
-	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
+	forEachFS(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		name := filepath.Join(dir, "f")
 		if _, err := fsys.OpenFile(name, os.O_RDWR, 0); !errors.Is(err, fs.ErrNotExist) {
 			t.Fatalf("open a file that isn't there: %v", err)
@@ -73,7 +73,7 @@ func TestFile(t *testing.T) {
 }
 
 func TestDirectory(t *testing.T) {
-	each(t, func(t *testing.T, fsys vfs.FS, dir string) {
+	forEachFS(t, func(t *testing.T, fsys vfs.FS, dir string) {
 		deep := filepath.Join(dir, "a", "b", "c")
 		for range 2 { // the second time, the directories exist
 			if err := vfs.MkdirAllSync(fsys, deep, 0o750); err != nil {

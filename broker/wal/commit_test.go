@@ -17,12 +17,12 @@ import (
 
 // All journal and entry appends that arrive during a flush share the next flush. Each journal's appends are
 // acknowledged in order.
-func TestOneFlushForAllThatWait(t *testing.T) {
+func TestGroupCommit(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
 	cfg.BatchBytes = 1 << 20
 	l, _ := mustOpen(t, cfg)
-	do(t, put(mustJournal(t, l, "first"), 0, 1, []byte("x"))) // creates the file
+	must(t, put(mustJournal(t, l, "first"), 0, 1, []byte("x"))) // creates the file
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
 	a := newAcks()
 	first := mustJournal(t, l, "first")
@@ -67,10 +67,10 @@ func TestOneFlushForAllThatWait(t *testing.T) {
 }
 
 // An append blocks while the pending bytes are at their limit, and resumes when they drain.
-func TestWhatWaitsIsBounded(t *testing.T) {
+func TestPendingBytesAreBounded(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))
-	do(t, put(mustJournal(t, l, "j"), 0, 1, []byte("x")))
+	must(t, put(mustJournal(t, l, "j"), 0, 1, []byte("x")))
 	entered, release := fsys.Hold(faultfs.OpDatasync, nil)
 	a := newAcks()
 	j := mustJournal(t, l, "j")
@@ -100,9 +100,9 @@ func TestIdleNeverFlushes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := faultfs.New(1)
 		l, _, err := Open(testConfig(fsys))
-		do(t, err)
+		must(t, err)
 		j := mustJournal(t, l, "j")
-		do(t, put(j, 0, 10, []byte("data")))
+		must(t, put(j, 0, 10, []byte("data")))
 		time.Sleep(time.Second)
 		before := fsys.Counts()
 		j.Release(5)
@@ -112,24 +112,24 @@ func TestIdleNeverFlushes(t *testing.T) {
 		if diff := cmp.Diff(before, fsys.Counts()); diff != "" {
 			t.Errorf("operations while idle (-before +after):\n%s", diff)
 		}
-		do(t, l.Close())
+		must(t, l.Close())
 		l, rec, err := Open(testConfig(fsys))
-		do(t, err)
+		must(t, err)
 		if len(rec.Journals) != 0 {
 			t.Errorf("what was released is there after Close: %v", rec.Journals)
 		}
-		do(t, l.Close())
+		must(t, l.Close())
 	})
 }
 
 // A journal declines appends while it is the only writer.
-func TestAloneDeclines(t *testing.T) {
+func TestJournalDeclinesSoleWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(faultfs.New(1))
 		cfg.Alone = time.Second
 		l, _, err := Open(cfg)
-		do(t, err)
-		defer func() { do(t, l.Close()) }()
+		must(t, err)
+		defer func() { must(t, l.Close()) }()
 		a := newAcks()
 		one, two := mustJournal(t, l, "one"), mustJournal(t, l, "two")
 		try := func(j *Journal) bool {
@@ -150,7 +150,7 @@ func TestAloneDeclines(t *testing.T) {
 		if try(two) {
 			t.Error("one that is alone again is taken")
 		}
-		do(t, mustEntries(t, l, "e").Append(entryRange(1, 1, 1, 1)))
+		must(t, mustEntries(t, l, "e").Append(entryRange(1, 1, 1, 1)))
 		if !try(two) {
 			t.Error("one beside a store is not")
 		}

@@ -44,8 +44,8 @@ func TestPressure(t *testing.T) {
 	l, _ = mustOpen(t, cfg)
 	close(ready)
 	for i := range 4 {
-		do(t, put(mustJournal(t, l, fmt.Sprintf("j%d", i)), 0, 1, make([]byte, 600)))
-		do(t, mustEntries(t, l, fmt.Sprintf("e%d", i)).Append(entryRange(5, 5, 1, 600)))
+		must(t, put(mustJournal(t, l, fmt.Sprintf("j%d", i)), 0, 1, make([]byte, 600)))
+		must(t, mustEntries(t, l, fmt.Sprintf("e%d", i)).Append(entryRange(5, 5, 1, 600)))
 	}
 	testkit.Eventually(t, "there is room again", func() bool { return l.Stats().Bytes <= 3000 })
 	mu.Lock()
@@ -59,25 +59,25 @@ func TestPressure(t *testing.T) {
 }
 
 // A file is retained while any record in it or in an older file is needed.
-func TestFilesGoOldestFirst(t *testing.T) {
+func TestFilesAreDroppedOldestFirst(t *testing.T) {
 	cfg := testConfig(faultfs.New(1))
 	cfg.FileBytes = 500
 	l, _ := mustOpen(t, cfg)
 	a, b := mustJournal(t, l, "a"), mustEntries(t, l, "b")
-	do(t, put(a, 0, 1, make([]byte, 500)))
-	do(t, b.Append(entryRange(1, 1, 1, 500)))
-	do(t, put(a, 1, 2, make([]byte, 500)))
-	do(t, b.Append(entryRange(2, 2, 1, 500)))
+	must(t, put(a, 0, 1, make([]byte, 500)))
+	must(t, b.Append(entryRange(1, 1, 1, 500)))
+	must(t, put(a, 1, 2, make([]byte, 500)))
+	must(t, b.Append(entryRange(2, 2, 1, 500)))
 	if diff := cmp.Diff([]string{"a"}, l.Stats().Pinned); diff != "" {
 		t.Errorf("pinned (-want +got):\n%s", diff)
 	}
-	do(t, b.TruncateTo(2))
+	must(t, b.TruncateTo(2))
 	a.Release(1)
 	testkit.Eventually(t, "two files are dropped", func() bool { return l.Stats().Dropped == 2 })
 	if diff := cmp.Diff([]string{"a"}, l.Stats().Pinned); diff != "" {
 		t.Errorf("pinned (-want +got):\n%s", diff)
 	}
-	do(t, b.Forget())
+	must(t, b.Forget())
 	a.Forget()
 	testkit.Eventually(t, "all but the last are dropped", func() bool { return l.Stats().Files == 1 })
 }
@@ -91,14 +91,14 @@ func TestDropFails(t *testing.T) {
 		l, _ := mustOpen(t, cfg)
 		e := mustEntries(t, l, "e")
 		for i := range uint64(3) {
-			do(t, e.Append(entryRange(i+1, i+1, 1, 500)))
+			must(t, e.Append(entryRange(i+1, i+1, 1, 500)))
 		}
-		do(t, e.Append(entryRange(4, 4, 1, 100))) // so that the truncation does not start a new file
+		must(t, e.Append(entryRange(4, 4, 1, 100))) // so that the truncation does not start a new file
 		fsys.Inject(faultfs.Fault{Op: op, Times: 2, Err: syscall.EIO})
-		do(t, e.TruncateTo(4))
+		must(t, e.TruncateTo(4))
 		testkit.Eventually(t, "it works in the end", func() bool { return l.Stats().Dropped >= 3 })
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-		if diff := diffEntries(entryRange(4, 4, 1, 100), all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(entryRange(4, 4, 1, 100), allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", op, diff)
 		}
 	}
@@ -112,21 +112,21 @@ func TestCarry(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	j, e := mustJournal(t, l, "j"), mustEntries(t, l, "e")
 	for i := range uint64(5) {
-		do(t, put(j, i, i+1, fmt.Appendf(nil, "%500d", i)))
-		do(t, e.Append(entryRange(i+1, i+1, 1, 500)))
+		must(t, put(j, i, i+1, fmt.Appendf(nil, "%500d", i)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 500)))
 	}
 	j.Release(2)
-	do(t, e.TruncateTo(5))
+	must(t, e.TruncateTo(5))
 	want := replayed(t, j)
 	for range 3 {
-		do(t, j.Carry())
+		must(t, j.Carry())
 		testkit.Eventually(t, "the old files are dropped", func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			return j.pins(l.files[0].pins[j]) || e.pins(l.files[0].pins[e])
 		})
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-		got := map[piece]bool{}
+		got := map[journalRecord]bool{}
 		for _, p := range replayed(t, mustJournal(t, again, "j")) {
 			got[p] = true
 		}
@@ -137,8 +137,8 @@ func TestCarry(t *testing.T) {
 		}
 		mustClose(t, again)
 	}
-	do(t, e.TruncateTo(6))
-	do(t, j.Carry())
+	must(t, e.TruncateTo(6))
+	must(t, j.Carry())
 	testkit.Eventually(t, "only what was carried is left", func() bool { return l.Stats().Files <= 5 })
 }
 
@@ -147,11 +147,11 @@ func TestAppendInProgressDoesNotPinTruncatedFiles(t *testing.T) {
 	l, _ := mustOpen(t, testConfig(disk))
 	e := mustEntries(t, l, "e")
 	for i := range uint64(20) {
-		do(t, e.Append(entryRange(i+1, i+1, 1, 1<<10)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 1<<10)))
 	}
 	dropping, resumeDrop := disk.Hold(faultfs.OpRename, func(name string) bool { return strings.Contains(name, "spare") })
 	defer resumeDrop()
-	do(t, e.TruncateTo(20))
+	must(t, e.TruncateTo(20))
 	<-dropping
 
 	syncing, resumeSync := disk.Hold(faultfs.OpDatasync, nil)
@@ -162,8 +162,8 @@ func TestAppendInProgressDoesNotPinTruncatedFiles(t *testing.T) {
 	resumeDrop()
 	testkit.Eventually(t, "the truncated files to be dropped", func() bool { return l.Stats().Files <= 2 })
 	resumeSync()
-	do(t, <-appended)
-	if got := all(t, e); len(got) != 2 {
+	must(t, <-appended)
+	if got := allEntries(t, e); len(got) != 2 {
 		t.Errorf("%d entries remain, want 2", len(got))
 	}
 }

@@ -19,8 +19,8 @@ func TestEntries(t *testing.T) {
 	}{
 		{"nothing", func(*Entries) error { return nil }, nil},
 		{"begin anywhere", func(e *Entries) error { return e.Append(entryRange(7, 9, 1, 10)) }, entryRange(7, 9, 1, 10)},
-		{"a gap", func(e *Entries) error { return mustBe(ErrGap, e.Append(entryRange(11, 12, 1, 10))) }, entryRange(7, 9, 1, 10)},
-		{"again", func(e *Entries) error { return mustBe(ErrGap, e.Append(entryRange(9, 12, 1, 10))) }, entryRange(7, 9, 1, 10)},
+		{"a gap", func(e *Entries) error { return expectError(ErrGap, e.Append(entryRange(11, 12, 1, 10))) }, entryRange(7, 9, 1, 10)},
+		{"again", func(e *Entries) error { return expectError(ErrGap, e.Append(entryRange(9, 12, 1, 10))) }, entryRange(7, 9, 1, 10)},
 		{"more than a batch", func(e *Entries) error { return e.Append(entryRange(10, 29, 1, 300)) }, append(entryRange(7, 9, 1, 10), entryRange(10, 29, 1, 300)...)},
 		{"prefix", func(e *Entries) error { return e.TruncateTo(28) }, entryRange(28, 29, 1, 300)},
 		{"prefix again", func(e *Entries) error { return e.TruncateTo(5) }, entryRange(28, 29, 1, 300)},
@@ -38,32 +38,32 @@ func TestEntries(t *testing.T) {
 		l, _ := mustOpen(t, cfg)
 		e := mustEntries(t, l, "g1")
 		for _, step := range steps {
-			do(t, step.do(e))
-			if diff := diffEntries(step.want, all(t, e)); diff != "" {
+			must(t, step.do(e))
+			if diff := diffEntries(step.want, allEntries(t, e)); diff != "" {
 				t.Fatalf("cache %d, %s (-want +got):\n%s", cache, step.name, diff)
 			}
 			again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-			if diff := diffEntries(step.want, all(t, mustEntries(t, again, "g1"))); diff != "" {
+			if diff := diffEntries(step.want, allEntries(t, mustEntries(t, again, "g1"))); diff != "" {
 				t.Fatalf("cache %d, %s, opened again (-want +got):\n%s", cache, step.name, diff)
 			}
 			mustClose(t, again)
 		}
-		do(t, e.Forget())
+		must(t, e.Forget())
 		if e.First() != 0 || e.Last() != 0 {
 			t.Errorf("forgotten: %d to %d", e.First(), e.Last())
 		}
-		do(t, mustBe(ErrClosed, e.Append(entryRange(1, 1, 1, 1))))
-		do(t, e.Forget())
+		must(t, expectError(ErrClosed, e.Append(entryRange(1, 1, 1, 1))))
+		must(t, e.Forget())
 		_, rec := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
 		if len(rec.Entries) != 0 {
 			t.Errorf("found after it was forgotten: %v", rec.Entries)
 		}
 		mustClose(t, l)
-		do(t, mustBe(ErrClosed, mustEntries(t, l, "g2").Append(entryRange(1, 1, 1, 1))))
+		must(t, expectError(ErrClosed, mustEntries(t, l, "g2").Append(entryRange(1, 1, 1, 1))))
 	}
 }
 
-func mustBe(want, err error) error {
+func expectError(want, err error) error {
 	if errors.Is(err, want) {
 		return nil
 	}
@@ -82,7 +82,7 @@ func TestEntryTooLarge(t *testing.T) {
 	if _, err := l.Journal(string(make([]byte, maxKeyBytes+1))); err == nil {
 		t.Error("a long key is taken")
 	}
-	do(t, e.Append(entryRange(1, 2, 1, 10)))
+	must(t, e.Append(entryRange(1, 2, 1, 10)))
 }
 
 // diffEntries is cmp.Diff with a shortcut, because cmp compares payloads one byte at a time.

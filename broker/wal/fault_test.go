@@ -21,11 +21,11 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 			cfg := testConfig(fsys)
 			cfg.FileBytes = 700
 			l, rec := mustOpen(t, cfg)
-			do(t, rec.ReadOnly)
+			must(t, rec.ReadOnly)
 			fsys.Inject(faultfs.Fault{Op: faultfs.OpWrite, Skip: n, Times: 2, Err: syscall.ENOSPC, Bytes: part})
 			e, j := mustEntries(t, l, "e"), mustJournal(t, l, "j")
 			var want []Entry
-			var pieces []piece
+			var pieces []journalRecord
 			refused := 0
 			for i := uint64(1); i <= 20; {
 				add := entryRange(i, i+1, 1, 40)
@@ -34,12 +34,12 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 						t.Fatalf("write %d: %v; %v", n, err, l.Err())
 					}
 					refused++
-					if diff := diffEntries(want, all(t, e)); diff != "" {
+					if diff := diffEntries(want, allEntries(t, e)); diff != "" {
 						t.Fatalf("write %d, refused (-want +got):\n%s", n, diff)
 					}
 					if part < 1<<20 {
 						again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Keep, 1)))
-						if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+						if diff := diffEntries(want, allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 							t.Fatalf("write %d, %d bytes, refused and opened again (-want +got):\n%s", n, part, diff)
 						}
 						mustClose(t, again)
@@ -48,9 +48,9 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 				}
 				want = append(want, add...)
 				i += 2
-				p := piece{i, i + 1, fmt.Sprint(i)}
+				p := journalRecord{i, i + 1, fmt.Sprint(i)}
 				if err := put(j, p.From, p.Next, []byte(p.Data)); err != nil {
-					do(t, mustBe(ErrDiskFull, err))
+					must(t, expectError(ErrDiskFull, err))
 					refused++
 				} else {
 					pieces = append(pieces, p)
@@ -60,7 +60,7 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 				t.Fatalf("write %d: nothing was refused", n)
 			}
 			again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-			if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+			if diff := diffEntries(want, allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 				t.Fatalf("write %d (-want +got):\n%s", n, diff)
 			}
 			if diff := cmp.Diff(pieces, replayed(t, mustJournal(t, again, "j"))); part < 1<<20 && diff != "" {
@@ -73,20 +73,20 @@ func TestDiskFullAtEachWrite(t *testing.T) {
 }
 
 // If the disk fills up after the first batch of a multi-batch append, the written part does not prevent later appends.
-func TestDiskFullBetweenTheBatchesOfAnAppend(t *testing.T) {
+func TestDiskFullDuringMultiBatchAppend(t *testing.T) {
 	for _, follow := range []uint64{1, 40, 3} {
 		fsys := faultfs.New(1)
 		l, _ := mustOpen(t, testConfig(fsys))
 		e := mustEntries(t, l, "e")
 		fsys.Inject(faultfs.Fault{Op: faultfs.OpWrite, Skip: 1, Times: 1, Err: syscall.ENOSPC})
-		do(t, mustBe(ErrDiskFull, e.Append(entryRange(1, 20, 1, 300))))
+		must(t, expectError(ErrDiskFull, e.Append(entryRange(1, 20, 1, 300))))
 		if e.First() != 0 || e.Last() != 0 {
 			t.Fatalf("%d to %d are held", e.First(), e.Last())
 		}
 		want := entryRange(follow, follow+20, 2, 300)
-		do(t, e.Append(want))
+		must(t, e.Append(want))
 		again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-		if diff := diffEntries(want, all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(want, allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Fatalf("from %d (-want +got):\n%s", follow, diff)
 		}
 	}
@@ -98,17 +98,17 @@ func TestFailedFlushPoisons(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))
 	e, j := mustEntries(t, l, "e"), mustJournal(t, l, "j")
-	do(t, e.Append(entryRange(1, 3, 1, 10)))
-	do(t, put(j, 0, 1, []byte("kept")))
+	must(t, e.Append(entryRange(1, 3, 1, 10)))
+	must(t, put(j, 0, 1, []byte("kept")))
 	fsys.Inject(faultfs.Fault{Op: faultfs.OpDatasync})
-	do(t, mustBe(ErrPoisoned, put(j, 1, 2, []byte("lost"))))
-	do(t, mustBe(ErrPoisoned, e.Append(entryRange(4, 4, 1, 10))))
-	do(t, mustBe(ErrPoisoned, e.TruncateTo(2)))
-	do(t, mustBe(ErrPoisoned, l.Err()))
+	must(t, expectError(ErrPoisoned, put(j, 1, 2, []byte("lost"))))
+	must(t, expectError(ErrPoisoned, e.Append(entryRange(4, 4, 1, 10))))
+	must(t, expectError(ErrPoisoned, e.TruncateTo(2)))
+	must(t, expectError(ErrPoisoned, l.Err()))
 	if j.Append(2, 3, []byte("x"), func(_, _ uint64, _ error) {}) {
 		t.Error("a poisoned log takes an append")
 	}
-	if diff := diffEntries(entryRange(1, 3, 1, 10), all(t, e)); diff != "" {
+	if diff := diffEntries(entryRange(1, 3, 1, 10), allEntries(t, e)); diff != "" {
 		t.Errorf("held (-want +got):\n%s", diff)
 	}
 	if err := l.Close(); !errors.Is(err, ErrPoisoned) {
@@ -117,13 +117,13 @@ func TestFailedFlushPoisons(t *testing.T) {
 
 	// A reopen in the same boot must persist any data that the failed flush left only in the page cache.
 	again, rec := mustOpen(t, testConfig(fsys))
-	do(t, rec.ReadOnly)
+	must(t, rec.ReadOnly)
 	have := replayed(t, mustJournal(t, again, "j"))
 	after, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
 	if diff := cmp.Diff(have, replayed(t, mustJournal(t, after, "j"))); diff != "" {
 		t.Errorf("read after the failed flush, gone after the power cut (-read +left):\n%s", diff)
 	}
-	if diff := diffEntries(entryRange(1, 3, 1, 10), all(t, mustEntries(t, after, "e"))); diff != "" {
+	if diff := diffEntries(entryRange(1, 3, 1, 10), allEntries(t, mustEntries(t, after, "e"))); diff != "" {
 		t.Errorf("acknowledged (-want +got):\n%s", diff)
 	}
 }
@@ -153,7 +153,7 @@ func TestAnyOperationFails(t *testing.T) {
 						err = e.Append(add)
 					}
 					if err != nil {
-						do(t, mustBe(ErrPoisoned, err))
+						must(t, expectError(ErrPoisoned, err))
 						if !errors.Is(with, syscall.EIO) && op != faultfs.OpDatasync {
 							t.Fatalf("%s: %v", name, err)
 						}
@@ -168,7 +168,7 @@ func TestAnyOperationFails(t *testing.T) {
 					}
 				}
 				again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-				got := all(t, mustEntries(t, again, "e"))
+				got := allEntries(t, mustEntries(t, again, "e"))
 				if len(got) > len(want) {
 					got = got[:len(want)] // the outcome of the last append is unknown
 				}
@@ -193,23 +193,23 @@ func TestOpenOnReadOnlyDisk(t *testing.T) {
 		if with {
 			l, _ := mustOpen(t, testConfig(fsys))
 			want = entryRange(1, 3, 1, 10)
-			do(t, mustEntries(t, l, "e").Append(want))
+			must(t, mustEntries(t, l, "e").Append(want))
 			mustClose(t, l)
 		}
 		fsys.SetReadOnly(true)
 		l, rec := mustOpen(t, testConfig(fsys))
-		do(t, mustBe(ErrReadOnly, rec.ReadOnly))
+		must(t, expectError(ErrReadOnly, rec.ReadOnly))
 		e := mustEntries(t, l, "e")
-		if diff := diffEntries(want, all(t, e)); diff != "" {
+		if diff := diffEntries(want, allEntries(t, e)); diff != "" {
 			t.Fatalf("files %v (-want +got):\n%s", with, diff)
 		}
 		next := entryRange(e.Last()+1, e.Last()+2, 2, 10)
 		for range 2 {
-			do(t, mustBe(ErrReadOnly, e.Append(next)))
+			must(t, expectError(ErrReadOnly, e.Append(next)))
 		}
 		fsys.SetReadOnly(false)
-		do(t, e.Append(next))
-		if diff := diffEntries(append(want, next...), all(t, e)); diff != "" {
+		must(t, e.Append(next))
+		if diff := diffEntries(append(want, next...), allEntries(t, e)); diff != "" {
 			t.Fatalf("files %v (-want +got):\n%s", with, diff)
 		}
 		mustClose(t, l)
@@ -228,16 +228,16 @@ func TestDiskFillsUp(t *testing.T) {
 	for err == nil {
 		err = e.Append(entryRange(e.Last()+1, e.Last()+3, 1, 500))
 	}
-	do(t, mustBe(ErrDiskFull, err))
+	must(t, expectError(ErrDiskFull, err))
 	if e.Last() < 150 {
 		t.Errorf("full at entry %d", e.Last())
 	}
-	do(t, mustBe(ErrDiskFull, e.Append(entryRange(e.Last()+1, e.Last()+3, 1, 500))))
+	must(t, expectError(ErrDiskFull, e.Append(entryRange(e.Last()+1, e.Last()+3, 1, 500))))
 	last := e.Last()
 	fsys.SetSpace(-1)
-	do(t, e.Append(entryRange(last+1, last+3, 1, 500)))
+	must(t, e.Append(entryRange(last+1, last+3, 1, 500)))
 	again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-	if diff := diffEntries(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
+	if diff := diffEntries(allEntries(t, e), allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 		t.Error(diff)
 	}
 	if !strings.Contains(err.Error(), "disk full") {
@@ -258,9 +258,9 @@ func TestExhaustedDescriptorsDoNotPoison(t *testing.T) {
 		for i := 0; err == nil && i < 100; i++ {
 			err = appendNext()
 		}
-		do(t, mustBe(ErrNoDescriptors, err))
+		must(t, expectError(ErrNoDescriptors, err))
 		fsys.Heal()
-		do(t, appendNext())
+		must(t, appendNext())
 		mustClose(t, l)
 	}
 }

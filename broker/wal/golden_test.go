@@ -28,18 +28,18 @@ func goldenLog(t *testing.T) *faultfs.FS {
 	cfg.random = bytes.NewReader([]byte("identity of log!nonce 01nonce 02nonce 03"))
 	l, _ := mustOpen(t, cfg)
 	j, e := mustJournal(t, l, "shard/00/0"), mustEntries(t, l, "raft/1")
-	do(t, put(j, 40, 42, []byte("bytes of a journal")))
-	do(t, e.Append(entryRange(1, 3, 1, 20)))
+	must(t, put(j, 40, 42, []byte("bytes of a journal")))
+	must(t, e.Append(entryRange(1, 3, 1, 20)))
 	j.Release(42)
-	do(t, put(j, 42, 43, []byte("more of them")))
-	do(t, e.TruncateFrom(3))
-	do(t, e.Append(entryRange(3, 4, 2, 40)))
-	do(t, e.TruncateTo(2))
-	do(t, j.Discard())
-	do(t, put(j, 7, 8, []byte("offsets again")))
+	must(t, put(j, 42, 43, []byte("more of them")))
+	must(t, e.TruncateFrom(3))
+	must(t, e.Append(entryRange(3, 4, 2, 40)))
+	must(t, e.TruncateTo(2))
+	must(t, j.Discard())
+	must(t, put(j, 7, 8, []byte("offsets again")))
 	gone := mustEntries(t, l, "raft/2")
-	do(t, gone.Append(entryRange(9, 9, 1, 5)))
-	do(t, gone.Forget())
+	must(t, gone.Append(entryRange(9, 9, 1, 5)))
+	must(t, gone.Forget())
 	mustClose(t, l)
 	return fsys
 }
@@ -50,27 +50,27 @@ func goldenDir(version int) string { return filepath.Join("testdata", fmt.Sprint
 func TestGoldenFilesAreWritten(t *testing.T) {
 	fsys := goldenLog(t)
 	entries, err := fsys.ReadDir(testDir)
-	do(t, err)
+	must(t, err)
 	dir := goldenDir(formatVersion)
 	if *update {
-		do(t, os.RemoveAll(dir))
-		do(t, os.MkdirAll(dir, 0o750))
+		must(t, os.RemoveAll(dir))
+		must(t, os.MkdirAll(dir, 0o750))
 	}
 	var want, have []string
 	for _, entry := range entries {
 		have = append(have, filepath.Join(dir, entry.Name()+".hex"))
 		got := hex.Dump(content(t, fsys, filepath.Join(testDir, entry.Name())))
 		if *update {
-			do(t, os.WriteFile(have[len(have)-1], []byte(got), 0o600))
+			must(t, os.WriteFile(have[len(have)-1], []byte(got), 0o600))
 		}
 		golden, err := os.ReadFile(have[len(have)-1])
-		do(t, err)
+		must(t, err)
 		if diff := cmp.Diff(string(golden), got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", entry.Name(), diff)
 		}
 	}
 	want, err = filepath.Glob(filepath.Join(dir, "*"))
-	do(t, err)
+	must(t, err)
 	if diff := cmp.Diff(want, have); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
 	}
@@ -80,16 +80,16 @@ func TestGoldenFilesAreWritten(t *testing.T) {
 func TestGoldenFilesAreRead(t *testing.T) {
 	for version := 1; version <= formatVersion; version++ {
 		files, err := filepath.Glob(filepath.Join(goldenDir(version), "*.hex"))
-		do(t, err)
+		must(t, err)
 		if len(files) == 0 {
 			t.Fatalf("version %d has no golden files", version)
 		}
 		fsys := faultfs.New(1)
-		do(t, vfs.MkdirAllSync(fsys, testDir, dirPerm))
+		must(t, vfs.MkdirAllSync(fsys, testDir, dirPerm))
 		for _, path := range files {
 			dump, err := os.ReadFile(path)
-			do(t, err)
-			do(t, vfs.WriteFileAtomic(fsys, filepath.Join(testDir, strings.TrimSuffix(filepath.Base(path), ".hex")), undump(t, string(dump)), filePerm))
+			must(t, err)
+			must(t, vfs.WriteFileAtomic(fsys, filepath.Join(testDir, strings.TrimSuffix(filepath.Base(path), ".hex")), undump(t, string(dump)), filePerm))
 		}
 		l, rec := mustOpen(t, testConfig(fsys))
 		if diff := cmp.Diff([]string{"shard/00/0"}, rec.Journals); diff != "" {
@@ -98,11 +98,11 @@ func TestGoldenFilesAreRead(t *testing.T) {
 		if diff := cmp.Diff([]string{"raft/1"}, rec.Entries); diff != "" {
 			t.Errorf("stores (-want +got):\n%s", diff)
 		}
-		if diff := cmp.Diff([]piece{{7, 8, "offsets again"}}, replayed(t, mustJournal(t, l, "shard/00/0"))); diff != "" {
+		if diff := cmp.Diff([]journalRecord{{7, 8, "offsets again"}}, replayed(t, mustJournal(t, l, "shard/00/0"))); diff != "" {
 			t.Errorf("journal (-want +got):\n%s", diff)
 		}
 		want := append(entryRange(2, 2, 1, 20), entryRange(3, 4, 2, 40)...)
-		if diff := diffEntries(want, all(t, mustEntries(t, l, "raft/1"))); diff != "" {
+		if diff := diffEntries(want, allEntries(t, mustEntries(t, l, "raft/1"))); diff != "" {
 			t.Errorf("store (-want +got):\n%s", diff)
 		}
 	}
@@ -116,27 +116,27 @@ func undump(t *testing.T, dump string) (out []byte) {
 			continue
 		}
 		b, err := hex.DecodeString(strings.Join(strings.Fields(line[9:58]), ""))
-		do(t, err)
+		must(t, err)
 		out = append(out, b...)
 	}
 	return out
 }
 
 // A file of an unknown version is rejected and left unchanged.
-func TestAnotherVersionIsRefused(t *testing.T) {
+func TestUnknownVersionIsRejected(t *testing.T) {
 	fsys := goldenLog(t)
 	path := filepath.Join(testDir, fileName(1))
 	b := content(t, fsys, path)
 	b[9] = formatVersion + 1
 	h := fileHeader{}
 	copy(b[60:], encodeFileHeader(&h)[60:]) // a wrong checksum is corruption, not an unknown version
-	do(t, vfs.WriteFileAtomic(fsys, path, b, filePerm))
-	if _, _, err := Open(testConfig(fsys)); mustBe(ErrFormat, err) == nil {
+	must(t, vfs.WriteFileAtomic(fsys, path, b, filePerm))
+	if _, _, err := Open(testConfig(fsys)); expectError(ErrFormat, err) == nil {
 		t.Errorf("a damaged header counts as another version: %v", err)
 	}
 	resealHeader(b)
-	do(t, vfs.WriteFileAtomic(fsys, path, b, filePerm))
-	if _, _, err := Open(testConfig(fsys)); mustBe(ErrFormat, err) != nil {
+	must(t, vfs.WriteFileAtomic(fsys, path, b, filePerm))
+	if _, _, err := Open(testConfig(fsys)); expectError(ErrFormat, err) != nil {
 		t.Errorf("another version: %v", err)
 	}
 	if diff := cmp.Diff(b, content(t, fsys, path)); diff != "" {

@@ -38,7 +38,7 @@ func mustClose(t testing.TB, l *Log) {
 	}
 }
 
-func do(t testing.TB, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -48,14 +48,14 @@ func do(t testing.TB, err error) {
 func mustJournal(t testing.TB, l *Log, key string) *Journal {
 	t.Helper()
 	j, err := l.Journal(key)
-	do(t, err)
+	must(t, err)
 	return j
 }
 
 func mustEntries(t testing.TB, l *Log, key string) *Entries {
 	t.Helper()
 	e, err := l.Entries(key)
-	do(t, err)
+	must(t, err)
 	return e
 }
 
@@ -88,7 +88,7 @@ func entryRange(from, to, term uint64, size int) (out []Entry) {
 }
 
 // allEntries returns every entry of a store.
-func all(t testing.TB, e *Entries) (out []Entry) {
+func allEntries(t testing.TB, e *Entries) (out []Entry) {
 	t.Helper()
 	first, last := e.First(), e.Last()
 	if first == 0 {
@@ -104,15 +104,15 @@ func all(t testing.TB, e *Entries) (out []Entry) {
 	return out
 }
 
-type piece struct {
+type journalRecord struct {
 	From, Next uint64
 	Data       string
 }
 
-func replayed(t testing.TB, j *Journal) (out []piece) {
+func replayed(t testing.TB, j *Journal) (out []journalRecord) {
 	t.Helper()
-	do(t, j.Replay(func(from, next uint64, data []byte) error {
-		out = append(out, piece{from, next, string(data)})
+	must(t, j.Replay(func(from, next uint64, data []byte) error {
+		out = append(out, journalRecord{from, next, string(data)})
 		return nil
 	}))
 	return out

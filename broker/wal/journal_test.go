@@ -15,15 +15,15 @@ func TestJournal(t *testing.T) {
 	steps := []struct {
 		name string
 		do   func(j *Journal) error
-		want []piece
+		want []journalRecord
 	}{
 		{"nothing", func(*Journal) error { return nil }, nil},
-		{"one", func(j *Journal) error { return put(j, 10, 12, []byte("ten")) }, []piece{{10, 12, "ten"}}},
-		{"behind a gap", func(j *Journal) error { return put(j, 20, 21, []byte("twenty")) }, []piece{{10, 12, "ten"}, {20, 21, "twenty"}}},
-		{"released in part", func(j *Journal) error { j.Release(11); return put(j, 21, 30, nil) }, []piece{{10, 12, "ten"}, {20, 21, "twenty"}, {21, 30, ""}}},
-		{"released", func(j *Journal) error { j.Release(21); return put(j, 30, 31, []byte("x")) }, []piece{{21, 30, ""}, {30, 31, "x"}}},
-		{"the same offsets again", func(j *Journal) error { return errors.Join(j.Discard(), put(j, 21, 22, []byte("new"))) }, []piece{{21, 22, "new"}}},
-		{"twice", func(j *Journal) error { return errors.Join(j.Discard(), j.Discard(), put(j, 5, 6, []byte("low"))) }, []piece{{5, 6, "low"}}},
+		{"one", func(j *Journal) error { return put(j, 10, 12, []byte("ten")) }, []journalRecord{{10, 12, "ten"}}},
+		{"behind a gap", func(j *Journal) error { return put(j, 20, 21, []byte("twenty")) }, []journalRecord{{10, 12, "ten"}, {20, 21, "twenty"}}},
+		{"released in part", func(j *Journal) error { j.Release(11); return put(j, 21, 30, nil) }, []journalRecord{{10, 12, "ten"}, {20, 21, "twenty"}, {21, 30, ""}}},
+		{"released", func(j *Journal) error { j.Release(21); return put(j, 30, 31, []byte("x")) }, []journalRecord{{21, 30, ""}, {30, 31, "x"}}},
+		{"the same offsets again", func(j *Journal) error { return errors.Join(j.Discard(), put(j, 21, 22, []byte("new"))) }, []journalRecord{{21, 22, "new"}}},
+		{"twice", func(j *Journal) error { return errors.Join(j.Discard(), j.Discard(), put(j, 5, 6, []byte("low"))) }, []journalRecord{{5, 6, "low"}}},
 	}
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
@@ -31,7 +31,7 @@ func TestJournal(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	j := mustJournal(t, l, "j")
 	for _, step := range steps {
-		do(t, step.do(j))
+		must(t, step.do(j))
 		if diff := cmp.Diff(step.want, replayed(t, j)); diff != "" {
 			t.Fatalf("%s (-want +got):\n%s", step.name, diff)
 		}
@@ -51,9 +51,9 @@ func TestJournal(t *testing.T) {
 	if got := replayed(t, anew); got != nil {
 		t.Errorf("of the one before: %v", got)
 	}
-	do(t, put(anew, 1, 2, []byte("anew")))
+	must(t, put(anew, 1, 2, []byte("anew")))
 	again, _ := mustOpen(t, testConfig(fsys.CrashImage(faultfs.Drop, 1)))
-	if diff := cmp.Diff([]piece{{1, 2, "anew"}}, replayed(t, mustJournal(t, again, "j"))); diff != "" {
+	if diff := cmp.Diff([]journalRecord{{1, 2, "anew"}}, replayed(t, mustJournal(t, again, "j"))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
@@ -63,15 +63,15 @@ func TestDiscardOnAFullDisk(t *testing.T) {
 	fsys := faultfs.New(1)
 	l, _ := mustOpen(t, testConfig(fsys))
 	j := mustJournal(t, l, "j")
-	do(t, put(j, 5, 9, []byte("old")))
+	must(t, put(j, 5, 9, []byte("old")))
 	fsys.Inject(faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC, Times: 2})
 	for range 2 {
-		do(t, mustBe(ErrDiskFull, j.Discard()))
-		if diff := cmp.Diff([]piece{{5, 9, "old"}}, replayed(t, j)); diff != "" {
+		must(t, expectError(ErrDiskFull, j.Discard()))
+		if diff := cmp.Diff([]journalRecord{{5, 9, "old"}}, replayed(t, j)); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}
-	do(t, j.Discard())
+	must(t, j.Discard())
 	if got := replayed(t, j); got != nil {
 		t.Errorf("discarded: %v", got)
 	}

@@ -52,9 +52,9 @@ func (f hookFile) Datasync() error {
 // model is the expected content of a log.
 type model struct {
 	stores   map[string][]Entry
-	journals map[string][]piece // acknowledged and not released
-	extra    map[string][]piece // records that each journal may also contain
-	key      string             // target of the operation in progress; maybe has its possible results
+	journals map[string][]journalRecord // acknowledged and not released
+	extra    map[string][]journalRecord // records that each journal may also contain
+	key      string                     // target of the operation in progress; maybe has its possible results
 	maybe    [][]Entry
 }
 
@@ -77,7 +77,7 @@ func (m *model) check(l *Log) error {
 			allowed = append(allowed, m.maybe...)
 		}
 		if !slices.ContainsFunc(allowed, func(a []Entry) bool { return cmp.Equal(a, got) }) {
-			return fmt.Errorf("store %s holds %v, want %v or one of %d", key, show(got), show(want), len(allowed)-1)
+			return fmt.Errorf("store %s holds %v, want %v or one of %d", key, formatEntries(got), formatEntries(want), len(allowed)-1)
 		}
 	}
 	for key, want := range m.journals {
@@ -85,14 +85,14 @@ func (m *model) check(l *Log) error {
 		if err != nil {
 			return err
 		}
-		var got []piece
+		var got []journalRecord
 		if err := j.Replay(func(from, next uint64, data []byte) error {
-			got = append(got, piece{from, next, string(data)})
+			got = append(got, journalRecord{from, next, string(data)})
 			return nil
 		}); err != nil {
 			return err
 		}
-		if !slices.IsSortedFunc(got, func(a, b piece) int { return int(a.From) - int(b.From) }) {
+		if !slices.IsSortedFunc(got, func(a, b journalRecord) int { return int(a.From) - int(b.From) }) {
 			return fmt.Errorf("journal %s is out of order: %v", key, got)
 		}
 		for _, p := range want {
@@ -109,7 +109,7 @@ func (m *model) check(l *Log) error {
 	return nil
 }
 
-func show(es []Entry) (out []string) {
+func formatEntries(es []Entry) (out []string) {
 	for _, e := range es {
 		out = append(out, fmt.Sprintf("%d.%d", e.Index, e.Term))
 	}
@@ -132,7 +132,7 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	disk := faultfs.New(seed)
 	disk.SetWriteback(0.1)
-	m := &model{stores: map[string][]Entry{"e1": nil, "e2": nil}, journals: map[string][]piece{"j1": nil, "j2": nil}, extra: map[string][]piece{}}
+	m := &model{stores: map[string][]Entry{"e1": nil, "e2": nil}, journals: map[string][]journalRecord{"j1": nil, "j2": nil}, extra: map[string][]journalRecord{}}
 	var mu sync.Mutex
 	images := uint64(0)
 	// open recovers and verifies a disk image. If deep is set, power also fails during that recovery.
@@ -176,7 +176,7 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 		}
 	}}
 	l, _, err := Open(cfg)
-	do(t, err)
+	must(t, err)
 	defer func() { _ = l.Close() }()
 	locked := func(f func()) { mu.Lock(); defer mu.Unlock(); f() }
 	next := map[string]uint64{"j1": 1, "j2": 1}
@@ -185,16 +185,16 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 		switch rnd.IntN(12) {
 		case 0, 1, 2, 3:
 			key := []string{"j1", "j2"}[rnd.IntN(2)]
-			p := piece{From: next[key], Next: next[key] + 1 + rnd.Uint64N(4), Data: strings.Repeat(key, 1+rnd.IntN(200))}
+			p := journalRecord{From: next[key], Next: next[key] + 1 + rnd.Uint64N(4), Data: strings.Repeat(key, 1+rnd.IntN(200))}
 			locked(func() { m.extra[key] = append(m.extra[key], p) })
-			do(t, put(mustJournal(t, l, key), p.From, p.Next, []byte(p.Data)))
+			must(t, put(mustJournal(t, l, key), p.From, p.Next, []byte(p.Data)))
 			next[key] = p.Next
 			locked(func() { m.journals[key] = append(m.journals[key], p) })
 		case 4, 5:
 			key := []string{"j1", "j2"}[rnd.IntN(2)]
 			upTo := next[key] - min(next[key], rnd.Uint64N(6))
 			locked(func() {
-				m.journals[key] = slices.DeleteFunc(m.journals[key], func(p piece) bool { return p.Next <= upTo })
+				m.journals[key] = slices.DeleteFunc(m.journals[key], func(p journalRecord) bool { return p.Next <= upTo })
 			})
 			mustJournal(t, l, key).Release(upTo)
 		case 6:
@@ -241,7 +241,7 @@ func powerLoss(t *testing.T, seed uint64, ops int) {
 					m.maybe = append(m.maybe, after[:n])
 				}
 			})
-			do(t, run())
+			must(t, run())
 			locked(func() { m.stores[key], m.key, m.maybe = after, "", nil })
 		}
 	}

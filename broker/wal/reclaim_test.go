@@ -23,10 +23,10 @@ func TestOnlyCheapStateIsReclaimedEarly(t *testing.T) {
 			cfg := testConfig(faultfs.New(1))
 			cfg.FileBytes, cfg.Reclaim = 256<<10, func(map[string]uint64) {}
 			l, _ := mustOpen(t, cfg)
-			do(t, put(mustJournal(t, l, "idle"), 0, 1, []byte("x")))
+			must(t, put(mustJournal(t, l, "idle"), 0, 1, []byte("x")))
 			busy := mustEntries(t, l, "busy")
 			for i := range uint64(20) {
-				do(t, busy.Append(entryRange(i+1, i+1, 1, 4<<10)))
+				must(t, busy.Append(entryRange(i+1, i+1, 1, 4<<10)))
 				busy.NoteState(c.written, c.checkpoint)
 			}
 			if diff := cmp.Diff(c.want, l.reclaimable()); diff != "" || l.Stats().Files != c.files {

@@ -31,7 +31,7 @@ func TestRecords(t *testing.T) {
 			}
 		}
 		var got record
-		do(t, parseRecord(append(c.b, 1, 2, 3), &got))
+		must(t, parseRecord(append(c.b, 1, 2, 3), &got))
 		if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(record{})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}

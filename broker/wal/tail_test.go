@@ -16,7 +16,7 @@ import (
 
 // writeTenBatches writes a single-file log of ten one-entry batches. It returns each batch's start position, followed
 // by the end of the last.
-func written(t *testing.T) (fsys *faultfs.FS, path string, at []int64) {
+func writeTenBatches(t *testing.T) (fsys *faultfs.FS, path string, at []int64) {
 	t.Helper()
 	fsys = faultfs.New(1)
 	cfg := testConfig(fsys)
@@ -25,7 +25,7 @@ func written(t *testing.T) (fsys *faultfs.FS, path string, at []int64) {
 	e := mustEntries(t, l, "e")
 	for i := range uint64(10) {
 		at = append(at, l.active.end.Load())
-		do(t, e.Append(entryRange(i+1, i+1, 1, 30)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 30)))
 	}
 	at = append(at, l.active.end.Load())
 	mustClose(t, l)
@@ -35,14 +35,14 @@ func written(t *testing.T) (fsys *faultfs.FS, path string, at []int64) {
 func content(t *testing.T, fsys *faultfs.FS, path string) []byte {
 	t.Helper()
 	b, err := vfs.ReadFile(fsys, path)
-	do(t, err)
+	must(t, err)
 	return b
 }
 
 // The last batch is truncated or zeroed from each of its bytes in turn. Earlier batches survive, and the log accepts
 // appends.
 func TestTornTail(t *testing.T) {
-	fsys, path, at := written(t)
+	fsys, path, at := writeTenBatches(t)
 	for cut := at[9]; cut < at[10]; cut++ {
 		for _, zeros := range []bool{false, true} {
 			image := fsys.CrashImage(faultfs.Keep, 1)
@@ -50,20 +50,20 @@ func TestTornTail(t *testing.T) {
 			if zeros {
 				b = append(b, make([]byte, 5000)...)
 			}
-			do(t, vfs.WriteFileAtomic(image, path, b, filePerm))
+			must(t, vfs.WriteFileAtomic(image, path, b, filePerm))
 			l, rec := mustOpen(t, testConfig(image))
 			e := mustEntries(t, l, "e")
-			if diff := diffEntries(entryRange(1, 9, 1, 30), all(t, e)); diff != "" {
+			if diff := diffEntries(entryRange(1, 9, 1, 30), allEntries(t, e)); diff != "" {
 				t.Fatalf("cut at %d (-want +got):\n%s", cut, diff)
 			}
 			if torn := cut >= at[9]+batchHeaderLen; torn != (rec.Cut != nil) {
 				t.Fatalf("cut at %d: %+v", cut, rec.Cut)
 			}
-			do(t, e.Append(entryRange(10, 11, 2, 5)))
+			must(t, e.Append(entryRange(10, 11, 2, 5)))
 			mustClose(t, l)
 			l, rec = mustOpen(t, testConfig(image))
 			want := append(entryRange(1, 9, 1, 30), entryRange(10, 11, 2, 5)...)
-			if diff := diffEntries(want, all(t, mustEntries(t, l, "e"))); diff != "" || rec.Cut != nil {
+			if diff := diffEntries(want, allEntries(t, mustEntries(t, l, "e"))); diff != "" || rec.Cut != nil {
 				t.Fatalf("cut at %d, gone on (-want +got):\n%s\n%+v", cut, diff, rec.Cut)
 			}
 			mustClose(t, l)
@@ -72,13 +72,13 @@ func TestTornTail(t *testing.T) {
 }
 
 // Corruption before the last batch is reported, and the file is left unchanged.
-func TestDamage(t *testing.T) {
-	fsys, path, at := written(t)
+func TestCorruptionIsReported(t *testing.T) {
+	fsys, path, at := writeTenBatches(t)
 	for pos := int64(0); pos < at[10]; pos += 3 {
 		image := fsys.CrashImage(faultfs.Keep, 1)
 		b := content(t, image, path)
 		b[pos] ^= 0x10
-		do(t, vfs.WriteFileAtomic(image, path, b, filePerm))
+		must(t, vfs.WriteFileAtomic(image, path, b, filePerm))
 		before := image.Counts()
 		l, rec, err := Open(testConfig(image))
 		if pos >= at[9] { // indistinguishable from a torn write
@@ -105,14 +105,14 @@ func TestDamage(t *testing.T) {
 }
 
 // Open detects a missing file, a file of another log and a file of a later version.
-func TestFilesThatDoNotBelong(t *testing.T) {
+func TestMissingAndForeignFiles(t *testing.T) {
 	fsys := faultfs.New(1)
 	cfg := testConfig(fsys)
 	cfg.FileBytes = 300
 	l, _ := mustOpen(t, cfg)
 	e := mustEntries(t, l, "e")
 	for i := range uint64(10) {
-		do(t, e.Append(entryRange(i+1, i+1, 1, 100)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 100)))
 	}
 	mustClose(t, l)
 	if len(l.files) < 4 {
@@ -122,10 +122,10 @@ func TestFilesThatDoNotBelong(t *testing.T) {
 		return func(image *faultfs.FS) {
 			b := content(t, image, l.path(2))
 			h, err := parseFileHeader(b)
-			do(t, err)
+			must(t, err)
 			change(&h)
 			copy(b, encodeFileHeader(&h))
-			do(t, vfs.WriteFileAtomic(image, l.path(2), b, filePerm))
+			must(t, vfs.WriteFileAtomic(image, l.path(2), b, filePerm))
 		}
 	}
 	for _, c := range []struct {
@@ -133,13 +133,13 @@ func TestFilesThatDoNotBelong(t *testing.T) {
 		damage  func(image *faultfs.FS)
 		corrupt bool
 	}{
-		{"missing", func(image *faultfs.FS) { do(t, image.Remove(l.path(2))) }, true},
+		{"missing", func(image *faultfs.FS) { must(t, image.Remove(l.path(2))) }, true},
 		{"of another log", header(func(h *fileHeader) { h.logID[3]++ }), false},
 		{"another number", header(func(h *fileHeader) { h.number++ }), true},
 		{"another first batch", header(func(h *fileHeader) { h.firstBatch++ }), true},
-		{"empty", func(image *faultfs.FS) { do(t, vfs.WriteFileAtomic(image, l.path(2), nil, filePerm)) }, true},
+		{"empty", func(image *faultfs.FS) { must(t, vfs.WriteFileAtomic(image, l.path(2), nil, filePerm)) }, true},
 		{"short", func(image *faultfs.FS) {
-			do(t, vfs.WriteFileAtomic(image, l.path(2), content(t, image, l.path(2))[:fileHeaderLen], filePerm))
+			must(t, vfs.WriteFileAtomic(image, l.path(2), content(t, image, l.path(2))[:fileHeaderLen], filePerm))
 		}, true},
 	} {
 		image := fsys.CrashImage(faultfs.Keep, 1)
@@ -159,9 +159,9 @@ func TestRecycledFile(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	e := mustEntries(t, l, "e")
 	for i := range uint64(300) {
-		do(t, e.Append(entryRange(i+1, i+1, 1, 100)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 100)))
 		if i%5 == 4 {
-			do(t, e.TruncateTo(i-2))
+			must(t, e.TruncateTo(i-2))
 			testkit.Eventually(t, "unneeded files are dropped", func() bool { return l.Stats().Files <= 2 })
 		}
 		image := fsys.CrashImage(faultfs.Drop, 1)
@@ -169,14 +169,14 @@ func TestRecycledFile(t *testing.T) {
 		if rec.Cut != nil {
 			t.Fatalf("%+v", rec.Cut)
 		}
-		if diff := diffEntries(all(t, e), all(t, mustEntries(t, again, "e"))); diff != "" {
+		if diff := diffEntries(allEntries(t, e), allEntries(t, mustEntries(t, again, "e"))); diff != "" {
 			t.Fatalf("entry %d (-want +got):\n%s", i, diff)
 		}
 		mustClose(t, again)
 	}
 	reused := 0
 	names, err := fsys.ReadDir(testDir)
-	do(t, err)
+	must(t, err)
 	for _, n := range names {
 		if _, ok := parseName(n.Name()); !ok {
 			reused++
@@ -194,19 +194,19 @@ func TestRemoveSparesFreesSpace(t *testing.T) {
 	l, _ := mustOpen(t, cfg)
 	e := mustEntries(t, l, "e")
 	for i := range uint64(60) {
-		do(t, e.Append(entryRange(i+1, i+1, 1, 100)))
+		must(t, e.Append(entryRange(i+1, i+1, 1, 100)))
 	}
-	do(t, e.TruncateTo(60))
+	must(t, e.TruncateTo(60))
 	testkit.Eventually(t, "only needed files remain", func() bool {
-		do(t, l.RemoveSpares())
+		must(t, l.RemoveSpares())
 		names, err := fsys.ReadDir(testDir)
 		st := l.Stats()
 		return err == nil && st.Dropped >= maxSpares && len(names) == st.Files
 	})
 	for i := range uint64(30) {
-		do(t, e.Append(entryRange(i+61, i+61, 1, 100)))
+		must(t, e.Append(entryRange(i+61, i+61, 1, 100)))
 	}
-	if diff := diffEntries(entryRange(60, 90, 1, 100), all(t, e)); diff != "" {
+	if diff := diffEntries(entryRange(60, 90, 1, 100), allEntries(t, e)); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
 	}
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // A dial that starts during a partition completes when the partition heals.
-func TestDialWaits(t *testing.T) {
-	nw, a, b, _ := three(t)
+func TestDialCompletesAfterHeal(t *testing.T) {
+	nw, a, b, _ := threeHosts(t)
 	nw.Cut("a", "b")
 	type result struct {
 		c   net.Conn
@@ -18,13 +18,13 @@ func TestDialWaits(t *testing.T) {
 	}
 	dialed := make(chan result, 1)
 	go func() {
-		c, err := a.try(b, patience)
+		c, err := a.try(b, waitTimeout)
 		dialed <- result{c, err}
 	}()
 	select {
 	case r := <-dialed:
 		t.Fatalf("through a cut: %+v", r)
-	case <-time.After(aWhile):
+	case <-time.After(quietPeriod):
 	}
 	nw.HealAll()
 	if r := <-dialed; r.err != nil {
@@ -37,9 +37,9 @@ func TestDialWaits(t *testing.T) {
 
 // TestRefuse also checks that a node that comes back on another port is found there.
 func TestRefuse(t *testing.T) {
-	nw, a, b, _ := three(t)
+	nw, a, b, _ := threeHosts(t)
 	nw.Refuse("b", true)
-	if _, err := a.try(b, patience); !errors.Is(err, syscall.ECONNREFUSED) {
+	if _, err := a.try(b, waitTimeout); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("got %v", err)
 	}
 	old, _ := a.n.Resolve("b")

@@ -13,8 +13,8 @@ import (
 const (
 	// waitTimeout limits the wait for an expected event. quietPeriod is how long a test checks that an event does not
 	// occur.
-	patience = time.Minute
-	aWhile   = 50 * time.Millisecond
+	waitTimeout = time.Minute
+	quietPeriod = 50 * time.Millisecond
 )
 
 // host is a node that accepts and collects every incoming connection.
@@ -54,7 +54,7 @@ func newHost(t *testing.T, n *Node) *host {
 // dial connects to another host. Both ends are closed when the test ends.
 func (h *host) dial(to *host) (near, far net.Conn) {
 	h.t.Helper()
-	near, err := h.try(to, patience)
+	near, err := h.try(to, waitTimeout)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func send(t *testing.T, c net.Conn, text string) {
 
 func wantText(t *testing.T, c net.Conn, want string) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	got := make([]byte, len(want))
@@ -96,7 +96,7 @@ func wantText(t *testing.T, c net.Conn, want string) {
 
 func wantNothing(t *testing.T, c net.Conn) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(aWhile)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(quietPeriod)); err != nil {
 		t.Fatal(err)
 	}
 	n, err := c.Read(make([]byte, 1))
@@ -108,7 +108,7 @@ func wantNothing(t *testing.T, c net.Conn) {
 
 func wantClosed(t *testing.T, c net.Conn) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	var timeout net.Error
@@ -117,14 +117,14 @@ func wantClosed(t *testing.T, c net.Conn) {
 	}
 }
 
-func three(t *testing.T) (nw *Network, a, b, c *host) {
+func threeHosts(t *testing.T) (nw *Network, a, b, c *host) {
 	t.Helper()
 	nw = New(t, 0)
 	return nw, newHost(t, nw.Node("a")), newHost(t, nw.Node("b")), newHost(t, nw.Node("c"))
 }
 
-func TestPass(t *testing.T) {
-	_, a, b, _ := three(t)
+func TestForwardsData(t *testing.T) {
+	_, a, b, _ := threeHosts(t)
 	near, far := a.dial(b)
 	send(t, near, "ping")
 	wantText(t, far, "ping")
@@ -147,7 +147,7 @@ func TestPass(t *testing.T) {
 	sending.Wait()
 }
 
-func TestSeedOfTheEnvironment(t *testing.T) {
+func TestSeedFromEnvironment(t *testing.T) {
 	t.Setenv("FELIX_SEED", "77")
 	if n := New(t, 0); n.seed != 77 {
 		t.Errorf("seed %d", n.seed)
@@ -158,14 +158,14 @@ func TestSeedOfTheEnvironment(t *testing.T) {
 }
 
 // Closing the network closes all connections, including partitioned ones.
-func TestEnd(t *testing.T) {
+func TestCleanupClosesConnections(t *testing.T) {
 	var near, far net.Conn
 	var n *Node
 	t.Run("network", func(t *testing.T) {
 		nw := New(t, 0)
 		a, b := newHost(t, nw.Node("a")), newHost(t, nw.Node("b"))
 		var err error
-		if near, err = a.try(b, patience); err != nil {
+		if near, err = a.try(b, waitTimeout); err != nil {
 			t.Fatal(err)
 		}
 		far = <-b.in

@@ -27,7 +27,7 @@ func TestCuts(t *testing.T) {
 		{"partition", func(nw *Network) { nw.Partition([]string{"a", "c"}, []string{"b"}) }, func(nw *Network) { nw.HealAll() }, false, false, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			nw, a, b, other := three(t)
+			nw, a, b, other := threeHosts(t)
 			ab, ba := a.dial(b)
 			ba2, ab2 := b.dial(a) // the same pair, dialed from the other side
 			ac, ca := a.dial(other)
@@ -52,13 +52,13 @@ func TestCuts(t *testing.T) {
 			expect(ab2, c.bak, "from b")
 			expect(ca, c.other, "from a")
 			// Dialing needs both directions.
-			if conn, err := a.try(b, aWhile); !errors.Is(err, context.DeadlineExceeded) {
+			if conn, err := a.try(b, quietPeriod); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("dialed through a cut: %v, %v", conn, err)
 			}
-			if conn, err := b.try(a, aWhile); !errors.Is(err, context.DeadlineExceeded) {
+			if conn, err := b.try(a, quietPeriod); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("dialed through a cut: %v, %v", conn, err)
 			}
-			if self, err := a.try(a, patience); err != nil {
+			if self, err := a.try(a, waitTimeout); err != nil {
 				t.Errorf("a node lost itself: %v", err)
 			} else {
 				self.Close()
@@ -81,8 +81,8 @@ func TestCuts(t *testing.T) {
 }
 
 // A partition also delays the close of a connection.
-func TestEndsWait(t *testing.T) {
-	nw, a, b, _ := three(t)
+func TestCutDelaysClose(t *testing.T) {
+	nw, a, b, _ := threeHosts(t)
 	near, far := a.dial(b)
 	nw.Cut("a", "b")
 	send(t, near, "last words")
@@ -94,9 +94,9 @@ func TestEndsWait(t *testing.T) {
 }
 
 func TestDelay(t *testing.T) {
-	nw, a, b, _ := three(t)
+	nw, a, b, _ := threeHosts(t)
 	near, far := a.dial(b)
-	nw.Delay("a", "b", aWhile, aWhile)
+	nw.Delay("a", "b", quietPeriod, quietPeriod)
 	start := time.Now()
 	const chunks = 10
 	for range chunks {
@@ -108,13 +108,13 @@ func TestDelay(t *testing.T) {
 	back := time.Since(start)
 	wantText(t, far, "xxxxxxxxxx")
 	there := time.Since(start)
-	if there < aWhile {
+	if there < quietPeriod {
 		t.Errorf("what is delayed came after %v, what is not after %v", there, back)
 	}
-	testkit.TimeLimit(t, "delivering the delayed chunks", there, patience/2)
+	testkit.TimeLimit(t, "delivering the delayed chunks", there, waitTimeout/2)
 	start = time.Now()
 	a.dial(b)
-	if d := time.Since(start); d < aWhile {
+	if d := time.Since(start); d < quietPeriod {
 		t.Errorf("dialed within %v", d)
 	}
 	// After the delay is removed, queued data arrives when it is due and new data is not delayed.
@@ -124,7 +124,7 @@ func TestDelay(t *testing.T) {
 }
 
 func TestReset(t *testing.T) {
-	nw, a, b, c := three(t)
+	nw, a, b, c := threeHosts(t)
 	near, far := a.dial(b)
 	_, from := b.dial(a)
 	ac, ca := a.dial(c)
@@ -170,7 +170,7 @@ func TestFlaky(t *testing.T) {
 
 // Strand silently kills the existing connections, and new connections work.
 func TestStrand(t *testing.T) {
-	nw, a, b, c := three(t)
+	nw, a, b, c := threeHosts(t)
 	near, far := a.dial(b)
 	_, from := b.dial(a)
 	ac, ca := a.dial(c)

@@ -12,7 +12,7 @@ import (
 )
 
 // issuedDir returns a directory with a new CA and a node certificate.
-func issued(t *testing.T, node string) string {
+func issuedDir(t *testing.T, node string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := CreateCA(dir, time.Now()); err != nil {
@@ -24,8 +24,8 @@ func issued(t *testing.T, node string) string {
 	return dir
 }
 
-func TestFilesThatChange(t *testing.T) {
-	dir := issued(t, "a")
+func TestChangedFilesAreReloaded(t *testing.T) {
+	dir := issuedDir(t, "a")
 	var log bytes.Buffer
 	f, err := Open(In(dir), slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
@@ -69,8 +69,8 @@ func TestFilesThatChange(t *testing.T) {
 }
 
 // When the files become invalid, the last valid ones stay in use and the error is reported once.
-func TestFilesThatBreak(t *testing.T) {
-	dir := issued(t, "a")
+func TestInvalidFilesRetainLastValid(t *testing.T) {
+	dir := issuedDir(t, "a")
 	spare := t.TempDir()
 	if err := Issue(dir, spare, "a", time.Now()); err != nil {
 		t.Fatal(err)

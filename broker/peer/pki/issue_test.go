@@ -78,7 +78,7 @@ func TestIssue(t *testing.T) {
 	}
 }
 
-func TestCAIsMadeOnce(t *testing.T) {
+func TestCAIsCreatedOnce(t *testing.T) {
 	for _, left := range []string{"ca.crt", "ca.key"} {
 		dir := t.TempDir()
 		if err := CreateCA(dir, time.Now()); err != nil {
@@ -105,7 +105,7 @@ func TestCAIsMadeOnce(t *testing.T) {
 }
 
 // ca.crt may also contain older CAs. Issue signs with the CA that matches the key.
-func TestIssueAfterChangeOfCA(t *testing.T) {
+func TestIssueAfterCARotation(t *testing.T) {
 	older, ca := t.TempDir(), t.TempDir()
 	for _, dir := range []string{older, ca} {
 		if err := CreateCA(dir, time.Now()); err != nil {
@@ -133,7 +133,7 @@ func TestIssueAfterChangeOfCA(t *testing.T) {
 	}
 }
 
-func TestDamagedCA(t *testing.T) {
+func TestCorruptCA(t *testing.T) {
 	for _, c := range []struct{ file, text, want string }{
 		{"ca.crt", "", "no certificate"},
 		{"ca.crt", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n", "ca.crt"},

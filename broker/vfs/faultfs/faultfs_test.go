@@ -33,7 +33,7 @@ func write(t *testing.T, h vfs.File, b []byte, off int64) {
 	}
 }
 
-func do(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -46,14 +46,14 @@ func content(t *testing.T, f *FS, name string) string {
 	if errors.Is(err, os.ErrNotExist) {
 		return "-"
 	}
-	do(t, err)
+	must(t, err)
 	return string(b)
 }
 
 func names(t *testing.T, f *FS, dir string) string {
 	t.Helper()
 	entries, err := f.ReadDir(dir)
-	do(t, err)
+	must(t, err)
 	var out []string
 	for _, e := range entries {
 		out = append(out, e.Name())
@@ -64,9 +64,9 @@ func names(t *testing.T, f *FS, dir string) string {
 func TestCrashContent(t *testing.T) {
 	f := New(1)
 	h := create(t, f, "/f")
-	do(t, f.SyncDir("/"))
+	must(t, f.SyncDir("/"))
 	write(t, h, []byte("durable"), 0)
-	do(t, h.Datasync())
+	must(t, h.Datasync())
 	write(t, h, []byte("DUR"), 0)
 	write(t, h, []byte(" and more"), 7)
 	for _, c := range []struct {
@@ -80,25 +80,25 @@ func TestCrashContent(t *testing.T) {
 	if got := content(t, f, "/f"); got != "DURable and more" {
 		t.Errorf("the crash image changed its origin: %q", got)
 	}
-	do(t, h.Truncate(3))
+	must(t, h.Truncate(3))
 	if got := content(t, f.CrashImage(Drop, 1), "/f"); got != "durable" {
 		t.Errorf("a truncation that wasn't flushed left %q", got)
 	}
 	write(t, h, []byte("x"), 6)
-	do(t, h.Datasync())
+	must(t, h.Datasync())
 	if got := content(t, f.CrashImage(Drop, 1), "/f"); got != "DUR\x00\x00\x00x" {
 		t.Errorf("truncated, grown, flushed: %q", got)
 	}
-	do(t, h.Close())
+	must(t, h.Close())
 }
 
 // In a crash, each unflushed sector and the file size persist or revert independently.
 func TestCrashRandomSectors(t *testing.T) {
 	f := New(1)
 	h := create(t, f, "/f")
-	do(t, f.SyncDir("/"))
+	must(t, f.SyncDir("/"))
 	write(t, h, bytes.Repeat([]byte{1}, 4*sectorLen), 0)
-	do(t, h.Datasync())
+	must(t, h.Datasync())
 	write(t, h, bytes.Repeat([]byte{2}, 6*sectorLen), 0)
 	seen, sizes := map[string]bool{}, map[int]bool{}
 	for seed := range uint64(2000) {
@@ -132,7 +132,7 @@ func TestCrashRandomSectors(t *testing.T) {
 	if a != b {
 		t.Error("the same seed gave two outcomes")
 	}
-	do(t, h.Close())
+	must(t, h.Close())
 }
 
 func TestWritebackKeepsOverwrittenVersions(t *testing.T) {
@@ -141,12 +141,12 @@ func TestWritebackKeepsOverwrittenVersions(t *testing.T) {
 		f := New(seed)
 		f.SetWriteback(0.5)
 		h := create(t, f, "/f")
-		do(t, f.SyncDir("/"))
+		must(t, f.SyncDir("/"))
 		for _, version := range []string{"one", "two", "six"} {
 			write(t, h, []byte(version), 0)
 		}
 		seen[content(t, f.CrashImage(Drop, 1), "/f")] = true
-		do(t, h.Close())
+		must(t, h.Close())
 	}
 	if diff := cmp.Diff(map[string]bool{"": true, "one": true, "two": true, "six": true}, seen); diff != "" {
 		t.Errorf("outcomes (-want +got):\n%s", diff)
@@ -155,14 +155,14 @@ func TestWritebackKeepsOverwrittenVersions(t *testing.T) {
 
 func TestCrashNames(t *testing.T) {
 	f := New(1)
-	do(t, f.MkdirAll("/d", 0o700))
-	do(t, f.SyncDir("/"))
+	must(t, f.MkdirAll("/d", 0o700))
+	must(t, f.SyncDir("/"))
 	for _, name := range []string{"/d/a", "/d/b"} {
-		do(t, create(t, f, name).Close())
+		must(t, create(t, f, name).Close())
 	}
-	do(t, f.SyncDir("/d"))
-	do(t, f.Remove("/d/a"))
-	do(t, f.Rename("/d/b", "/d/c"))
+	must(t, f.SyncDir("/d"))
+	must(t, f.Remove("/d/a"))
+	must(t, f.Rename("/d/b", "/d/c"))
 	if got := names(t, f.CrashImage(Drop, 1), "/d"); got != "[a b]" {
 		t.Errorf("dropped: %s", got)
 	}
@@ -177,60 +177,60 @@ func TestCrashNames(t *testing.T) {
 	if diff := cmp.Diff(want, seen); diff != "" {
 		t.Errorf("random outcomes (-want +got):\n%s", diff)
 	}
-	do(t, f.SyncDir("/d"))
+	must(t, f.SyncDir("/d"))
 	if got := names(t, f.CrashImage(Drop, 1), "/d"); got != "[c]" {
 		t.Errorf("synced: %s", got)
 	}
 }
 
-func TestCrashTakesNewDirectory(t *testing.T) {
+func TestCrashLosesUnsyncedDirectory(t *testing.T) {
 	f := New(1)
-	do(t, f.MkdirAll("/a/b", 0o700))
+	must(t, f.MkdirAll("/a/b", 0o700))
 	h := create(t, f, "/a/b/f")
-	do(t, f.SyncDir("/a/b"))
-	do(t, f.SyncDir("/a"))
+	must(t, f.SyncDir("/a/b"))
+	must(t, f.SyncDir("/a"))
 	if got := names(t, f.CrashImage(Drop, 1), "/"); got != "[]" {
 		t.Errorf("a directory whose own name wasn't synced is there: %s", got)
 	}
-	do(t, f.SyncDir("/"))
+	must(t, f.SyncDir("/"))
 	if got := content(t, f.CrashImage(Drop, 1), "/a/b/f"); got != "" {
 		t.Errorf("content %q", got)
 	}
-	do(t, h.Close())
+	must(t, h.Close())
 }
 
 func TestHardLinksStayOneFile(t *testing.T) {
 	f := New(1)
 	h := create(t, f, "/f")
-	do(t, f.Link("/f", "/g"))
-	do(t, f.SyncDir("/"))
+	must(t, f.Link("/f", "/g"))
+	must(t, f.SyncDir("/"))
 	image := f.CrashImage(Keep, 1)
 	g := create(t, image, "/g")
 	write(t, g, []byte("both"), 0)
 	if got := content(t, image, "/f"); got != "both" {
 		t.Errorf("the other name holds %q", got)
 	}
-	do(t, errors.Join(g.Close(), h.Close()))
+	must(t, errors.Join(g.Close(), h.Close()))
 }
 
-func TestFailedDatasyncLosesWhatItClaims(t *testing.T) {
+func TestFailedDatasyncLosesDirtyData(t *testing.T) {
 	f := New(1)
 	h := create(t, f, "/f")
-	do(t, f.SyncDir("/"))
+	must(t, f.SyncDir("/"))
 	write(t, h, []byte("first"), 0)
 	f.Inject(Fault{Op: OpDatasync, Skip: 1})
-	do(t, h.Datasync())
+	must(t, h.Datasync())
 	write(t, h, []byte("SECND"), 0)
 	other := create(t, f, "/f")
 	if err := h.Datasync(); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("datasync: %v", err)
 	}
-	do(t, h.Datasync()) // as on Linux, the retry reports success
+	must(t, h.Datasync()) // as on Linux, the retry reports success
 	if err := other.Datasync(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the other handle isn't told: %v", err)
 	}
-	do(t, other.Datasync())
-	do(t, other.Close())
+	must(t, other.Datasync())
+	must(t, other.Close())
 	if got := content(t, f, "/f"); got != "SECND" {
 		t.Errorf("programs see %q", got)
 	}
@@ -238,11 +238,11 @@ func TestFailedDatasyncLosesWhatItClaims(t *testing.T) {
 		t.Errorf("durable contents: %q", got)
 	}
 	write(t, h, []byte("third"), 0)
-	do(t, h.Datasync())
+	must(t, h.Datasync())
 	if got := content(t, f.CrashImage(Drop, 1), "/f"); got != "third" {
 		t.Errorf("written again: %q", got)
 	}
-	do(t, h.Close())
+	must(t, h.Close())
 }
 
 func TestSpaceAndReadOnly(t *testing.T) {
@@ -254,7 +254,7 @@ func TestSpaceAndReadOnly(t *testing.T) {
 		t.Fatalf("write of 13 into 10: %d, %v", n, err)
 	}
 	write(t, h, []byte("abc"), 0) // overwriting needs no free space
-	do(t, h.Truncate(4))
+	must(t, h.Truncate(4))
 	write(t, h, []byte("def"), 4)
 	f.SetReadOnly(true)
 	if n, err := h.WriteAt([]byte("x"), 0); n != 0 || !errors.Is(err, syscall.EROFS) {
@@ -272,7 +272,7 @@ func TestSpaceAndReadOnly(t *testing.T) {
 	if got := content(t, f, "/f"); got != "abc3def" {
 		t.Errorf("content %q", got)
 	}
-	do(t, h.Close())
+	must(t, h.Close())
 }
 
 func TestFaultsAndCounts(t *testing.T) {
@@ -289,9 +289,9 @@ func TestFaultsAndCounts(t *testing.T) {
 	if name := <-entered; name != "/h" {
 		t.Errorf("%s hangs", name)
 	}
-	do(t, g.Datasync()) // other files are not blocked
+	must(t, g.Datasync()) // other files are not blocked
 	release()
-	do(t, <-done)
+	must(t, <-done)
 	got := f.Counts()
 	if c := []int{got.Of(OpOpen), got.Of(OpWrite), got.Of(OpDatasync)}; !slices.Equal(c, []int{2, 2, 2}) {
 		t.Errorf("counts %v", c)
@@ -299,7 +299,7 @@ func TestFaultsAndCounts(t *testing.T) {
 	if f.OpenFiles() != 2 {
 		t.Errorf("%d files open, want 2", f.OpenFiles())
 	}
-	do(t, errors.Join(g.Close(), h.Close()))
+	must(t, errors.Join(g.Close(), h.Close()))
 	if f.OpenFiles() != 0 {
 		t.Errorf("%d files open, want 0", f.OpenFiles())
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // newRoot returns a root command with the bench subcommand, as in felix.
-func root() *cobra.Command {
+func newRoot() *cobra.Command {
 	cmd := &cobra.Command{Use: "felix", Version: "v-test", SilenceUsage: true}
 	cmd.AddCommand(NewCommand())
 	return cmd
@@ -24,7 +24,7 @@ func root() *cobra.Command {
 
 func execute(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	cmd := root()
+	cmd := newRoot()
 	var out, errOut bytes.Buffer
 	cmd.SetOut(&out)
 	cmd.SetErr(&errOut)
@@ -33,7 +33,7 @@ func execute(t *testing.T, args ...string) (string, error) {
 	return out.String(), err
 }
 
-func TestCommandRefuses(t *testing.T) {
+func TestCommandRejectsInvalidArguments(t *testing.T) {
 	for _, v := range []string{settings.EnvToken, settings.EnvAdmin, settings.EnvContext} {
 		t.Setenv(v, "")
 	}
@@ -82,7 +82,7 @@ func TestJSONFlagTakesAFile(t *testing.T) {
 	}
 }
 
-func TestHelpSaysWhatAScenarioIs(t *testing.T) {
+func TestEveryScenarioHasHelp(t *testing.T) {
 	for _, name := range []string{"fanout", "publish", "latency", "slow", "idle", "idle-cluster", "compare"} {
 		out, err := execute(t, name, "--help")
 		if err != nil || !strings.Contains(out, "felix bench "+name) {
@@ -98,7 +98,7 @@ func TestHelpSaysWhatAScenarioIs(t *testing.T) {
 // sample returns a report with every field set.
 func sample() *report {
 	cpu, perM, rss, diff, kept, on := 1.5, 17.7, int64(30<<20), int64(1<<20), 0.97, true
-	p := valid()
+	p := validParams()
 	p.Scenario, p.Stalled = scenarioSlow, 3
 	return &report{
 		Scenario: scenarioSlow, Version: "v1", StartedAt: time.Unix(0, 0).UTC(), ElapsedS: 2,
@@ -145,7 +145,7 @@ func TestDescribe(t *testing.T) {
 		}, "256 B, quorum (3 brokers, through the leader), 1 publishers with 1 in flight"},
 		{func(p *params) { p.Scenario, p.Streams = scenarioLatency, 2 }, "256 B, memory, 2 streams, 1 in flight, fan-out 10"},
 	} {
-		p := valid()
+		p := validParams()
 		c.f(&p)
 		if got := p.describe(); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

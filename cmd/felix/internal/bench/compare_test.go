@@ -58,7 +58,7 @@ func hasLine(text string, parts []string) bool {
 	return false
 }
 
-func TestCompareRefuses(t *testing.T) {
+func TestCompareRejectsInvalidInput(t *testing.T) {
 	fanout := writeFile(t, `{"scenario":"fanout"}`)
 	for name, other := range map[string]string{
 		"another scenario": writeFile(t, `{"scenario":"publish"}`),

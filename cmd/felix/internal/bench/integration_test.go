@@ -48,7 +48,7 @@ func (p *inProcess) Close() error {
 
 // tiny returns the parameters of a very short load.
 func tiny(scenario string, f func(*params)) params {
-	p := valid()
+	p := validParams()
 	p.Scenario, p.Size, p.Fanout, p.Window, p.Seed = scenario, 100, 3, 1600, 1
 	p.Duration, p.Warmup, p.Volume = 1, 1, 20_000
 	f(&p)
@@ -167,7 +167,7 @@ func TestScenarios(t *testing.T) {
 }
 
 // TestBrokerSubprocess runs a benchmark as a user does, with the broker in another process.
-func TestOwnProcess(t *testing.T) {
+func TestBrokerSubprocess(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "r.json")
 	out, err := execute(t, "fanout", "--size", "100", "--fanout", "2", "--duration", "1ms", "--warmup", "0s", "--volume", "20000",
@@ -206,14 +206,14 @@ func TestOwnProcess(t *testing.T) {
 }
 
 // A broker that fails to start fails the command.
-func TestOwnProcessThatFails(t *testing.T) {
+func TestBrokerSubprocessFailsToStart(t *testing.T) {
 	if _, err := execute(t, "fanout", "--dir", filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("a broker has started in a directory that is not there")
 	}
 }
 
 // TestExternalBroker runs a load against a broker that the benchmark did not start.
-func TestSomebodyElsesBroker(t *testing.T) {
+func TestExternalBroker(t *testing.T) {
 	p := startInProcess(t)
 	defer func() {
 		if err := p.Close(); err != nil {
@@ -261,7 +261,7 @@ func TestSomebodyElsesBroker(t *testing.T) {
 // An interrupted run produces no report.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	cmd := root()
+	cmd := newRoot()
 	var out strings.Builder
 	cmd.SetOut(&out)
 	cmd.SetErr(t.Output())

@@ -15,12 +15,12 @@ const scriptVariable = "FELIX_BENCH_TEST_SCRIPT"
 func TestMain(m *testing.M) {
 	if script, ok := os.LookupEnv(scriptVariable); ok {
 		if script != "" {
-			scripted(strings.Split(script, "\n"))
+			runScript(strings.Split(script, "\n"))
 		}
 		os.Exit(0)
 	}
 	if len(os.Args) > 2 && os.Args[1] == "bench" {
-		if root().Execute() != nil {
+		if newRoot().Execute() != nil {
 			os.Exit(1)
 		}
 		os.Exit(0)

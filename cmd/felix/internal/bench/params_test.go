@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func valid() params {
+func validParams() params {
 	return params{
 		Scenario: scenarioFanout, Size: 256, Fanout: 10, Streams: 1, Publishers: 1, Inflight: 1, Window: 4 << 20,
 		Durability: durabilityMemory, Fsync: fsyncAlways, OnFull: onFullDrop, Duration: seconds(time.Second),
@@ -50,7 +50,7 @@ func TestParamsValidate(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := valid()
+			p := validParams()
 			c.f(&p)
 			err := p.Validate()
 			if len(c.want) == 0 && err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestPatternReadsWhatItWrote(t *testing.T) {
+func TestPatternRoundTrip(t *testing.T) {
 	for _, size := range []int{headerLen, headerLen + 1, 256, 65536} {
 		p := newPattern(7, size)
 		b := make([]byte, size)
@@ -25,7 +25,7 @@ func TestPatternReadsWhatItWrote(t *testing.T) {
 	}
 }
 
-func TestPatternSeesDamage(t *testing.T) {
+func TestPatternDetectsCorruption(t *testing.T) {
 	p := newPattern(7, 64)
 	b := make([]byte, 64)
 	p.write(b, record{seq: 5, publisher: 1})

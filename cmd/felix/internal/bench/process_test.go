@@ -15,7 +15,7 @@ import (
 )
 
 // runScript acts as a fake broker process. It prints each line and then waits for a line of input.
-func scripted(lines []string) {
+func runScript(lines []string) {
 	in := bufio.NewScanner(os.Stdin)
 	for _, l := range lines {
 		fmt.Println(l)
@@ -55,7 +55,7 @@ func TestProcess(t *testing.T) {
 	}
 }
 
-func TestProcessThatCannotStart(t *testing.T) {
+func TestProcessStartFailure(t *testing.T) {
 	if _, err := startScripted(t, `{"error":"port in use"}`); err == nil || !strings.Contains(err.Error(), "port in use") {
 		t.Errorf("error %v", err)
 	}

@@ -51,7 +51,7 @@ func TestProgressOnlyOnTerminals(t *testing.T) {
 	p.done()
 }
 
-func TestShort(t *testing.T) {
+func TestFormatSI(t *testing.T) {
 	for v, want := range map[float64]string{0: "0", 999: "999", 1500: "1.5k", 2.5e6: "2.5M", 3e12: "3T"} {
 		if got := formatSI(v); got != want {
 			t.Errorf("short(%v) = %q, want %q", v, got, want)

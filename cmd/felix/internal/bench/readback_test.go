@@ -58,7 +58,7 @@ func TestReadback(t *testing.T) {
 	}
 }
 
-func TestReadbackSeesDamage(t *testing.T) {
+func TestReadbackDetectsCorruption(t *testing.T) {
 	p := newPattern(1, testSize)
 	b := newReadback(p, 0, []uint64{1}, true)
 	payload := events(p, [2]uint64{0, 0})[0].Payload

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-func TestKept(t *testing.T) {
+func TestCheckNoDrops(t *testing.T) {
 	boom := &client.LostError{Err: errors.New("boom")}
 	s := &session{subscribers: []*subscriber{{tally: &tally{}}, {stalled: true, tally: &tally{lost: errors.New("as meant")}}, {tally: &tally{lost: boom}}}}
 	if err := s.checkNoDrops(totals{Expected: 9, Delivered: 9}); err != nil {

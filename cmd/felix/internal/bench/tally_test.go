@@ -153,7 +153,7 @@ func TestTally(t *testing.T) {
 	}
 }
 
-func TestTallyEndsWithTheUnexpected(t *testing.T) {
+func TestTallyReturnsUnexpectedError(t *testing.T) {
 	tally := newTally(newPattern(1, testSize), 0, 1)
 	boom := errors.New("boom")
 	if err := tally.end(boom); !errors.Is(err, boom) || !tally.ended.Load() {
@@ -174,7 +174,7 @@ func TestTallyRecordsStamps(t *testing.T) {
 	}
 }
 
-func TestAccountAdds(t *testing.T) {
+func TestTotalsAdd(t *testing.T) {
 	one := totals{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 	sum := one
 	sum.add(one)
@@ -184,7 +184,7 @@ func TestAccountAdds(t *testing.T) {
 }
 
 // Observing deliveries does not allocate.
-func TestTakeAllocates(t *testing.T) {
+func TestObserveDoesNotAllocate(t *testing.T) {
 	p := newPattern(1, testSize)
 	es := events(p, sequence(0, 0, 64)...)
 	tally := newTally(p, 0, 1)
@@ -194,7 +194,7 @@ func TestTakeAllocates(t *testing.T) {
 	}
 }
 
-func BenchmarkTake(b *testing.B) {
+func BenchmarkTallyObserve(b *testing.B) {
 	for _, size := range []int{256, 4096, 65536} {
 		b.Run(formatSI(float64(size)), func(b *testing.B) {
 			p := newPattern(1, size)

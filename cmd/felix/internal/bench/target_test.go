@@ -29,7 +29,7 @@ func TestParseMetrics(t *testing.T) {
 
 func TestSpec(t *testing.T) {
 	name := admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}
-	p := valid()
+	p := validParams()
 	want := admin.StreamSpec{Name: name, Durability: "Memory", Queue: admin.Queue{Entries: 21845, OnFull: "DropNew"}}
 	if diff := cmp.Diff(p.spec(name), want); diff != "" {
 		t.Errorf("memory (-got +want)\n%s", diff)
@@ -44,7 +44,7 @@ func TestSpec(t *testing.T) {
 }
 
 // Streams created for a run are deleted afterwards, and existing streams are retained.
-func TestStreamsComeAndGo(t *testing.T) {
+func TestCreatedStreamsAreDeleted(t *testing.T) {
 	var made, gone []string
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -64,7 +64,7 @@ func TestStreamsComeAndGo(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	p := valid()
+	p := validParams()
 	p.Streams = 2
 	e := &external{access: access{cfg: client.Config{Tenant: "t"}, admin: newAdmin(strings.TrimPrefix(srv.URL, "http://"), "token")}}
 	streams, err := e.streams(t.Context(), &p)
@@ -105,7 +105,7 @@ func TestStreamsComeAndGo(t *testing.T) {
 	}
 }
 
-func TestUsageOfAStranger(t *testing.T) {
+func TestExternalBrokerUsage(t *testing.T) {
 	e := &external{}
 	if u, err := e.usage(t.Context(), sampleNow); u != nil || err != nil {
 		t.Errorf("usage %v, %v", u, err)

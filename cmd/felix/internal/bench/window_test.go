@@ -16,7 +16,7 @@ func tallies(n int) []*tally {
 	return ts
 }
 
-func TestWindowHoldsThePublisher(t *testing.T) {
+func TestWindowBlocksPublisher(t *testing.T) {
 	for _, wakeups := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			readers := tallies(3)
@@ -64,7 +64,7 @@ func TestWindowHoldsThePublisher(t *testing.T) {
 	}
 }
 
-func TestWindowWakesAtOnce(t *testing.T) {
+func TestWindowWakesImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(1)
 		w := newWindow(1, readers, true)
@@ -86,7 +86,7 @@ func TestWindowWakesAtOnce(t *testing.T) {
 	})
 }
 
-func TestWindowGivesUp(t *testing.T) {
+func TestWindowDetectsStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(2)
 		w := newWindow(1, readers, false)
@@ -121,7 +121,7 @@ func TestWindowGivesUp(t *testing.T) {
 }
 
 // A slow subscriber is not treated as stalled.
-func TestWindowIsPatient(t *testing.T) {
+func TestWindowToleratesSlowSubscriber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		readers := tallies(1)
 		w := newWindow(1, readers, false)
@@ -143,7 +143,7 @@ func TestWindowIsPatient(t *testing.T) {
 	})
 }
 
-func TestWindowWithoutReaders(t *testing.T) {
+func TestWindowWithoutSubscribers(t *testing.T) {
 	w := newWindow(1, nil, false)
 	for range 5 {
 		if err := w.acquire(t.Context()); err != nil {

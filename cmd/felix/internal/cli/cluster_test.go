@@ -18,39 +18,39 @@ import (
 type fakeAdmin struct {
 	*httptest.Server
 
-	mu     sync.Mutex
-	asked  []string
-	pages  []admin.ClusterStatus // successive statuses; the last one repeats
-	refuse *admin.Error          // if set, the response to changes
+	mu        sync.Mutex
+	requests  []string
+	statuses  []admin.ClusterStatus // successive statuses; the last one repeats
+	changeErr *admin.Error          // if set, the response to changes
 }
 
 func newFakeAdmin(t *testing.T, pages ...admin.ClusterStatus) *fakeAdmin {
 	t.Helper()
-	f := &fakeAdmin{pages: pages}
-	f.Server = httptest.NewServer(http.HandlerFunc(f.answer))
+	f := &fakeAdmin{statuses: pages}
+	f.Server = httptest.NewServer(http.HandlerFunc(f.serve))
 	t.Cleanup(f.Close)
 	return f
 }
 
-func (f *fakeAdmin) answer(w http.ResponseWriter, r *http.Request) {
+func (f *fakeAdmin) serve(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if r.Method == http.MethodGet {
-		_ = json.NewEncoder(w).Encode(f.pages[0]) // a failure shows in the command's output
-		if len(f.pages) > 1 {
-			f.pages = f.pages[1:]
+		_ = json.NewEncoder(w).Encode(f.statuses[0]) // a failure shows in the command's output
+		if len(f.statuses) > 1 {
+			f.statuses = f.statuses[1:]
 		}
 		return
 	}
 	var req admin.ClusterRequest
 	_ = json.NewDecoder(r.Body).Decode(&req) // as above
-	f.asked = append(f.asked, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", r.Method, r.URL, req.From, req.To)))
+	f.requests = append(f.requests, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", r.Method, r.URL, req.From, req.To)))
 	if req.RequestID == "" {
-		f.asked = append(f.asked, "without a request id")
+		f.requests = append(f.requests, "without a request id")
 	}
-	if f.refuse != nil {
+	if f.changeErr != nil {
 		w.WriteHeader(http.StatusConflict)
-		_ = json.NewEncoder(w).Encode(f.refuse) // as above
+		_ = json.NewEncoder(w).Encode(f.changeErr) // as above
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
@@ -59,7 +59,7 @@ func (f *fakeAdmin) answer(w http.ResponseWriter, r *http.Request) {
 // run runs a command against the server and checks its exit status.
 func (f *fakeAdmin) run(t *testing.T, status int, args ...string) (out, errs string) {
 	t.Helper()
-	var stdout, stderr screen
+	var stdout, stderr syncBuffer
 	env := Env{Stdout: &stdout, Stderr: &stderr, Sources: settings.Sources{Getenv: func(string) string { return "" }}}
 	got := Run(context.Background(), env, append(args, "--admin", f.URL, "--tenant", "system", "--token", "x"))
 	if got != status {
@@ -73,7 +73,7 @@ func member(node string, voter bool, lag uint64) admin.ClusterMember {
 }
 
 // clusterStatus returns the status of brokers a, b and c, with one group that a leads.
-func seen(members ...admin.ClusterMember) admin.ClusterStatus {
+func clusterStatus(members ...admin.ClusterMember) admin.ClusterStatus {
 	st := admin.ClusterStatus{Cluster: "c1", Asked: "a", Leader: "b", Replicas: 3}
 	for _, node := range []string{"a", "b", "c"} {
 		st.Brokers = append(st.Brokers, admin.ClusterBroker{
@@ -84,11 +84,11 @@ func seen(members ...admin.ClusterMember) admin.ClusterStatus {
 	return st
 }
 
-func wholeCluster() admin.ClusterStatus {
-	return seen(member("a", true, 0), member("b", true, 0), member("c", true, 0))
+func healthyCluster() admin.ClusterStatus {
+	return clusterStatus(member("a", true, 0), member("b", true, 0), member("c", true, 0))
 }
 
-func wants(t *testing.T, text string, parts ...string) {
+func wantContains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
 		if !strings.Contains(text, p) {
@@ -98,7 +98,7 @@ func wants(t *testing.T, text string, parts ...string) {
 }
 
 func TestClusterStatus(t *testing.T) {
-	st := seen(member("a", true, 0), member("b", true, 5), member("c", false, 900))
+	st := clusterStatus(member("a", true, 0), member("b", true, 5), member("c", false, 900))
 	st.Problem = "no majority"
 	st.Brokers[2].Up, st.Brokers[2].InSync, st.Brokers[2].Trouble = false, false, "connection refused"
 	st.Brokers[1].Draining = true
@@ -106,7 +106,7 @@ func TestClusterStatus(t *testing.T) {
 	st.Moves = []admin.ClusterMove{{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, Shard: 2, From: "a", To: "b", Problem: "no route"}}
 	f := newFakeAdmin(t, st)
 	out, _ := f.run(t, 0, "cluster", "status")
-	wants(t, out, "cluster c1, metadata leader b, reported by a", "no majority", "down", "draining", "connection refused", "a b c+", "900",
+	wantContains(t, out, "cluster c1, metadata leader b, reported by a", "no majority", "down", "draining", "connection refused", "a b c+", "900",
 		"c catches up: 900 entries to go", "t/n/s", "no route")
 	out, _ = f.run(t, 0, "cluster", "status", "-o", "json")
 	var got admin.ClusterStatus
@@ -116,7 +116,7 @@ func TestClusterStatus(t *testing.T) {
 }
 
 func TestClusterDrain(t *testing.T) {
-	one, two, done := wholeCluster(), wholeCluster(), wholeCluster()
+	one, two, done := healthyCluster(), healthyCluster(), healthyCluster()
 	one.Brokers[2].Leads, one.Brokers[2].Shards, one.Brokers[2].Voter = 1, 2, true
 	one.Groups[0].Next = "d catches up: 90 entries to go"
 	two.Brokers[2].Replicas, two.Brokers[2].Shards = 0, 1
@@ -138,14 +138,14 @@ func TestClusterDrain(t *testing.T) {
 	}
 	f = newFakeAdmin(t, one)
 	_, errs = f.run(t, 1, "cluster", "drain", "c", "--timeout", "3s") // time for an answer
-	wants(t, errs, "drain c is still in progress and continues in the background (c still has", "try again later")
+	wantContains(t, errs, "drain c is still in progress and continues in the background (c still has", "try again later")
 	if out, errs = f.run(t, 0, "cluster", "drain", "c", "--no-wait"); out != "draining c\n" || errs != "" {
 		t.Errorf("got %q, %q", out, errs)
 	}
 }
 
 func TestClusterChanges(t *testing.T) {
-	moved := seen(member("a", true, 0), member("b", true, 0), member("d", true, 0))
+	moved := clusterStatus(member("a", true, 0), member("b", true, 0), member("d", true, 0))
 	for _, tc := range []struct {
 		args  []string
 		pages []admin.ClusterStatus
@@ -161,7 +161,7 @@ func TestClusterChanges(t *testing.T) {
 		{
 			[]string{"move", "1", "--from", "c", "--to", "d"},
 			[]admin.ClusterStatus{
-				wholeCluster(), seen(member("a", true, 0), member("b", true, 0), member("c", true, 0), member("d", false, 70)), moved,
+				healthyCluster(), clusterStatus(member("a", true, 0), member("b", true, 0), member("c", true, 0), member("d", false, 70)), moved,
 			},
 			"POST /v1/cluster/groups/1/move c d", "moved group 1 from c to d\n", "group 1: waiting for d to join\ngroup 1: d is catching up, 70 entries behind\n",
 		},
@@ -169,28 +169,28 @@ func TestClusterChanges(t *testing.T) {
 			[]string{"balance"},
 			[]admin.ClusterStatus{{Groups: []admin.ClusterGroup{{
 				Target: []string{"b"}, Leader: "a", Members: []admin.ClusterMember{member("a", true, 0), member("b", true, 0)},
-			}}, Brokers: []admin.ClusterBroker{{Node: "b"}}}, wholeCluster()},
+			}}, Brokers: []admin.ClusterBroker{{Node: "b"}}}, healthyCluster()},
 			"POST /v1/cluster/balance", "balanced: a leads 0, b leads 0, c leads 0\n", "1 group waiting for a leadership transfer\n",
 		},
 	} {
 		t.Run(strings.Join(tc.args, " "), func(t *testing.T) {
-			f := newFakeAdmin(t, append(tc.pages, wholeCluster())...)
+			f := newFakeAdmin(t, append(tc.pages, healthyCluster())...)
 			out, errs := f.run(t, 0, append([]string{"cluster"}, tc.args...)...)
-			if out != tc.out || errs != tc.errs || strings.Join(f.asked, ", ") != tc.asked {
-				t.Errorf("asked %q and got\n%s%s", f.asked, out, errs)
+			if out != tc.out || errs != tc.errs || strings.Join(f.requests, ", ") != tc.asked {
+				t.Errorf("asked %q and got\n%s%s", f.requests, out, errs)
 			}
 		})
 	}
 }
 
-func TestClusterRefusals(t *testing.T) {
-	f := newFakeAdmin(t, wholeCluster())
-	f.refuse = &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: "broker c still holds replicas of groups [1]: drain it"}
+func TestClusterCommandErrors(t *testing.T) {
+	f := newFakeAdmin(t, healthyCluster())
+	f.changeErr = &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: "broker c still holds replicas of groups [1]: drain it"}
 	_, errs := f.run(t, 1, "cluster", "remove", "c")
-	wants(t, errs, "felix: remove c: refused: broker c still holds replicas of groups [1]: drain it\n")
-	f.refuse = &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: "no majority"}
+	wantContains(t, errs, "felix: remove c: refused: broker c still holds replicas of groups [1]: drain it\n")
+	f.changeErr = &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: "no majority"}
 	_, errs = f.run(t, 1, "cluster", "drain", "c")
-	wants(t, errs, "felix: drain c: no_leader: no majority; try again later")
+	wantContains(t, errs, "felix: drain c: no_leader: no majority; try again later")
 	for _, args := range [][]string{
 		{"drain"}, {"move", "1"}, {"move", "x", "--from", "a", "--to", "b"}, {"move", "1", "--from", "a", "--to", "a"}, {"transfer"}, {"transfer", "-1"}, {"explode"},
 	} {

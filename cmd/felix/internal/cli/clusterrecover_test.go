@@ -18,7 +18,7 @@ import (
 func TestRecoverReportsCorruptShardsBeforeAnyChange(t *testing.T) {
 	t.Parallel()
 	const payload = "a record to corrupt"
-	h := newHouse(t, func(*broker.Config) {})
+	h := newTestBroker(t, func(*broker.Config) {})
 	files, err := devcluster.Prepare(t.Context(), devcluster.Config{Dir: t.TempDir(), Brokers: 1, FreePorts: true})
 	testkit.Must(t, err)
 	config, data := files.Brokers[0].ConfigFile(), files.Brokers[0].DataDir()

@@ -22,7 +22,7 @@ func TestClusterVerify(t *testing.T) {
 		tc.first.Records, tc.first.Cursor = 40, "next"
 		pages := map[string]admin.Verification{"": tc.first, "next": {Records: 2}}
 		f := &fakeAdmin{Server: httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var response any = wholeCluster()
+			var response any = healthyCluster()
 			if req := new(admin.VerifyRequest); json.NewDecoder(r.Body).Decode(req) == nil {
 				response = pages[req.Cursor]
 			}
@@ -30,20 +30,20 @@ func TestClusterVerify(t *testing.T) {
 		}))}
 		t.Cleanup(f.Close)
 		out, progress := f.run(t, tc.status, "cluster", "verify")
-		wants(t, out, result, "42")
-		wants(t, progress, "group 1: 40 records compared")
+		wantContains(t, out, result, "42")
+		wantContains(t, progress, "group 1: 40 records compared")
 	}
 }
 
 func TestClusterQuarantine(t *testing.T) {
-	st := wholeCluster()
+	st := healthyCluster()
 	st.Diverged = []admin.DivergedReplica{{Node: "c", Group: 1, Directory: "diverged/g1"}, {Node: "c", Group: 2}}
 	f := newFakeAdmin(t, st)
 	out, _ := f.run(t, exitOK, "cluster", "status")
-	wants(t, out, "DIVERGED", "diverged/g1", "pending")
+	wantContains(t, out, "DIVERGED", "diverged/g1", "pending")
 	f.run(t, exitUsage, "cluster", "delete-quarantine", "b")
 	f.run(t, exitOK, "cluster", "delete-quarantine", "c", "--yes")
-	if got := strings.Join(f.asked, "\n"); got != "DELETE /v1/cluster/brokers/c/quarantine" {
+	if got := strings.Join(f.requests, "\n"); got != "DELETE /v1/cluster/brokers/c/quarantine" {
 		t.Errorf("requests: %s", got)
 	}
 }

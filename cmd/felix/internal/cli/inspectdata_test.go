@@ -15,7 +15,7 @@ import (
 )
 
 // exec runs a command, checks its exit status and returns its standard output.
-func (h *house) exec(t *testing.T, status int, args ...string) string {
+func (h *testBroker) exec(t *testing.T, status int, args ...string) string {
 	t.Helper()
 	c := h.start(t.Context(), strings.NewReader(""), nil, args...)
 	c.wait(t, status)
@@ -32,9 +32,9 @@ func glob(t *testing.T, pattern ...string) []string {
 }
 
 // stoppedWithSegments returns a stopped broker whose stream "orders" has three segments of one record.
-func stoppedWithSegments(t *testing.T, log *screen) *house {
+func stoppedWithSegments(t *testing.T, log *syncBuffer) *testBroker {
 	t.Helper()
-	h := newHouse(t, func(c *broker.Config) {
+	h := newTestBroker(t, func(c *broker.Config) {
 		c.Streams.SegmentBytes, c.Log = 64<<10, slog.New(slog.NewTextHandler(log, nil))
 	})
 	h.exec(t, 0, "stream", "create", "orders")
@@ -63,7 +63,7 @@ func TestRemovedFilesAreReportedByInspectAndBroker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var log screen
+			var log syncBuffer
 			h := stoppedWithSegments(t, &log)
 			for _, pattern := range c.remove {
 				for _, path := range glob(t, h.dir, pattern) {
@@ -100,7 +100,7 @@ func TestRemovedFilesAreReportedByInspectAndBroker(t *testing.T) {
 }
 
 func TestStrayFilesAreHarmless(t *testing.T) {
-	h := stoppedWithSegments(t, new(screen))
+	h := stoppedWithSegments(t, new(syncBuffer))
 	shard := glob(t, h.dir, "streams/dev/default/orders/*/0")[0]
 	for _, dir := range []string{shard, filepath.Dir(shard), filepath.Dir(filepath.Dir(shard))} {
 		testkit.Must(t, os.CopyFS(dir+".bak", os.DirFS(dir)))
@@ -132,7 +132,7 @@ func TestStrayFilesAreHarmless(t *testing.T) {
 	h.exec(t, 0, "pub", "orders", "more")
 	h.exec(t, exitFailure, "export", "--data", h.dir, "orders")
 
-	newHouse(t, func(c *broker.Config) { // a new volume mounted at streams
+	newTestBroker(t, func(c *broker.Config) { // a new volume mounted at streams
 		testkit.Must(t, os.MkdirAll(filepath.Join(c.DataDir, "streams", "lost+found"), 0o700))
 	}).exec(t, 0, "pub", "demo", "first")
 }

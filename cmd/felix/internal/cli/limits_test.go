@@ -11,7 +11,7 @@ import (
 )
 
 // run runs a command to completion and checks its exit status.
-func (h *house) run(t *testing.T, status int, stdin string, args ...string) *command {
+func (h *testBroker) run(t *testing.T, status int, stdin string, args ...string) *command {
 	t.Helper()
 	c := h.start(t.Context(), strings.NewReader(stdin), nil, args...)
 	c.wait(t, status)
@@ -19,7 +19,7 @@ func (h *house) run(t *testing.T, status int, stdin string, args ...string) *com
 }
 
 func TestLimitBoundaries(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes, c.Limits.MaxBatchBytes = 1000, 2008 })
+	h := newTestBroker(t, func(c *broker.Config) { c.Limits.MaxRecordBytes, c.Limits.MaxBatchBytes = 1000, 2008 })
 	x := func(n int) string { return strings.Repeat("x", n) }
 	for _, c := range []struct {
 		name, command, at, beyond string
@@ -50,13 +50,13 @@ func TestLimitBoundaries(t *testing.T) {
 }
 
 func TestStreamCountBoundary(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxStreams = 2 })
+	h := newTestBroker(t, func(c *broker.Config) { c.Limits.MaxStreams = 2 })
 	h.run(t, 0, "", "stream", "create", "second")
 	h.run(t, 1, "", "stream", "create", "third")
 }
 
 func TestSubscriptionCountBoundary(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { c.Limits.Subscriptions = 2 })
+	h := newTestBroker(t, func(c *broker.Config) { c.Limits.Subscriptions = 2 })
 	h.run(t, 0, "", "stream", "update", "demo", "--shards", "2")
 	h.run(t, 0, "", "sub", "demo", "--to-end")
 	h.run(t, 0, "", "stream", "update", "demo", "--shards", "3")
@@ -65,7 +65,7 @@ func TestSubscriptionCountBoundary(t *testing.T) {
 
 func TestPubStopsAtOversizedLine(t *testing.T) {
 	for _, mode := range []string{"--idempotent=false", "--idempotent"} {
-		h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 100 })
+		h := newTestBroker(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 100 })
 		before := strings.Repeat("before\n", 10)
 		pub := h.run(t, 1, before+strings.Repeat("x", 101)+strings.Repeat("\nafter", 100), "pub", "demo", mode)
 		if !strings.Contains(pub.err.String(), "line 11") {
@@ -78,11 +78,11 @@ func TestPubStopsAtOversizedLine(t *testing.T) {
 }
 
 func TestTenantConnectionBoundary(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { c.TenantLimits.Default.Connections = 1 })
+	h := newTestBroker(t, func(c *broker.Config) { c.TenantLimits.Default.Connections = 1 })
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	sub := h.start(ctx, nil, nil, "sub", "demo")
-	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "the subscriber", func() bool { return h.subscriberCount(t) == 1 })
 	got := h.run(t, 1, "", "pub", "demo", "x").err.String()
 	if !strings.Contains(got, "tenant_connections") || !strings.HasSuffix(got, "try again later\n") {
 		t.Errorf("got %q, want the limit and advice to retry", got)
@@ -92,7 +92,7 @@ func TestTenantConnectionBoundary(t *testing.T) {
 }
 
 func TestPubStoresPrefixInFullStream(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	input := strings.Repeat(strings.Repeat("x", 99_000)+"\n", 11) + strings.Repeat("short\n", 5000)
 	for i, flags := range [][]string{nil, {"--idempotent"}, {"--key", "k"}} {
 		name := fmt.Sprint("full", i)

@@ -18,34 +18,34 @@ import (
 )
 
 // syncBuffer is an output that a test can read during writes.
-type screen struct {
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (s *screen) Write(p []byte) (int, error) {
+func (s *syncBuffer) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(p)
 }
 
-func (s *screen) String() string {
+func (s *syncBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
 }
 
 // testBroker is an in-process broker with its directory and configuration.
-type house struct {
+type testBroker struct {
 	dir string
 	cfg broker.Config
 	*broker.Broker
 }
 
-func newHouse(t *testing.T, change func(*broker.Config)) *house {
+func newTestBroker(t *testing.T, change func(*broker.Config)) *testBroker {
 	t.Helper()
 	dir := t.TempDir()
-	h := &house{dir: dir, cfg: broker.Config{DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"}}}
+	h := &testBroker{dir: dir, cfg: broker.Config{DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"}}}
 	if change != nil {
 		change(&h.cfg)
 	}
@@ -54,7 +54,7 @@ func newHouse(t *testing.T, change func(*broker.Config)) *house {
 	return h
 }
 
-func (h *house) open(t *testing.T) {
+func (h *testBroker) open(t *testing.T) {
 	t.Helper()
 	b, err := broker.Start(context.Background(), h.cfg)
 	if err != nil {
@@ -64,9 +64,9 @@ func (h *house) open(t *testing.T) {
 	h.cfg.Listen = b.Addr().String() // reuse the address after a restart
 }
 
-func (h *house) close(t *testing.T) {
+func (h *testBroker) close(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := h.Shutdown(ctx); err != nil {
 		t.Errorf("shutdown: %v", err)
@@ -75,13 +75,13 @@ func (h *house) close(t *testing.T) {
 
 // command is one run of the CLI.
 type command struct {
-	out, err screen
+	out, err syncBuffer
 	status   int
 	ended    chan struct{}
 }
 
 // start runs a command in the background. If stdout is nil, the output is collected in the command.
-func (h *house) start(ctx context.Context, stdin io.Reader, stdout io.Writer, args ...string) *command {
+func (h *testBroker) start(ctx context.Context, stdin io.Reader, stdout io.Writer, args ...string) *command {
 	c := &command{ended: make(chan struct{})}
 	if stdout == nil {
 		stdout = &c.out
@@ -103,7 +103,7 @@ func (c *command) wait(t *testing.T, status int) {
 	t.Helper()
 	select {
 	case <-c.ended:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatalf("it does not end; it has said\n%s\n%s", c.out.String(), c.err.String())
 	}
 	if c.status != status {
@@ -111,7 +111,7 @@ func (c *command) wait(t *testing.T, status int) {
 	}
 }
 
-func (h *house) readers(t *testing.T) int {
+func (h *testBroker) subscriberCount(t *testing.T) int {
 	t.Helper()
 	list, err := h.Broker.Admin().Subscriptions(t.Context(), admin.Name{})
 	if err != nil {
@@ -121,8 +121,8 @@ func (h *house) readers(t *testing.T) int {
 }
 
 // A subscriber resumes after a broker restart, and reports that it did.
-func TestSubOverRestart(t *testing.T) {
-	h := newHouse(t, nil)
+func TestSubResumesAfterRestart(t *testing.T) {
+	h := newTestBroker(t, nil)
 	sub := h.start(t.Context(), nil, nil, "sub", "demo", "--from", "earliest", "-n", "4")
 	h.start(t.Context(), nil, nil, "pub", "demo", "a", "b").wait(t, 0)
 	testkit.Eventually(t, "two records", func() bool { return sub.out.String() == "a\nb\n" })
@@ -142,8 +142,8 @@ func TestSubOverRestart(t *testing.T) {
 }
 
 // The broker ends a subscription whose output is blocked. The subscriber resumes automatically and misses no record.
-func TestSubSlow(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { // lag must end the subscription, however long publishing takes
+func TestSlowSubResumes(t *testing.T) {
+	h := newTestBroker(t, func(c *broker.Config) { // lag must end the subscription, however long publishing takes
 		c.Egress.SlowConsumerTimeout = broker.Duration(10 * time.Minute)
 	})
 	name := admin.Name{Tenant: "dev", Namespace: "default", Stream: "small"}
@@ -154,7 +154,7 @@ func TestSubSlow(t *testing.T) {
 	reads, writes := io.Pipe()
 	const records = 4000
 	sub := h.start(t.Context(), nil, writes, "sub", "small", "-n", fmt.Sprint(records))
-	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "a reader", func() bool { return h.subscriberCount(t) == 1 })
 
 	// The output is not being read yet. 4000 KiB exceeds the receive window plus eight batches.
 	var input strings.Builder
@@ -178,9 +178,9 @@ func TestSubSlow(t *testing.T) {
 	}
 
 	// With --no-resume, the command fails and prints the offset to resume from.
-	testkit.Eventually(t, "the first reader is gone", func() bool { return h.readers(t) == 0 }) // otherwise it would be counted as the next one
-	sub = h.start(t.Context(), nil, blocked{h, t, input.String()}, "sub", "small", "--no-resume", "-n", fmt.Sprint(records))
-	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "the first reader is gone", func() bool { return h.subscriberCount(t) == 0 }) // otherwise it would be counted as the next one
+	sub = h.start(t.Context(), nil, blockedWriter{h, t, input.String()}, "sub", "small", "--no-resume", "-n", fmt.Sprint(records))
+	testkit.Eventually(t, "a reader", func() bool { return h.subscriberCount(t) == 1 })
 	h.start(t.Context(), nil, nil, "pub", "small", "first").wait(t, 0)
 	sub.wait(t, 1)
 	if got := sub.err.String(); !strings.Contains(got, "felix: the broker disconnected the subscriber because it was too slow") || !strings.Contains(got, "; use --from") {
@@ -189,13 +189,13 @@ func TestSubSlow(t *testing.T) {
 }
 
 // blockedWriter is an output that blocks until a large input has been published.
-type blocked struct {
-	h     *house
+type blockedWriter struct {
+	h     *testBroker
 	t     *testing.T
 	input string
 }
 
-func (b blocked) Write(p []byte) (int, error) {
+func (b blockedWriter) Write(p []byte) (int, error) {
 	if bytes.HasPrefix(p, []byte("first")) {
 		pub := b.h.start(context.Background(), strings.NewReader(b.input), nil, "pub", "small")
 		<-pub.ended
@@ -222,13 +222,13 @@ func readAllLines(r io.Reader, n int) ([]string, error) {
 
 // TestInterrupted checks how each command handles Ctrl-C.
 func TestInterrupted(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	ctx, interrupt := context.WithCancel(t.Context())
 	sub := h.start(ctx, nil, nil, "sub", "demo")
 	watch := h.start(ctx, nil, nil, "subs", "--watch")
 	stdin, typist := io.Pipe()
 	pub := h.start(ctx, stdin, nil, "pub", "demo")
-	testkit.Eventually(t, "a reader", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "a reader", func() bool { return h.subscriberCount(t) == 1 })
 	if _, err := io.WriteString(typist, "one\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -248,8 +248,8 @@ func TestInterrupted(t *testing.T) {
 }
 
 // Publishing stops at the first rejected record, and the command reports the cause.
-func TestPubRefused(t *testing.T) {
-	h := newHouse(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 1000 })
+func TestPubStopsAtRejectedRecord(t *testing.T) {
+	h := newTestBroker(t, func(c *broker.Config) { c.Limits.MaxRecordBytes = 1000 })
 	pub := h.start(t.Context(), nil, nil, "pub", "demo", "fine", strings.Repeat("x", 2000))
 	pub.wait(t, 1)
 	if got := pub.err.String(); !strings.Contains(got, "felix: publish to default/demo: ") || !strings.HasSuffix(got, "fatal)\n") {

@@ -12,10 +12,10 @@ import (
 )
 
 func TestSubFollowsAddedShards(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	const records = 100
 	sub := h.start(t.Context(), nil, nil, "sub", "demo", "-n", fmt.Sprint(records), "--timeout", "20s")
-	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "the subscriber", func() bool { return h.subscriberCount(t) == 1 })
 	name := admin.Name{Tenant: "dev", Namespace: "default", Stream: "demo"}
 	if _, err := h.Broker.Admin().UpdateStream(t.Context(), name, admin.StreamChange{Shards: new(uint32(4))}); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,7 @@ func TestScripts(t *testing.T) {
 }
 
 // waitTimeout limits the wait for another process.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // exits STATUS COMMAND... runs a command and checks its exit status.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
@@ -89,7 +89,7 @@ func waitFor(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	want := regexp.MustCompile("(?m)" + args[0])
 	var got string
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if args[1] == "file" {
 			text, err := os.ReadFile(ts.MkAbs(args[2]))
 			if err != nil && !errors.Is(err, os.ErrNotExist) {

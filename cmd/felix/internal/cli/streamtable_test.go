@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func TestDescribeShowsWhoHasShards(t *testing.T) {
+func TestDescribeShowsShardPlacement(t *testing.T) {
 	spec := admin.StreamSpec{Name: admin.Name{Tenant: "t", Namespace: "n", Stream: "s"}, Durability: "Quorum", Routing: "modulo"}
 	for _, tc := range []struct {
 		name          string

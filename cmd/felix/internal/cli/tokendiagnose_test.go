@@ -11,7 +11,7 @@ import (
 )
 
 // A rejection is diagnosed from the token's own claims, for both Felix and Kubernetes tokens.
-func TestTokenTrouble(t *testing.T) {
+func TestDiagnoseToken(t *testing.T) {
 	now := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	token := func(claims map[string]any) string {
 		b, err := json.Marshal(claims)

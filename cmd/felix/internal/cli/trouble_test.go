@@ -12,16 +12,16 @@ import (
 )
 
 // The stream list shows a failed log with its remedy, and the subscriber list shows a stalled subscriber first.
-func TestTroubleIsShown(t *testing.T) {
+func TestFailedLogAndStalledSubscriberAreShown(t *testing.T) {
 	disk := faultfs.New(1)
 	dir := t.TempDir()
-	h := &house{dir: dir, cfg: broker.Config{
+	h := &testBroker{dir: dir, cfg: broker.Config{
 		DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"}, FS: disk,
 		Egress: broker.Egress{SlowConsumerTimeout: broker.Duration(10 * time.Minute)}, // the stalled subscriber stays connected
 	}}
 	h.open(t)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		_ = h.Shutdown(ctx) // returns the log's failure
 	})
@@ -46,10 +46,10 @@ func TestTroubleIsShown(t *testing.T) {
 	}
 
 	run("stream", "create", "slow", "--durability", "Memory")
-	blocked := &stalled{begun: make(chan struct{}), released: make(chan struct{})}
+	blocked := &stalledWriter{begun: make(chan struct{}), released: make(chan struct{})}
 	h.start(t.Context(), nil, blocked, "sub", "slow")
 	reading := h.start(t.Context(), nil, nil, "sub", "slow")
-	testkit.Eventually(t, "two readers", func() bool { return h.readers(t) == 2 })
+	testkit.Eventually(t, "two readers", func() bool { return h.subscriberCount(t) == 2 })
 	// Publish more than the client's window and the pipe can buffer.
 	record := strings.Repeat("x", 1<<20)
 	pub := []string{"pub", "slow"}
@@ -70,17 +70,17 @@ func TestTroubleIsShown(t *testing.T) {
 }
 
 // stalledWriter is an output that blocks until it is released.
-type stalled struct {
-	screen
+type stalledWriter struct {
+	syncBuffer
 	begun, released chan struct{}
 	first           bool
 }
 
-func (s *stalled) Write(p []byte) (int, error) {
+func (s *stalledWriter) Write(p []byte) (int, error) {
 	if !s.first {
 		s.first = true
 		close(s.begun)
 	}
 	<-s.released
-	return s.screen.Write(p)
+	return s.syncBuffer.Write(p)
 }

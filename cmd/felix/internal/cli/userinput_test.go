@@ -18,7 +18,7 @@ import (
 )
 
 func TestFlagsAcceptCommonSpellings(t *testing.T) {
-	created := newHouse(t, nil).run(t, 0, "", strings.Fields(
+	created := newTestBroker(t, nil).run(t, 0, "", strings.Fields(
 		"stream create s --retain-age 7d --retain-bytes 1Gi --on-full catch-up --queue-entries 010 -o JSON")...)
 	for _, want := range []string{`"168h0m0s"`, "1073741824", `"CatchUp"`, `"entries": 10`} {
 		if !strings.Contains(created.out.String(), want) {
@@ -28,7 +28,7 @@ func TestFlagsAcceptCommonSpellings(t *testing.T) {
 }
 
 func TestCredentialFilesSavedOnWindows(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	resave := func(path string) string {
 		text := usertext.BOM + strings.ReplaceAll(string(testkit.ReadFile(t, path))+"\n\n", "\n", "\r\n")
 		testkit.Must(t, os.WriteFile(path+".txt", []byte(text), 0o600))
@@ -43,12 +43,12 @@ func TestCredentialFilesSavedOnWindows(t *testing.T) {
 }
 
 func TestTokenSubjectIsEscaped(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	const subject = "a\x1b[2J\nb"
 	token := strings.TrimSpace(h.run(t, 0, "", "token", "mint", "--key", filepath.Join(h.dir, "dev", "key.pem"),
 		"--tenant", "dev", "--subject", subject).out.String())
 	sub := h.start(t.Context(), nil, nil, "sub", "demo", "-n", "1", "--token", token)
-	testkit.Eventually(t, "the subscriber", func() bool { return h.readers(t) == 1 })
+	testkit.Eventually(t, "the subscriber", func() bool { return h.subscriberCount(t) == 1 })
 	for _, out := range []string{
 		h.run(t, 0, "", "subs").out.String(), h.run(t, 0, "", "token", "show", token).out.String(),
 		h.run(t, 1, "", "pub", "demo", "--file", subject).err.String(),
@@ -62,7 +62,7 @@ func TestTokenSubjectIsEscaped(t *testing.T) {
 }
 
 func TestUnackedPubReportsMissingStream(t *testing.T) {
-	newHouse(t, nil).run(t, 1, "", "pub", "missing", "x", "--unacked")
+	newTestBroker(t, nil).run(t, 1, "", "pub", "missing", "x", "--unacked")
 }
 
 func TestIncompleteToEndFails(t *testing.T) {
@@ -87,7 +87,7 @@ func TestJSONSeparatesSkippedOffsetsFromLoss(t *testing.T) {
 }
 
 func TestIdempotentTimeoutNamesItsCause(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	c, err := client.Dial(t.Context(), client.Config{
 		Addrs: []string{h.Addr().String()}, Tenant: "dev", CAFile: h.CAFile(),
 		TokenFile: filepath.Join(h.dir, "dev", "token"), PublishTimeout: 300 * time.Millisecond,
@@ -104,7 +104,7 @@ func TestIdempotentTimeoutNamesItsCause(t *testing.T) {
 }
 
 func TestUnackedPubReportsMissingPermission(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	token := h.run(t, 0, "", "token", "mint", "--key", filepath.Join(h.dir, "dev", "key.pem"), "--tenant", "dev", "--subscribe", "*").out.String()
 	if got := h.run(t, 1, "", "pub", "demo", "x", "--unacked", "--token", strings.TrimSpace(token)).err.String(); !strings.Contains(got, "forbidden") {
 		t.Errorf("got %q, want forbidden", got)
@@ -116,7 +116,7 @@ func TestUnackedPubReportsMissingPermission(t *testing.T) {
 }
 
 func TestPubReadsStandardInputForDash(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	h.run(t, 0, "a\nb\n", "pub", "demo", "-")
 	h.run(t, 0, "unread\n", "pub", "demo", "--", "-")
 	h.run(t, 0, "unread\n", "pub", "demo", "c", "-")
@@ -129,7 +129,7 @@ func TestPubReadsStandardInputForDash(t *testing.T) {
 }
 
 func TestCachePutReadsStandardInputForDash(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	h.run(t, 0, "", "cache", "create", "c")
 	for want, args := range map[string][]string{"piped": {"-"}, "-": {"--", "-"}} {
 		h.run(t, 0, "piped", append([]string{"cache", "put", "c", "k"}, args...)...)
@@ -141,7 +141,7 @@ func TestCachePutReadsStandardInputForDash(t *testing.T) {
 }
 
 func TestAmbiguousNumbersAreRejected(t *testing.T) {
-	h := newHouse(t, nil)
+	h := newTestBroker(t, nil)
 	for _, flag := range []string{"--shards", "--retain-bytes", "--queue-entries"} {
 		if got := h.run(t, 2, "", "stream", "create", "s", flag, "2.000").err.String(); !strings.Contains(got, "2000") {
 			t.Errorf("%s: got %q, want the unambiguous spelling", flag, got)

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func readers(n int) admin.SubscriptionList {
+func subscriptionList(n int) admin.SubscriptionList {
 	list := admin.SubscriptionList{Total: n}
 	for i := range n {
 		state := "live"
@@ -28,7 +28,7 @@ func readers(n int) admin.SubscriptionList {
 }
 
 func TestWatchModel(t *testing.T) {
-	m := &watchModel{interval: time.Hour, list: readers(2), at: time.Now(), fetch: func() tea.Msg { return subscribersMsg{list: readers(3)} }}
+	m := &watchModel{interval: time.Hour, list: subscriptionList(2), at: time.Now(), fetch: func() tea.Msg { return subscribersMsg{list: subscriptionList(3)} }}
 	if got := m.View().Content; !strings.Contains(got, "2 subscribers, 1 live, 1 blocked") || strings.Count(got, "orders") != 2 {
 		t.Errorf("it shows\n%s", got)
 	}
@@ -75,7 +75,7 @@ func TestWatchWithoutTerminal(t *testing.T) {
 		if asked++; asked == 3 {
 			cancel()
 		}
-		return readers(2), nil
+		return subscriptionList(2), nil
 	})
 	if err != nil {
 		t.Error(err)

@@ -10,11 +10,11 @@ import (
 )
 
 // plainStyle formats text without colours.
-type plain struct{}
+type plainStyle struct{}
 
-func (plain) Good(s string) string { return s }
-func (plain) Bad(s string) string  { return "!" + s }
-func (plain) Dim(s string) string  { return s }
+func (plainStyle) Good(s string) string { return s }
+func (plainStyle) Bad(s string) string  { return "!" + s }
+func (plainStyle) Dim(s string) string  { return s }
 
 // numbered returns the payload of a publisher's nth record.
 func numbered(source, n uint64) []byte {
@@ -85,7 +85,7 @@ func TestFailoverResult(t *testing.T) {
 				t.Errorf("broken (-want +got):\n%s", diff)
 			}
 			var out strings.Builder
-			if err := WriteFailover(&out, r, plain{}); err != nil {
+			if err := WriteFailover(&out, r, plainStyle{}); err != nil {
 				t.Fatal(err)
 			}
 			wants := []string{"records acknowledged", "time without acks, n1 killed", "resumed 1 time", "yes, all"}

@@ -13,18 +13,18 @@ import (
 )
 
 // syncBuffer is an output that a test can read during writes.
-type screen struct {
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (s *screen) Write(p []byte) (int, error) {
+func (s *syncBuffer) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(p)
 }
 
-func (s *screen) String() string {
+func (s *syncBuffer) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.String()
@@ -37,7 +37,7 @@ func TestHello(t *testing.T) {
 		// The second run finds the records of the first.
 		{"earlier records, offsets 0 to ", "SUGGESTED"},
 	} {
-		var out screen
+		var out syncBuffer
 		ctx, cancel := context.WithCancel(t.Context())
 		err := Hello(ctx, HelloConfig{
 			DataDir: dir, Listen: "127.0.0.1:0", Admin: "127.0.0.1:0", Every: 5 * time.Millisecond, Out: &out,
@@ -58,8 +58,8 @@ func TestHello(t *testing.T) {
 	}
 }
 
-func TestHelloEnds(t *testing.T) {
-	var out screen
+func TestHelloStopsAfterDuration(t *testing.T) {
+	var out syncBuffer
 	err := Hello(t.Context(), HelloConfig{
 		DataDir: t.TempDir(), Listen: "127.0.0.1:0", Admin: "127.0.0.1:0", For: 300 * time.Millisecond, Every: time.Hour, Out: &out,
 	})
@@ -71,12 +71,12 @@ func TestHelloEnds(t *testing.T) {
 	}
 }
 
-func TestHelloElsewhere(t *testing.T) {
+func TestHelloWithDefaultPortInUse(t *testing.T) {
 	// Ensure that one default port is in use, whether or not it was free before.
 	if taken, err := net.Listen("tcp", "127.0.0.1:5001"); err == nil {
 		defer taken.Close()
 	}
-	var out screen
+	var out syncBuffer
 	if err := Hello(t.Context(), HelloConfig{DataDir: t.TempDir(), For: 300 * time.Millisecond, Out: &out}); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
@@ -85,7 +85,7 @@ func TestHelloElsewhere(t *testing.T) {
 	}
 }
 
-func TestHelloRefuses(t *testing.T) {
+func TestHelloRejectsInvalidConfig(t *testing.T) {
 	if err := Hello(t.Context(), HelloConfig{}); err == nil {
 		t.Error("it runs without a place for its data")
 	}
@@ -99,7 +99,7 @@ func TestHelloRefuses(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	err = Hello(t.Context(), HelloConfig{DataDir: dir, Out: &screen{}})
+	err = Hello(t.Context(), HelloConfig{DataDir: dir, Out: &syncBuffer{}})
 	if err == nil || !strings.Contains(err.Error(), broker.ErrLocked.Error()) {
 		t.Errorf("got %v, want that the data directory is in use", err)
 	}

@@ -23,7 +23,7 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
-func one(t *testing.T, text string) *Broker {
+func scriptedBroker(t *testing.T, text string) *Broker {
 	t.Helper()
 	b := prepare(t, Config{Dir: t.TempDir(), Brokers: 1, Binary: script(t, text)}).Brokers[0]
 	t.Cleanup(b.Kill)
@@ -31,7 +31,7 @@ func one(t *testing.T, text string) *Broker {
 }
 
 // waitForLog waits until the broker's log contains want.
-func saysWithin(t *testing.T, b *Broker, want string) {
+func waitForLog(t *testing.T, b *Broker, want string) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(b.LogTail(1<<10), want); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -41,7 +41,7 @@ func saysWithin(t *testing.T, b *Broker, want string) {
 }
 
 func TestProcess(t *testing.T) {
-	b := one(t, `trap 'echo over; exit 0' TERM; echo "called $1 $2 $3"; while :; do sleep 0.05; done`)
+	b := scriptedBroker(t, `trap 'echo over; exit 0' TERM; echo "called $1 $2 $3"; while :; do sleep 0.05; done`)
 	if b.Running() || b.Pid() != 0 {
 		t.Error("it runs before it was started")
 	}
@@ -50,7 +50,7 @@ func TestProcess(t *testing.T) {
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
-	saysWithin(t, b, "called serve --config "+b.ConfigFile())
+	waitForLog(t, b, "called serve --config "+b.ConfigFile())
 	if err := b.Start(); !errors.Is(err, ErrRunning) {
 		t.Errorf("started twice: %v", err)
 	}
@@ -66,7 +66,7 @@ func TestProcess(t *testing.T) {
 	if err := b.Terminate(t.Context()); err != nil || b.Running() || b.ExitErr() != nil {
 		t.Errorf("terminate: %v, running %v, %v", err, b.Running(), b.ExitErr())
 	}
-	saysWithin(t, b, "over")
+	waitForLog(t, b, "over")
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,12 +89,12 @@ func TestProcess(t *testing.T) {
 }
 
 // A process that does not stop is killed at the deadline. The error for a failed process includes its last output.
-func TestProcessThatDoesNotEnd(t *testing.T) {
-	b := one(t, `trap '' TERM; echo deaf; while :; do sleep 0.05; done`)
+func TestProcessIsKilledAtDeadline(t *testing.T) {
+	b := scriptedBroker(t, `trap '' TERM; echo deaf; while :; do sleep 0.05; done`)
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
-	saysWithin(t, b, "deaf")
+	waitForLog(t, b, "deaf")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := b.Terminate(ctx); !errors.Is(err, context.DeadlineExceeded) || b.Running() {
@@ -102,8 +102,8 @@ func TestProcessThatDoesNotEnd(t *testing.T) {
 	}
 }
 
-func TestProcessThatEndsInstead(t *testing.T) {
-	b := one(t, `echo "no room"; exit 3`)
+func TestProcessExitsBeforeReady(t *testing.T) {
+	b := scriptedBroker(t, `echo "no room"; exit 3`)
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // A request, including its body, is sent to the first reachable broker. The next request starts with that broker.
-func TestAdminOfACluster(t *testing.T) {
+func TestAdminFailsOverToReachableBroker(t *testing.T) {
 	var got []string
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -54,7 +54,7 @@ func TestAdminOfACluster(t *testing.T) {
 }
 
 // If no broker is reachable, the error lists every address. A cancelled request is not retried.
-func TestAdminOfNobody(t *testing.T) {
+func TestAdminWithNoReachableBroker(t *testing.T) {
 	a, b := testkit.FreeAddr(t), testkit.FreeAddr(t)
 	s := &Settings{AdminAddr: Value{Value: a + "," + b, From: "--admin"}, Token: Value{Value: "x", From: "--token"}}
 	c, err := s.Admin()
@@ -73,7 +73,7 @@ func TestAdminOfNobody(t *testing.T) {
 }
 
 // A read fails over from an unresponsive broker, but a change does not.
-func TestAdminOfABrokerThatHangs(t *testing.T) {
+func TestAdminWithUnresponsiveBroker(t *testing.T) {
 	hangs, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -12,22 +12,22 @@ import (
 )
 
 // testEnv provides the environment and the default locations of context files.
-type world struct {
+type testEnv struct {
 	dir, user string
 	env       map[string]string
 }
 
-func newWorld(t *testing.T) *world {
+func newTestEnv(t *testing.T) *testEnv {
 	t.Helper()
-	return &world{dir: t.TempDir(), user: t.TempDir(), env: map[string]string{}}
+	return &testEnv{dir: t.TempDir(), user: t.TempDir(), env: map[string]string{}}
 }
 
-func (w *world) sources() Sources {
+func (w *testEnv) sources() Sources {
 	return Sources{Getenv: func(k string) string { return w.env[k] }, Dir: w.dir, UserConfig: w.user}
 }
 
-func (w *world) devPath() string  { return filepath.Join(w.dir, DevContext) }
-func (w *world) userPath() string { return filepath.Join(w.user, "felix", "context.yaml") }
+func (w *testEnv) devPath() string  { return filepath.Join(w.dir, DevContext) }
+func (w *testEnv) userPath() string { return filepath.Join(w.user, "felix", "context.yaml") }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
@@ -40,7 +40,7 @@ func write(t *testing.T, path, text string) {
 }
 
 func TestResolveOrder(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	write(t, w.devPath(), "addr: dev:1\nadmin: dev:2\ntenant: devtenant\ntoken: devtoken\nca_file: ca.pem\n")
 	write(t, w.userPath(), "addr: user:1\n")
 	other := filepath.Join(t.TempDir(), "other.yaml")
@@ -132,7 +132,7 @@ func TestResolveOrder(t *testing.T) {
 }
 
 func TestResolveErrors(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	for _, c := range []struct {
 		name, file string
 		flags      Flags
@@ -158,7 +158,7 @@ func TestResolveErrors(t *testing.T) {
 }
 
 func TestClientConfig(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	s, err := Resolve(Flags{Tenant: "t", Token: "x"}, w.sources())
 	if err != nil {
 		t.Fatal(err)

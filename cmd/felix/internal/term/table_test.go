@@ -23,7 +23,7 @@ func TestTable(t *testing.T) {
 }
 
 // An optional column is omitted when it is empty.
-func TestRareColumn(t *testing.T) {
+func TestOptionalColumn(t *testing.T) {
 	for problem, want := range map[string]string{
 		"":     "NAME     SIZE\norders      1\n",
 		"torn": "NAME     PROBLEM   SIZE\norders   torn         1\n",
