@@ -155,33 +155,24 @@ func (f *feeder) notify(m wire.Message) {
 
 // finish closes the stream in the way that tells its client what to do next.
 func (f *feeder) finish(e stream.End) stream.End {
-	if _, ok := f.w.(interface{ OmitNotices() }); ok { // another protocol, whose end callback informs the client
+	last := f.lastFrame(e)
+	switch r := e.Reason; {
+	case last == NoFrame:
 		_ = f.w.Close()
-		return e
-	}
-	if m := f.lastFrame(e); m != nil {
-		f.notify(m)
-		return e
-	}
-	switch e.Reason {
-	case stream.EndLagged:
+	case last != nil:
+		f.notify(last)
+	case r == stream.EndLagged:
 		f.notify(&wire.SubscriptionLagged{SubscriptionID: f.sub.ID(), ResumeFrom: e.Next})
-	case stream.EndMoved:
-		if e.Moved == nil || !f.sub.TellMoved() {
-			f.w.CancelWrite(ResetLost)
-			break
-		}
+	case r == stream.EndMoved && e.Moved != nil && f.sub.TellMoved():
 		f.notify(&wire.ShardMoved{
 			SubscriptionID: f.sub.ID(), ResumeFrom: &e.Next,
 			NodeID: e.Moved.NodeID, Addr: e.Moved.Addr, Generation: e.Moved.Generation,
 		})
-	case stream.EndDeleted:
-		if f.sub.TellDeleted() {
-			f.notify(&wire.StreamDeleted{SubscriptionID: f.sub.ID()})
-			break
-		}
+	case r == stream.EndDeleted && f.sub.TellDeleted():
+		f.notify(&wire.StreamDeleted{SubscriptionID: f.sub.ID()})
+	case r == stream.EndDeleted:
 		_ = f.w.Close()
-	case stream.EndCancelled:
+	case r == stream.EndCancelled:
 		f.w.CancelWrite(0)
 	default:
 		f.w.CancelWrite(ResetLost)

@@ -5,11 +5,14 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Framer is a Writer that has frames of its own before and after the records.
+// NoFrame is the result of LastFrame for a protocol that reports the end itself. The feeder then only closes the writer.
+var NoFrame wire.Message = new(wire.Unknown)
+
+// Framer is a Writer that replaces the native frames before and after the records. It is the hook for other protocols.
 type Framer interface {
 	// Preamble returns the next frames that precede the records, or nothing after the last. It may block.
 	Preamble() ([]byte, error)
-	// LastFrame returns the message that reports an end, or nil for that of a subscription.
+	// LastFrame returns the message that reports an end, NoFrame, or nil for the native default.
 	LastFrame(stream.End) wire.Message
 }
 
@@ -30,12 +33,12 @@ func (f *feeder) start() {
 	f.run()
 }
 
-func (f *feeder) lastFrame(e stream.End) wire.Message {
-	if m := f.sub.StopError(e.Reason); m != nil {
+func (f *feeder) lastFrame(e stream.End) (last wire.Message) {
+	if framer, ok := f.w.(Framer); ok {
+		last = framer.LastFrame(e)
+	}
+	if m := f.sub.StopError(e.Reason); m != nil && last != NoFrame {
 		return m
 	}
-	if framer, ok := f.w.(Framer); ok {
-		return framer.LastFrame(e)
-	}
-	return nil
+	return last
 }

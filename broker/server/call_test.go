@@ -6,13 +6,13 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	goclient "felix.dev/felix/client"
@@ -22,12 +22,16 @@ import (
 var callStream = wire.StreamRef{TenantID: testTenant, Namespace: "default", Stream: "s"}
 
 // replaceHandler serves a request type with serve until the test ends. The test must not be parallel.
-func replaceHandler[M wire.ShardRequest](t *testing.T, serve func(context.Context, *call, M) (wire.Message, error)) {
+func replaceHandler[M wire.ShardRequest](t *testing.T, serve func(context.Context, *service.Call, M) (wire.Message, error)) {
+	installHandler(t, service.TypedHandler[M]{Action: auth.StreamPublish, Serve: serve})
+}
+
+func installHandler[M wire.ShardRequest](t *testing.T, h service.TypedHandler[M]) {
 	var m M
-	typ := m.MessageType()
-	shard, session := handlers.shard[typ], handlers.session[typ]
-	t.Cleanup(func() { handlers.shard[typ], handlers.session[typ] = shard, session })
-	handleShard(shardHandler[M]{action: auth.StreamPublish, serve: serve})
+	entry := service.Handlers[m.MessageType()]
+	original := *entry
+	t.Cleanup(func() { *entry = original })
+	*entry = *h.Untyped()
 }
 
 func (h *harness) goClient(transport goclient.Transport) *goclient.Client {
@@ -51,7 +55,7 @@ func (h *harness) placeCallStream(p stream.Place) {
 	h.dir.streams[streamName("s")] = stream.NewStream(streamName("s"), "1", stream.Quorum, wire.RoutingModulo, []stream.Place{p})
 }
 
-func echoKey(_ context.Context, _ *call, m *wire.StateGet) (wire.Message, error) {
+func echoKey(_ context.Context, _ *service.Call, m *wire.StateGet) (wire.Message, error) {
 	return &wire.StateValue{RequestID: m.RequestID, Value: []byte(m.Key)}, nil
 }
 
@@ -66,7 +70,7 @@ func wantEcho(t *testing.T, c *goclient.Client, key string) {
 func TestMultiplexedRequestsRunConcurrently(t *testing.T) {
 	const n = 200
 	var arrived sync.WaitGroup
-	replaceHandler(t, func(ctx context.Context, c *call, m *wire.StateGet) (wire.Message, error) {
+	replaceHandler(t, func(ctx context.Context, c *service.Call, m *wire.StateGet) (wire.Message, error) {
 		arrived.Done()
 		arrived.Wait()
 		return echoKey(ctx, c, m)
@@ -83,7 +87,7 @@ func TestMultiplexedRequestsRunConcurrently(t *testing.T) {
 		callers.Wait()
 	}
 	testkit.Eventually(t, "the budgets are released", func() bool {
-		return h.server.requests.requests.idle() && h.server.requests.responses.idle()
+		return h.server.svc.Requests.InFlight.Idle() && h.server.svc.Requests.Unread.Idle()
 	})
 }
 
@@ -115,7 +119,7 @@ func TestShardRequestErrorsKeepTheStreamOpen(t *testing.T) {
 
 func TestShardRequestWaitsForALeader(t *testing.T) {
 	var attempts atomic.Int32
-	replaceHandler(t, func(context.Context, *call, *wire.Commit) (wire.Message, error) {
+	replaceHandler(t, func(context.Context, *service.Call, *wire.Commit) (wire.Message, error) {
 		if attempts.Add(1) == 1 {
 			return nil, stream.ErrNotLeader
 		}
@@ -160,19 +164,24 @@ func TestShardRequestsReachTheLeader(t *testing.T) {
 
 func TestOnlyReadsAreResentAfterALostConnection(t *testing.T) {
 	var reads, writes atomic.Int32
-	replaceHandler(t, func(ctx context.Context, c *call, m *wire.StateGet) (wire.Message, error) {
+	h := start(t, nil)
+	disconnect := func() {
+		for _, c := range h.server.connections() {
+			c.close(closeShutdown, "test")
+		}
+	}
+	replaceHandler(t, func(ctx context.Context, c *service.Call, m *wire.StateGet) (wire.Message, error) {
 		if reads.Add(1) == 1 {
-			c.session.conn.close(closeShutdown, "test")
+			disconnect()
 		}
 		return echoKey(ctx, c, m)
 	})
-	replaceHandler(t, func(_ context.Context, c *call, _ *wire.Commit) (wire.Message, error) {
+	replaceHandler(t, func(_ context.Context, _ *service.Call, _ *wire.Commit) (wire.Message, error) {
 		if writes.Add(1) == 1 {
-			c.session.conn.close(closeShutdown, "test")
+			disconnect()
 		}
 		return nil, context.DeadlineExceeded
 	})
-	h := start(t, nil)
 	h.memory("s", 1, nil)
 	c := h.goClient(goclient.TransportQUIC)
 	wantEcho(t, c, "k")
@@ -189,11 +198,11 @@ func TestFullRequestBudgetRejectsWithoutServing(t *testing.T) {
 	h := start(t, func(cfg *Config) { cfg.PublishIngressWait = time.Millisecond })
 	h.memory("s", 1, nil)
 	k := h.dial().authed()
-	for _, b := range []*budget{h.server.requests.requests, h.server.requests.responses} {
-		b.try(requestBytes)
-		k.send(&wire.StateGet{StreamRef: callStream, Key: string(make([]byte, requestOverhead))})
+	for _, b := range []*service.Budget{&h.server.svc.Requests.InFlight, &h.server.svc.Requests.Unread} {
+		b.TryAcquire(service.RequestBytes)
+		k.send(&wire.StateGet{StreamRef: callStream, Key: string(make([]byte, service.RequestOverhead))})
 		k.wantError(wire.CodeOverloaded)
-		b.release(requestBytes)
+		b.Release(service.RequestBytes)
 	}
 	k.send(&wire.StateGet{StreamRef: callStream, Key: "k"})
 	k.want(&wire.StateValue{Value: []byte("k")})
@@ -201,7 +210,7 @@ func TestFullRequestBudgetRejectsWithoutServing(t *testing.T) {
 
 func TestLongPollsEndWithTheirCallerOrADrain(t *testing.T) {
 	started, ended := make(chan struct{}, 1), make(chan error, 1)
-	replaceHandler(t, func(ctx context.Context, _ *call, _ *wire.GroupPoll) (wire.Message, error) {
+	replaceHandler(t, func(ctx context.Context, _ *service.Call, _ *wire.GroupPoll) (wire.Message, error) {
 		started <- struct{}{}
 		<-ctx.Done()
 		ended <- ctx.Err()
@@ -234,7 +243,7 @@ func TestLongPollsEndWithTheirCallerOrADrain(t *testing.T) {
 
 func TestExpiredTokenEndsAMultiplexedStreamBeforeTheNextWrite(t *testing.T) {
 	var writes, now atomic.Int64
-	replaceHandler(t, func(context.Context, *call, *wire.Commit) (wire.Message, error) {
+	replaceHandler(t, func(context.Context, *service.Call, *wire.Commit) (wire.Message, error) {
 		writes.Add(1)
 		return &wire.CommitOK{}, nil
 	})
@@ -246,7 +255,7 @@ func TestExpiredTokenEndsAMultiplexedStreamBeforeTheNextWrite(t *testing.T) {
 	_, err := c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
 	testkit.Must(t, err)
 	now.Store(1)
-	h.server.checkCredentials()
+	h.server.svc.CheckCredentials()
 	_, err = c.Request(t.Context(), &wire.Commit{StreamRef: callStream}, nil)
 	if e, ok := errors.AsType[*goclient.Error](err); !ok || e.Reason != wire.ReasonTokenExpired || writes.Load() != 1 {
 		t.Errorf("%d writes, %v", writes.Load(), err)
@@ -254,15 +263,15 @@ func TestExpiredTokenEndsAMultiplexedStreamBeforeTheNextWrite(t *testing.T) {
 }
 
 func TestWithheldPollReleasesItsClaims(t *testing.T) {
-	records := []wire.GroupRecord{{Offset: 7, Attempts: 2, Payload: make([]byte, requestOverhead)}}
-	replaceHandler(t, func(_ context.Context, _ *call, m *wire.GroupPoll) (wire.Message, error) {
+	records := []wire.GroupRecord{{Offset: 7, Attempts: 2, Payload: make([]byte, service.RequestOverhead)}}
+	replaceHandler(t, func(_ context.Context, _ *service.Call, m *wire.GroupPoll) (wire.Message, error) {
 		if m.Packed {
 			return &wire.GroupRecords{Packed: wire.PackGroupRecords(records)}, nil
 		}
 		return &wire.GroupRecords{Records: records}, nil
 	})
 	var settled atomic.Pointer[wire.GroupSettle]
-	replaceHandler(t, func(_ context.Context, _ *call, m *wire.GroupSettle) (wire.Message, error) {
+	replaceHandler(t, func(_ context.Context, _ *service.Call, m *wire.GroupSettle) (wire.Message, error) {
 		settled.Store(m)
 		return &wire.GroupSettled{}, nil
 	})
@@ -276,7 +285,7 @@ func TestWithheldPollReleasesItsClaims(t *testing.T) {
 	want := []wire.GroupRange{{Action: wire.GroupActionRelease, Offset: 7, Count: 1, Attempts: 2}}
 	for _, h := range []*harness{leader, relay} {
 		k := h.dial().authed()
-		h.server.requests.responses.try(requestBytes)
+		h.server.svc.Requests.Unread.TryAcquire(service.RequestBytes)
 		for _, packed := range []bool{false, true} {
 			k.send(&wire.GroupPoll{GroupRef: group, Packed: packed})
 			k.wantError(wire.CodeOverloaded)
@@ -284,21 +293,6 @@ func TestWithheldPollReleasesItsClaims(t *testing.T) {
 				t.Errorf("relay %t, packed %t: settled %+v", h == relay, packed, m)
 			}
 		}
-		h.server.requests.responses.release(requestBytes)
-	}
-}
-
-func TestDelegatedSubjectCanBeRecorded(t *testing.T) {
-	long := strings.Repeat("x", wire.MaxPublisher)
-	for _, own := range []string{"relay", long[:240], long} {
-		if got := delegatedSubject(own, long); len(got) > wire.MaxPublisher || !strings.HasPrefix(got, own) {
-			t.Errorf("%q became %q", own, got)
-		}
-	}
-	if delegatedSubject("relay", long+"a") == delegatedSubject("relay", long+"b") {
-		t.Error("two clients have the same subject")
-	}
-	if got := delegatedSubject("relay", "alice"); got != "relay for alice" {
-		t.Errorf("got %q", got)
+		h.server.svc.Requests.Unread.Release(service.RequestBytes)
 	}
 }

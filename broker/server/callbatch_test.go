@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/multiplex"
@@ -13,9 +14,8 @@ import (
 )
 
 // batchedStream returns a multiplexed stream to a broker that serves state_get in batches, on two shards.
-func batchedStream(t *testing.T, serveAll func(context.Context, []*call, finishFunc), configure ...func(*Config)) (*harness, *control) {
-	replaceHandler(t, echoKey)
-	handleShard(shardHandler[*wire.StateGet]{action: auth.StreamPublish, serveAll: serveAll})
+func batchedStream(t *testing.T, serveAll func(context.Context, []*service.Call, service.FinishFunc), configure ...func(*Config)) (*harness, *control) {
+	installHandler(t, service.TypedHandler[*wire.StateGet]{Action: auth.StreamPublish, ServeAll: serveAll})
 	h := start(t, func(c *Config) {
 		for _, change := range configure {
 			change(c)
@@ -53,8 +53,8 @@ func wantValues(t *testing.T, k *control, ids ...uint64) {
 	}
 }
 
-func respondWith(value []byte) func(context.Context, []*call, finishFunc) {
-	return func(_ context.Context, calls []*call, finish finishFunc) {
+func respondWith(value []byte) func(context.Context, []*service.Call, service.FinishFunc) {
+	return func(_ context.Context, calls []*service.Call, finish service.FinishFunc) {
 		for _, c := range calls {
 			finish(c, &wire.StateValue{Value: value}, nil)
 		}
@@ -63,10 +63,10 @@ func respondWith(value []byte) func(context.Context, []*call, finishFunc) {
 
 func TestBufferedRequestsFormOneBatchPerShard(t *testing.T) {
 	batches := make(chan []uint64, 5)
-	_, k := batchedStream(t, func(ctx context.Context, calls []*call, finish finishFunc) {
+	_, k := batchedStream(t, func(ctx context.Context, calls []*service.Call, finish service.FinishFunc) {
 		var ids []uint64
 		for _, c := range calls {
-			ids = append(ids, c.id)
+			ids = append(ids, c.ID)
 		}
 		batches <- ids
 		respondWith(nil)(ctx, calls, finish)
@@ -84,9 +84,9 @@ func TestBufferedRequestsFormOneBatchPerShard(t *testing.T) {
 }
 
 func TestBatchesKeepStreamsApart(t *testing.T) {
-	h, k := batchedStream(t, func(_ context.Context, calls []*call, finish finishFunc) {
+	h, k := batchedStream(t, func(_ context.Context, calls []*service.Call, finish service.FinishFunc) {
 		for _, c := range calls {
-			finish(c, &wire.StateValue{Value: []byte(calls[0].stream.Name.Stream)}, nil)
+			finish(c, &wire.StateValue{Value: []byte(calls[0].Stream.Name.Stream)}, nil)
 		}
 	})
 	h.memory("other", 2, nil)
@@ -122,12 +122,12 @@ func TestBatchDoesNotWaitForAnIncompleteFrame(t *testing.T) {
 
 func TestBatchStartsBeforeTheReadLoopWaitsForItsBudget(t *testing.T) {
 	h, k := batchedStream(t, respondWith(nil))
-	budget := h.server.requests.requests
-	others := budget.limit - 3*requestOverhead/2 // leaves capacity for one request
-	if !budget.try(others) {
+	budget := &h.server.svc.Requests.InFlight
+	others := int64(service.RequestBytes - 3*service.RequestOverhead/2) // leaves capacity for one request
+	if !budget.TryAcquire(others) {
 		t.Fatal("the budget is in use")
 	}
-	defer budget.release(others)
+	defer budget.Release(others)
 	k.write(stateGets(t, 0, 0, 0))
 	wantValues(t, k, 1, 2, 3)
 }
@@ -149,14 +149,14 @@ func TestBatchIsServedBeforeTheStreamFails(t *testing.T) {
 
 func TestBatchedRequestWaitsForALeaderAlone(t *testing.T) {
 	rejected, elected := false, make(chan struct{})
-	_, k := batchedStream(t, func(_ context.Context, calls []*call, finish finishFunc) {
+	_, k := batchedStream(t, func(_ context.Context, calls []*service.Call, finish service.FinishFunc) {
 		for _, c := range calls {
-			if c.id == 1 && !rejected {
+			if c.ID == 1 && !rejected {
 				rejected = true
 				finish(c, nil, stream.ErrNotLeader)
 				continue
 			}
-			if c.id == 1 {
+			if c.ID == 1 {
 				<-elected
 			}
 			finish(c, &wire.StateValue{}, nil)
@@ -170,7 +170,7 @@ func TestBatchedRequestWaitsForALeaderAlone(t *testing.T) {
 
 func TestUnreadResponsesDoNotBlockTheirBatch(t *testing.T) {
 	served := make(chan int, 4)
-	h, k := batchedStream(t, func(ctx context.Context, calls []*call, finish finishFunc) {
+	h, k := batchedStream(t, func(ctx context.Context, calls []*service.Call, finish service.FinishFunc) {
 		respondWith(make([]byte, 4<<20))(ctx, calls, finish)
 		served <- len(calls)
 	})
@@ -178,9 +178,9 @@ func TestUnreadResponsesDoNotBlockTheirBatch(t *testing.T) {
 	for n := 0; n < 4; {
 		n += <-served
 	}
-	if !h.server.requests.requests.idle() {
+	if !h.server.svc.Requests.InFlight.Idle() {
 		t.Error("the requests still hold their budget")
 	}
 	wantValues(t, k, 1, 2, 3, 4)
-	testkit.Eventually(t, "the response budget is released", h.server.requests.responses.idle)
+	testkit.Eventually(t, "the response budget is released", h.server.svc.Requests.Unread.Idle)
 }

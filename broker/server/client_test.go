@@ -13,12 +13,14 @@ import (
 
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/broker/wire/frameio"
+	"felix.dev/felix/internal/testkit"
 )
 
 // Everything that a client can offer.
 const (
-	allFlags    = wire.Flags(0x1FFF)
-	allFeatures = wire.Features(0xFB77_FFFF) &^ wire.FeaturePublishPipeline // which orders acknowledgements
+	allFlags      = wire.Flags(0x1FFF)
+	metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
+	allFeatures   = wire.Features(0xFB77_FFFF) &^ wire.FeaturePublishPipeline // which orders acknowledgements
 )
 
 // client is one QUIC connection that speaks frames.
@@ -39,7 +41,15 @@ func (h *harness) dial(change ...func(*quic.Config)) *client {
 	for _, f := range change {
 		f(cfg)
 	}
-	conn, err := quic.DialAddr(ctx, h.server.Addr().String(), clientTLS(), cfg)
+	dial := func() (*quic.Conn, error) { return quic.DialAddr(ctx, h.server.Addr().String(), clientTLS(), cfg) }
+	if h.clientHost != nil {
+		socket, err := h.clientHost.ListenPacket("127.0.0.1:0")
+		testkit.Must(h.t, err)
+		endpoint := &quic.Transport{Conn: socket}
+		h.t.Cleanup(func() { testkit.Must(h.t, errors.Join(endpoint.Close(), socket.Close())) })
+		dial = func() (*quic.Conn, error) { return endpoint.Dial(ctx, h.server.Addr(), clientTLS(), cfg) }
+	}
+	conn, err := dial()
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -12,42 +12,14 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/transport/network"
 )
-
-// Authenticator judges tokens. An error that is no *auth.Error and not the
-// context's means that nothing could be decided.
-type Authenticator interface {
-	Verify(ctx context.Context, tenant, token string) (*auth.Principal, error)
-}
-
-// Directory knows the streams that this broker serves. Its methods are called from
-// any goroutine and do not block, but for Stream of a relay, which asks upstream for a
-// stream that it does not have yet, for a few seconds at most.
-type Directory interface {
-	// Stream finds a stream. The error is a *stream.Error: not_found, or why the
-	// stream cannot be served.
-	Stream(name stream.Name) (*stream.Stream, error)
-	// Generation changes whenever an earlier answer of Stream, for any name, may no
-	// longer be right.
-	Generation() uint64
-	// Brokers are those of the cluster that clients can reach now, this one included if
-	// it is; nil outside of a cluster.
-	Brokers() []wire.Broker
-}
-
-// Description is what is to be known of a stream.
-type Description struct {
-	Shards  uint32
-	Routing wire.Routing
-	Details wire.StreamDetails
-}
 
 // Config configures a Server. Zero values are the defaults in brackets; a limit
 // cannot be switched off.
@@ -183,7 +155,7 @@ type Config struct {
 	// Log; nil: none.
 	Log *slog.Logger
 
-	quietFor time.Duration // tests lengthen it
+	flushInterval time.Duration // see connection.Flush; tests lengthen it
 }
 
 // Validate reports every problem of the configuration at once.
@@ -285,7 +257,7 @@ func (c *Config) setDefaults() {
 	or(&c.PartialFrameBytes, 256<<20)
 	or(&c.PublishIngressWait, 2*time.Second)
 	or(&c.OverloadRetry, 250*time.Millisecond)
-	or(&c.quietFor, quietFor)
+	or(&c.flushInterval, 30*time.Millisecond)
 	or(&c.MaxUnanswered, 4096)
 	or(&c.AnswerTimeout, 30*time.Second)
 	or(&c.MaxRecordBytes, wire.MaxRecord)
@@ -299,4 +271,25 @@ func (c *Config) setDefaults() {
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c
+}
+
+func (c *Config) serviceConfig() *service.Config {
+	cfg := &service.Config{
+		Auth: c.Auth, Directory: c.Directory, Proxy: c.Proxy, Inspector: c.Inspector, Watch: c.Watch, Refresh: c.Refresh, Forward: c.Forward,
+		MetadataEnabled: c.MetadataEnabled, Capabilities: c.Capabilities, Egress: c.Egress, Metrics: c.Metrics, Log: c.Log,
+		NodeID: c.NodeID, Advertise: c.Advertise, RelayID: c.RelayID,
+		Cluster: c.Cluster, RecordPublishers: c.RecordPublishers, KeepExpiredSessions: c.KeepExpiredSessions,
+		MaxSubscriptions: c.MaxSubscriptions, MaxUnanswered: c.MaxUnanswered, MaxRecordBytes: c.MaxRecordBytes, MaxBatchBytes: c.MaxBatchBytes,
+		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,
+		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
+		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry,
+		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.of(tenant)) },
+	}
+	if c.Describe != nil {
+		cfg.Describe = func(name stream.Name, via []string) (service.Description, error) {
+			d, err := c.Describe(name, via)
+			return service.Description(d), err
+		}
+	}
+	return cfg
 }

@@ -8,7 +8,6 @@ import (
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/testkit"
 )
 
 func subscribeTo(name string) *wire.Subscribe {
@@ -33,7 +32,7 @@ func TestExpiredTokenIsRenewedOnlyByItsSuccessor(t *testing.T) {
 			a := newFakeAuth()
 			a.tokens["good"] = a.tokens["good"].WithLifetime(auth.Lifetime{Until: time.Unix(1, 0), Now: func() time.Time { return time.Unix(now.Load(), 0) }})
 			a.tokens["next"] = tc.next
-			h := start(t, func(c *Config) { c.Auth = a })
+			h := start(t, func(c *Config) { c.Auth, c.KeepExpiredSessions = a, true })
 			h.memory("s", 1, nil)
 			c := h.dial()
 			k, request := c.authed(), c.authed()
@@ -47,8 +46,7 @@ func TestExpiredTokenIsRenewedOnlyByItsSuccessor(t *testing.T) {
 			}
 			c.authedAs("next", allFlags, allFeatures)
 			now.Store(1)
-			round := h.server.credentialRound.Load()
-			testkit.Eventually(t, "a complete check", func() bool { return h.server.credentialRound.Load() > round+1 })
+			h.server.svc.CheckCredentials() // KeepExpiredSessions disables the periodic check
 
 			k.publish(publish(2, "s", "after"))
 			if tc.want == wire.CodeUnauthenticated {

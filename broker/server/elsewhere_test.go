@@ -10,6 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"felix.dev/felix/broker/internal/native"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
@@ -96,7 +98,7 @@ func TestClusterIsAdvertised(t *testing.T) {
 		k := start(t, func(c *Config) { c.Cluster = cluster }).dial().open()
 		flags := allFlags
 		k.send(&wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: &flags, ClientFeatures: allFeatures})
-		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags | metadataFlags, ServerFeatures: serverFeatures | handlers.features}
+		want := &wire.AuthOK{ServerFlags: 7807 | wire.IdempotentFlags | metadataFlags, ServerFeatures: native.Advertised(new(service.Service)).ServerFeatures}
 		if cluster {
 			want.ServerFlags = 7935 | wire.IdempotentFlags | metadataFlags
 		}
@@ -202,7 +204,7 @@ func TestSubscribeAtAShardThatHasJustMoved(t *testing.T) {
 		t.Errorf("got %+v", e)
 	}
 	testkit.TimeLimit(t, "the redirect and the rejection", time.Since(begin), 5*time.Second)
-	if n := h.server.open()[0].subscriptionCount(); n != 0 {
+	if n := h.server.connections()[0].native.Subscriptions(); n != 0 {
 		t.Errorf("%d subscriptions are left", n)
 	}
 }
@@ -263,7 +265,7 @@ func TestStuckPlaceLeavesItsStreamToOthers(t *testing.T) {
 	h.places("stuck", stuck)
 	h.places("healthy", healthy)
 	k := h.dial().authed()
-	const sent = 3 * unanswered
+	const sent, shardShare = 3 * unanswered, 4
 	for i := range uint64(sent) {
 		k.publish(publish(i, "stuck", "x"))
 		k.publish(publish(1000+i, "healthy", "x"))
@@ -320,7 +322,7 @@ func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 			t.Fatalf("got %+v", a)
 		}
 		testkit.Eventually(t, "it is counted", func() bool {
-			return testutil.ToFloat64(h.server.m.Publish.Requests.With(metrics.PublishResult(code.String()))) == 1
+			return testutil.ToFloat64(h.server.cfg.Metrics.Publish.Requests.With(metrics.PublishResult(code.String()))) == 1
 		})
 	}
 	k.publish(publish(3, "good", "x"))

@@ -3,18 +3,14 @@ package server
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"maps"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/metrics"
-	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
@@ -42,7 +38,7 @@ func (j *fakeAuthorizer) JudgeStream(_ context.Context, action auth.Action, s au
 	if j.err != nil {
 		return auth.Decision{}, j.err
 	}
-	return auth.Decision{Allowed: j.allowed[string(action)+" "+nameOf(s).String()], Until: time.Now().Add(time.Minute)}, nil
+	return auth.Decision{Allowed: j.allowed[string(action)+" "+s.Tenant+"/"+s.Namespace+"/"+s.Name], Until: time.Now().Add(time.Minute)}, nil
 }
 
 func (j *fakeAuthorizer) JudgeStreams(context.Context, auth.Action, []auth.Stream) ([]bool, error) {
@@ -94,14 +90,10 @@ func (c *client) authedJudged() *control {
 
 // reviewAll asks again for all grants, as if their time were over.
 func (h *harness) reviewAll() {
-	h.server.review(context.Background(), h.server.cachedGrants.due(time.Now().Add(time.Hour)))
+	h.server.svc.RefreshGrants(context.Background(), time.Now().Add(time.Hour))
 }
 
-func (h *harness) grantCount() int {
-	h.server.cachedGrants.mu.Lock()
-	defer h.server.cachedGrants.mu.Unlock()
-	return len(h.server.cachedGrants.all)
-}
+func (h *harness) grantCount() int { return h.server.svc.Usage().Grants }
 
 func (k *control) wantAck(id uint64, code wire.Code) {
 	k.t.Helper()
@@ -158,7 +150,7 @@ func TestUndecidedIsRetryable(t *testing.T) {
 	if m := k.wantError(wire.CodeShardUnavailable); m.Retry != wire.RetryAfter.String() {
 		t.Errorf("got %+v", m)
 	}
-	if n := j.questions(); n != 1 && time.Since(begin) < undecidedFor {
+	if n := j.questions(); n != 1 && time.Since(begin) < time.Second {
 		t.Errorf("%d questions, want 1", n)
 	}
 	j.set(func() { j.err = nil })
@@ -199,9 +191,9 @@ func TestPermissionIsWithdrawn(t *testing.T) {
 		t.Errorf("reset with %d, want 1", code)
 	}
 	testkit.Eventually(t, "the end to be counted", func() bool {
-		return testutil.ToFloat64(h.server.m.Subscriptions.Ended.With(metrics.EndForbidden)) == 1
+		return testutil.ToFloat64(h.server.cfg.Metrics.Subscriptions.Ended.With(metrics.EndForbidden)) == 1
 	})
-	if n := testutil.ToFloat64(h.server.m.Kubernetes.Withdrawn); n != 2 {
+	if n := testutil.ToFloat64(h.server.cfg.Metrics.Kubernetes.Withdrawn); n != 2 {
 		t.Errorf("%v withdrawals were counted, want 2", n)
 	}
 	if n := h.grantCount(); n != 0 {
@@ -271,7 +263,7 @@ func TestUndecidedToken(t *testing.T) {
 		Message: "the token could not be checked", Code: "internal", Retry: "retry_after", Detail: &wire.ErrorDetail{RetryAfterMS: 1000},
 	})
 	k.wantEnd()
-	if n := testutil.ToFloat64(h.server.m.Sessions.Auth.With(metrics.AuthUndecided)); n != 1 {
+	if n := testutil.ToFloat64(h.server.cfg.Metrics.Sessions.Auth.With(metrics.AuthUndecided)); n != 1 {
 		t.Errorf("counted %v times", n)
 	}
 }
@@ -280,69 +272,4 @@ type brokenAuth struct{ err error }
 
 func (b brokenAuth) Verify(context.Context, string, string) (*auth.Principal, error) {
 	return nil, b.err
-}
-
-// What a session remembers is bounded, and what it forgets is no longer reviewed.
-func TestSessionGrantsAreBounded(t *testing.T) {
-	allowed := make(map[string]bool)
-	j := newFakeAuthorizer()
-	s := &session{srv: &Server{}, conn: &connection{ctx: t.Context()}, principal: auth.NewJudged("u", testTenant, "", j)}
-	s.conn.srv = s.srv
-	var first *cachedGrant
-	for i := range keepRoutes + 1 {
-		n := stream.Name{Tenant: testTenant, Namespace: "default", Stream: string(rune('a' + i))}
-		allowed["stream.publish "+n.String()] = true
-		j.set(func() { maps.Copy(j.allowed, allowed) })
-		p, refusal := s.publishGrant(n)
-		if refusal != nil {
-			t.Fatal(refusal)
-		}
-		if first == nil {
-			first = p
-		}
-	}
-	if len(s.cachedGrants) != 1 || len(s.srv.cachedGrants.all) != 1 || first.holds() {
-		t.Errorf("%d and %d permits, the first holds: %v", len(s.cachedGrants), len(s.srv.cachedGrants.all), first.holds())
-	}
-	s.releaseGrants()
-	if len(s.srv.cachedGrants.all) != 0 {
-		t.Error("permits are left over")
-	}
-}
-
-// Permits are asked for again as their time is over, not before.
-func TestGrantsAreRefreshedInTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m, err := metrics.New(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		j := newFakeAuthorizer(publishS)
-		s := &Server{m: m, log: slog.New(slog.DiscardHandler)}
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			s.refreshGrants(ctx)
-		}()
-		p := s.cachedGrants.add(&cachedGrant{
-			who: auth.NewJudged("u", testTenant, "", j), action: auth.StreamPublish, stream: authStream(streamName("s")),
-			until: time.Now().Add(time.Minute),
-		})
-		time.Sleep(time.Minute - time.Second)
-		if n := j.questions(); n != 0 {
-			t.Errorf("%d questions before the time is over", n)
-		}
-		time.Sleep(grantRefreshEvery + time.Second)
-		if n := j.questions(); n != 1 || !p.holds() {
-			t.Errorf("%d questions, holds: %v", n, p.holds())
-		}
-		j.set(func() { clear(j.allowed) })
-		time.Sleep(time.Minute + 2*grantRefreshEvery)
-		if p.holds() {
-			t.Error("it holds for longer than it was given")
-		}
-		cancel()
-		<-done
-	})
 }

@@ -13,9 +13,12 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/testkit"
+	"felix.dev/felix/internal/testkit/simnet"
 )
 
 const (
@@ -32,6 +35,16 @@ type harness struct {
 	engine *egress.Engine
 	cert   SelfSigned
 	once   sync.Once
+
+	clientHost *simnet.Host // nil unless the test runs in simulated time
+}
+
+// simulate runs a test in simulated time, where start uses a simulated network.
+func simulate(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	_, err := certificates() // dated by the real clock, because other tests verify it
+	testkit.Must(t, err)
+	testkit.Simulate(t, test)
 }
 
 // certificates are made once: a key costs more than most tests.
@@ -63,6 +76,10 @@ func startWith(t *testing.T, out egress.Config, change func(*Config)) *harness {
 		Addr:        "127.0.0.1:0",
 		Certificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil },
 		Auth:        h.auth, Directory: h.dir, Egress: engine,
+	}
+	if testkit.Simulated() {
+		network := simnet.New(1)
+		cfg.Network, h.clientHost = network.Host("broker"), network.Host("client")
 	}
 	if change != nil {
 		change(&cfg)
@@ -135,7 +152,7 @@ func (d *fakeDirectory) Stream(n stream.Name) (*stream.Stream, error) {
 	if st := d.streams[n]; st != nil {
 		return st, nil
 	}
-	return nil, refuse(wire.CodeNotFound, "there is no stream %s", n)
+	return nil, service.Errorf(wire.CodeNotFound, "there is no stream %s", n)
 }
 
 func streamName(name string) stream.Name {

@@ -5,11 +5,11 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
 )
@@ -154,15 +154,15 @@ func TestRefusalsAreShort(t *testing.T) {
 	k := h.dial().authedAs("writer", allFlags, allFeatures)
 	name := strings.Repeat("ü", 30_000)
 	k.publish(publish(1, name, "x"))
-	if a := k.ack(); a.OK || len(a.Message) > maxText+100 || a.Code != wire.CodeForbidden {
+	if a := k.ack(); a.OK || len(a.Message) > service.MaxErrorText+100 || a.Code != wire.CodeForbidden {
 		t.Errorf("code %s with %d bytes of text", a.Code, len(a.Message))
 	}
 	k.publish(publish(2, "open-"+name, "x"))
-	if a := k.ack(); a.OK || len(a.Message) > maxText+100 || a.Code != wire.CodeNotFound {
+	if a := k.ack(); a.OK || len(a.Message) > service.MaxErrorText+100 || a.Code != wire.CodeNotFound {
 		t.Errorf("code %s with %d bytes of text", a.Code, len(a.Message))
 	}
 	k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: name})
-	if e := k.wantError(wire.CodeForbidden); len(e.Message) > maxText+100 {
+	if e := k.wantError(wire.CodeForbidden); len(e.Message) > service.MaxErrorText+100 {
 		t.Errorf("%d bytes of text", len(e.Message))
 	}
 }
@@ -180,7 +180,7 @@ func TestAnswersNeverRead(t *testing.T) {
 		requests.send(&wire.StreamShards{TenantID: testTenant, Namespace: "default", Stream: "s", RequestID: uint64(i)})
 	}
 	testkit.Eventually(t, "both streams are given up", func() bool { return h.server.Stats().Streams == 0 })
-	if n := h.server.owed.Load(); n != 0 {
+	if n := h.server.svc.UnsentAcks.Load(); n != 0 {
 		t.Errorf("%d answers owed", n)
 	}
 	c.authed().alive()
@@ -232,31 +232,6 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 		t.Errorf("got %+v", a)
 	}
 	stuck.release()
-}
-
-// A frame whose patience ran out just when it was given room has none left for its
-// next wait, rather than no end of it.
-func TestWaitBudgetExpiresOnce(t *testing.T) {
-	for range 50 {
-		synctest.Test(t, func(t *testing.T) {
-			first, second := newBudget(1), newBudget(1)
-			first.try(1)
-			second.try(1)
-			p := &waitBudget{limit: time.Second}
-			defer p.stop()
-			go func() {
-				time.Sleep(time.Second)
-				first.release(1)
-			}()
-			if !first.acquire(1, p) {
-				return
-			}
-			begun := time.Now()
-			if second.acquire(1, p) || time.Since(begun) > time.Second {
-				t.Fatal("waited for ever")
-			}
-		})
-	}
 }
 
 // Strangers who take up the places are given less time to say who they are.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 
 	"felix.dev/felix/broker/internal/httpapi"
+	"felix.dev/felix/broker/internal/service"
 )
 
 // HTTP configures the listener of the HTTP data API.
@@ -50,17 +51,14 @@ func (s *Server) HTTPAddr() net.Addr {
 }
 
 func (s *Server) startHTTP(ctx context.Context) (err error) {
-	s.httpPages = newBudget(httpPageBudget)
-	s.httpHandler = httpapi.NewHandler(httpapi.Config{
-		Open: s.openHTTP, KeepAlive: s.cfg.IdleTimeout / 3, SlowConsumerTimeout: s.cfg.Egress.SlowConsumerTimeout(),
-	})
+	s.httpHandler = httpapi.NewHandler(s.svc, s.cfg.IdleTimeout/3)
 	h := s.cfg.HTTP
 	if h == nil {
 		return nil
 	}
 	cfg := &httpapi.ListenerConfig{
 		Addr: h.Listen, Network: s.cfg.Network, Handler: s.httpHandler, AllowedOrigins: h.AllowedOrigins, Admit: s.admitHTTP, Crowded: s.connLimiter.crowded,
-		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.log,
+		HeaderTimeout: s.cfg.AuthTimeout, IdleTimeout: s.cfg.IdleTimeout, Log: s.cfg.Log,
 	}
 	if !h.Plaintext {
 		cfg.TLS = httpTLS(&s.cfg)
@@ -68,7 +66,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 	if s.socket.http, err = httpapi.Listen(ctx, cfg); err != nil {
 		return fmt.Errorf("server: HTTP data API: %w", err)
 	}
-	s.log.Info("HTTP data API is listening", slog.String("addr", s.HTTPAddr().String()), slog.Bool("tls", !h.Plaintext))
+	s.cfg.Log.Info("HTTP data API is listening", slog.String("addr", s.HTTPAddr().String()), slog.Bool("tls", !h.Plaintext))
 	s.tasks.Go(func() {
 		if err := s.socket.http.Serve(); err != nil {
 			s.acceptFailed(err)
@@ -81,14 +79,14 @@ func (s *Server) admitHTTP(ctx context.Context, remote net.Addr) error {
 	ctx, err := s.connLimiter.admit(ctx, remote)
 	if err == nil {
 		s.connLimiter.completed(ctx)
-		s.m.Sessions.Accepted.Inc()
+		s.cfg.Metrics.Sessions.Accepted.Inc()
 	}
 	return err
 }
 
 func (s *Server) closeHTTP(ctx context.Context) {
 	if s.socket.http != nil {
-		ctx, cancel := context.WithTimeout(ctx, answersEnd)
+		ctx, cancel := context.WithTimeout(ctx, service.AckDrainTimeout)
 		defer cancel()
 		s.socket.http.Close(ctx)
 	}

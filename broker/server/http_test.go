@@ -16,6 +16,7 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/internal/testkit"
@@ -131,7 +132,7 @@ func (c *eventClient) want(kind, data, id string) {
 }
 
 func (f *httpFixture) awaitNoRequests() {
-	testkit.Eventually(f.t, "all requests are released", func() bool { return len(f.server.open()) == 0 })
+	testkit.Eventually(f.t, "all requests are released", func() bool { return len(f.server.svc.Conns()) == 0 })
 }
 
 func TestHTTPRequests(t *testing.T) {
@@ -184,7 +185,7 @@ func TestHTTPRequests(t *testing.T) {
 	f.check("POST s/records", io.MultiReader(strings.NewReader(large[1:])), 200, `"offset":4`)
 	f.check("GET s/records?from=4", nil, 200, `"`+large[1:]+`"`)
 	f.awaitNoRequests()
-	if s := f.server; !s.ingress.idle() || !s.httpPages.idle() || !s.partial.budgets.small.idle() {
+	if f.server.svc.Usage() != (service.Usage{}) {
 		t.Error("a budget was not released")
 	}
 	f.stop()

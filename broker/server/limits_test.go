@@ -35,7 +35,7 @@ func TestStreamsBeforeAuthenticationBoundary(t *testing.T) {
 	}
 	at := openStreams(256)
 	testkit.Eventually(t, "256 streams", func() bool {
-		conns := h.server.open()
+		conns := h.server.connections()
 		return len(conns) == 1 && conns[0].early.Load() == 256
 	})
 	if code := openStreams(257).closeCode(); code != closeUnauthenticated {

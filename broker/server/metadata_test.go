@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"felix.dev/felix/broker/internal/capability"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -47,36 +46,6 @@ func TestPublishMetadata(t *testing.T) {
 	}
 }
 
-// The Rust client's publish_records sends the records of a shard as one batch, under the first record's key.
-func TestRoutingKeyIsStoredOnlyIfItIsEveryRecordsKey(t *testing.T) {
-	const rust = wire.Features(0xFB77_FFFF)
-	current := wire.Offer{Features: earlierGoClient | wire.FeatureExtended, FeaturesHi: wire.FeatureHiRecordMetadata}
-	for name, tt := range map[string]struct {
-		offer      wire.Offer
-		records    int
-		idempotent bool
-		stored     bool
-	}{
-		"one record":                            {wire.Offer{Features: rust}, 1, false, true},
-		"batch":                                 {wire.Offer{Features: rust}, 2, false, false},
-		"idempotent batch":                      {wire.Offer{Features: rust}, 2, true, true},
-		"one record of an earlier Go client":    {wire.Offer{Features: earlierGoClient}, 1, false, true},
-		"idempotent batch of earlier Go client": {wire.Offer{Features: earlierGoClient}, 2, true, false},
-		"idempotent batch of a relay":           {current, 2, true, false},
-	} {
-		p := &stream.Publish{Keyed: true, Key: []byte("k"), HasProducer: tt.idempotent, Records: wire.RecordsOf(make([][]byte, tt.records)...)}
-		if err := new(Server).prepareMetadata(p, tt.offer, "", false); err != nil {
-			t.Fatal(err)
-		}
-		attributes := p.Records.Meta.Reader(0)
-		for i := range tt.records {
-			if a := attributes.Next(); a.Keyed != tt.stored || a.Keyed && string(a.Key) != "k" {
-				t.Errorf("%s: record %d has %+v", name, i, a)
-			}
-		}
-	}
-}
-
 // These are the forms that clients without the metadata extension receive.
 func TestTimesAndPublishers(t *testing.T) {
 	h := start(t, func(c *Config) { c.RecordPublishers = true })
@@ -103,27 +72,4 @@ func TestTimesAndPublishers(t *testing.T) {
 	k.want(&wire.OffsetValue{Offset: new(uint64(0))})
 	k.send(&wire.OffsetForTime{StreamRef: ref, AtMicros: math.MaxUint64})
 	k.want(&wire.OffsetValue{})
-}
-
-func TestRoutingKeysOfOlderClientsDoNotFinalizeAnUpgrade(t *testing.T) {
-	for name, tt := range map[string]struct {
-		offer            wire.Offer
-		overHTTP, stored bool
-	}{
-		"older client":   {wire.Offer{Features: allFeatures}, false, false},
-		"current client": {wire.Offer{Features: allFeatures, FeaturesHi: wire.FeatureHiRecordMetadata}, false, true},
-		"HTTP":           {wire.Offer{}, true, true},
-	} {
-		s, gate := new(Server), capability.NewGate(capability.Latest)
-		s.cfg.Capabilities = gate
-		gate.OnImplicit(func() error {
-			gate.Advance(capability.Implicit)
-			return nil
-		})
-		p := &stream.Publish{Keyed: true, Key: []byte("k"), Records: publish(1, "s", "a").Records}
-		err := s.prepareMetadata(p, tt.offer, "", tt.overHTTP)
-		if stored, finalized := len(p.Records.Meta) > 0, gate.Enabled(capability.RecordMetadata); err != nil || stored != tt.stored || finalized != tt.stored {
-			t.Errorf("%s: key stored %t, finalized %t, error %v", name, stored, finalized, err)
-		}
-	}
 }

@@ -96,7 +96,7 @@ func TestShardMoved(t *testing.T) {
 			shard.Unlead(v.reason, v.to)
 			label := metrics.EndReason(v.reason.String())
 			defer testkit.Eventually(t, "it is counted", func() bool {
-				return testutil.ToFloat64(h.server.m.Subscriptions.Ended.With(label)) == 1
+				return testutil.ToFloat64(h.server.cfg.Metrics.Subscriptions.Ended.With(label)) == 1
 			})
 			if v.want == nil {
 				if code := events.resetCode(); code != 1 {

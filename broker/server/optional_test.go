@@ -5,17 +5,19 @@ import (
 	"testing"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 func TestPublishWindowOrdersAcknowledgements(t *testing.T) {
+	const publishWindow = 256
 	h := start(t, nil)
 	slow := h.held("slow")
 	h.memory("fast", 1, nil)
 	k := h.dial().open()
 	k.send(&wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: new(allFlags), ClientFeatures: allFeatures | wire.FeaturePublishPipeline})
-	if ok := typed[*wire.AuthOK](k.message()); ok.PublishWindow == nil || *ok.PublishWindow != publishWindow {
+	if ok := service.As[*wire.AuthOK](k.message()); ok.PublishWindow == nil || *ok.PublishWindow != publishWindow {
 		t.Fatalf("got %+v", ok)
 	}
 	names := []string{"slow", "fast", "missing"}
@@ -49,7 +51,7 @@ func TestExplicitShardOverridesTheKey(t *testing.T) {
 	}
 	m.Shard = new(uint32(3))
 	k.send(m)
-	if e := typed[*wire.PublishError](k.message()); e.Code != "invalid_request" {
+	if e := service.As[*wire.PublishError](k.message()); e.Code != "invalid_request" {
 		t.Errorf("got %+v", e)
 	}
 }
@@ -58,7 +60,7 @@ func TestQueueCapacityIsClamped(t *testing.T) {
 	h := start(t, nil)
 	shard := shardsOf(h.memory("s", 1, nil))[0]
 	c := h.dial()
-	for i, tt := range []struct{ asked, granted uint32 }{{0, 1}, {7, 7}, {1 << 31, maxQueueCapacity}} {
+	for i, tt := range []struct{ asked, granted uint32 }{{0, 1}, {7, 7}, {1 << 31, 4096}} {
 		got, _ := c.mustSubscribe(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s", QueueCapacity: &tt.asked})
 		if *got.QueueCapacity != tt.granted || shard.Subscriptions()[i].QueueEntries != int(tt.granted) {
 			t.Errorf("%+v: granted %d", tt, *got.QueueCapacity)
@@ -99,7 +101,7 @@ func TestInspectionIsPagedAndLimitedToTheTenant(t *testing.T) {
 		var got []uint64
 		for m := (&wire.SubscriptionsList{Filter: filter, Limit: 1}); got == nil || m.Cursor != nil; {
 			k.send(m)
-			page := typed[*wire.SubscriptionsListInfo](k.message())
+			page := service.As[*wire.SubscriptionsListInfo](k.message())
 			got, m.Cursor = append(got, page.Subscriptions[0].SubscriberID), page.NextCursor
 		}
 		if !slices.Equal(got, want) {

@@ -10,7 +10,9 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestPartialFramesAreLimitedAcrossConnections(t *testing.T) {
+func TestPartialFramesAreLimitedAcrossConnections(t *testing.T) { simulate(t, testPartialFrames) }
+
+func testPartialFrames(t *testing.T) {
 	a := newFakeAuth()
 	for _, home := range []string{"a", "b", "c"} {
 		a.tokens[home] = auth.NewJudged(home, testTenant, home, newFakeAuthorizer(publishS))
@@ -19,18 +21,9 @@ func TestPartialFramesAreLimitedAcrossConnections(t *testing.T) {
 	const large = 300 << 10
 	h := start(t, func(c *Config) { c.Auth, c.PartialFrameBytes, c.PublishIngressWait = a, 1<<20, 20*time.Millisecond })
 	h.memory("s", 1, nil)
-	partial := &h.server.partial
-	stall := func(home string, want int) {
+	stall := func(home string, want int64) {
 		h.dial().authedAs(home, allFlags, allFeatures).write(wire.AppendPublish(nil, publish(1, "s", strings.Repeat("x", large)))[:1000])
-		testkit.Eventually(t, "a partial frame", func() bool {
-			partial.mu.Lock()
-			defer partial.mu.Unlock()
-			for s, f := range partial.frames { // so that a slow test host evicts nothing
-				f.since = time.Now().Add(time.Hour)
-				partial.frames[s] = f
-			}
-			return len(partial.frames) == want
-		})
+		testkit.Eventually(t, "a partial frame", func() bool { return h.server.svc.Usage().PartialFrameBytes/large == want })
 	}
 	try := func(home string, size int, want wire.Code) {
 		t.Helper()
@@ -50,7 +43,8 @@ func TestPartialFramesAreLimitedAcrossConnections(t *testing.T) {
 	stall("b", 2)
 	try("c", large, wire.CodeOverloaded)
 	try("a", 32<<10, 0)
-	partial.evictStalled(partial.budgets.large, time.Now().Add(time.Hour+stalledFrameAge))
-	testkit.Eventually(t, "released memory", partial.budgets.large.idle)
+	time.Sleep(10 * time.Second)
+	try("c", large, wire.CodeOverloaded) // evicts the stalled frames
+	testkit.Eventually(t, "released memory", func() bool { return h.server.svc.Usage().PartialFrameBytes == 0 })
 	try("c", 2<<20, 0) // a frame above the limit passes when it is the only one
 }

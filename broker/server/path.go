@@ -18,10 +18,10 @@ func (s *Server) watchPaths() {
 		case <-s.closing:
 			return
 		case now := <-tick.C:
-			for _, c := range s.open() {
-				if q, ok := c.link.(transport.QUIC); ok && c.path.Dead(now, q.ConnectionStats()) {
-					s.log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
-						slog.String("remote", c.remote))
+			for _, c := range s.connections() {
+				if q, ok := c.Conn.(transport.QUIC); ok && c.path.Dead(now, q.ConnectionStats()) {
+					s.cfg.Log.Warn("connection closed: packets arrive from the client, but it acknowledges none; the network may be dropping large datagrams",
+						slog.String("remote", c.RemoteAddr().String()))
 					c.close(closePathLost, "path lost")
 				}
 			}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -291,7 +290,7 @@ func TestUnackedPublishesAreShed(t *testing.T) {
 		t.Errorf("%d of 8 were taken", n)
 	}
 	stuck.release()
-	testkit.Eventually(t, "room", h.server.open()[0].ingress.idle) // which is given back last
+	testkit.Eventually(t, "room", func() bool { return h.server.connections()[0].native.ReservedBytes() == 0 }) // which is given back last
 	k.publish(publish(2, "stuck", "x"))
 	if a := k.ack(); !a.OK {
 		t.Errorf("after the release: %+v", a)
@@ -442,54 +441,4 @@ func TestIdempotentProducer(t *testing.T) {
 	old := c.authedAs("good", allFlags, allFeatures&^wire.FeatureSequenceReused)
 	old.publish(batch(9, 0, "other"))
 	old.want(&wire.PublishOK{RequestID: 9, Offset: new(uint64(0))})
-}
-
-// repeat reads the same bytes again and again.
-type repeat struct {
-	b  []byte
-	at int
-}
-
-func (r *repeat) Read(p []byte) (int, error) {
-	n := copy(p, r.b[r.at:])
-	r.at = (r.at + n) % len(r.b)
-	return n, nil
-}
-
-func (r *repeat) CancelRead(quic.StreamErrorCode) {}
-
-type discardStream struct{ io.Writer }
-
-func (discardStream) Close() error                     { return nil }
-func (discardStream) CancelWrite(quic.StreamErrorCode) {}
-func (discardStream) SetWriteDeadline(time.Time) error { return nil }
-
-// The budget of the hot path: what the server does for an acked binary publish,
-// from its header to its answer, without the shard.
-func TestPublishAllocations(t *testing.T) {
-	h := start(t, nil)
-	h.memory("s", 4, nil)
-	c := h.dial()
-	c.authed()
-	testkit.Eventually(t, "a connection", func() bool { return len(h.server.open()) == 1 })
-	frame := publish(1, "s", strings.Repeat("x", 256))
-	frame.Keyed, frame.Key = true, []byte("k")
-	s := newSession(h.server.open()[0], &repeat{b: wire.AppendPublish(nil, frame)}, discardStream{io.Discard}, 0)
-	s.principal, s.offer = h.auth.tokens["good"], wire.Offer{Flags: allFlags, Features: allFeatures}
-	s.frames.SetLimit(wire.MaxPayload)
-	one := func() {
-		head, err := s.frames.Next()
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, shard, err := s.readPublish(head)
-		if err != nil || shard == nil {
-			t.Fatalf("shard %v, error %v", shard, err)
-		}
-		p.done(stream.Result{Offset: 1})
-	}
-	one() // fills the caches
-	if n := testing.AllocsPerRun(2000, one); n > 2 {
-		t.Errorf("%.1f allocations for a publish, want at most 2", n)
-	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
-	"felix.dev/felix/internal/testkit"
 )
 
 func TestAddedShardsEndSubscribersThatCannotFollow(t *testing.T) {
@@ -53,19 +52,13 @@ func TestAddedShardsKeepSubscriberOfChosenShard(t *testing.T) {
 	}
 }
 
-func TestPublishWidthPinsOnlyIdempotentBatches(t *testing.T) {
-	h := start(t, func(*Config) {})
-	grown, other, recreated := h.memory("s", 4, nil), h.memory("other", 4, nil), h.memory("narrow", 1, nil)
-	for _, c := range []struct {
-		declared   string
-		st         *stream.Stream
-		idempotent bool
-		want       uint32
-	}{{"s", grown, true, 2}, {"s", grown, false, 0}, {"s", other, true, 0}, {"narrow", recreated, true, 0}} {
-		var s session
-		testkit.Must(t, s.publishWidth(&wire.PublishWidth{Namespace: "default", Stream: c.declared, Shards: 2}))
-		if got, err := s.pinnedShards(c.st, true, c.idempotent); got != c.want || (err != nil) != (c.st == recreated) {
-			t.Errorf("%s, idempotent %t: got %d, %v, want %d", c.st.Name, c.idempotent, got, err, c.want)
-		}
-	}
+func TestPublishWidthWiderThanTheStreamIsRejected(t *testing.T) {
+	h := start(t, nil)
+	h.memory("narrow", 1, nil)
+	k := h.dial().authed()
+	k.send(&wire.PublishWidth{TenantID: testTenant, Namespace: "default", Stream: "narrow", Shards: 2})
+	p := publish(1, "narrow", "x")
+	p.Keyed, p.Key, p.Idempotent = true, []byte("k"), true
+	k.publish(p)
+	k.wantPublishError(1, wire.CodeShardUnavailable)
 }

@@ -57,12 +57,8 @@ func TestHostileClientsAtRandom(t *testing.T) {
 
 	wantNothingLeft(t, h)
 	for c := range seen {
-		held := c.ingress.held() + c.arriving.held()
-		for _, room := range c.budgets {
-			held += room.own.held()
-		}
-		if held != 0 || c.subs != 0 || len(c.unauthenticated) != 0 {
-			t.Errorf("connection %d: %d bytes, %d subscriptions, %d unauthenticated streams left", c.id, held, c.subs, len(c.unauthenticated))
+		if held, subs := c.native.ReservedBytes(), c.native.Subscriptions(); held != 0 || subs != 0 || len(c.unauthenticated) != 0 {
+			t.Errorf("connection %s: %d bytes, %d subscriptions, %d unauthenticated streams left", c.RemoteAddr(), held, subs, len(c.unauthenticated))
 		}
 	}
 	t.Logf("%d connections", len(seen))
@@ -95,10 +91,10 @@ func TestShutdownUnderAttack(t *testing.T) {
 	time.Sleep(300 * time.Millisecond)
 	begun := time.Now()
 	h.stop()
-	testkit.TimeLimit(t, "shutdown", time.Since(begun), answersEnd+readersEnd+testWait/2)
+	testkit.TimeLimit(t, "shutdown", time.Since(begun), 7*time.Second+testWait/2)
 	cancel()
 	wg.Wait()
-	if st := h.server.Stats(); st.Streams != 0 || st.IngressBytes != 0 || h.server.owed.Load() != 0 || len(h.server.open()) != 0 {
+	if st := h.server.Stats(); st.Streams != 0 || st.IngressBytes != 0 || h.server.svc.UnsentAcks.Load() != 0 || len(h.server.connections()) != 0 {
 		t.Errorf("left: %+v", st)
 	}
 }
@@ -139,7 +135,7 @@ func behave(ctx context.Context, t *testing.T, h *harness, until time.Time) {
 func (h *harness) churn(ctx context.Context, r *rand.Rand, slow *heldLog, seen map[*connection]bool) {
 	defer slow.release()
 	for ctx.Err() == nil {
-		for _, c := range h.server.open() {
+		for _, c := range h.server.connections() {
 			seen[c] = true
 		}
 		if r.IntN(3) == 0 {
@@ -148,7 +144,7 @@ func (h *harness) churn(ctx context.Context, r *rand.Rand, slow *heldLog, seen m
 			slow.hold()
 		}
 		h.remove("churn")
-		h.memory("churn", 1+r.IntN(3), func(c *stream.Config) { c.First = h.server.subIDs.Load() << 32 })
+		h.memory("churn", 1+r.IntN(3), func(c *stream.Config) { c.First = h.dir.Generation() << 32 })
 		for _, name := range []string{"plain", "block", "churn"} {
 			st, err := h.dir.Stream(streamName(name))
 			if err != nil {
@@ -182,8 +178,8 @@ func wantNothingLeft(t *testing.T, h *harness) {
 // leftovers says what the server holds though nobody is connected.
 func leftovers(h *harness) error {
 	s := h.server
-	if st := s.Stats(); st != (Stats{}) || s.owed.Load() != 0 || len(s.open()) != 0 {
-		return fmt.Errorf("%+v, %d answers owed, %d connections", st, s.owed.Load(), len(s.open()))
+	if st := s.Stats(); st != (Stats{}) || s.svc.UnsentAcks.Load() != 0 || len(s.connections()) != 0 {
+		return fmt.Errorf("%+v, %d answers owed, %d connections", st, s.svc.UnsentAcks.Load(), len(s.connections()))
 	}
 	s.connLimiter.mu.Lock()
 	total, addrs := s.connLimiter.total, len(s.connLimiter.byAddr)
@@ -238,7 +234,7 @@ func (c *hostile) run(ctx context.Context) {
 		MaxIncomingUniStreams: int64(c.rand.IntN(24)) - 1,
 	}
 	wait := testWait // a dial that is given up lasts for seconds
-	if c.h.server.draining.Load() {
+	if c.h.server.svc.Draining() {
 		wait = time.Millisecond
 	}
 	dial, cancel := context.WithTimeout(c.h.t.Context(), wait)
@@ -452,7 +448,7 @@ func TestEveryByteMayBeTheLast(t *testing.T) {
 	}
 	testkit.Eventually(t, "only subscriptions are left", func() bool {
 		st, err := h.dir.Stream(streamName("s"))
-		return err == nil && h.server.Stats().Streams == len(shardsOf(st)[0].Subscriptions()) && h.server.owed.Load() == 0
+		return err == nil && h.server.Stats().Streams == len(shardsOf(st)[0].Subscriptions()) && h.server.svc.UnsentAcks.Load() == 0
 	})
 	_ = c.conn.CloseWithError(0, "")
 	wantNothingLeft(t, h)

@@ -30,8 +30,8 @@ func newWindows(limit uint64) *windows {
 	return &windows{limit: limit, byConn: make(map[transport.Conn]uint64)}
 }
 
-// open lets the windows of a connection grow.
-func (w *windows) open(c transport.Conn) {
+// add lets the windows of a connection grow.
+func (w *windows) add(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, ok := w.byConn[c]; !ok {
@@ -39,8 +39,8 @@ func (w *windows) open(c transport.Conn) {
 	}
 }
 
-// forget gives back what the connection was granted.
-func (w *windows) forget(c transport.Conn) {
+// remove releases the connection's share of the limit.
+func (w *windows) remove(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.granted -= w.byConn[c]

@@ -68,13 +68,14 @@ var level = map[string]int{
 	"broker/relay":       4,
 	"broker/route":       4,
 
-	"broker/internal/httpapi": 4,
-
 	"broker/internal/cache":  4,
 	"broker/internal/groups": 4,
 
-	"broker/server": 5,
-	"broker/admin":  5,
+	"broker/admin":            5,
+	"broker/internal/service": 5,
+	"broker/internal/httpapi": 6,
+	"broker/internal/native":  6,
+	"broker/server":           7,
 
 	"broker/internal/notify":           0,
 	"broker/internal/loglimit":         0,
@@ -114,6 +115,9 @@ var level = map[string]int{
 	"cmd/felix-operator": 10,
 	"cmd/kubectl-felix":  13,
 }
+
+// protocols are the client protocols. Each calls broker/internal/service, and none may import another.
+var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
 
 // leafPackages depend on no layer, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
@@ -265,6 +269,10 @@ func forbidden(home, imported string, standard map[string]bool) string {
 		return "it has no layer"
 	case targetHome == home:
 		return ""
+	case slices.Contains(protocols, home) && slices.Contains(protocols, targetHome):
+		return "protocols share code only through broker/internal/service"
+	case targetHome == "broker/admin" && (home == "broker/server" || slices.Contains(protocols, home)):
+		return "the client listeners do not depend on the admin API"
 	case level[targetHome] >= level[home]:
 		return fmt.Sprintf("%s is not in a layer below %s", targetHome, home)
 	case narrow && !slices.Contains(allowed, targetHome):

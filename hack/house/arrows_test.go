@@ -41,8 +41,25 @@ func TestBrokenArrows(t *testing.T) {
 			want: []string{"broker/stream imports broker/egress: broker/egress is not in a layer below broker/stream"},
 		},
 		{
-			name: "sideways", from: "broker/server", imports: []string{module + "/broker/admin"},
-			want: []string{"broker/server imports broker/admin: broker/admin is not in a layer below broker/server"},
+			name: "sideways", from: "broker/route", imports: []string{module + "/broker/egress"},
+			want: []string{"broker/route imports broker/egress: broker/egress is not in a layer below broker/route"},
+		},
+		{
+			name: "listeners and admin API", from: "broker/server", imports: []string{module + "/broker/admin"},
+			want: []string{"broker/server imports broker/admin: the client listeners do not depend on the admin API"},
+		},
+		{
+			name: "protocol imports a protocol", from: "broker/internal/native",
+			imports: []string{module + "/broker/internal/service", module + "/broker/internal/httpapi"},
+			want:    []string{"broker/internal/native imports broker/internal/httpapi: protocols share code only through broker/internal/service"},
+		},
+		{
+			name: "protocol imports the listeners", from: "broker/internal/httpapi", imports: []string{module + "/broker/server"},
+			want: []string{"broker/internal/httpapi imports broker/server: broker/server is not in a layer below broker/internal/httpapi"},
+		},
+		{
+			name: "service imports a protocol", from: "broker/internal/service", imports: []string{module + "/broker/internal/native"},
+			want: []string{"broker/internal/service imports broker/internal/native: broker/internal/native is not in a layer below broker/internal/service"},
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -22,26 +23,111 @@ func WithPrincipal(ctx context.Context, p *auth.Principal) context.Context {
 	return context.WithValue(ctx, principalKey{}, p)
 }
 
-// open authenticates and authorizes a request. abort must end ctx.
-func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (Session, error) {
-	a := &Access{Action: action, Remote: r.RemoteAddr, Abort: abort, Stream: stream.Name{
-		Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream"),
-	}}
-	a.Principal, _ = r.Context().Value(principalKey{}).(*auth.Principal)
-	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		a.Token = strings.TrimSpace(token)
-	} else if action == auth.StreamSubscribe && a.Principal == nil { // another site must not be able to publish with a cookie
-		a.Token, a.SubscribeOnly = r.URL.Query().Get(tokenParam), true
-		if cookie, err := r.Cookie(tokenCookie); err == nil && a.Token == "" {
-			a.Token = cookie.Value
+// request is one authenticated HTTP request. A proxy can send several tenants' requests over one socket, so each request
+// is a service connection of its own.
+type request struct {
+	service.Session
+	conn   *service.Conn
+	abort  context.CancelFunc
+	name   stream.Name
+	source service.Source // set unless the request is a publish
+}
+
+// open authenticates and authorizes a request. abort must end ctx. The caller must close the result.
+func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (_ *request, err error) {
+	principal, _ := r.Context().Value(principalKey{}).(*auth.Principal)
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	subscribeOnly := false
+	if token = strings.TrimSpace(token); !strings.EqualFold(scheme, "Bearer") {
+		// Another site must not be able to publish with a cookie.
+		if token, subscribeOnly = "", action == auth.StreamSubscribe && principal == nil; subscribeOnly {
+			token = browserToken(r)
 		}
 	}
-	if a.Token == "" && a.Principal == nil {
+	if token == "" && principal == nil {
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
-	session, err := h.Open(ctx, a)
-	if conn, ok := r.Context().Value(connKey{}).(*admittedConn); ok && err == nil {
+	req := &request{abort: abort, name: stream.Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}}
+	if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, req); err != nil {
+		return nil, err
+	}
+	req.Session = req.conn.NewSession()
+	req.Offer.FeaturesHi = wire.FeatureHiRecordMetadata // a key is stored, not only used for routing
+	e := req.authorize(principal, token, action)
+	if e == nil && subscribeOnly {
+		e = req.requireSubscribeOnly()
+	}
+	if e != nil {
+		req.close()
+		return nil, e
+	}
+	if conn, ok := r.Context().Value(connKey{}).(*admittedConn); ok {
 		conn.authenticated.Store(true)
 	}
-	return session, err
+	return req, nil
+}
+
+// browserToken returns the token in the query or the cookie.
+func browserToken(r *http.Request) string {
+	token := r.URL.Query().Get(tokenParam)
+	if cookie, err := r.Cookie(tokenCookie); err == nil && token == "" {
+		return cookie.Value
+	}
+	return token
+}
+
+func (r *request) authorize(p *auth.Principal, token string, action auth.Action) (e *stream.Error) {
+	if p != nil {
+		e = r.Assume(p)
+	} else {
+		e = r.Authenticate(r.name.Tenant, token)
+	}
+	switch {
+	case e != nil:
+	case action == auth.StreamSubscribe:
+		r.source, e = r.OpenSource(service.StreamTarget(r.name))
+	default: // before the body is read
+		_, e = r.Authorize(action, service.StreamTarget(r.name))
+	}
+	return e
+}
+
+// requireSubscribeOnly keeps powerful tokens out of URLs, which proxies log. An external authorizer cannot list its
+// grants, so it is asked about this stream.
+func (r *request) requireSubscribeOnly() *stream.Error {
+	only := r.Principal().GrantsOnly(auth.StreamSubscribe)
+	for _, action := range []auth.Action{auth.StreamPublish, auth.StreamManage} {
+		if _, e := r.Authorize(action, service.StreamTarget(r.name)); e == nil {
+			only = false
+		} else if e.Code != wire.CodeForbidden {
+			return e
+		}
+	}
+	if only {
+		return nil
+	}
+	return newError(wire.CodeForbidden, "", "a token in a cookie or the query must grant only stream.subscribe; send other tokens in the Authorization header")
+}
+
+func (r *request) shardCount() (int, error) {
+	st, err := r.source.Stream()
+	if err != nil {
+		return 0, err
+	}
+	return len(st.Places()), nil
+}
+
+// Shutdown implements service.Transport. A request ends by itself once its response is written.
+func (r *request) Shutdown(ctx context.Context) {
+	select {
+	case <-r.conn.Context().Done():
+	case <-ctx.Done():
+	}
+	r.abort()
+}
+
+// close waits for the request's subscriptions to end.
+func (r *request) close() {
+	r.Close()
+	r.conn.Close()
 }

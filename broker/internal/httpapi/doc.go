@@ -1,7 +1,6 @@
 // Package httpapi implements the HTTP data API: publishing, page reads and Server-Sent Events.
 //
-// It parses requests and formats responses. Package server implements [Session], which applies the tokens, permissions
-// and limits of the native protocol.
+// It parses requests and formats responses. Package service applies the tokens, permissions and limits.
 //
 // # Invariants
 //

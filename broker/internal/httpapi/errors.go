@@ -11,10 +11,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// ReasonTooLarge is the reason for rejecting a record or batch that exceeds a size limit.
-const ReasonTooLarge = "too_large"
-
 const (
+	reasonTooLarge = "too_large"
 	reasonMethod   = "method_not_allowed"
 	reasonEncoding = "unsupported_encoding"
 )
@@ -29,7 +27,7 @@ var (
 		wire.CodeLimitExceeded:   http.StatusTooManyRequests,
 	}
 	statusByReason = map[string]int{
-		ReasonTooLarge:      http.StatusRequestEntityTooLarge,
+		reasonTooLarge:      http.StatusRequestEntityTooLarge,
 		reasonMethod:        http.StatusMethodNotAllowed,
 		reasonEncoding:      http.StatusUnsupportedMediaType,
 		wire.CursorTooOld:   http.StatusRequestedRangeNotSatisfiable,

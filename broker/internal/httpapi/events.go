@@ -72,25 +72,25 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	control := http.NewResponseController(w) // its methods fail only on a closed connection
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Now().Add(transferTimeout))
-	session, err := h.open(ctx, abort, r, auth.StreamSubscribe)
+	req, err := h.open(ctx, abort, r, auth.StreamSubscribe)
 	if err != nil {
 		abort()
 		return err
 	}
-	f := &follower{selection: sel, session: session, out: eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}}
+	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}}
 	subs, err := f.subscribeAll()
 	if err != nil {
 		abort()
-		session.Close()
+		req.close()
 		return err
 	}
 	setEventHeaders(w)
-	if conn := hijack(w, r, h.SlowConsumerTimeout); conn != nil {
-		f.start(conn, responseHead(w.Header()), subs, h.KeepAlive)
-		go f.wait() // the broker waits for the session
+	if conn := hijack(w, r, h.writeTimeout); conn != nil {
+		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)
+		go f.wait() // the broker waits for the request
 		return nil
 	}
-	f.start(&responseSink{w: w, control: control, timeout: h.SlowConsumerTimeout}, nil, subs, h.KeepAlive)
+	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, h.keepAlive)
 	f.wait()
 	return nil
 }

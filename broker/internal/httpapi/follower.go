@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
@@ -25,10 +26,11 @@ const (
 type follower struct {
 	selection
 
-	session Session
+	svc     *service.Service
+	request *request
 	out     eventWriter
 	initial int            // shard count when the response began
-	unwatch func()         // nil if one shard was selected
+	unwatch func()         // nil unless added shards are watched
 	left    atomic.Int32   // shards that have not ended with the stream's deletion
 	tasks   sync.WaitGroup // feeders and attempts to subscribe
 }
@@ -37,8 +39,8 @@ func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
 // subscribeAll completes f.from and subscribes there. An unavailable shard is left nil, so that it does not block the
 // others, unless it is to start at latest: no event id could describe that position.
-func (f *follower) subscribeAll() ([]Subscription, error) {
-	shards, err := f.session.Shards()
+func (f *follower) subscribeAll() ([]*service.Subscription, error) {
+	shards, err := f.request.shardCount()
 	switch {
 	case err != nil:
 		return nil, err
@@ -51,9 +53,9 @@ func (f *follower) subscribeAll() ([]Subscription, error) {
 	}
 	f.from = f.from.extend(shards, f.others)
 	if len(f.from) > shards { // addShards resumes the others, unless the stream was recreated without them
-		f.session.RefreshShards()
+		f.svc.RefreshShards(f.request.name)
 	}
-	subs, errs := make([]Subscription, shards), make([]error, shards)
+	subs, errs := make([]*service.Subscription, shards), make([]error, shards)
 	for i, from := range f.from[:shards] {
 		f.tasks.Go(func() { subs[i], errs[i] = f.subscribe(i, from, f.resumed, startWait) })
 	}
@@ -82,14 +84,14 @@ func unavailable(err error) bool {
 }
 
 // subscribe retries while the shard is unavailable. When resuming, it skips records that are no longer retained.
-func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (Subscription, error) {
+func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*service.Subscription, error) {
 	var shape stream.Shape = textShape{}
 	if f.json {
 		shape = jsonShape{f.shardAt(i)}
 	}
 	deadline := time.Now().Add(wait)
 	for delay := firstRetry; ; delay = min(2*delay, lastRetry) {
-		sub, err := f.session.Subscribe(f.shardAt(i), from, shape)
+		sub, err := f.request.source.Subscribe(f.shardAt(i), from, shape)
 		if c, ok := errors.AsType[*stream.CursorError](err); ok && resuming {
 			if c.Reason == stream.TooOld && c.Available > from.Offset && time.Now().Before(deadline) {
 				from = wire.StartAt(c.Available)
@@ -115,7 +117,7 @@ func (f *follower) sleep(d time.Duration) bool {
 }
 
 // start sends head and the start event, whose id lets a client resume before it has received a record.
-func (f *follower) start(to sink, head []byte, subs []Subscription, keepAlive time.Duration) {
+func (f *follower) start(to sink, head []byte, subs []*service.Subscription, keepAlive time.Duration) {
 	at := slices.Clone(f.from)
 	for i, sub := range subs {
 		if sub != nil && at[i].Kind != wire.StartOffset {
@@ -135,8 +137,10 @@ func (f *follower) start(to sink, head []byte, subs []Subscription, keepAlive ti
 	if f.shard != allShards {
 		return
 	}
-	f.unwatch = f.session.WatchShards(f.addShards)
-	if shards, err := f.session.Shards(); err == nil {
+	if watch := f.svc.Watch; watch != nil {
+		f.unwatch = watch(f.request.name, func(st *stream.Stream) { f.addShards(len(st.Places())) })
+	}
+	if shards, err := f.request.shardCount(); err == nil {
 		f.addShards(shards) // added before the watch began
 	}
 }
@@ -150,7 +154,7 @@ func (f *follower) wait() {
 	}
 	f.tasks.Wait()
 	f.out.close()
-	f.session.Close()
+	f.request.close()
 }
 
 func (f *follower) addShards(shards int) {
@@ -180,12 +184,12 @@ func (f *follower) resume(i int, from wire.Start) {
 	})
 }
 
-func (f *follower) deliver(i int, from wire.Start, sub Subscription) {
+func (f *follower) deliver(i int, from wire.Start, sub *service.Subscription) {
 	if from.Kind == wire.StartOffset && from.Offset < sub.StartOffset() {
 		f.out.skip(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
 	}
 	f.tasks.Add(1)
-	sub.Deliver(&shardWriter{out: &f.out, index: i}, func(end stream.End) {
+	sub.Start(&shardWriter{out: &f.out, index: i}, nil, func(end stream.End) {
 		defer f.tasks.Done()
 		f.ended(i, end)
 	})
@@ -202,7 +206,7 @@ func (f *follower) ended(i int, end stream.End) {
 			f.out.end(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
 		}
 	case stream.EndForbidden:
-		f.out.end(f.session.Revoked())
+		f.out.end(f.request.source.RevokedError())
 	case stream.EndLagged:
 		f.out.end(newError(wire.CodeOverloaded, reason, "the subscriber exceeded its lag limit; resume from the last event id"))
 	case stream.EndRemoved:

@@ -158,10 +158,10 @@ func FuzzSplitLines(f *testing.F) {
 
 func TestTruncatedUploadIsRejected(t *testing.T) {
 	for _, peek := range []int{2, 3, 8} {
-		u := &Upload{Length: -1, Body: io.MultiReader(strings.NewReader("abc"), iotest.ErrReader(io.ErrUnexpectedEOF))}
-		_, err := u.Size(peek, 100)
+		u := &upload{length: -1, body: io.MultiReader(strings.NewReader("abc"), iotest.ErrReader(io.ErrUnexpectedEOF))}
+		_, err := u.size(peek, 100)
 		if err == nil {
-			_, err = u.Records(100)
+			_, err = u.records(100)
 		}
 		if err == nil {
 			t.Errorf("peek %d: accepted", peek)

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"maps"
 	"net/http"
 	"net/url"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"felix.dev/felix/broker/internal/service"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -19,17 +19,11 @@ const (
 	transferTimeout = time.Minute
 )
 
-// Config configures the handler. All fields are required.
-type Config struct {
-	// Open authenticates and authorizes a request that lasts until the context ends.
-	Open func(context.Context, *Access) (Session, error)
-	// KeepAlive is the interval between comments on an idle event stream.
-	KeepAlive time.Duration
-	// SlowConsumerTimeout is how long a write to an event stream may block.
-	SlowConsumerTimeout time.Duration
+type handler struct {
+	svc          *service.Service
+	keepAlive    time.Duration // between comments on an idle event stream
+	writeTimeout time.Duration // of a write to a subscriber
 }
-
-type handler struct{ Config }
 
 // operation is one method of a path in docs/reference/http-api.openapi.yaml.
 type operation struct {
@@ -48,8 +42,8 @@ var routes = map[string]map[string]operation{
 }
 
 // NewHandler returns the API's routes, without CORS. They set their own deadlines.
-func NewHandler(cfg Config) http.Handler {
-	h, mux := &handler{cfg}, http.NewServeMux()
+func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
+	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout()}, http.NewServeMux()
 	for path, methods := range routes {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if err := h.dispatch(w, r, methods); err != nil {

@@ -87,7 +87,7 @@ func (l *Listener) StopAccepting() {
 	l.server.SetKeepAlivesEnabled(false)
 }
 
-// Close waits for responses until ctx ends, and then closes the connections. Hijacked ones end with their sessions.
+// Close waits for responses until ctx ends, and then closes the connections. Hijacked ones end with their requests.
 func (l *Listener) Close(ctx context.Context) {
 	if l.server.Shutdown(ctx) != nil {
 		_ = l.server.Close() // reports only that the port is already closed
@@ -132,7 +132,7 @@ func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admitted
 type admittedConn struct {
 	tcpmux.PushConn
 	release       context.CancelFunc
-	authenticated atomic.Bool // a request has opened a session
+	authenticated atomic.Bool // a request has been authorized
 }
 
 func (c *admittedConn) Close() error {

@@ -46,7 +46,7 @@ func TestOpenAPIMatchesTheCode(t *testing.T) {
 		}
 	}
 	for name, v := range map[string]any{
-		"Receipt": Receipt{}, "Page": pageBody{}, "Record": record{}, "Header": header{}, "Gap": gap{}, "Error": errorBody{}, "Detail": errorDetail{},
+		"Receipt": receipt{}, "Page": pageBody{}, "Record": record{}, "Header": header{}, "Gap": gap{}, "Error": errorBody{}, "Detail": errorDetail{},
 	} {
 		for field := range reflect.TypeOf(v).Fields() {
 			code[name] = append(code[name], strings.Split(field.Tag.Get("json"), ",")[0])

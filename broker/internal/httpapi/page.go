@@ -9,17 +9,10 @@ import (
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/catalog"
-	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/internal/service"
 )
 
 const defaultLimit, maxLimit = 100, 1000
-
-// Page is consecutive records of a shard.
-type Page struct {
-	Records []stream.Record
-	// Next is where the following page starts, and End is the committed mark.
-	Next, End uint64
-}
 
 type pageBody struct {
 	Records []*record `json:"records"`
@@ -39,24 +32,24 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	session, err := h.open(ctx, abort, r, auth.StreamSubscribe)
+	req, err := h.open(ctx, abort, r, auth.StreamSubscribe)
 	if err != nil {
 		return err
 	}
-	defer session.Close()
-	shards, err := session.Shards()
+	defer req.close()
+	shards, err := req.shardCount()
 	if err != nil {
 		return err
 	}
 	if shard >= shards {
 		return noSuchShard(shard, shards)
 	}
-	return session.Read(uint32(shard), from[0], limit, func(p *Page) {
+	return req.source.Read(uint32(shard), from[0], limit, func(p *service.Page) {
 		body := pageBody{Records: make([]*record, len(p.Records)), Next: p.Next, End: p.End}
 		for i := range p.Records {
 			body.Records[i] = recordOf(uint32(shard), &p.Records[i])
 		}
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.SlowConsumerTimeout)) // fails only on a closed connection
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(h.writeTimeout)) // fails only on a closed connection
 		writeJSON(w, http.StatusOK, body)
 	})
 }

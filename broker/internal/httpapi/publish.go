@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"mime"
 	"net/http"
@@ -12,11 +13,28 @@ import (
 	"time"
 
 	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
 // maxKeyBytes is the longest key that the native protocol can carry.
 const maxKeyBytes = 1<<16 - 1
+
+// upload is the unread body of a publish.
+type upload struct {
+	body   io.Reader
+	length int64 // -1 if it is unknown
+	lines  bool  // each line is a record
+}
+
+// receipt is the position of a committed batch.
+type receipt struct {
+	Shard  uint32 `json:"shard"`
+	Offset uint64 `json:"offset"`
+	Count  uint32 `json:"count"`
+}
 
 func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Values) error {
 	if enc := r.Header.Get("Content-Encoding"); enc != "" && !strings.EqualFold(enc, "identity") {
@@ -28,62 +46,115 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // any other type is one record
 	var interrupt sync.Once
 	defer interrupt.Do(func() {}) // control must not be used after the handler returns
-	upload := &Upload{
-		Body: r.Body, Length: r.ContentLength, Lines: mediaType == "application/x-ndjson",
-		Interrupt: func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) },
-	}
+	var key []byte
 	if query.Has("key") {
-		upload.Key = []byte(query.Get("key"))
+		key = []byte(query.Get("key"))
 	}
-	if len(upload.Key) > maxKeyBytes {
+	if len(key) > maxKeyBytes {
 		return invalid("the key exceeds the limit of %d bytes", maxKeyBytes)
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	session, err := h.open(ctx, abort, r, auth.StreamPublish)
+	req, err := h.open(ctx, abort, r, auth.StreamPublish)
 	if err != nil {
 		return err
 	}
-	defer session.Close()
-	receipt, err := session.Publish(upload)
+	defer req.close()
+	req.Interrupt = func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }
+	result, err := h.commit(req, &upload{body: r.Body, length: r.ContentLength, lines: mediaType == "application/x-ndjson"}, key)
 	if err == nil {
-		writeJSON(w, http.StatusOK, receipt)
+		writeJSON(w, http.StatusOK, result)
 	}
 	return err
 }
 
-// Size returns the most bytes that Records will read. It reads up to peek bytes of a body of unknown length.
-func (u *Upload) Size(peek, limit int) (int, error) {
+func (h *handler) commit(req *request, u *upload, key []byte) (result receipt, err error) {
+	limit := h.svc.MaxRecordBytes
+	if u.lines {
+		limit = h.svc.MaxBatchBytes
+	}
+	size, err := u.size(service.UncountedFrame, limit)
+	if err != nil {
+		return result, err
+	}
+	p := &service.Publish{Publish: stream.Publish{Keyed: key != nil, Key: key}}
+	var place stream.Place
+	var received time.Time
+	err = req.Receive(uint32(size), func() (err error) {
+		if p.Records, err = u.records(limit); err == nil {
+			received = time.Now()
+			place, err = h.admit(req, p) // the body stays within a budget while it waits
+		}
+		return err
+	})
+	if errors.Is(err, service.ErrNoFrameMemory) {
+		err = h.svc.Shed(metrics.ShedPartialFrames)
+	}
+	if err != nil {
+		h.svc.CountPublish(p.Records, err)
+		p.Release()
+		return result, err
+	}
+	result = receipt{Shard: wire.ShardOf(key, p.Keyed, p.Pin.Shards, p.Pin.Routing), Count: p.Records.Count}
+	result.Offset, err = req.Commit(p, place, received)
+	return result, err
+}
+
+func (h *handler) admit(req *request, p *service.Publish) (stream.Place, error) {
+	if e := h.svc.CheckRecords(p.Records); e != nil {
+		if p.Records.Count > 0 {
+			e.Reason = reasonTooLarge
+		}
+		return nil, e
+	}
+	if e := req.CheckCredentials(); e != nil {
+		return nil, e
+	}
+	st, err := h.svc.Lookup(service.StreamTarget(req.name))
+	if err != nil {
+		return nil, service.AsError(err)
+	}
+	// Without the pin, a relay's upstream could choose another shard than the one reported.
+	p.Pin = service.Pin{Shards: uint32(len(st.Places())), Routing: st.Routing}
+	place, e := req.Admit(p, []byte(req.name.Tenant), []byte(req.name.Namespace), []byte(req.name.Stream))
+	if e != nil {
+		return nil, e
+	}
+	return place, nil
+}
+
+// size returns the most bytes that records will read. It reads up to peek bytes of a body of unknown length.
+func (u *upload) size(peek, limit int) (int, error) {
 	switch {
-	case u.Length > int64(limit):
+	case u.length > int64(limit):
 		return 0, tooLarge(limit)
-	case u.Length >= 0:
-		return int(u.Length), nil
+	case u.length >= 0:
+		return int(u.length), nil
 	}
 	head, err := u.read(peek)
-	u.Body = io.MultiReader(bytes.NewReader(head), u.Body)
+	u.body = io.MultiReader(bytes.NewReader(head), u.body)
 	if len(head) < peek {
 		return len(head), err
 	}
 	return limit, err
 }
 
-// Records reads a body of at most limit bytes.
-func (u *Upload) Records(limit int) (wire.Records, error) {
+// records reads a body of at most limit bytes.
+func (u *upload) records(limit int) (wire.Records, error) {
 	body, err := u.read(limit + 1)
 	switch {
 	case err != nil:
 		return wire.Records{}, err
 	case len(body) > limit:
 		return wire.Records{}, tooLarge(limit)
-	case u.Lines:
+	case u.lines:
 		return splitLines(body)
 	}
 	return wire.RecordsOf(body), nil
 }
 
-func (u *Upload) read(most int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(u.Body, int64(most)))
+func (u *upload) read(most int) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(u.body, int64(most)))
 	if err != nil {
 		return nil, invalid("the body is incomplete or arrived too slowly; nothing was written")
 	}
@@ -91,7 +162,7 @@ func (u *Upload) read(most int) ([]byte, error) {
 }
 
 func tooLarge(limit int) error {
-	return newError(wire.CodeInvalidRequest, ReasonTooLarge, "the body exceeds the limit of %d bytes; nothing was written", limit)
+	return newError(wire.CodeInvalidRequest, reasonTooLarge, "the body exceeds the limit of %d bytes; nothing was written", limit)
 }
 
 // splitLines returns one record for each line that is not empty.

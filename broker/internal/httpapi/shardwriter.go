@@ -8,6 +8,8 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/stream"
 	"felix.dev/felix/broker/wire"
 )
 
@@ -135,5 +137,8 @@ func (s *shardWriter) CancelWrite(quic.StreamErrorCode) { _ = s.Close() }
 
 func (s *shardWriter) Context() context.Context { return s.out.ctx }
 
-// OmitNotices keeps the native protocol's final frames out of the response.
-func (*shardWriter) OmitNotices() {}
+// Preamble implements egress.Framer.
+func (*shardWriter) Preamble() ([]byte, error) { return nil, nil }
+
+// LastFrame implements egress.Framer. The follower reports the end.
+func (*shardWriter) LastFrame(stream.End) wire.Message { return egress.NoFrame }

@@ -1,0 +1,63 @@
+package native
+
+import (
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/wire"
+)
+
+// metadataFlags are the optional event fields that the broker serves.
+const metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
+
+// authenticate serves the first frame of a stream.
+func (s *session) authenticate(m *wire.Auth) error {
+	if s.Principal() != nil {
+		return fatal(wire.CodeInvalidRequest, "the stream is already authenticated")
+	}
+	s.Offer.Features = m.ClientFeatures // decides whether the errors below carry a code
+	if s.svc.Draining() {
+		return &fatalError{service.DrainingError()}
+	}
+	if e := s.Authenticate(m.TenantID, m.Token); e != nil {
+		return &fatalError{e}
+	}
+	s.Offer = m.Offer()
+	if s.conn.IsPeer() || s.alwaysProxied() { // these frames carry advertised addresses, which the client cannot use
+		s.Offer.Flags &^= wire.FlagAckOwner
+		s.Offer.Features &^= wire.FeatureShardMoved
+	}
+	s.frames.SetLimit(wire.MaxPayload)
+	s.conn.Link.Authenticated()
+	if !s.Offer.Negotiated {
+		return s.respond(&wire.OK{}, nil)
+	}
+	ok := Advertised(s.svc)
+	if ok.ServerFeaturesHi &= s.Offer.FeaturesHi; ok.ServerFeaturesHi != 0 {
+		ok.ServerFeatures |= wire.FeatureExtended
+	}
+	ok.PublishWindow = s.grantWindow()
+	return s.respond(ok, nil)
+}
+
+// Advertised returns the flags and features that a broker supports.
+func Advertised(svc *service.Service) *wire.AuthOK {
+	ok := &wire.AuthOK{ServerFlags: wire.StandaloneFlags, ServerFeatures: features, ServerFeaturesHi: featuresHi}
+	if svc.Cluster {
+		ok.ServerFlags = wire.ClusterFlags
+	}
+	ok.ServerFlags |= wire.IdempotentFlags | metadataFlags
+	if svc.Proxy != nil {
+		ok.ServerFeaturesHi |= wire.FeatureHiProxy
+	}
+	if svc.Inspector != nil {
+		ok.ServerFeaturesHi |= wire.FeatureHiInspect
+	}
+	return ok
+}
+
+// checkCredentials returns an error that ends the stream if its token is no longer valid.
+func (s *session) checkCredentials() error {
+	if e := s.CheckCredentials(); e != nil {
+		return &fatalError{e}
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+package native
+
+import (
+	"context"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
+)
+
+// resetFlushTimeout is how long a reset waits for the bytes that were written before it.
+const resetFlushTimeout = 250 * time.Millisecond
+
+// eventStream is the stream of a subscription. A reset discards undelivered bytes, which may include the last records
+// and the hello that identifies the subscription. The stream is therefore flushed before it is reset.
+type eventStream struct {
+	transport.SendStream
+	link   Link
+	failed bool // the last write failed, so a flush cannot succeed
+}
+
+// openEventStream opens a subscription's stream and writes its hello. Clients wait for the hello before they accept
+// their next event stream.
+func (s *session) openEventStream(id uint64) (*eventStream, *stream.Error) {
+	ctx, cancel := context.WithTimeout(s.conn.Context(), s.conn.Protocol.EventStreamWait)
+	defer cancel()
+	out, err := s.conn.Link.OpenUniStream(ctx)
+	if err != nil {
+		return nil, s.svc.Overloaded("event_streams", "the client allows no more event streams on this connection")
+	}
+	deadline, _ := ctx.Deadline()
+	_ = out.SetWriteDeadline(deadline) // never fails
+	if _, err := out.Write(wire.AppendMessage(nil, &wire.EventStreamHello{SubscriptionID: id})); err != nil {
+		out.CancelWrite(egress.ResetLost)
+		return nil, s.svc.Overloaded("event_streams", "the client's connection flow-control window is too full to open another event stream")
+	}
+	_ = out.SetWriteDeadline(time.Time{})
+	return &eventStream{SendStream: out, link: s.conn.Link}, nil
+}
+
+// Write implements egress.Writer.
+func (e *eventStream) Write(b []byte) (int, error) {
+	n, err := e.SendStream.Write(b)
+	e.failed = err != nil
+	return n, err
+}
+
+// CancelWrite implements egress.Writer.
+func (e *eventStream) CancelWrite(code quic.StreamErrorCode) {
+	if code == egress.ResetLost && !e.failed {
+		ctx, cancel := context.WithTimeout(e.Context(), resetFlushTimeout)
+		e.link.Flush(ctx)
+		cancel()
+	}
+	e.SendStream.CancelWrite(code)
+}

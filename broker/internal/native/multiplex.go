@@ -1,0 +1,185 @@
+package native
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/multiplex"
+)
+
+const (
+	// maxMultiplexed limits the multiplexed streams of a connection. A client needs one, and another while replacing it.
+	maxMultiplexed = 4
+	// maxIdleWorkers limits the goroutines that all multiplexed streams retain to avoid growing a new stack per request.
+	maxIdleWorkers = 1024
+	// multiplexLeaderWait is short, because these clients retry at another broker, and this one may be partitioned.
+	multiplexLeaderWait = time.Second
+	// A stream gets a larger read buffer, and so larger batches, once a batch has busyBatch calls.
+	busyBatch, busyReadBuffer = 4, 32 << 10
+)
+
+// multiplexer runs the concurrent requests of one stream.
+type multiplexer struct {
+	s       *session
+	decoder multiplex.Decoder // owned by the read loop
+	idle    chan func()       // received from by idle workers
+	workers sync.WaitGroup
+	// batches are admitted but not started, and belong to the read loop. Only requests that are already in the read
+	// buffer can join them, so none waits for the network, and the buffer limits their size.
+	batches service.Batches
+
+	mu    sync.Mutex
+	polls map[uint64]context.CancelFunc // long polls in flight, by ID
+}
+
+// multiplex takes over the stream's read loop. It responds to every request that it has started before it returns, so
+// a client that receives a final error knows that its remaining requests had no effect.
+func (s *session) multiplex(*wire.Multiplex) error {
+	defer s.conn.multiplexed.Add(-1)
+	if s.conn.multiplexed.Add(1) > maxMultiplexed {
+		return &fatalError{s.svc.Overloaded("request_streams", "the connection has too many multiplexed streams")}
+	}
+	x := &multiplexer{s: s, idle: make(chan func()), polls: make(map[uint64]context.CancelFunc)}
+	defer x.workers.Wait()
+	defer close(x.idle)
+	polls, endPolls := context.WithCancel(s.responseContext())
+	defer endPolls()
+	defer x.startBatches()
+	s.Wait.Deferred = x.startBatches
+	for {
+		if !s.frames.HasFrame() {
+			x.startBatches()
+		}
+		h, err := s.frames.Next()
+		if err != nil {
+			return s.headerError(h, err)
+		}
+		if len(x.batches) == 0 { // otherwise the frame is already buffered, and waiting would delay the batches
+			s.out.awaitCapacity()
+		}
+		if err := x.read(polls, h); err != nil {
+			return err
+		}
+	}
+}
+
+func (x *multiplexer) read(polls context.Context, h wire.Header) error {
+	s := x.s
+	var f multiplex.Frame
+	var malformed error
+	if h.Flags != 0 {
+		return fatal(wire.CodeInvalidRequest, "a multiplexed stream carries only frames without flags")
+	}
+	if err := s.readRequest(h, func(payload []byte) { f, malformed = x.decoder.Request(payload) }); err != nil {
+		return err
+	}
+	if f.ID == 0 {
+		return fatal(wire.CodeInvalidRequest, "%v", malformed)
+	}
+	if err := s.checkCredentials(); err != nil {
+		return err
+	}
+	m, isRequest := f.Message.(wire.ShardRequest)
+	switch {
+	case malformed != nil:
+		s.respondToCall(&service.Call{ID: f.ID}, s.errorMessage(service.Errorf(wire.CodeInvalidRequest, "%v", malformed)))
+	case f.Message == nil:
+		x.endPoll(f.ID)
+	case !isRequest || service.Handlers[m.MessageType()] == nil:
+		s.respondToCall(&service.Call{ID: f.ID}, wire.UnsupportedFor(f.Message))
+	default:
+		c := s.NewCall(service.Handlers[m.MessageType()], m, h.Length)
+		c.ID, c.Redirect, c.LeaderWait = f.ID, !f.Proxy, multiplexLeaderWait
+		if f.Origin != nil {
+			c.SetOrigin(f.Origin)
+		}
+		if s.admitCall(c, &x.batches) {
+			x.start(polls, c)
+		}
+	}
+	return nil
+}
+
+func (x *multiplexer) start(polls context.Context, c *service.Call) {
+	if c.Target.Wait > 0 {
+		ctx, cancel := context.WithCancel(polls)
+		x.mu.Lock()
+		x.polls[c.ID] = cancel
+		x.mu.Unlock()
+		x.workers.Go(func() {
+			defer cancel()
+			x.s.runCall(ctx, c)
+			x.endPoll(c.ID)
+		})
+	} else if !x.batches.Add(c) {
+		x.dispatch(func() { x.s.runCall(x.s.conn.Context(), c) })
+	}
+}
+
+func (x *multiplexer) startBatches() {
+	for _, batch := range x.batches {
+		if len(batch) >= busyBatch {
+			x.s.frames.Grow(busyReadBuffer)
+		}
+		x.dispatch(func() { x.runBatch(batch) })
+	}
+	clear(x.batches)
+	x.batches = x.batches[:0]
+}
+
+// runBatch responds to each call as it completes. A call continues on its own goroutine if it has to wait for a leader or
+// for the transport.
+func (x *multiplexer) runBatch(calls []*service.Call) {
+	s, deadline := x.s, time.Now().Add(service.RequestTimeout)
+	ctx, cancel := context.WithDeadline(s.conn.Context(), deadline)
+	defer cancel()
+	background := x.workers.Go
+	service.ServeBatch(ctx, calls, func(c *service.Call, response wire.Message, err error) {
+		if c.AwaitsLeader(err) && ctx.Err() == nil {
+			background(func() {
+				ctx, cancel := context.WithDeadline(s.conn.Context(), deadline)
+				defer cancel()
+				s.runCall(ctx, c)
+			})
+			return
+		}
+		if c.Release(); err != nil {
+			response = s.callFailure(c, err)
+		}
+		s.respondVia(background, c, response)
+	})
+}
+
+// dispatch runs job on an idle worker, or on a new one.
+func (x *multiplexer) dispatch(job func()) {
+	select {
+	case x.idle <- job:
+	default:
+		x.workers.Go(func() { x.work(job) })
+	}
+}
+
+func (x *multiplexer) work(job func()) {
+	idle := &x.s.conn.Protocol.idleWorkers
+	for job != nil {
+		job()
+		job = nil
+		if idle.Add(1) <= maxIdleWorkers {
+			job = <-x.idle
+		}
+		idle.Add(-1)
+	}
+}
+
+func (x *multiplexer) endPoll(id uint64) {
+	x.mu.Lock()
+	cancel := x.polls[id]
+	delete(x.polls, id)
+	x.mu.Unlock()
+	if cancel != nil {
+		cancel()
+	}
+}

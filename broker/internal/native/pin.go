@@ -1,0 +1,107 @@
+package native
+
+import (
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// catchUpWait limits how long a session waits for shards that its client learned of from another broker.
+const catchUpWait = time.Second
+
+// pin is the shard count that a session's client batches its keys by.
+type pin struct {
+	service.Pin
+	width *wire.PublishWidth // the last publish_width, or nil
+
+	watched stream.Name
+	changed chan struct{} // capacity 1; signals a change of the watched stream
+	unwatch func()        // nil if no stream is watched
+}
+
+func (p *pin) stopWatching() {
+	if p.unwatch != nil {
+		p.unwatch()
+		p.unwatch = nil
+	}
+}
+
+// forBatch returns the pin that maps a batch's key. A client that sends publish_width puts one key in a batch, so only
+// its idempotent batches depend on the shard count.
+func (p *pin) forBatch(namespace, name []byte, idempotent bool) service.Pin {
+	if w := p.width; w != nil && idempotent && w.Stream == string(name) && w.Namespace == string(namespace) {
+		return service.Pin{Shards: w.Shards, Routing: w.Routing}
+	}
+	return p.Pin
+}
+
+// publishWidth serves publish_width, which has no response.
+func (s *session) publishWidth(m *wire.PublishWidth) error {
+	if len(m.TenantID)+len(m.Namespace)+len(m.Stream) > service.MaxCachedName {
+		m = nil // no stream has such a name
+	}
+	s.pin.width = m
+	return nil
+}
+
+// pinShards serves pin_shards. It has no response: the publishes that follow report a missing stream or permission.
+func (s *session) pinShards(m *wire.PinShards) error {
+	if len(m.Namespace)+len(m.Stream) > service.MaxCachedName {
+		return fatal(wire.CodeInvalidRequest, "pin_shards: the stream name is too long")
+	}
+	s.pin.Shards, s.pin.Routing = m.Shards, m.Routing
+	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}
+	if m.Shards == 0 || s.AuthorizeDescribe(name) != nil {
+		return nil //nolint:nilerr // the next publish reports the missing permission
+	}
+	s.watchPinned(name) // before the lookup, so that no change is missed
+	st := s.Publishable(name)
+	if st != nil && !s.pin.Fits(st) {
+		st = s.catchUp(name)
+	}
+	if st != nil && (uint32(len(st.Places())) != m.Shards || st.Routing != m.Routing) {
+		s.sendShardsChanged(st)
+	}
+	return nil
+}
+
+// catchUp waits briefly for a stream to fit the pin, and returns the result of Publishable.
+func (s *session) catchUp(name stream.Name) *stream.Stream {
+	s.svc.RefreshShards(name)
+	ctx, cancel := context.WithTimeout(s.conn.Context(), catchUpWait)
+	defer cancel()
+	for {
+		if st := s.Publishable(name); st == nil || s.pin.Fits(st) || ctx.Err() != nil {
+			return st
+		}
+		select {
+		case <-s.pin.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (s *session) watchPinned(name stream.Name) {
+	if s.svc.Watch == nil || s.pin.unwatch != nil && s.pin.watched == name {
+		return
+	}
+	s.pin.stopWatching()
+	changed := make(chan struct{}, 1)
+	s.pin.watched, s.pin.changed = name, changed
+	s.pin.unwatch = s.svc.Watch(name, func(st *stream.Stream) {
+		s.sendShardsChanged(st)
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+}
+
+// sendShardsChanged does not block and may be called from any goroutine.
+func (s *session) sendShardsChanged(st *stream.Stream) {
+	s.out.reserve()
+	s.out.ackMessage(&wire.ShardsChanged{Shards: uint32(len(st.Places())), Routing: st.Routing})
+}

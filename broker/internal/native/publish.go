@@ -1,0 +1,206 @@
+package native
+
+import (
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/bufpool"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// ackForm is the encoding of a publish's response.
+type ackForm uint8
+
+const (
+	ackNone ackForm = iota
+	ackBinary
+	ackJSON // also for binary idempotent publishes
+)
+
+// publish is one pooled publish, from its frame to its response.
+type publish struct {
+	service.Publish
+	session  *session
+	form     ackForm
+	id       uint64 // of the request
+	received time.Time
+	ticket   uint64          // position in the publish window, or 0
+	frame    *bufpool.Buffer // holds the records; nil if they have their own memory
+	ack      wire.Ack        // scratch
+}
+
+var publishPool sync.Pool
+
+func (s *session) newPublish() *publish {
+	p, ok := publishPool.Get().(*publish)
+	if !ok {
+		p = new(publish)
+		p.Done = p.done // bound once for the life of p
+	}
+	p.session = s
+	return p
+}
+
+// expectAck records that a binary publish requires a response.
+func (p *publish) expectAck(flags wire.Flags, id uint64) {
+	p.form, p.id, p.received = ackBinary, id, time.Now()
+	if flags.Has(wire.FlagPublishIdempotent) {
+		p.form = ackJSON
+	}
+}
+
+// publishFrame serves a binary publish. A rejected publish does not end the stream.
+func (s *session) publishFrame(h wire.Header) error {
+	p, place, err := s.readPublish(h)
+	if place != nil {
+		place.Publish(&p.Publish.Publish)
+	}
+	return err
+}
+
+// readPublish reads and admits a publish. It returns no shard handle if the publish was rejected.
+func (s *session) readPublish(h wire.Header) (*publish, stream.Place, error) {
+	s.Wait.Reset()
+	p := s.newPublish()
+	if !s.Reserve(&p.Publish, h.Length) {
+		p.free()
+		return nil, nil, s.shedFrame(h, metrics.ShedConnectionBytes)
+	}
+	var err error
+	if p.frame, err = s.readPayload(h); err == nil {
+		err = s.checkCredentials()
+	}
+	if err != nil {
+		p.free()
+		if errors.Is(err, service.ErrNoFrameMemory) {
+			err = s.shedFrame(h, metrics.ShedPartialFrames)
+		}
+		return nil, nil, err
+	}
+	m, err := wire.DecodePublish(h.Flags, p.frame.B)
+	if m.Acked {
+		p.expectAck(h.Flags, m.RequestID)
+	} else if h.Flags.Has(wire.FlagPublishAcked) {
+		p.free() // there is no request ID to respond to
+		return nil, nil, fatal(wire.CodeInvalidRequest, "%v", err)
+	}
+	if err != nil {
+		s.rejectPublish(p, service.Errorf(wire.CodeInvalidRequest, "%v", err))
+		return nil, nil, nil
+	}
+	p.Records, p.Keyed, p.Key = m.Records, m.Keyed, m.Key
+	p.HasProducer, p.Producer, p.Sequence = m.Idempotent, m.ProducerID, m.Sequence
+	return p, s.admitPublish(p, m.Tenant, m.Namespace, m.Stream), nil
+}
+
+// admitPublish returns the shard handle for p, or nil if it has rejected and freed p.
+func (s *session) admitPublish(p *publish, tenant, namespace, name []byte) stream.Place {
+	s.reserveAck(p)
+	p.Pin = s.pin.forBatch(namespace, name, p.HasProducer)
+	place, e := s.Admit(&p.Publish, tenant, namespace, name)
+	if e != nil {
+		p.done(stream.Result{Err: e})
+	}
+	return place
+}
+
+// rejectPublish completes a publish that has not reached admitPublish.
+func (s *session) rejectPublish(p *publish, e *stream.Error) {
+	s.reserveAck(p)
+	p.done(stream.Result{Err: e})
+}
+
+// shedFrame rejects a publish for lack of memory. It skips the payload, except for the request ID.
+func (s *session) shedFrame(h wire.Header, reason metrics.ShedReason) error {
+	e := s.svc.Shed(reason)
+	const idBytes = 8
+	if !h.Flags.Has(wire.FlagPublishAcked) || h.Length < idBytes {
+		s.svc.CountPublish(wire.Records{}, e)
+		return s.frames.Skip(h)
+	}
+	id, err := s.frames.Payload(wire.Header{Flags: h.Flags, Length: idBytes}, make([]byte, 0, idBytes))
+	if err != nil {
+		return err
+	}
+	h.Length -= idBytes
+	if err := s.frames.Skip(h); err != nil {
+		return err
+	}
+	p := s.newPublish()
+	p.expectAck(h.Flags, binary.BigEndian.Uint64(id))
+	s.rejectPublish(p, e)
+	return nil
+}
+
+// done responds to a publish and frees it. The goroutine that commits or rejects calls it once. It does not block.
+func (p *publish) done(r stream.Result) {
+	svc := p.session.svc
+	svc.CountPublish(p.Records, r.Err)
+	if p.form != ackNone {
+		p.acknowledge(r)
+		svc.Metrics.Publish.Ack.Observe(time.Since(p.received).Seconds())
+	}
+	p.free()
+}
+
+func (p *publish) free() {
+	p.Release()
+	p.frame.Give()
+	done := p.Done
+	*p = publish{}
+	p.Done = done
+	publishPool.Put(p)
+}
+
+func (p *publish) acknowledge(r stream.Result) {
+	s := p.session
+	withOffset := s.Offer.Flags.Has(wire.FlagAckOffset)
+	if p.form == ackBinary {
+		p.ack = wire.Ack{RequestID: p.id, OK: r.Err == nil}
+		if r.Err == nil {
+			p.ack.HasOffset, p.ack.Offset = withOffset, r.Offset
+			if o := r.Owner; o != nil && s.Offer.Flags.Has(wire.FlagAckOwner) {
+				p.ack.HasOwner, p.ack.OwnerNode, p.ack.OwnerAddr, p.ack.Generation = true, o.NodeID, o.Addr, o.Generation
+			}
+		} else {
+			setAckError(&p.ack, service.AsError(r.Err), s.Offer.Flags)
+		}
+		if p.ticket != 0 {
+			s.out.ackInOrder(p.ticket, wire.AppendAck(nil, &p.ack))
+		} else {
+			s.out.ack(&p.ack)
+		}
+		return
+	}
+	if m := s.jsonAck(p.id, r, withOffset); p.ticket != 0 {
+		s.out.ackInOrder(p.ticket, wire.AppendMessage(nil, m))
+	} else {
+		s.out.ackMessage(m)
+	}
+}
+
+// jsonAck returns the response to a JSON or idempotent publish.
+func (s *session) jsonAck(id uint64, r stream.Result, withOffset bool) wire.Message {
+	refused, isRefused := errors.AsType[*stream.RefusedError](r.Err)
+	switch {
+	case isRefused && refused.Reason == stream.SequenceReused && !s.Offer.Features.Has(wire.FeatureSequenceReused):
+		r.Offset = refused.Offset // older clients understand "already written" only as a success
+	case isRefused:
+		return &wire.PublishRefused{
+			RequestID: id, Reason: wire.RefusedReason{Kind: wire.RefusedKind(refused.Reason), Expected: refused.Expected}, Message: refused.Error(),
+		}
+	case r.Err != nil:
+		m := s.errorMessage(service.AsError(r.Err))
+		return &wire.PublishError{RequestID: id, Message: m.Message, Code: m.Code, Retry: m.Retry, Detail: m.Detail}
+	}
+	ok := &wire.PublishOK{RequestID: id}
+	if withOffset {
+		ok.Offset = &r.Offset
+	}
+	return ok
+}

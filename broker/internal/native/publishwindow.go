@@ -1,0 +1,60 @@
+package native
+
+import "felix.dev/felix/broker/wire"
+
+// publishWindow is how many publishes a pipelining client may leave unacknowledged on one stream.
+const publishWindow = 256
+
+// ackOrder delays acknowledgements that are ready before those of earlier publishes. The window limits their
+// number. responseWriter.mu guards it.
+type ackOrder struct {
+	issued, released uint64 // tickets
+	early            map[uint64][]byte
+}
+
+// grantWindow enables ordered acknowledgements if the client offered to pipeline. It returns the window, or nil.
+func (s *session) grantWindow() *uint32 {
+	if s.out == nil || !s.Offer.Features.Has(wire.FeaturePublishPipeline) {
+		return nil
+	}
+	w := s.out
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.limit, w.order = min(w.limit, publishWindow), &ackOrder{early: make(map[uint64][]byte)}
+	return new(uint32(w.limit))
+}
+
+// reserveAck reserves the response to an acknowledged publish, and its position if the stream has a window.
+func (s *session) reserveAck(p *publish) {
+	if p.form == ackNone || s.out == nil {
+		return
+	}
+	s.out.reserve()
+	if o := s.out.order; o != nil {
+		o.issued++ // only the session uses this field
+		p.ticket = o.issued
+	}
+}
+
+// ackInOrder is ack for the publish with a ticket. It retains frame.
+func (w *responseWriter) ackInOrder(ticket uint64, frame []byte) {
+	w.mu.Lock()
+	o := w.order
+	if w.err != nil || ticket != o.released+1 {
+		if w.err == nil {
+			o.early[ticket] = frame
+		}
+		w.mu.Unlock()
+		return
+	}
+	for {
+		w.pending = append(w.pending, frame...)
+		o.released++
+		if frame = o.early[o.released+1]; frame == nil {
+			w.ackQueued()
+			return
+		}
+		delete(o.early, o.released+1)
+		w.queued++
+	}
+}

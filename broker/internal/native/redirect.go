@@ -1,0 +1,34 @@
+package native
+
+import (
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+	"felix.dev/felix/internal/transport"
+)
+
+// redirect returns the response for a shard that this broker does not serve. It names the leader only if its address is
+// known, because a redirected client does not return.
+func (s *session) redirect(leader *stream.Elsewhere) wire.Message {
+	switch {
+	case leader.Lost || leader.Addr == "" || s.alwaysProxied():
+		return s.errorMessage(service.NoLeaderError(leader))
+	case s.Offer.Features.Has(wire.FeatureRedirect):
+		return &wire.NotLeader{NodeID: leader.NodeID, Addr: s.addrOf(leader.NodeID, leader.Addr), Generation: leader.Generation}
+	}
+	return s.errorMessage(service.Errorf(wire.CodeNotLeader, "the shard is served by broker %s at %s", leader.NodeID, leader.Addr))
+}
+
+// alwaysProxied reports whether the client must stay at the address that it connected to.
+func (s *session) alwaysProxied() bool {
+	proxy := s.svc.Proxy
+	return s.conn.Protocol.AlwaysProxy && proxy != nil && !s.conn.IsPeer() && !s.Offer.FeaturesHi.Has(wire.FeatureHiProxy) && proxy.Available()
+}
+
+// addrOf returns the address at which the client can find a broker.
+func (s *session) addrOf(node, advertised string) string {
+	if s.conn.IsPeer() {
+		return transport.PeerAddr(node)
+	}
+	return advertised
+}

@@ -1,0 +1,85 @@
+package native
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	mathrand "math/rand/v2"
+
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// producerInit issues a producer ID. A shard registers the producer with its first batch.
+func (s *session) producerInit(m *wire.ProducerInit) error {
+	if s.svc.Draining() {
+		return s.respond(nil, service.DrainingError())
+	}
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // documented never to fail
+	return s.respond(&wire.ProducerInitOK{RequestID: m.RequestID, ProducerID: binary.BigEndian.Uint64(id[:])}, nil)
+}
+
+// topology lists the brokers in random order, so that the clients of a failed broker do not all move to the same one.
+func (s *session) topology(*wire.Topology) error {
+	var all []wire.Broker
+	if !s.alwaysProxied() {
+		all = s.svc.Brokers()
+	}
+	for i, b := range all {
+		all[i].Addr = s.addrOf(b.NodeID, b.Addr)
+	}
+	mathrand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] }) //nolint:gosec // the order is not secret
+	return s.respond(&wire.TopologyView{Brokers: all}, nil)
+}
+
+func (s *session) streamShards(m *wire.StreamShards) error {
+	d, e := s.Describe(stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Stream}, m.Via)
+	view := &wire.StreamShardsView{RequestID: m.RequestID, Shards: d.Shards, Routing: d.Routing}
+	if m.Details && d.Shards > 0 {
+		view.Details = &d.Details
+	}
+	return s.respond(view, e)
+}
+
+func (s *session) cacheShards(m *wire.CacheShards) error {
+	d, e := s.Describe(stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: wire.CacheLogPrefix + m.Cache}, nil)
+	return s.respond(&wire.CacheShardsView{Shards: d.Shards, RequestID: m.RequestID}, e)
+}
+
+func (s *session) shardOwners(m *wire.ShardOwners) error {
+	view := &wire.ShardOwnersView{RequestID: m.RequestID}
+	name := stream.Name{Tenant: m.TenantID, Namespace: m.Namespace, Stream: m.Name}
+	if m.Kind == wire.OwnersOfCache {
+		name.Stream = wire.CacheLogPrefix + m.Name
+	} else if m.Kind != wire.OwnersOfStream {
+		return s.respond(view, nil)
+	}
+	st, e := s.Find(name)
+	if st == nil {
+		return s.respond(view, e)
+	}
+	hidden := s.alwaysProxied()
+	for i, p := range st.Places() {
+		owner := wire.ShardOwner{Shard: uint32(i)}
+		if !hidden {
+			owner = s.svc.Owner(i, p)
+		}
+		view.Owners = append(view.Owners, owner)
+	}
+	return s.respond(view, nil)
+}
+
+func (s *session) shardInspect(m *wire.ShardInspect) error {
+	if s.svc.Inspector == nil {
+		return s.unsupported(m)
+	}
+	return s.respond(s.InspectShard(m))
+}
+
+func (s *session) subscriptionsList(m *wire.SubscriptionsList) error {
+	if s.svc.Inspector == nil {
+		return s.unsupported(m)
+	}
+	return s.respond(s.ListSubscriptions(m))
+}

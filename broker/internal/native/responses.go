@@ -1,0 +1,271 @@
+package native
+
+import (
+	"errors"
+	"io"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quic-go/quic-go"
+
+	"felix.dev/felix/broker/wire"
+)
+
+// responseStream is the sending side of a control stream.
+type responseStream interface {
+	io.WriteCloser
+	CancelWrite(quic.StreamErrorCode)
+	SetWriteDeadline(time.Time) error
+}
+
+const (
+	// maxSpareBytes is the largest buffer that is retained between bursts of responses.
+	maxSpareBytes = 32 << 10
+	// maxUnreadBytes is the size of the pending responses at which the session stops reading requests.
+	maxUnreadBytes = 128 << 10
+)
+
+// responseWriter buffers the responses of a control stream. The committing goroutine appends an acknowledgement without
+// blocking, and a temporary goroutine passes all pending responses to one Write. The nil writer of a unidirectional
+// stream discards everything.
+type responseWriter struct {
+	out       responseStream
+	limit     int           // of unacked
+	timeout   time.Duration // of a Write
+	total     *atomic.Int64 // sum of unacked over all streams
+	flush     func()        // writePending, bound once
+	onTimeout func()
+	order     *ackOrder // nil without a publish window
+	deadline  time.Time // as set on out; belongs to the goroutine in writePending
+
+	mu       sync.Mutex
+	changed  sync.Cond
+	pending  []byte
+	spare    []byte
+	unacked  int // reserved acknowledgements that the transport has not accepted
+	queued   int // those of them that are in pending
+	appended uint64
+	written  uint64 // <= appended
+	flushing bool   // a goroutine is in writePending
+	err      error  // once it is set, nothing is written and unacked is 0
+}
+
+func newResponseWriter(out responseStream, limit int, timeout time.Duration, total *atomic.Int64, onTimeout func()) *responseWriter {
+	w := &responseWriter{out: out, limit: limit, timeout: timeout, total: total, onTimeout: onTimeout}
+	w.changed.L = &w.mu
+	w.flush = w.writePending
+	return w
+}
+
+// awaitCapacity applies backpressure while too many publishes are unacknowledged or too many responses are unread. The
+// session calls it before it acquires anything for a frame. Only the session reserves for publishes, so the capacity
+// remains available. A shards_changed notice may exceed the limit.
+func (w *responseWriter) awaitCapacity() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	for w.err == nil && (w.unacked >= w.limit || len(w.pending) >= maxUnreadBytes) {
+		w.changed.Wait()
+	}
+	w.mu.Unlock()
+}
+
+// reserve counts an acknowledgement that will follow.
+func (w *responseWriter) reserve() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	if w.err == nil {
+		w.unacked++
+		w.total.Add(1)
+	}
+	w.mu.Unlock()
+}
+
+// ack queues a reserved acknowledgement.
+func (w *responseWriter) ack(ack *wire.Ack) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	if w.err != nil {
+		w.mu.Unlock()
+		return
+	}
+	w.pending = wire.AppendAck(w.pending, ack)
+	w.ackQueued()
+}
+
+// ackMessage is ack for a JSON response.
+func (w *responseWriter) ackMessage(m wire.Message) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	if w.err != nil {
+		w.mu.Unlock()
+		return
+	}
+	w.pending = wire.AppendMessage(w.pending, m)
+	w.ackQueued()
+}
+
+// ackQueued counts an appended acknowledgement, unlocks mu and starts a flush if none is running.
+func (w *responseWriter) ackQueued() {
+	w.queued++
+	w.appended++
+	start := !w.flushing
+	w.flushing = true
+	w.mu.Unlock()
+	if start {
+		go w.flush()
+	}
+}
+
+// send writes an unreserved response and waits until the transport has accepted it.
+func (w *responseWriter) send(m wire.Message) error { return w.sendFrame(wire.AppendMessage(nil, m)) }
+
+// queue copies an unreserved response, and does not wait.
+func (w *responseWriter) queue(frame []byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err != nil {
+		return
+	}
+	w.pending = append(w.pending, frame...)
+	w.appended++
+	if !w.flushing {
+		w.flushing = true
+		go func() {
+			runtime.Gosched() // lets the requests that completed together share one write
+			w.writePending()
+		}()
+	}
+}
+
+// sendFrame is send for an encoded frame.
+func (w *responseWriter) sendFrame(frame []byte) error {
+	if w == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.err != nil {
+		return w.err
+	}
+	w.pending = append(w.pending, frame...)
+	w.appended++
+	seq := w.appended
+	if !w.flushing {
+		w.flushing = true
+		w.mu.Unlock()
+		w.writePending()
+		w.mu.Lock()
+	}
+	for w.err == nil && w.written < seq {
+		w.changed.Wait()
+	}
+	return w.err
+}
+
+// writePending writes until nothing is pending. The caller has set flushing.
+func (w *responseWriter) writePending() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for len(w.pending) > 0 && w.err == nil {
+		b, n, upTo := w.pending, w.queued, w.appended
+		w.pending, w.queued, w.spare = w.spare[:0], 0, nil
+		w.mu.Unlock()
+		err := w.write(b)
+		w.mu.Lock()
+		if cap(b) <= maxSpareBytes {
+			w.spare = b[:0]
+		}
+		if err != nil {
+			w.failLocked(err)
+			break
+		}
+		if w.err == nil {
+			w.unacked -= n
+			w.total.Add(-int64(n))
+		}
+		w.written = upTo
+		w.changed.Broadcast()
+	}
+	if cap(w.pending) > maxSpareBytes {
+		w.pending = nil
+	}
+	w.flushing = false
+	w.changed.Broadcast()
+}
+
+// write extends the deadline at most once per eighth of the timeout, because that costs as much as a small write.
+func (w *responseWriter) write(b []byte) error {
+	if now := time.Now(); w.deadline.Sub(now) < w.timeout {
+		w.deadline = now.Add(w.timeout + w.timeout/8)
+		if err := w.out.SetWriteDeadline(w.deadline); err != nil {
+			return err
+		}
+	}
+	_, err := w.out.Write(b)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		w.onTimeout()
+	}
+	return err
+}
+
+// fail abandons the stream and discards its outstanding acknowledgements.
+func (w *responseWriter) fail(err error) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	w.failLocked(err)
+	w.mu.Unlock()
+}
+
+func (w *responseWriter) failLocked(err error) {
+	if w.err == nil {
+		w.err = err
+		w.total.Add(-int64(w.unacked))
+		w.unacked, w.queued, w.pending, w.spare = 0, 0, nil, nil
+	}
+	w.changed.Broadcast()
+}
+
+// awaitAcks waits until all reserved acknowledgements are written. No reservation may follow.
+func (w *responseWriter) awaitAcks() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for w.err == nil && w.unacked > 0 {
+		w.changed.Wait()
+	}
+}
+
+// finish waits for all responses and sends a FIN, or resets the stream after a failure. No reservation may follow.
+func (w *responseWriter) finish() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	for w.flushing || (w.err == nil && w.unacked > 0) {
+		w.changed.Wait()
+	}
+	failed := w.err != nil
+	w.mu.Unlock()
+	if failed {
+		w.out.CancelWrite(0)
+		return
+	}
+	if w.out.Close() != nil { // the client has cancelled the stream
+		w.out.CancelWrite(0)
+	}
+}

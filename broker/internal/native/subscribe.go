@@ -1,0 +1,117 @@
+package native
+
+import (
+	"errors"
+
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/service"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// maxQueueCapacity is the largest lag limit, in batches, that a subscriber can request.
+const maxQueueCapacity = 4096
+
+func (s *session) subscribe(m *wire.Subscribe) error { return s.startSubscription(m, nil) }
+
+// startSubscription follows the order that clients rely on: it registers the subscription, opens the event stream and
+// writes its hello, responds on the control stream, and only then sends events. The subscription outlives the control
+// stream. watch is nil unless the request was a cache_watch.
+func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) error {
+	sub, st, failure := s.register(m, watch)
+	if failure != nil {
+		watch.Release()
+		return s.respond(failure, nil)
+	}
+	out, e := s.openEventStream(sub.ID())
+	if e != nil {
+		watch.Release()
+		sub.Cancel()
+		return s.respond(nil, e)
+	}
+	unwatch := s.endOnAddedShards(st, sub.Subscription)
+	var writer egress.Writer = out
+	var response wire.Message
+	if watch == nil {
+		response = s.subscribed(m, sub.Subscription)
+	} else {
+		writer, response = &watchWriter{out, watch, s.Offer.Features.Has(wire.FeatureShardMoved)}, &watch.Started
+	}
+	sub.Start(writer, func() { _ = s.respond(response, nil) }, func(stream.End) {
+		unwatch()
+		watch.Release()
+	})
+	return nil
+}
+
+// register returns a subscription and its stream, or the error or redirect to respond with.
+func (s *session) register(m *wire.Subscribe, watch *service.Watch) (*service.Subscription, *stream.Stream, wire.Message) {
+	if s.svc.Draining() {
+		return nil, nil, s.errorMessage(service.DrainingError())
+	}
+	src, e := s.OpenSource(m.Object())
+	if e != nil {
+		return nil, nil, s.errorMessage(e)
+	}
+	var index uint32
+	if m.Shard != nil {
+		index = *m.Shard
+	}
+	var at service.Location
+	st, err := src.Stream()
+	if err == nil {
+		at, err = s.conn.Resolve(st, index, func(leader string) bool { return m.ProxyFor == leader || s.alwaysProxied() })
+	}
+	if err != nil {
+		return nil, nil, s.errorMessage(service.AsError(err))
+	}
+	if at.Shard == nil {
+		return nil, nil, s.redirect(at.Leader)
+	}
+	sub, err := src.Register(&at, s.subscribeOptions(m), watch)
+	if err == nil {
+		return sub, st, nil
+	}
+	if errors.Is(err, stream.ErrNotLeader) { // the shard has moved since it was resolved
+		return nil, nil, s.redirect(at.NewLeader())
+	}
+	if cursor := cursorError(err, at.Shard, s.Offer); cursor != nil {
+		return nil, nil, cursor
+	}
+	return nil, nil, s.errorMessage(service.AsError(err))
+}
+
+func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
+	flags := s.Offer.Flags
+	o := stream.SubscribeOptions{
+		Offsets:    flags.Has(wire.FlagEventOffsets),
+		Skips:      flags.Has(wire.FlagEventOffsets | wire.FlagEventSkipped),
+		Lagged:     flags.Has(wire.FlagEventOffsets) && s.Offer.Features.Has(wire.FeatureSubscriptionLagged),
+		Moved:      s.Offer.Features.Has(wire.FeatureShardMoved),
+		Deleted:    s.Offer.FeaturesHi.Has(wire.FeatureHiStreamDeleted),
+		Compressed: s.Offer.FeaturesHi.Has(wire.FeatureHiCompression),
+	}
+	if m.Metadata && s.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && o.Offsets {
+		o.Shape = stream.EventShape{Metadata: true}
+	} else if flags&metadataFlags != 0 {
+		o.Shape = stream.EventShape{Offsets: o.Offsets, Times: flags.Has(wire.FlagEventTimes), Publishers: flags.Has(wire.FlagEventPublisher)}
+	}
+	if m.QueueCapacity != nil {
+		o.QueueEntries = int(min(max(*m.QueueCapacity, 1), maxQueueCapacity))
+	}
+	if m.Start != nil {
+		o.Start = *m.Start
+	}
+	return o
+}
+
+func (s *session) subscribed(request *wire.Subscribe, sub *stream.Subscription) *wire.Subscribed {
+	m := &wire.Subscribed{SubscriptionID: sub.ID()}
+	if s.Offer.Flags.Has(wire.FlagEventOffsets) {
+		m.StartOffset, m.LiveOffset = new(sub.StartOffset()), new(sub.LiveOffset())
+	}
+	if request.QueueCapacity != nil {
+		m.QueueCapacity = new(uint32(sub.Info().QueueEntries))
+	}
+	return m
+}

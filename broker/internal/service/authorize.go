@@ -1,0 +1,96 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// authorizerTimeout limits one call to an external authorizer.
+	authorizerTimeout = 5 * time.Second
+	// authorizerBackoff is how long a session rejects requests after such a call has failed.
+	authorizerBackoff = time.Second
+)
+
+// StreamTarget returns the target that names a whole stream.
+func StreamTarget(name stream.Name) wire.Target {
+	return wire.Target{Tenant: name.Tenant, Namespace: name.Namespace, Name: name.Stream}
+}
+
+func authStream(t *wire.Target) auth.Stream {
+	return auth.Stream{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
+}
+
+// readAction returns the permission to subscribe to a stream or watch a cache.
+func readAction(t *wire.Target) auth.Action {
+	if t.Cache {
+		return auth.CacheRead
+	}
+	return auth.StreamSubscribe
+}
+
+// decideTarget returns the decision for a stream, a group or a cache key.
+func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target) (auth.Decision, error) {
+	switch {
+	case t.Cache:
+		return p.DecideCache(ctx, action, authStream(t), t.Key, t.Prefix)
+	case t.Group != "":
+		return p.DecideGroup(ctx, action, authStream(t), t.Group)
+	}
+	return p.Decide(ctx, action, authStream(t))
+}
+
+// Authorize returns an error unless the session's principal may perform the action. Operations call it themselves; a
+// protocol needs it only to reject a request early.
+func (s *Session) Authorize(action auth.Action, t wire.Target) (auth.Decision, *stream.Error) {
+	if t.Tenant != s.principal.Tenant {
+		return auth.Decision{}, forbiddenTenant()
+	}
+	ctx := s.conn.ctx
+	if s.principal.Judged() {
+		if time.Now().Before(s.undecidedUntil) {
+			return auth.Decision{}, undecidedError()
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, authorizerTimeout)
+		defer cancel()
+	}
+	d, err := decideTarget(ctx, s.principal, action, &t)
+	switch {
+	case err != nil:
+		if e, ok := errors.AsType[*stream.Error](err); ok { // concerns the stream, not the authorizer
+			return d, e
+		}
+		s.undecidedUntil = time.Now().Add(authorizerBackoff)
+		return d, undecidedError()
+	case !d.Allowed:
+		return d, Errorf(wire.CodeForbidden, "%s on %s is not granted", action, describeTarget(&t))
+	}
+	return d, s.joinTenant()
+}
+
+func describeTarget(t *wire.Target) string {
+	name := t.Tenant + "/" + t.Namespace + "/" + t.Name
+	switch {
+	case t.Cache:
+		return fmt.Sprintf("key %q of cache %s", Truncate(t.Key, 64), name)
+	case t.Group != "":
+		return fmt.Sprintf("group %q of stream %s", Truncate(t.Group, 64), name)
+	}
+	return name
+}
+
+// undecidedError is retryable, because nothing was written and the authorizer may recover or respond to another broker.
+func undecidedError() *stream.Error {
+	return retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, authorizerBackoff, "the permission could not be checked")
+}
+
+func forbiddenTenant() *stream.Error {
+	return Errorf(wire.CodeForbidden, "the request's tenant differs from the authenticated tenant")
+}

@@ -1,0 +1,157 @@
+package service
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// Budget is a FIFO semaphore of bytes. A request above the limit succeeds if the budget is otherwise unused, so that
+// every frame can eventually be served.
+type Budget struct {
+	limit   int64
+	minCost int64 // the least that one acquisition counts for
+	// failFast is for a resource that can stall on its own. After one wait has timed out, further requests fail at once
+	// until the next release.
+	failFast bool
+
+	mu      sync.Mutex
+	used    int64
+	waiting []*waiter // oldest first; the first one is never overtaken
+	stalled bool
+}
+
+type waiter struct {
+	n     int64
+	ready chan struct{} // closed under mu once the bytes are acquired
+}
+
+// TryAcquire acquires n bytes if they are available without waiting.
+func (b *Budget) TryAcquire(n int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.tryLocked(max(n, b.minCost))
+}
+
+func (b *Budget) tryLocked(n int64) bool {
+	if len(b.waiting) > 0 || !b.fits(n) {
+		return false
+	}
+	b.used += n
+	return true
+}
+
+func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.limit }
+
+// acquire acquires n bytes, and waits for them as long as wait allows.
+func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
+	n = max(n, b.minCost)
+	b.mu.Lock()
+	if ok := b.tryLocked(n); ok || b.stalled {
+		b.mu.Unlock()
+		return ok
+	}
+	w := &waiter{n: n, ready: make(chan struct{})}
+	b.waiting = append(b.waiting, w)
+	b.mu.Unlock()
+
+	wait.StartDeferred()
+	select {
+	case <-w.ready:
+		return true
+	case <-wait.timeout():
+		wait.expired = true
+	case <-wait.canceled:
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	i := slices.Index(b.waiting, w)
+	if i < 0 { // acquired in the meantime
+		return true
+	}
+	b.waiting = slices.Delete(b.waiting, i, i+1)
+	b.wakeWaiters() // the next request may be smaller
+	b.stalled = b.failFast && wait.expired
+	return false
+}
+
+// Release returns n bytes.
+func (b *Budget) Release(n int64) {
+	b.mu.Lock()
+	b.used -= max(n, b.minCost)
+	b.stalled = false
+	b.wakeWaiters()
+	b.mu.Unlock()
+}
+
+// wakeWaiters serves waiters in order while their requests fit. The caller holds mu.
+func (b *Budget) wakeWaiters() {
+	for len(b.waiting) > 0 && b.fits(b.waiting[0].n) {
+		w := b.waiting[0]
+		b.waiting[0] = nil
+		b.waiting = b.waiting[1:]
+		b.used += w.n
+		close(w.ready)
+	}
+}
+
+// Used returns the acquired bytes.
+func (b *Budget) Used() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
+// Idle reports whether no bytes are acquired. There are no waiters then, because every request fits.
+func (b *Budget) Idle() bool { return b.Used() == 0 }
+
+// WaitBudget is the total time that one request may wait for budgets. The clock starts at the first wait. It is not safe
+// for concurrent use.
+type WaitBudget struct {
+	// Deferred, if set, starts work that the session has postponed, which may occupy the budget that it will wait for.
+	Deferred func()
+
+	limit    time.Duration // 0 means unlimited
+	canceled <-chan struct{}
+	timer    *time.Timer
+	started  bool
+	expired  bool // the timer's value was received
+}
+
+// expiredTimer is always ready.
+var expiredTimer = func() <-chan time.Time {
+	c := make(chan time.Time)
+	close(c)
+	return c
+}()
+
+// Reset restores the full time for a new request.
+func (w *WaitBudget) Reset() { w.started, w.expired = false, false }
+
+// StartDeferred must be called before the session blocks.
+func (w *WaitBudget) StartDeferred() {
+	if w.Deferred != nil {
+		w.Deferred()
+	}
+}
+
+func (w *WaitBudget) timeout() <-chan time.Time {
+	switch {
+	case w.limit == 0:
+		return nil
+	case w.expired:
+		return expiredTimer
+	case w.timer == nil:
+		w.timer = time.NewTimer(w.limit)
+	case !w.started:
+		w.timer.Reset(w.limit)
+	}
+	w.started = true
+	return w.timer.C
+}
+
+func (w *WaitBudget) stop() {
+	if w.timer != nil {
+		w.timer.Stop()
+	}
+}

@@ -1,0 +1,177 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// RequestTimeout limits a shard request, not counting the wait of a long poll.
+	RequestTimeout = 8 * time.Second
+	// RequestBytes limits the shard requests in flight. A tenant can use half of it and a connection a quarter. Large
+	// responses that clients have not read yet have a second budget of the same size.
+	RequestBytes = 256 << 20
+	// RequestOverhead accounts for a request's goroutine or its small response.
+	RequestOverhead = 8 << 10
+)
+
+// RequestBudgets limits the memory of one connection's, tenant's or broker's shard requests.
+type RequestBudgets struct{ InFlight, Unread Budget }
+
+func newRequestBudgets(limit int64) RequestBudgets {
+	return RequestBudgets{InFlight: Budget{limit: limit, failFast: true}, Unread: Budget{limit: limit}}
+}
+
+// Call is one shard request. The protocol calls Admit, and then Run or ServeBatch.
+type Call struct {
+	Location // set before a handler runs
+	Target   wire.Target
+	// Offer, subject and connOrder describe the original client, even if the request was forwarded.
+	Offer     wire.Offer
+	subject   string
+	connOrder uint64
+	hops      uint8
+
+	// ID is for the protocol to match the response to its request.
+	ID uint64
+	// Redirect reports that the client follows redirects. Otherwise the call is forwarded to the leader if possible.
+	Redirect bool
+	// LeaderWait limits the wait while the shard has no leader.
+	LeaderWait time.Duration
+
+	svc     *Service
+	session *Session // after Admit, only its constant fields may be used
+	handler *Handler
+	request wire.ShardRequest
+	size    uint32
+	cost    int64
+}
+
+// NewCall returns the call for a request of size bytes. h is its entry in Handlers.
+func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
+	return &Call{
+		Target: m.Target(), Offer: s.Offer, subject: s.principal.Subject, connOrder: s.conn.order, LeaderWait: leaderWait,
+		svc: s.svc, session: s, handler: h, request: m, size: size, cost: int64(size) + RequestOverhead + h.responseBytes,
+	}
+}
+
+// Admit authorizes and validates the call on the session's goroutine. It returns a response if one is available without
+// blocking. If it returns neither a response nor an error, it has acquired the budgets and the call must be served.
+// pending, which may be nil, lists the batches that the call may join. Session.Wait.Deferred may empty it.
+func (c *Call) Admit(pending *Batches) (wire.Message, error) {
+	s, h := c.session, c.handler
+	if c.svc.Draining() {
+		return nil, DrainingError()
+	}
+	if _, e := s.Authorize(h.Action, c.Target); e != nil {
+		return nil, e
+	}
+	if h.validate != nil {
+		if err := h.validate(c.request); err != nil {
+			return nil, err
+		}
+	}
+	if s.tenant.limit.PublishBytesPerSecond != 0 && (h.Action == auth.StreamPublish || h.Action == auth.CacheWrite) {
+		if e := s.throttle(int(c.size)); e != nil {
+			return nil, e
+		}
+	}
+	if pending == nil || !pending.locate(c) {
+		if response := c.tryInline(); response != nil {
+			return response, nil
+		}
+	}
+	if !acquireAll(s.inFlight(), c.cost, &s.Wait) {
+		return nil, c.svc.Overloaded("request_queue_full", "too many requests are in flight")
+	}
+	return nil, nil //nolint:nilnil // the call is admitted
+}
+
+// Run serves or forwards an admitted call and releases it. Pass an error to Classify, unless it is ErrRedirect.
+func (c *Call) Run(ctx context.Context) (wire.Message, error) {
+	defer c.Release()
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout+min(max(c.Target.Wait, 0), wire.MaxWait))
+	defer cancel()
+	if c.Target.Wait > 0 {
+		defer context.AfterFunc(c.svc.polls, cancel)()
+	}
+	return c.route(ctx)
+}
+
+// Release returns the call's budgets. It precedes the response, so that a client that does not read cannot delay a
+// shutdown.
+func (c *Call) Release() { releaseAll(c.session.inFlight(), c.cost) }
+
+// Withhold returns the error that replaces a response that cannot be sent. The request may have taken effect.
+func (c *Call) Withhold(response wire.Message, e *stream.Error) *stream.Error {
+	if records, ok := response.(*wire.GroupRecords); ok {
+		c.releaseClaims(records)
+	}
+	if !c.Target.Repeatable {
+		e.Retry = wire.RetryOutcomeUnknown
+	}
+	return e
+}
+
+// Classify gives an error the retry class that is safe for the request.
+func (c *Call) Classify(err error) *stream.Error { return classify(err, c.Target.Repeatable) }
+
+func classify(err error, repeatable bool) *stream.Error {
+	e := stream.Error{Code: wire.CodeInternal, Retry: wire.RetryOutcomeUnknown, Message: "internal error", Err: err}
+	if own, ok := errors.AsType[*stream.Error](err); ok {
+		e = *own
+	} else if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+		e.Code, e.Message = wire.CodeUnacknowledged, "the request did not complete in time"
+	}
+	if repeatable && e.Retry == wire.RetryOutcomeUnknown {
+		e.Retry = wire.RetryNow
+		if e.Code != wire.CodeInternal && e.Code != wire.CodeStorage {
+			e.Code, e.Reason = wire.CodeShardUnavailable, stream.ReasonNotReady
+		}
+	}
+	return &e
+}
+
+// ReserveResponse counts a large response until ReleaseResponse. Both may be called from any goroutine.
+func (s *Session) ReserveResponse(n int64) *stream.Error {
+	if !acquireAll(s.unread(), n, nil) {
+		return s.svc.Overloaded("response_queue_full", "too many responses are unread")
+	}
+	return nil
+}
+
+// ReleaseResponse undoes ReserveResponse.
+func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unread(), n) }
+
+// inFlight and unread return the request budgets of the session's connection, tenant and broker.
+func (s *Session) inFlight() [3]*Budget {
+	return [...]*Budget{&s.conn.requests.InFlight, &s.home.requests.InFlight, &s.svc.Requests.InFlight}
+}
+
+func (s *Session) unread() [3]*Budget {
+	return [...]*Budget{&s.conn.requests.Unread, &s.home.requests.Unread, &s.svc.Requests.Unread}
+}
+
+// acquireAll acquires n bytes of each budget, or of none. It does not block if wait is nil.
+func acquireAll(budgets [3]*Budget, n int64, wait *WaitBudget) bool {
+	for i, b := range budgets {
+		if wait == nil && !b.TryAcquire(n) || wait != nil && !b.acquire(n, wait) {
+			for _, acquired := range budgets[:i] {
+				acquired.Release(n)
+			}
+			return false
+		}
+	}
+	return true
+}
+
+func releaseAll(budgets [3]*Budget, n int64) {
+	for _, b := range budgets {
+		b.Release(n)
+	}
+}

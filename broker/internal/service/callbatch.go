@@ -1,0 +1,40 @@
+package service
+
+import "context"
+
+// Batches groups admitted calls by request type and shard. A batch shares one goroutine and one deadline, and its reads
+// share one leadership check. A request may join only if it had already arrived when the batch began.
+type Batches [][]*Call
+
+// locate copies the location of the batch that c can join, which is not older than c's request.
+func (bs *Batches) locate(c *Call) bool {
+	for _, batch := range *bs {
+		first, t := batch[0], &c.Target
+		if first.handler == c.handler && first.Target.Name == t.Name && first.Target.Namespace == t.Namespace && first.Target.Tenant == t.Tenant &&
+			first.Index == t.ShardOf(uint32(len(first.Stream.Places())), first.Stream.Routing) {
+			c.Location = first.Location
+			return true
+		}
+	}
+	return false
+}
+
+// Add adds an admitted call. It returns false if the call must run alone.
+func (bs *Batches) Add(c *Call) bool {
+	if c.handler.ServeAll == nil || c.Shard == nil {
+		return false
+	}
+	for i, batch := range *bs {
+		if batch[0].Shard == c.Shard && batch[0].handler == c.handler {
+			(*bs)[i] = append(batch, c)
+			return true
+		}
+	}
+	*bs = append(*bs, []*Call{c})
+	return true
+}
+
+// ServeBatch calls finish as each call completes. finish must call Release, or Run to wait for a leader.
+func ServeBatch(ctx context.Context, calls []*Call, finish FinishFunc) {
+	calls[0].handler.ServeAll(ctx, calls, finish)
+}

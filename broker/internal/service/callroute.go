@@ -1,0 +1,118 @@
+package service
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// ErrRedirect reports that the client must send its request to Call.Leader.
+var ErrRedirect = errors.New("service: another broker leads the shard")
+
+// SetOrigin attributes the call to the client of the broker or relay that forwarded it.
+func (c *Call) SetOrigin(o *wire.Origin) {
+	c.Offer = wire.Offer{Negotiated: true, Flags: o.Flags, Features: o.Features, FeaturesHi: o.FeaturesHi}
+	c.connOrder, c.hops = o.Connection, o.Hops
+	if c.session.conn.IsPeer() {
+		c.subject = o.Subject
+		return
+	}
+	c.subject = delegatedSubject(c.subject, o.Subject)
+}
+
+// delegatedSubject names a relay's client. Any client can claim to be a relay, so the result starts with the
+// authenticated subject, and the claim cannot make it too long to be recorded as a publisher.
+func delegatedSubject(authenticated, claimed string) string {
+	prefix := authenticated + " for "
+	if len(prefix)+len(claimed) <= wire.MaxPublisher {
+		return prefix + claimed
+	}
+	hashed := fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(claimed)))
+	if len(authenticated) > wire.MaxPublisher {
+		return hashed
+	}
+	return hashed[:min(len(hashed), wire.MaxPublisher)]
+}
+
+// locate sets the call's Location.
+func (c *Call) locate() error {
+	st, err := c.svc.Lookup(c.Target)
+	if err != nil {
+		return AsError(err)
+	}
+	if c.handler.needsLog && st.Durability == stream.Memory {
+		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", c.request.MessageType(), st.Name)
+		e.Reason = wire.ReasonNotDurable
+		return e
+	}
+	c.Location, err = c.session.conn.Resolve(st, c.Target.ShardOf(uint32(len(st.Places())), st.Routing), nil)
+	return err
+}
+
+func (s *Service) isRelay() bool { return s.RelayID != "" && s.Forward != nil }
+
+// tryInline returns the response if it is available without blocking, or nil. It sets c.Shard if the call can join a batch.
+func (c *Call) tryInline() wire.Message {
+	if c.handler.inline == nil && c.handler.ServeAll == nil || c.svc.isRelay() {
+		return nil
+	}
+	if c.locate() == nil && c.Shard != nil && c.handler.inline != nil {
+		return c.handler.inline(c, c.request)
+	}
+	return nil
+}
+
+// route serves, redirects or forwards the call, and waits while its shard has no leader.
+func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
+	if c.svc.isRelay() {
+		return c.forward(ctx)
+	}
+	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {
+		response, err = c.attempt(ctx)
+		return c.AwaitsLeader(err)
+	})
+	switch {
+	case shutdown != nil:
+		return nil, shutdown
+	case c.AwaitsLeader(err) && errors.Is(err, stream.ErrNotLeader):
+		return nil, NoLeaderError(&stream.Elsewhere{})
+	}
+	return response, err
+}
+
+// AwaitsLeader reports whether an attempt failed and can be repeated once the shard has a leader.
+func (c *Call) AwaitsLeader(err error) bool {
+	if err == nil {
+		return false
+	}
+	e := c.Classify(err)
+	return errors.Is(e, stream.ErrNotLeader) || e.Code == wire.CodeShardUnavailable && e.Retry == wire.RetryNow
+}
+
+func (c *Call) attempt(ctx context.Context) (wire.Message, error) {
+	switch err := c.locate(); {
+	case err != nil:
+		return nil, err
+	case c.Shard != nil:
+		return c.handler.Serve(ctx, c, c.request)
+	case c.Leader.Lost || c.Leader.Addr == "":
+		return nil, NoLeaderError(c.Leader)
+	case c.Redirect || c.svc.Forward == nil || c.session.conn.IsPeer(): // always redirecting peers rules out loops
+		return nil, ErrRedirect
+	}
+	return c.forward(ctx)
+}
+
+func (c *Call) forward(ctx context.Context) (wire.Message, error) {
+	if c.hops > maxRelayHops {
+		return nil, relayLoopError()
+	}
+	return c.svc.Forward(ctx, c.request, &wire.Origin{
+		Subject: c.subject, Connection: c.connOrder, Hops: c.hops + 1,
+		Flags: c.Offer.Flags, Features: c.Offer.Features, FeaturesHi: c.Offer.FeaturesHi,
+	})
+}

@@ -1,0 +1,123 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ = handle(TypedHandler[*wire.Commit]{
+		Features: wire.FeatureAtomicCommit, Action: auth.StreamPublish, needsLog: true, validate: validateCommit, Serve: serveCommit,
+	})
+	_ = handle(TypedHandler[*wire.StateGet]{Action: auth.StreamSubscribe, needsLog: true, Serve: serveStateGet})
+	_ = handle(TypedHandler[*wire.PublishIf]{
+		Features: wire.FeaturePublishConditional, Action: auth.StreamPublish, needsLog: true, validate: validatePublishIf, Serve: servePublishIf,
+	})
+	_ = handle(TypedHandler[*wire.TrimBefore]{FeaturesHi: wire.FeatureHiHeadTrim, Action: auth.StreamTrim, needsLog: true, Serve: serveTrim})
+)
+
+func validateRoutingKey(key []byte) error {
+	if len(key) > math.MaxUint16 {
+		return Errorf(wire.CodeLimitExceeded, "a routing key is limited to %d bytes, got %d", math.MaxUint16, len(key))
+	}
+	return nil
+}
+
+func validateCommit(m *wire.Commit) error {
+	if len(m.Changes) > stream.MaxCommitChanges {
+		return Errorf(wire.CodeLimitExceeded, "a commit is limited to %d changes, got %d", stream.MaxCommitChanges, len(m.Changes))
+	}
+	for i, c := range m.Changes {
+		if c.Op != wire.StateDelete && (c.Op != wire.StatePut || c.Value == nil) {
+			return Errorf(wire.CodeInvalidRequest, "change %d must be a delete, or a put with a value", i)
+		}
+	}
+	return validateRoutingKey(m.EntityKey)
+}
+
+func serveCommit(ctx context.Context, c *Call, m *wire.Commit) (wire.Message, error) {
+	records := wire.RecordsOf(m.Event)
+	if e := c.svc.CheckRecords(records); e != nil {
+		return nil, e
+	}
+	commit := stream.Commit{Event: m.Event, Expected: m.ExpectedOffset, Key: m.EntityKey, Publisher: c.publisher(), Shards: uint32(len(c.Stream.Places()))}
+	for _, change := range m.Changes {
+		commit.Changes = append(commit.Changes, stream.StateChange{Key: change.Key, Value: change.Value, Delete: change.Op == wire.StateDelete})
+	}
+	offset, err := c.Shard.Commit(ctx, commit)
+	if err != nil {
+		return conditionalFailure(m.RequestID, err)
+	}
+	c.svc.CountPublish(records, nil)
+	return &wire.CommitOK{RequestID: m.RequestID, Offset: offset}, nil
+}
+
+func serveStateGet(ctx context.Context, c *Call, m *wire.StateGet) (wire.Message, error) {
+	v, err := c.Shard.StateGet(ctx, m.Key)
+	if err != nil {
+		return nil, err
+	}
+	return &wire.StateValue{RequestID: m.RequestID, Value: v.Value, Version: v.Version, AsOf: v.AsOf}, nil
+}
+
+// validatePublishIf checks the record region, which a multiplexed request carries as the client encoded it.
+func validatePublishIf(m *wire.PublishIf) error {
+	if _, err := wire.ParseRecords(m.Records.Count, m.Records.Bytes); err != nil {
+		return Errorf(wire.CodeInvalidRequest, "%v", err)
+	}
+	if len(m.Records.Meta) > 0 {
+		return Errorf(wire.CodeInvalidRequest, "a conditional publish cannot carry record metadata")
+	}
+	return validateRoutingKey(m.Key)
+}
+
+func servePublishIf(ctx context.Context, c *Call, m *wire.PublishIf) (wire.Message, error) {
+	if e := c.svc.CheckRecords(m.Records); e != nil {
+		return nil, e
+	}
+	offset, err := c.Shard.PublishIf(ctx, stream.ConditionalPublish{Records: m.Records, Expected: m.ExpectedOffset, Key: m.Key, Publisher: c.publisher()})
+	if err != nil {
+		return conditionalFailure(m.RequestID, err)
+	}
+	c.svc.CountPublish(m.Records, nil)
+	return &wire.PublishOK{RequestID: m.RequestID, Offset: &offset}, nil
+}
+
+func serveTrim(ctx context.Context, c *Call, m *wire.TrimBefore) (wire.Message, error) {
+	trimmed, err := c.Shard.Trim(ctx, stream.Trim{Before: m.Before, Expected: m.ExpectedOffset, Unconditional: m.Unconditional, Headers: m.Headers})
+	if err != nil {
+		return conditionalFailure(m.RequestID, err)
+	}
+	if trimmed.Offset != nil {
+		c.svc.Log.Info("shard trimmed", slog.String("stream", c.Stream.Name.String()), slog.Uint64("shard", uint64(c.Index)),
+			slog.Uint64("oldest", trimmed.Oldest), slog.String("principal", principalLabel(m.TenantID, c.subject)))
+	}
+	return &wire.TrimOK{RequestID: m.RequestID, Offset: trimmed.Offset, Oldest: trimmed.Oldest}, nil
+}
+
+// publisher returns the name to store with the call's records, or "".
+func (c *Call) publisher() string {
+	if c.svc.recordsPublisher(c.subject) {
+		return c.subject
+	}
+	return ""
+}
+
+// conditionalFailure turns a failed condition into its response, and returns any other error unchanged.
+func conditionalFailure(id uint64, err error) (wire.Message, error) {
+	mismatch, ok := errors.AsType[*stream.OffsetMismatchError](err)
+	if !ok {
+		return nil, err
+	}
+	return &wire.PublishRefused{
+		RequestID: id, Reason: wire.RefusedReason{Kind: wire.RefusedOffsetMismatch, Expected: mismatch.Tail},
+		Message: fmt.Sprintf("the shard's next offset is %d; nothing was written", mismatch.Tail),
+	}, nil
+}

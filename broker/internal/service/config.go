@@ -1,0 +1,50 @@
+package service
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Config holds the dependencies and limits of a Service. server.Config documents the fields and supplies the defaults.
+type Config struct {
+	Auth interface {
+		Verify(ctx context.Context, tenant, token string) (*auth.Principal, error)
+	}
+	Directory interface {
+		Stream(stream.Name) (*stream.Stream, error)
+		Generation() uint64
+		Brokers() []wire.Broker
+	}
+	Proxy interface {
+		Available() bool
+		Mirror(ctx context.Context, st *stream.Stream, shard uint32) (stream.Place, error)
+	}
+	Inspector interface {
+		InspectShard(*wire.ShardInspect) (wire.ShardView, error)
+		InspectSubscriptions() []stream.SubscriptionInfo
+	}
+	Describe        func(name stream.Name, via []string) (Description, error)
+	Watch           func(name stream.Name, changed func(*stream.Stream)) (stop func())
+	Refresh         func(stream.Name)
+	Forward         func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
+	TenantLimit     func(tenant string) TenantLimit
+	MetadataEnabled func() bool
+	Capabilities    *capability.Gate
+	Egress          *egress.Engine
+	Metrics         *metrics.Metrics
+	Log             *slog.Logger
+
+	NodeID, Advertise, RelayID                                                 string
+	Cluster, RecordPublishers, KeepExpiredSessions                             bool
+	MaxSubscriptions, MaxUnanswered, MaxRecordBytes, MaxBatchBytes             int
+	IngressBytes, ConnectionIngressBytes, ShardIngressBytes, PartialFrameBytes int64
+	AuthTimeout, PrepareWait, PublishIngressWait, OverloadRetry                time.Duration
+}

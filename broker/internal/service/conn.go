@@ -1,0 +1,97 @@
+package service
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/egress"
+	"felix.dev/felix/broker/stream"
+)
+
+// Transport is the protocol's side of a Conn.
+type Transport interface {
+	// Shutdown sends the buffered bytes until ctx ends, and then disconnects the client.
+	Shutdown(ctx context.Context)
+}
+
+// Conn is the scope of the per-connection limits and of token renewal: a transport connection, or one HTTP request.
+type Conn struct {
+	Transport Transport
+	Remote    string
+
+	svc   *Service
+	ctx   context.Context
+	id    uint64
+	order uint64  // ranks connections by age, also across brokers as far as their clocks agree
+	peer  *tenant // the usage of another broker, named by its node ID; nil for a client
+
+	ingress  Budget // publishes that have arrived, and small ones that are arriving
+	uploads  Budget // large frames that are arriving
+	requests RequestBudgets
+	tenants  []*tenant      // whose limits the connection counts against; guarded by tenants.mu
+	feeders  sync.WaitGroup // started subscriptions
+
+	mu            sync.Mutex
+	limiters      map[stream.Place]*shardLimiter
+	subscriptions int // including those that have not started
+	started       map[*Subscription]struct{}
+	egress        *egress.Conn      // nil until the first subscription
+	principals    []*auth.Principal // recent authentications, newest first; replaced, never modified
+}
+
+// Connect registers a connection whose context is ctx. It fails during a shutdown. The caller must close the result.
+func (s *Service) Connect(ctx context.Context, remote string, t Transport) (*Conn, error) {
+	c := &Conn{
+		Transport: t, Remote: remote, svc: s, ctx: ctx, id: s.connIDs.Add(1), order: uint64(time.Now().UnixNano()),
+		ingress: Budget{limit: s.ConnectionIngressBytes}, uploads: Budget{limit: s.ConnectionIngressBytes},
+		requests: newRequestBudgets(RequestBytes / 4),
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Draining() { // checked under mu, so that Disconnect misses no connection
+		return nil, DrainingError()
+	}
+	s.conns[c] = struct{}{}
+	s.tasks.Add(1)
+	return c, nil
+}
+
+// TrustPeer lets an authenticated broker of this cluster use any stream or cache without a token. It has no tenant
+// limits, because it applies them to its own clients. Call TrustPeer before the first session.
+func (c *Conn) TrustPeer(node string) { c.peer = c.svc.newTenant(node, TenantLimit{}) }
+
+// IsPeer reports whether TrustPeer was called.
+func (c *Conn) IsPeer() bool { return c.peer != nil }
+
+// Context returns a context that ends with the connection.
+func (c *Conn) Context() context.Context { return c.ctx }
+
+// Subscriptions returns the number of open subscriptions.
+func (c *Conn) Subscriptions() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.subscriptions
+}
+
+// ReservedBytes returns the total of the connection's publish budgets.
+func (c *Conn) ReservedBytes() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	total := c.ingress.Used() + c.uploads.Used()
+	for _, l := range c.limiters {
+		total += l.conn.Used()
+	}
+	return total
+}
+
+// Close waits for the connection's subscriptions to end and unregisters it. Its sessions must be closed.
+func (c *Conn) Close() {
+	c.feeders.Wait()
+	c.leaveTenants()
+	c.svc.mu.Lock()
+	delete(c.svc.conns, c)
+	c.svc.mu.Unlock()
+	c.svc.tasks.Done()
+}

@@ -1,0 +1,121 @@
+package service
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// credentialCheckInterval is the time between checks for expired tokens and removed keys.
+	credentialCheckInterval = time.Second
+	// maxPrincipals is the number of recent authentications that a connection retains.
+	maxPrincipals = 8
+)
+
+// addPrincipal records an authentication, which can renew the connection's sessions and subscriptions later.
+func (c *Conn) addPrincipal(p *auth.Principal) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.principals, p) {
+		c.principals = append([]*auth.Principal{p}, c.principals[:min(len(c.principals), maxPrincipals-1)]...)
+	}
+}
+
+// successor returns the connection's most recent valid principal with the identity of ended, or nil if there is none.
+func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
+	c.mu.Lock()
+	recent := c.principals
+	c.mu.Unlock()
+	for _, p := range recent {
+		if p.Tenant == ended.Tenant && p.Subject == ended.Subject && p.Judged() == ended.Judged() && p.Ended() == "" {
+			return p
+		}
+	}
+	return nil
+}
+
+// CheckCredentials must precede each request. It returns an error if the session's token is no longer valid and has no
+// successor. Between two rounds of Service.CheckCredentials it costs one atomic load.
+func (s *Session) CheckCredentials() *stream.Error {
+	if s.credentialRound == s.svc.credentialRound.Load() {
+		return nil
+	}
+	return s.recheckCredentials()
+}
+
+func (s *Session) recheckCredentials() *stream.Error {
+	s.credentialRound = s.svc.credentialRound.Load()
+	reason := s.principal.Ended()
+	if reason == "" {
+		return nil
+	}
+	if next := s.conn.successor(s.principal); next != nil {
+		s.principal, s.routes = next, routeCache{} // the new token may grant less
+		s.releaseGrants()
+		return nil
+	}
+	s.conn.reportEnded(s.principal, reason)
+	return credentialsEnded(reason)
+}
+
+func credentialsEnded(reason auth.Reason) *stream.Error {
+	e := Errorf(wire.CodeUnauthenticated, "the token has expired")
+	e.Reason = wire.ReasonTokenExpired
+	if reason != auth.ReasonExpired {
+		e.Reason, e.Message = wire.ReasonKeyRemoved, "the token's signing key is no longer trusted"
+	}
+	return e
+}
+
+func (c *Conn) reportEnded(p *auth.Principal, reason auth.Reason) {
+	c.svc.Metrics.Sessions.CredentialsEnded.Inc()
+	c.svc.Log.Info("access ended: the token expired or its key was removed", slog.String("remote", c.Remote),
+		slog.String("principal", principalLabel(p.Tenant, p.Subject)), slog.String("reason", string(reason)))
+}
+
+// CheckCredentials renews or ends the subscriptions whose tokens are no longer valid, and makes each session check its
+// token at its next request. The service calls it periodically unless Config.KeepExpiredSessions is set.
+func (s *Service) CheckCredentials() {
+	s.credentialRound.Add(1)
+	var subs []*Subscription
+	for _, c := range s.Conns() {
+		c.mu.Lock()
+		subs = slices.AppendSeq(subs[:0], maps.Keys(c.started))
+		c.mu.Unlock()
+		for _, sub := range subs {
+			if reason := sub.principal.Ended(); reason != "" {
+				sub.renewOrEnd(reason)
+			}
+		}
+	}
+}
+
+func (sub *Subscription) permits(p *auth.Principal) bool {
+	d, err := decideTarget(sub.conn.ctx, p, readAction(&sub.target), &sub.target)
+	return err == nil && d.Allowed
+}
+
+func (sub *Subscription) renewOrEnd(reason auth.Reason) {
+	// RefreshGrants keeps checking the permissions that an external authorizer decides.
+	next := sub.conn.successor(sub.principal)
+	if next.Judged() || next != nil && sub.permits(next) {
+		sub.principal = next
+		return
+	}
+	sub.stopCredentialChecks()
+	sub.conn.reportEnded(sub.principal, reason)
+	// Every client resubscribes after a reset. It then continues with a new token or receives a typed error.
+	sub.Stop(stream.EndForbidden)
+}
+
+func (sub *Subscription) stopCredentialChecks() {
+	sub.conn.mu.Lock()
+	defer sub.conn.mu.Unlock()
+	delete(sub.conn.started, sub)
+}

@@ -1,0 +1,103 @@
+package service
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// maxRelayHops limits the length of a relay chain.
+	maxRelayHops = 8
+	// relayLoopRetry is the delay suggested after a loop, which only a configuration change removes.
+	relayLoopRetry = 5 * time.Second
+)
+
+// Description has the fields of server.Description.
+type Description struct {
+	Shards  uint32
+	Routing wire.Routing
+	Details wire.StreamDetails
+}
+
+// Describe returns a stream's description, which has no shards if the stream does not exist. via lists the relays that
+// the request has passed through.
+func (s *Session) Describe(name stream.Name, via []string) (d Description, e *stream.Error) {
+	// This check comes first, because in a loop even the authorization would wait for this relay.
+	if id := s.svc.RelayID; id != "" && (slices.Contains(via, id) || len(via) >= maxRelayHops) {
+		s.svc.Log.Error("relay chain has a loop or is too long, rejecting requests", slog.String("relay", id), slog.Any("via", via))
+		return d, relayLoopError()
+	}
+	if s.svc.Describe == nil {
+		st, e := s.Find(name)
+		if st == nil {
+			return d, e
+		}
+		return Description{Shards: uint32(len(st.Places())), Routing: st.Routing}, nil
+	}
+	if e := s.AuthorizeDescribe(name); e != nil {
+		return d, e
+	}
+	d, err := s.svc.Describe(name, via)
+	return d, ignoreNotFound(err)
+}
+
+func relayLoopError() *stream.Error {
+	return retryAfter(wire.CodeShardUnavailable, "relay_loop", relayLoopRetry, "relay chain has a loop or is too long")
+}
+
+// logTarget returns the stream or the whole cache whose log has a name.
+func logTarget(name stream.Name) wire.Target {
+	return (&wire.Subscribe{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}).Object()
+}
+
+func ignoreNotFound(err error) *stream.Error {
+	if e, ok := errors.AsType[*stream.Error](err); err == nil || ok && e.Code == wire.CodeNotFound {
+		return nil
+	}
+	return AsError(err)
+}
+
+// AuthorizeDescribe returns an error unless the session may learn whether a stream or change log exists. A principal
+// may describe everything in its home tenant, and elsewhere only streams that it may read or write.
+func (s *Session) AuthorizeDescribe(name stream.Name) *stream.Error {
+	if name.Tenant != s.principal.Tenant {
+		return forbiddenTenant()
+	}
+	if s.principal.AtHome() {
+		return nil
+	}
+	target, write := logTarget(name), auth.StreamPublish
+	if target.Cache {
+		write = auth.CacheWrite
+	}
+	_, e := s.Authorize(readAction(&target), target)
+	if e != nil && e.Code == wire.CodeForbidden {
+		_, e = s.Authorize(write, target)
+	}
+	return e
+}
+
+// Find returns a stream or change log that the session may describe, or nil if it does not exist.
+func (s *Session) Find(name stream.Name) (*stream.Stream, *stream.Error) {
+	if e := s.AuthorizeDescribe(name); e != nil {
+		return nil, e
+	}
+	st, err := s.svc.Lookup(logTarget(name))
+	if err != nil {
+		return nil, ignoreNotFound(err)
+	}
+	return st, nil
+}
+
+// RefreshShards makes a relay check for added shards. It does not block.
+func (s *Service) RefreshShards(name stream.Name) {
+	if s.Refresh != nil {
+		s.Refresh(name)
+	}
+}

@@ -1,0 +1,20 @@
+// Package service implements the client operations that all protocols share: authentication, authorization, tenant
+// limits, admission, leader resolution, publishes, subscriptions, page reads and shard requests. It does no framing.
+//
+// A protocol registers each client connection as a [Conn] and authenticates a [Session] on it. The session admits a
+// [Publish], opens a [Source] to subscribe or read, and runs a [Call] for groups, caches and commits. Errors are
+// *stream.Error values unless a method states otherwise, and each protocol encodes them in its own format.
+//
+// # Invariants
+//
+//   - Every operation is authorized here, within the principal's own tenant, before its stream is looked up.
+//   - A tenant's limits cover all protocols together.
+//   - An external authorizer is called on subscribe, on a session's first publish to a stream, and in the background
+//     when a cached grant expires. Active clients continue while the authorizer is unavailable.
+//   - A call is routed again only if it had no effect or is safe to repeat.
+//
+// # Concurrency
+//
+// Service, Conn and Source are safe for concurrent use. A Session belongs to the goroutine that reads its requests,
+// but an admitted Publish or Call may complete on any goroutine. Package egress owns the subscription feeders.
+package service

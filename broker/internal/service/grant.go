@@ -1,0 +1,161 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// grantRefreshInterval is the time between checks for expired grants.
+	grantRefreshInterval = 5 * time.Second
+	// grantRefreshWorkers limits the concurrent calls to the authorizer during a refresh.
+	grantRefreshWorkers = 8
+)
+
+// grant is an external authorizer's cached, revocable permission to publish or subscribe. A nil grant comes from a
+// signed token and lasts as long as that token.
+type grant struct {
+	principal *auth.Principal
+	action    auth.Action
+	stream    auth.Stream
+	onRevoke  func() // nil if the holder checks valid instead
+
+	ended atomic.Bool
+	until time.Time // when the authorizer is called again; guarded by grantSet.mu
+}
+
+func (g *grant) valid() bool { return g == nil || !g.ended.Load() }
+
+// grantSet is the set of grants in use.
+type grantSet struct {
+	mu  sync.Mutex
+	all map[*grant]struct{}
+}
+
+// add returns the grant for a decision, or nil if the decision cannot be revoked.
+func (gs *grantSet) add(p *auth.Principal, action auth.Action, t *wire.Target, d auth.Decision, onRevoke func()) *grant {
+	if !p.Judged() {
+		return nil
+	}
+	g := &grant{principal: p, action: action, stream: authStream(t), until: d.Until, onRevoke: onRevoke}
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	if gs.all == nil {
+		gs.all = make(map[*grant]struct{})
+	}
+	gs.all[g] = struct{}{}
+	return g
+}
+
+// release invalidates and removes a grant, which may be nil.
+func (gs *grantSet) release(g *grant) {
+	if g == nil {
+		return
+	}
+	g.ended.Store(true)
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	delete(gs.all, g)
+}
+
+func (gs *grantSet) len() int {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	return len(gs.all)
+}
+
+func (gs *grantSet) expired(now time.Time) (out []*grant) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	for g := range gs.all {
+		if !g.until.IsZero() && !now.Before(g.until) {
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+func (gs *grantSet) extend(g *grant, until time.Time) {
+	gs.mu.Lock()
+	defer gs.mu.Unlock()
+	g.until = until
+}
+
+// RefreshGrants revalidates the grants that have expired at now. If the authorizer is unreachable, it stops and leaves
+// the remaining grants valid. The service calls it periodically.
+func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
+	workers, round := errgroup.WithContext(ctx)
+	workers.SetLimit(grantRefreshWorkers)
+	for _, g := range s.grants.expired(now) {
+		workers.Go(func() error {
+			ctx, cancel := context.WithTimeout(round, authorizerTimeout)
+			defer cancel()
+			d, err := g.principal.Decide(ctx, g.action, g.stream)
+			switch {
+			case errors.As(err, new(*stream.Error)): // affects only this stream
+			case err != nil:
+				return err
+			case d.Allowed:
+				s.grants.extend(g, d.Until)
+			default:
+				s.revoke(g)
+			}
+			return nil
+		})
+	}
+	if err := workers.Wait(); err != nil && ctx.Err() == nil {
+		s.Log.Warn("failed to refresh permissions of active clients, keeping the cached permissions", slog.Any("error", err))
+	}
+}
+
+// revoke ends a grant, unless it has been released.
+func (s *Service) revoke(g *grant) {
+	if g.ended.Swap(true) {
+		return
+	}
+	s.grants.release(g)
+	s.Metrics.Kubernetes.Withdrawn.Inc()
+	name := stream.Name{Tenant: g.stream.Tenant, Namespace: g.stream.Namespace, Stream: g.stream.Name}
+	s.Log.Info("permission revoked for an active client", slog.String("principal", g.principal.Subject),
+		slog.String("action", string(g.action)), slog.String("stream", name.String()))
+	if g.onRevoke != nil {
+		g.onRevoke()
+	}
+}
+
+// publishGrant returns the session's grant to publish to a stream. The grant outlasts changes of the directory.
+func (s *Session) publishGrant(name stream.Name) (*grant, *stream.Error) {
+	if g := s.grants[name]; g != nil && g.valid() {
+		return g, nil
+	}
+	target := StreamTarget(name)
+	d, e := s.Authorize(auth.StreamPublish, target)
+	if e != nil || !s.principal.Judged() {
+		return nil, e
+	}
+	if len(s.grants) >= maxCachedRoutes {
+		s.releaseGrants()
+	}
+	if s.grants == nil {
+		s.grants = make(map[stream.Name]*grant)
+	}
+	s.grants[name] = s.svc.grants.add(s.principal, auth.StreamPublish, &target, d, nil)
+	return s.grants[name], nil
+}
+
+func (s *Session) releaseGrants() {
+	for _, g := range s.grants {
+		s.svc.grants.release(g)
+	}
+	s.grants = nil
+}

@@ -1,0 +1,75 @@
+package service
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/wire"
+)
+
+// Handlers holds the shard requests by message type. It is written only during package initialization.
+var Handlers = map[string]*Handler{}
+
+// Handler serves requests of any Go type.
+type Handler = TypedHandler[wire.ShardRequest]
+
+// TypedHandler serves one type of request at the leader of its shard.
+type TypedHandler[M wire.ShardRequest] struct {
+	// Features and FeaturesHi advertise the request to clients.
+	Features   wire.Features
+	FeaturesHi wire.FeaturesHi
+	Action     auth.Action
+	// Serve may block until ctx ends. An error that wraps stream.ErrNotLeader promises that nothing was changed, and
+	// the request is routed again.
+	Serve func(context.Context, *Call, M) (wire.Message, error)
+	// ServeAll replaces Serve for requests that are cheaper in batches. All calls have the same shard and message type.
+	// It calls finish once for each of them, on the calling goroutine and before it returns.
+	ServeAll func(ctx context.Context, calls []*Call, finish FinishFunc)
+
+	needsLog      bool          // rejects Memory streams
+	responseBytes int64         // reserved while the request is in flight
+	validate      func(M) error // if set, checks the request before it is routed
+	// inline, if set, is tried first on the session's goroutine. It must not block, and returns nil to defer to Serve.
+	inline func(*Call, M) wire.Message
+}
+
+// FinishFunc receives the outcome of a call.
+type FinishFunc func(c *Call, response wire.Message, err error)
+
+// Untyped converts h for the table.
+func (h TypedHandler[M]) Untyped() *Handler {
+	untyped := &Handler{
+		Features: h.Features, FeaturesHi: h.FeaturesHi, Action: h.Action, ServeAll: h.ServeAll,
+		needsLog: h.needsLog, responseBytes: h.responseBytes,
+		Serve: func(ctx context.Context, c *Call, m wire.ShardRequest) (response wire.Message, err error) {
+			if h.ServeAll == nil {
+				return h.Serve(ctx, c, As[M](m))
+			}
+			h.ServeAll(ctx, []*Call{c}, func(_ *Call, r wire.Message, e error) { response, err = r, e })
+			return response, err
+		},
+	}
+	if h.validate != nil {
+		untyped.validate = func(m wire.ShardRequest) error { return h.validate(As[M](m)) }
+	}
+	if h.inline != nil {
+		untyped.inline = func(c *Call, m wire.ShardRequest) wire.Message { return h.inline(c, As[M](m)) }
+	}
+	return untyped
+}
+
+// handle registers a shard request. Call it from a package-level variable declaration.
+func handle[M wire.ShardRequest](h TypedHandler[M]) struct{} {
+	var m M
+	Handlers[m.MessageType()] = h.Untyped()
+	return struct{}{}
+}
+
+// As returns a message that was dispatched by its type name as its Go type.
+func As[M wire.Message](m wire.Message) M {
+	v, ok := m.(M)
+	if !ok {
+		panic("service: invariant: a message type has one Go type: " + m.MessageType())
+	}
+	return v
+}

@@ -1,0 +1,111 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// leaderWait is how long a request waits by default while its shard has no leader. It covers an election, because
+	// some published clients do not retry.
+	leaderWait = 5 * time.Second
+	// A waiting request checks for a leader at intervals that double between these limits.
+	firstLeaderCheck, lastLeaderCheck = 2 * time.Millisecond, 50 * time.Millisecond
+)
+
+// Location is where a shard is served. Exactly one of Shard and Leader is set.
+type Location struct {
+	Stream *stream.Stream
+	Index  uint32
+	Place  stream.Place      // the shard handle, or that of its mirror
+	Shard  *stream.Shard     // the local shard or mirror
+	Leader *stream.Elsewhere // another broker, or the reason why there is none
+}
+
+// Lookup returns the stream of a target, or the change log of its cache.
+func (s *Service) Lookup(t wire.Target) (*stream.Stream, error) {
+	name := stream.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}
+	if !t.Cache {
+		return s.Directory.Stream(name)
+	}
+	if caches := s.cacheDirectory(); caches != nil {
+		return caches.Cache(name)
+	}
+	return nil, Errorf(wire.CodeNotFound, "cache %s not found", name)
+}
+
+// Resolve locates a shard for every operation except a publish, which the shard handle forwards itself. If another
+// broker leads the shard and useMirror accepts that broker, Resolve opens a local mirror. useMirror may be nil. Peers
+// are never served from a mirror, which rules out loops.
+func (c *Conn) Resolve(st *stream.Stream, index uint32, useMirror func(leader string) bool) (at Location, err error) {
+	place, ok := st.Place(index)
+	if !ok {
+		return at, noSuchShard(index, st)
+	}
+	shard, leader := place.Here()
+	proxy := c.svc.Proxy
+	if shard == nil && leader.NodeID != "" && useMirror != nil && proxy != nil && !c.IsPeer() && useMirror(leader.NodeID) && proxy.Available() {
+		ctx, cancel := context.WithTimeout(c.ctx, c.svc.PrepareWait)
+		defer cancel()
+		if place, err = proxy.Mirror(ctx, st, index); err != nil {
+			return at, err
+		}
+		shard, leader = place.Here()
+	}
+	return Location{st, index, place, shard, leader}, nil
+}
+
+// NewLeader returns the location of a shard that has just rejected a request with stream.ErrNotLeader.
+func (l *Location) NewLeader() *stream.Elsewhere {
+	if _, leader := l.Place.Here(); leader != nil {
+		return leader
+	}
+	return &stream.Elsewhere{Reason: stream.ReasonMoving} // the routing table has not caught up
+}
+
+// awaitLeader repeats attempt while it reports that its shard has no leader, for at most limit. It returns an error
+// only if a shutdown ends the wait.
+func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
+	for interval := firstLeaderCheck; attempt(); interval = min(2*interval, lastLeaderCheck) {
+		if s.Draining() {
+			return DrainingError()
+		}
+		if limit <= 0 {
+			break
+		}
+		limit -= interval
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+// NoLeaderError returns the error for a shard to which a client cannot be redirected.
+func NoLeaderError(leader *stream.Elsewhere) *stream.Error {
+	if leader.Lost {
+		return stream.LostShardError()
+	}
+	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(leader), Message: "no broker serves the shard at the moment"}
+}
+
+// notServedError is NoLeaderError for clients that are never redirected.
+func notServedError(leader *stream.Elsewhere) *stream.Error {
+	e := NoLeaderError(leader)
+	if !leader.Lost {
+		e.Retry, e.Message = e.Code.DefaultRetry(), "this broker cannot serve the shard at the moment"
+	}
+	return e
+}
+
+func reasonOf(leader *stream.Elsewhere) string { return cmp.Or(leader.Reason, stream.ReasonNotReady) }
+
+func noSuchShard(i uint32, st *stream.Stream) *stream.Error {
+	return Errorf(wire.CodeInvalidRequest, "there is no shard %d: the stream has %d", i, len(st.Places()))
+}

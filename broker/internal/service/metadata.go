@@ -1,0 +1,81 @@
+package service
+
+import (
+	"errors"
+	"unicode/utf8"
+
+	"felix.dev/felix/broker/internal/capability"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// earlierGoClient is the offer of Go clients and relays that predate record metadata.
+const earlierGoClient = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
+	wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused
+
+// batchKeyApplies reports whether the routing key of a batch is the key of all its records. Go
+// clients, and publish_records of the Rust client, batch records with different keys and route by
+// the first one. Only the Rust client's idempotent batches are known to have a single key.
+func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
+	return p.Records.Count == 1 || p.HasProducer && !offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && offer.Features&^wire.FeatureExtended != earlierGoClient
+}
+
+// prepareMetadata validates the keys and headers of a publish, and adds its routing key and its
+// publisher. Publishes with only keys were valid before keys were stored, so they lose their keys
+// where a publish with headers is rejected.
+func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, subject string) *stream.Error {
+	r := &p.Records
+	// Other clients send a key only for routing, which must not make an upgrade irreversible.
+	requested := len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
+	if len(r.Meta) == 0 && p.Keyed && (p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
+		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
+	}
+	if len(r.Meta) == 0 && !s.RecordPublishers {
+		return nil
+	}
+	switch err := r.CheckMetadata(); {
+	case err == nil:
+	case !errors.Is(err, wire.ErrMetadataLimit):
+		return stream.MetadataError(wire.CodeInvalidRequest, err.Error())
+	case r.Meta.HasHeaders():
+		return stream.MetadataError(wire.CodeLimitExceeded, err.Error())
+	default:
+		r.Meta = nil
+	}
+	if !requested && !s.Capabilities.Enabled(capability.RecordMetadata) {
+		r.Meta = nil
+		return nil
+	}
+	if err := s.requireMetadata(); err != nil {
+		if r.Meta.HasHeaders() {
+			return stream.MetadataError(wire.CodeFeatureNotEnabled, err.Error())
+		}
+		r.Meta = nil
+		return nil
+	}
+	if s.recordsPublisher(subject) && r.Size() <= wire.MaxRecordsWithMetadata {
+		count := r.Count
+		if len(r.Meta) > 0 {
+			count = 0
+		}
+		stamp := make(wire.Metadata, 0, len(subject)+runBytes+len(r.Meta)).Append(count, wire.Attributes{Publisher: []byte(subject)})
+		stamp = append(stamp, r.Meta...)
+		r.Meta = stamp
+	}
+	return nil
+}
+
+func (s *Service) requireMetadata() error {
+	if s.MetadataEnabled != nil && !s.MetadataEnabled() {
+		return errors.New("headers require all brokers of the cluster to be upgraded")
+	}
+	return s.Capabilities.Require(capability.RecordMetadata)
+}
+
+// recordsPublisher reports whether subject is stored with its records. A truncated one could name another principal.
+func (s *Service) recordsPublisher(subject string) bool {
+	return s.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject)
+}
+
+// runBytes is the most that a metadata run adds to its only field.
+const runBytes = 9

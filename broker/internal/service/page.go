@@ -1,0 +1,71 @@
+package service
+
+import (
+	"context"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// pageBytes limits a page, unless its first record is larger.
+	pageBytes = 1 << 20
+	// pageBudget limits the pages that are being read or sent.
+	pageBudget = 64 << 20
+)
+
+// Page is consecutive records of a shard.
+type Page struct {
+	Records []stream.Record
+	// Next is where the following page starts, and End is the committed mark.
+	Next, End uint64
+}
+
+// Read passes a page of at most limit records to respond. The page is valid until respond returns. Like Subscribe, it
+// never redirects, and may return a *stream.CursorError.
+func (src *Source) Read(index uint32, from wire.Start, limit int, respond func(*Page)) error {
+	svc := src.conn.svc
+	wait := WaitBudget{limit: svc.PublishIngressWait, canceled: src.conn.ctx.Done()}
+	defer wait.stop()
+	busy := svc.Overloaded("page_reads", "too many pages are being read")
+	if !svc.pages.acquire(pageBytes, &wait) {
+		return busy
+	}
+	defer svc.pages.Release(pageBytes)
+	page, err := src.readPage(index, from, limit)
+	if err != nil {
+		return err
+	}
+	if len(page.Records) == 1 && page.Records[0].Size() > pageBytes {
+		size := int64(page.Records[0].Size())
+		if !svc.pages.TryAcquire(size) {
+			return busy
+		}
+		defer svc.pages.Release(size)
+	}
+	respond(page)
+	return nil
+}
+
+// readPage registers a subscription while it reads, which resolves the start and keeps a mirror fed.
+func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, error) {
+	sub, err := src.Subscribe(index, from, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer sub.Cancel()
+	shard, page := sub.Shard(), &Page{Next: sub.StartOffset(), End: sub.LiveOffset()}
+	if page.Next >= page.End {
+		return page, nil
+	}
+	ctx, cancel := context.WithTimeout(src.conn.ctx, src.conn.svc.PrepareWait)
+	defer cancel()
+	// A new mirror is still receiving the newest records.
+	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {
+		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes})
+	}
+	if len(page.Records) == 0 && ctx.Err() != nil {
+		return nil, notServedError(&stream.Elsewhere{})
+	}
+	return page, err
+}

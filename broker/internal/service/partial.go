@@ -1,0 +1,116 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/bufpool"
+)
+
+const (
+	// UncountedFrame is the largest frame that Receive does not count. Stream limits bound those frames instead.
+	UncountedFrame = 8 << 10
+	// LargeFrame is the size above which an arriving frame uses separate budgets, so that it cannot block small ones.
+	LargeFrame = 64 << 10
+	// stalledFrameAge is how long a frame can take to arrive while other frames are rejected for lack of its memory.
+	stalledFrameAge = 10 * time.Second
+)
+
+// ErrNoFrameMemory reports that Receive did not read its frame.
+var ErrNoFrameMemory = errors.New("server: too many frames are partially received")
+
+// frameCost includes the unused part of a frame's buffer and a fixed overhead, which dominate for tiny publishes.
+func frameCost(length uint32) int64 {
+	const overhead = 512
+	if length > LargeFrame {
+		return int64(length) + overhead
+	}
+	return int64(bufpool.Room(int(length))) + overhead
+}
+
+// frameBudgets limits the memory of partially received frames. Small frames have their own quarter.
+type frameBudgets struct{ small, large Budget }
+
+func newFrameBudgets(limit int64) frameBudgets {
+	return frameBudgets{small: Budget{limit: limit / 4}, large: Budget{limit: limit - limit/4}}
+}
+
+func (b *frameBudgets) forLength(length uint32) *Budget {
+	if length > LargeFrame {
+		return &b.large
+	}
+	return &b.small
+}
+
+// partialFrames tracks the frames that all connections are receiving.
+type partialFrames struct {
+	budgets frameBudgets
+
+	mu     sync.Mutex
+	frames map[*Session]partialFrame
+}
+
+type partialFrame struct {
+	since          time.Time
+	tenant, broker *Budget
+}
+
+// ReserveUpload waits without a time limit until the connection can receive a large frame that is not a binary publish.
+func (c *Conn) ReserveUpload(length uint32) error {
+	if !c.uploads.acquire(frameCost(length), &WaitBudget{canceled: c.ctx.Done()}) {
+		return context.Cause(c.ctx)
+	}
+	return nil
+}
+
+// ReleaseUpload undoes ReserveUpload.
+func (c *Conn) ReleaseUpload(length uint32) { c.uploads.Release(frameCost(length)) }
+
+// Receive calls read while length bytes count against the budgets of the tenant and the broker. Before authentication,
+// the protocol must limit frames itself.
+func (s *Session) Receive(length uint32, read func() error) error {
+	if length <= UncountedFrame || s.home == nil {
+		return read()
+	}
+	all, cost := &s.svc.partial, frameCost(length)
+	f := partialFrame{tenant: s.home.partial.forLength(length), broker: all.budgets.forLength(length)}
+	if !f.tenant.acquire(cost, &s.Wait) {
+		all.evictStalled(f.tenant)
+		return ErrNoFrameMemory
+	}
+	defer f.tenant.Release(cost)
+	if !f.broker.acquire(cost, &s.Wait) {
+		all.evictStalled(f.broker)
+		return ErrNoFrameMemory
+	}
+	defer f.broker.Release(cost)
+	f.since = time.Now()
+	all.mu.Lock()
+	all.frames[s] = f
+	all.mu.Unlock()
+	err := read()
+	all.mu.Lock()
+	delete(all.frames, s)
+	all.mu.Unlock()
+	return err
+}
+
+// evictStalled interrupts the sessions whose frames have occupied an exhausted budget for too long.
+func (p *partialFrames) evictStalled(exhausted *Budget) {
+	var stalled []*Session
+	p.mu.Lock()
+	for s, f := range p.frames {
+		if (f.tenant == exhausted || f.broker == exhausted) && time.Since(f.since) >= stalledFrameAge {
+			stalled = append(stalled, s)
+			delete(p.frames, s)
+		}
+	}
+	p.mu.Unlock()
+	for _, s := range stalled {
+		s.svc.Log.Warn("ending a stream whose incomplete frame blocks other publishes", slog.String("remote", s.conn.Remote))
+		s.Interrupt()
+	}
+}

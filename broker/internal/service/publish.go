@@ -1,0 +1,200 @@
+package service
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// Pin is the shard count and routing by which a client batched its keys. The zero value selects those of the stream.
+type Pin struct {
+	Shards  uint32
+	Routing wire.Routing
+}
+
+// Fits reports whether st has, or could have grown from, the pinned shards.
+func (p Pin) Fits(st *stream.Stream) bool {
+	return p.Shards <= uint32(len(st.Places())) && p.Routing == st.Routing
+}
+
+// Publish is a batch and the budgets that it occupies. The caller allocates it, so that it can be pooled, and must
+// call Release once, after the batch is committed or rejected.
+type Publish struct {
+	stream.Publish
+	Pin Pin
+
+	cost int64 // in each budget that is not nil
+
+	upload, conn, connShard, shard, broker *Budget
+}
+
+// Reserve charges p for a frame that has not been read yet. It reports whether the connection had capacity. A large
+// frame may arrive slowly, so it uses a separate budget until it is admitted.
+func (s *Session) Reserve(p *Publish, length uint32) bool {
+	budget, held := &s.conn.ingress, &p.conn
+	if length > LargeFrame {
+		budget, held = &s.conn.uploads, &p.upload
+	}
+	if p.cost = frameCost(length); !budget.acquire(p.cost, &s.Wait) {
+		return false
+	}
+	*held = budget
+	return true
+}
+
+// Admit validates and authorizes a publish, applies the tenant's rate and acquires the budgets. It returns the shard
+// handle to publish to. The names are byte slices so that a binary protocol need not allocate.
+func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Place, *stream.Error) {
+	s.Wait.Reset() // the time that the client took to send the batch does not count
+	if p.cost == 0 {
+		p.cost = frameCost(uint32(p.Records.Size() + len(p.Key)))
+	}
+	if s.svc.Draining() {
+		return nil, DrainingError()
+	}
+	if e := s.svc.CheckRecords(p.Records); e != nil {
+		return nil, e
+	}
+	r, e := s.publishRoute(tenant, namespace, name)
+	if e != nil {
+		return nil, e
+	}
+	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.principal.Subject); e != nil {
+		return nil, e
+	}
+	if p.PinnedShards = p.Pin.Shards; p.Pin.Shards != 0 && p.Keyed && p.Shard == nil && !p.Pin.Fits(r.stream) {
+		return nil, &stream.Error{
+			Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: wire.ReasonShardsMismatch,
+			Message: "the stream has fewer shards than the batch was built for, or different routing",
+		}
+	}
+	if s.tenant.limit.PublishBytesPerSecond != 0 { // before the budgets that tenants share
+		if e := s.throttle(p.Records.Size()); e != nil {
+			return nil, e
+		}
+	}
+	places := r.stream.Places()
+	i := wire.ShardOf(p.Key, p.Keyed, cmp.Or(p.PinnedShards, uint32(len(places))), r.stream.Routing)
+	if p.Shard != nil {
+		if i = *p.Shard; i >= uint32(len(places)) {
+			return nil, noSuchShard(i, r.stream)
+		}
+	}
+	if r.limiters[i] == nil {
+		r.limiters[i] = s.conn.shardLimiter(places[i])
+	}
+	if e := s.acquireBudgets(p, r.limiters[i]); e != nil {
+		return nil, e
+	}
+	return places[i], nil
+}
+
+// acquireBudgets takes the broker's budget last, so that a publish that waits for its shard blocks no other connection.
+func (s *Session) acquireBudgets(p *Publish, l *shardLimiter) *stream.Error {
+	for _, b := range [...]struct {
+		budget *Budget
+		held   **Budget
+		reason metrics.ShedReason
+	}{
+		{&s.conn.ingress, &p.conn, metrics.ShedConnectionBytes},
+		{&l.conn, &p.connShard, metrics.ShedShardQueue},
+		{l.broker, &p.shard, metrics.ShedShardQueue},
+		{&s.svc.ingress, &p.broker, metrics.ShedProcessBytes},
+	} {
+		if *b.held == nil && !b.budget.acquire(p.cost, &s.Wait) {
+			return s.svc.Shed(b.reason)
+		}
+		*b.held = b.budget
+	}
+	if p.upload != nil {
+		p.upload.Release(p.cost)
+		p.upload = nil
+	}
+	return nil
+}
+
+// Release returns the budgets of p. It does not block.
+func (p *Publish) Release() {
+	for _, b := range [...]*Budget{p.broker, p.shard, p.connShard, p.conn, p.upload} {
+		if b != nil {
+			b.Release(p.cost)
+		}
+	}
+}
+
+// Commit publishes an admitted batch, waits for the result and returns the first offset. It counts and releases p.
+// The acknowledgement latency is measured from received.
+func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (uint64, error) {
+	result := make(chan stream.Result, 1)
+	p.Done = func(r stream.Result) {
+		s.svc.Metrics.Publish.Ack.Observe(time.Since(received).Seconds())
+		s.svc.CountPublish(p.Records, r.Err)
+		p.Release()
+		result <- r
+	}
+	place.Publish(&p.Publish)
+	select {
+	case r := <-result:
+		return r.Offset, r.Err
+	case <-s.conn.ctx.Done():
+		return 0, Errorf(wire.CodeUnacknowledged, "the request ended before the commit")
+	}
+}
+
+// CheckRecords rejects a whole batch if it is empty or exceeds a size limit.
+func (s *Service) CheckRecords(r wire.Records) *stream.Error {
+	if r.Count == 0 {
+		return Errorf(wire.CodeInvalidRequest, "the batch is empty")
+	}
+	if len(r.Bytes) <= min(s.MaxRecordBytes, s.MaxBatchBytes) {
+		return nil
+	}
+	if err := r.CheckSizes(s.MaxRecordBytes); err != nil {
+		return Errorf(wire.CodeInvalidRequest, "%v; nothing was written", err)
+	}
+	if len(r.Bytes) <= s.MaxBatchBytes {
+		return nil
+	}
+	first, size := 0, 0
+	for i, payload := range r.All() {
+		if size += 4 + len(payload); size > s.MaxBatchBytes {
+			first = i
+			break
+		}
+	}
+	return Errorf(wire.CodeInvalidRequest, "the batch of %d bytes exceeds the limit of %d at record %d; nothing was written",
+		len(r.Bytes), s.MaxBatchBytes, first)
+}
+
+// Shed counts a publish that found no capacity, and returns its error.
+func (s *Service) Shed(reason metrics.ShedReason) *stream.Error {
+	s.Metrics.Publish.Shed.With(reason).Inc()
+	return s.Overloaded("publish_queue_full", "too many publishes are waiting to be committed")
+}
+
+// CountPublish records the result of a publish in the metrics.
+func (s *Service) CountPublish(r wire.Records, err error) {
+	m := &s.Metrics.Publish
+	if err == nil {
+		m.Requests.With(metrics.PublishOK).Inc()
+		m.Records.Add(float64(r.Count))
+		m.Bytes.Add(float64(r.PayloadBytes()))
+		return
+	}
+	e := AsError(err)
+	result := metrics.PublishResult(e.Code.String())
+	if _, ok := errors.AsType[*stream.RefusedError](err); ok {
+		result = metrics.PublishRefused
+	}
+	m.Requests.With(result).Inc()
+	switch e.Reason {
+	case stream.ReasonSubscriberBlocking:
+		m.Shed.With(metrics.ShedReaders).Inc()
+	case stream.ReasonStreamFull:
+		m.Shed.With(metrics.ShedStreamFull).Inc()
+	}
+}

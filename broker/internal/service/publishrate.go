@@ -1,0 +1,59 @@
+package service
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and
+// delays the following batches instead.
+type byteRate struct {
+	used float64 // bytes that time has not paid off yet
+	at   time.Time
+}
+
+// debt returns the bytes that are still unpaid at now.
+func (r *byteRate) debt(l *TenantLimit, now time.Time) float64 {
+	return max(0, r.used-now.Sub(r.at).Seconds()*float64(l.PublishBytesPerSecond))
+}
+
+// reserve returns how long a publish of n bytes must wait. It charges nothing if that exceeds maxWait.
+func (r *byteRate) reserve(l *TenantLimit, now time.Time, n int, maxWait time.Duration) (wait time.Duration, ok bool) {
+	debt := r.debt(l, now)
+	excess := max(0, debt-float64(cmp.Or(l.PublishBurstBytes, l.PublishBytesPerSecond)))
+	wait = time.Duration(excess / float64(l.PublishBytesPerSecond) * float64(time.Second))
+	if wait > maxWait {
+		return wait, false
+	}
+	r.used, r.at = debt+float64(n), now
+	return wait, true
+}
+
+// throttle delays a publish to the tenant's rate, which applies backpressure to its stream, or rejects it.
+func (s *Session) throttle(n int) *stream.Error {
+	t := s.tenant
+	t.mu.Lock()
+	wait, ok := t.rate.reserve(&t.limit, time.Now(), n, s.svc.PublishIngressWait)
+	t.mu.Unlock()
+	if !ok {
+		return s.svc.tenantLimited(t, retryAfter(wire.CodeOverloaded, wire.ReasonTenantPublishRate, wait,
+			fmt.Sprintf("the tenant exceeds its limit of %d published bytes per second", t.limit.PublishBytesPerSecond)))
+	}
+	if wait == 0 {
+		return nil
+	}
+	s.svc.Metrics.Sessions.TenantThrottled.Add(wait.Seconds())
+	s.Wait.StartDeferred()
+	select {
+	case <-time.After(wait):
+	case <-s.conn.ctx.Done():
+	}
+	if s.svc.Draining() {
+		return DrainingError()
+	}
+	return nil
+}

@@ -1,0 +1,128 @@
+package service
+
+import (
+	"maps"
+	"sync"
+
+	"felix.dev/felix/broker/stream"
+)
+
+const (
+	// maxCachedRoutes limits the routes and the grants that a session caches.
+	maxCachedRoutes = 256
+	// MaxCachedName limits the names that a session retains. No stream has a longer one.
+	MaxCachedName = 1024
+	// Idle shard budgets are evicted when the broker or a connection has this many.
+	maxBrokerLimiters, maxConnLimiters = 4096, 256
+	// shardShare limits one shard to a quarter of Config.MaxUnanswered, so that a stalled shard blocks no other.
+	shardShare = 4
+)
+
+// route is a stream that a session may publish to. It is valid while the directory's generation and the grant are.
+type route struct {
+	generation uint64
+	stream     *stream.Stream
+	grant      *grant
+	limiters   []*shardLimiter // by shard; nil until used
+}
+
+// routeCache reduces the authorization and lookup of a known stream to a comparison.
+type routeCache struct {
+	last   *route
+	byName map[string]*route
+	key    []byte // scratch
+}
+
+// Publishable returns a stream, or nil if the session cannot publish to it.
+func (s *Session) Publishable(name stream.Name) *stream.Stream {
+	if r, e := s.publishRoute([]byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream)); e == nil {
+		return r.stream
+	}
+	return nil
+}
+
+// publishRoute authorizes a publish and looks up its stream.
+func (s *Session) publishRoute(tenant, namespace, name []byte) (*route, *stream.Error) {
+	if string(tenant) != s.principal.Tenant {
+		return nil, forbiddenTenant()
+	}
+	generation := s.svc.Directory.Generation()
+	rs := &s.routes
+	if r := rs.last; r != nil && r.generation == generation && r.grant.valid() &&
+		string(name) == r.stream.Name.Stream && string(namespace) == r.stream.Name.Namespace {
+		return r, nil
+	}
+	cacheable := len(namespace)+len(name) <= MaxCachedName
+	if cacheable {
+		rs.key = append(rs.key[:0], byte(len(namespace)>>8), byte(len(namespace)))
+		rs.key = append(append(rs.key, namespace...), name...)
+		if r := rs.byName[string(rs.key)]; r != nil && r.generation == generation && r.grant.valid() {
+			rs.last = r
+			return r, nil
+		}
+	}
+	full := stream.Name{Tenant: s.principal.Tenant, Namespace: string(namespace), Stream: string(name)}
+	g, e := s.publishGrant(full)
+	if e != nil {
+		return nil, e
+	}
+	st, err := s.svc.Directory.Stream(full)
+	if err != nil {
+		return nil, AsError(err)
+	}
+	r := &route{generation: generation, stream: st, grant: g, limiters: make([]*shardLimiter, len(st.Places()))}
+	if cacheable {
+		if rs.byName == nil || len(rs.byName) >= maxCachedRoutes {
+			rs.byName = make(map[string]*route)
+		}
+		rs.byName[string(rs.key)], rs.last = r, r
+	}
+	return r, nil
+}
+
+// shardLimiter limits the publishes in flight to one shard, from one connection and from all of them.
+type shardLimiter struct {
+	conn   Budget
+	broker *Budget
+}
+
+func (c *Conn) shardLimiter(p stream.Place) *shardLimiter {
+	shared := c.svc.shardBudget(p)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.limiters[p]; l != nil {
+		return l
+	}
+	if c.limiters == nil {
+		c.limiters = make(map[stream.Place]*shardLimiter)
+	} else if len(c.limiters) >= maxConnLimiters {
+		maps.DeleteFunc(c.limiters, func(_ stream.Place, l *shardLimiter) bool { return l.conn.Idle() })
+	}
+	limit, publishes := c.svc.ShardIngressBytes, max(c.svc.MaxUnanswered/shardShare, 1)
+	l := &shardLimiter{conn: Budget{limit: limit, minCost: limit / int64(publishes), failFast: true}, broker: shared}
+	c.limiters[p] = l
+	return l
+}
+
+// shardBudgets keeps many connections from filling the broker's budget with publishes to one stalled shard.
+type shardBudgets struct {
+	mu      sync.Mutex
+	byShard map[stream.Place]*Budget
+}
+
+func (s *Service) shardBudget(p stream.Place) *Budget {
+	all := &s.shards
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if b := all.byShard[p]; b != nil {
+		return b
+	}
+	if all.byShard == nil {
+		all.byShard = make(map[stream.Place]*Budget)
+	} else if len(all.byShard) >= maxBrokerLimiters {
+		maps.DeleteFunc(all.byShard, func(_ stream.Place, b *Budget) bool { return b.Idle() })
+	}
+	b := &Budget{limit: max(s.IngressBytes/2, s.ShardIngressBytes), failFast: true}
+	all.byShard[p] = b
+	return b
+}

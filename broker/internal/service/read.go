@@ -1,0 +1,59 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"math"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+var (
+	_ = handle(TypedHandler[*wire.StreamRead]{
+		Features: wire.FeatureStreamRead, FeaturesHi: wire.FeatureHiRecordMetadata,
+		Action: auth.StreamSubscribe, responseBytes: wire.MaxReadBytes, Serve: streamRead,
+	})
+	_ = handle(TypedHandler[*wire.OffsetForTime]{
+		Features: wire.FeatureRecordTimestamps, Action: auth.StreamSubscribe, Serve: offsetForTime,
+	})
+)
+
+func streamRead(ctx context.Context, c *Call, m *wire.StreamRead) (wire.Message, error) {
+	o := stream.ReadOptions{
+		From:       m.From,
+		MaxRecords: int(min(cmp.Or(m.MaxRecords, wire.MaxReadRecords), wire.MaxReadRecords)),
+		MaxBytes:   int(min(cmp.Or(m.MaxBytes, wire.MaxReadBytes), wire.MaxReadBytes)),
+	}
+	if m.End != nil {
+		if o.End = *m.End; o.End <= o.From {
+			return &wire.StreamRecords{NextOffset: m.From, RequestID: m.RequestID}, nil
+		}
+	}
+	records, next, err := c.Shard.Read(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	page := &wire.StreamRecords{Records: make([]wire.StreamRecord, len(records)), NextOffset: next, RequestID: m.RequestID}
+	for i := range records {
+		r, out := &records[i], &page.Records[i]
+		*out = wire.StreamRecord{Offset: r.Offset, Payload: r.Payload, Publisher: string(r.Publisher), TimestampMicros: uint64(r.TimeMicros)}
+		if c.Offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) {
+			out.Keyed, out.Key, out.Headers = r.Keyed, r.Key, r.Headers
+		}
+	}
+	return page, nil
+}
+
+func offsetForTime(ctx context.Context, c *Call, m *wire.OffsetForTime) (wire.Message, error) {
+	offset, found, err := c.Shard.OffsetForTime(ctx, int64(min(m.AtMicros, math.MaxInt64)))
+	if err != nil {
+		return nil, err
+	}
+	response := &wire.OffsetValue{RequestID: m.RequestID}
+	if found {
+		response.Offset = &offset
+	}
+	return response, nil
+}

@@ -1,0 +1,165 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"felix.dev/felix/broker/internal/cache"
+	"felix.dev/felix/broker/internal/groups"
+)
+
+const (
+	pollInterval = 5 * time.Millisecond
+	// AckDrainTimeout is how long a shutdown waits for clients to read their last responses.
+	AckDrainTimeout = 2 * time.Second
+	// subscriberDrainTimeout is how long a shutdown waits for subscribers to receive the committed records.
+	subscriberDrainTimeout = 5 * time.Second
+	// flushTimeout is how long a shutdown waits for a connection to send its buffered bytes.
+	flushTimeout = 500 * time.Millisecond
+)
+
+// Service is the state that all clients of a broker share.
+type Service struct {
+	Config
+
+	// UnsentAcks counts the acknowledgements that protocols have yet to pass to their transports. Drain waits for them.
+	UnsentAcks atomic.Int64
+	// OpenStreams counts subscriptions and the transport streams that protocols are reading.
+	OpenStreams atomic.Int64
+	// Requests limits the calls of all clients.
+	Requests RequestBudgets
+
+	ingress, pages           Budget
+	shards                   shardBudgets
+	partial                  partialFrames
+	tenants                  tenants
+	grants                   grantSet
+	caches                   cache.Manager
+	groups                   groups.Coordinator
+	connIDs, subscriptionIDs atomic.Uint64
+	credentialRound          atomic.Uint64 // counts calls of CheckCredentials
+
+	draining atomic.Bool
+	polls    context.Context // ends long polls when the shutdown begins
+	endPolls context.CancelFunc
+	stop     context.CancelFunc // ends the background tasks
+	tasks    sync.WaitGroup     // background tasks and open connections
+
+	mu    sync.Mutex
+	conns map[*Conn]struct{}
+}
+
+// New starts a service, which runs until Close.
+func New(cfg *Config) *Service {
+	s := &Service{
+		Config: *cfg, Requests: newRequestBudgets(RequestBytes), conns: make(map[*Conn]struct{}),
+		ingress: Budget{limit: cfg.IngressBytes}, pages: Budget{limit: pageBudget},
+		partial: partialFrames{budgets: newFrameBudgets(cfg.PartialFrameBytes), frames: make(map[*Session]partialFrame)},
+	}
+	s.polls, s.endPolls = context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(context.Background())
+	s.stop = stop
+	s.every(ctx, grantRefreshInterval, func(now time.Time) { s.RefreshGrants(ctx, now) })
+	if !s.KeepExpiredSessions {
+		s.every(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
+	}
+	if caches := s.cacheDirectory(); caches != nil {
+		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })
+	}
+	return s
+}
+
+// every runs task in the background at each interval until ctx ends.
+func (s *Service) every(ctx context.Context, interval time.Duration, task func(now time.Time)) {
+	s.tasks.Go(func() {
+		for tick := time.Tick(interval); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-tick:
+				task(now)
+			}
+		}
+	})
+}
+
+// poll waits until done reports true. It returns false if ctx ends first.
+func poll(ctx context.Context, done func() bool) bool {
+	for tick := time.Tick(pollInterval); !done(); {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-tick:
+		}
+	}
+	return true
+}
+
+// Usage is the memory that clients occupy, and the number of cached grants.
+type Usage struct {
+	IngressBytes, PageBytes, PartialFrameBytes int64
+	Grants                                     int
+}
+
+// Usage returns the current usage.
+func (s *Service) Usage() Usage {
+	return Usage{s.ingress.Used(), s.pages.Used(), s.partial.budgets.small.Used() + s.partial.budgets.large.Used(), s.grants.len()}
+}
+
+// Conns returns the open connections.
+func (s *Service) Conns() []*Conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.AppendSeq(make([]*Conn, 0, len(s.conns)), maps.Keys(s.conns))
+}
+
+// Draining reports whether the shutdown has begun.
+func (s *Service) Draining() bool { return s.draining.Load() }
+
+// BeginShutdown ends long polls and rejects new work with the code "draining".
+func (s *Service) BeginShutdown() {
+	s.draining.Store(true)
+	s.endPolls()
+}
+
+// Drain waits for the admitted publishes to complete, and then briefly for their acknowledgements and for calls.
+func (s *Service) Drain(ctx context.Context) error {
+	if !poll(ctx, s.ingress.Idle) {
+		return fmt.Errorf("server: %d publishes left unacknowledged: %w", s.UnsentAcks.Load(), context.Cause(ctx))
+	}
+	ctx, cancel := context.WithTimeout(ctx, AckDrainTimeout)
+	defer cancel()
+	if !poll(ctx, func() bool { return s.UnsentAcks.Load() == 0 && s.Requests.InFlight.Idle() }) {
+		s.Log.Warn("clients did not read all publish acknowledgements", slog.Int64("answers", s.UnsentAcks.Load()))
+	}
+	return nil
+}
+
+// Disconnect waits briefly for subscriptions to end, and then shuts down every connection. It follows BeginShutdown.
+func (s *Service) Disconnect(ctx context.Context) {
+	conns := s.Conns()
+	delivery, cancel := context.WithTimeout(ctx, subscriberDrainTimeout)
+	defer cancel()
+	for _, c := range conns {
+		poll(delivery, func() bool { return c.Subscriptions() == 0 })
+	}
+	flush, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, c := range conns {
+		wg.Go(func() { c.Transport.Shutdown(flush) })
+	}
+	wg.Wait()
+}
+
+// Close stops the background tasks, and waits for them and for all connections to be closed.
+func (s *Service) Close() {
+	s.stop()
+	s.tasks.Wait()
+}

@@ -1,0 +1,101 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"felix.dev/felix/broker/auth"
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+// peerPermissions cover the requests that another broker forwards after authorizing its client.
+var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream.manage:*", "cache.read:*", "cache.write:*"}
+
+// Session is one sequence of requests under one principal. Its operations require Authenticate or Assume first.
+type Session struct {
+	// Offer lists the optional fields that the client understands. It must not change after the first request.
+	Offer wire.Offer
+	// Wait limits how long the current request waits for capacity.
+	Wait WaitBudget
+	// Interrupt makes the read function of Receive fail. It may be called from any goroutine.
+	Interrupt func()
+
+	svc       *Service
+	conn      *Conn
+	principal *auth.Principal // nil until authenticated
+	home      *tenant         // that the principal belongs to; nil until authenticated, then constant
+	tenant    *tenant         // that the principal works in; nil until a request is authorized
+
+	routes          routeCache
+	grants          map[stream.Name]*grant // to publish; nil without an external authorizer
+	undecidedUntil  time.Time              // the authorizer is not called before this time
+	credentialRound uint64                 // in which the principal was last checked
+}
+
+// NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
+func (c *Conn) NewSession() Session {
+	return Session{svc: c.svc, conn: c, Wait: WaitBudget{limit: c.svc.PublishIngressWait, canceled: c.ctx.Done()}}
+}
+
+// Close releases the session's publish grants. Its subscriptions continue.
+func (s *Session) Close() {
+	s.Wait.stop()
+	s.releaseGrants()
+}
+
+// Principal returns nil until the session is authenticated.
+func (s *Session) Principal() *auth.Principal { return s.principal }
+
+// Authenticate verifies a token and assumes its principal.
+func (s *Session) Authenticate(tenant, token string) *stream.Error {
+	ctx, cancel := context.WithTimeout(s.conn.ctx, s.svc.AuthTimeout)
+	defer cancel()
+	p, err := s.conn.verify(ctx, tenant, token)
+	if err != nil {
+		return s.tokenError(err)
+	}
+	s.svc.Metrics.Sessions.Auth.With(metrics.AuthOK).Inc()
+	return s.Assume(p)
+}
+
+// Assume sets a principal that the caller has authenticated, and counts the connection against its home tenant.
+func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
+	if s.home, e = s.conn.join(p.Home()); e == nil {
+		s.conn.addPrincipal(p)
+		s.principal = p
+	}
+	return e
+}
+
+func (c *Conn) verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
+	if c.IsPeer() {
+		return auth.NewPrincipal("broker:"+c.peer.name, tenant, peerPermissions), nil
+	}
+	return c.svc.Auth.Verify(ctx, tenant, token)
+}
+
+// tokenError counts and logs a failed verification. Only the log contains the reason.
+func (s *Session) tokenError(err error) *stream.Error {
+	results, log := s.svc.Metrics.Sessions.Auth, s.svc.Log
+	rejected, ok := errors.AsType[*auth.Error](err)
+	if !ok { // the token may be valid, so the client can retry
+		results.With(metrics.AuthUndecided).Inc()
+		log.Warn("token could not be checked", slog.String("remote", s.conn.Remote), slog.Any("error", err))
+		e := &stream.Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "the token could not be checked", Err: err}
+		if u := auth.AsUndecided(err); u != nil {
+			e.Retry, e.RetryAfter = wire.RetryAfter, u.RetryAfter
+		}
+		return e
+	}
+	results.With(metrics.AuthResult(rejected.Reason)).Inc()
+	log.Info("token refused", slog.String("remote", s.conn.Remote), slog.String("reason", string(rejected.Reason)),
+		slog.String("detail", Truncate(rejected.Error(), MaxErrorText)))
+	return &stream.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: "auth failed", Err: err}
+}
+
+// principalLabel names a principal in logs and in subscription lists.
+func principalLabel(tenant, subject string) string { return tenant + "/" + subject }

@@ -1,0 +1,139 @@
+package service
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"felix.dev/felix/broker/metrics"
+	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wire"
+)
+
+const (
+	// tenantRetry is the delay suggested to a client whose tenant has no free connection or subscription.
+	tenantRetry = time.Second
+	// maxIdleTenants is the number of tenants above which idle ones are evicted.
+	maxIdleTenants = 1024
+)
+
+// TenantLimit has the fields of server.TenantLimit.
+type TenantLimit struct {
+	Connections, Subscriptions               int
+	PublishBytesPerSecond, PublishBurstBytes int64
+}
+
+// tenant is one tenant's usage of this broker.
+type tenant struct {
+	name        string
+	limit       TenantLimit
+	partial     frameBudgets
+	requests    RequestBudgets
+	connections int // guarded by tenants.mu
+
+	mu            sync.Mutex
+	subscriptions int
+	rate          byteRate
+}
+
+func (s *Service) newTenant(name string, limit TenantLimit) *tenant {
+	return &tenant{name: name, limit: limit, partial: newFrameBudgets(s.PartialFrameBytes / 2), requests: newRequestBudgets(RequestBytes / 2)}
+}
+
+// tenants tracks the tenants that have connections or have recently published.
+type tenants struct {
+	mu     sync.Mutex // also guards Conn.tenants
+	byName map[string]*tenant
+}
+
+// join counts the connection against a tenant's limit, once, until leaveTenants.
+func (c *Conn) join(name string) (*tenant, *stream.Error) {
+	if c.IsPeer() {
+		return c.peer, nil
+	}
+	t, ok := c.svc.tenants.join(c, name)
+	if !ok {
+		return nil, c.svc.tenantLimited(t, retryAfter(wire.CodeLimitExceeded, wire.ReasonTenantConnections, tenantRetry,
+			fmt.Sprintf("tenant %q has reached its limit of %d connections", name, t.limit.Connections)))
+	}
+	return t, nil
+}
+
+func (ts *tenants) join(c *Conn, name string) (*tenant, bool) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t := ts.byName[name]
+	if t == nil {
+		if ts.byName == nil {
+			ts.byName = make(map[string]*tenant)
+		} else if len(ts.byName) >= maxIdleTenants {
+			maps.DeleteFunc(ts.byName, func(_ string, t *tenant) bool { return t.idle() })
+		}
+		t = c.svc.newTenant(name, c.svc.TenantLimit(name))
+		ts.byName[name] = t
+	}
+	if slices.Contains(c.tenants, t) {
+		return t, true
+	}
+	if t.limit.Connections > 0 && t.connections >= t.limit.Connections {
+		return t, false
+	}
+	t.connections++
+	c.tenants = append(c.tenants, t)
+	return t, true
+}
+
+// idle reports whether the tenant can be evicted without resetting its publish rate. The caller holds tenants.mu.
+func (t *tenant) idle() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.connections == 0 && t.rate.debt(&t.limit, time.Now()) == 0
+}
+
+func (c *Conn) leaveTenants() {
+	c.svc.tenants.mu.Lock()
+	defer c.svc.tenants.mu.Unlock()
+	for _, t := range c.tenants {
+		t.connections--
+	}
+}
+
+// joinTenant is called after a successful authorization. A Kubernetes token can name any tenant, so authentication alone
+// must not consume the limits of the tenant that it names.
+func (s *Session) joinTenant() (e *stream.Error) {
+	if s.tenant == nil {
+		s.tenant, e = s.conn.join(s.principal.Tenant)
+	}
+	return e
+}
+
+// addSubscription counts a subscription against the tenant's limit until removeSubscription.
+func (t *tenant) addSubscription(s *Service) *stream.Error {
+	t.mu.Lock()
+	ok := t.limit.Subscriptions == 0 || t.subscriptions < t.limit.Subscriptions
+	if ok {
+		t.subscriptions++
+	}
+	t.mu.Unlock()
+	if ok {
+		return nil
+	}
+	return s.tenantLimited(t, retryAfter(wire.CodeLimitExceeded, wire.ReasonTenantSubscriptions, tenantRetry,
+		fmt.Sprintf("tenant %q has reached its limit of %d subscriptions", t.name, t.limit.Subscriptions)))
+}
+
+func (t *tenant) removeSubscription() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.subscriptions--
+}
+
+// tenantLimited counts and logs a rejection, and returns it.
+func (s *Service) tenantLimited(t *tenant, e *stream.Error) *stream.Error {
+	s.Metrics.Sessions.TenantRejected.With(metrics.TenantLimit(e.Reason)).Inc()
+	s.Log.Warn("tenant limit reached", slog.String("tenant", t.name), slog.String("reason", e.Reason))
+	return e
+}
