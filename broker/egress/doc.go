@@ -9,8 +9,8 @@
 // A lane wakes a set of feeders. A commit notifies each lane once. For each parked feeder,
 // the lane either writes a single small frame directly or restarts the feeder's goroutine.
 //
-// Package stream handles lag, history and offsets. Package server opens streams and manages
-// sessions.
+// Package stream handles lag, history and offsets. The protocol packages supply the writers, and can replace the native
+// first and last frames through [Framer].
 //
 // # Invariants
 //

@@ -14,24 +14,24 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// ResetLost tells a client that its subscription is lost here and may be resumed.
+// ResetLost is the reset code for a subscription that this broker has ended and that the client may resume.
 const ResetLost quic.StreamErrorCode = 1
 
 // Writer is the transport stream that a subscription is written to.
 type Writer interface {
 	io.Writer
-	// TryWriteAll queues all of a small write without waiting, or nothing.
+	// TryWriteAll queues either all bytes of a small write or none, without blocking.
 	TryWriteAll([]byte) error
 	SetWriteDeadline(time.Time) error
 	Close() error
 	CancelWrite(quic.StreamErrorCode)
-	// Context ends when the client drops the stream or the connection is gone.
+	// Context ends when the client cancels the stream or the connection closes.
 	Context() context.Context
 }
 
-// Config sets the engine up. Zero values are the documented defaults.
+// Config configures an Engine. A zero value selects the default in parentheses.
 type Config struct {
-	// Lanes is how many wake-up lanes there are (4).
+	// Lanes is the number of lanes (4).
 	Lanes int
 	// Policy picks a subscription's lane (SubscriberIDHash).
 	Policy LanePolicy
@@ -39,18 +39,16 @@ type Config struct {
 	SpreadConnections bool
 	// SlowConsumerTimeout is how long a write may make no progress (30 s).
 	SlowConsumerTimeout time.Duration
-	// MaxBytesPerConnection bounds what is read for a connection and not yet taken
-	// by QUIC (256 MiB), in equal shares of its subscriptions, and MaxBytes does so for
-	// all connections (1 GiB).
+	// MaxBytesPerConnection (256 MiB) and MaxBytes (1 GiB) limit the unsent bytes that were read from the log, for one
+	// connection and for all. Subscriptions have equal shares.
 	MaxBytesPerConnection, MaxBytes int64
 	// PieceBytes is the size of one Write under load (32 KiB).
 	PieceBytes int
-	// LargeBytes bounds what all subscriptions together hold of frames above 256 KiB
-	// that are read from the log or converted (512 MiB), and a quarter of it what those
-	// of a connection do: the others wait.
+	// LargeBytes limits the private copies of frames above 256 KiB, which are read from the log or converted (512 MiB).
+	// A connection can use a quarter. Subscriptions wait when it is exhausted.
 	LargeBytes int64
-	// LaneBytes bounds what a lane's subscriptions have under way from the ring
-	// (64 MiB): with many subscriptions pieces get smaller, down to 4 KiB.
+	// LaneBytes limits a lane's writes in flight from the tail ring (64 MiB). With many subscriptions, pieces shrink to
+	// as little as 4 KiB.
 	LaneBytes int64
 	// FlushDelay is the longest that the records of a busy shard wait to share a write (no delay). The limit is 1 s.
 	FlushDelay time.Duration
@@ -59,8 +57,7 @@ type Config struct {
 const (
 	minPiece = 4 << 10
 	maxPage  = 256 << 10
-	// stepBytes is the most that one deadline is held against: a larger frame is
-	// written in steps, so that "no progress" means these bytes and not all of it.
+	// stepBytes is the most that is written under one deadline, so that a slow client can still receive a large frame.
 	stepBytes = 64 << 10
 )
 
@@ -88,13 +85,13 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns the configuration with its zero values replaced by the defaults.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c
 }
 
-// Validate reports every problem of c at once.
+// Validate reports all problems of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
 	check := func(ok bool, what string, v any) {
@@ -126,7 +123,7 @@ type Engine struct {
 	timers  timers
 }
 
-// shares are equal parts of what all subscriptions may read ahead.
+// shares divides a read-ahead limit equally among subscriptions.
 type shares struct {
 	limit int64
 	subs  atomic.Int64
@@ -136,10 +133,10 @@ func (s *shares) each() int64 { return s.limit / max(s.subs.Load(), 1) }
 
 type counters struct{ bytes, records, writes atomic.Uint64 }
 
-// Stats are totals since the engine was made.
+// Stats holds totals since the engine was created.
 type Stats struct{ Bytes, Records, Writes, Wakeups uint64 }
 
-// New makes an engine and starts its lanes.
+// New creates an engine and starts its lanes.
 func New(cfg Config) (*Engine, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -155,7 +152,7 @@ func New(cfg Config) (*Engine, error) {
 // SlowConsumerTimeout returns how long a write may make no progress.
 func (e *Engine) SlowConsumerTimeout() time.Duration { return e.cfg.SlowConsumerTimeout }
 
-// Stats reads the totals.
+// Stats returns the current totals.
 func (e *Engine) Stats() Stats {
 	s := Stats{Bytes: e.stats.bytes.Load(), Records: e.stats.records.Load(), Writes: e.stats.writes.Load()}
 	for _, l := range e.lanes {
@@ -164,15 +161,15 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// wrote counts a piece that QUIC has taken.
+// countWrite counts a piece that the transport has accepted.
 func (e *Engine) wrote(bytes, records int) {
 	e.stats.bytes.Add(uint64(bytes))
 	e.stats.records.Add(uint64(records))
 	e.stats.writes.Add(1)
 }
 
-// Close waits for all feeders, which end when their connections are closed or their
-// subscriptions stopped, and then stops the lanes.
+// Close waits for all feeders and then stops the lanes. The caller must close the connections or stop the
+// subscriptions.
 func (e *Engine) Close() {
 	e.feeders.Wait()
 	e.timers.close()
@@ -181,7 +178,7 @@ func (e *Engine) Close() {
 	}
 }
 
-// Conn is the egress share of one connection.
+// Conn holds the egress budgets and the lane of one connection.
 type Conn struct {
 	id    uint64
 	pages shares
@@ -190,24 +187,23 @@ type Conn struct {
 	lane  atomic.Pointer[lane]
 }
 
-// NewConn makes the share of a connection.
+// NewConn returns the state for a new connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
 	return &Conn{id: id, pages: shares{limit: limit}, all: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
 }
 
-// Subscriptions is how many are running on the connection.
+// Subscriptions returns the number of running subscriptions on the connection.
 func (c *Conn) Subscriptions() int { return int(c.pages.subs.Load()) }
 
-// pageBytes is how much one subscription may read ahead from the log: its equal
-// share, so that it waits for nobody else's bytes.
+// pageBytes returns how much a subscription may read ahead from the log. Equal shares keep it from waiting for others.
 func (c *Conn) pageBytes(piece int) int {
 	share := min(c.pages.each(), c.all.each())
 	return int(min(max(share, int64(piece)), maxPage))
 }
 
-// Start runs a subscription on a stream whose hello is already written. It owns sub
-// from here on; end is called once, from the feeder's goroutine, when all is over.
+// Start takes ownership of sub and writes its records to w, after any hello that the caller has written. The feeder's
+// goroutine calls end once, after it has closed sub and w.
 func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(stream.End)) {
 	l := e.pick(c, sub.ID())
 	f := &feeder{engine: e, lane: l, conn: c, sub: sub, w: w, end: end}
@@ -221,7 +217,7 @@ func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(str
 	})
 	sub.OnStop(func(r stream.EndReason) {
 		if r.AtOnce() {
-			_ = w.SetWriteDeadline(time.Unix(1, 0)) // an error says that it is over already
+			_ = w.SetWriteDeadline(time.Unix(1, 0)) // interrupts a blocked write; fails only if the stream has ended
 		}
 		f.poke()
 	})

@@ -12,8 +12,8 @@ import (
 
 var errRemoved = errors.New("egress: the subscription was removed")
 
-// feeder writes one subscription. Its fields belong to its goroutine while it has
-// one, and to whoever has borrowed it otherwise.
+// feeder writes one subscription. Its fields belong to its goroutine while it runs, and to the lane or committer that
+// has borrowed it otherwise.
 type feeder struct {
 	engine *Engine
 	lane   *lane
@@ -22,12 +22,12 @@ type feeder struct {
 	sub    *stream.Subscription
 	w      Writer
 	end    func(stream.End)
-	unhook func() bool // gives up the notice that w's context ends
+	unhook func() bool // unregisters the callback for the end of w's context
 
 	state    feederState        // guarded by group.mu
 	waiting  context.CancelFunc // ends a wait for memory; guarded by group.mu
-	granted  int                // memory for a large frame that it holds
-	deadline time.Time          // the one that is set on w
+	granted  int                // bytes acquired for a large frame
+	deadline time.Time          // as set on w
 
 	// A record that arrives before busyUntil waits for more until flushAt. Guarded by group.mu while parked.
 	busyUntil, flushAt time.Time
@@ -35,15 +35,14 @@ type feeder struct {
 
 func (f *feeder) pieceBytes() int { return f.lane.pieceBytes(&f.engine.cfg) }
 
-// run is the feeder's goroutine, from when there is something to do until it parks or
-// is over.
+// run is the feeder's goroutine. It returns when the feeder parks or ends.
 func (f *feeder) run() {
 	if e, over := f.feed(); over {
 		f.leave(f.finish(e))
 	}
 }
 
-// feed writes what there is; over says that there will be no more.
+// feed writes the available records. It returns when the feeder has parked or the subscription has ended.
 func (f *feeder) feed() (e stream.End, over bool) {
 	for {
 		if ctx := f.w.Context(); ctx.Err() != nil {
@@ -58,7 +57,7 @@ func (f *feeder) feed() (e stream.End, over bool) {
 		case stream.Ended:
 			return f.sub.End(), true
 		case stream.Idle:
-			f.giveLarge() // it was granted for what was lost
+			f.giveLarge() // the records that needed the memory are no longer available
 			if f.park() {
 				return stream.End{}, false
 			}
@@ -73,13 +72,13 @@ func (f *feeder) feed() (e stream.End, over bool) {
 				f.giveLarge()
 			}
 		case stream.Large:
-			f.giveLarge() // nobody waits for some with some
+			f.giveLarge() // waiting while holding memory could deadlock
 			f.takeLarge(f.sub.Need())
 		}
 	}
 }
 
-// leave is the end of a feeder.
+// close releases the feeder's resources and reports its end.
 func (f *feeder) leave(e stream.End) {
 	f.unhook()
 	f.lane.leave(f.group, f.sub.Shard())
@@ -91,11 +90,11 @@ func (f *feeder) leave(e stream.End) {
 	f.engine.feeders.Done()
 }
 
-// write hands b over in steps that each have to make progress within the timeout.
+// write sends b in steps, each of which must make progress within the timeout.
 func (f *feeder) write(b []byte) error {
 	for len(b) > 0 {
 		step := b
-		if len(b) > stepBytes+minPiece { // a frame's header must not cost a write of its own
+		if len(b) > stepBytes+minPiece { // avoids a tiny last write
 			step = b[:stepBytes]
 		}
 		if err := f.extend(); err != nil {
@@ -110,8 +109,8 @@ func (f *feeder) write(b []byte) error {
 	return nil
 }
 
-// extend moves the write deadline, at most once in an eighth of the timeout: setting
-// it costs as much as a small write.
+// extendDeadline moves the write deadline at most once per eighth of the timeout, because that costs as much as a small
+// write.
 func (f *feeder) extend() error {
 	timeout := f.engine.cfg.SlowConsumerTimeout
 	now := time.Now()
@@ -122,13 +121,13 @@ func (f *feeder) extend() error {
 	if err := f.w.SetWriteDeadline(f.deadline); err != nil {
 		return err
 	}
-	if f.sub.Removed() != 0 { // its interruption may have come just before
+	if f.sub.Removed() != 0 { // the new deadline may have replaced the interruption
 		return errRemoved
 	}
 	return nil
 }
 
-// explain turns a failed write into an end.
+// endFromError returns the end that a failed write implies.
 func (f *feeder) explain(err error) stream.End {
 	switch r := f.sub.Removed(); {
 	case r != 0:
@@ -139,21 +138,21 @@ func (f *feeder) explain(err error) stream.End {
 	return f.cut(stream.EndCancelled, err)
 }
 
-// cut is an end that the subscription did not come to itself.
+// interruptedEnd returns an end at the cursor that the subscription did not report itself.
 func (f *feeder) cut(r stream.EndReason, err error) stream.End {
 	return stream.End{Reason: r, Next: f.sub.Info().Next, Err: err}
 }
 
-// notify ends the stream with a notice.
+// notify sends a final message and closes the stream.
 func (f *feeder) notify(m wire.Message) {
 	if err := f.write(wire.AppendMessage(nil, m)); err != nil {
 		f.w.CancelWrite(ResetLost)
 		return
 	}
-	_ = f.w.Close() // an error says that the client is gone, which it need not be told
+	_ = f.w.Close() // fails only if the client has disconnected
 }
 
-// finish closes the stream in the way that tells its client what to do next.
+// finish ends the stream with the message, FIN or reset from which the client can decide whether to resume.
 func (f *feeder) finish(e stream.End) stream.End {
 	last := f.lastFrame(e)
 	switch r := e.Reason; {

@@ -16,11 +16,11 @@ const (
 	SubscriberIDHash LanePolicy = iota
 	// ConnectionIDHash spreads them by their connection's id.
 	ConnectionIDHash
-	// RoundRobinPin takes the next lane for each new one and stays there.
+	// RoundRobinPin assigns subscriptions to the lanes in turn.
 	RoundRobinPin
 )
 
-// ParseLanePolicy reads the name of a policy.
+// ParseLanePolicy returns the policy with the given name.
 func ParseLanePolicy(s string) (LanePolicy, bool) {
 	switch s {
 	case "", "Auto", "SubscriberIDHash":
@@ -33,8 +33,8 @@ func ParseLanePolicy(s string) (LanePolicy, bool) {
 	return 0, false
 }
 
-// inlineWakes is how many parked feeders a committer wakes itself: handing them to
-// the lane's goroutine would cost one more wake-up before the first byte.
+// inlineWakes is the most parked feeders that a committer wakes itself. Using the lane's goroutine would add a wake-up
+// before the first byte.
 const inlineWakes = 8
 
 // lane wakes the feeders of a set of subscriptions.
@@ -51,10 +51,10 @@ type lane struct {
 	done chan struct{}
 }
 
-// group is a lane's feeders of one shard; it is what the shard wakes.
+// group holds a lane's feeders of one shard. The shard wakes it after each commit.
 type group struct {
 	lane *lane
-	refs int // feeders; guarded by lane.mu
+	refs int // number of feeders; guarded by lane.mu
 
 	waiting atomic.Int32 // len(parked)
 	queued  atomic.Bool  // in lane.dirty
@@ -96,7 +96,7 @@ func (l *lane) run() {
 	}
 }
 
-// join adds a feeder's place to the group of its shard.
+// join returns the group of a shard and adds a reference to it.
 func (l *lane) join(s *stream.Shard) *group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,7 +141,7 @@ func (g *group) Wake() {
 	}
 }
 
-// pieceBytes is how much a feeder of this lane writes at once.
+// pieceBytes returns the size of one write for the lane's feeders.
 func (l *lane) pieceBytes(c *Config) int {
 	share := c.LaneBytes / max(l.subs.Load(), 1)
 	return int(min(max(share, minPiece), int64(c.PieceBytes)))
@@ -170,7 +170,7 @@ func (e *Engine) pick(c *Conn, id uint64) *lane {
 	return l
 }
 
-// mix spreads consecutive ids.
+// mix hashes an ID, so that consecutive IDs are spread evenly.
 func mix(x uint64) uint64 {
 	x ^= x >> 33
 	x *= 0xff51afd7ed558ccd

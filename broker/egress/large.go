@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// largeShare is the part of Config.LargeBytes that one connection may have.
+// largeShare divides Config.LargeBytes to give the limit of one connection.
 const largeShare = 4
 
 // byteBudget limits memory. A request larger than the budget acquires the whole budget, so
@@ -27,18 +27,17 @@ func (r *byteBudget) give(n int) { r.free.Release(r.part(n)) }
 
 func (r *byteBudget) part(n int) int64 { return min(int64(n), r.size) }
 
-// takeLarge waits for room for n bytes of memory of the feeder's own: there are
-// thousands of readers, and each could hold a frame of 16 MiB that its client does not
-// read. It returns without, if there is a reason to look around.
+// acquireLarge waits for n bytes of private memory. Without this limit, thousands of stalled subscribers could each
+// hold a 16 MiB frame. It acquires nothing if the subscription is stopped or its client disconnects.
 func (f *feeder) takeLarge(n int) {
 	ctx, cancel := context.WithCancel(f.w.Context())
 	defer cancel()
 	f.setWaiting(cancel)
 	defer f.setWaiting(nil)
-	if f.sub.Removed() != 0 { // before it could be woken
+	if f.sub.Removed() != 0 { // stopped before the wait could be cancelled
 		return
 	}
-	// The connection's first: who waits for it takes no room from others.
+	// The connection's budget comes first, so that waiting for it blocks no other connection.
 	if f.conn.large.take(ctx, n) != nil {
 		return
 	}
@@ -49,7 +48,7 @@ func (f *feeder) takeLarge(n int) {
 	f.granted = n
 }
 
-// giveLarge gives back what takeLarge took.
+// releaseLarge undoes acquireLarge.
 func (f *feeder) giveLarge() {
 	if f.granted > 0 {
 		f.engine.large.give(f.granted)

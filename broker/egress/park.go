@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// directBytes is the most that is written for a parked feeder without waking it:
-	// what fits one packet, which quic-go copies and is done with.
+	// directBytes is the most that is written for a parked feeder without waking it. It fits one packet, which quic-go
+	// copies without blocking.
 	directBytes = 1200
-	// directGap is the pause before a commit that makes it a lone one. Closer commits
-	// wake their feeders, which then write what has gathered.
+	// directGap is the shortest pause before a commit that is written directly. More frequent commits wake their
+	// feeders, which then batch the records.
 	directGap = 25 * time.Microsecond
 )
 
@@ -23,11 +23,10 @@ type feederState uint8
 const (
 	running  feederState = iota // in its goroutine
 	parked                      // in group.parked
-	borrowed                    // somebody serves it in its goroutine's stead
+	borrowed                    // a lane or committer is writing for it
 )
 
-// park leaves the feeder to the next commit, or to poke, and says so; false: there is
-// something to do already.
+// park suspends the feeder until the next commit or interrupt. It returns false if work is already pending.
 func (f *feeder) park() bool {
 	g := f.group
 	g.mu.Lock()
@@ -35,7 +34,7 @@ func (f *feeder) park() bool {
 	return g.put(f)
 }
 
-// poke has a feeder look around: its client is gone, or it was stopped.
+// interrupt makes the feeder notice that its client has disconnected or its subscription was stopped.
 func (f *feeder) poke() {
 	g := f.group
 	g.mu.Lock()
@@ -43,7 +42,7 @@ func (f *feeder) poke() {
 	if f.waiting != nil {
 		f.waiting()
 	}
-	if f.state != parked { // whoever has it looks before it is parked
+	if f.state != parked { // tryPark checks again before the feeder parks
 		return
 	}
 	i := slices.Index(g.parked, f)
@@ -53,9 +52,8 @@ func (f *feeder) poke() {
 	go f.run()
 }
 
-// put parks f if there is still nothing for it; what may call for it is read after
-// f can be found, so that a commit or a poke in between is not missed. The caller
-// holds mu and has f.
+// tryPark parks f unless it has work. It checks for work after f is listed, so that it misses no concurrent commit or
+// interrupt. The caller holds mu and owns f.
 func (g *group) put(f *feeder) bool {
 	f.state = parked
 	g.parked = append(g.parked, f)
@@ -69,8 +67,8 @@ func (g *group) put(f *feeder) bool {
 	return false
 }
 
-// serve sees to the parked feeders after a commit: a small lone frame is written
-// for them, otherwise they are woken.
+// serve handles the parked feeders after a commit. It writes a small, isolated frame for them, and otherwise wakes
+// them.
 func (g *group) serve() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.last.Swap(now) > int64(directGap)
@@ -96,8 +94,8 @@ func (g *group) serve() {
 	g.lane.wakeups.Add(woken)
 }
 
-// writeDirect writes what is there for a borrowed feeder if the transport takes it at once,
-// and says whether nothing is left to do.
+// writeDirect writes a borrowed feeder's pending frame if the transport accepts it without blocking. It reports whether
+// the feeder is then idle.
 func (f *feeder) writeDirect() bool {
 	p, ok := f.sub.Direct(directBytes)
 	if !ok || len(p.Bytes) > 0 && f.w.TryWriteAll(p.Bytes) != nil {

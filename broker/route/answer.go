@@ -9,15 +9,14 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// codeRefused is the code of an idempotent publish that its shard refused. The reason is
-// the refusal, and the wait is its number. It never leaves the brokers.
+// codeRefused marks an idempotent publish that its shard rejected. The ack's reason is the stream.Refusal, and its
+// retry delay carries the sequence or offset. Only brokers see this code.
 const codeRefused wire.Code = 0x8000
 
-// maxText bounds the text of a refusal.
+// maxErrorText limits the message of an error.
 const maxText = 512
 
-// ackOf is the answer to a publish of another broker. With not_leader it says who leads,
-// as far as st knows.
+// ackOf encodes the result of a forwarded publish. A not_leader error names the owner in st, if there is one.
 func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 	a := wire.Ack{RequestID: id, OK: r.Err == nil}
 	if a.OK {
@@ -49,7 +48,7 @@ func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 	return a
 }
 
-// resultOf is what an ack says.
+// resultOf decodes an acknowledgement.
 func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 	switch {
 	case a.OK:
@@ -69,13 +68,13 @@ func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 		Code: a.Code, Retry: a.Retry, Reason: a.Reason, Message: a.Message,
 		RetryAfter: time.Duration(a.RetryAfterMS) * time.Millisecond,
 	}
-	if !a.HasCode { // nobody but this package's Receiver answers here
+	if !a.HasCode { // a Receiver always sends a code
 		e.Code, e.Retry = wire.CodeInternal, wire.RetryOutcomeUnknown
 	}
 	return stream.Result{Err: e}
 }
 
-// hintOf is who an owner says is the owner now; zero: it does not say.
+// hintOf returns the current owner that an acknowledgement names, or the zero State.
 func hintOf(a *wire.Ack) State {
 	if a.OK || !a.HasOwner {
 		return State{}

@@ -12,45 +12,40 @@ import (
 	"felix.dev/felix/broker/metrics"
 )
 
-// Config configures a Forwarder. Zero values are the defaults in brackets.
+// Config configures a Forwarder. A zero value selects the default in parentheses.
 type Config struct {
 	// Self is the node id of this broker.
 	Self string
-	// Table says where shards are. Required.
+	// Table locates shards. Required.
 	Table Table
-	// Dial connects to the Receiver of a node: peer.Transport.Dial with KindForward.
-	// Required.
+	// Dial connects to the Receiver of a node, usually through peer.Transport.Dial with KindForward. Required.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 
-	// HoldTime is how long a publish waits for somebody to serve its shard (2 s), and
-	// MaxHeld how many do at a time (1024).
+	// HoldTime is how long a publish waits while its shard has no owner (2 s). MaxHeld limits such publishes (1024).
 	HoldTime time.Duration
 	MaxHeld  int
-	// AnswerTimeout bounds the time from when a publish is forwarded, or held, to its
-	// answer, whatever it waits for (8 s).
+	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result (8 s).
 	AnswerTimeout time.Duration
-	// SilenceTimeout is how long an owner that has publishes may be silent before its
-	// connection is given up (1.5 s): a living one answers a ping at once.
+	// SilenceTimeout closes a connection with publishes in flight whose owner is unresponsive, even to pings (1.5 s).
 	SilenceTimeout time.Duration
-	// DialTimeout bounds one attempt to connect (1 s).
+	// DialTimeout limits one connection attempt (1 s).
 	DialTimeout time.Duration
-	// IdleTimeout is when a connection without publishes is closed (1 min).
+	// IdleTimeout closes a connection without publishes (1 min).
 	IdleTimeout time.Duration
 
-	// ShardBytes and ShardEntries bound what waits for one shard and what is on its way
-	// to it at another broker (64 MiB, 65536: as much as a server takes), and OwnerBytes and OwnerEntries what is on
-	// its way to one broker (64 MiB, 32768). WindowBytes and WindowEntries are the part
-	// of it that one shard may have (2 MiB, 2048). A larger publish passes alone.
+	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes (64 MiB and 65536, as much as a server
+	// admits). OwnerBytes and OwnerEntries limit those in flight to one broker (64 MiB, 32768), and WindowBytes and
+	// WindowEntries one shard's part of them (2 MiB, 2048). A publish above a limit is sent alone.
 	ShardBytes, OwnerBytes, WindowBytes       int64
 	ShardEntries, OwnerEntries, WindowEntries int
 
-	// Metrics to update; nil: they count for nobody.
+	// Metrics receives the forwarder's counts (not exported).
 	Metrics *metrics.Metrics
-	// Log; nil: none.
+	// Log receives the forwarder's log messages (discarded).
 	Log *slog.Logger
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate reports all problems of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Table == nil {

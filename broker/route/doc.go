@@ -6,8 +6,8 @@
 // no owner is known. A [Receiver] serves the other end of those connections. The format is
 // in docs/internals/formats/forward.md.
 //
-// Shard ownership comes from the caller's [Table]; the package is independent of the
-// catalog, Raft groups and clients. Package server redirects subscriptions.
+// Shard ownership comes from the caller's [Table]; the package is independent of the catalog, Raft groups and clients.
+// Package service locates shards for all other requests through [Place.Here].
 //
 // # Invariants
 //

@@ -10,26 +10,26 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// entry is one publish on its way. They are pooled.
+// entry is one pooled publish, from Place.Publish to its result.
 type entry struct {
 	place *Place
 	pub   *stream.Publish
-	done  func(stream.Result) // the publisher's
-	local func(stream.Result) // for a shard that is here: bound once
-	last  error               // why it was not taken the last time
-	seq   uint64              // its turn in its place
+	done  func(stream.Result) // the publisher's callback
+	local func(stream.Result) // the callback for a local shard, bound once
+	last  error               // the error of the last attempt
+	seq   uint64              // position in the shard's publish order
 
-	deadline time.Time     // it is answered by then; zero: it never waited and was never sent to others
-	heldAt   time.Time     // since when it waits for somebody; zero: it does not
-	held     time.Duration // how long it did before
-	maybe    bool          // it was sent to somebody and may have been written
+	deadline time.Time     // for the result; zero if the entry was never queued or forwarded
+	heldAt   time.Time     // start of the current wait for an owner, or zero
+	held     time.Duration // total of the earlier waits
+	maybe    bool          // an earlier attempt may have been written
 
-	// Of its link, and guarded by link.mu once it is there.
-	id       uint64 // on the connection
+	// The fields below are guarded by link.mu once a link has admitted the entry.
+	id       uint64 // request ID on the connection
 	round    uint32
 	owner    *stream.Owner
-	early    stream.Result // with hasEarly: came before the writer was done with it
-	hint     State         // with hasEarly: what came with it
+	early    stream.Result // if hasEarly, a result that arrived while the writer still used the records
+	hint     State         // if hasEarly, the owner hint of that result
 	hasEarly bool
 }
 
@@ -45,13 +45,13 @@ func newEntry(p *Place, pub *stream.Publish) *entry {
 	return e
 }
 
-// size is what an entry counts for: its records and what surrounds them.
+// size returns the bytes that an entry counts for, including a fixed overhead.
 func (e *entry) size() int64 {
 	const around = 256
 	return int64(e.pub.Records.Size()) + around
 }
 
-// resultLabel is what a publish came to, for those who count.
+// resultLabel returns the metric label for the result of a publish.
 func resultLabel(err error) metrics.ForwardResult {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
@@ -65,7 +65,7 @@ func resultLabel(err error) metrics.ForwardResult {
 	return metrics.ForwardRefused
 }
 
-// finish answers the publish. Nobody may hold e afterwards.
+// finish reports the result to the publisher and returns e to the pool.
 func (e *entry) finish(r stream.Result) {
 	pub, done := e.pub, e.done
 	if !e.deadline.IsZero() {
@@ -79,7 +79,7 @@ func (e *entry) finish(r stream.Result) {
 
 func (e *entry) answeredHere(r stream.Result) { e.place.answered(e, r, false) }
 
-// due is when e is given up. The hold counts while nobody is known to take it.
+// expiry returns when e times out. The hold time applies only while the shard has no usable destination.
 func (e *entry) due(hold time.Duration, held bool) time.Time {
 	if held && !e.heldAt.IsZero() {
 		if t := e.heldAt.Add(hold - e.held); t.Before(e.deadline) {

@@ -12,29 +12,29 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// Forwarder is the sending side of a broker. Its methods may be called from any goroutine.
+// Forwarder sends publishes to the brokers that own their shards. It is safe for concurrent use.
 type Forwarder struct {
 	cfg Config
 	log *slog.Logger
 	now func() time.Time
 	m   *metrics.Forward
 
-	held atomic.Int64 // publishes that wait for somebody to take them
+	held atomic.Int64 // number of publishes that wait for a destination
 	// closed stops all shards at once, before Close rejects their queued publishes one by one.
 	closed atomic.Bool
 
 	mu     sync.Mutex
 	places map[Key]*Place
 	links  map[string]*link // by node
-	fresh  []*Place         // to be looked at
+	fresh  []*Place         // shard handles that the watcher must check
 
-	kick    chan struct{} // capacity 1: there is something fresh
+	kick    chan struct{} // capacity 1; signals additions to dirty
 	closing chan struct{}
 	once    iolock.Once
 	tasks   sync.WaitGroup // the watcher and the links
 }
 
-// NewForwarder makes one. It connects to nobody before there is something to forward.
+// NewForwarder creates a forwarder. It connects to a broker on the first publish for that broker.
 func NewForwarder(cfg Config) (*Forwarder, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func NewForwarder(cfg Config) (*Forwarder, error) {
 	return f, nil
 }
 
-// Place is the place of a shard: the same one for the same key until Remove.
+// Place returns the handle of a shard. It returns the same handle for a key until Remove.
 func (f *Forwarder) Place(k Key) *Place {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -67,8 +67,7 @@ func (f *Forwarder) Place(k Key) *Place {
 	return p
 }
 
-// Remove forgets a shard whose stream was deleted: what waits is refused as not_found,
-// and so is what its place is still given.
+// Remove drops a shard whose stream was deleted. Its queued and future publishes fail with not_found.
 func (f *Forwarder) Remove(k Key) {
 	f.mu.Lock()
 	p := f.places[k]
@@ -79,7 +78,7 @@ func (f *Forwarder) Remove(k Key) {
 	}
 }
 
-// remove refuses what waits and what comes.
+// remove rejects the queued and future publishes with cause.
 func (p *Place) remove(why error) {
 	var refused []*entry
 	p.mu.Lock()
@@ -98,7 +97,7 @@ func (p *Place) remove(why error) {
 	finishAll(refused)
 }
 
-// link is the connection to a node.
+// link returns the link to a node, and creates it if necessary.
 func (f *Forwarder) link(node string) *link {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,7 +109,7 @@ func (f *Forwarder) link(node string) *link {
 	return l
 }
 
-// holds counts n more publishes as held, and says how many are.
+// addHeld changes the number of held publishes by n, and returns the new total.
 func (f *Forwarder) holds(n int) int64 {
 	if n != 0 {
 		f.m.Held.Add(float64(n))
@@ -118,7 +117,7 @@ func (f *Forwarder) holds(n int) int64 {
 	return f.held.Add(int64(n))
 }
 
-// look has the watcher look at a place soon.
+// schedule asks the watcher to check a shard handle.
 func (f *Forwarder) look(p *Place) {
 	f.mu.Lock()
 	f.fresh = append(f.fresh, p)
@@ -129,14 +128,14 @@ func (f *Forwarder) look(p *Place) {
 	}
 }
 
-// Stats are what a forwarder has now.
+// Stats is the current load of a forwarder.
 type Stats struct {
-	Held     int // publishes that wait for somebody to serve their shard
-	Underway int // publishes on their way to other brokers
+	Held     int // publishes that wait for their shard to have an owner
+	Underway int // publishes in flight to other brokers
 	Links    int // connections to other brokers
 }
 
-// Stats reads the state for metrics.
+// Stats returns the current load.
 func (f *Forwarder) Stats() Stats {
 	s := Stats{Held: int(f.held.Load())}
 	for _, l := range f.allLinks() {
@@ -149,7 +148,7 @@ func (f *Forwarder) Stats() Stats {
 	return s
 }
 
-// complain says that a connection failed, or did not come about.
+// logFailure logs a failed connection or connection attempt.
 func (f *Forwarder) complain(node string, err error, lost int) {
 	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unanswered", lost), slog.Any("error", err))
 }
@@ -164,9 +163,8 @@ func (f *Forwarder) allLinks() []*link {
 	return all
 }
 
-// Close refuses what comes from now on and what waits, as draining, and ends every
-// connection; what is on its way to others is answered as long as ctx lasts, and then
-// refused with an unknown outcome. What shards of this broker were given is theirs.
+// Close rejects queued and future publishes with "draining" and closes all connections. Forwarded publishes may
+// complete until ctx ends, and then fail with an unknown outcome. Local shards complete their own publishes.
 func (f *Forwarder) Close(ctx context.Context) error {
 	f.once.Do(func() {
 		f.closed.Store(true)

@@ -9,9 +9,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// The frames of a forwarding connection, docs/internals/formats/forward.md. Publishes and pings go
-// to the owner; the answers are ack frames of the wire protocol, and empty message frames
-// for pings.
+// The frames of a forwarding connection are specified in docs/internals/formats/forward.md. The owner responds to a
+// publish with an ack frame of the wire protocol, and to a ping with an empty message frame.
 const (
 	kindPublish = 1
 	kindPing    = 2
@@ -19,22 +18,22 @@ const (
 	flagIdempotent = 1
 	flagMetadata   = 0x80
 
-	// headLen is the fixed part of a frame: all of a ping. The incarnation and the
-	// records of a publish follow.
+	// headLen is the size of a frame's fixed header. A ping has nothing else; a publish adds its incarnation and
+	// records.
 	headLen        = 44
 	maxIncarnation = 255
 )
 
 var errFrame = errors.New("route: malformed frame on a forwarding connection")
 
-// head is the fixed part of a frame.
+// head is the fixed header of a frame.
 type head struct {
 	kind        byte
 	idempotent  bool
 	metadata    bool
-	incarnation int          // bytes
-	records     wire.Records // Count; of Bytes only the length is known
-	length      int          // bytes of records
+	incarnation int          // length in bytes
+	records     wire.Records // only Count is set until the records are read
+	length      int          // of the records, in bytes
 	round       uint32
 	id          uint64
 	producer    uint64
@@ -42,7 +41,7 @@ type head struct {
 	shard       uint32
 }
 
-// appendPublish appends all of a frame but the records.
+// appendPublish appends a publish frame without its record bytes.
 func appendPublish(dst []byte, e *entry, round uint32) []byte {
 	pub, inc := e.pub, e.place.key.Incarnation
 	flags := byte(0)
@@ -67,7 +66,7 @@ func appendPing(dst []byte) []byte {
 	return append(append(dst, kindPing), make([]byte, headLen-1)...)
 }
 
-// readHead reads the fixed part of a frame. io.EOF is the end between two frames.
+// readHead reads a frame's header. It returns io.EOF if the connection ends between frames.
 func readHead(r io.Reader, b *[headLen]byte) (head, error) {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return head{}, err

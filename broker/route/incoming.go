@@ -14,15 +14,14 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// keepShards is how many shards of a connection are remembered.
+// maxTargets limits the shards that a connection caches.
 const keepShards = 4096
 
-// unreadAnswers is how many bytes of answers may wait before a connection is read on.
+// maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
 const unreadAnswers = 1 << 20
 
-// incoming is one connection from another broker. A goroutine reads it, which waits for
-// nothing else: a shard that takes its time holds up what is for it. Answers are appended
-// by whoever has them and written by another goroutine.
+// incoming is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only its
+// own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
 type incoming struct {
 	r      *Receiver
 	conn   net.Conn
@@ -32,12 +31,12 @@ type incoming struct {
 	shards map[string]*target // by shard number and incarnation, as in a frame
 
 	mu      sync.Mutex
-	written sync.Cond // pending has been taken, or it is over
-	pending []byte    // answers
+	written sync.Cond // signalled when the writer takes pending, or the connection closes
+	pending []byte    // encoded responses
 	over    bool
 
-	kick chan struct{} // capacity 1: there are answers
-	done chan struct{} // closed by end
+	kick chan struct{} // capacity 1; signals pending responses
+	done chan struct{} // closed by close
 }
 
 // target is a shard that the connection has sent publishes for.
@@ -45,11 +44,11 @@ type target struct {
 	key Key
 
 	mu      sync.Mutex
-	refused error // why what belongs to round is not taken any more
+	refused error // rejects the remaining publishes of round
 	round   uint32
 }
 
-// taken is one publish while its shard has it. They are pooled.
+// received is one pooled publish from another broker, until it completes.
 type taken struct {
 	pub   stream.Publish
 	in    *incoming
@@ -71,7 +70,7 @@ func newIncoming(r *Receiver, conn net.Conn) *incoming {
 	return in
 }
 
-// read takes publishes until the connection ends; nil: the other side ended it.
+// read serves publishes until the connection ends. It returns nil if the peer closed it.
 func (in *incoming) read() error {
 	for {
 		h, err := readHead(in.in, &in.head)
@@ -91,7 +90,7 @@ func (in *incoming) read() error {
 	}
 }
 
-// publish takes one publish and gives it to its shard, or refuses it.
+// publish reads one publish and passes it to its shard, or rejects it.
 func (in *incoming) publish(h *head) error {
 	to, err := in.target(h)
 	if err != nil {
@@ -139,15 +138,14 @@ func (in *incoming) publish(h *head) error {
 	return nil
 }
 
-// notServed is for a publish that came to the wrong broker. It is never sent on: who sent
-// it knows better, or will.
+// notServed rejects a publish that reached the wrong broker. It is not forwarded again; the sender finds the owner.
 func notServed() *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect, Message: "this broker does not serve the shard", Err: stream.ErrNotLeader,
 	}
 }
 
-// target finds the shard of a frame.
+// target reads the incarnation of a frame and returns its shard.
 func (in *incoming) target(h *head) (*target, error) {
 	name := in.name[:4+h.incarnation]
 	copy(name, in.head[headLen-4:])
@@ -165,8 +163,7 @@ func (in *incoming) target(h *head) (*target, error) {
 	return t, nil
 }
 
-// closedTo says why something of the round was not taken: then nothing of it is any more,
-// or it would overtake.
+// roundError returns the error of an earlier publish in the round. Accepting a later one would reorder them.
 func (t *target) closedTo(round uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -184,13 +181,13 @@ func (t *target) closeTo(round uint32, why error) {
 
 func (t *taken) answered(r stream.Result) { t.answer(r, nil) }
 
-// answer answers a publish and gives back what it held. It does not block.
+// respond queues the response and releases the publish. It does not block.
 func (t *taken) answer(r stream.Result, s *State) {
 	if r.Err != nil {
 		switch v := classify(r.Err, true); {
 		case v == again:
 			t.to.closeTo(t.round, r.Err)
-		case v == unsure && t.pub.HasProducer: // what comes behind it is not written, for sure
+		case v == unsure && t.pub.HasProducer: // the later publishes are certainly not written
 			t.to.closeTo(t.round, notServed())
 		}
 	}
@@ -218,7 +215,7 @@ func (in *incoming) pong() {
 	in.wake()
 }
 
-// await waits while the other side does not read its answers.
+// awaitCapacity blocks while the peer leaves too many responses unread.
 func (in *incoming) await() {
 	in.mu.Lock()
 	for len(in.pending) >= unreadAnswers && !in.over {
@@ -234,7 +231,7 @@ func (in *incoming) wake() {
 	}
 }
 
-// end is for a connection that nobody reads any more, or writes to.
+// close discards the pending responses and stops the writer.
 func (in *incoming) end() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -245,7 +242,7 @@ func (in *incoming) end() {
 	}
 }
 
-// write writes answers until the connection ends.
+// write sends responses until the connection ends.
 func (in *incoming) write() {
 	var spare []byte
 	var p writeDeadline
@@ -268,7 +265,7 @@ func (in *incoming) write() {
 		if err == nil {
 			_, err = in.conn.Write(b)
 		}
-		if err != nil { // the reader ends with it
+		if err != nil { // closing the connection also stops the reader
 			_ = in.conn.Close()
 			in.end()
 			return

@@ -9,31 +9,30 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// link is the connection to one owner: there while there is something to send, and for
-// some time after.
+// link carries publishes to one owner. It connects on demand and disconnects when it has been idle.
 type link struct {
 	f    *Forwarder
 	node string
 
 	mu      sync.Mutex
 	state   linkState
-	retryAt time.Time // of a failed attempt to connect
+	retryAt time.Time // earliest time to dial again after a failure
 	backoff time.Duration
-	closing bool // no more connections
+	closing bool // prevents new connections
 	stop    context.CancelFunc
 
-	out     []*entry          // to be written
-	sent    map[uint64]*entry // given to the writer, by id
-	bytes   int64             // of both
-	id      uint64            // the last one given
-	started uint64            // ids up to this one may have reached the owner
-	written uint64            // ids up to this one need their records no more
-	busy    time.Time         // since when there is something without a pause
-	due     time.Time         // not later than the first entry is to be given up
-	blocked []*Place          // found the link full or down
+	out     []*entry          // not yet taken by the writer
+	sent    map[uint64]*entry // taken by the writer, by ID
+	bytes   int64             // of queued and sent
+	id      uint64            // the last ID assigned
+	started uint64            // IDs up to this one may have reached the owner
+	written uint64            // the writer no longer uses the records of IDs up to this one
+	busy    time.Time         // when the link connected or last stopped being idle
+	due     time.Time         // no later than the earliest deadline of an entry
+	blocked []*Place          // shard handles that found the link full or down
 
-	kick chan struct{} // capacity 1: something for the writer
-	ping bool          // the writer is to send one
+	kick chan struct{} // capacity 1; wakes the writer
+	ping bool          // the writer must send a ping
 }
 
 type linkState uint8
@@ -44,13 +43,13 @@ const (
 	linkUp
 )
 
-// admission is what became of an entry that a link was given.
+// admission is the result of link.admit.
 type admission uint8
 
 const (
 	admitted admission = iota
-	full               // the link pumps the place when there is room
-	down               // the link pumps the place when it is up, or it is to be asked again
+	full               // the link resumes the shard handle when it has capacity
+	down               // the link resumes the shard handle after dialing, or returns a retry time
 )
 
 const (
@@ -62,8 +61,8 @@ func newLink(f *Forwarder, node string) *link {
 	return &link{f: f, node: node, sent: make(map[uint64]*entry), kick: make(chan struct{}, 1)}
 }
 
-// admit takes an entry of p, in its turn. With down it is not to be asked before at; zero:
-// it says when. The caller holds p.mu.
+// admit queues the next entry of p. With linkDown, at is the time to retry, or zero if the link will resume p. The
+// caller holds p.mu.
 func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admission) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +101,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 	return time.Time{}, admitted
 }
 
-// wake has the writer look. The caller holds mu or needs not.
+// wake signals the writer. The caller may hold mu.
 func (l *link) wake() {
 	select {
 	case l.kick <- struct{}{}:
@@ -110,14 +109,14 @@ func (l *link) wake() {
 	}
 }
 
-// load is how many publishes are on their way.
+// load returns the number of publishes in flight, and whether the link is connected.
 func (l *link) load() (n int, up bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.out) + len(l.sent), l.state == linkUp
 }
 
-// close ends the connection once nothing is on its way.
+// close ends the connection once no publishes are in flight.
 func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,7 +126,7 @@ func (l *link) close() {
 	}
 }
 
-// abort ends the connection now.
+// abort ends the connection immediately.
 func (l *link) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +136,7 @@ func (l *link) abort() {
 	}
 }
 
-// run connects and serves one connection to its end.
+// run dials and serves one connection until it ends.
 func (l *link) run(ctx context.Context) {
 	conn, err := l.dial(ctx)
 	if err == nil {
@@ -152,7 +151,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	return l.f.cfg.Dial(ctx, l.node)
 }
 
-// over gives back what is not answered. Nobody writes or reads any more.
+// disconnected returns the outstanding entries to their shard handles. The reader and the writer have exited.
 func (l *link) over(err error) {
 	l.mu.Lock()
 	failedDial := l.state == linkDialing

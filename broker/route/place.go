@@ -11,55 +11,54 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Place is one shard, as this broker sees it, and what is published to it from here. It
-// is a stream.Place.
+// Place is this broker's handle for one shard, which routes publishes to the shard's owner. It implements stream.Place.
 //
-// What is under way is always with one destination, in the order it came. If something of it
-// comes back, nothing is sent until all of it is answered or back; then it goes on in
-// the old order. So a batch never overtakes another of its shard.
+// All publishes in flight have one destination and were sent in order. If one is returned for a retry, sending pauses
+// until the others have completed or returned, and then resumes in the original order. A batch therefore never
+// overtakes another of its shard.
 type Place struct {
 	f   *Forwarder
 	key Key
 
 	mu      sync.Mutex
-	waiting []*entry // by seq
-	back    []*entry // were under way and are not taken
+	waiting []*entry // ordered by seq
+	back    []*entry // were sent, and must be retried
 	seq     uint64
-	written uint64 // behind the last one that is known to be written
-	bytes   int64  // of waiting and back
+	written uint64 // seq after the last entry that is known to be written
+	bytes   int64  // of waiting and returned
 
-	to            destination // of what is under way
+	to            destination // of the publishes in flight
 	underway      int
 	underwayBytes int64
-	round         uint32 // of what is sent to others; a new one begins after something came back
+	round         uint32 // of forwarded publishes; increases when returned entries are requeued
 
-	pumping bool // somebody is in pump
+	pumping bool // a goroutine is in send
 	removed error
 
-	held    bool   // nobody is known to take what waits
-	reason  string // why
-	heldN   int    // of Forwarder.held
+	held    bool   // the waiting entries have no usable destination
+	reason  string // why they are held
+	heldN   int    // this shard's part of Forwarder.held
 	retryAt time.Time
-	why     string // not before
+	why     string // why sending is delayed until retryAt
 	backoff time.Duration
-	newest  uint64 // generation of those who were asked
-	hint    State  // who the last owner said is the owner
+	newest  uint64 // highest owner generation that has been tried
+	hint    State  // the owner that the previous owner named
 
-	listed   bool      // the forwarder looks after what waits
-	listedAt time.Time // since when
-	due      time.Time // not later than the first entry is to be given up
+	listed   bool      // the watcher tracks this handle
+	listedAt time.Time // when the tracking began
+	due      time.Time // no later than the earliest expiry of an entry
 }
 
 // destination receives a shard's publishes: either the local shard or its remote owner.
 type destination struct {
 	shard *stream.Shard
 	link  *link
-	owner *stream.Owner // of link
+	owner *stream.Owner // set with link
 }
 
 func (t *destination) none() bool { return t.shard == nil && t.link == nil }
 
-// same says whether t is still who is meant; only a link's name of its owner may differ.
+// matches reports whether s names this destination. It ignores a remote owner's address and generation.
 func (t *destination) same(s *State) bool {
 	if s.Local != nil {
 		return t.shard == s.Local
@@ -67,7 +66,7 @@ func (t *destination) same(s *State) bool {
 	return t.link != nil && t.link.node == s.Node
 }
 
-// Here gives the shard if it is here, and else who has it.
+// Here returns the shard if this broker serves it. Otherwise it returns the owner, or the reason why there is none.
 func (p *Place) Here() (*stream.Shard, *stream.Elsewhere) {
 	s := p.state()
 	switch {
@@ -79,7 +78,7 @@ func (p *Place) Here() (*stream.Shard, *stream.Elsewhere) {
 	return nil, &stream.Elsewhere{Generation: s.Generation, Reason: cmp.Or(s.Reason, stream.ReasonNotReady), Lost: s.Lost}
 }
 
-// Generation is that of whoever serves the shard.
+// Generation returns the generation of the shard's owner.
 func (p *Place) Generation() uint64 { return p.f.cfg.Table.Lookup(p.key).Generation }
 
 func (p *Place) state() State {
@@ -92,7 +91,7 @@ func (p *Place) state() State {
 	return p.correct(s)
 }
 
-// correct prefers what the last owner said to what this broker knows, if it is newer.
+// applyHint returns the owner hint instead of s if the hint is newer. The caller holds mu.
 func (p *Place) correct(s State) State {
 	if p.hint.Node != "" && p.hint.Generation > s.Generation && s.Local == nil {
 		return p.hint
@@ -100,7 +99,7 @@ func (p *Place) correct(s State) State {
 	return s
 }
 
-// Publish takes a batch to its shard. What waits for nobody goes on at once.
+// Publish routes a batch to its shard. It sends the batch at once unless earlier ones are queued.
 func (p *Place) Publish(pub *stream.Publish) {
 	e := newEntry(p, pub)
 	p.mu.Lock()
@@ -112,7 +111,7 @@ func (p *Place) Publish(pub *stream.Publish) {
 	e.seq = p.seq
 	p.seq++
 	if !p.pumping && len(p.waiting)+len(p.back) == 0 {
-		// Publishers of a shard that is here do not wait for each other.
+		// Publishes to a local shard bypass the queue, so that they run concurrently.
 		if s := p.f.cfg.Table.Lookup(p.key); s.Local != nil && (p.underway == 0 || p.to.shard == s.Local) {
 			p.to = destination{shard: s.Local}
 			p.underway++
@@ -127,7 +126,7 @@ func (p *Place) Publish(pub *stream.Publish) {
 	p.pump()
 }
 
-// refusing says why e cannot be taken. The caller holds mu.
+// admissionError returns why e cannot be accepted, or nil. The caller holds mu.
 func (p *Place) refusing(e *entry) error {
 	cfg := &p.f.cfg
 	switch {
@@ -135,7 +134,7 @@ func (p *Place) refusing(e *entry) error {
 		return p.removed
 	case p.f.closed.Load():
 		return draining()
-	case p.to.shard != nil && len(p.waiting) == 0: // the shard's own bounds
+	case p.to.shard != nil && len(p.waiting) == 0: // a local shard applies its own limits
 		return nil
 	case len(p.waiting)+len(p.back)+p.underway >= cfg.ShardEntries,
 		p.bytes+p.underwayBytes > 0 && p.bytes+p.underwayBytes+e.size() > cfg.ShardBytes:
@@ -144,7 +143,7 @@ func (p *Place) refusing(e *entry) error {
 	return nil
 }
 
-// queue lets e wait. The caller holds mu.
+// queue appends e to the waiting entries. The caller holds mu.
 func (p *Place) queue(e *entry, now time.Time) {
 	if e.deadline.IsZero() {
 		e.deadline = now.Add(p.f.cfg.AnswerTimeout)
@@ -160,7 +159,7 @@ func (p *Place) soonest(t time.Time) {
 	}
 }
 
-// answered is called once for each entry that was sent.
+// handleResult is called once for each attempt to send an entry.
 func (p *Place) answered(e *entry, r stream.Result, remote bool) {
 	if r.Err != nil {
 		switch v := classify(r.Err, remote); {
@@ -185,12 +184,12 @@ func (p *Place) answered(e *entry, r stream.Result, remote bool) {
 	case !more:
 	case remote:
 		p.pump()
-	default: // a shard's commit must not call a shard
+	default: // a shard's commit callback must not publish to a shard
 		p.f.look(p)
 	}
 }
 
-// settle takes e from what is under way. The caller holds mu.
+// removeInFlight stops counting e as in flight. The caller holds mu.
 func (p *Place) settle(e *entry) {
 	p.underway--
 	if p.to.link != nil {
@@ -198,7 +197,7 @@ func (p *Place) settle(e *entry) {
 	}
 }
 
-// gaveUp answers an entry that was sent and was not answered in time.
+// timedOut fails an entry that a link did not complete in time.
 func (p *Place) gaveUp(e *entry, why error) {
 	p.mu.Lock()
 	p.settle(e)
@@ -207,8 +206,8 @@ func (p *Place) gaveUp(e *entry, why error) {
 	p.pump()
 }
 
-// hinted is told by an owner that takes nothing who the owner is. An older one than was
-// asked is not believed, so that two brokers cannot send a publish to and fro.
+// recordHint stores the owner that a rejection named. It ignores a hint that is not newer than the destination, so that
+// a publish cannot bounce between two brokers.
 func (p *Place) hinted(h State) {
 	if h.Node == "" {
 		return
@@ -220,7 +219,7 @@ func (p *Place) hinted(h State) {
 	}
 }
 
-// takeBack keeps an entry that was not taken, or perhaps not, to send it again.
+// returnForRetry retains an entry whose attempt failed and can be repeated.
 func (p *Place) takeBack(e *entry, err error) {
 	now := p.f.now()
 	p.mu.Lock()
@@ -237,7 +236,7 @@ func (p *Place) takeBack(e *entry, err error) {
 		e.finish(stream.Result{Err: gone})
 		return
 	}
-	if p.to.link != nil && p.hint.Node == p.to.link.node { // it is not the owner either
+	if p.to.link != nil && p.hint.Node == p.to.link.node { // the hint was wrong as well
 		p.hint = State{}
 	}
 	p.back = append(p.back, e)
@@ -249,7 +248,7 @@ func (p *Place) takeBack(e *entry, err error) {
 	p.f.look(p)
 }
 
-// retryLater waits longer each time that a destination takes nothing. The caller holds mu.
+// retryLater applies exponential backoff after a rejection. The caller holds mu.
 func (p *Place) retryLater(now time.Time, err error) {
 	p.why = stream.ReasonNotReady
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Code == wire.CodeShardUnavailable {
@@ -267,12 +266,11 @@ const (
 	lastRetry  = 250 * time.Millisecond
 )
 
-// merge puts what came back where it was. What has been overtaken meanwhile is refused:
-// that takes a shard that stopped and began to take publishes while it had both. The
-// caller holds mu.
+// requeue moves the returned entries back into the queue in their original order. It rejects those that a later publish
+// has overtaken, which happens if a shard stops and resumes accepting between the two. The caller holds mu.
 func (p *Place) merge(refused *[]*entry) {
 	for _, e := range p.back {
-		if e.seq >= p.written || e.pub.HasProducer { // sequences have their order anyway
+		if e.seq >= p.written || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches
 			p.waiting = append(p.waiting, e)
 			continue
 		}

@@ -6,11 +6,11 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// inlineSends bounds how many publishes somebody sends who only brought one.
+// inlineSends limits the queued publishes that a goroutine other than the watcher sends at a time.
 const inlineSends = 64
 
-// pump sends what waits and can be sent. One at a time does; who comes meanwhile leaves
-// what he brought to that one, who looks again after each publish.
+// pump sends the waiting entries. Only one goroutine sends at a time, and it also sends entries that others add
+// meanwhile.
 func (p *Place) pump() { p.run(inlineSends) }
 
 func (p *Place) run(most int) {
@@ -31,7 +31,7 @@ func (p *Place) run(most int) {
 			break
 		}
 		shard := p.to.shard
-		if shard == nil { // the link has it already
+		if shard == nil { // next has passed the entry to the link
 			continue
 		}
 		p.mu.Unlock()
@@ -51,15 +51,15 @@ func (p *Place) run(most int) {
 	finishAll(refused)
 }
 
-// finishAll tells the publishers of refused entries why.
+// finishAll reports the error of each rejected entry to its publisher.
 func finishAll(refused []*entry) {
 	for _, e := range refused {
 		e.finish(stream.Result{Err: e.last})
 	}
 }
 
-// next takes the oldest entry that can be sent now, and gives it to the link if it is
-// for one; nil: there is none, for the time being. The caller holds mu.
+// next dequeues the oldest entry, and passes it to the link if the destination is remote. It returns nil if no entry
+// can be sent now. The caller holds mu.
 func (p *Place) next(refused *[]*entry) *entry {
 	if len(p.back) > 0 {
 		if p.underway > 0 {
@@ -89,13 +89,13 @@ func (p *Place) next(refused *[]*entry) *entry {
 	}
 	same := p.to.same(&s)
 	switch {
-	case !same && p.underway > 0: // what is under way comes first
+	case !same && p.underway > 0: // the publishes in flight must complete first
 		p.hold(stream.ReasonMoving, refused)
 		return nil
 	case !same || p.to.link != nil && p.to.owner.Generation != s.Generation:
 		p.to = p.destination(&s)
 	}
-	if s.Generation > p.newest { // not one that was asked already
+	if s.Generation > p.newest { // a new owner needs no backoff
 		p.newest, p.backoff, p.retryAt = s.Generation, 0, time.Time{}
 	}
 	if !p.retryAt.IsZero() && p.f.now().Before(p.retryAt) {
@@ -110,14 +110,14 @@ func (p *Place) next(refused *[]*entry) *entry {
 	if p.to.link != nil {
 		if p.underway > 0 && (p.underwayBytes+e.size() > p.f.cfg.WindowBytes || p.underway >= p.f.cfg.WindowEntries) {
 			p.unhold()
-			return nil // the next answer goes on
+			return nil // the next response resumes sending
 		}
 		switch at, a := p.to.link.admit(p, e, p.round); a {
 		case admitted:
 			p.underwayBytes += e.size()
 		case full:
 			p.unhold()
-			return nil // the link goes on
+			return nil // the link resumes sending
 		case down:
 			p.retryAt, p.why = at, stream.ReasonOwnerUnavailable
 			p.hold(p.why, refused)
@@ -139,8 +139,7 @@ func (p *Place) destination(s *State) destination {
 	return destination{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
 }
 
-// drop refuses the newest n entries of the queue. The caller holds mu, and tells their
-// publishers when it does not.
+// drop moves the newest n waiting entries to rejected. The caller holds mu, and calls finishAll after unlocking it.
 func (p *Place) drop(refused *[]*entry, n int, why func(*entry) error) {
 	keep := len(p.waiting) - n
 	for _, e := range p.waiting[keep:] {
@@ -152,8 +151,8 @@ func (p *Place) drop(refused *[]*entry, n int, why func(*entry) error) {
 	p.waiting = p.waiting[:keep]
 }
 
-// hold keeps what waits until somebody is known to take it, for the time that each may
-// wait and as many as may. The newest are refused first. The caller holds mu.
+// hold marks the queued entries as waiting for a destination, within Config.HoldTime and Config.MaxHeld. It rejects the
+// newest first. The caller holds mu.
 func (p *Place) hold(reason string, refused *[]*entry) {
 	begins := !p.held
 	p.held, p.reason = true, reason
@@ -180,8 +179,7 @@ func (p *Place) hold(reason string, refused *[]*entry) {
 	}
 }
 
-// unhold is for a place that has somebody to send to, or nothing to send. The caller
-// holds mu.
+// unhold records that the shard has a destination or an empty queue. The caller holds mu.
 func (p *Place) unhold() {
 	p.held = false
 	if p.heldN > 0 {

@@ -11,20 +11,19 @@ import (
 	"time"
 )
 
-// ReceiverConfig configures a Receiver. Zero values are the defaults in brackets.
+// ReceiverConfig configures a Receiver. A zero value selects the default in parentheses.
 type ReceiverConfig struct {
-	// Table says which shards are here. Required.
+	// Table locates the local shards. Required.
 	Table Table
-	// Bytes bounds the publishes of all brokers that are not committed yet (128 MiB), and
-	// ShardBytes those for one shard (32 MiB).
+	// Bytes limits the uncommitted publishes from all brokers (128 MiB), and ShardBytes those for one shard (32 MiB).
 	Bytes, ShardBytes int64
-	// AnswerTimeout is how long a broker may leave its answers unread (10 s).
+	// AnswerTimeout is how long a broker may leave its responses unread (10 s).
 	AnswerTimeout time.Duration
-	// Log; nil: none.
+	// Log receives the receiver's log messages (discarded).
 	Log *slog.Logger
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate reports all problems of the configuration.
 func (c *ReceiverConfig) Validate() error {
 	var errs []error
 	if c.Table == nil {
@@ -36,14 +35,13 @@ func (c *ReceiverConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Receiver takes publishes from other brokers. Its methods may be called from any
-// goroutine.
+// Receiver serves the publishes that other brokers forward. It is safe for concurrent use.
 type Receiver struct {
 	cfg        ReceiverConfig
 	byteBudget *byteBudget
 }
 
-// NewReceiver makes one. It has nothing to close: Serve ends with its connection.
+// NewReceiver creates a receiver. It needs no closing, because Serve ends with its connection.
 func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -57,9 +55,8 @@ func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 	return &Receiver{cfg: cfg, byteBudget: newByteBudget(cfg.Bytes, cfg.ShardBytes)}, nil
 }
 
-// Serve serves one connection of kind peer.KindForward until that ends or ctx is over,
-// and closes it: a handler for peer.Transport.Handle. Shards may still have publishes of
-// it then, whose answers nobody reads.
+// Serve is the peer.Transport handler for peer.KindForward. It serves conn until conn or ctx ends, and then closes it.
+// Publishes that shards have already accepted continue, but their responses are discarded.
 func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	in := newIncoming(r, conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -68,7 +65,7 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	writing.Go(in.write)
 	err := in.read()
 	in.end()
-	_ = conn.Close() // the end of the writer as well
+	_ = conn.Close() // also interrupts the writer
 	writing.Wait()
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Log.Debug("publish forwarding connection closed",
@@ -76,7 +73,7 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// Bytes is what other brokers' publishes hold now.
+// Bytes returns the memory that forwarded publishes occupy.
 func (r *Receiver) Bytes() int64 { return r.byteBudget.held() }
 
 // byteBudget limits bytes in total and per shard, and never blocks. Forwarding brokers
@@ -93,7 +90,7 @@ func newByteBudget(all, each int64) *byteBudget {
 	return &byteBudget{all: all, each: each, byKey: make(map[Key]int64)}
 }
 
-// take takes n bytes; one that is alone with its shard always gets them.
+// tryAcquire acquires n bytes. It always succeeds if the shard has no other publish.
 func (r *byteBudget) take(k Key, n int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// overloadRetry is when a publisher that found no room may come again.
+// overloadRetry is the delay suggested to a publisher that found the queue full.
 const overloadRetry = 250 * time.Millisecond
 
 func overloaded(message string) *stream.Error {
@@ -28,7 +28,7 @@ func draining() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the broker is shutting down", Err: stream.ErrClosed}
 }
 
-// unavailable is the end of a hold: nothing was written.
+// unavailable is the error for a publish that found no owner in time. Nothing was written.
 func unavailable(reason string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: cmp.Or(reason, stream.ReasonNotReady),
@@ -36,7 +36,7 @@ func unavailable(reason string) *stream.Error {
 	}
 }
 
-// unknown is for what was sent to an owner that did not answer.
+// unknownOutcome is the error for a publish that was sent but not acknowledged.
 func unknown(message string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: message, Err: stream.ErrOutcomeUnknown,
@@ -48,18 +48,17 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// verdict is what becomes of a publish that was refused.
+// retryClass is the handling of a failed publish.
 type verdict uint8
 
 const (
-	final  verdict = iota // the publisher is told
-	again                 // nothing was written: another broker takes it, or this one in a moment
-	unsure                // it may have been written: again if that is harmless
+	final  verdict = iota // report the error to the publisher
+	again                 // nothing was written, so retry at this or another broker
+	unsure                // it may have been written, so retry only if it is idempotent
 )
 
-// classify says what a refusal means for one publish. What the shard of this broker says is
-// the last word on the stream and on the broker; another broker may only be behind, or
-// be leaving.
+// classify returns the handling of an error. not_found and draining are final only for a local shard, because another
+// broker may be lagging or shutting down.
 func classify(err error, remote bool) verdict {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
@@ -87,7 +86,7 @@ func classify(err error, remote bool) verdict {
 	return final
 }
 
-// expired is what the publisher of e is told when its time is over.
+// timeoutError returns the error for an entry that is no longer retried.
 func (e *entry) expired(reason string) error {
 	if e.maybe {
 		return unknown("timed out waiting for an acknowledgement; the publish may have been written")

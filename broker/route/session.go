@@ -14,11 +14,10 @@ import (
 )
 
 const (
-	// copyBelow is how many bytes of records are copied behind their head, to share a
-	// write with their neighbours; more are written from where they are.
+	// copyBelow is the size below which records are copied behind their header, so that several publishes share a
+	// write.
 	copyBelow = 16 << 10
-	// writeBytes is when such a buffer is full, and the most that one deadline is held
-	// against.
+	// writeBytes is the target size of that buffer, and the most of a large publish that is written under one deadline.
 	writeBytes = 64 << 10
 	readBuffer = 16 << 10
 )
@@ -28,15 +27,15 @@ var (
 	errIdle   = errors.New("route: nothing to forward")
 )
 
-// session is one connection of a link while it lasts.
+// session is one connection of a link.
 type session struct {
 	l             *link
 	conn          net.Conn
 	began         time.Time
-	heard         atomic.Int64 // when the owner was last heard, or took a part of a large publish; ns after began
-	writeDeadline              // the writer's
-	buf           []byte       // the writer's
-	batch         []*entry     // the writer's
+	heard         atomic.Int64 // time of the last response or partial large write, in nanoseconds after began
+	writeDeadline              // owned by the writer
+	buf           []byte       // owned by the writer
+	batch         []*entry     // owned by the writer
 }
 
 // writeDeadline extends a write deadline at most once per eighth of the timeout, because
@@ -51,7 +50,7 @@ func (p *writeDeadline) extend(conn net.Conn, now time.Time, limit time.Duration
 	return conn.SetWriteDeadline(p.until)
 }
 
-// serve runs a connection until it fails, or is not used, or ctx is over.
+// serve runs a connection until it fails, becomes idle or ctx ends.
 func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	s := &session{l: l, conn: conn, began: l.f.now()}
 	l.mu.Lock()
@@ -69,7 +68,7 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	both.Go(func() { fail(s.write(ctx)) })
 	both.Go(func() { fail(s.read()) })
 	s.guard(ctx, fail)
-	_ = conn.Close() // it has served its time: reader and writer end with it
+	_ = conn.Close() // stops the reader and the writer
 	both.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, errIdle) && !errors.Is(err, context.Canceled) {
 		return err
@@ -77,8 +76,8 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	return nil
 }
 
-// guard watches the connection until ctx is over: an owner that has publishes and says
-// nothing is asked, and then given up.
+// monitor pings an unresponsive owner and then fails the connection. It also closes an idle connection and expires
+// entries. It runs until ctx ends.
 func (s *session) guard(ctx context.Context, fail context.CancelCauseFunc) {
 	cfg := &s.l.f.cfg
 	tick := time.NewTicker(cfg.SilenceTimeout / 8)
@@ -116,7 +115,7 @@ func (s *session) guard(ctx context.Context, fail context.CancelCauseFunc) {
 	}
 }
 
-// write sends what the link has until ctx is over.
+// write sends the link's queued entries until ctx ends.
 func (s *session) write(ctx context.Context) error {
 	for {
 		select {
@@ -138,7 +137,7 @@ func (s *session) write(ctx context.Context) error {
 	}
 }
 
-// take takes what there is to write, some at a time, and gives each its id.
+// nextBatch moves about writeBytes of queued entries to the batch, and assigns their IDs.
 func (s *session) take() (ping, more bool) {
 	l := s.l
 	l.mu.Lock()
@@ -180,7 +179,7 @@ func (s *session) send(ping bool) error {
 				return err
 			}
 			rest = rest[len(step):]
-			s.heard.Store(int64(s.l.f.now().Sub(s.began))) // what is large takes its time
+			s.heard.Store(int64(s.l.f.now().Sub(s.began))) // a large write in progress is not silence
 		}
 		s.buf = s.buf[:0]
 	}
@@ -196,7 +195,7 @@ func (s *session) send(ping bool) error {
 	return nil
 }
 
-// flush writes b, behind which ids up to last may have reached the owner.
+// flush writes b. IDs up to last may reach the owner from then on.
 func (s *session) flush(last uint64, b []byte) error {
 	s.l.mu.Lock()
 	s.l.started = max(s.l.started, last)
@@ -211,7 +210,7 @@ func (s *session) flush(last uint64, b []byte) error {
 	return nil
 }
 
-// read takes answers until the connection ends.
+// read handles responses until the connection ends.
 func (s *session) read() error {
 	frames := frameio.NewReader(s.conn, readBuffer)
 	var buf []byte
@@ -225,7 +224,7 @@ func (s *session) read() error {
 		}
 		s.heard.Store(int64(s.l.f.now().Sub(s.began)))
 		if h.Flags == 0 && h.Length == 0 {
-			continue // the answer to a ping
+			continue // the response to a ping
 		}
 		a, err := wire.DecodeAck(h.Flags, buf)
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// answer settles one entry. One that was given up meanwhile is known no more.
+// handleAck completes the entry of an acknowledgement. It ignores an entry that has already timed out.
 func (l *link) answer(a *wire.Ack) error {
 	l.mu.Lock()
 	e := l.sent[a.RequestID]
@@ -21,7 +21,7 @@ func (l *link) answer(a *wire.Ack) error {
 		return nil
 	}
 	r, place := resultOf(a, e.owner), e.place
-	early := a.RequestID > l.written // the writer still has its records
+	early := a.RequestID > l.written // the writer still uses the records
 	var blocked []*Place
 	if early {
 		e.early, e.hasEarly, e.hint = r, true, hintOf(a)
@@ -40,8 +40,7 @@ func (l *link) answer(a *wire.Ack) error {
 	return nil
 }
 
-// forget takes e out of what is on its way, and gives the places that may go on now. The
-// caller holds mu.
+// remove takes e out of the sent entries, and returns the shard handles that may now resume. The caller holds mu.
 func (l *link) forget(e *entry) []*Place {
 	delete(l.sent, e.id)
 	l.bytes -= e.size()
@@ -53,8 +52,8 @@ func (l *link) forget(e *entry) []*Place {
 	return blocked
 }
 
-// wrote notes that the records of a batch are needed no more, and answers those of it
-// whose answers came before that. The rest may be answered, and gone, at any time after.
+// markWritten records that the writer no longer uses a batch's records, and completes the entries whose results arrived
+// early. The others may be completed and reused at any time afterwards.
 func (l *link) wrote(batch []*entry) {
 	var early []*entry
 	var blocked []*Place
@@ -76,7 +75,7 @@ func (l *link) wrote(batch []*entry) {
 	}
 }
 
-// expire gives up what should have been answered by now.
+// expire fails the entries whose deadlines have passed.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
 	if l.due.IsZero() || now.Before(l.due) {
@@ -87,7 +86,7 @@ func (l *link) expire(now time.Time) {
 	var late []*entry
 	for id, e := range l.sent {
 		switch {
-		case now.Before(e.deadline) || id > l.written: // the writer has a deadline of its own
+		case now.Before(e.deadline) || id > l.written: // the writer has its own deadline
 			if l.due.IsZero() || e.deadline.Before(l.due) {
 				l.due = e.deadline
 			}

@@ -6,14 +6,14 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// watch looks after what waits: it sends on when the table changes, and gives up what has
-// waited for too long. While nothing waits it sleeps.
+// watch resumes queued publishes when the table changes, and expires those that have waited too long. It sleeps while
+// no publishes are queued.
 func (f *Forwarder) watch() {
-	listed := make(map[*Place]time.Time) // and when to look again
+	listed := make(map[*Place]time.Time) // the time of each handle's next check
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		// Before anything is looked up: a change in between is not missed.
+		// This precedes the lookups, so that no change is missed.
 		changed := f.cfg.Table.Changed()
 		for p := range listed {
 			f.visit(listed, p)
@@ -54,7 +54,7 @@ func (f *Forwarder) visit(listed map[*Place]time.Time, p *Place) {
 	}
 }
 
-// watchSends is how many publishes of one place the watcher sends before it sees to others.
+// watchSends is how many publishes of one shard the watcher sends before it serves the others.
 const watchSends = 1024
 
 func (f *Forwarder) untilNext(listed map[*Place]time.Time) time.Duration {
@@ -66,8 +66,8 @@ func (f *Forwarder) untilNext(listed map[*Place]time.Time) time.Duration {
 	return max(next, 0)
 }
 
-// inspect gives up what has waited for too long, and says when to look again; false: not
-// before somebody says so.
+// expire fails the entries that have waited too long, and returns the time of the next check. more is false if the
+// handle needs no check until it is scheduled again.
 func (p *Place) inspect(now time.Time) (at time.Time, more bool) {
 	var refused []*entry
 	p.mu.Lock()
@@ -89,7 +89,7 @@ func (p *Place) inspect(now time.Time) (at time.Time, more bool) {
 	} else {
 		p.unhold()
 		p.due = time.Time{}
-		// A busy place comes and goes; who is listed costs nothing.
+		// A busy handle's queue empties often. It stays tracked for a while, which is cheaper than scheduling it again.
 		at = p.listedAt.Add(p.f.cfg.HoldTime)
 		more = p.listed && now.Before(at)
 		p.listed = more
@@ -99,7 +99,7 @@ func (p *Place) inspect(now time.Time) (at time.Time, more bool) {
 	return at, more
 }
 
-// giveUp takes out of list what is due. The caller holds mu.
+// removeExpired moves the expired entries of list to rejected, and returns the others. The caller holds mu.
 func (p *Place) giveUp(list []*entry, now time.Time, refused *[]*entry) []*entry {
 	keep := list[:0]
 	for _, e := range list {

@@ -12,25 +12,24 @@ import (
 	"felix.dev/felix/internal/reload"
 )
 
-// ClientAuth says whether clients present a certificate. It is for who may connect:
-// what a client may do is a matter of its token all the same.
+// ClientAuth is the policy for client certificates. It only restricts connections; permissions still come from tokens.
 type ClientAuth uint8
 
 const (
-	// ClientAuthNone asks for none.
+	// ClientAuthNone requests no certificate.
 	ClientAuthNone ClientAuth = iota
-	// ClientAuthOptional asks for one, and refuses one that is not good.
+	// ClientAuthOptional requests a certificate and rejects an invalid one.
 	ClientAuthOptional
-	// ClientAuthRequired refuses who presents none as well.
+	// ClientAuthRequired also rejects clients without a certificate.
 	ClientAuthRequired
 )
 
 var clientAuthNames = [...]string{"None", "Optional", "Required"}
 
-// String is the name in configurations.
+// String returns the name of the mode in configuration files.
 func (a ClientAuth) String() string { return clientAuthNames[min(a, ClientAuthRequired)] }
 
-// ParseClientAuth reads the name of a mode.
+// ParseClientAuth returns the mode with the given name.
 func ParseClientAuth(s string) (ClientAuth, bool) {
 	for i, name := range clientAuthNames {
 		if name == s {

@@ -21,23 +21,19 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Config configures a Server. Zero values are the defaults in brackets; a limit
-// cannot be switched off.
+// Config configures a Server. A zero value selects the default in parentheses, and does not disable a limit.
 type Config struct {
 	// Addr is the UDP and TCP address to listen on (":5000").
 	Addr string
 	// Certificate chooses the server's certificate at each handshake. Required.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
-	// ClientAuth says whether clients present a certificate (ClientAuthNone), and
-	// ClientCAs who may have signed it, asked at each handshake. Required with another
-	// ClientAuth than that.
+	// ClientAuth is the policy for client certificates (ClientAuthNone). ClientCAs returns the trusted CAs at each
+	// handshake, and is required with the other policies.
 	ClientAuth ClientAuth
 	ClientCAs  func() *x509.CertPool
-	// RequireALPN refuses clients that offer no protocol. The published clients do
-	// not offer one unless they are told to (false).
+	// RequireALPN rejects clients that offer no protocol, which the published clients do by default (false).
 	RequireALPN bool
-	// StatelessResetKey lets clients notice at once that the broker restarted, if it
-	// is the same before and after (none).
+	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart (none).
 	StatelessResetKey *quic.StatelessResetKey
 	// DisableGRO receives datagrams one by one (false).
 	DisableGRO bool
@@ -48,21 +44,19 @@ type Config struct {
 	// HTTP enables the listener of the HTTP data API (none).
 	HTTP *HTTP
 
-	// Auth, Directory and Egress are what the server serves with. Required. The
-	// server does not close Egress.
+	// Auth, Directory and Egress are required. The server does not close Egress.
 	Auth      Authenticator
 	Directory Directory
 	Egress    *egress.Engine
 
 	// NodeID names this broker in a topology ("broker").
 	NodeID string
-	// Advertise is the host:port that clients are told for this broker. Empty: the
-	// topology is empty, and clients go on using the address they were given.
+	// Advertise is the host:port that clients receive for this broker. If it is empty, so is the topology, and clients
+	// continue to use their configured address.
 	Advertise string
-	// Describe says what is to be known of a stream without serving it: for relays, which
-	// would have to open it. Its errors are those of Directory.Stream, and it may wait as
-	// that does. via names the relays that the question has come through. Nil: Directory
-	// is asked, and details are not told.
+	// Describe returns a stream's description without opening the stream, which is expensive for a relay. It blocks and
+	// fails like Directory.Stream. via lists the relays that the request has passed through. If Describe is nil,
+	// Directory is used and the details are omitted.
 	Describe func(name stream.Name, via []string) (Description, error)
 	// Watch calls changed whenever Directory starts to return another Stream for name, until stop returns. changed must
 	// not block. If Watch is nil, clients are not notified of added shards.
@@ -71,11 +65,10 @@ type Config struct {
 	Refresh func(name stream.Name)
 	// Inspector serves shard_inspect and subscriptions_list. If it is nil, they are not advertised.
 	Inspector Inspector
-	// RelayID names this relay among all that there are; empty: it is none.
+	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.
 	RelayID string
 
-	// Cluster says that there are other brokers, which publishes are forwarded to and
-	// clients are sent to (false).
+	// Cluster reports that there are other brokers to forward publishes and redirect clients to (false).
 	Cluster bool
 	// Proxy serves shards that other brokers lead. If it is nil, subscribers are always redirected.
 	Proxy Proxy
@@ -91,57 +84,50 @@ type Config struct {
 	// nil, clients are always redirected.
 	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 
-	// MaxConnections counts connections, handshakes included (8192), and
-	// MaxConnectionsPerAddress those of one IPv4 address or IPv6 /64 (half of
-	// MaxConnections).
+	// MaxConnections limits connections, including handshakes (8192). MaxConnectionsPerAddress limits those of one IPv4
+	// address or IPv6 /64 (half of MaxConnections).
 	MaxConnections           int
 	MaxConnectionsPerAddress int
-	// MaxStreams is how many streams a client may have open on a connection (2048).
+	// MaxStreams limits the bidirectional streams that a client has open on a connection (2048).
 	MaxStreams int
-	// MaxUniStreams is the same for announce and publish-only streams (64).
+	// MaxUniStreams limits its unidirectional streams, which are for announcements and unacked publishes (64).
 	MaxUniStreams int
 	// MaxUnauthenticated is how many streams of a connection are read at a time before
 	// one of them has authenticated (16). A connection that opens 16 times as many
 	// until then is closed.
 	MaxUnauthenticated int
-	// MaxSubscriptions bounds the subscriptions of a connection (1024).
+	// MaxSubscriptions limits the subscriptions of a connection (1024).
 	MaxSubscriptions int
-	// AuthTimeout ends a connection none of whose streams has authenticated (10 s). While
-	// three quarters of MaxConnections are taken newcomers have a tenth of it.
+	// AuthTimeout closes a connection on which no stream has authenticated (10 s). While three quarters of
+	// MaxConnections are in use, new connections get a tenth of this time.
 	AuthTimeout time.Duration
-	// IdleTimeout ends a connection that is silent (30 s); keep-alives are sent at a
-	// third of it.
+	// IdleTimeout closes a connection that receives nothing (30 s). Keep-alives are sent at a third of this time.
 	IdleTimeout time.Duration
-	// EventStreamWait is how long a subscribe waits for its client to allow one more
-	// event stream, and for the hello to be taken (5 s).
+	// EventStreamWait is how long a subscribe waits for the client to allow an event stream and accept its hello (5 s).
 	EventStreamWait time.Duration
 
-	// PrepareWait is how long a subscribe waits for a shard whose records are kept
-	// elsewhere (8 s: below every client's patience).
+	// PrepareWait is how long a subscribe waits for a shard whose records are stored elsewhere (8 s, which is below
+	// every client's timeout).
 	PrepareWait time.Duration
 
-	// StreamWindow and ConnectionWindow are the largest receive windows (16 MiB,
-	// 48 MiB): a stream whose publishes wait leaves most of its connection to the
-	// others. WindowBudget is what all connections together may be granted beyond
+	// StreamWindow (16 MiB) and ConnectionWindow (48 MiB) are the largest receive windows, so a blocked stream leaves
+	// most of its connection to the others. WindowBudget limits the total growth of all connections' windows beyond
 	// their first MiB (1 GiB).
 	StreamWindow, ConnectionWindow, WindowBudget int64
 
-	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes bound the publishes
-	// that are not committed yet: in the process (64 MiB), of a connection (16 MiB),
-	// and of a connection to one shard (4 MiB).
+	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process (64
+	// MiB), of a connection (16 MiB), and of a connection to one shard (4 MiB).
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes int64
-	// PublishIngressWait is how long a publish waits for that room, during which its
-	// stream is not read (2 s).
+	// PublishIngressWait is how long a publish waits for those budgets, during which its stream is not read (2 s).
 	PublishIngressWait time.Duration
-	// OverloadRetry is the wait suggested to a publisher without room (250 ms).
+	// OverloadRetry is the delay suggested to a client whose request found no capacity (250 ms).
 	OverloadRetry time.Duration
-	// MaxUnanswered is how many acked publishes of a stream may be without an answer
-	// that QUIC has taken (4096), and AnswerTimeout how long a client may leave the
-	// answers of a stream unread before that stream is reset (30 s).
+	// MaxUnanswered limits a stream's publishes whose acknowledgement the transport has not accepted yet (4096).
+	// AnswerTimeout is how long a client may leave responses unread before the stream is reset (30 s).
 	MaxUnanswered int
 	AnswerTimeout time.Duration
-	// MaxRecordBytes bounds a record (and is at most wire.MaxRecord, its default);
-	// MaxBatchBytes the records of a publish (wire.MaxRecordsBytes).
+	// MaxRecordBytes limits a record, and MaxBatchBytes the records of a publish. Their defaults and maximums are
+	// wire.MaxRecord and wire.MaxRecordsBytes.
 	MaxRecordBytes, MaxBatchBytes int
 	// PartialFrameBytes limits the frames that all connections are still receiving (256 MiB). One tenant can use half.
 	PartialFrameBytes int64
@@ -150,15 +136,15 @@ type Config struct {
 	// KeepExpiredSessions lets authenticated streams and subscriptions outlive their token and its key (false).
 	KeepExpiredSessions bool
 
-	// Metrics to update; nil: they count for nobody.
+	// Metrics receives the server's counts (not exported).
 	Metrics *metrics.Metrics
-	// Log; nil: none.
+	// Log receives the server's log messages (discarded).
 	Log *slog.Logger
 
 	flushInterval time.Duration // see connection.Flush; tests lengthen it
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate reports all problems of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
 	for name, missing := range map[string]bool{
@@ -173,8 +159,7 @@ func (c *Config) Validate() error {
 	return errors.Join(append(errs, c.ValidateLimits())...)
 }
 
-// ValidateLimits is Validate without the parts that the server serves with, which
-// whoever assembles a broker has only later.
+// ValidateLimits is Validate without the checks for required dependencies, so it can run before they exist.
 func (c *Config) ValidateLimits() error {
 	var errs []error
 	fail := func(format string, args ...any) {
@@ -267,7 +252,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// WithDefaults is the configuration with what is not set filled in.
+// WithDefaults returns the configuration with its zero values replaced by the defaults.
 func (c Config) WithDefaults() Config {
 	c.setDefaults()
 	return c

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// verifyHandshakes is how many handshakes may be under way before an address has
-// to prove that it is not made up, at the price of a round trip.
+// verifyHandshakes is the number of handshakes in progress at which QUIC validates source addresses, which costs a
+// round trip.
 const verifyHandshakes = 256
 
 var (
@@ -67,7 +67,7 @@ func (g *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Conte
 	return context.WithValue(ctx, connSlotKey{}, p), nil
 }
 
-// verifyAddress is quic.Transport's VerifySourceAddress.
+// verifyAddress implements quic.Transport.VerifySourceAddress.
 func (g *connLimiter) verifyAddress(net.Addr) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -93,7 +93,7 @@ func (g *connLimiter) enter(p *connSlot) error {
 	return nil
 }
 
-// completed notes that the connection of ctx finished its handshake.
+// completed records that the connection of ctx has finished its handshake.
 func (g *connLimiter) completed(ctx context.Context) {
 	p, ok := ctx.Value(connSlotKey{}).(*connSlot)
 	if !ok {
@@ -137,8 +137,7 @@ func (g *connLimiter) connections() int {
 	return g.established
 }
 
-// addrOf is the address without its port. IPv6 clients are told apart by their
-// /64, which is what one of them has.
+// addrOf returns the IP address, or for IPv6 its /64, because one client usually has the whole prefix.
 func addrOf(a net.Addr) netip.Addr {
 	u, ok := a.(interface{ AddrPort() netip.AddrPort })
 	if !ok {

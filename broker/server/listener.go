@@ -22,17 +22,16 @@ import (
 // ALPN is the protocol name of the client listener.
 const ALPN = "felix/1"
 
-// tlsConfig accepts clients that offer no protocol, which is how the published
-// ones dial by default, and picks ours for those that offer some. One
-// configuration cannot do both: a server that lists protocols must refuse a client
-// that lists none (RFC 9001, 8.1).
+// tlsConfig selects ALPN for clients that offer protocols, and also accepts those that offer none, as the published
+// clients do by default. That needs two configurations, because a server that lists protocols must reject a client that
+// lists none (RFC 9001, 8.1).
 func tlsConfig(cfg *Config) *tls.Config {
 	named := &tls.Config{
 		MinVersion:     tls.VersionTLS13,
 		GetCertificate: cfg.Certificate,
 		NextProtos:     []string{ALPN},
 		ClientAuth:     cfg.ClientAuth.tls(),
-		// A session that is resumed is not held against the CAs of today.
+		// A resumed session would not be checked against the current CAs.
 		SessionTicketsDisabled: cfg.ClientAuth != ClientAuthNone,
 	}
 	unnamed := named.Clone()
@@ -85,13 +84,12 @@ type socket struct {
 	network   Network
 }
 
-// quietLibrary keeps quic-go from writing a line of its own, to the process's
-// standard log, about the socket buffers that were just reported here. The switch
-// is an environment variable and nothing else.
+// disableBufferWarning keeps quic-go from repeating the warning about socket buffers on the standard log. An
+// environment variable is its only switch.
 var quietLibrary = sync.OnceFunc(func() {
 	const name = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(name); !set {
-		_ = os.Setenv(name, "true") // its only error is a malformed name
+		_ = os.Setenv(name, "true") // fails only for a malformed name
 	}
 })
 
@@ -153,8 +151,8 @@ func (s *socket) close() {
 		_ = s.tcp.Close() // fails only if it is already closed
 		s.tcp.Wait()
 	}
-	_ = s.transport.Close() // its only error is that of the socket, which is closed next
-	_ = s.conn.Close()      // nothing is written any more
+	_ = s.transport.Close() // reports only errors of the socket, which is closed next
+	_ = s.conn.Close()      // no writes are pending
 }
 
 func oneIf(b bool) float64 {

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// watchPaths ends connections whose clients are heard but get nothing any more, so
-// that they connect anew and go on. It runs until the server closes.
+// watchPaths closes QUIC connections whose clients still send packets but no longer receive any, so that those clients
+// reconnect. It runs until the server closes.
 func (s *Server) watchPaths() {
 	tick := time.NewTicker(udp.PathWatchInterval)
 	defer tick.Stop()

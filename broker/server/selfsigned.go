@@ -26,19 +26,16 @@ const (
 	selfSignedRenew = 30 * 24 * time.Hour
 )
 
-// SelfSigned is a certificate that a broker made for itself. Clients trust it by
-// using CertFile as their file of CA certificates.
+// SelfSigned is a certificate that the broker generated. Clients trust it by using CertFile as their CA file.
 type SelfSigned struct {
 	CertFile, KeyFile string
-	// Made is set if the files were written just now: clients that trust an earlier
-	// certificate need the new file.
+	// Made reports that the files were just generated. Clients that trust an earlier certificate need the new file.
 	Made bool
 }
 
-// EnsureSelfSigned gives the certificate in dir (tls.crt, tls.key) if it names all
-// of hosts and is good for a month to come, and else makes one. The published
-// clients' verifier takes a self-signed leaf only if it is not a CA and names its
-// host as an alternative name; localhost and the loopback addresses are always there.
+// EnsureSelfSigned returns the certificate in dir (tls.crt, tls.key) if it names all hosts and is valid for another
+// month, and otherwise generates one. It always includes localhost and the loopback addresses. The published clients
+// accept a self-signed leaf only if it is not a CA and lists its host as an alternative name.
 func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, error) {
 	s := SelfSigned{CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key")}
 	hosts = slices.Concat([]string{"localhost", "127.0.0.1", "::1"}, hosts)
@@ -64,8 +61,7 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 	return s, nil
 }
 
-// fits says whether what is on disk can be used. Files that are there but cannot be
-// read are an error: they may be somebody's.
+// usable reports whether the existing files can be reused. Unreadable files are an error, because a user may own them.
 func (s SelfSigned) fits(hosts []string, now time.Time) (bool, error) {
 	for _, name := range []string{s.CertFile, s.KeyFile} {
 		if there, err := exists(name); err != nil || !there {
@@ -107,7 +103,7 @@ func makeSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, err 
 	leaf := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "felix broker"},
-		NotBefore:             now.Add(-time.Hour), // clocks differ
+		NotBefore:             now.Add(-time.Hour), // allows for clock skew
 		NotAfter:              now.Add(selfSignedFor),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},

@@ -7,23 +7,20 @@ import (
 )
 
 const (
-	// A stream starts with a window of 512 KiB and a connection with 1 MiB. They
-	// grow as a client proves to be faster than that.
+	// Receive windows start at these sizes and grow when a client fills them quickly.
 	initialStreamWindow     = 512 << 10
 	initialConnectionWindow = 1 << 20
 )
 
-// windows decides which connections may have larger receive windows: none that has
-// not authenticated, and none beyond what all may have together. What is not read
-// yet lies in these windows, so they are what a client can make the broker hold.
-// A refused increase costs speed and nothing else: frames are read as they arrive,
-// so that a window smaller than a frame is no deadlock.
+// windows limits the growth of receive windows, which bound the unread bytes that clients can make the broker buffer.
+// Only authenticated connections may grow, within a shared limit. A rejected increase only reduces throughput: frames
+// are read incrementally, so a window smaller than a frame cannot deadlock.
 type windows struct {
 	limit uint64
 
 	mu      sync.Mutex
 	granted uint64
-	byConn  map[transport.Conn]uint64 // authenticated connections and what they were granted
+	byConn  map[transport.Conn]uint64 // growth granted to each authenticated connection
 }
 
 func newWindows(limit uint64) *windows {
