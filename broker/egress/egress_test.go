@@ -442,7 +442,7 @@ func TestLaneAssignment(t *testing.T) {
 			k := e.NewConn(uint64(c))
 			for range each {
 				id++
-				used[e.pick(k, id)]++
+				used[e.pickLane(k, id)]++
 			}
 		}
 		return used
@@ -468,7 +468,7 @@ func TestLaneAssignment(t *testing.T) {
 
 func TestSharesAreEqualAndBounded(t *testing.T) {
 	all := &shares{limit: 64 << 20}
-	c := &Conn{pages: shares{limit: 1 << 20}, all: all}
+	c := &Conn{pages: shares{limit: 1 << 20}, enginePages: all}
 	for _, tt := range []struct {
 		here, everywhere int64
 		want             int

@@ -94,9 +94,9 @@ func (c Config) WithDefaults() Config {
 // Validate reports all problems of the configuration.
 func (c *Config) Validate() error {
 	var errs []error
-	check := func(ok bool, what string, v any) {
+	check := func(ok bool, field string, v any) {
 		if !ok {
-			errs = append(errs, fmt.Errorf("egress: %s: %v is out of range", what, v))
+			errs = append(errs, fmt.Errorf("egress: %s: %v is out of range", field, v))
 		}
 	}
 	check(c.Lanes >= 0 && c.Lanes <= 64, "lanes", c.Lanes)
@@ -113,14 +113,14 @@ func (c *Config) Validate() error {
 
 // Engine runs the feeders of all subscriptions of a broker.
 type Engine struct {
-	cfg     Config
-	lanes   []*lane
-	robin   atomic.Uint64
-	feeders sync.WaitGroup
-	large   *byteBudget
-	pages   shares
-	stats   counters
-	timers  timers
+	cfg      Config
+	lanes    []*lane
+	nextLane atomic.Uint64
+	feeders  sync.WaitGroup
+	large    *byteBudget
+	pages    shares
+	stats    counters
+	timers   timers
 }
 
 // shares divides a read-ahead limit equally among subscriptions.
@@ -129,7 +129,7 @@ type shares struct {
 	subs  atomic.Int64
 }
 
-func (s *shares) each() int64 { return s.limit / max(s.subs.Load(), 1) }
+func (s *shares) perSubscription() int64 { return s.limit / max(s.subs.Load(), 1) }
 
 type counters struct{ bytes, records, writes atomic.Uint64 }
 
@@ -162,7 +162,7 @@ func (e *Engine) Stats() Stats {
 }
 
 // countWrite counts a piece that the transport has accepted.
-func (e *Engine) wrote(bytes, records int) {
+func (e *Engine) countWrite(bytes, records int) {
 	e.stats.bytes.Add(uint64(bytes))
 	e.stats.records.Add(uint64(records))
 	e.stats.writes.Add(1)
@@ -180,17 +180,17 @@ func (e *Engine) Close() {
 
 // Conn holds the egress budgets and the lane of one connection.
 type Conn struct {
-	id    uint64
-	pages shares
-	all   *shares // of the engine
-	large *byteBudget
-	lane  atomic.Pointer[lane]
+	id          uint64
+	pages       shares
+	enginePages *shares // of the engine
+	large       *byteBudget
+	lane        atomic.Pointer[lane]
 }
 
 // NewConn returns the state for a new connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
-	return &Conn{id: id, pages: shares{limit: limit}, all: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
+	return &Conn{id: id, pages: shares{limit: limit}, enginePages: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
 }
 
 // Subscriptions returns the number of running subscriptions on the connection.
@@ -198,28 +198,28 @@ func (c *Conn) Subscriptions() int { return int(c.pages.subs.Load()) }
 
 // pageBytes returns how much a subscription may read ahead from the log. Equal shares keep it from waiting for others.
 func (c *Conn) pageBytes(piece int) int {
-	share := min(c.pages.each(), c.all.each())
+	share := min(c.pages.perSubscription(), c.enginePages.perSubscription())
 	return int(min(max(share, int64(piece)), maxPage))
 }
 
 // Start takes ownership of sub and writes its records to w, after any hello that the caller has written. The feeder's
 // goroutine calls end once, after it has closed sub and w.
 func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(stream.End)) {
-	l := e.pick(c, sub.ID())
+	l := e.pickLane(c, sub.ID())
 	f := &feeder{engine: e, lane: l, conn: c, sub: sub, w: w, end: end}
 	c.pages.subs.Add(1)
 	e.pages.subs.Add(1)
 	e.feeders.Add(1)
 	f.group = l.join(sub.Shard())
-	f.unhook = context.AfterFunc(w.Context(), func() {
+	f.stopWatching = context.AfterFunc(w.Context(), func() {
 		sub.Abandon()
-		f.poke()
+		f.interrupt()
 	})
 	sub.OnStop(func(r stream.EndReason) {
 		if r.AtOnce() {
 			_ = w.SetWriteDeadline(time.Unix(1, 0)) // interrupts a blocked write; fails only if the stream has ended
 		}
-		f.poke()
+		f.interrupt()
 	})
 	go f.start()
 }

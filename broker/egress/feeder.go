@@ -15,19 +15,19 @@ var errRemoved = errors.New("egress: the subscription was removed")
 // feeder writes one subscription. Its fields belong to its goroutine while it runs, and to the lane or committer that
 // has borrowed it otherwise.
 type feeder struct {
-	engine *Engine
-	lane   *lane
-	group  *group
-	conn   *Conn
-	sub    *stream.Subscription
-	w      Writer
-	end    func(stream.End)
-	unhook func() bool // unregisters the callback for the end of w's context
+	engine       *Engine
+	lane         *lane
+	group        *group
+	conn         *Conn
+	sub          *stream.Subscription
+	w            Writer
+	end          func(stream.End)
+	stopWatching func() bool // unregisters the callback for the end of w's context
 
-	state    feederState        // guarded by group.mu
-	waiting  context.CancelFunc // ends a wait for memory; guarded by group.mu
-	granted  int                // bytes acquired for a large frame
-	deadline time.Time          // as set on w
+	state      feederState        // guarded by group.mu
+	cancelWait context.CancelFunc // ends a wait for memory; guarded by group.mu
+	largeBytes int                // bytes acquired for a large frame
+	deadline   time.Time          // as set on w
 
 	// A record that arrives before busyUntil waits for more until flushAt. Guarded by group.mu while parked.
 	busyUntil, flushAt time.Time
@@ -37,53 +37,53 @@ func (f *feeder) pieceBytes() int { return f.lane.pieceBytes(&f.engine.cfg) }
 
 // run is the feeder's goroutine. It returns when the feeder parks or ends.
 func (f *feeder) run() {
-	if e, over := f.feed(); over {
-		f.leave(f.finish(e))
+	if e, ended := f.feed(); ended {
+		f.close(f.finish(e))
 	}
 }
 
 // feed writes the available records. It returns when the feeder has parked or the subscription has ended.
-func (f *feeder) feed() (e stream.End, over bool) {
+func (f *feeder) feed() (e stream.End, ended bool) {
 	for {
 		if ctx := f.w.Context(); ctx.Err() != nil {
-			return f.cut(stream.EndCancelled, context.Cause(ctx)), true
+			return f.interruptedEnd(stream.EndCancelled, context.Cause(ctx)), true
 		}
 		if f.batching() && f.park() {
 			return stream.End{}, false
 		}
 		piece := f.pieceBytes()
-		p, status := f.sub.Next(piece, max(f.conn.pageBytes(piece), f.granted))
+		p, status := f.sub.Next(piece, max(f.conn.pageBytes(piece), f.largeBytes))
 		switch status {
 		case stream.Ended:
 			return f.sub.End(), true
 		case stream.Idle:
-			f.giveLarge() // the records that needed the memory are no longer available
+			f.releaseLarge() // the records that needed the memory are no longer available
 			if f.park() {
 				return stream.End{}, false
 			}
 		case stream.Ready:
 			f.planFlush(p)
 			if err := f.write(p.Bytes); err != nil {
-				return f.explain(err), true
+				return f.endFromError(err), true
 			}
 			f.sub.Advance(p)
-			f.engine.wrote(len(p.Bytes), p.Records)
+			f.engine.countWrite(len(p.Bytes), p.Records)
 			if !f.sub.HoldsLarge() {
-				f.giveLarge()
+				f.releaseLarge()
 			}
 		case stream.Large:
-			f.giveLarge() // waiting while holding memory could deadlock
-			f.takeLarge(f.sub.Need())
+			f.releaseLarge() // waiting while holding memory could deadlock
+			f.acquireLarge(f.sub.Need())
 		}
 	}
 }
 
 // close releases the feeder's resources and reports its end.
-func (f *feeder) leave(e stream.End) {
-	f.unhook()
+func (f *feeder) close(e stream.End) {
+	f.stopWatching()
 	f.lane.leave(f.group, f.sub.Shard())
 	f.sub.Close()
-	f.giveLarge()
+	f.releaseLarge()
 	f.conn.pages.subs.Add(-1)
 	f.engine.pages.subs.Add(-1)
 	f.end(e)
@@ -97,7 +97,7 @@ func (f *feeder) write(b []byte) error {
 		if len(b) > stepBytes+minPiece { // avoids a tiny last write
 			step = b[:stepBytes]
 		}
-		if err := f.extend(); err != nil {
+		if err := f.extendDeadline(); err != nil {
 			return err
 		}
 		n, err := f.w.Write(step)
@@ -111,7 +111,7 @@ func (f *feeder) write(b []byte) error {
 
 // extendDeadline moves the write deadline at most once per eighth of the timeout, because that costs as much as a small
 // write.
-func (f *feeder) extend() error {
+func (f *feeder) extendDeadline() error {
 	timeout := f.engine.cfg.SlowConsumerTimeout
 	now := time.Now()
 	if f.deadline.Sub(now) >= timeout {
@@ -128,18 +128,18 @@ func (f *feeder) extend() error {
 }
 
 // endFromError returns the end that a failed write implies.
-func (f *feeder) explain(err error) stream.End {
+func (f *feeder) endFromError(err error) stream.End {
 	switch r := f.sub.Removed(); {
 	case r != 0:
-		return f.cut(r, err)
+		return f.interruptedEnd(r, err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return f.cut(stream.EndSlow, err)
+		return f.interruptedEnd(stream.EndSlow, err)
 	}
-	return f.cut(stream.EndCancelled, err)
+	return f.interruptedEnd(stream.EndCancelled, err)
 }
 
 // interruptedEnd returns an end at the cursor that the subscription did not report itself.
-func (f *feeder) cut(r stream.EndReason, err error) stream.End {
+func (f *feeder) interruptedEnd(r stream.EndReason, err error) stream.End {
 	return stream.End{Reason: r, Next: f.sub.Info().Next, Err: err}
 }
 

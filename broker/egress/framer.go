@@ -21,11 +21,11 @@ func (f *feeder) start() {
 	for framer, more := f.w.(Framer); more; {
 		frames, err := framer.Preamble()
 		if err != nil {
-			f.leave(f.finish(f.cut(stream.EndFailed, err)))
+			f.close(f.finish(f.interruptedEnd(stream.EndFailed, err)))
 			return
 		}
 		if err := f.write(frames); err != nil {
-			f.leave(f.finish(f.explain(err)))
+			f.close(f.finish(f.endFromError(err)))
 			return
 		}
 		more = len(frames) > 0

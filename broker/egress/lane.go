@@ -46,7 +46,7 @@ type lane struct {
 	groups map[*stream.Shard]*group
 	dirty  []*group
 
-	kick chan struct{} // capacity 1
+	wake chan struct{} // capacity 1
 	quit chan struct{}
 	done chan struct{}
 }
@@ -56,10 +56,10 @@ type group struct {
 	lane *lane
 	refs int // number of feeders; guarded by lane.mu
 
-	waiting atomic.Int32 // len(parked)
-	queued  atomic.Bool  // in lane.dirty
-	last    atomic.Int64 // when feeders were last served, in nanoseconds after origin
-	origin  time.Time
+	parkedCount atomic.Int32 // len(parked)
+	queued      atomic.Bool  // in lane.dirty
+	lastServed  atomic.Int64 // when feeders were last served, in nanoseconds after origin
+	origin      time.Time
 
 	mu      sync.Mutex // guards the fields below and each feeder's state
 	parked  []*feeder
@@ -67,7 +67,7 @@ type group struct {
 }
 
 func newLane() *lane {
-	l := &lane{groups: make(map[*stream.Shard]*group), kick: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
+	l := &lane{groups: make(map[*stream.Shard]*group), wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
 	go l.run()
 	return l
 }
@@ -81,7 +81,7 @@ func (l *lane) run() {
 	defer close(l.done)
 	for {
 		select {
-		case <-l.kick:
+		case <-l.wake:
 		case <-l.quit:
 			return
 		}
@@ -124,7 +124,7 @@ func (l *lane) leave(g *group, s *stream.Shard) {
 
 // Wake is called at every commit. It costs one load while all feeders are busy.
 func (g *group) Wake() {
-	n := g.waiting.Load()
+	n := g.parkedCount.Load()
 	switch {
 	case n == 0:
 	case n <= inlineWakes:
@@ -135,7 +135,7 @@ func (g *group) Wake() {
 		l.dirty = append(l.dirty, g)
 		l.mu.Unlock()
 		select {
-		case l.kick <- struct{}{}:
+		case l.wake <- struct{}{}:
 		default:
 		}
 	}
@@ -147,8 +147,8 @@ func (l *lane) pieceBytes(c *Config) int {
 	return int(min(max(share, minPiece), int64(c.PieceBytes)))
 }
 
-// pick chooses the lane of a subscription.
-func (e *Engine) pick(c *Conn, id uint64) *lane {
+// pickLane chooses the lane of a subscription.
+func (e *Engine) pickLane(c *Conn, id uint64) *lane {
 	if !e.cfg.SpreadConnections {
 		if l := c.lane.Load(); l != nil {
 			return l
@@ -160,7 +160,7 @@ func (e *Engine) pick(c *Conn, id uint64) *lane {
 	case ConnectionIDHash:
 		l = e.lanes[mix(c.id)%n]
 	case RoundRobinPin:
-		l = e.lanes[e.robin.Add(1)%n]
+		l = e.lanes[e.nextLane.Add(1)%n]
 	default:
 		l = e.lanes[mix(id)%n]
 	}

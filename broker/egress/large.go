@@ -21,44 +21,46 @@ func newByteBudget(size int64) *byteBudget {
 	return &byteBudget{size: size, free: semaphore.NewWeighted(size)}
 }
 
-func (r *byteBudget) take(ctx context.Context, n int) error { return r.free.Acquire(ctx, r.part(n)) }
+func (r *byteBudget) acquire(ctx context.Context, n int) error {
+	return r.free.Acquire(ctx, r.clamp(n))
+}
 
-func (r *byteBudget) give(n int) { r.free.Release(r.part(n)) }
+func (r *byteBudget) release(n int) { r.free.Release(r.clamp(n)) }
 
-func (r *byteBudget) part(n int) int64 { return min(int64(n), r.size) }
+func (r *byteBudget) clamp(n int) int64 { return min(int64(n), r.size) }
 
 // acquireLarge waits for n bytes of private memory. Without this limit, thousands of stalled subscribers could each
 // hold a 16 MiB frame. It acquires nothing if the subscription is stopped or its client disconnects.
-func (f *feeder) takeLarge(n int) {
+func (f *feeder) acquireLarge(n int) {
 	ctx, cancel := context.WithCancel(f.w.Context())
 	defer cancel()
-	f.setWaiting(cancel)
-	defer f.setWaiting(nil)
+	f.setCancelWait(cancel)
+	defer f.setCancelWait(nil)
 	if f.sub.Removed() != 0 { // stopped before the wait could be cancelled
 		return
 	}
 	// The connection's budget comes first, so that waiting for it blocks no other connection.
-	if f.conn.large.take(ctx, n) != nil {
+	if f.conn.large.acquire(ctx, n) != nil {
 		return
 	}
-	if f.engine.large.take(ctx, n) != nil {
-		f.conn.large.give(n)
+	if f.engine.large.acquire(ctx, n) != nil {
+		f.conn.large.release(n)
 		return
 	}
-	f.granted = n
+	f.largeBytes = n
 }
 
 // releaseLarge undoes acquireLarge.
-func (f *feeder) giveLarge() {
-	if f.granted > 0 {
-		f.engine.large.give(f.granted)
-		f.conn.large.give(f.granted)
-		f.granted = 0
+func (f *feeder) releaseLarge() {
+	if f.largeBytes > 0 {
+		f.engine.large.release(f.largeBytes)
+		f.conn.large.release(f.largeBytes)
+		f.largeBytes = 0
 	}
 }
 
-func (f *feeder) setWaiting(stop context.CancelFunc) {
+func (f *feeder) setCancelWait(stop context.CancelFunc) {
 	f.group.mu.Lock()
-	f.waiting = stop
+	f.cancelWait = stop
 	f.group.mu.Unlock()
 }

@@ -31,39 +31,39 @@ func (f *feeder) park() bool {
 	g := f.group
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.put(f)
+	return g.tryPark(f)
 }
 
 // interrupt makes the feeder notice that its client has disconnected or its subscription was stopped.
-func (f *feeder) poke() {
+func (f *feeder) interrupt() {
 	g := f.group
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if f.waiting != nil {
-		f.waiting()
+	if f.cancelWait != nil {
+		f.cancelWait()
 	}
 	if f.state != parked { // tryPark checks again before the feeder parks
 		return
 	}
 	i := slices.Index(g.parked, f)
 	g.parked = slices.Delete(g.parked, i, i+1)
-	g.waiting.Store(int32(len(g.parked)))
+	g.parkedCount.Store(int32(len(g.parked)))
 	f.state = running
 	go f.run()
 }
 
 // tryPark parks f unless it has work. It checks for work after f is listed, so that it misses no concurrent commit or
 // interrupt. The caller holds mu and owns f.
-func (g *group) put(f *feeder) bool {
+func (g *group) tryPark(f *feeder) bool {
 	f.state = parked
 	g.parked = append(g.parked, f)
-	g.waiting.Store(int32(len(g.parked)))
+	g.parkedCount.Store(int32(len(g.parked)))
 	if (!f.sub.Changed() || g.deferFlush(f)) && f.w.Context().Err() == nil {
 		return true
 	}
 	f.state = running
 	g.parked = g.parked[:len(g.parked)-1]
-	g.waiting.Store(int32(len(g.parked)))
+	g.parkedCount.Store(int32(len(g.parked)))
 	return false
 }
 
@@ -71,11 +71,11 @@ func (g *group) put(f *feeder) bool {
 // them.
 func (g *group) serve() {
 	now := int64(time.Since(g.origin))
-	direct := now-g.last.Swap(now) > int64(directGap)
+	direct := now-g.lastServed.Swap(now) > int64(directGap)
 	g.mu.Lock()
 	due := g.parked
 	g.parked = nil
-	g.waiting.Store(0)
+	g.parkedCount.Store(0)
 	for _, f := range due {
 		f.state = borrowed
 	}
@@ -84,7 +84,7 @@ func (g *group) serve() {
 	for _, f := range due {
 		idle := f.batching() || direct && f.writeDirect()
 		g.mu.Lock()
-		if !idle || !g.put(f) {
+		if !idle || !g.tryPark(f) {
 			f.state = running
 			go f.run()
 			woken++
@@ -103,7 +103,7 @@ func (f *feeder) writeDirect() bool {
 	}
 	f.planFlush(p)
 	f.sub.Advance(p)
-	f.engine.wrote(len(p.Bytes), p.Records)
+	f.engine.countWrite(len(p.Bytes), p.Records)
 	_, status := f.sub.Next(directBytes, directBytes)
 	return status == stream.Idle
 }

@@ -12,17 +12,17 @@ import (
 
 // entry is one pooled publish, from Place.Publish to its result.
 type entry struct {
-	place *Place
-	pub   *stream.Publish
-	done  func(stream.Result) // the publisher's callback
-	local func(stream.Result) // the callback for a local shard, bound once
-	last  error               // the error of the last attempt
-	seq   uint64              // position in the shard's publish order
+	place     *Place
+	pub       *stream.Publish
+	done      func(stream.Result) // the publisher's callback
+	localDone func(stream.Result) // the callback for a local shard, bound once
+	lastErr   error               // the error of the last attempt
+	seq       uint64              // position in the shard's publish order
 
-	deadline time.Time     // for the result; zero if the entry was never queued or forwarded
-	heldAt   time.Time     // start of the current wait for an owner, or zero
-	held     time.Duration // total of the earlier waits
-	maybe    bool          // an earlier attempt may have been written
+	deadline     time.Time     // for the result; zero if the entry was never queued or forwarded
+	heldAt       time.Time     // start of the current wait for an owner, or zero
+	heldFor      time.Duration // total of the earlier waits
+	maybeWritten bool          // an earlier attempt may have been written
 
 	// The fields below are guarded by link.mu once a link has admitted the entry.
 	id       uint64 // request ID on the connection
@@ -33,13 +33,13 @@ type entry struct {
 	hasEarly bool
 }
 
-var entries sync.Pool
+var entryPool sync.Pool
 
 func newEntry(p *Place, pub *stream.Publish) *entry {
-	e, ok := entries.Get().(*entry)
+	e, ok := entryPool.Get().(*entry)
 	if !ok {
 		e = new(entry)
-		e.local = e.answeredHere
+		e.localDone = e.handleLocalResult
 	}
 	e.place, e.pub, e.done = p, pub, pub.Done
 	return e
@@ -47,8 +47,8 @@ func newEntry(p *Place, pub *stream.Publish) *entry {
 
 // size returns the bytes that an entry counts for, including a fixed overhead.
 func (e *entry) size() int64 {
-	const around = 256
-	return int64(e.pub.Records.Size()) + around
+	const overhead = 256
+	return int64(e.pub.Records.Size()) + overhead
 }
 
 // resultLabel returns the metric label for the result of a publish.
@@ -71,18 +71,18 @@ func (e *entry) finish(r stream.Result) {
 	if !e.deadline.IsZero() {
 		e.place.f.m.Publishes.With(resultLabel(r.Err)).Inc()
 	}
-	*e = entry{local: e.local}
-	entries.Put(e)
+	*e = entry{localDone: e.localDone}
+	entryPool.Put(e)
 	pub.Done = done
 	done(r)
 }
 
-func (e *entry) answeredHere(r stream.Result) { e.place.answered(e, r, false) }
+func (e *entry) handleLocalResult(r stream.Result) { e.place.handleResult(e, r, false) }
 
 // expiry returns when e times out. The hold time applies only while the shard has no usable destination.
-func (e *entry) due(hold time.Duration, held bool) time.Time {
+func (e *entry) expiry(hold time.Duration, held bool) time.Time {
 	if held && !e.heldAt.IsZero() {
-		if t := e.heldAt.Add(hold - e.held); t.Before(e.deadline) {
+		if t := e.heldAt.Add(hold - e.heldFor); t.Before(e.deadline) {
 			return t
 		}
 	}

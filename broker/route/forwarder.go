@@ -26,9 +26,9 @@ type Forwarder struct {
 	mu     sync.Mutex
 	places map[Key]*Place
 	links  map[string]*link // by node
-	fresh  []*Place         // shard handles that the watcher must check
+	dirty  []*Place         // shard handles that the watcher must check
 
-	kick    chan struct{} // capacity 1; signals additions to dirty
+	wake    chan struct{} // capacity 1; signals additions to dirty
 	closing chan struct{}
 	once    iolock.Once
 	tasks   sync.WaitGroup // the watcher and the links
@@ -49,7 +49,7 @@ func NewForwarder(cfg Config) (*Forwarder, error) {
 	f := &Forwarder{
 		cfg: cfg, log: cfg.Log, now: time.Now, m: &cfg.Metrics.Forward,
 		places: make(map[Key]*Place), links: make(map[string]*link),
-		kick: make(chan struct{}, 1), closing: make(chan struct{}),
+		wake: make(chan struct{}, 1), closing: make(chan struct{}),
 	}
 	f.tasks.Go(f.watch)
 	return f, nil
@@ -79,22 +79,22 @@ func (f *Forwarder) Remove(k Key) {
 }
 
 // remove rejects the queued and future publishes with cause.
-func (p *Place) remove(why error) {
-	var refused []*entry
+func (p *Place) remove(cause error) {
+	var rejected []*entry
 	p.mu.Lock()
-	p.removed = why
-	p.waiting = append(p.waiting, p.back...)
-	clear(p.back)
-	p.back = p.back[:0]
+	p.removed = cause
+	p.waiting = append(p.waiting, p.returned...)
+	clear(p.returned)
+	p.returned = p.returned[:0]
 	p.unhold()
-	p.drop(&refused, len(p.waiting), func(e *entry) error {
-		if e.maybe {
-			return e.expired("")
+	p.drop(&rejected, len(p.waiting), func(e *entry) error {
+		if e.maybeWritten {
+			return e.timeoutError("")
 		}
-		return why
+		return cause
 	})
 	p.mu.Unlock()
-	finishAll(refused)
+	finishAll(rejected)
 }
 
 // link returns the link to a node, and creates it if necessary.
@@ -110,7 +110,7 @@ func (f *Forwarder) link(node string) *link {
 }
 
 // addHeld changes the number of held publishes by n, and returns the new total.
-func (f *Forwarder) holds(n int) int64 {
+func (f *Forwarder) addHeld(n int) int64 {
 	if n != 0 {
 		f.m.Held.Add(float64(n))
 	}
@@ -118,12 +118,12 @@ func (f *Forwarder) holds(n int) int64 {
 }
 
 // schedule asks the watcher to check a shard handle.
-func (f *Forwarder) look(p *Place) {
+func (f *Forwarder) schedule(p *Place) {
 	f.mu.Lock()
-	f.fresh = append(f.fresh, p)
+	f.dirty = append(f.dirty, p)
 	f.mu.Unlock()
 	select {
-	case f.kick <- struct{}{}:
+	case f.wake <- struct{}{}:
 	default:
 	}
 }
@@ -149,7 +149,7 @@ func (f *Forwarder) Stats() Stats {
 }
 
 // logFailure logs a failed connection or connection attempt.
-func (f *Forwarder) complain(node string, err error, lost int) {
+func (f *Forwarder) logFailure(node string, err error, lost int) {
 	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unanswered", lost), slog.Any("error", err))
 }
 

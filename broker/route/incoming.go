@@ -15,10 +15,10 @@ import (
 )
 
 // maxTargets limits the shards that a connection caches.
-const keepShards = 4096
+const maxTargets = 4096
 
 // maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
-const unreadAnswers = 1 << 20
+const maxUnreadBytes = 1 << 20
 
 // incoming is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only its
 // own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
@@ -33,38 +33,38 @@ type incoming struct {
 	mu      sync.Mutex
 	written sync.Cond // signalled when the writer takes pending, or the connection closes
 	pending []byte    // encoded responses
-	over    bool
+	closed  bool
 
-	kick chan struct{} // capacity 1; signals pending responses
-	done chan struct{} // closed by close
+	wakeup chan struct{} // capacity 1; signals pending responses
+	done   chan struct{} // closed by close
 }
 
 // target is a shard that the connection has sent publishes for.
 type target struct {
 	key Key
 
-	mu      sync.Mutex
-	refused error // rejects the remaining publishes of round
-	round   uint32
+	mu       sync.Mutex
+	roundErr error // rejects the remaining publishes of round
+	round    uint32
 }
 
 // received is one pooled publish from another broker, until it completes.
-type taken struct {
-	pub   stream.Publish
-	in    *incoming
-	to    *target
-	id    uint64
-	round uint32
-	buf   *bufpool.Buffer
-	bytes int64
+type received struct {
+	pub    stream.Publish
+	in     *incoming
+	target *target
+	id     uint64
+	round  uint32
+	buf    *bufpool.Buffer
+	bytes  int64
 }
 
-var takens sync.Pool
+var receivedPool sync.Pool
 
 func newIncoming(r *Receiver, conn net.Conn) *incoming {
 	in := &incoming{
 		r: r, conn: conn, in: bufio.NewReaderSize(conn, writeBytes), shards: make(map[string]*target),
-		kick: make(chan struct{}, 1), done: make(chan struct{}),
+		wakeup: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	in.written.L = &in.mu
 	return in
@@ -83,7 +83,7 @@ func (in *incoming) read() error {
 			in.pong()
 			continue
 		}
-		in.await()
+		in.awaitCapacity()
 		if err := in.publish(&h); err != nil {
 			return err
 		}
@@ -96,10 +96,10 @@ func (in *incoming) publish(h *head) error {
 	if err != nil {
 		return err
 	}
-	const around = 512
-	bytes := int64(h.length) + around
-	if !in.r.byteBudget.take(to.key, bytes) {
-		in.answer(h.id, stream.Result{Err: overloaded("too many publishes are queued for the shard")}, nil)
+	const overhead = 512
+	bytes := int64(h.length) + overhead
+	if !in.r.byteBudget.tryAcquire(to.key, bytes) {
+		in.respond(h.id, stream.Result{Err: overloaded("too many publishes are queued for the shard")}, nil)
 		_, err := in.in.Discard(h.length)
 		return err
 	}
@@ -113,27 +113,27 @@ func (in *incoming) publish(h *head) error {
 	}
 	if err != nil {
 		buf.Give()
-		in.r.byteBudget.give(to.key, bytes)
+		in.r.byteBudget.release(to.key, bytes)
 		return err
 	}
-	t, ok := takens.Get().(*taken)
+	t, ok := receivedPool.Get().(*received)
 	if !ok {
-		t = new(taken)
-		t.pub.Done = t.answered
+		t = new(received)
+		t.pub.Done = t.handleResult
 	}
-	t.in, t.to, t.id, t.round, t.buf, t.bytes = in, to, h.id, h.round, buf, bytes
+	t.in, t.target, t.id, t.round, t.buf, t.bytes = in, to, h.id, h.round, buf, bytes
 	t.pub.Records = h.records
 	t.pub.HasProducer, t.pub.Producer, t.pub.Sequence = h.idempotent, h.producer, h.sequence
-	s, why := in.r.cfg.Table.Lookup(to.key), to.closedTo(h.round)
+	s, cause := in.r.cfg.Table.Lookup(to.key), to.roundError(h.round)
 	switch {
-	case why != nil:
-		t.answer(stream.Result{Err: why}, nil)
+	case cause != nil:
+		t.respond(stream.Result{Err: cause}, nil)
 	case s.Local != nil:
 		s.Local.Publish(&t.pub)
 	case s.Gone:
-		t.answer(stream.Result{Err: notFound()}, nil)
+		t.respond(stream.Result{Err: notFound()}, nil)
 	default:
-		t.answer(stream.Result{Err: notServed()}, &s)
+		t.respond(stream.Result{Err: notServed()}, &s)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (in *incoming) target(h *head) (*target, error) {
 	if t := in.shards[string(name)]; t != nil {
 		return t, nil
 	}
-	if len(in.shards) >= keepShards {
+	if len(in.shards) >= maxTargets {
 		clear(in.shards)
 	}
 	t := &target{key: Key{Incarnation: string(name[4:]), Shard: h.shard}}
@@ -164,44 +164,44 @@ func (in *incoming) target(h *head) (*target, error) {
 }
 
 // roundError returns the error of an earlier publish in the round. Accepting a later one would reorder them.
-func (t *target) closedTo(round uint32) error {
+func (t *target) roundError(round uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.round != round {
-		t.refused = nil
+		t.roundErr = nil
 	}
-	return t.refused
+	return t.roundErr
 }
 
-func (t *target) closeTo(round uint32, why error) {
+func (t *target) rejectRound(round uint32, cause error) {
 	t.mu.Lock()
-	t.refused, t.round = why, round
+	t.roundErr, t.round = cause, round
 	t.mu.Unlock()
 }
 
-func (t *taken) answered(r stream.Result) { t.answer(r, nil) }
+func (t *received) handleResult(r stream.Result) { t.respond(r, nil) }
 
 // respond queues the response and releases the publish. It does not block.
-func (t *taken) answer(r stream.Result, s *State) {
+func (t *received) respond(r stream.Result, s *State) {
 	if r.Err != nil {
 		switch v := classify(r.Err, true); {
-		case v == again:
-			t.to.closeTo(t.round, r.Err)
-		case v == unsure && t.pub.HasProducer: // the later publishes are certainly not written
-			t.to.closeTo(t.round, notServed())
+		case v == retryable:
+			t.target.rejectRound(t.round, r.Err)
+		case v == indeterminate && t.pub.HasProducer: // the later publishes are certainly not written
+			t.target.rejectRound(t.round, notServed())
 		}
 	}
-	t.in.answer(t.id, r, s)
-	t.in.r.byteBudget.give(t.to.key, t.bytes)
+	t.in.respond(t.id, r, s)
+	t.in.r.byteBudget.release(t.target.key, t.bytes)
 	t.buf.Give()
-	*t = taken{pub: stream.Publish{Done: t.pub.Done}}
-	takens.Put(t)
+	*t = received{pub: stream.Publish{Done: t.pub.Done}}
+	receivedPool.Put(t)
 }
 
-func (in *incoming) answer(id uint64, r stream.Result, s *State) {
+func (in *incoming) respond(id uint64, r stream.Result, s *State) {
 	a := ackOf(id, r, s)
 	in.mu.Lock()
-	if !in.over {
+	if !in.closed {
 		in.pending = wire.AppendAck(in.pending, &a)
 	}
 	in.mu.Unlock()
@@ -216,9 +216,9 @@ func (in *incoming) pong() {
 }
 
 // awaitCapacity blocks while the peer leaves too many responses unread.
-func (in *incoming) await() {
+func (in *incoming) awaitCapacity() {
 	in.mu.Lock()
-	for len(in.pending) >= unreadAnswers && !in.over {
+	for len(in.pending) >= maxUnreadBytes && !in.closed {
 		in.written.Wait()
 	}
 	in.mu.Unlock()
@@ -226,17 +226,17 @@ func (in *incoming) await() {
 
 func (in *incoming) wake() {
 	select {
-	case in.kick <- struct{}{}:
+	case in.wakeup <- struct{}{}:
 	default:
 	}
 }
 
 // close discards the pending responses and stops the writer.
-func (in *incoming) end() {
+func (in *incoming) close() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if !in.over {
-		in.over, in.pending = true, nil
+	if !in.closed {
+		in.closed, in.pending = true, nil
 		in.written.Broadcast()
 		close(in.done)
 	}
@@ -248,7 +248,7 @@ func (in *incoming) write() {
 	var p writeDeadline
 	for {
 		select {
-		case <-in.kick:
+		case <-in.wakeup:
 		case <-in.done:
 			return
 		}
@@ -267,7 +267,7 @@ func (in *incoming) write() {
 		}
 		if err != nil { // closing the connection also stops the reader
 			_ = in.conn.Close()
-			in.end()
+			in.close()
 			return
 		}
 		if spare = b; cap(spare) > writeBytes {

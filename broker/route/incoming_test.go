@@ -192,7 +192,7 @@ func TestUnreadAnswers(t *testing.T) {
 		if took := time.Since(begin); took > 12*time.Second {
 			t.Errorf("closed after %s", took)
 		}
-		if most := unreadAnswers / 10; sent > most {
+		if most := maxUnreadBytes / 10; sent > most {
 			t.Errorf("%d publishes were taken without an answer being read", sent)
 		}
 		synctest.Wait()

@@ -21,18 +21,18 @@ type link struct {
 	closing bool // prevents new connections
 	stop    context.CancelFunc
 
-	out     []*entry          // not yet taken by the writer
-	sent    map[uint64]*entry // taken by the writer, by ID
-	bytes   int64             // of queued and sent
-	id      uint64            // the last ID assigned
-	started uint64            // IDs up to this one may have reached the owner
-	written uint64            // the writer no longer uses the records of IDs up to this one
-	busy    time.Time         // when the link connected or last stopped being idle
-	due     time.Time         // no later than the earliest deadline of an entry
-	blocked []*Place          // shard handles that found the link full or down
+	queued     []*entry          // not yet taken by the writer
+	sent       map[uint64]*entry // taken by the writer, by ID
+	bytes      int64             // of queued and sent
+	lastID     uint64            // the last ID assigned
+	started    uint64            // IDs up to this one may have reached the owner
+	written    uint64            // the writer no longer uses the records of IDs up to this one
+	busySince  time.Time         // when the link connected or last stopped being idle
+	nextExpiry time.Time         // no later than the earliest deadline of an entry
+	blocked    []*Place          // shard handles that found the link full or down
 
-	kick chan struct{} // capacity 1; wakes the writer
-	ping bool          // the writer must send a ping
+	wakeup chan struct{} // capacity 1; wakes the writer
+	ping   bool          // the writer must send a ping
 }
 
 type linkState uint8
@@ -48,8 +48,8 @@ type admission uint8
 
 const (
 	admitted admission = iota
-	full               // the link resumes the shard handle when it has capacity
-	down               // the link resumes the shard handle after dialing, or returns a retry time
+	linkFull           // the link resumes the shard handle when it has capacity
+	linkDown           // the link resumes the shard handle after dialing, or returns a retry time
 )
 
 const (
@@ -58,7 +58,7 @@ const (
 )
 
 func newLink(f *Forwarder, node string) *link {
-	return &link{f: f, node: node, sent: make(map[uint64]*entry), kick: make(chan struct{}, 1)}
+	return &link{f: f, node: node, sent: make(map[uint64]*entry), wakeup: make(chan struct{}, 1)}
 }
 
 // admit queues the next entry of p. With linkDown, at is the time to retry, or zero if the link will resume p. The
@@ -68,11 +68,11 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 	defer l.mu.Unlock()
 	switch {
 	case l.closing:
-		return l.f.now().Add(lastRetry), down
+		return l.f.now().Add(lastRetry), linkDown
 	case l.state == linkIdle:
 		now := l.f.now()
 		if now.Before(l.retryAt) {
-			return l.retryAt, down
+			return l.retryAt, linkDown
 		}
 		l.state = linkDialing
 		ctx, cancel := context.WithCancel(context.Background())
@@ -81,21 +81,21 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 		fallthrough
 	case l.state == linkDialing:
 		l.blocked = append(l.blocked, p)
-		return time.Time{}, down
+		return time.Time{}, linkDown
 	}
-	n := len(l.out) + len(l.sent)
+	n := len(l.queued) + len(l.sent)
 	if n > 0 && (n >= l.f.cfg.OwnerEntries || l.bytes+e.size() > l.f.cfg.OwnerBytes) {
 		l.blocked = append(l.blocked, p)
-		return time.Time{}, full
+		return time.Time{}, linkFull
 	}
 	if n == 0 {
-		l.busy = l.f.now()
+		l.busySince = l.f.now()
 	}
-	if l.due.IsZero() || e.deadline.Before(l.due) {
-		l.due = e.deadline
+	if l.nextExpiry.IsZero() || e.deadline.Before(l.nextExpiry) {
+		l.nextExpiry = e.deadline
 	}
-	e.round, e.owner, e.hasEarly = round, p.to.owner, false
-	l.out = append(l.out, e)
+	e.round, e.owner, e.hasEarly = round, p.dest.owner, false
+	l.queued = append(l.queued, e)
 	l.bytes += e.size()
 	l.wake()
 	return time.Time{}, admitted
@@ -104,7 +104,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 // wake signals the writer. The caller may hold mu.
 func (l *link) wake() {
 	select {
-	case l.kick <- struct{}{}:
+	case l.wakeup <- struct{}{}:
 	default:
 	}
 }
@@ -113,7 +113,7 @@ func (l *link) wake() {
 func (l *link) load() (n int, up bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.out) + len(l.sent), l.state == linkUp
+	return len(l.queued) + len(l.sent), l.state == linkUp
 }
 
 // close ends the connection once no publishes are in flight.
@@ -121,7 +121,7 @@ func (l *link) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closing = true
-	if l.stop != nil && len(l.out)+len(l.sent) == 0 {
+	if l.stop != nil && len(l.queued)+len(l.sent) == 0 {
 		l.stop()
 	}
 }
@@ -142,7 +142,7 @@ func (l *link) run(ctx context.Context) {
 	if err == nil {
 		err = l.serve(ctx, conn)
 	}
-	l.over(err)
+	l.disconnected(err)
 }
 
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
@@ -152,7 +152,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // disconnected returns the outstanding entries to their shard handles. The reader and the writer have exited.
-func (l *link) over(err error) {
+func (l *link) disconnected(err error) {
 	l.mu.Lock()
 	failedDial := l.state == linkDialing
 	l.state = linkIdle
@@ -162,35 +162,35 @@ func (l *link) over(err error) {
 		l.backoff = min(max(2*l.backoff, firstRedial), lastRedial)
 		l.retryAt = l.f.now().Add(l.backoff)
 	}
-	lost := make([]*entry, 0, len(l.out)+len(l.sent))
-	maybe := make([]bool, 0, cap(lost))
+	lost := make([]*entry, 0, len(l.queued)+len(l.sent))
+	maybeWritten := make([]bool, 0, cap(lost))
 	for id, e := range l.sent {
 		lost = append(lost, e)
-		maybe = append(maybe, id <= l.started)
+		maybeWritten = append(maybeWritten, id <= l.started)
 	}
-	for _, e := range l.out {
+	for _, e := range l.queued {
 		lost = append(lost, e)
-		maybe = append(maybe, false)
+		maybeWritten = append(maybeWritten, false)
 	}
 	clear(l.sent)
-	l.out, l.bytes = nil, 0
+	l.queued, l.bytes = nil, 0
 	blocked := l.blocked
 	l.blocked = nil
 	l.mu.Unlock()
 	if err != nil {
-		l.f.complain(l.node, err, len(lost))
+		l.f.logFailure(l.node, err, len(lost))
 	}
 	for i, e := range lost {
 		r := stream.Result{Err: unavailable(stream.ReasonOwnerUnavailable)}
 		switch {
 		case e.hasEarly:
 			r = e.early
-		case maybe[i]:
-			r.Err = unknown("the connection to the shard's broker was lost; the publish may have been written")
+		case maybeWritten[i]:
+			r.Err = unknownOutcome("the connection to the shard's broker was lost; the publish may have been written")
 		}
-		e.place.answered(e, r, true)
+		e.place.handleResult(e, r, true)
 	}
 	for _, p := range blocked {
-		l.f.look(p)
+		l.f.schedule(p)
 	}
 }

@@ -247,7 +247,7 @@ func TestEarlyAnswer(t *testing.T) {
 		b := &book{}
 		r := newReplica(t, b)
 		c.leads(shard0, "a", r, 1)
-		c.nodes["a"].r.byteBudget.all, c.nodes["a"].r.byteBudget.each = 1, 1
+		c.nodes["a"].r.byteBudget.totalLimit, c.nodes["a"].r.byteBudget.shardLimit = 1, 1
 		r.holds()
 		p := c.nodes["b"].f.Place(shard0)
 		first := newCall(t, "first").publish(p)

@@ -20,33 +20,33 @@ type Place struct {
 	f   *Forwarder
 	key Key
 
-	mu      sync.Mutex
-	waiting []*entry // ordered by seq
-	back    []*entry // were sent, and must be retried
-	seq     uint64
-	written uint64 // seq after the last entry that is known to be written
-	bytes   int64  // of waiting and returned
+	mu       sync.Mutex
+	waiting  []*entry // ordered by seq
+	returned []*entry // were sent, and must be retried
+	seq      uint64
+	written  uint64 // seq after the last entry that is known to be written
+	bytes    int64  // of waiting and returned
 
-	to            destination // of the publishes in flight
-	underway      int
-	underwayBytes int64
+	dest          destination // of the publishes in flight
+	inFlight      int
+	inFlightBytes int64
 	round         uint32 // of forwarded publishes; increases when returned entries are requeued
 
 	pumping bool // a goroutine is in send
 	removed error
 
-	held    bool   // the waiting entries have no usable destination
-	reason  string // why they are held
-	heldN   int    // this shard's part of Forwarder.held
-	retryAt time.Time
-	why     string // why sending is delayed until retryAt
-	backoff time.Duration
-	newest  uint64 // highest owner generation that has been tried
-	hint    State  // the owner that the previous owner named
+	held            bool   // the waiting entries have no usable destination
+	holdReason      string // why they are held
+	heldCount       int    // this shard's part of Forwarder.held
+	retryAt         time.Time
+	retryReason     string // why sending is delayed until retryAt
+	backoff         time.Duration
+	triedGeneration uint64 // highest owner generation that has been tried
+	hint            State  // the owner that the previous owner named
 
-	listed   bool      // the watcher tracks this handle
-	listedAt time.Time // when the tracking began
-	due      time.Time // no later than the earliest expiry of an entry
+	watched      bool      // the watcher tracks this handle
+	watchedSince time.Time // when the tracking began
+	nextExpiry   time.Time // no later than the earliest expiry of an entry
 }
 
 // destination receives a shard's publishes: either the local shard or its remote owner.
@@ -56,10 +56,8 @@ type destination struct {
 	owner *stream.Owner // set with link
 }
 
-func (t *destination) none() bool { return t.shard == nil && t.link == nil }
-
 // matches reports whether s names this destination. It ignores a remote owner's address and generation.
-func (t *destination) same(s *State) bool {
+func (t *destination) matches(s *State) bool {
 	if s.Local != nil {
 		return t.shard == s.Local
 	}
@@ -88,11 +86,11 @@ func (p *Place) state() State {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.correct(s)
+	return p.applyHint(s)
 }
 
 // applyHint returns the owner hint instead of s if the hint is newer. The caller holds mu.
-func (p *Place) correct(s State) State {
+func (p *Place) applyHint(s State) State {
 	if p.hint.Node != "" && p.hint.Generation > s.Generation && s.Local == nil {
 		return p.hint
 	}
@@ -103,20 +101,20 @@ func (p *Place) correct(s State) State {
 func (p *Place) Publish(pub *stream.Publish) {
 	e := newEntry(p, pub)
 	p.mu.Lock()
-	if err := p.refusing(e); err != nil {
+	if err := p.admissionError(e); err != nil {
 		p.mu.Unlock()
 		e.finish(stream.Result{Err: err})
 		return
 	}
 	e.seq = p.seq
 	p.seq++
-	if !p.pumping && len(p.waiting)+len(p.back) == 0 {
+	if !p.pumping && len(p.waiting)+len(p.returned) == 0 {
 		// Publishes to a local shard bypass the queue, so that they run concurrently.
-		if s := p.f.cfg.Table.Lookup(p.key); s.Local != nil && (p.underway == 0 || p.to.shard == s.Local) {
-			p.to = destination{shard: s.Local}
-			p.underway++
+		if s := p.f.cfg.Table.Lookup(p.key); s.Local != nil && (p.inFlight == 0 || p.dest.shard == s.Local) {
+			p.dest = destination{shard: s.Local}
+			p.inFlight++
 			p.mu.Unlock()
-			pub.Done = e.local
+			pub.Done = e.localDone
 			s.Local.Publish(pub)
 			return
 		}
@@ -127,17 +125,17 @@ func (p *Place) Publish(pub *stream.Publish) {
 }
 
 // admissionError returns why e cannot be accepted, or nil. The caller holds mu.
-func (p *Place) refusing(e *entry) error {
+func (p *Place) admissionError(e *entry) error {
 	cfg := &p.f.cfg
 	switch {
 	case p.removed != nil:
 		return p.removed
 	case p.f.closed.Load():
 		return draining()
-	case p.to.shard != nil && len(p.waiting) == 0: // a local shard applies its own limits
+	case p.dest.shard != nil && len(p.waiting) == 0: // a local shard applies its own limits
 		return nil
-	case len(p.waiting)+len(p.back)+p.underway >= cfg.ShardEntries,
-		p.bytes+p.underwayBytes > 0 && p.bytes+p.underwayBytes+e.size() > cfg.ShardBytes:
+	case len(p.waiting)+len(p.returned)+p.inFlight >= cfg.ShardEntries,
+		p.bytes+p.inFlightBytes > 0 && p.bytes+p.inFlightBytes+e.size() > cfg.ShardBytes:
 		return overloaded("too many publishes are queued for the shard's broker")
 	}
 	return nil
@@ -150,34 +148,34 @@ func (p *Place) queue(e *entry, now time.Time) {
 	}
 	p.waiting = append(p.waiting, e)
 	p.bytes += e.size()
-	p.soonest(e.deadline)
+	p.trackExpiry(e.deadline)
 }
 
-func (p *Place) soonest(t time.Time) {
-	if p.due.IsZero() || t.Before(p.due) {
-		p.due = t
+func (p *Place) trackExpiry(t time.Time) {
+	if p.nextExpiry.IsZero() || t.Before(p.nextExpiry) {
+		p.nextExpiry = t
 	}
 }
 
 // handleResult is called once for each attempt to send an entry.
-func (p *Place) answered(e *entry, r stream.Result, remote bool) {
+func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 	if r.Err != nil {
 		switch v := classify(r.Err, remote); {
-		case v == again, v == unsure && e.pub.HasProducer:
-			e.maybe = e.maybe || v == unsure
-			p.takeBack(e, r.Err)
+		case v == retryable, v == indeterminate && e.pub.HasProducer:
+			e.maybeWritten = e.maybeWritten || v == indeterminate
+			p.returnForRetry(e, r.Err)
 			return
-		case e.maybe && !isRefused(r.Err):
-			r.Err = unknown("an earlier attempt to write the publish may have succeeded")
+		case e.maybeWritten && !isRefused(r.Err):
+			r.Err = unknownOutcome("an earlier attempt to write the publish may have succeeded")
 		}
 	}
 	p.mu.Lock()
-	p.settle(e)
+	p.removeInFlight(e)
 	if r.Err == nil {
 		p.backoff, p.retryAt = 0, time.Time{}
 		p.written = max(p.written, e.seq+1)
 	}
-	more := len(p.waiting)+len(p.back) > 0
+	more := len(p.waiting)+len(p.returned) > 0
 	p.mu.Unlock()
 	e.finish(r)
 	switch {
@@ -185,74 +183,74 @@ func (p *Place) answered(e *entry, r stream.Result, remote bool) {
 	case remote:
 		p.pump()
 	default: // a shard's commit callback must not publish to a shard
-		p.f.look(p)
+		p.f.schedule(p)
 	}
 }
 
 // removeInFlight stops counting e as in flight. The caller holds mu.
-func (p *Place) settle(e *entry) {
-	p.underway--
-	if p.to.link != nil {
-		p.underwayBytes -= e.size()
+func (p *Place) removeInFlight(e *entry) {
+	p.inFlight--
+	if p.dest.link != nil {
+		p.inFlightBytes -= e.size()
 	}
 }
 
 // timedOut fails an entry that a link did not complete in time.
-func (p *Place) gaveUp(e *entry, why error) {
+func (p *Place) timedOut(e *entry, cause error) {
 	p.mu.Lock()
-	p.settle(e)
+	p.removeInFlight(e)
 	p.mu.Unlock()
-	e.finish(stream.Result{Err: why})
+	e.finish(stream.Result{Err: cause})
 	p.pump()
 }
 
 // recordHint stores the owner that a rejection named. It ignores a hint that is not newer than the destination, so that
 // a publish cannot bounce between two brokers.
-func (p *Place) hinted(h State) {
+func (p *Place) recordHint(h State) {
 	if h.Node == "" {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if h.Node != p.f.cfg.Self && p.to.owner != nil && h.Generation > p.to.owner.Generation && h.Generation > p.hint.Generation {
+	if h.Node != p.f.cfg.Self && p.dest.owner != nil && h.Generation > p.dest.owner.Generation && h.Generation > p.hint.Generation {
 		p.hint = h
 	}
 }
 
 // returnForRetry retains an entry whose attempt failed and can be repeated.
-func (p *Place) takeBack(e *entry, err error) {
+func (p *Place) returnForRetry(e *entry, err error) {
 	now := p.f.now()
 	p.mu.Lock()
-	p.settle(e)
-	e.last = err
+	p.removeInFlight(e)
+	e.lastErr = err
 	if e.deadline.IsZero() {
 		e.deadline = now.Add(p.f.cfg.AnswerTimeout)
 	}
-	if gone := p.removed; gone != nil {
+	if cause := p.removed; cause != nil {
 		p.mu.Unlock()
-		if e.maybe {
-			gone = e.expired("")
+		if e.maybeWritten {
+			cause = e.timeoutError("")
 		}
-		e.finish(stream.Result{Err: gone})
+		e.finish(stream.Result{Err: cause})
 		return
 	}
-	if p.to.link != nil && p.hint.Node == p.to.link.node { // the hint was wrong as well
+	if p.dest.link != nil && p.hint.Node == p.dest.link.node { // the hint was wrong as well
 		p.hint = State{}
 	}
-	p.back = append(p.back, e)
+	p.returned = append(p.returned, e)
 	p.bytes += e.size()
-	p.soonest(e.deadline)
+	p.trackExpiry(e.deadline)
 	p.retryLater(now, err)
 	p.f.m.Again.Inc()
 	p.mu.Unlock()
-	p.f.look(p)
+	p.f.schedule(p)
 }
 
 // retryLater applies exponential backoff after a rejection. The caller holds mu.
 func (p *Place) retryLater(now time.Time, err error) {
-	p.why = stream.ReasonNotReady
+	p.retryReason = stream.ReasonNotReady
 	if e, ok := errors.AsType[*stream.Error](err); ok && e.Code == wire.CodeShardUnavailable {
-		p.why = e.Reason
+		p.retryReason = e.Reason
 	}
 	if now.Before(p.retryAt) {
 		return
@@ -268,18 +266,18 @@ const (
 
 // requeue moves the returned entries back into the queue in their original order. It rejects those that a later publish
 // has overtaken, which happens if a shard stops and resumes accepting between the two. The caller holds mu.
-func (p *Place) merge(refused *[]*entry) {
-	for _, e := range p.back {
+func (p *Place) requeue(rejected *[]*entry) {
+	for _, e := range p.returned {
 		if e.seq >= p.written || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches
 			p.waiting = append(p.waiting, e)
 			continue
 		}
 		p.bytes -= e.size()
-		e.last = e.expired(stream.ReasonNotReady)
-		*refused = append(*refused, e)
+		e.lastErr = e.timeoutError(stream.ReasonNotReady)
+		*rejected = append(*rejected, e)
 	}
-	clear(p.back)
-	p.back = p.back[:0]
+	clear(p.returned)
+	p.returned = p.returned[:0]
 	slices.SortFunc(p.waiting, func(a, b *entry) int { return cmp.Compare(a.seq, b.seq) })
 	p.round++
 }

@@ -11,10 +11,10 @@ const inlineSends = 64
 
 // pump sends the waiting entries. Only one goroutine sends at a time, and it also sends entries that others add
 // meanwhile.
-func (p *Place) pump() { p.run(inlineSends) }
+func (p *Place) pump() { p.send(inlineSends) }
 
-func (p *Place) run(most int) {
-	var refused []*entry
+func (p *Place) send(limit int) {
+	var rejected []*entry
 	p.mu.Lock()
 	if p.pumping {
 		p.mu.Unlock()
@@ -22,105 +22,105 @@ func (p *Place) run(most int) {
 	}
 	p.pumping = true
 	for n := 0; ; n++ {
-		if n == most {
-			p.f.look(p)
+		if n == limit {
+			p.f.schedule(p)
 			break
 		}
-		e := p.next(&refused)
+		e := p.next(&rejected)
 		if e == nil {
 			break
 		}
-		shard := p.to.shard
+		shard := p.dest.shard
 		if shard == nil { // next has passed the entry to the link
 			continue
 		}
 		p.mu.Unlock()
-		e.pub.Done = e.local
+		e.pub.Done = e.localDone
 		shard.Publish(e.pub)
 		p.mu.Lock()
 	}
 	p.pumping = false
-	fresh := len(p.waiting)+len(p.back) > 0 && !p.listed
-	if fresh {
-		p.listed, p.listedAt = true, p.f.now()
+	newlyWatched := len(p.waiting)+len(p.returned) > 0 && !p.watched
+	if newlyWatched {
+		p.watched, p.watchedSince = true, p.f.now()
 	}
 	p.mu.Unlock()
-	if fresh {
-		p.f.look(p)
+	if newlyWatched {
+		p.f.schedule(p)
 	}
-	finishAll(refused)
+	finishAll(rejected)
 }
 
 // finishAll reports the error of each rejected entry to its publisher.
-func finishAll(refused []*entry) {
-	for _, e := range refused {
-		e.finish(stream.Result{Err: e.last})
+func finishAll(rejected []*entry) {
+	for _, e := range rejected {
+		e.finish(stream.Result{Err: e.lastErr})
 	}
 }
 
 // next dequeues the oldest entry, and passes it to the link if the destination is remote. It returns nil if no entry
 // can be sent now. The caller holds mu.
-func (p *Place) next(refused *[]*entry) *entry {
-	if len(p.back) > 0 {
-		if p.underway > 0 {
-			p.hold(p.reason, refused)
+func (p *Place) next(rejected *[]*entry) *entry {
+	if len(p.returned) > 0 {
+		if p.inFlight > 0 {
+			p.hold(p.holdReason, rejected)
 			return nil
 		}
-		p.merge(refused)
+		p.requeue(rejected)
 	}
 	if len(p.waiting) == 0 {
 		p.unhold()
 		return nil
 	}
-	s := p.correct(p.f.cfg.Table.Lookup(p.key))
+	s := p.applyHint(p.f.cfg.Table.Lookup(p.key))
 	if s.Gone {
 		p.unhold()
-		p.drop(refused, len(p.waiting), func(*entry) error { return notFound() })
+		p.drop(rejected, len(p.waiting), func(*entry) error { return notFound() })
 		return nil
 	}
 	if s.Lost {
 		p.unhold()
-		p.drop(refused, len(p.waiting), func(*entry) error { return stream.LostShardError() })
+		p.drop(rejected, len(p.waiting), func(*entry) error { return stream.LostShardError() })
 		return nil
 	}
 	if s.Local == nil && s.Node == "" {
-		p.hold(s.Reason, refused)
+		p.hold(s.Reason, rejected)
 		return nil
 	}
-	same := p.to.same(&s)
+	same := p.dest.matches(&s)
 	switch {
-	case !same && p.underway > 0: // the publishes in flight must complete first
-		p.hold(stream.ReasonMoving, refused)
+	case !same && p.inFlight > 0: // the publishes in flight must complete first
+		p.hold(stream.ReasonMoving, rejected)
 		return nil
-	case !same || p.to.link != nil && p.to.owner.Generation != s.Generation:
-		p.to = p.destination(&s)
+	case !same || p.dest.link != nil && p.dest.owner.Generation != s.Generation:
+		p.dest = p.destination(&s)
 	}
-	if s.Generation > p.newest { // a new owner needs no backoff
-		p.newest, p.backoff, p.retryAt = s.Generation, 0, time.Time{}
+	if s.Generation > p.triedGeneration { // a new owner needs no backoff
+		p.triedGeneration, p.backoff, p.retryAt = s.Generation, 0, time.Time{}
 	}
 	if !p.retryAt.IsZero() && p.f.now().Before(p.retryAt) {
-		p.hold(p.why, refused)
+		p.hold(p.retryReason, rejected)
 		return nil
 	}
 	e := p.waiting[0]
 	if !e.heldAt.IsZero() {
-		e.held += p.f.now().Sub(e.heldAt)
+		e.heldFor += p.f.now().Sub(e.heldAt)
 		e.heldAt = time.Time{}
 	}
-	if p.to.link != nil {
-		if p.underway > 0 && (p.underwayBytes+e.size() > p.f.cfg.WindowBytes || p.underway >= p.f.cfg.WindowEntries) {
+	if p.dest.link != nil {
+		if p.inFlight > 0 && (p.inFlightBytes+e.size() > p.f.cfg.WindowBytes || p.inFlight >= p.f.cfg.WindowEntries) {
 			p.unhold()
 			return nil // the next response resumes sending
 		}
-		switch at, a := p.to.link.admit(p, e, p.round); a {
+		switch at, a := p.dest.link.admit(p, e, p.round); a {
 		case admitted:
-			p.underwayBytes += e.size()
-		case full:
+			p.inFlightBytes += e.size()
+		case linkFull:
 			p.unhold()
 			return nil // the link resumes sending
-		case down:
-			p.retryAt, p.why = at, stream.ReasonOwnerUnavailable
-			p.hold(p.why, refused)
+		case linkDown:
+			p.retryAt, p.retryReason = at, stream.ReasonOwnerUnavailable
+			p.hold(p.retryReason, rejected)
 			return nil
 		}
 	}
@@ -128,7 +128,7 @@ func (p *Place) next(refused *[]*entry) *entry {
 	p.waiting[0] = nil
 	p.waiting = p.waiting[1:]
 	p.bytes -= e.size()
-	p.underway++
+	p.inFlight++
 	return e
 }
 
@@ -140,12 +140,12 @@ func (p *Place) destination(s *State) destination {
 }
 
 // drop moves the newest n waiting entries to rejected. The caller holds mu, and calls finishAll after unlocking it.
-func (p *Place) drop(refused *[]*entry, n int, why func(*entry) error) {
+func (p *Place) drop(rejected *[]*entry, n int, cause func(*entry) error) {
 	keep := len(p.waiting) - n
 	for _, e := range p.waiting[keep:] {
 		p.bytes -= e.size()
-		e.last = why(e)
-		*refused = append(*refused, e)
+		e.lastErr = cause(e)
+		*rejected = append(*rejected, e)
 	}
 	clear(p.waiting[keep:])
 	p.waiting = p.waiting[:keep]
@@ -153,37 +153,37 @@ func (p *Place) drop(refused *[]*entry, n int, why func(*entry) error) {
 
 // hold marks the queued entries as waiting for a destination, within Config.HoldTime and Config.MaxHeld. It rejects the
 // newest first. The caller holds mu.
-func (p *Place) hold(reason string, refused *[]*entry) {
-	begins := !p.held
-	p.held, p.reason = true, reason
+func (p *Place) hold(reason string, rejected *[]*entry) {
+	newlyHeld := !p.held
+	p.held, p.holdReason = true, reason
 	now := p.f.now()
-	for _, list := range [...][]*entry{p.waiting, p.back} {
+	for _, list := range [...][]*entry{p.waiting, p.returned} {
 		for _, e := range list {
 			if e.heldAt.IsZero() {
 				e.heldAt = now
 			}
-			p.soonest(e.due(p.f.cfg.HoldTime, true))
+			p.trackExpiry(e.expiry(p.f.cfg.HoldTime, true))
 		}
 	}
-	n := len(p.waiting) + len(p.back)
-	over := p.f.holds(n-p.heldN) - int64(p.f.cfg.MaxHeld)
-	p.heldN = n
-	if over > 0 {
-		k := min(int(over), len(p.waiting))
-		p.f.holds(-k)
-		p.heldN -= k
-		p.drop(refused, k, func(e *entry) error { return e.expired(reason) })
+	n := len(p.waiting) + len(p.returned)
+	excess := p.f.addHeld(n-p.heldCount) - int64(p.f.cfg.MaxHeld)
+	p.heldCount = n
+	if excess > 0 {
+		k := min(int(excess), len(p.waiting))
+		p.f.addHeld(-k)
+		p.heldCount -= k
+		p.drop(rejected, k, func(e *entry) error { return e.timeoutError(reason) })
 	}
-	if begins && p.listed {
-		p.f.look(p)
+	if newlyHeld && p.watched {
+		p.f.schedule(p)
 	}
 }
 
 // unhold records that the shard has a destination or an empty queue. The caller holds mu.
 func (p *Place) unhold() {
 	p.held = false
-	if p.heldN > 0 {
-		p.f.holds(-p.heldN)
-		p.heldN = 0
+	if p.heldCount > 0 {
+		p.f.addHeld(-p.heldCount)
+		p.heldCount = 0
 	}
 }

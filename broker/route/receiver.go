@@ -64,7 +64,7 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	var writing sync.WaitGroup
 	writing.Go(in.write)
 	err := in.read()
-	in.end()
+	in.close()
 	_ = conn.Close() // also interrupts the writer
 	writing.Wait()
 	if err != nil && ctx.Err() == nil {
@@ -74,36 +74,36 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 }
 
 // Bytes returns the memory that forwarded publishes occupy.
-func (r *Receiver) Bytes() int64 { return r.byteBudget.held() }
+func (r *Receiver) Bytes() int64 { return r.byteBudget.usedBytes() }
 
 // byteBudget limits bytes in total and per shard, and never blocks. Forwarding brokers
 // have their own limits, so the budget runs out only when very many forward at once.
 type byteBudget struct {
-	all, each int64
+	totalLimit, shardLimit int64
 
 	mu    sync.Mutex
 	used  int64
 	byKey map[Key]int64
 }
 
-func newByteBudget(all, each int64) *byteBudget {
-	return &byteBudget{all: all, each: each, byKey: make(map[Key]int64)}
+func newByteBudget(total, perShard int64) *byteBudget {
+	return &byteBudget{totalLimit: total, shardLimit: perShard, byKey: make(map[Key]int64)}
 }
 
 // tryAcquire acquires n bytes. It always succeeds if the shard has no other publish.
-func (r *byteBudget) take(k Key, n int64) bool {
+func (r *byteBudget) tryAcquire(k Key, n int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	have := r.byKey[k]
-	if have > 0 && (have+n > r.each || r.used+n > r.all) {
+	used := r.byKey[k]
+	if used > 0 && (used+n > r.shardLimit || r.used+n > r.totalLimit) {
 		return false
 	}
-	r.byKey[k] = have + n
+	r.byKey[k] = used + n
 	r.used += n
 	return true
 }
 
-func (r *byteBudget) give(k Key, n int64) {
+func (r *byteBudget) release(k Key, n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used -= n
@@ -114,7 +114,7 @@ func (r *byteBudget) give(k Key, n int64) {
 	}
 }
 
-func (r *byteBudget) held() int64 {
+func (r *byteBudget) usedBytes() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.used

@@ -23,8 +23,8 @@ const (
 )
 
 var (
-	errSilent = errors.New("route: the broker is unresponsive")
-	errIdle   = errors.New("route: nothing to forward")
+	errUnresponsive = errors.New("route: the broker is unresponsive")
+	errIdle         = errors.New("route: nothing to forward")
 )
 
 // session is one connection of a link.
@@ -32,7 +32,7 @@ type session struct {
 	l             *link
 	conn          net.Conn
 	began         time.Time
-	heard         atomic.Int64 // time of the last response or partial large write, in nanoseconds after began
+	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after began
 	writeDeadline              // owned by the writer
 	buf           []byte       // owned by the writer
 	batch         []*entry     // owned by the writer
@@ -55,21 +55,21 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	s := &session{l: l, conn: conn, began: l.f.now()}
 	l.mu.Lock()
 	l.state, l.backoff, l.retryAt = linkUp, 0, time.Time{}
-	l.busy = l.f.now()
+	l.busySince = l.f.now()
 	blocked := l.blocked
 	l.blocked = nil
 	l.mu.Unlock()
 	for _, p := range blocked {
-		l.f.look(p)
+		l.f.schedule(p)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	var both sync.WaitGroup
-	both.Go(func() { fail(s.write(ctx)) })
-	both.Go(func() { fail(s.read()) })
-	s.guard(ctx, fail)
+	var loops sync.WaitGroup
+	loops.Go(func() { fail(s.write(ctx)) })
+	loops.Go(func() { fail(s.read()) })
+	s.monitor(ctx, fail)
 	_ = conn.Close() // stops the reader and the writer
-	both.Wait()
+	loops.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, errIdle) && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -78,7 +78,7 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 
 // monitor pings an unresponsive owner and then fails the connection. It also closes an idle connection and expires
 // entries. It runs until ctx ends.
-func (s *session) guard(ctx context.Context, fail context.CancelCauseFunc) {
+func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 	cfg := &s.l.f.cfg
 	tick := time.NewTicker(cfg.SilenceTimeout / 8)
 	defer tick.Stop()
@@ -89,26 +89,26 @@ func (s *session) guard(ctx context.Context, fail context.CancelCauseFunc) {
 		case <-tick.C:
 		}
 		now := s.l.f.now()
-		heard := s.began.Add(time.Duration(s.heard.Load()))
+		lastActivity := s.began.Add(time.Duration(s.lastActivity.Load()))
 		l := s.l
 		l.mu.Lock()
-		busy := l.busy
-		working := len(l.out)+len(l.sent) > 0
+		busy := l.busySince
+		working := len(l.queued)+len(l.sent) > 0
 		closing := l.closing
 		l.mu.Unlock()
-		if heard.Before(busy) {
-			heard = busy
+		if lastActivity.Before(busy) {
+			lastActivity = busy
 		}
-		silent := now.Sub(heard)
+		silence := now.Sub(lastActivity)
 		switch {
-		case working && silent >= cfg.SilenceTimeout:
-			fail(fmt.Errorf("%w for %s", errSilent, silent.Round(time.Millisecond)))
-		case working && silent >= cfg.SilenceTimeout/4:
+		case working && silence >= cfg.SilenceTimeout:
+			fail(fmt.Errorf("%w for %s", errUnresponsive, silence.Round(time.Millisecond)))
+		case working && silence >= cfg.SilenceTimeout/4:
 			l.mu.Lock()
 			l.ping = true
 			l.mu.Unlock()
 			l.wake()
-		case !working && (closing || silent >= cfg.IdleTimeout):
+		case !working && (closing || silence >= cfg.IdleTimeout):
 			fail(errIdle)
 		}
 		l.expire(now)
@@ -121,10 +121,10 @@ func (s *session) write(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.l.kick:
+		case <-s.l.wakeup:
 		}
 		for {
-			ping, more := s.take()
+			ping, more := s.nextBatch()
 			if !more {
 				break
 			}
@@ -138,23 +138,23 @@ func (s *session) write(ctx context.Context) error {
 }
 
 // nextBatch moves about writeBytes of queued entries to the batch, and assigns their IDs.
-func (s *session) take() (ping, more bool) {
+func (s *session) nextBatch() (ping, more bool) {
 	l := s.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n, bytes := 0, 0
-	for n < len(l.out) && (n == 0 || bytes < writeBytes) {
-		e := l.out[n]
-		l.id++
-		e.id = l.id
+	for n < len(l.queued) && (n == 0 || bytes < writeBytes) {
+		e := l.queued[n]
+		l.lastID++
+		e.id = l.lastID
 		l.sent[e.id] = e
 		s.batch = append(s.batch, e)
 		bytes += headLen + e.pub.Records.Size()
 		n++
 	}
-	rest := copy(l.out, l.out[n:])
-	clear(l.out[rest:])
-	l.out = l.out[:rest]
+	rest := copy(l.queued, l.queued[n:])
+	clear(l.queued[rest:])
+	l.queued = l.queued[:rest]
 	ping, l.ping = l.ping, false
 	return ping, ping || n > 0
 }
@@ -179,7 +179,7 @@ func (s *session) send(ping bool) error {
 				return err
 			}
 			rest = rest[len(step):]
-			s.heard.Store(int64(s.l.f.now().Sub(s.began))) // a large write in progress is not silence
+			s.lastActivity.Store(int64(s.l.f.now().Sub(s.began))) // a large write in progress is not silence
 		}
 		s.buf = s.buf[:0]
 	}
@@ -191,7 +191,7 @@ func (s *session) send(ping bool) error {
 			return err
 		}
 	}
-	s.l.wrote(s.batch)
+	s.l.markWritten(s.batch)
 	return nil
 }
 
@@ -222,7 +222,7 @@ func (s *session) read() error {
 		if buf, err = frames.Payload(h, buf); err != nil {
 			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
-		s.heard.Store(int64(s.l.f.now().Sub(s.began)))
+		s.lastActivity.Store(int64(s.l.f.now().Sub(s.began)))
 		if h.Flags == 0 && h.Length == 0 {
 			continue // the response to a ping
 		}
@@ -230,7 +230,7 @@ func (s *session) read() error {
 		if err != nil {
 			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
-		if err := s.l.answer(&a); err != nil {
+		if err := s.l.handleAck(&a); err != nil {
 			return err
 		}
 	}

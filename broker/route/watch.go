@@ -9,34 +9,34 @@ import (
 // watch resumes queued publishes when the table changes, and expires those that have waited too long. It sleeps while
 // no publishes are queued.
 func (f *Forwarder) watch() {
-	listed := make(map[*Place]time.Time) // the time of each handle's next check
+	watched := make(map[*Place]time.Time) // the time of each handle's next check
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		// This precedes the lookups, so that no change is missed.
 		changed := f.cfg.Table.Changed()
-		for p := range listed {
-			f.visit(listed, p)
+		for p := range watched {
+			f.check(watched, p)
 		}
 		for again := true; again; {
-			timer.Reset(f.untilNext(listed))
+			timer.Reset(f.untilNext(watched))
 			select {
 			case <-changed:
 				again = false
 			case <-timer.C:
 				now := f.now()
-				for p, at := range listed {
+				for p, at := range watched {
 					if !now.Before(at) {
-						f.visit(listed, p)
+						f.check(watched, p)
 					}
 				}
-			case <-f.kick:
+			case <-f.wake:
 				f.mu.Lock()
-				fresh := f.fresh
-				f.fresh = nil
+				dirty := f.dirty
+				f.dirty = nil
 				f.mu.Unlock()
-				for _, p := range fresh {
-					f.visit(listed, p)
+				for _, p := range dirty {
+					f.check(watched, p)
 				}
 			case <-f.closing:
 				return
@@ -45,22 +45,22 @@ func (f *Forwarder) watch() {
 	}
 }
 
-func (f *Forwarder) visit(listed map[*Place]time.Time, p *Place) {
-	p.run(watchSends)
-	if at, more := p.inspect(f.now()); more {
-		listed[p] = at
+func (f *Forwarder) check(watched map[*Place]time.Time, p *Place) {
+	p.send(watchSends)
+	if at, more := p.expire(f.now()); more {
+		watched[p] = at
 	} else {
-		delete(listed, p)
+		delete(watched, p)
 	}
 }
 
 // watchSends is how many publishes of one shard the watcher sends before it serves the others.
 const watchSends = 1024
 
-func (f *Forwarder) untilNext(listed map[*Place]time.Time) time.Duration {
+func (f *Forwarder) untilNext(watched map[*Place]time.Time) time.Duration {
 	next := time.Hour
 	now := f.now()
-	for _, at := range listed {
+	for _, at := range watched {
 		next = min(next, at.Sub(now))
 	}
 	return max(next, 0)
@@ -68,54 +68,54 @@ func (f *Forwarder) untilNext(listed map[*Place]time.Time) time.Duration {
 
 // expire fails the entries that have waited too long, and returns the time of the next check. more is false if the
 // handle needs no check until it is scheduled again.
-func (p *Place) inspect(now time.Time) (at time.Time, more bool) {
-	var refused []*entry
+func (p *Place) expire(now time.Time) (at time.Time, more bool) {
+	var rejected []*entry
 	p.mu.Lock()
-	if !p.due.IsZero() && !now.Before(p.due) {
-		p.due = time.Time{}
-		p.waiting = p.giveUp(p.waiting, now, &refused)
-		p.back = p.giveUp(p.back, now, &refused)
+	if !p.nextExpiry.IsZero() && !now.Before(p.nextExpiry) {
+		p.nextExpiry = time.Time{}
+		p.waiting = p.removeExpired(p.waiting, now, &rejected)
+		p.returned = p.removeExpired(p.returned, now, &rejected)
 		if p.held {
-			n := len(p.waiting) + len(p.back)
-			p.f.holds(n - p.heldN)
-			p.heldN = n
+			n := len(p.waiting) + len(p.returned)
+			p.f.addHeld(n - p.heldCount)
+			p.heldCount = n
 		}
 	}
-	if len(p.waiting)+len(p.back) > 0 {
-		at, more = p.due, true
+	if len(p.waiting)+len(p.returned) > 0 {
+		at, more = p.nextExpiry, true
 		if p.held && p.retryAt.After(now) && p.retryAt.Before(at) {
 			at = p.retryAt
 		}
 	} else {
 		p.unhold()
-		p.due = time.Time{}
+		p.nextExpiry = time.Time{}
 		// A busy handle's queue empties often. It stays tracked for a while, which is cheaper than scheduling it again.
-		at = p.listedAt.Add(p.f.cfg.HoldTime)
-		more = p.listed && now.Before(at)
-		p.listed = more
+		at = p.watchedSince.Add(p.f.cfg.HoldTime)
+		more = p.watched && now.Before(at)
+		p.watched = more
 	}
 	p.mu.Unlock()
-	finishAll(refused)
+	finishAll(rejected)
 	return at, more
 }
 
 // removeExpired moves the expired entries of list to rejected, and returns the others. The caller holds mu.
-func (p *Place) giveUp(list []*entry, now time.Time, refused *[]*entry) []*entry {
+func (p *Place) removeExpired(list []*entry, now time.Time, rejected *[]*entry) []*entry {
 	keep := list[:0]
 	for _, e := range list {
-		due := e.due(p.f.cfg.HoldTime, p.held)
+		due := e.expiry(p.f.cfg.HoldTime, p.held)
 		if now.Before(due) {
-			p.soonest(due)
+			p.trackExpiry(due)
 			keep = append(keep, e)
 			continue
 		}
 		p.bytes -= e.size()
-		reason := p.reason
+		reason := p.holdReason
 		if !p.held {
 			reason = stream.ReasonOwnerUnavailable
 		}
-		e.last = e.expired(reason)
-		*refused = append(*refused, e)
+		e.lastErr = e.timeoutError(reason)
+		*rejected = append(*rejected, e)
 	}
 	clear(list[len(keep):])
 	return keep

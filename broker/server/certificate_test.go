@@ -55,7 +55,7 @@ func TestSelfSigned(t *testing.T) {
 	}{
 		{"the same hosts", []string{"broker-0.felix"}, now.Add(time.Hour), false},
 		{"a new host", []string{"broker-1.felix"}, now.Add(time.Hour), true},
-		{"about to expire", []string{"broker-1.felix"}, now.Add(selfSignedFor - selfSignedRenew + 2*time.Hour), true},
+		{"about to expire", []string{"broker-1.felix"}, now.Add(selfSignedValidity - selfSignedRenewBefore + 2*time.Hour), true},
 	} {
 		s, err := EnsureSelfSigned(dir, tt.hosts, tt.now)
 		if err != nil || s.Made != tt.made {

@@ -213,7 +213,7 @@ func (c *Config) ValidateLimits() error {
 	return errors.Join(errs...)
 }
 
-func or[T comparable](v *T, def T) {
+func setDefault[T comparable](v *T, def T) {
 	var zero T
 	if *v == zero {
 		*v = def
@@ -221,32 +221,32 @@ func or[T comparable](v *T, def T) {
 }
 
 func (c *Config) setDefaults() {
-	or(&c.Addr, ":5000")
-	or(&c.NodeID, "broker")
-	or(&c.MaxConnections, 8192)
-	or(&c.MaxConnectionsPerAddress, max(1, c.MaxConnections/2))
-	or(&c.MaxStreams, 2048)
-	or(&c.MaxUniStreams, 64)
-	or(&c.MaxUnauthenticated, 16)
-	or(&c.MaxSubscriptions, 1024)
-	or(&c.AuthTimeout, 10*time.Second)
-	or(&c.IdleTimeout, 30*time.Second)
-	or(&c.EventStreamWait, 5*time.Second)
-	or(&c.PrepareWait, 8*time.Second)
-	or(&c.StreamWindow, 16<<20)
-	or(&c.ConnectionWindow, 48<<20)
-	or(&c.WindowBudget, 1<<30)
-	or(&c.IngressBytes, 64<<20)
-	or(&c.ConnectionIngressBytes, 16<<20)
-	or(&c.ShardIngressBytes, 4<<20)
-	or(&c.PartialFrameBytes, 256<<20)
-	or(&c.PublishIngressWait, 2*time.Second)
-	or(&c.OverloadRetry, 250*time.Millisecond)
-	or(&c.flushInterval, 30*time.Millisecond)
-	or(&c.MaxUnanswered, 4096)
-	or(&c.AnswerTimeout, 30*time.Second)
-	or(&c.MaxRecordBytes, wire.MaxRecord)
-	or(&c.MaxBatchBytes, wire.MaxRecordsBytes)
+	setDefault(&c.Addr, ":5000")
+	setDefault(&c.NodeID, "broker")
+	setDefault(&c.MaxConnections, 8192)
+	setDefault(&c.MaxConnectionsPerAddress, max(1, c.MaxConnections/2))
+	setDefault(&c.MaxStreams, 2048)
+	setDefault(&c.MaxUniStreams, 64)
+	setDefault(&c.MaxUnauthenticated, 16)
+	setDefault(&c.MaxSubscriptions, 1024)
+	setDefault(&c.AuthTimeout, 10*time.Second)
+	setDefault(&c.IdleTimeout, 30*time.Second)
+	setDefault(&c.EventStreamWait, 5*time.Second)
+	setDefault(&c.PrepareWait, 8*time.Second)
+	setDefault(&c.StreamWindow, 16<<20)
+	setDefault(&c.ConnectionWindow, 48<<20)
+	setDefault(&c.WindowBudget, 1<<30)
+	setDefault(&c.IngressBytes, 64<<20)
+	setDefault(&c.ConnectionIngressBytes, 16<<20)
+	setDefault(&c.ShardIngressBytes, 4<<20)
+	setDefault(&c.PartialFrameBytes, 256<<20)
+	setDefault(&c.PublishIngressWait, 2*time.Second)
+	setDefault(&c.OverloadRetry, 250*time.Millisecond)
+	setDefault(&c.flushInterval, 30*time.Millisecond)
+	setDefault(&c.MaxUnanswered, 4096)
+	setDefault(&c.AnswerTimeout, 30*time.Second)
+	setDefault(&c.MaxRecordBytes, wire.MaxRecord)
+	setDefault(&c.MaxBatchBytes, wire.MaxRecordsBytes)
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}

@@ -53,88 +53,88 @@ type connSlot struct {
 }
 
 // connContext is quic.Transport's ConnContext.
-func (g *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
-	return g.admit(ctx, info.RemoteAddr)
+func (l *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
+	return l.admit(ctx, info.RemoteAddr)
 }
 
 // admit takes a connection slot and releases it when ctx ends, even during the handshake.
-func (g *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
-	p := &connSlot{addr: addrOf(remote), tcp: remote.Network() == "tcp"}
-	if err := g.enter(p); err != nil {
+func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
+	slot := &connSlot{addr: addrOf(remote), tcp: remote.Network() == "tcp"}
+	if err := l.acquire(slot); err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { g.leave(p) })
-	return context.WithValue(ctx, connSlotKey{}, p), nil
+	context.AfterFunc(ctx, func() { l.release(slot) })
+	return context.WithValue(ctx, connSlotKey{}, slot), nil
 }
 
 // verifyAddress implements quic.Transport.VerifySourceAddress.
-func (g *connLimiter) verifyAddress(net.Addr) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.total-g.established >= verifyHandshakes
+func (l *connLimiter) verifyAddress(net.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total-l.established >= verifyHandshakes
 }
 
-func (g *connLimiter) enter(p *connSlot) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (l *connLimiter) acquire(slot *connSlot) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	switch {
-	case g.total >= g.max, p.tcp && g.tcp >= g.maxTCP:
-		g.rejected.With(metrics.RejectConnections).Inc()
+	case l.total >= l.max, slot.tcp && l.tcp >= l.maxTCP:
+		l.rejected.With(metrics.RejectConnections).Inc()
 		return errConnections
-	case g.byAddr[p.addr] >= g.perAddr:
-		g.rejected.With(metrics.RejectAddress).Inc()
+	case l.byAddr[slot.addr] >= l.perAddr:
+		l.rejected.With(metrics.RejectAddress).Inc()
 		return errAddress
 	}
-	g.total++
-	if p.tcp {
-		g.tcp++
+	l.total++
+	if slot.tcp {
+		l.tcp++
 	}
-	g.byAddr[p.addr]++
+	l.byAddr[slot.addr]++
 	return nil
 }
 
-// completed records that the connection of ctx has finished its handshake.
-func (g *connLimiter) completed(ctx context.Context) {
-	p, ok := ctx.Value(connSlotKey{}).(*connSlot)
+// markEstablished records that the connection of ctx has finished its handshake.
+func (l *connLimiter) markEstablished(ctx context.Context) {
+	slot, ok := ctx.Value(connSlotKey{}).(*connSlot)
 	if !ok {
 		return
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if ctx.Err() == nil && !p.established {
-		p.established = true
-		g.established++
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ctx.Err() == nil && !slot.established {
+		slot.established = true
+		l.established++
 	}
 }
 
-func (g *connLimiter) leave(p *connSlot) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.total--
-	if p.tcp {
-		g.tcp--
+func (l *connLimiter) release(slot *connSlot) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if slot.tcp {
+		l.tcp--
 	}
-	if p.established {
-		g.established--
+	if slot.established {
+		l.established--
 	} else {
-		g.rejected.With(metrics.RejectHandshake).Inc()
+		l.rejected.With(metrics.RejectHandshake).Inc()
 	}
-	if g.byAddr[p.addr]--; g.byAddr[p.addr] <= 0 {
-		delete(g.byAddr, p.addr)
+	if l.byAddr[slot.addr]--; l.byAddr[slot.addr] <= 0 {
+		delete(l.byAddr, slot.addr)
 	}
 }
 
 // crowded reports whether more than three quarters of all slots, or of the TCP slots, are in use.
-func (g *connLimiter) crowded() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.total*4 > g.max*3 || g.tcp > g.maxTCP/4*3
+func (l *connLimiter) crowded() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.total*4 > l.max*3 || l.tcp > l.maxTCP/4*3
 }
 
-func (g *connLimiter) connections() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.established
+func (l *connLimiter) connections() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.established
 }
 
 // addrOf returns the IP address, or for IPv6 its /64, because one client usually has the whole prefix.
@@ -145,8 +145,8 @@ func addrOf(a net.Addr) netip.Addr {
 	}
 	ip := u.AddrPort().Addr().Unmap().WithZone("")
 	if ip.Is6() {
-		if p, err := ip.Prefix(64); err == nil {
-			return p.Addr()
+		if slot, err := ip.Prefix(64); err == nil {
+			return slot.Addr()
 		}
 	}
 	return ip

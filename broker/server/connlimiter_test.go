@@ -41,8 +41,8 @@ func TestConnLimiter(t *testing.T) {
 	if _, _, err := from("10.0.0.2"); !errors.Is(err, errConnections) {
 		t.Errorf("fourth of all: %v", err)
 	}
-	g.completed(ctxA)
-	g.completed(ctxA)
+	g.markEstablished(ctxA)
+	g.markEstablished(ctxA)
 	if n := g.connections(); n != 1 {
 		t.Errorf("%d connections", n)
 	}
@@ -54,7 +54,7 @@ func TestConnLimiter(t *testing.T) {
 	if _, _, err := from("2001:db8::3"); err == nil {
 		t.Error("third of a /64 passed")
 	}
-	g.completed(ctxA) // too late
+	g.markEstablished(ctxA) // too late
 	if n := g.connections(); n != 0 {
 		t.Errorf("%d connections", n)
 	}

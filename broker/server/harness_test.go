@@ -49,7 +49,7 @@ func simulate(t *testing.T, test func(*testing.T)) {
 
 // certificates are made once: a key costs more than most tests.
 var certificates = sync.OnceValues(func() (tls.Certificate, error) {
-	cert, key, err := makeSelfSigned([]string{"localhost", "127.0.0.1"}, time.Now())
+	cert, key, err := generateSelfSigned([]string{"localhost", "127.0.0.1"}, time.Now())
 	if err != nil {
 		return tls.Certificate{}, err
 	}

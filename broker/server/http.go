@@ -78,7 +78,7 @@ func (s *Server) startHTTP(ctx context.Context) (err error) {
 func (s *Server) admitHTTP(ctx context.Context, remote net.Addr) error {
 	ctx, err := s.connLimiter.admit(ctx, remote)
 	if err == nil {
-		s.connLimiter.completed(ctx)
+		s.connLimiter.markEstablished(ctx)
 		s.cfg.Metrics.Sessions.Accepted.Inc()
 	}
 	return err

@@ -26,7 +26,7 @@ const ALPN = "felix/1"
 // clients do by default. That needs two configurations, because a server that lists protocols must reject a client that
 // lists none (RFC 9001, 8.1).
 func tlsConfig(cfg *Config) *tls.Config {
-	named := &tls.Config{
+	withALPN := &tls.Config{
 		MinVersion:     tls.VersionTLS13,
 		GetCertificate: cfg.Certificate,
 		NextProtos:     []string{ALPN},
@@ -34,15 +34,15 @@ func tlsConfig(cfg *Config) *tls.Config {
 		// A resumed session would not be checked against the current CAs.
 		SessionTicketsDisabled: cfg.ClientAuth != ClientAuthNone,
 	}
-	unnamed := named.Clone()
-	unnamed.NextProtos = nil
+	withoutALPN := withALPN.Clone()
+	withoutALPN.NextProtos = nil
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{ALPN},
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			c := named
+			c := withALPN
 			if len(hello.SupportedProtos) == 0 && !cfg.RequireALPN {
-				c = unnamed
+				c = withoutALPN
 			}
 			if cfg.ClientAuth == ClientAuthNone {
 				return c, nil
@@ -86,7 +86,7 @@ type socket struct {
 
 // disableBufferWarning keeps quic-go from repeating the warning about socket buffers on the standard log. An
 // environment variable is its only switch.
-var quietLibrary = sync.OnceFunc(func() {
+var disableBufferWarning = sync.OnceFunc(func() {
 	const name = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(name); !set {
 		_ = os.Setenv(name, "true") // fails only for a malformed name
@@ -109,10 +109,10 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 	m.Network.ReceiveBufferWanted.Set(float64(report.Wanted))
 	m.Network.SendBuffer.Set(float64(report.WriteBuffer))
 	m.Network.SendBufferWanted.Set(float64(report.Wanted))
-	m.Network.SegmentOffload.Set(oneIf(report.GSO))
-	m.Network.ReceiveOffload.Set(oneIf(report.GRO))
+	m.Network.SegmentOffload.Set(boolGauge(report.GSO))
+	m.Network.ReceiveOffload.Set(boolGauge(report.GRO))
 
-	quietLibrary()
+	disableBufferWarning()
 	s := &socket{conn: conn, network: Network{
 		GSO: report.GSO, GRO: report.GRO, TCP: tcp != nil,
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
@@ -155,7 +155,7 @@ func (s *socket) close() {
 	_ = s.conn.Close()      // no writes are pending
 }
 
-func oneIf(b bool) float64 {
+func boolGauge(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	selfSignedFor   = 2 * 365 * 24 * time.Hour
-	selfSignedRenew = 30 * 24 * time.Hour
+	selfSignedValidity    = 2 * 365 * 24 * time.Hour
+	selfSignedRenewBefore = 30 * 24 * time.Hour
 )
 
 // SelfSigned is a certificate that the broker generated. Clients trust it by using CertFile as their CA file.
@@ -39,11 +39,11 @@ type SelfSigned struct {
 func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, error) {
 	s := SelfSigned{CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key")}
 	hosts = slices.Concat([]string{"localhost", "127.0.0.1", "::1"}, hosts)
-	fits, err := s.fits(hosts, now)
-	if err != nil || fits {
+	usable, err := s.usable(hosts, now)
+	if err != nil || usable {
 		return s, err
 	}
-	certPEM, keyPEM, err := makeSelfSigned(hosts, now)
+	certPEM, keyPEM, err := generateSelfSigned(hosts, now)
 	if err != nil {
 		return s, fmt.Errorf("server: generate certificate: %w", err)
 	}
@@ -62,9 +62,9 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 }
 
 // usable reports whether the existing files can be reused. Unreadable files are an error, because a user may own them.
-func (s SelfSigned) fits(hosts []string, now time.Time) (bool, error) {
+func (s SelfSigned) usable(hosts []string, now time.Time) (bool, error) {
 	for _, name := range []string{s.CertFile, s.KeyFile} {
-		if there, err := exists(name); err != nil || !there {
+		if found, err := exists(name); err != nil || !found {
 			return false, err
 		}
 	}
@@ -73,11 +73,11 @@ func (s SelfSigned) fits(hosts []string, now time.Time) (bool, error) {
 		return false, fmt.Errorf("server: certificate %s: %w; delete it to generate a new one", s.CertFile, err)
 	}
 	leaf := pair.Leaf
-	if now.Before(leaf.NotBefore) || now.Add(selfSignedRenew).After(leaf.NotAfter) {
+	if now.Before(leaf.NotBefore) || now.Add(selfSignedRenewBefore).After(leaf.NotAfter) {
 		return false, nil
 	}
-	unnamed := func(host string) bool { return host != "" && leaf.VerifyHostname(host) != nil }
-	return !slices.ContainsFunc(hosts, unnamed), nil
+	missing := func(host string) bool { return host != "" && leaf.VerifyHostname(host) != nil }
+	return !slices.ContainsFunc(hosts, missing), nil
 }
 
 func exists(name string) (bool, error) {
@@ -91,7 +91,7 @@ func exists(name string) (bool, error) {
 	return true, nil
 }
 
-func makeSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, err error) {
+func generateSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
@@ -104,7 +104,7 @@ func makeSelfSigned(hosts []string, now time.Time) (certPEM, keyPEM []byte, err 
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "felix broker"},
 		NotBefore:             now.Add(-time.Hour), // allows for clock skew
-		NotAfter:              now.Add(selfSignedFor),
+		NotAfter:              now.Add(selfSignedValidity),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,

@@ -103,7 +103,7 @@ func (s *Server) accept(l transport.Listener) {
 			s.acceptFailed(err)
 			return
 		}
-		s.connLimiter.completed(link.Context())
+		s.connLimiter.markEstablished(link.Context())
 		s.cfg.Metrics.Sessions.Accepted.Inc()
 		s.serve(link, "")
 	}

@@ -48,11 +48,11 @@ func (w *windows) remove(c transport.Conn) {
 func (w *windows) allow(c transport.Conn, delta uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	had, ok := w.byConn[c]
+	previous, ok := w.byConn[c]
 	if !ok || w.granted+delta > w.limit {
 		return false
 	}
 	w.granted += delta
-	w.byConn[c] = had + delta
+	w.byConn[c] = previous + delta
 	return true
 }

@@ -14,7 +14,7 @@ import (
 const codeRefused wire.Code = 0x8000
 
 // maxErrorText limits the message of an error.
-const maxText = 512
+const maxErrorText = 512
 
 // ackOf encodes the result of a forwarded publish. A not_leader error names the owner in st, if there is one.
 func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
@@ -35,7 +35,7 @@ func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 	}
 	a.Code, a.Retry, a.Reason = e.Code, e.Retry, e.Reason
 	a.RetryAfterMS = uint64((max(e.RetryAfter, 0) + time.Millisecond - 1) / time.Millisecond)
-	a.Message = e.Message[:min(len(e.Message), maxText)]
+	a.Message = e.Message[:min(len(e.Message), maxErrorText)]
 	switch {
 	case errors.Is(r.Err, stream.ErrNotLeader):
 		a.Code, a.Retry = wire.CodeNotLeader, wire.RetryRedirect

@@ -37,7 +37,7 @@ func unavailable(reason string) *stream.Error {
 }
 
 // unknownOutcome is the error for a publish that was sent but not acknowledged.
-func unknown(message string) *stream.Error {
+func unknownOutcome(message string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: message, Err: stream.ErrOutcomeUnknown,
 	}
@@ -49,49 +49,49 @@ func isRefused(err error) bool {
 }
 
 // retryClass is the handling of a failed publish.
-type verdict uint8
+type retryClass uint8
 
 const (
-	final  verdict = iota // report the error to the publisher
-	again                 // nothing was written, so retry at this or another broker
-	unsure                // it may have been written, so retry only if it is idempotent
+	permanent     retryClass = iota // report the error to the publisher
+	retryable                       // nothing was written, so retry at this or another broker
+	indeterminate                   // it may have been written, so retry only if it is idempotent
 )
 
 // classify returns the handling of an error. not_found and draining are final only for a local shard, because another
 // broker may be lagging or shutting down.
-func classify(err error, remote bool) verdict {
+func classify(err error, remote bool) retryClass {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
 	case !ok:
-		return final
+		return permanent
 	case errors.Is(err, stream.ErrNotLeader):
-		return again
+		return retryable
 	case errors.Is(err, stream.ErrOutcomeUnknown):
-		return unsure
+		return indeterminate
 	}
 	switch e.Code {
 	case wire.CodeNotLeader, wire.CodeShardUnavailable:
-		return again
+		return retryable
 	case wire.CodeNotFound, wire.CodeDraining:
 		if remote {
-			return again
+			return retryable
 		}
 	case wire.CodeQuorumTimeout, wire.CodeLeadershipLost, wire.CodeUnacknowledged:
 		if e.Retry == wire.RetryOutcomeUnknown {
-			return unsure
+			return indeterminate
 		}
-		return again
+		return retryable
 	default:
 	}
-	return final
+	return permanent
 }
 
 // timeoutError returns the error for an entry that is no longer retried.
-func (e *entry) expired(reason string) error {
-	if e.maybe {
-		return unknown("timed out waiting for an acknowledgement; the publish may have been written")
+func (e *entry) timeoutError(reason string) error {
+	if e.maybeWritten {
+		return unknownOutcome("timed out waiting for an acknowledgement; the publish may have been written")
 	}
-	if last, ok := errors.AsType[*stream.Error](e.last); ok && last.Code == wire.CodeNotFound {
+	if last, ok := errors.AsType[*stream.Error](e.lastErr); ok && last.Code == wire.CodeNotFound {
 		return last
 	}
 	return unavailable(reason)

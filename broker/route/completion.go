@@ -9,7 +9,7 @@ import (
 )
 
 // handleAck completes the entry of an acknowledgement. It ignores an entry that has already timed out.
-func (l *link) answer(a *wire.Ack) error {
+func (l *link) handleAck(a *wire.Ack) error {
 	l.mu.Lock()
 	e := l.sent[a.RequestID]
 	switch {
@@ -26,14 +26,14 @@ func (l *link) answer(a *wire.Ack) error {
 	if early {
 		e.early, e.hasEarly, e.hint = r, true, hintOf(a)
 	} else {
-		blocked = l.forget(e)
+		blocked = l.remove(e)
 	}
 	l.mu.Unlock()
 	if early {
 		return nil
 	}
-	place.hinted(hintOf(a))
-	place.answered(e, r, true)
+	place.recordHint(hintOf(a))
+	place.handleResult(e, r, true)
 	for _, p := range blocked {
 		p.pump()
 	}
@@ -41,10 +41,10 @@ func (l *link) answer(a *wire.Ack) error {
 }
 
 // remove takes e out of the sent entries, and returns the shard handles that may now resume. The caller holds mu.
-func (l *link) forget(e *entry) []*Place {
+func (l *link) remove(e *entry) []*Place {
 	delete(l.sent, e.id)
 	l.bytes -= e.size()
-	if l.closing && len(l.sent)+len(l.out) == 0 {
+	if l.closing && len(l.sent)+len(l.queued) == 0 {
 		l.stop()
 	}
 	blocked := l.blocked
@@ -54,7 +54,7 @@ func (l *link) forget(e *entry) []*Place {
 
 // markWritten records that the writer no longer uses a batch's records, and completes the entries whose results arrived
 // early. The others may be completed and reused at any time afterwards.
-func (l *link) wrote(batch []*entry) {
+func (l *link) markWritten(batch []*entry) {
 	var early []*entry
 	var blocked []*Place
 	l.mu.Lock()
@@ -62,13 +62,13 @@ func (l *link) wrote(batch []*entry) {
 		l.written = e.id
 		if e.hasEarly {
 			early = append(early, e)
-			blocked = append(blocked, l.forget(e)...)
+			blocked = append(blocked, l.remove(e)...)
 		}
 	}
 	l.mu.Unlock()
 	for _, e := range early {
-		e.place.hinted(e.hint)
-		e.place.answered(e, e.early, true)
+		e.place.recordHint(e.hint)
+		e.place.handleResult(e, e.early, true)
 	}
 	for _, p := range blocked {
 		p.pump()
@@ -78,29 +78,29 @@ func (l *link) wrote(batch []*entry) {
 // expire fails the entries whose deadlines have passed.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
-	if l.due.IsZero() || now.Before(l.due) {
+	if l.nextExpiry.IsZero() || now.Before(l.nextExpiry) {
 		l.mu.Unlock()
 		return
 	}
-	l.due = time.Time{}
-	var late []*entry
+	l.nextExpiry = time.Time{}
+	var expired []*entry
 	for id, e := range l.sent {
 		switch {
 		case now.Before(e.deadline) || id > l.written: // the writer has its own deadline
-			if l.due.IsZero() || e.deadline.Before(l.due) {
-				l.due = e.deadline
+			if l.nextExpiry.IsZero() || e.deadline.Before(l.nextExpiry) {
+				l.nextExpiry = e.deadline
 			}
 		default:
-			late = append(late, e)
+			expired = append(expired, e)
 		}
 	}
 	var blocked []*Place
-	for _, e := range late {
-		blocked = append(blocked, l.forget(e)...)
+	for _, e := range expired {
+		blocked = append(blocked, l.remove(e)...)
 	}
 	var unsent []*entry
-	keep := l.out[:0]
-	for _, e := range l.out {
+	keep := l.queued[:0]
+	for _, e := range l.queued {
 		if now.Before(e.deadline) {
 			keep = append(keep, e)
 			continue
@@ -108,14 +108,14 @@ func (l *link) expire(now time.Time) {
 		unsent = append(unsent, e)
 		l.bytes -= e.size()
 	}
-	clear(l.out[len(keep):])
-	l.out = keep
+	clear(l.queued[len(keep):])
+	l.queued = keep
 	l.mu.Unlock()
-	for _, e := range late {
-		e.place.gaveUp(e, unknown("timed out waiting for the shard's broker; the publish may have been written"))
+	for _, e := range expired {
+		e.place.timedOut(e, unknownOutcome("timed out waiting for the shard's broker; the publish may have been written"))
 	}
 	for _, e := range unsent {
-		e.place.gaveUp(e, e.expired(stream.ReasonOwnerUnavailable))
+		e.place.timedOut(e, e.timeoutError(stream.ReasonOwnerUnavailable))
 	}
 	for _, p := range blocked {
 		p.pump()
