@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fakeStream is a QUIC send stream with credit for so many bytes.
+// fakeStream is a QUIC send stream with limited flow-control credit.
 type fakeStream struct {
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -229,8 +229,7 @@ func TestDeliversInOrder(t *testing.T) {
 	})
 }
 
-// A lone small frame reaches idle readers without waking them; frames that come
-// close together, or are large, wake them.
+// An isolated small frame is written without waking idle feeders. Frequent or large frames wake them.
 func TestLoneFramesAreWrittenDirectly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{}, stream.Config{})

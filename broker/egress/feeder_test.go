@@ -24,8 +24,7 @@ func (d *deadlineStream) SetWriteDeadline(t time.Time) error {
 	return d.fakeStream.SetWriteDeadline(t)
 }
 
-// An operator's end is not undone by the deadline of the write that was about to
-// begin.
+// The deadline of a write that is about to begin does not undo an administrator's interruption.
 func TestRemovedWhileADeadlineIsSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newFixture(t, Config{}, stream.Config{})
@@ -40,7 +39,7 @@ func TestRemovedWhileADeadlineIsSet(t *testing.T) {
 	})
 }
 
-// Whose write fails while its shard is being closed was not removed by an operator.
+// A write that fails while its shard closes is not reported as a removal by an administrator.
 func TestAFailedWriteOfAClosedShard(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fail func(*fakeStream)

@@ -19,8 +19,8 @@ func spin(rng *rand.Rand, n int) {
 	}
 }
 
-// Each commit reaches readers that are about to park, parked, served in place, or
-// just starting to run, whether the committer or the lane wakes them. No poll helps.
+// Each commit reaches feeders that are parking, parked, borrowed or starting, whether the committer or the lane wakes
+// them. Polling is disabled.
 func TestNoWakeUpIsLost(t *testing.T) {
 	for _, readers := range []int{1, inlineWakes, inlineWakes + 1, 3 * inlineWakes} {
 		t.Run(fmt.Sprint(readers), func(t *testing.T) {
@@ -52,7 +52,7 @@ func TestNoWakeUpIsLost(t *testing.T) {
 	}
 }
 
-// A reader ends when its client goes or an operator says so, whatever it is doing.
+// A feeder in any state ends when its client disconnects or an administrator stops it.
 func TestNoEndIsLost(t *testing.T) {
 	seed := testkit.Seed(t)
 	x := newFixture(t, Config{Lanes: 1}, stream.Config{PollInterval: time.Hour})

@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// clients are readers that stall, drop their streams, are removed by an operator or
-// too slow, and resume where they were told to, until they have everything.
+// clients are subscribers that stall, cancel, are removed or lag, and resume at the reported offset until they have all
+// records.
 type clients struct {
 	t     *testing.T
 	e     *Engine
@@ -47,7 +47,7 @@ func (x *clients) run(rng *rand.Rand, conn *Conn) {
 	}
 }
 
-// drive is what happens on the client's side until the subscription is over.
+// drive acts as the client until the subscription ends.
 func (x *clients) drive(rng *rand.Rand, sub *stream.Subscription, w *fakeStream, ended <-chan stream.End) stream.End {
 	fate := rng.IntN(60)
 	for step := 0; ; step++ {
@@ -77,7 +77,7 @@ func (x *clients) drive(rng *rand.Rand, sub *stream.Subscription, w *fakeStream,
 	}
 }
 
-// check holds what arrived against what was told, and gives the offset to go on at.
+// check compares the received records with the reported end, and returns the offset to resume at.
 func (x *clients) check(start uint64, w *fakeStream, e stream.End) uint64 {
 	got, notice, rest := w.offsets(x.t)
 	for i, o := range got {
@@ -173,7 +173,7 @@ func runStress(t *testing.T, seed uint64, kind int) {
 	}
 }
 
-// publishAll publishes n records, one a publish, each until it is taken.
+// publishAll publishes n records one by one, and retries each until it is accepted.
 func publishAll(s *stream.Shard, rng *rand.Rand, n int) {
 	done := make(chan stream.Result, 1)
 	for range n {

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// twoNodes has a lead shard0, whose records are thrown away.
+// twoNodes makes broker a the leader of shard0, and discards its records.
 func twoNodes(t testing.TB) *cluster {
 	t.Helper()
 	c := newCluster(t, nil, "a", "b")
@@ -18,7 +18,7 @@ func twoNodes(t testing.TB) *cluster {
 	return c
 }
 
-// one publishes again and again, each when the last one is answered.
+// one publishes repeatedly, each time after the previous result.
 func one(t testing.TB, p stream.Place, size int) func() {
 	t.Helper()
 	done := make(chan stream.Result, 1)
@@ -32,7 +32,7 @@ func one(t testing.TB, p stream.Place, size int) func() {
 	}
 }
 
-// The budget of the hot path. A shard that is here costs its publishers nothing.
+// A publish to a local shard allocates nothing.
 func TestAllocations(t *testing.T) {
 	c := twoNodes(t)
 	for node, most := range map[string]float64{"a": 0, "b": 4} {

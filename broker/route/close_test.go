@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// The end of a broker: what waits is refused, what is on its way is answered while there
-// is time, and then as what it is; nothing more is taken.
+// Close rejects queued and new publishes. Forwarded ones complete while there is time, and then fail with an unknown
+// outcome.
 func TestClose(t *testing.T) {
 	for _, patient := range []bool{true, false} {
 		t.Run(fmt.Sprint("patient ", patient), func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestCloseStopsAllShardsBeforeRejectingPublishes(t *testing.T) {
 	})
 }
 
-// What is closed or removed while it is being connected to ends as well.
+// Closing or removing during a dial also completes the publishes.
 func TestCloseWhileNobodyAnswers(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		c.leads(shard0, "a", newReplica(t, &book{}), 1)
@@ -107,7 +107,7 @@ func TestCloseWhileNobodyAnswers(t *testing.T) {
 	})
 }
 
-// A connection that is not used ends, and another one comes when there is something.
+// An idle connection closes, and the next publish opens another.
 func TestIdleConnectionEnds(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		c.leads(shard0, "a", newReplica(t, &book{}), 1)

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// What is counted: nothing of a shard that is here, and else what came of it.
+// Forwarded publishes are counted by result, and local ones are not counted.
 func TestForwardsAreCounted(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fakeTable is what one broker knows.
+// fakeTable is one broker's routing table.
 type fakeTable struct {
 	mu      sync.Mutex
 	states  map[Key]State
@@ -47,7 +47,7 @@ func (t *fakeTable) set(k Key, s State) {
 	t.changed = make(chan struct{})
 }
 
-// book is the records of a shard, as a quorum would keep them: whoever leads appends.
+// book is the replicated log of a shard, to which the current leader appends.
 type book struct {
 	mu       sync.Mutex
 	records  []string
@@ -82,7 +82,7 @@ func (b *book) all() []string {
 	return append([]string(nil), b.records...)
 }
 
-// replica is a shard that is here, which does with publishes what the test says.
+// replica is a local shard whose handling of publishes the test controls.
 type replica struct {
 	shard *stream.Shard
 	book  *book
@@ -121,7 +121,7 @@ func (r *replica) does(f func(*stream.Publish)) {
 	r.mu.Unlock()
 }
 
-// holds keeps what comes.
+// holds retains the publishes that arrive.
 func (r *replica) holds() {
 	r.does(func(p *stream.Publish) {
 		r.mu.Lock()
@@ -134,7 +134,7 @@ func (r *replica) refuses(err error) {
 	r.does(func(p *stream.Publish) { p.Done(stream.Result{Err: err}) })
 }
 
-// release answers what was kept.
+// release completes the retained publishes.
 func (r *replica) release(answer func(*stream.Publish) stream.Result) {
 	r.mu.Lock()
 	held := r.held
@@ -160,12 +160,12 @@ func (noLog) Oldest() uint64               { return 0 }
 func (noLog) Stats() (s seglog.Stats)      { return s }
 func (noLog) Close() error                 { return nil }
 
-// notLeading is what a replica says that does not lead.
+// notLeading is the error of a replica that is not the leader.
 func notLeading() error {
 	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "not leading", Err: stream.ErrNotLeader}
 }
 
-// call is one publish, which is to be answered once.
+// call is one publish, which must complete exactly once.
 type call struct {
 	t    *testing.T
 	text string
@@ -198,7 +198,7 @@ func idempotent(producer, sequence uint64) func(*stream.Publish) {
 	return func(p *stream.Publish) { p.HasProducer, p.Producer, p.Sequence = true, producer, sequence }
 }
 
-// wait gives the answer.
+// wait returns the result.
 func (c *call) wait() stream.Result {
 	c.t.Helper()
 	select {
@@ -219,7 +219,7 @@ func (c *call) ok() uint64 {
 	return r.Offset
 }
 
-// refused waits for a refusal.
+// refused waits for an error.
 func (c *call) refused(code wire.Code, retry wire.Retry, reason string) {
 	c.t.Helper()
 	e, ok := errors.AsType[*stream.Error](c.wait().Err)

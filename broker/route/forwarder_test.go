@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// run runs a test with brokers a, b and c on a clock of its own.
+// run runs a test with the brokers a, b and c in simulated time.
 func run(t *testing.T, change func(*Config), test func(*testing.T, *cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -86,8 +86,7 @@ func TestHere(t *testing.T) {
 	})
 }
 
-// What comes while nobody leads waits, goes to whoever leads next, and in the order that
-// it came.
+// Publishes wait while there is no leader, and then reach the new leader in order.
 func TestHeldDuringAnElection(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
@@ -160,8 +159,7 @@ func TestHoldIsBounded(t *testing.T) {
 	})
 }
 
-// A leader that leads no more takes nothing; what it was sent goes to the next one, with
-// what came behind it, in order.
+// Publishes that a deposed leader rejects reach the next leader in order, with those queued behind them.
 func TestLeaderThatLeadsNoMore(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
@@ -188,8 +186,7 @@ func TestLeaderThatLeadsNoMore(t *testing.T) {
 	})
 }
 
-// A shard that refuses one publish and takes the next: whatever had been sent by then, the
-// first one comes first, or is not written.
+// If a shard rejects one publish and accepts the next, the first is either written first or not at all.
 func TestNobodyOvertakes(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		for _, from := range []string{"a", "b"} { // here, and elsewhere
@@ -217,7 +214,7 @@ func TestNobodyOvertakes(t *testing.T) {
 			if d := cmp.Diff(want, b.all()); d != "" {
 				t.Errorf("from %s: records (-want +got):\n%s", from, d)
 			}
-			// One that is refused late, when the next one is written already.
+			// One publish is rejected late, after the next has been written.
 			r.holds()
 			late := newCall(t, "late").publish(p)
 			synctest.Wait()
@@ -229,8 +226,7 @@ func TestNobodyOvertakes(t *testing.T) {
 	})
 }
 
-// The old leader has publishes whose fate it does not know yet: the next one gets none
-// before that is settled, so that nothing is overtaken.
+// The new leader receives nothing until the old leader's pending publishes have completed, so none is overtaken.
 func TestWhatIsUnderWayComesFirst(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}

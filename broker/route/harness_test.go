@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// cluster is some brokers in memory.
+// cluster is a set of in-memory brokers.
 type cluster struct {
 	t     testing.TB
 	nodes map[string]*node
 }
 
-// node is one broker as far as this package goes.
+// node is one broker's forwarder, receiver and table.
 type node struct {
 	c     *cluster
 	name  string
@@ -112,7 +112,7 @@ func (n *node) start() {
 	n.mu.Unlock()
 }
 
-// cut is a broker that nothing reaches any more, though nobody notices.
+// cut makes a broker unreachable without closing its connections.
 func (n *node) cut() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -153,7 +153,7 @@ func (c *cluster) leads(k Key, name string, r *replica, generation uint64) {
 	}
 }
 
-// nobody leads.
+// nobody leaves a shard without a leader.
 func (c *cluster) nobody(k Key, reason string) {
 	for _, n := range c.nodes {
 		n.table.set(k, State{Reason: reason})

@@ -74,7 +74,7 @@ func TestGoldenFrames(t *testing.T) {
 	}
 }
 
-// receive has a Receiver serve one connection, and gives the other end.
+// receive serves one connection with a Receiver, and returns the other end.
 func receive(t *testing.T, table Table, change func(*ReceiverConfig)) (net.Conn, *Receiver) {
 	t.Helper()
 	cfg := ReceiverConfig{Table: table}
@@ -98,7 +98,7 @@ func receive(t *testing.T, table Table, change func(*ReceiverConfig)) (net.Conn,
 	return mine, r
 }
 
-// Whatever comes, what cannot be read ends the connection, and nothing is written or held.
+// A malformed frame ends the connection, writes nothing and retains no memory.
 func TestMalformedFrames(t *testing.T) {
 	good := frameOf(shard0, 1, 0, &stream.Publish{Records: wire.RecordsOf([]byte("record"))})
 	change := func(at int, b ...byte) []byte {
@@ -169,7 +169,7 @@ func FuzzIncoming(f *testing.F) {
 	})
 }
 
-// A broker that does not read its answers is not read any more, and then cut off.
+// The receiver stops reading from a broker that does not read its responses, and then disconnects it.
 func TestUnreadAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &book{}
@@ -202,7 +202,7 @@ func TestUnreadAnswers(t *testing.T) {
 	})
 }
 
-// Room is counted for each shard: one that is stuck leaves the rest to others.
+// Each shard has its own budget, so a stalled shard does not block the others.
 func TestReceiverByteBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := Key{Incarnation: shard0.Incarnation, Shard: 1}
@@ -246,7 +246,7 @@ func TestReceiverByteBudget(t *testing.T) {
 		if n := stuck.keeps(); n != 2 || refused != 8 {
 			t.Errorf("%d taken, %d refused", n, refused)
 		}
-		_ = conn.Close() // its answers are nobody's, its room is given back
+		_ = conn.Close() // discards the responses and releases the budget
 		stuck.release(func(*stream.Publish) stream.Result { return stream.Result{} })
 		if n := r.Bytes(); n != 0 {
 			t.Errorf("%d bytes held", n)

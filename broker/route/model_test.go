@@ -35,7 +35,7 @@ type modelShard struct {
 	replicas   map[string]*replica
 }
 
-// propose is what the replica of one broker does: only who leads in truth appends.
+// propose acts as one broker's replica. Only the actual leader appends.
 func (w *testEnv) propose(s *modelShard, name string, p *stream.Publish) {
 	s.mu.Lock()
 	leads := s.leader == name
@@ -60,7 +60,7 @@ func (w *testEnv) propose(s *modelShard, name string, p *stream.Publish) {
 	})
 }
 
-// elect changes the leader of a shard, and has every broker hear of it some time later.
+// elect changes the leader of a shard, and informs each broker after a delay.
 func (w *testEnv) elect(s *modelShard) {
 	s.mu.Lock()
 	s.leader = string(rune('a' + w.rand(3)))
@@ -170,8 +170,8 @@ func waitOf(c *call) <-chan struct{} {
 	return done
 }
 
-// Whatever happens to leaders, to what brokers know and to connections: each publish is
-// answered once and truly, none overtakes another, and idempotent ones are there once.
+// Under any changes of leaders, tables and connections, each publish completes once with a correct result, none
+// overtakes another, and idempotent ones are stored once.
 func TestModel(t *testing.T) {
 	seed := testkit.Seed(t)
 	for i := range testkit.Cases[uint64](1, 3) {

@@ -14,8 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A broker that is no member of a group may know an old leader only. That one says who
-// leads now.
+// A broker outside a group may know only an old leader, which names the current one.
 func TestOldLeaderNamesTheNext(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})
@@ -38,7 +37,7 @@ func TestOldLeaderNamesTheNext(t *testing.T) {
 		if _, e := p.Here(); e == nil || e.NodeID != "c" {
 			t.Errorf("subscribers are sent to %+v", e)
 		}
-		// What the table knows of a later term is the last word.
+		// A later term in the table overrides the hint.
 		b.table.set(shard0, State{Node: "a", Addr: "a.example:5000", Generation: 6})
 		c.nodes["a"].table.set(shard0, State{Local: r.shard, Generation: 6})
 		c.nodes["c"].table.set(shard0, State{Node: "a", Addr: "a.example:5000", Generation: 6})
@@ -48,8 +47,8 @@ func TestOldLeaderNamesTheNext(t *testing.T) {
 	})
 }
 
-// Brokers that each take the other for the leader do not send a publish to and fro: the
-// receiver never sends on, and the sender gives up in time.
+// Two brokers that each consider the other the leader do not loop: the receiver never forwards, and the sender times
+// out.
 func TestNoForwardingLoop(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		c.nodes["a"].table.set(shard0, State{Node: "b", Addr: "b:1", Generation: 1})
@@ -80,7 +79,7 @@ func TestOtherIncarnation(t *testing.T) {
 		p := c.nodes["b"].f.Place(shard0)
 		first := newCall(t, "first").publish(p)
 		synctest.Wait()
-		// The owner deletes and makes it again before the sender hears of it.
+		// The owner deletes and recreates the stream before the sender learns of it.
 		a, b := c.nodes["a"], c.nodes["b"]
 		a.table.set(shard0, State{Gone: true})
 		a.table.set(key, State{Local: newReplica(t, again).shard, Generation: 1})
@@ -90,7 +89,7 @@ func TestOtherIncarnation(t *testing.T) {
 		second := newCall(t, "second").publish(p)
 		first.refused(wire.CodeNotFound, wire.RetryAfter, "")
 		second.refused(wire.CodeNotFound, wire.RetryAfter, "")
-		// And after it has heard of it: at once.
+		// Once the sender knows, the publish fails immediately.
 		b.table.set(shard0, State{Gone: true})
 		b.table.set(key, State{Node: "a", Addr: "a:1", Generation: 1})
 		begin := time.Now()
@@ -240,8 +239,7 @@ func TestSizes(t *testing.T) {
 	})
 }
 
-// An owner that takes one publish and answers while its records are still written would
-// have the writer read what is somebody else's by then.
+// A result that arrives while the records are still being written must not release them to the publisher.
 func TestEarlyAnswer(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}

@@ -26,7 +26,7 @@ type realNode struct {
 	peers *peer.Transport
 }
 
-// startReal starts brokers a and b on a network that fails on demand, with the times that are given.
+// startReal starts the brokers a and b with the given timeouts, on a network with injectable faults.
 func startReal(t testing.TB, times Config) (map[string]*realNode, *faultnet.Network) {
 	t.Helper()
 	network := faultnet.New(t, testkit.Seed(t))
@@ -87,7 +87,7 @@ func startReal(t testing.TB, times Config) (map[string]*realNode, *faultnet.Netw
 	return nodes, network
 }
 
-// led has a lead shard0 as far as both know.
+// led makes broker a the leader of shard0 in both tables.
 func led(t testing.TB, nodes map[string]*realNode) (*book, *replica) {
 	t.Helper()
 	b := &book{}
@@ -98,7 +98,7 @@ func led(t testing.TB, nodes map[string]*realNode) (*book, *replica) {
 }
 
 func TestOverTLS(t *testing.T) {
-	const late = 30 * time.Second // nobody is lost here: a busy machine is not to look like it
+	const late = 30 * time.Second // long enough that a busy host does not look like a lost broker
 	nodes, _ := startReal(t, Config{HoldTime: late, AnswerTimeout: late, SilenceTimeout: late, DialTimeout: late})
 	b, _ := led(t, nodes)
 	p := nodes["b"].f.Place(shard0)
@@ -170,7 +170,7 @@ func TestCutOff(t *testing.T) {
 	}
 }
 
-// written publishes until that is answered: a connection may take longer than a publish waits for one.
+// written retries a publish until it succeeds, because a connection can take longer than a publish waits.
 func written(t *testing.T, p stream.Place) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); ; {

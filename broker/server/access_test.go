@@ -13,8 +13,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// foreign makes the stream "s" of another tenant and a principal there, who may do
-// everything anywhere.
+// foreign adds the stream "s" of another tenant, and the token "any", which claims every permission in both tenants.
 func foreign(h *harness) {
 	h.t.Helper()
 	shard, err := stream.Open(stream.Config{Name: stream.Name{Tenant: "t2", Namespace: "default", Stream: "s"}}, nil)
@@ -30,8 +29,7 @@ func foreign(h *harness) {
 	})
 }
 
-// Whatever a token grants, it grants in its own tenant: no request of any form reaches
-// a stream of another, or tells whether it is there.
+// A token applies only in its own tenant. No request reaches another tenant's stream or reveals whether it exists.
 func TestNoRequestReachesAnotherTenant(t *testing.T) {
 	h := start(t, nil)
 	foreign(h)
@@ -85,8 +83,7 @@ func (k *control) wantPublishError(id uint64, code wire.Code) {
 	}
 }
 
-// Names that are no names find nothing: neither a stream that a part of them names,
-// nor a file.
+// An invalid name matches no stream and no file.
 func TestNamesThatAreNone(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
@@ -101,13 +98,12 @@ func TestNamesThatAreNone(t *testing.T) {
 		k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: name})
 		k.wantError(wire.CodeNotFound)
 	}
-	// Half a name in each part is not the name of the whole.
+	// A name that is split differently between namespace and stream does not match.
 	k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "", Stream: "default/s"})
 	k.wantError(wire.CodeNotFound)
 }
 
-// A name that is not UTF-8 is refused with the publish that has it; in JSON it ends
-// the stream, as the frame is not JSON.
+// A name that is not UTF-8 fails only its binary publish. In JSON it makes the frame invalid, which ends the stream.
 func TestNamesThatAreNotText(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
@@ -124,7 +120,7 @@ func TestNamesThatAreNotText(t *testing.T) {
 	k.wantEnd()
 }
 
-// JSON made to cost a parser more than it costs its sender.
+// These documents are much more expensive to parse than to send.
 func TestHostileJSON(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
@@ -145,12 +141,12 @@ func TestHostileJSON(t *testing.T) {
 		}
 		k.wantEnd()
 	}
-	// The last of two keys counts, for the check and for the use alike.
+	// The last of two duplicate keys applies to both the authorization and the lookup.
 	k := c.authed()
 	payload := `{"type":"stream_shards","tenant_id":"t1","tenant_id":"t2","namespace":"default","stream":"s","request_id":1}`
 	k.write(append(wire.AppendHeader(nil, 0, len(payload)), payload...))
 	k.wantError(wire.CodeForbidden)
-	// Many keys that mean nothing.
+	// Many unknown keys are ignored.
 	payload = `{"type":"topology"` + strings.Repeat(`,"a":0`, 10_000) + `}`
 	k.write(append(wire.AppendHeader(nil, 0, len(payload)), payload...))
 	if d := cmp.Diff("topology_view", k.message().MessageType()); d != "" {
@@ -158,8 +154,7 @@ func TestHostileJSON(t *testing.T) {
 	}
 }
 
-// What a client sends before its handshake is complete could be replayed by anybody,
-// publishes among it: it is not taken, although sessions are resumed.
+// 0-RTT data could be replayed, so the server rejects it even though it resumes sessions.
 func TestNoEarlyData(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
@@ -183,7 +178,7 @@ func TestNoEarlyData(t *testing.T) {
 	}
 }
 
-// A batch of a million records that are empty is a batch like any other.
+// A batch of a million empty records is accepted.
 func TestBatchOfNothingButRecords(t *testing.T) {
 	const count = 1 << 20
 	h := start(t, nil)

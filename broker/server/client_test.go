@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Everything that a client can offer.
+// The flags and features that a client can offer.
 const (
 	allFlags      = wire.Flags(0x1FFF)
 	metadataFlags = wire.FlagEventPublisher | wire.FlagEventTimes
@@ -157,7 +157,7 @@ func (k *control) want(want wire.Message) {
 	}
 }
 
-// wantError reads an error with that code, and whatever text.
+// wantError reads an error with the given code and any text.
 func (k *control) wantError(code wire.Code) *wire.ErrorMsg {
 	k.t.Helper()
 	m := k.message()
@@ -181,7 +181,7 @@ func (k *control) wantEnd() {
 	}
 }
 
-// alive says that the stream still serves.
+// alive checks that the stream still serves requests.
 func (k *control) alive() {
 	k.t.Helper()
 	k.send(&wire.StreamShards{TenantID: testTenant, Namespace: "default", Stream: "none", RequestID: 99})
@@ -290,8 +290,7 @@ func (e *events) resetCode() quic.StreamErrorCode {
 	}
 }
 
-// subscribe sends a subscribe on a stream of its own, as clients do, and gives the
-// answer.
+// subscribe sends a subscribe on a new stream, as clients do, and returns the response.
 func (c *client) subscribe(m *wire.Subscribe) wire.Message {
 	c.t.Helper()
 	k := c.authed()
@@ -303,7 +302,7 @@ func (c *client) subscribe(m *wire.Subscribe) wire.Message {
 	return answer
 }
 
-// mustSubscribe gives the answer and the event stream.
+// mustSubscribe returns the response and the event stream.
 func (c *client) mustSubscribe(m *wire.Subscribe) (*wire.Subscribed, *events) {
 	c.t.Helper()
 	answer := c.subscribe(m)

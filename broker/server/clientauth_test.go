@@ -18,13 +18,13 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// connects says whether a client with these certificates is served.
+// connects reports whether a client with these certificates is served.
 func (h *harness) connects(conf *tls.Config, certs ...tls.Certificate) bool {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), testWait)
 	defer cancel()
 	conf.Certificates = certs
-	// What the server does not ask for is not sent; what it asks for is, whoever signed it.
+	// The client sends a certificate whenever the server requests one, regardless of its issuer.
 	if len(certs) > 0 {
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certs[0], nil }
 	}
@@ -59,7 +59,7 @@ func TestClientCertificates(t *testing.T) {
 	good, foreign, server := ours.Client(), other.Client(), ours.Server()
 	for _, tt := range []struct {
 		mode ClientAuth
-		// With no certificate, a good one, one of somebody else, one for servers.
+		// The results for no certificate, a valid one, one from another CA, and a server certificate.
 		none, good, foreign, server bool
 	}{
 		{ClientAuthNone, true, true, true, true},
@@ -81,8 +81,7 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// Who was let in yesterday is held against the CAs of today, also with a session of
-// yesterday.
+// A returning client is checked against the current CAs, even if it has a session ticket.
 func TestClientCertificatesAreNotResumed(t *testing.T) {
 	ours, next := testkit.NewCA(t, "clients"), testkit.NewCA(t, "clients")
 	var today atomic.Pointer[x509.CertPool]

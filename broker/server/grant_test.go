@@ -222,14 +222,13 @@ func TestSubscriptionGrant(t *testing.T) {
 	testkit.Eventually(t, "the permit to be given back", func() bool { return h.grantCount() == 0 })
 }
 
-// Elsewhere than at home only those may know of a stream who may use it: the answer does
-// not tell whether it is there.
+// Outside its home tenant, a principal needs a permission on a stream to learn whether it exists.
 func TestWhoMayKnowOfAStream(t *testing.T) {
 	for name, tc := range map[string]struct {
 		home    string
 		allowed []string
 		err     error
-		want    wire.Code // 0: it is told
+		want    wire.Code // 0 if the stream is described
 	}{
 		"at home":          {testTenant, nil, nil, 0},
 		"a reader":         {"else", []string{subscribeS}, nil, 0},
@@ -252,7 +251,7 @@ func TestWhoMayKnowOfAStream(t *testing.T) {
 	}
 }
 
-// A token that nobody could check is refused, to be tried again.
+// A token that could not be checked is rejected with a retryable error.
 func TestUndecidedToken(t *testing.T) {
 	h := start(t, func(c *Config) {
 		c.Auth = brokenAuth{&auth.UndecidedError{What: "token", RetryAfter: time.Second, Err: errors.New("away")}}

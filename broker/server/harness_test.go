@@ -47,7 +47,7 @@ func simulate(t *testing.T, test func(*testing.T)) {
 	testkit.Simulate(t, test)
 }
 
-// certificates are made once: a key costs more than most tests.
+// certificates are generated once, because a key costs more than most tests.
 var certificates = sync.OnceValues(func() (tls.Certificate, error) {
 	cert, key, err := generateSelfSigned([]string{"localhost", "127.0.0.1"}, time.Now())
 	if err != nil {
@@ -132,7 +132,7 @@ func (d *fakeDirectory) Brokers() []wire.Broker {
 	return d.brokers
 }
 
-// shardsOf are the shards of a stream that are here.
+// shardsOf returns the local shards of a stream.
 func shardsOf(st *stream.Stream) []*stream.Shard {
 	var here []*stream.Shard
 	for _, p := range st.Places() {
@@ -159,13 +159,13 @@ func streamName(name string) stream.Name {
 	return stream.Name{Tenant: testTenant, Namespace: "default", Stream: name}
 }
 
-// memory makes a memory stream of n shards.
+// memory adds a Memory stream with n shards.
 func (h *harness) memory(name string, n int, change func(*stream.Config)) *stream.Stream {
 	h.t.Helper()
 	return h.add(name, n, change, nil)
 }
 
-// held makes a stream of one shard whose commits wait for release.
+// held adds a stream with one shard whose commits wait for release.
 func (h *harness) held(name string) *heldLog {
 	h.t.Helper()
 	l := newHeldLog()
@@ -240,7 +240,7 @@ func (d *fakeDirectory) close(ctx context.Context, t *testing.T) {
 	}
 }
 
-// heldLog keeps nothing and commits when it is told to: a quorum that does not form.
+// heldLog stores nothing and commits only after release, like a group without a quorum.
 type heldLog struct {
 	hooks stream.Hooks
 	kick  chan struct{} // capacity 1
@@ -308,7 +308,7 @@ func (l *heldLog) appended() uint64 {
 
 func (l *heldLog) Reader(from uint64) stream.Reader { return heldReader{l, from} }
 
-// heldReader finds nothing: what was committed is in the ring.
+// heldReader finds no records, because the committed ones are in the tail ring.
 type heldReader struct {
 	l    *heldLog
 	from uint64

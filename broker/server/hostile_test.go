@@ -14,8 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// allocatedWhile is what the process allocates until do is through and nothing
-// moves any more.
+// allocatedWhile returns the bytes that the process allocates until do has returned and activity has stopped.
 func allocatedWhile(do func()) int64 {
 	var before, now runtime.MemStats
 	runtime.GC()
@@ -61,8 +60,8 @@ func TestAnnouncedBytesWithinTheLimit(t *testing.T) {
 	}
 }
 
-// One frame opens thousands of streams, as an id opens all lower ones: a connection
-// that has not authenticated is not let to hold them.
+// One frame can open thousands of streams, because a stream ID opens all lower ones. An unauthenticated connection must
+// not be able to keep them.
 func TestStreamsOpenedBeforeAuth(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
@@ -82,8 +81,7 @@ func TestStreamsOpenedBeforeAuth(t *testing.T) {
 	}
 }
 
-// A frame that does not arrive holds up its own stream, not what its siblings
-// publish.
+// An incomplete frame blocks only its own stream.
 func TestStalledFrameHoldsUpNobodyElse(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -108,7 +106,7 @@ func TestStalledFrameHoldsUpNobodyElse(t *testing.T) {
 	}
 }
 
-// Answers that are not read hold up their own stream, not what its siblings publish.
+// Unread responses block only their own stream.
 func TestUnreadAnswersHoldUpNobodyElse(t *testing.T) {
 	const room = 256 << 10
 	h := start(t, func(c *Config) {
@@ -147,8 +145,7 @@ func TestUnreadAnswersHoldUpNobodyElse(t *testing.T) {
 	}
 }
 
-// An answer is short whatever the client called its stream: thousands of them wait
-// for a client that does not read.
+// Errors are short regardless of the stream name, because thousands can be queued for a client that does not read.
 func TestRefusalsAreShort(t *testing.T) {
 	h := start(t, nil)
 	k := h.dial().authedAs("writer", allFlags, allFeatures)
@@ -167,7 +164,7 @@ func TestRefusalsAreShort(t *testing.T) {
 	}
 }
 
-// A client that never reads its answers is given up, with what waits for it.
+// A stream whose responses are never read is closed, and its pending responses are released.
 func TestAnswersNeverRead(t *testing.T) {
 	h := start(t, func(c *Config) { c.AnswerTimeout = 2 * time.Second })
 	h.memory("s", 1, nil)
@@ -186,8 +183,7 @@ func TestAnswersNeverRead(t *testing.T) {
 	c.authed().alive()
 }
 
-// A client that never reads its answers does not take the time that others have for
-// an orderly end.
+// A client that never reads its responses does not use up the shutdown timeout.
 func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
 	h := start(t, func(c *Config) { c.AnswerTimeout = time.Hour })
 	h.memory("s", 1, nil)
@@ -213,7 +209,7 @@ func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
 	testkit.TimeLimit(t, "Drain", time.Since(begun), testWait/2)
 }
 
-// What waits for room at a stuck shard takes none of the process's meanwhile.
+// A publish that waits for a stalled shard does not occupy the broker's budget.
 func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 	h := start(t, func(c *Config) {
 		c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 256<<10, 256<<10, 64<<10
@@ -234,7 +230,7 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 	stuck.release()
 }
 
-// Strangers who take up the places are given less time to say who they are.
+// New connections get less time to authenticate while connection slots are scarce.
 func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
 	const timeout = 10 * time.Second
 	h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout = 8, 8, timeout })
@@ -258,8 +254,7 @@ func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
 	}
 }
 
-// What ends a stream comes after the answers that are owed on it: a client fails
-// whatever is outstanding when it meets another frame.
+// A fatal error follows the outstanding acknowledgements, because clients fail all pending publishes when they read it.
 func TestOwedAnswersComeBeforeTheEnd(t *testing.T) {
 	h := start(t, nil)
 	slow := h.held("slow")

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// durable makes a stream of one shard on disk.
+// durable adds a Durable stream with one shard.
 func (h *harness) durable(name string, change func(*stream.Config)) *stream.Stream {
 	h.t.Helper()
 	dir := h.t.TempDir()
@@ -28,9 +28,8 @@ func (h *harness) durable(name string, change func(*stream.Config)) *stream.Stre
 	})
 }
 
-// A large record takes memory of its own for each reader that gets it from the log, in
-// another form, or from its middle: thousands of readers that do not read must not have
-// it all at once, nor keep it from others.
+// A large record needs a private copy for each subscriber that reads it from the log, in another shape, or from the
+// middle of its batch. Thousands of stalled subscribers must not all hold one, or starve the others.
 func TestStalledReadersOfLargeRecords(t *testing.T) {
 	const size, readers, bound = 2 << 20, 24, 8 << 20
 	whole, plain := allFlags, allFlags&^wire.FlagEventOffsets

@@ -8,8 +8,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A stream that was deleted gives its memory back, though a publisher that once wrote
-// to it stays connected and idle.
+// A deleted stream releases its memory even if a former publisher stays connected and idle.
 func TestDeletedStreamsAreForgotten(t *testing.T) {
 	h := start(t, nil)
 	k := h.dial().authed()

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// fakeReplica is a group of one: what is proposed is applied at once.
+// fakeReplica is a group of one member, which applies each proposal at once.
 type fakeReplica struct {
 	mu   sync.Mutex
 	next uint64
@@ -47,7 +47,7 @@ func (r *fakeReplica) Oldest() uint64              { return 0 }
 func (r *fakeReplica) Stats() (s seglog.Stats)     { return s }
 func (r *fakeReplica) Close() error                { return nil }
 
-// replica makes a stream of one shard that leads.
+// replica adds a stream with one shard that this broker leads.
 func (h *harness) replica(name string) *stream.Shard {
 	h.t.Helper()
 	r := &fakeReplica{}
@@ -114,7 +114,7 @@ func TestShardMoved(t *testing.T) {
 			if _, _, err := events.next(); !errors.Is(err, io.EOF) {
 				t.Errorf("ended with %v, want a FIN", err)
 			}
-			// Who comes now is told that it is on its way, until the broker hears where to.
+			// A new subscriber is told that the shard is moving, until the broker learns its new leader.
 			k.send(&wire.Subscribe{TenantID: testTenant, Namespace: "default", Stream: "s"})
 			if e := k.wantError(wire.CodeShardUnavailable); e.Detail == nil || e.Detail.Reason != "moving" {
 				t.Errorf("got %+v", e)

@@ -77,8 +77,8 @@ func TestPublishUnacked(t *testing.T) {
 	unacked := publish(0, "s", "a")
 	unacked.Acked = false
 	k.publish(unacked)
-	// Refusals of unacked publishes are dropped: the next frame that the client sees
-	// is the answer to its next acked one. Here: no stream, empty, malformed.
+	// Errors of unacked publishes are dropped, so the next frame acknowledges the next acked one. The failures here are
+	// a missing stream, an empty batch and a malformed one.
 	missing := publish(0, "missing", "a")
 	missing.Acked = false
 	k.publish(missing)
@@ -95,7 +95,7 @@ func TestPublishUnacked(t *testing.T) {
 	}
 }
 
-// A publish-only stream is never answered, whatever is on it.
+// A unidirectional stream never receives a response.
 func TestPublishOnUnidirectionalStream(t *testing.T) {
 	h := start(t, nil)
 	st := h.memory("s", 1, nil)
@@ -115,7 +115,7 @@ func TestPublishOnUnidirectionalStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "three records", func() bool { return shardsOf(st)[0].Mark() == 3 })
-	// A request that would need an answer ends it.
+	// A request that needs a response ends the stream.
 	if _, err := s.Write(wire.AppendMessage(nil, &wire.Topology{})); err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func TestPublishRefusals(t *testing.T) {
 			if a := k.ack(); !a.OK || a.RequestID != 2 {
 				t.Errorf("after the refusal: %+v", a)
 			}
-			// Without the flags offered the same refusal has a text only.
+			// A client that did not offer the flags receives only the error's text.
 			k = c.authedAs("writer", wire.FlagPublish|wire.FlagPublishAcked|wire.FlagAck, 0)
 			k.write(tt.send)
 			if a := k.ack(); a.OK || a.RequestID != 1 || a.HasCode || a.HasDetail || a.Message == "" {
@@ -269,7 +269,7 @@ func TestStuckShardHoldsUpNobodyElse(t *testing.T) {
 	}
 }
 
-// Unacked publishes without room are shed and counted, and the stream goes on.
+// Unacked publishes that find no capacity are dropped and counted, and the stream continues.
 func TestUnackedPublishesAreShed(t *testing.T) {
 	h := start(t, func(c *Config) {
 		c.PublishIngressWait = time.Millisecond
@@ -297,8 +297,7 @@ func TestUnackedPublishesAreShed(t *testing.T) {
 	}
 }
 
-// A client that does not read its answers is not read any more, and gets all of
-// them when it does read.
+// The server stops reading from a client that does not read its responses, and delivers them all once it does.
 func TestUnreadAnswersStopReading(t *testing.T) {
 	const limit, sent = 64, 4000
 	h := start(t, func(c *Config) { c.MaxUnanswered = limit })
@@ -430,14 +429,14 @@ func TestIdempotentProducer(t *testing.T) {
 		RequestID: 7, ProducerID: init.ProducerID, Sequence: 1,
 	})
 	k.want(&wire.PublishOK{RequestID: 7, Offset: new(uint64(1))})
-	// Whatever fails, the answer is JSON.
+	// Errors of idempotent publishes are always JSON.
 	missing := batch(8, 2, "x")
 	missing.Stream = []byte("none")
 	k.publish(missing)
 	if e, ok := k.message().(*wire.PublishError); !ok || e.RequestID != 8 || e.Code != "not_found" {
 		t.Errorf("got %+v", e)
 	}
-	// A client from before "sequence_reused" is told that it is written.
+	// A client that predates "sequence_reused" receives a success.
 	old := c.authedAs("good", allFlags, allFeatures&^wire.FeatureSequenceReused)
 	old.publish(batch(9, 0, "other"))
 	old.want(&wire.PublishOK{RequestID: 9, Offset: new(uint64(0))})

@@ -18,10 +18,10 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// fakePlace is a shard somewhere. The zero value is nowhere and keeps what is published.
+// fakePlace is a shard handle. The zero value has no leader and retains the publishes that it receives.
 type fakePlace struct {
 	mu         sync.Mutex
-	here       []*stream.Shard // what Here finds, one call after the other; then the last one
+	here       []*stream.Shard // the results of successive calls of Here; the last one repeats
 	elsewhere  stream.Elsewhere
 	generation uint64
 	owner      *stream.Owner // answers publishes at once, if set
@@ -29,7 +29,7 @@ type fakePlace struct {
 	kept       []*stream.Publish
 }
 
-// refuse answers publishes with err from now on.
+// refuse fails all later publishes with err.
 func (p *fakePlace) refuse(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +70,7 @@ func (p *fakePlace) Here() (*stream.Shard, *stream.Elsewhere) {
 
 func (p *fakePlace) Generation() uint64 { return p.generation }
 
-// answer answers everything that was kept.
+// answer completes the retained publishes.
 func (p *fakePlace) answer(r stream.Result) {
 	p.mu.Lock()
 	kept := p.kept
@@ -81,7 +81,7 @@ func (p *fakePlace) answer(r stream.Result) {
 	}
 }
 
-// places makes a stream of the given places.
+// places adds a stream with the given shard handles.
 func (h *harness) places(name string, all ...stream.Place) {
 	h.t.Helper()
 	h.dir.mu.Lock()
@@ -92,7 +92,7 @@ func (h *harness) places(name string, all ...stream.Place) {
 
 func inCluster(c *Config) { c.Cluster, c.NodeID, c.Advertise = true, "b0", "b0.example:5000" }
 
-// What a broker of a cluster says it is (wire protocol, section 11.8).
+// A cluster member advertises the cluster flags.
 func TestClusterIsAdvertised(t *testing.T) {
 	for _, cluster := range []bool{false, true} {
 		k := start(t, func(c *Config) { c.Cluster = cluster }).dial().open()
@@ -115,7 +115,7 @@ func TestTopologyOfACluster(t *testing.T) {
 		!slices.Contains(view.Brokers, h.dir.brokers[0]) || !slices.Contains(view.Brokers, h.dir.brokers[1]) {
 		t.Errorf("got %v, want the two that have an address", view)
 	}
-	if err := h.server.Drain(t.Context()); err != nil { // who leaves sends nobody to itself
+	if err := h.server.Drain(t.Context()); err != nil { // a draining broker omits itself
 		t.Fatal(err)
 	}
 	k.send(&wire.Topology{})
@@ -151,8 +151,7 @@ func TestTopologySpreadsClients(t *testing.T) {
 	}
 }
 
-// A subscribe that reaches a broker which does not serve the shard is told who does, if
-// somebody is known, in the way that its client reads.
+// A broker that does not serve a shard names its leader, if it knows one, in a form that the client understands.
 func TestSubscribeElsewhere(t *testing.T) {
 	h := start(t, inCluster)
 	known := &fakePlace{elsewhere: stream.Elsewhere{NodeID: "b1", Addr: "b1.example:5000", Generation: 3}}
@@ -228,8 +227,7 @@ func TestShardOwners(t *testing.T) {
 	k.want(&wire.StreamShardsView{Shards: 3, RequestID: 2})
 }
 
-// An ack says who has written the batch, if that was another broker and the client
-// reads it.
+// An acknowledgement names the broker that wrote the batch, if that was another broker and the client offered the flag.
 func TestAckNamesTheOwner(t *testing.T) {
 	h := start(t, inCluster)
 	h.places("s", &fakePlace{owner: &stream.Owner{NodeID: "b1", Addr: "b1.example:5000", Generation: 3}})

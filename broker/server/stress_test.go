@@ -19,8 +19,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Clients that do anything at any moment, to streams that come and go: nothing of
-// them is left when they are gone, and who behaves well is served all the while.
+// Random clients use streams that are being created and deleted. They leave no state behind, and a well-behaved client
+// is served throughout.
 func TestHostileClientsAtRandom(t *testing.T) {
 	const clients = 10
 	seed := testkit.Seed(t)
@@ -64,7 +64,7 @@ func TestHostileClientsAtRandom(t *testing.T) {
 	t.Logf("%d connections", len(seen))
 }
 
-// A server that closes in the middle of it all ends in time, and leaves nothing.
+// A server that closes under this load finishes in time and leaves no state behind.
 func TestShutdownUnderAttack(t *testing.T) {
 	seed := testkit.Seed(t)
 	h := startWith(t, egress.Config{SlowConsumerTimeout: 2 * time.Second}, func(c *Config) {
@@ -99,8 +99,8 @@ func TestShutdownUnderAttack(t *testing.T) {
 	}
 }
 
-// behave publishes and reads on a connection of its own, among the others, until a
-// time and until it was served often enough; ctx is the end of its patience.
+// behave publishes and reads on its own connection until a given time and a minimum number of rounds, or until ctx
+// ends.
 func behave(ctx context.Context, t *testing.T, h *harness, until time.Time) {
 	const enough = 10
 	c := h.dial()
@@ -130,8 +130,8 @@ func behave(ctx context.Context, t *testing.T, h *harness, until time.Time) {
 	_ = c.conn.CloseWithError(0, "")
 }
 
-// churn deletes and makes streams, holds commits, and ends subscriptions, until ctx
-// is over. It notes the connections that it sees.
+// churn deletes and creates streams, delays commits and ends subscriptions until ctx ends. It records the connections
+// that it sees.
 func (h *harness) churn(ctx context.Context, r *rand.Rand, slow *heldLog, seen map[*connection]bool) {
 	defer slow.release()
 	for ctx.Err() == nil {
@@ -175,7 +175,7 @@ func wantNothingLeft(t *testing.T, h *harness) {
 	}
 }
 
-// leftovers says what the server holds though nobody is connected.
+// leftovers reports any state that the server retains without connections.
 func leftovers(h *harness) error {
 	s := h.server
 	if st := s.Stats(); st != (Stats{}) || s.svc.UnsentAcks.Load() != 0 || len(s.connections()) != 0 {
@@ -202,8 +202,7 @@ func leftovers(h *harness) error {
 	return nil
 }
 
-// hostile is one connection of a client without manners. Every failure of its own is
-// what it asked for.
+// hostile is the connection of a misbehaving client. It ignores its own errors.
 type hostile struct {
 	h    *harness
 	rand *rand.Rand
@@ -212,7 +211,7 @@ type hostile struct {
 
 func newHostile(h *harness, r *rand.Rand) *hostile { return &hostile{h: h, rand: r} }
 
-// fork is for a goroutine of its own.
+// fork returns a copy for another goroutine.
 func (c *hostile) fork() *hostile {
 	return &hostile{h: c.h, conn: c.conn, rand: rand.New(rand.NewPCG(c.rand.Uint64(), c.rand.Uint64()))}
 }
@@ -281,7 +280,7 @@ func (c *hostile) events(ctx context.Context) {
 	}
 }
 
-// stream is what happens on one stream.
+// stream performs random actions on one stream.
 func (c *hostile) stream(ctx context.Context) {
 	s, err := c.conn.OpenStreamSync(ctx)
 	if err != nil {
@@ -348,7 +347,7 @@ func (c *hostile) auth() []byte {
 	return wire.AppendMessage(nil, m)
 }
 
-// frame is something that a client could send, or could not.
+// frame returns a random valid or invalid frame.
 func (c *hostile) frame() []byte {
 	name := []string{"plain", "churn", "block", "slow", "none", "healthy/../plain", ""}[c.rand.IntN(7)]
 	switch c.rand.IntN(12) {
@@ -420,8 +419,7 @@ func (c *hostile) records() wire.Records {
 	return wire.RecordsOf(all...)
 }
 
-// A client may go away at any byte of what it sends, in any way: the session ends, and
-// what it had sent in full is done.
+// A client may disconnect at any byte and in any way. The session ends, and its complete requests take effect.
 func TestEveryByteMayBeTheLast(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)

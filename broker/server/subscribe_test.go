@@ -184,7 +184,7 @@ func TestHistoryLargerThanTheWindow(t *testing.T) {
 	}
 }
 
-// Once made, a subscription has nothing to do with its control stream.
+// An established subscription is independent of its control stream.
 func TestSubscriptionOutlivesItsControlStream(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
@@ -242,7 +242,7 @@ func TestSubscribeAndCancelManyTimes(t *testing.T) {
 	})
 }
 
-// A client that allows no more event streams is told, in bounded time.
+// A client that allows no more event streams receives an error within a limited time.
 func TestEventStreamCredit(t *testing.T) {
 	h := start(t, func(c *Config) { c.EventStreamWait = 100 * time.Millisecond })
 	h.memory("s", 1, nil)
@@ -344,7 +344,7 @@ func TestSubscribeWhileTheStreamIsDeleted(t *testing.T) {
 	t.Logf("%d served, %d refused", served, refused)
 }
 
-// The lookup that is out of date: the stream is gone when the shard is asked.
+// The stream is deleted between its lookup and the subscription to its shard.
 func TestSubscribeAtAClosedShard(t *testing.T) {
 	h := start(t, longSubscribeWaits)
 	st := h.memory("s", 1, nil)
@@ -380,7 +380,7 @@ func TestDeletedStreamDeliversTheRest(t *testing.T) {
 	}
 }
 
-// A name that is used again is found again by a session that knew the old stream.
+// A session that used the old stream finds a recreated stream of the same name.
 func TestRecreatedStream(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
@@ -410,7 +410,7 @@ func TestShutdown(t *testing.T) {
 	if err := h.server.Drain(short); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("draining with an unanswered publish: %v", err)
 	}
-	// Everything new is refused with the code that sends clients elsewhere.
+	// New requests fail with the code that makes clients try another broker.
 	late := c.open()
 	late.send(&wire.Auth{TenantID: testTenant, Token: "good", ClientFlags: new(allFlags), ClientFeatures: allFeatures})
 	late.wantError(wire.CodeDraining)
@@ -447,8 +447,7 @@ func TestShutdown(t *testing.T) {
 	<-done
 }
 
-// A reset does not overtake the hello and the records before it: a client that knows
-// nothing of its subscription cannot resume it.
+// A reset does not overtake the hello and the earlier records, which the client needs to resume.
 func TestResetComesAfterTheRest(t *testing.T) {
 	// A reset discards unread data, and a busy host can delay the reader for longer than the default wait.
 	h := start(t, func(c *Config) { c.flushInterval = 250 * time.Millisecond })
