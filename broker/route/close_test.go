@@ -84,7 +84,7 @@ func TestCloseStopsAllShardsBeforeRejectingPublishes(t *testing.T) {
 }
 
 // Closing or removing during a dial also completes the publishes.
-func TestCloseWhileNobodyAnswers(t *testing.T) {
+func TestCloseWhileOwnerIsUnresponsive(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		c.leads(shard0, "a", newReplica(t, &book{}), 1)
 		c.nodes["a"].stop()

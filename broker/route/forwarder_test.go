@@ -160,7 +160,7 @@ func TestHoldIsBounded(t *testing.T) {
 }
 
 // Publishes that a deposed leader rejects reach the next leader in order, with those queued behind them.
-func TestLeaderThatLeadsNoMore(t *testing.T) {
+func TestDeposedLeader(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
 		old, next := newReplica(t, b), newReplica(t, b)
@@ -187,7 +187,7 @@ func TestLeaderThatLeadsNoMore(t *testing.T) {
 }
 
 // If a shard rejects one publish and accepts the next, the first is either written first or not at all.
-func TestNobodyOvertakes(t *testing.T) {
+func TestPublishesAreNotReordered(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		for _, from := range []string{"a", "b"} { // here, and elsewhere
 			b := &book{}
@@ -227,7 +227,7 @@ func TestNobodyOvertakes(t *testing.T) {
 }
 
 // The new leader receives nothing until the old leader's pending publishes have completed, so none is overtaken.
-func TestWhatIsUnderWayComesFirst(t *testing.T) {
+func TestInFlightPublishesCompleteFirst(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
 		old, next := newReplica(t, b), newReplica(t, b)

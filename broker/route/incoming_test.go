@@ -170,7 +170,7 @@ func FuzzIncoming(f *testing.F) {
 }
 
 // The receiver stops reading from a broker that does not read its responses, and then disconnects it.
-func TestUnreadAnswers(t *testing.T) {
+func TestUnreadResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &book{}
 		table := newFakeTable()

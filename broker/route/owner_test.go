@@ -111,7 +111,7 @@ func TestOtherIncarnation(t *testing.T) {
 
 // A shard that is stuck at its owner has its window and its queue; what goes to
 // another shard over the same connection is answered as it is ready.
-func TestStuckShardElsewhere(t *testing.T) {
+func TestStalledRemoteShard(t *testing.T) {
 	run(t, func(c *Config) { c.WindowEntries, c.ShardEntries = 16, 32 }, func(t *testing.T, c *cluster) {
 		healthy := Key{Incarnation: shard0.Incarnation, Shard: 1}
 		stuck := newReplica(t, &book{})
@@ -157,7 +157,7 @@ func TestStuckShardElsewhere(t *testing.T) {
 }
 
 // Answers find their publishes in whatever order they come.
-func TestAnswersInAnyOrder(t *testing.T) {
+func TestResponsesInAnyOrder(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})
 		r.holds()
@@ -187,7 +187,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 }
 
 // Refusals of every kind reach their publisher as they are, and nobody else.
-func TestRefusalsAreCarriedOver(t *testing.T) {
+func TestErrorsAreForwarded(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		r := newReplica(t, &book{})
 		c.leads(shard0, "a", r, 1)
@@ -240,7 +240,7 @@ func TestSizes(t *testing.T) {
 }
 
 // A result that arrives while the records are still being written must not release them to the publisher.
-func TestEarlyAnswer(t *testing.T) {
+func TestEarlyResponse(t *testing.T) {
 	run(t, nil, func(t *testing.T, c *cluster) {
 		b := &book{}
 		r := newReplica(t, b)

@@ -84,7 +84,7 @@ func (k *control) wantPublishError(id uint64, code wire.Code) {
 }
 
 // An invalid name matches no stream and no file.
-func TestNamesThatAreNone(t *testing.T) {
+func TestInvalidNamesMatchNoStream(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
 	k := h.dial().authed()
@@ -104,7 +104,7 @@ func TestNamesThatAreNone(t *testing.T) {
 }
 
 // A name that is not UTF-8 fails only its binary publish. In JSON it makes the frame invalid, which ends the stream.
-func TestNamesThatAreNotText(t *testing.T) {
+func TestNamesWithInvalidUTF8(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
 	k := c.authed()
@@ -179,7 +179,7 @@ func TestNoEarlyData(t *testing.T) {
 }
 
 // A batch of a million empty records is accepted.
-func TestBatchOfNothingButRecords(t *testing.T) {
+func TestBatchOfEmptyRecords(t *testing.T) {
 	const count = 1 << 20
 	h := start(t, nil)
 	st := h.memory("s", 1, nil)

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestAuthAnswers(t *testing.T) {
+func TestAuthResponses(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
 	noCodes := allFeatures &^ wire.FeatureErrorCodes
@@ -284,7 +284,7 @@ func TestStreamsReadBeforeAuth(t *testing.T) {
 	}
 }
 
-func TestRefusedTokenLeavesNothing(t *testing.T) {
+func TestRejectedTokenLeavesNoState(t *testing.T) {
 	h := start(t, nil)
 	c := h.dial()
 	for range 64 {

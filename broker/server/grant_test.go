@@ -223,7 +223,7 @@ func TestSubscriptionGrant(t *testing.T) {
 }
 
 // Outside its home tenant, a principal needs a permission on a stream to learn whether it exists.
-func TestWhoMayKnowOfAStream(t *testing.T) {
+func TestDescribePermissions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		home    string
 		allowed []string

@@ -82,7 +82,7 @@ func TestStreamsOpenedBeforeAuth(t *testing.T) {
 }
 
 // An incomplete frame blocks only its own stream.
-func TestStalledFrameHoldsUpNobodyElse(t *testing.T) {
+func TestStalledFrameBlocksOnlyItsStream(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		flags wire.Flags
@@ -107,7 +107,7 @@ func TestStalledFrameHoldsUpNobodyElse(t *testing.T) {
 }
 
 // Unread responses block only their own stream.
-func TestUnreadAnswersHoldUpNobodyElse(t *testing.T) {
+func TestUnreadResponsesBlockOnlyTheirStream(t *testing.T) {
 	const room = 256 << 10
 	h := start(t, func(c *Config) {
 		c.MaxUnanswered = 4
@@ -146,7 +146,7 @@ func TestUnreadAnswersHoldUpNobodyElse(t *testing.T) {
 }
 
 // Errors are short regardless of the stream name, because thousands can be queued for a client that does not read.
-func TestRefusalsAreShort(t *testing.T) {
+func TestErrorsAreShort(t *testing.T) {
 	h := start(t, nil)
 	k := h.dial().authedAs("writer", allFlags, allFeatures)
 	name := strings.Repeat("ü", 30_000)
@@ -165,7 +165,7 @@ func TestRefusalsAreShort(t *testing.T) {
 }
 
 // A stream whose responses are never read is closed, and its pending responses are released.
-func TestAnswersNeverRead(t *testing.T) {
+func TestResponsesNeverRead(t *testing.T) {
 	h := start(t, func(c *Config) { c.AnswerTimeout = 2 * time.Second })
 	h.memory("s", 1, nil)
 	c := h.dial(func(c *quic.Config) { c.InitialStreamReceiveWindow, c.MaxStreamReceiveWindow = 512, 512 })
@@ -184,7 +184,7 @@ func TestAnswersNeverRead(t *testing.T) {
 }
 
 // A client that never reads its responses does not use up the shutdown timeout.
-func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
+func TestDrainDoesNotWaitForUnreadResponses(t *testing.T) {
 	h := start(t, func(c *Config) { c.AnswerTimeout = time.Hour })
 	h.memory("s", 1, nil)
 	c := h.dial(func(c *quic.Config) { c.InitialStreamReceiveWindow, c.MaxStreamReceiveWindow = 512, 512 })
@@ -210,7 +210,7 @@ func TestDrainDoesNotWaitForUnreadAnswers(t *testing.T) {
 }
 
 // A publish that waits for a stalled shard does not occupy the broker's budget.
-func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
+func TestWaitingForAShardLeavesTheBrokerBudgetFree(t *testing.T) {
 	h := start(t, func(c *Config) {
 		c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 256<<10, 256<<10, 64<<10
 		c.PublishIngressWait = time.Hour
@@ -231,7 +231,7 @@ func TestWaitingForAShardTakesNoRoomFromOthers(t *testing.T) {
 }
 
 // New connections get less time to authenticate while connection slots are scarce.
-func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
+func TestAuthTimeoutShrinksWhenCrowded(t *testing.T) {
 	const timeout = 10 * time.Second
 	h := start(t, func(c *Config) { c.MaxConnections, c.MaxConnectionsPerAddress, c.AuthTimeout = 8, 8, timeout })
 	early := h.dial()
@@ -255,7 +255,7 @@ func TestStrangersHaveLittleTimeWhenItIsCrowded(t *testing.T) {
 }
 
 // A fatal error follows the outstanding acknowledgements, because clients fail all pending publishes when they read it.
-func TestOwedAnswersComeBeforeTheEnd(t *testing.T) {
+func TestAcksPrecedeAFatalError(t *testing.T) {
 	h := start(t, nil)
 	slow := h.held("slow")
 	k := h.dial().authed()
@@ -275,7 +275,7 @@ func TestOwedAnswersComeBeforeTheEnd(t *testing.T) {
 }
 
 // A connection that completes its handshake while the server closes is closed too.
-func TestCloseMeetsNewConnections(t *testing.T) {
+func TestCloseRacesWithNewConnections(t *testing.T) {
 	rng := testkit.Rand(t)
 	for range 5 {
 		h := start(t, func(c *Config) { c.AuthTimeout = time.Hour })

@@ -61,7 +61,7 @@ func TestALPN(t *testing.T) {
 
 // The state of the socket is one line, with the size wanted, and at most one
 // more that complains.
-func TestStartSaysWhatTheSocketHas(t *testing.T) {
+func TestStartLogsSocketOptions(t *testing.T) {
 	lines := newLogLines()
 	start(t, func(c *Config) { c.Log = slog.New(lines) })
 	if lines.count(slog.LevelInfo) != 1 || lines.count(slog.LevelWarn) > 2 || lines.count(slog.LevelError) != 0 {

@@ -127,7 +127,7 @@ func TestPublishOnUnidirectionalStream(t *testing.T) {
 	c.authed().alive()
 }
 
-func TestPublishRefusals(t *testing.T) {
+func TestPublishErrors(t *testing.T) {
 	h := start(t, func(c *Config) { c.MaxRecordBytes, c.MaxBatchBytes = 2048, 4096 })
 	h.memory("open-s", 1, nil)
 	h.memory("closed-s", 1, nil)
@@ -210,7 +210,7 @@ func TestLargestRecord(t *testing.T) {
 }
 
 // Counts from the wire drive no allocation; the broker goes on.
-func TestCountsThatCannotBe(t *testing.T) {
+func TestImpossibleRecordCounts(t *testing.T) {
 	h := start(t, nil)
 	h.memory("s", 1, nil)
 	k := h.dial().authed()
@@ -226,7 +226,7 @@ func TestCountsThatCannotBe(t *testing.T) {
 
 // A shard that cannot commit holds up what goes to it and nothing else on
 // the connection; answers come as they are ready, each to its own request.
-func TestStuckShardHoldsUpNobodyElse(t *testing.T) {
+func TestStalledShardBlocksNoOther(t *testing.T) {
 	h := start(t, func(c *Config) { c.PublishIngressWait = 100 * time.Millisecond })
 	stuck := h.held("stuck")
 	h.memory("healthy", 1, nil)
@@ -298,7 +298,7 @@ func TestUnackedPublishesAreShed(t *testing.T) {
 }
 
 // The server stops reading from a client that does not read its responses, and delivers them all once it does.
-func TestUnreadAnswersStopReading(t *testing.T) {
+func TestUnreadResponsesApplyBackpressure(t *testing.T) {
 	const limit, sent = 64, 4000
 	h := start(t, func(c *Config) { c.MaxUnanswered = limit })
 	h.memory("s", 1, nil)

@@ -152,7 +152,7 @@ func TestTopologySpreadsClients(t *testing.T) {
 }
 
 // A broker that does not serve a shard names its leader, if it knows one, in a form that the client understands.
-func TestSubscribeElsewhere(t *testing.T) {
+func TestSubscribeIsRedirected(t *testing.T) {
 	h := start(t, inCluster)
 	known := &fakePlace{elsewhere: stream.Elsewhere{NodeID: "b1", Addr: "b1.example:5000", Generation: 3}}
 	moving := &fakePlace{elsewhere: stream.Elsewhere{Reason: stream.ReasonMoving}}
@@ -253,7 +253,7 @@ func TestAckNamesTheOwner(t *testing.T) {
 // A shard elsewhere that does not answer has its share of the stream that it is
 // published on and no more: acks of others keep coming on the same stream, and once its
 // share is full it is refused without further waiting.
-func TestStuckPlaceLeavesItsStreamToOthers(t *testing.T) {
+func TestStalledShardDoesNotFillItsStream(t *testing.T) {
 	const unanswered = 64
 	h := start(t, func(c *Config) {
 		inCluster(c)
@@ -331,7 +331,7 @@ func TestRefusedPublishLeavesTheNextAlone(t *testing.T) {
 
 // Many connections, all stuck at one shard, leave half of the
 // process's room to the others.
-func TestStuckPlaceLeavesTheProcessToOthers(t *testing.T) {
+func TestStalledShardDoesNotFillTheBrokerBudget(t *testing.T) {
 	h := start(t, func(c *Config) {
 		inCluster(c)
 		c.IngressBytes, c.ConnectionIngressBytes, c.ShardIngressBytes = 512<<10, 128<<10, 64<<10

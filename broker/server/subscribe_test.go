@@ -75,7 +75,7 @@ func TestSubscribeStarts(t *testing.T) {
 	}
 }
 
-func TestSubscribeRefusals(t *testing.T) {
+func TestSubscribeErrors(t *testing.T) {
 	h := start(t, func(c *Config) { c.MaxSubscriptions = 2 })
 	h.memory("s", 2, func(c *stream.Config) { c.TailBytes = 20 << 10 })
 	h.dir.refused[streamName("damaged")] = &stream.Error{

@@ -61,7 +61,7 @@ func (g *gateStream) acks(t *testing.T) (ids []uint64) {
 
 func ok(id uint64) *wire.Ack { return &wire.Ack{OK: true, RequestID: id} }
 
-func TestAnswersAreMerged(t *testing.T) {
+func TestResponsesAreMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var total atomic.Int64
 		out := &gateStream{pass: make(chan error)}
@@ -85,7 +85,7 @@ func TestAnswersAreMerged(t *testing.T) {
 	})
 }
 
-func TestReserveWaitsForUnreadAnswers(t *testing.T) {
+func TestReserveWaitsForUnreadResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var total atomic.Int64
 		out := &gateStream{pass: make(chan error)}
@@ -118,7 +118,7 @@ func TestReserveWaitsForUnreadAnswers(t *testing.T) {
 	})
 }
 
-func TestFinishWaitsForWhatIsOwed(t *testing.T) {
+func TestFinishWaitsForReservedAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var total atomic.Int64
 		out := &gateStream{pass: make(chan error)}
@@ -175,7 +175,7 @@ func TestSend(t *testing.T) {
 	})
 }
 
-func TestNobodyToAnswer(t *testing.T) {
+func TestNilResponseWriter(t *testing.T) {
 	var a *responseWriter
 	a.awaitCapacity()
 	a.reserve()
