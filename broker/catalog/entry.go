@@ -48,6 +48,16 @@ func (e *Entry) StartOffsets() []uint64 {
 	return out
 }
 
+// NewLogOffset returns the offset at which a shard begins when its log is created. The offsets of a cache are versions,
+// and a recreation can move a key to any shard, so each shard of a cache begins above all shards of earlier incarnations.
+// FirstOffsets cannot contain that offset, because brokers of all releases must compute the same catalog.
+func (e *Entry) NewLogOffset(shard int) uint64 {
+	if !e.Spec.Name.IsCache() || e.isRestored() {
+		return e.FirstOffsets[shard]
+	}
+	return max(e.FirstOffsets[shard], (&tombstone{floors: e.floors, floor: e.floor}).highest())
+}
+
 // firstOffset returns a shard's first offset in this incarnation. The shard need not exist yet.
 func (e *Entry) firstOffset(shard int) uint64 {
 	if shard < len(e.floors) {

@@ -21,7 +21,7 @@ func (c *Cluster) endLostShards(ctx context.Context, st *catalog.State) error {
 			owner, _ := st.Broker(p.Owner)
 			reported := slices.ContainsFunc(e.Ends, func(end catalog.ShardEnd) bool { return end.Shard == shard })
 			if e.Deleting && p.Owner != "" && owner.Instance != p.Instance && !reported {
-				cmd.Ends = append(cmd.Ends, catalog.ShardEnd{Shard: shard, End: c.cfg.ResumeOffset(start)})
+				cmd.Ends = append(cmd.Ends, catalog.ShardEnd{Shard: shard, End: c.cfg.ResumeOffset(max(start, e.NewLogOffset(i)))})
 			}
 		}
 		if len(cmd.Ends) == 0 {

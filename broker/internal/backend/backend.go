@@ -79,5 +79,5 @@ func EndReported(e *catalog.Entry, shard int) bool {
 // UnknownEnd returns the final offset to report for a shard that cannot be opened. It is
 // beyond any offset that the shard can have reached.
 func UnknownEnd(e *catalog.Entry, shard int) uint64 {
-	return max(math.MaxUint64/4, e.FirstOffsets[shard]+1<<48)
+	return max(math.MaxUint64/4, e.NewLogOffset(shard)+1<<48)
 }

@@ -79,7 +79,7 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	spec := new(e.Spec.WithLogSettings())
 	cfg := seglog.Config{
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
-		First: e.FirstOffsets[i], Log: env.Log,
+		First: e.NewLogOffset(i), Log: env.Log,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 	}
 	if env.Clock != nil {

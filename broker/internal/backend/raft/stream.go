@@ -71,7 +71,7 @@ func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
 			if now := s.cfg.Store.State().ByIncarnation(e.Incarnation); now == nil || now.Deleting != e.Deleting {
 				return nil // another reconcile follows
 			}
-			return g.OpenShard(ctx, replica.Opening{Key: key, First: e.FirstOffsets[shard], Spec: spec})
+			return g.OpenShard(ctx, replica.Opening{Key: key, First: e.NewLogOffset(shard), Spec: spec})
 		})
 	})
 }

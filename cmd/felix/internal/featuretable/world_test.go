@@ -61,6 +61,8 @@ type dataSet struct {
 	gone map[uint32][]record
 	// highest holds the highest offset or version that each log has assigned, in any incarnation.
 	highest map[string]uint64
+	// versions holds the last version of each cache key, in any incarnation.
+	versions map[string]uint64
 }
 
 // contents is the part of the model that a backup preserves.
@@ -120,7 +122,7 @@ func newWorld(t *testing.T) *world {
 	for _, durability := range []string{"Durable", "Quorum"} {
 		name := strings.ToLower(durability)
 		s := &dataSet{
-			durability: durability, cache: name, gone: map[uint32][]record{}, highest: map[string]uint64{},
+			durability: durability, cache: name, gone: map[uint32][]record{}, highest: map[string]uint64{}, versions: map[string]uint64{},
 			stream: client.Stream{Namespace: namespace, Name: name}, ledger: client.Stream{Namespace: namespace, Name: name + "-ledger"},
 		}
 		w.sets = append(w.sets, s)
@@ -154,6 +156,14 @@ func (w *world) felix(t testing.TB, at *simcluster.Node, args ...string) string 
 
 // tryFelix is like felix, but returns the error. at is nil for an offline command.
 func (w *world) tryFelix(at *simcluster.Node, args ...string) (string, error) {
+	out, messages, status := w.runFelix(at, args...)
+	if status != 0 {
+		return out, fmt.Errorf("felix %s: exit status %d: %s", strings.Join(args, " "), status, messages)
+	}
+	return out, nil
+}
+
+func (w *world) runFelix(at *simcluster.Node, args ...string) (stdout, stderr string, status int) {
 	env := map[string]string{}
 	if at != nil {
 		env = map[string]string{
@@ -162,14 +172,11 @@ func (w *world) tryFelix(at *simcluster.Node, args ...string) (string, error) {
 		}
 	}
 	var out, messages strings.Builder
-	status := cli.Run(w.ctx(), cli.Env{
+	status = cli.Run(w.ctx(), cli.Env{
 		Stdin: io.MultiReader(), Stdout: &out, Stderr: &messages,
 		Sources: settings.Sources{Getenv: func(name string) string { return env[name] }, Network: w.cluster.Net.Host(simcluster.ClientHost)},
 	}, args)
-	if status != 0 {
-		return out.String(), fmt.Errorf("felix %s: exit status %d: %s", strings.Join(args, " "), status, messages.String())
-	}
-	return out.String(), nil
+	return out.String(), messages.String(), status
 }
 
 // administer runs a command line that is part of a change.
@@ -286,6 +293,10 @@ func (w *world) put(s *dataSet, c *client.Client, key, text string) {
 	version, err = c.Cache(namespace, s.cache).Put(ctx, key, []byte(text), 0)
 	testkit.Must(w.t, err)
 	w.assigned(s, "cache", shard, version)
+	if last, ok := s.versions[key]; ok && version <= last { // a recreation can move the key to another shard
+		w.t.Errorf("%s cache: key %s has version %d after %d", s.durability, key, version, last)
+	}
+	s.versions[key] = version
 	s.cached[key] = value{text, version}
 }
 
