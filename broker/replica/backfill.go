@@ -147,6 +147,9 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	if p.next < f.upTo || len(p.records) == 0 && at < f.upTo {
 		return errNoRecords // the peer is behind too
 	}
+	if end, inside := seglog.GapEnd(p.records, at); inside { // earlier releases report a trim into a gap
+		return f.reset(end)
+	}
 	if f.rebuild || log.Next() < f.oldest {
 		if err := f.reset(at); err != nil {
 			return err

@@ -52,6 +52,17 @@ func validGap(base uint64, count uint32) bool {
 // MayHaveGap reports whether a gap fits into the offsets [from, to).
 func MayHaveGap(from, to uint64) bool { return to > from && to-from >= MinGap && to >= MinGapEnd }
 
+// GapEnd returns the end of the gap that contains offset, if one of records is such a gap. It excludes the first offset
+// of a gap, like Gaps.End. A gap record cannot be sliced, so a copy that would begin inside it must begin at its end.
+func GapEnd(records []Record, offset uint64) (end uint64, ok bool) {
+	for i := range records {
+		if r := &records[i]; r.Kind == KindGap && r.Base < offset && offset < r.Next() {
+			return r.Next(), true
+		}
+	}
+	return 0, false
+}
+
 // Gaps is an immutable list of the offset ranges that a log's gap records skip. Nil is empty.
 type Gaps struct{ ranges []gapRange }
 

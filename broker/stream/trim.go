@@ -95,5 +95,15 @@ func (s *Shard) TrimHeaders() []byte {
 	return nil
 }
 
-// trimmedBefore returns the offset below which trims have removed the records.
-func (s *Shard) trimmedBefore() uint64 { return min(s.Tables().Trimmed(), s.Mark()) }
+// trimmedBefore returns the offset below which trims have removed the records. A trim into an offset gap
+// removes the whole gap, because a copy of the log cannot begin inside a gap record.
+func (s *Shard) trimmedBefore() uint64 {
+	before := s.Tables().Trimmed()
+	if before == 0 {
+		return 0
+	}
+	if end, inside := s.gaps().End(before); inside {
+		before = end
+	}
+	return min(before, s.Mark())
+}

@@ -75,7 +75,7 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	if err != nil {
 		return nil, err
 	}
-	cfg.First = max(cfg.First, oldest)
+	cfg.First = max(e.FirstOffsets[shard], oldest) // the owner's log can begin below Entry.NewLogOffset
 	// A journal from an earlier ownership must not be replayed over the copy.
 	if err := s.Journals.Forget(e, shard); err != nil {
 		return nil, err
@@ -166,6 +166,9 @@ func (s *Service) copyShard(ctx context.Context, src *source, log *seglog.Log) e
 func appendPage(log *seglog.Log, page replica.Page) error {
 	if page.Oldest > log.Next() { // retention has overtaken the copy
 		return log.Reset(page.Oldest)
+	}
+	if end, inside := seglog.GapEnd(page.Records, log.Next()); inside { // earlier releases report a trim into a gap
+		return log.Reset(end)
 	}
 	records, err := seglog.RecordsFrom(page.Records, log.Next())
 	if err != nil {

@@ -66,6 +66,11 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		if err := stored.check(ctx, &s.streamBackup); err != nil {
 			return Restored{}, err
 		}
+		for i := range s.Shards {
+			if err := r.startAfterGap(ctx, &s.Shards[i]); err != nil {
+				return Restored{}, shardError(s.Spec.Name, i, err)
+			}
+		}
 	}
 	existing, err := listStreams(ctx, b)
 	if err != nil {
@@ -115,6 +120,21 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			ErrPartial, len(result.Streams), len(plan), err)
 	}
 	return result, nil
+}
+
+// startAfterGap moves a first offset that is inside an offset gap to the end of that gap. Earlier releases stored such
+// an offset after a trim.
+func (r *Repository) startAfterGap(ctx context.Context, shard *shardBackup) error {
+	for _, c := range shard.Chunks {
+		if c.First < shard.First && shard.First < c.Next && seglog.MayHaveGap(c.First, c.Next) {
+			records, err := r.readChunk(ctx, c)
+			if end, inside := seglog.GapEnd(records, shard.First); inside {
+				shard.First = end
+			}
+			return err
+		}
+	}
+	return nil
 }
 
 // firstOffsetRejection returns an error if err means that a Postgres stream cannot begin at its original offset.

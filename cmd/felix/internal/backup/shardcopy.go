@@ -42,6 +42,11 @@ func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
 	}
 	w.hasState = w.hasState || p.HasState
 	records, err := logpage.Parse(p.Records)
+	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside { // earlier releases report a trim into a gap
+		rest, err := w.read(ctx, end)
+		rest.oldest = max(rest.oldest, end)
+		return rest, err
+	}
 	return page{oldest: p.OldestOffset, next: p.NextOffset, records: records}, err
 }
 

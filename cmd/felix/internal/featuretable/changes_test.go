@@ -125,6 +125,21 @@ func (w *world) restore() {
 	}
 }
 
+// trimInGap trims shard 0 just after the start of a restore's offset gap and shard 1 just before its end, and then moves them.
+func (w *world) trimInGap() {
+	w.restore()
+	for _, s := range w.sets {
+		shards := w.status(s).Shards
+		for shard, before := range []uint64{shards[0].OldestOffset + 5000, shards[1].NextOffset - 5} {
+			w.administer("stream", "trim", s.stream.Name, "--shard", fmt.Sprint(shard), "--before", fmt.Sprint(before))
+			s.gone[uint32(shard)] = slices.Concat(s.shards[shard], s.gone[uint32(shard)])
+			s.shards[shard] = nil
+		}
+	}
+	w.administer("backup", "create", w.t.TempDir())
+	w.drain()
+}
+
 // failover kills the leader of a Quorum shard, and restarts it after the election, because it also owns Durable shards.
 func (w *world) failover() {
 	quorum := w.sets[1]

@@ -170,7 +170,7 @@ func export(v *view) []cell {
 		}
 	}
 	return []cell{
-		on(prints(false), trim, sizeLimit, addShards, recreate, recreateMore, recreateFewer, restore, failover, drain),
+		on(prints(false), trim, sizeLimit, addShards, recreate, recreateMore, recreateFewer, restore, trimInGap, failover, drain),
 		on(prints(true), ageLimit), // expired records stay on disk until their whole segment has expired
 	}
 }

@@ -119,7 +119,7 @@ func httpEvents(v *view) []cell {
 		}
 	}
 	return []cell{
-		on(resumes(true), trim, ageLimit, sizeLimit, recreate, recreateMore, recreateFewer),
+		on(resumes(true), trim, trimInGap, ageLimit, sizeLimit, recreate, recreateMore, recreateFewer),
 		on(resumes(false), addShards, restore, failover, drain),
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // everywhere is the row of a feature whose outcome the model determines for all the changes listed here.
 func everywhere(check func()) []cell {
-	return []cell{on(check, trim, ageLimit, sizeLimit, addShards, recreate, recreateMore, recreateFewer, restore, failover, drain)}
+	return []cell{on(check, trim, ageLimit, sizeLimit, addShards, recreate, recreateMore, recreateFewer, restore, trimInGap, failover, drain)}
 }
 
 // eachShard calls f with the records that each shard must have.
@@ -165,7 +165,7 @@ func openSubscriptions(v *view) []cell {
 	}
 	return []cell{
 		on(continues, trim, ageLimit, sizeLimit, addShards, failover, drain),
-		on(ends, recreate, recreateMore, recreateFewer, restore),
+		on(ends, recreate, recreateMore, recreateFewer, restore, trimInGap),
 	}
 }
 
@@ -255,7 +255,7 @@ func consumerGroups(v *view) []cell {
 		continues()
 	}
 	return []cell{
-		on(continues, trim, ageLimit, sizeLimit, addShards, restore, failover, drain),
+		on(continues, trim, ageLimit, sizeLimit, addShards, restore, trimInGap, failover, drain),
 		on(startsAgain, recreate, recreateMore, recreateFewer),
 	}
 }
@@ -307,7 +307,7 @@ func (v *view) checkCache(name string) {
 var notForCaches = notApplicable("a cache has no trim, no age limit and a fixed number of shards", trim, ageLimit, addShards)
 
 func caches(v *view) []cell {
-	return []cell{on(func() { v.checkCache(v.cache) }, sizeLimit, recreate, recreateMore, recreateFewer, restore, failover, drain), notForCaches}
+	return []cell{on(func() { v.checkCache(v.cache) }, sizeLimit, recreate, recreateMore, recreateFewer, restore, trimInGap, failover, drain), notForCaches}
 }
 
 // watcher maintains a copy of a cache from a watch.
@@ -376,5 +376,5 @@ func cacheWatches(v *view) []cell {
 		}
 		resumes()
 	}
-	return []cell{on(continues, sizeLimit, failover, drain), on(ends, recreate, recreateMore, recreateFewer, restore), notForCaches}
+	return []cell{on(continues, sizeLimit, failover, drain), on(ends, recreate, recreateMore, recreateFewer, restore, trimInGap), notForCaches}
 }

@@ -26,6 +26,7 @@ const (
 	recreateMore  change = "recreation with more shards"
 	recreateFewer change = "recreation with fewer shards"
 	restore       change = "backup and restore"
+	trimInGap     change = "restore, trim into its gap and drain"
 	failover      change = "failover"
 	drain         change = "drain"
 )
@@ -39,6 +40,7 @@ var changes = map[change]func(*world){
 	recreateMore:  func(w *world) { w.recreate(initialShards + 1) },
 	recreateFewer: func(w *world) { w.recreate(initialShards - 1) },
 	restore:       (*world).restore,
+	trimInGap:     (*world).trimInGap,
 	failover:      (*world).failover,
 	drain:         (*world).drain,
 }

@@ -1,0 +1,52 @@
+package backup
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/internal/testkit"
+)
+
+// trimmedInGap reports a trim into an offset gap as release eedd0898 does.
+type trimmedInGap struct {
+	*deployment
+
+	gap, oldest uint64
+}
+
+func (b trimmedInGap) ReadLog(ctx context.Context, ref admin.ShardRef, from uint64) (admin.LogPage, error) {
+	p, err := b.deployment.ReadLog(ctx, ref, max(from, b.gap))
+	p.OldestOffset = b.oldest
+	return p, err
+}
+
+func TestEarlierReleaseTrimmedIntoGap(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	r.create(d)
+	testkit.Must(t, d.DeleteStream(t.Context(), named("orders")))
+	r.restore(d, RestoreOptions{})
+	d.publish("orders", 2, 0)
+	want := d.events("orders")[10:]
+
+	fresh := openRepository(t, t.TempDir())
+	if _, err := fresh.Create(t.Context(), trimmedInGap{d, 10, 11}, CreateOptions{}); err != nil {
+		t.Errorf("back up a broker of that release: %v", err)
+	} else {
+		fresh.restore(d, ordersAs("fresh"))
+		d.wantEvents("fresh", want)
+	}
+
+	// An incremental backup of that release starts inside the gap.
+	m, err := r.manifest(t.Context(), r.create(d).ID, visitor{})
+	testkit.Must(t, err)
+	m.Streams[slices.IndexFunc(m.Streams, func(s streamBackup) bool { return s.Spec.Name == named("orders") })].Shards[0].First = 11
+	data, err := m.encode()
+	testkit.Must(t, err)
+	testkit.Must(t, r.Store.Delete(t.Context(), manifestKey(m.ID)))
+	testkit.Must(t, r.Store.Put(t.Context(), manifestKey(m.ID), data))
+	r.restore(d, ordersAs("incremental"))
+	d.wantEvents("incremental", want)
+}
