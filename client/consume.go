@@ -46,6 +46,8 @@ type consumer struct {
 	cfg   ConsumeConfig
 	jobs  chan *job
 	fail  context.CancelCauseFunc
+	// incarnation is set by the first poll response that has one. All later requests are restricted to it.
+	incarnation atomic.Pointer[string]
 }
 
 // Consume passes the records of all shards of a stream, including shards added later, to handle. Consumers with the
@@ -212,7 +214,8 @@ type shardConsumer struct {
 
 // pollLoop claims records until ctx ends. Polls use the requests context, which ends later.
 func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
-	opts := PollOptions{Wait: consumeWait, Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata}
+	// The first poll does not wait, so that the consumer learns the incarnation of its stream immediately.
+	opts := PollOptions{Visibility: s.cfg.Visibility, MaxAttempts: s.cfg.MaxAttempts, Metadata: s.cfg.Metadata}
 	for ctx.Err() == nil {
 		if opts.MaxRecords = s.recordsToClaim(time.Now()); opts.MaxRecords <= 0 {
 			select {
@@ -221,15 +224,34 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 			}
 			continue
 		}
-		err := s.retry(ctx, func() error {
-			deliveries, err := s.group.Poll(requests, s.index, opts)
-			s.dispatch(deliveries)
-			return err
-		})
-		if err != nil {
+		if err := s.retry(ctx, func() error { return s.poll(requests, opts) }); err != nil {
 			s.fail(err)
+		} else {
+			opts.Wait = consumeWait
 		}
 	}
+}
+
+// poll claims and dispatches records, unless they belong to a stream that has replaced the consumer's.
+func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
+	deliveries, incarnation, err := s.group.poll(ctx, s.ref(), opts)
+	if incarnation != "" {
+		if s.incarnation.Load() == nil {
+			s.incarnation.CompareAndSwap(nil, new(incarnation))
+		}
+		if *s.incarnation.Load() != incarnation { // the first polls of two shards overlapped a recreation
+			return &Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "stream was deleted: " + s.group.stream.String()}
+		}
+	}
+	s.dispatch(deliveries)
+	return err
+}
+
+func (s *shardConsumer) ref() wire.GroupRef {
+	if incarnation := s.incarnation.Load(); incarnation != nil {
+		return s.group.refIn(*incarnation, s.index)
+	}
+	return s.group.ref(s.index)
 }
 
 // recordsToClaim returns the size of the next poll. Slow handlers prefetch nothing, which leaves the backlog to other
@@ -349,7 +371,7 @@ func (s *shardConsumer) settle(ctx context.Context, ranges []wire.GroupRange) (m
 		}
 		var response *wire.GroupSettled
 		err := s.retry(ctx, func() (err error) {
-			response, err = call[*wire.GroupSettled](ctx, s.group.client, &wire.GroupSettle{GroupRef: s.group.ref(s.index), Ranges: ranges[:n]})
+			response, err = call[*wire.GroupSettled](ctx, s.group.client, &wire.GroupSettle{GroupRef: s.ref(), Ranges: ranges[:n]})
 			return err
 		})
 		if err != nil {

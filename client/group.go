@@ -31,6 +31,9 @@ type Delivery struct {
 	Skipped uint64
 	// Metadata is nil unless it was requested.
 	Metadata *Metadata
+	// Incarnation identifies the stream among those that had its name. Ack, Nack, Extend and DeadLetter fail with code
+	// not_found after that stream is deleted. It is empty if a broker or relay runs an earlier release.
+	Incarnation string
 }
 
 // PollOptions configures Group.Poll.
@@ -67,6 +70,13 @@ func (g *Group) ref(shard uint32) wire.GroupRef {
 	return wire.GroupRef{StreamRef: g.client.streamRef(g.stream), Shard: shard, Group: g.name}
 }
 
+// refIn is like ref, but restricts the request to an incarnation of the stream, unless that is empty.
+func (g *Group) refIn(incarnation string, shard uint32) wire.GroupRef {
+	ref := g.ref(shard)
+	ref.Incarnation = incarnation
+	return ref
+}
+
 func (g *Group) send(ctx context.Context, request wire.ShardRequest) error {
 	_, err := call[*wire.CacheOK](ctx, g.client, request)
 	return err
@@ -78,8 +88,14 @@ func ceilMillis(d time.Duration) uint64 {
 
 // Poll claims records of one shard. It creates the group at the oldest record if necessary.
 func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delivery, error) {
+	deliveries, _, err := g.poll(ctx, g.ref(shard), o)
+	return deliveries, err
+}
+
+// poll also returns the incarnation of the stream that responded.
+func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]Delivery, string, error) {
 	request := &wire.GroupPoll{
-		GroupRef: g.ref(shard), MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
+		GroupRef: ref, MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
 		VisibilityMS: ceilMillis(o.Visibility), MaxAttempts: o.MaxAttempts, Reclaim: o.Reclaim, Metadata: o.Metadata, Packed: true,
 	}
 	if o.Consumer != "" {
@@ -87,11 +103,11 @@ func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delive
 	}
 	response, err := call[*wire.GroupRecords](ctx, g.client, request)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	deliveries := make([]Delivery, 0, min(int(request.MaxRecords), wire.MaxGroupBatch, len(response.Packed)/64))
 	add := func(r wire.GroupRecord) {
-		d := Delivery{Shard: shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore}
+		d := Delivery{Shard: ref.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore, Incarnation: response.Incarnation}
 		if o.Metadata {
 			d.Metadata = NewMetadata(wire.Attributes{
 				TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,
@@ -103,31 +119,31 @@ func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delive
 		add(r)
 	}
 	if err := wire.UnpackGroupRecords(response.Packed, add); err != nil {
-		return nil, &ProtocolError{Where: whereControl, Err: err}
+		return nil, "", &ProtocolError{Where: whereControl, Err: err}
 	}
-	return deliveries, nil
+	return deliveries, response.Incarnation, nil
 }
 
 // Ack finishes a record, even if its claim has expired. It is idempotent.
 func (g *Group) Ack(ctx context.Context, d Delivery) error {
-	return g.send(ctx, &wire.GroupAck{GroupRef: g.ref(d.Shard), Offset: d.Offset})
+	return g.send(ctx, &wire.GroupAck{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset})
 }
 
 // Nack returns a record for redelivery after delay. It fails with code stale_claim if the claim has ended.
 func (g *Group) Nack(ctx context.Context, d Delivery, delay time.Duration) error {
-	return g.send(ctx, &wire.GroupNack{GroupRef: g.ref(d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
+	return g.send(ctx, &wire.GroupNack{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
 }
 
 // Extend makes a claim end after length from now, up to 12h. It fails with code stale_claim if the claim has ended.
 func (g *Group) Extend(ctx context.Context, d Delivery, length time.Duration) error {
 	_, err := call[*wire.GroupExtended](ctx, g.client,
-		&wire.GroupExtend{GroupRef: g.ref(d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
+		&wire.GroupExtend{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
 	return err
 }
 
 // DeadLetter makes a record a dead letter without further attempts.
 func (g *Group) DeadLetter(ctx context.Context, d Delivery) error {
-	return g.send(ctx, &wire.GroupDeadLetter{GroupRef: g.ref(d.Shard), Offset: d.Offset})
+	return g.send(ctx, &wire.GroupDeadLetter{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset})
 }
 
 // DeadLetters returns the offsets of a shard's dead letters in ascending order.

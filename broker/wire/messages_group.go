@@ -35,11 +35,13 @@ type GroupRef struct {
 	StreamRef
 	Shard uint32 `json:"shard"`
 	Group string `json:"group"`
+	// Incarnation, if set, is a value from GroupRecords. The request fails with CodeNotFound if the stream was recreated since.
+	Incarnation string `json:"incarnation,omitempty"`
 }
 
 func (r *GroupRef) groupTarget(repeatable bool) Target {
 	t := r.target(r.Shard)
-	t.Group, t.Repeatable = r.Group, repeatable
+	t.Group, t.Incarnation, t.Repeatable = r.Group, r.Incarnation, repeatable
 	return t
 }
 
@@ -253,6 +255,8 @@ type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
 	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll requested it
 	RequestID uint64        `json:"request_id"`
+	// Incarnation identifies the stream among those that had its name. It requires FeatureHiGroupBatch.
+	Incarnation string `json:"incarnation,omitempty"`
 }
 
 // MessageType returns "group_records".
@@ -260,7 +264,7 @@ func (*GroupRecords) MessageType() string { return "group_records" }
 
 func (m *GroupRecords) withDefaults() Message {
 	if m.Records == nil {
-		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}, Packed: m.Packed}
+		return &GroupRecords{RequestID: m.RequestID, Records: []GroupRecord{}, Packed: m.Packed, Incarnation: m.Incarnation}
 	}
 	return m
 }

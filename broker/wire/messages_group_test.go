@@ -1,6 +1,6 @@
 package wire
 
-var exampleGroup = GroupRef{StreamRef{"t", "n", "s"}, 2, "workers"}
+var exampleGroup = GroupRef{StreamRef: StreamRef{"t", "n", "s"}, Shard: 2, Group: "workers"}
 
 var _ = examples(
 	&GroupPoll{GroupRef: exampleGroup, MaxRecords: 32, WaitMS: 5000, Consumer: new("a"), Reclaim: true, VisibilityMS: 1},

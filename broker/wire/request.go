@@ -25,6 +25,8 @@ type Target struct {
 	Prefix bool
 	// Group is the consumer group, if the request has one.
 	Group string
+	// Incarnation, if set, restricts the request to one of the streams that had the name.
+	Incarnation string
 	// Repeatable reports whether the request may be resent after an unknown outcome.
 	Repeatable bool
 	// Wait is how long the request may wait for records. Brokers limit it to MaxWait.

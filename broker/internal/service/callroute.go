@@ -44,6 +44,9 @@ func (c *Call) locate() error {
 	if err != nil {
 		return AsError(err)
 	}
+	if c.Target.Incarnation != "" && c.Target.Incarnation != st.Incarnation {
+		return Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
+	}
 	if c.handler.needsLog && st.Durability == stream.Memory {
 		e := Errorf(wire.CodeInvalidRequest, "%s requires a stream with a log, but %s is a Memory stream", c.request.MessageType(), st.Name)
 		e.Reason = wire.ReasonNotDurable

@@ -39,10 +39,14 @@ func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, e
 	records, err := c.svc.groups.Poll(ctx, c.Shard, m, &groups.Client{
 		Subject: c.subject, Connection: c.connOrder, Offer: c.Offer, Reserve: c.reserve,
 	})
+	response := &wire.GroupRecords{RequestID: m.RequestID, Records: records}
 	if m.Packed && !m.Metadata {
-		return &wire.GroupRecords{RequestID: m.RequestID, Packed: wire.PackGroupRecords(records)}, err
+		response.Records, response.Packed = nil, wire.PackGroupRecords(records)
 	}
-	return &wire.GroupRecords{RequestID: m.RequestID, Records: records}, err
+	if c.Offer.FeaturesHi.Has(wire.FeatureHiGroupBatch) {
+		response.Incarnation = c.Stream.Incarnation
+	}
+	return response, err
 }
 
 // releaseClaims undoes a poll whose response is withheld. Otherwise the client's retries would use up the attempts of

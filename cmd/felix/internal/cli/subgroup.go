@@ -45,6 +45,7 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	}}
 	var stopped error
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
+		r.reportRemoved(ctx, c, &d)
 		event := client.Event{Offset: d.Offset, HasOffset: true, Payload: d.Payload, Skipped: d.Skipped, Metadata: d.Metadata}
 		if stopped = r.printBatch(nil, d.Shard, []client.Event{event}); stopped != nil {
 			end(stopped)
@@ -62,4 +63,19 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
 	}
 	return r.outcome(ctx, cmp.Or(stopped, ctx.Err()))
+}
+
+// reportRemoved prints a notice if the offsets that were skipped before a delivery include removed records.
+// Delivery.Skipped also counts control records and offset gaps, so only a read can distinguish them.
+func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
+	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
+		return
+	}
+	from := d.Offset - min(d.Skipped, d.Offset)
+	_, _, err := c.Read(ctx, r.stream, client.ReadConfig{Shard: d.Shard, From: from, MaxRecords: 1, MaxBytes: 1})
+	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Available > from {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.notice("the group skipped records below offset %d of shard %d, because a trim or retention removed them", min(e.Available, d.Offset), d.Shard)
+	}
 }
