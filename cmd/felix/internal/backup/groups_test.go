@@ -59,3 +59,36 @@ func TestRestoredGroupCrossesTheOffsetGap(t *testing.T) {
 		}
 	}
 }
+
+func TestUntilRewindsGroupsThatSkippedTheRestoredRecords(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	consume := func(stream, name string, n int) (offsets []uint64) {
+		group := d.records.Group(client.Stream{Namespace: "default", Name: stream}, name)
+		records, err := group.Poll(t.Context(), 0, client.PollOptions{MaxRecords: n})
+		testkit.Must(t, err)
+		for _, record := range records {
+			offsets = append(offsets, record.Offset)
+			testkit.Must(t, group.Ack(t.Context(), record))
+		}
+		return offsets
+	}
+	r.moment()
+	consume("orders", "g", 2)
+	r.create(d)
+	consume("orders", "new", 1)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	d.trim("orders", 8)
+	consume("orders", "g", 1)
+	consume("orders", "new", 1)
+	r.create(d)
+	if got := r.restore(d, o).Streams[0].Warnings; len(got) != 1 {
+		t.Errorf("warnings: %q", got)
+	}
+	for name, want := range map[string][]uint64{"g": {2, 3, 4}, "new": {0, 1, 2}} {
+		if got := consume("copy", name, 3); !slices.Equal(got, want) {
+			t.Errorf("group %s received %v, want %v", name, got, want)
+		}
+	}
+}

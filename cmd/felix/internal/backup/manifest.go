@@ -74,6 +74,8 @@ type shardBackup struct {
 	State map[string]object `json:"state,omitempty"`
 
 	earlier shardTable // of an earlier backup, if a restore has prepended that backup's chunks
+	// groupsFrom is that backup's copy of the shard, if its consumer groups replace the ones in State.
+	groupsFrom *shardBackup
 }
 
 // start returns the first offset that the chunks contain.

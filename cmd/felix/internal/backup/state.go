@@ -88,20 +88,42 @@ func (r *Repository) readState(ctx context.Context, o object) ([]shardstate.Chan
 	return entries, nil
 }
 
+func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visit func([]shardstate.Change) error) error {
+	for i := range len(shard.State) {
+		entries, err := r.readState(ctx, shard.State[stateKind(i)])
+		if err == nil {
+			err = visit(entries)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isGroupState(c shardstate.Change) bool {
+	return c.Table == shardstate.TableGroups || c.Table == shardstate.TableDeadLetters
+}
+
 // restoreState imports the state of a shard whose restored records end at next.
 func (w *restoration) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
 	if len(shard.State) == 0 || next > shard.Next { // an earlier run has finished the shard
 		return nil
 	}
 	state := &stateImport{broker: w.broker, ref: ref, table: make(shardTable)}
-	for i := range len(shard.State) {
-		entries, err := w.readState(ctx, shard.State[stateKind(i)])
-		if err == nil {
-			err = state.add(ctx, entries)
+	err := w.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
+		if shard.groupsFrom != nil {
+			entries = slices.DeleteFunc(entries, isGroupState)
 		}
-		if err != nil {
-			return err
-		}
+		return state.add(ctx, entries)
+	})
+	if err == nil && shard.groupsFrom != nil {
+		err = w.eachStatePage(ctx, shard.groupsFrom, func(entries []shardstate.Change) error {
+			return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !isGroupState(c) }))
+		})
+	}
+	if err != nil {
+		return err
 	}
 	if err := w.rewind(ctx, state, shard, next); err != nil {
 		return err

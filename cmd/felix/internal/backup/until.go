@@ -11,6 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/logpage"
+	"felix.dev/felix/internal/shardstate"
 )
 
 // timeline has the copies of a stream name that surround the time of a restore. One of them may be nil.
@@ -222,7 +223,9 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *source, i in
 	switch {
 	case table.trimmedTo(b.First) && !table.trimmedFrom(end) && b.First > a.First: // the trim precedes until
 	case continues:
-		b.earlier, err = r.readShardTable(ctx, a)
+		if b.earlier, err = r.readShardTable(ctx, a); err == nil {
+			err = r.useEarlierGroups(ctx, before, after, i)
+		}
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
 		b.First, b.Chunks = a.First, append(older, b.Chunks...)
 	case endTime.Before(before.taken):
@@ -235,6 +238,28 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *source, i in
 		err = r.warnTrimmed(ctx, after, i, until)
 	}
 	return err
+}
+
+// useEarlierGroups selects the earlier backup's consumer groups for a shard that regains removed records. The later
+// backup's groups may have skipped those records, and do not record whether they acknowledged them.
+func (r *Repository) useEarlierGroups(ctx context.Context, before, after *source, i int) error {
+	warning := fmt.Sprintf("its consumer groups were restored as of backup %s, so that they receive the records that were removed later; "+
+		"a newer group starts at the oldest record; to skip records, use 'felix group seek'", before.backup)
+	for _, shard := range []*shardBackup{&before.Shards[i], &after.Shards[i]} {
+		err := r.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
+			if slices.ContainsFunc(entries, isGroupState) {
+				after.Shards[i].groupsFrom = &before.Shards[i]
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if after.Shards[i].groupsFrom != nil && !slices.Contains(after.warnings, warning) {
+		after.warnings = append(after.warnings, warning)
+	}
+	return nil
 }
 
 // continues reports whether b's records follow those of a without a gap and without a volume rollback.
