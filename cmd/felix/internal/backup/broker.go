@@ -19,6 +19,8 @@ const (
 	requestTimeout = time.Minute
 	// retryFor outlasts an election or the restart of a broker.
 	retryFor = 2 * time.Minute
+	// reportAfter is how long a request is retried before the user is notified.
+	reportAfter = 2 * time.Second
 )
 
 // Broker is the part of the admin API that backups use.
@@ -55,10 +57,30 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 	})
 }
 
+type noticesKey struct{}
+
+// WithNotices returns a context whose operations pass warnings and the causes of delays to notify, from several goroutines.
+func WithNotices(ctx context.Context, notify func(text string)) context.Context {
+	return context.WithValue(ctx, noticesKey{}, notify)
+}
+
+func noticef(ctx context.Context, format string, args ...any) {
+	if notify, ok := ctx.Value(noticesKey{}).(func(string)); ok {
+		notify(fmt.Sprintf(format, args...))
+	}
+}
+
 // retry repeats an idempotent request while its failure is transient.
 func retry[T any](ctx context.Context, request func(context.Context) (T, error)) (T, error) {
 	policy := backoff.NewExponentialBackOff()
 	policy.InitialInterval, policy.MaxInterval = 50*time.Millisecond, 2*time.Second
+	began, reported := time.Now(), false
+	report := func(err error, _ time.Duration) {
+		if !reported && time.Since(began) >= reportAfter {
+			reported = true
+			noticef(ctx, "retrying for up to %s: %v", retryFor, err)
+		}
+	}
 	v, err := backoff.Retry(ctx, func() (T, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
@@ -67,7 +89,7 @@ func retry[T any](ctx context.Context, request func(context.Context) (T, error))
 			err = backoff.Permanent(err)
 		}
 		return v, err
-	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryFor))
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryFor), backoff.WithNotify(report))
 	if e, ok := errors.AsType[*admin.Error](err); ok && strings.HasPrefix(e.Message, "no such path") {
 		err = fmt.Errorf("the broker does not support backups and must be upgraded: %w", err)
 	}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,11 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 	if err != nil {
 		return Created{}, err
 	}
+	for _, name := range o.Exclude {
+		if !slices.ContainsFunc(streams, func(st admin.Stream) bool { return st.Spec.Name == name }) {
+			noticef(ctx, "--exclude %s matches no stream", name)
+		}
+	}
 	if m.Streams, err = planBackup(streams, o.Exclude); err != nil {
 		return Created{}, err
 	}
@@ -82,6 +88,7 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 
 func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, error) {
 	plan := make([]streamBackup, 0, len(streams))
+	var lost []string
 	for i := range streams {
 		st := &streams[i]
 		if slices.Contains(exclude, st.Spec.Name) {
@@ -89,6 +96,9 @@ func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, e
 		}
 		if st.Restore.Pending {
 			return nil, fmt.Errorf("the restore of stream %s is incomplete; finish it, delete the stream or use --exclude", st.Spec.Name)
+		}
+		if slices.ContainsFunc(st.Shards, isLost) {
+			lost = append(lost, "--exclude "+st.Spec.Name.String())
 		}
 		s := streamBackup{Spec: st.Spec, Incarnation: st.Incarnation}
 		for j := range st.Shards {
@@ -99,7 +109,15 @@ func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, e
 		}
 		plan = append(plan, s)
 	}
+	if len(lost) > 0 {
+		return nil, fmt.Errorf("some streams have shards that were lost with a broker's volume; delete and restore them, or add %s", strings.Join(lost, " "))
+	}
 	return plan, nil
+}
+
+// isLost reports whether a shard's only copy is permanently gone. Brokers report that only as text.
+func isLost(shard admin.Shard) bool {
+	return strings.Contains(shard.Error, "were lost with its broker's volume")
 }
 
 // copyStreams fills in the manifest's shards and removes the streams that were deleted meanwhile.
@@ -119,6 +137,9 @@ func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 				if streamDeleted(err) {
 					deleted.Store(s.Incarnation, true)
 					return nil
+				}
+				if _, rejected := errors.AsType[*admin.Error](err); rejected {
+					err = fmt.Errorf("%w; to back up the other streams, use --exclude", err)
 				}
 				s.Shards[j] = w.result
 				return shardError(s.Spec.Name, j, err)

@@ -79,14 +79,17 @@ func (r *Repository) choose(ctx context.Context, o *RestoreOptions) (selection, 
 	if err != nil {
 		return selection{}, err
 	}
+	missing := slices.Clone(o.Streams) // from every backup that was read
 	for _, id := range ids {
 		m, sources, err := r.sources(ctx, id, o.Streams)
 		if err != nil {
 			return selection{}, err
 		}
-		if slices.ContainsFunc(o.Streams, func(n admin.Name) bool {
-			return !slices.ContainsFunc(sources, func(s *source) bool { return s.Spec.Name == n })
-		}) {
+		contains := func(n admin.Name) bool {
+			return slices.ContainsFunc(sources, func(s *source) bool { return s.Spec.Name == n })
+		}
+		missing = slices.DeleteFunc(missing, contains)
+		if slices.ContainsFunc(o.Streams, func(n admin.Name) bool { return !contains(n) }) {
 			continue
 		}
 		for i := 0; err == nil && !o.Until.IsZero() && i < len(sources); i++ {
@@ -94,7 +97,13 @@ func (r *Repository) choose(ctx context.Context, o *RestoreOptions) (selection, 
 		}
 		return selection{id: id, created: m.Created, streams: sources}, err
 	}
-	return selection{}, fmt.Errorf("found no backup that contains the streams %v", o.Streams)
+	switch len(missing) {
+	case 0:
+		return selection{}, fmt.Errorf("found no backup that contains all of the streams %v; restore them separately", o.Streams)
+	case 1:
+		return selection{}, fmt.Errorf("found no backup that contains stream %s", missing[0])
+	}
+	return selection{}, fmt.Errorf("found no backup that contains the streams %v", missing)
 }
 
 // streamRestore is the plan for one stream.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/objstore"
 	"felix.dev/felix/cmd/felix/internal/settings"
 	"felix.dev/felix/cmd/felix/internal/term"
+	"felix.dev/felix/internal/usertext"
 )
 
 func (a *app) backupCommand() *cobra.Command {
@@ -48,7 +50,17 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 		}
 		defer store.Close()
 		progress := term.NewLoggedProgress(a.env.Stderr, "backup "+cmd.Name())
-		result, err := run(cmd.Context(), &backup.Repository{Store: store, Now: time.Now, Progress: progress.Add})
+		var mu sync.Mutex
+		shown := map[string]bool{} // many shards can wait for the same broker
+		ctx := backup.WithNotices(cmd.Context(), func(text string) {
+			mu.Lock()
+			defer mu.Unlock()
+			if !shown[text] {
+				shown[text] = true
+				fmt.Fprintf(a.env.Stderr, "backup %s: %s\n", cmd.Name(), usertext.Escape(text))
+			}
+		})
+		result, err := run(ctx, &backup.Repository{Store: store, Now: time.Now, Progress: progress.Add})
 		progress.Done()
 		if errors.Is(err, backup.ErrPartial) {
 			err = errors.Join(err, show(result, output.value))
