@@ -12,8 +12,10 @@ import (
 	"felix.dev/felix/broker/cluster"
 	"felix.dev/felix/broker/internal/backend"
 	"felix.dev/felix/broker/internal/backend/raft"
+	"felix.dev/felix/broker/internal/datadir"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/broker/stream"
+	"felix.dev/felix/broker/wal"
 )
 
 // recoverShardTimeout includes the time that the shard's group needs to replay its log.
@@ -55,6 +57,17 @@ func CheckSurvivor(cfg Config) error {
 		return cluster.RejectSurvivor(plan.Survivor, err)
 	}
 	return nil
+}
+
+// StreamsLostInRecovery returns the streams and caches that would lose Durable shards in a forced recovery from the
+// stopped broker that cfg configures. log is that broker's write-ahead log, opened read-only.
+func StreamsLostInRecovery(cfg Config, log *wal.Log) ([]string, error) {
+	plan, err := PlanRecovery(cfg)
+	if err != nil {
+		return nil, err
+	}
+	cfg.setDefaults()
+	return cluster.StreamsLostWithout(cfg.FS, cfg.path(datadir.RaftDir), log, plan.Survivor)
 }
 
 func resumeOffset(highest uint64) uint64 { return seglog.ResumeOffset(time.Now(), highest) }

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"felix.dev/felix/broker/catalog"
+	"felix.dev/felix/broker/quorum"
+	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wal"
 )
 
 // checkSurvivor rejects a forced recovery that this broker's data could not finish. It must
@@ -30,4 +33,22 @@ func (c *Cluster) checkSurvivor() error {
 // RejectSurvivor returns the error for a broker whose data does not permit a forced recovery.
 func RejectSurvivor(node string, cause error) error {
 	return permanentError(CodeRefused, "cannot recover from broker %s: %v. Choose another survivor, or save the records with 'felix export'. Nothing was changed", node, cause)
+}
+
+// StreamsLostWithout returns the streams and caches that have a Durable shard on any broker but the survivor. It reads
+// the catalog from the Raft directory and write-ahead log of the stopped survivor.
+func StreamsLostWithout(fsys vfs.FS, raftDir string, log *wal.Log, survivor string) (names []string, _ error) {
+	m := newMachine(func(*catalog.State) {}, func(error) {})
+	if err := quorum.Replay(fsys, raftDir, log, catalog.MetadataGroup, m); err != nil || m.failure != nil {
+		return nil, errors.Join(err, m.failure)
+	}
+	st := m.state.Load()
+	self, _ := st.Broker(survivor)
+	for e := range st.All() {
+		if e.Spec.Durability == catalog.Durable && !e.Deleting &&
+			slices.ContainsFunc(e.Places, func(p catalog.ShardPlace) bool { return p.Instance != self.Instance }) {
+			names = append(names, e.Spec.Name.String())
+		}
+	}
+	return names, nil
 }

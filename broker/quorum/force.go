@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"felix.dev/felix/broker/vfs"
+	"felix.dev/felix/broker/wal"
 )
 
 // forcedTermStep skips the terms that the other servers may have reached without this one.
@@ -93,6 +94,32 @@ func Snapshots(fsys vfs.FS, dir string) (map[uint32][]byte, error) {
 		}
 	}
 	return snapshots, nil
+}
+
+// Replay passes the newest snapshot of a closed group to m, and then the stored commands, which can precede the snapshot.
+// It includes uncommitted commands, as GroupConfig.ForceSoleVoter does, and modifies nothing.
+func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
+	snapshots, err := Snapshots(fsys, dir)
+	if err != nil {
+		return err
+	}
+	if err := m.Recover(snapshots[id]); err != nil {
+		return err
+	}
+	store, err := log.Entries(logKey(id))
+	if err != nil {
+		return err
+	}
+	for i := max(store.First(), 1); i <= store.Last(); i++ {
+		e, err := store.Get(i)
+		if err != nil {
+			return fmt.Errorf("quorum: group %d: entry %d: %w", id, i, err)
+		}
+		if raft.LogType(e.Type) == raft.LogCommand {
+			m.Apply(i, e.Term, e.Data)
+		}
+	}
+	return nil
 }
 
 // keepFiles ignores removals.

@@ -82,11 +82,14 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 		fmt.Fprintf(a.env.Stdout, "The cluster was already recovered and is now %s. Nothing was changed.\n", plan.Cluster)
 		return nil
 	default:
-		corrupt, err := a.checkSurvivor(&cfg, plan.Survivor)
+		lost, corrupt, err := a.checkSurvivor(&cfg, plan.Survivor)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(a.env.Stdout, recoveryWarning, plan.Cluster, plan.Survivor, cmp.Or(strings.Join(plan.Fenced, ", "), "none"))
+		if len(lost) > 0 {
+			fmt.Fprintf(a.env.Stdout, "Streams that lose Durable shards: %s\n", strings.Join(lost, ", "))
+		}
 		if len(corrupt) > 0 {
 			fmt.Fprintf(a.env.Stdout, "Durable shards on %s that are corrupt or incomplete, and remain so: %s\n", plan.Survivor, strings.Join(corrupt, ", "))
 		}
@@ -119,29 +122,34 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 }
 
 // checkSurvivor reads a broker's data. It returns an error if the recovery could not finish, and
-// otherwise the Durable shards that are corrupt.
-func (a *app) checkSurvivor(cfg *broker.Config, node string) (corrupt []string, _ error) {
+// otherwise the streams that lose Durable shards and the Durable shards that are corrupt.
+func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []string, _ error) {
 	if dataDir, process := brokerIn(cfg.DataDir); dataDir != "" {
 		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, dataDir)
-		return nil, nil
+		return nil, nil, nil
 	}
 	if err := broker.CheckSurvivor(*cfg); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	dir, err := offline.Open(cfg.DataDir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer dir.Close()
 	if len(dir.Faults) > 0 {
-		return nil, fmt.Errorf("cannot recover from broker %s: %s: %w; nothing was changed", node, dir.Faults[0].Path, dir.Faults[0].Err)
+		return nil, nil, fmt.Errorf("cannot recover from broker %s: %s: %w; nothing was changed", node, dir.Faults[0].Path, dir.Faults[0].Err)
 	}
 	for i := range dir.Shards {
 		if s := &dir.Shards[i]; !s.Replicated && dir.Scan(s, func(seglog.Record) error { return nil }) != nil {
 			corrupt = append(corrupt, fmt.Sprintf("%s shard %d", s.Name, s.Index))
 		}
 	}
-	return corrupt, nil
+	if log := dir.WAL(); log != nil {
+		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil { // the recovery checks the catalog before it begins
+			fmt.Fprintf(a.env.Stderr, "cannot list the streams that lose Durable shards: %s\n", oneLine(err))
+		}
+	}
+	return lost, corrupt, nil
 }
 
 // prompt reads one line from standard input. It returns "" if the input ends or fails first.

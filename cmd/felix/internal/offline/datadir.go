@@ -106,6 +106,9 @@ func (d *DataDir) openWAL() {
 	}
 }
 
+// WAL returns the read-only write-ahead log, or nil if it is missing or unreadable.
+func (d *DataDir) WAL() *wal.Log { return d.wal }
+
 // Close releases the write-ahead log.
 func (d *DataDir) Close() {
 	if d.wal != nil {
