@@ -210,6 +210,7 @@ func (c *Config) setDefaults() {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
 		c.HTTP = devHTTP(c.HTTP)
+		c.Auth.SystemTenant = cmp.Or(c.Auth.SystemTenant, devTenant)
 	}
 	c.Listen = cmp.Or(c.Listen, net.JoinHostPort(host, "5000"))
 	c.Admin.Listen = cmp.Or(c.Admin.Listen, net.JoinHostPort(host, "5001"))

@@ -56,7 +56,7 @@ func devToken(key auth.SigningKey, now time.Time) (string, error) {
 		Subject: "developer", Tenant: devTenant, IssuedAt: now, Expires: now.Add(devTokenLifetime),
 		Permissions: []string{
 			"stream.publish" + streams, "stream.subscribe" + streams, "stream.manage" + streams,
-			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*",
+			"cache.read" + caches, "cache.write" + caches, "cache.manage" + caches, "node.view:cluster:*", "tenant.manage:cluster",
 		},
 	})
 }

@@ -24,7 +24,8 @@ func (a *app) clusterStatus() *cobra.Command {
   CAN-STOP   every group keeps its quorum if the broker stops now
   MEMBERS    + marks a learner and ! marks an unreachable member
 
-During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.`,
+During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.
+For a standalone broker, the command shows only the format versions.`,
 		Example: "  felix cluster status\n  felix cluster status -o json",
 		Args:    args(cobra.NoArgs),
 	}
@@ -37,7 +38,7 @@ During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP 
 			st, err := q.ClusterStatus(ctx)
 			if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				if v, verr := q.FormatVersions(ctx); verr == nil {
-					return fmt.Errorf("show cluster: %w (standalone, %s)", err, describeFormat(v))
+					return a.showStandalone(v, output.value)
 				}
 			}
 			if err != nil {
@@ -50,6 +51,14 @@ During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP 
 		})
 	}
 	return cmd
+}
+
+func (a *app) showStandalone(v admin.FormatVersions, output string) error {
+	if output != "table" {
+		return printAs(a.env.Stdout, output, map[string]any{"standalone": true, "format": v}, nil)
+	}
+	_, err := fmt.Fprintf(a.env.Stdout, "standalone broker\n%s\n", describeFormat(v))
+	return err
 }
 
 // showCluster prints a cluster status as tables.

@@ -82,6 +82,8 @@ with --durability:
 func (a *app) streamList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List streams",
+		Long: `List the streams that your token can see. RECORDS counts retained offsets, so it includes the control records that
+leader changes and trims write.`,
 		Example: "  felix stream list\n  felix stream list --namespace shop -o json",
 		Args:    args(cobra.NoArgs),
 	}
