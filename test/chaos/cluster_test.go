@@ -52,7 +52,8 @@ type cluster struct {
 // steady prevents elections when the host is briefly overloaded.
 func steady(c *broker.Config) { c.Cluster.Heartbeat = broker.Duration(2 * time.Second) }
 
-// prepare makes the files of a cluster as `felix dev-cluster` does, and changes the configurations. There are no members yet.
+// prepare creates a cluster's files as `felix dev-cluster` does, and applies change to the configurations. It adds no
+// members.
 func prepare(t *testing.T, brokers int, change ...func(*broker.Config)) (c *cluster, configs []broker.Config) {
 	t.Helper()
 	felix, err := felixBinary()
@@ -87,7 +88,7 @@ func prepare(t *testing.T, brokers int, change ...func(*broker.Config)) (c *clus
 	return c, configs
 }
 
-// newProcesses is a cluster of processes that run and serve.
+// newProcesses starts a cluster of broker processes and waits until they serve.
 func newProcesses(t *testing.T, brokers int, change ...func(*broker.Config)) *cluster {
 	t.Helper()
 	c, configs := prepare(t, brokers, change...)
@@ -95,11 +96,11 @@ func newProcesses(t *testing.T, brokers int, change ...func(*broker.Config)) *cl
 		c.members = append(c.members, c.newMember(cfg))
 	}
 	c.startAll()
-	c.untilInSync() // a cluster begins with one broker
+	c.untilInSync() // a cluster starts with one broker
 	return c
 }
 
-// newMember makes a process of a configuration. Nothing runs yet.
+// newMember prepares a process for a configuration without starting it.
 func (c *cluster) newMember(cfg broker.Config) *process {
 	c.t.Helper()
 	felix, err := felixBinary()
@@ -115,7 +116,7 @@ func (c *cluster) newMember(cfg broker.Config) *process {
 	return p
 }
 
-// configure writes the configuration that the next process of p reads.
+// configure writes the configuration for p's next start.
 func (p *process) configure(cfg broker.Config) {
 	p.t.Helper()
 	text, err := yaml.Marshal(cfg)
@@ -127,7 +128,7 @@ func (p *process) configure(cfg broker.Config) {
 	}
 }
 
-// config is the configuration as it is written.
+// config reads p's configuration file.
 func (p *process) config() broker.Config {
 	p.t.Helper()
 	cfg, err := broker.ReadConfig(filepath.Join(p.dir, "broker.yaml"))
@@ -149,7 +150,7 @@ func (p *process) startMember() {
 	}
 }
 
-// startAll starts who is not running and waits until all serve.
+// startAll starts the stopped members and waits until all serve.
 func (c *cluster) startAll() {
 	c.t.Helper()
 	for _, m := range c.members {
@@ -190,7 +191,7 @@ func (c *cluster) clientConfig(members ...member) client.Config {
 	return cfg
 }
 
-// anyHTTP asks somebody who is running.
+// anyHTTP returns an admin client for a running member.
 func (c *cluster) anyHTTP() *admin.Client {
 	c.t.Helper()
 	for _, m := range c.members {
@@ -206,7 +207,7 @@ func nameOf(stream string) admin.Name {
 	return admin.Name{Tenant: tenant, Namespace: namespace, Stream: stream}
 }
 
-// create makes a stream, and waits until it can be written and every broker knows of it.
+// create creates a stream and waits until it is writable and known to every broker.
 func (c *cluster) create(name, durability string, change ...func(*admin.StreamSpec)) {
 	c.t.Helper()
 	spec := admin.StreamSpec{Name: nameOf(name), Durability: durability}
@@ -228,7 +229,8 @@ func (c *cluster) create(name, durability string, change ...func(*admin.StreamSp
 	}
 }
 
-// dial makes a client that comes in at a broker and knows the others, as soon as one of them is there. It lives as long as the test.
+// dial returns a client that tries first and then the other members, retrying until one is reachable. It is closed with
+// the test.
 func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Client {
 	c.t.Helper()
 	cfg := c.clientConfig(append([]member{first}, c.others(first)...)...)
@@ -254,7 +256,7 @@ func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Cli
 	return cl
 }
 
-// attach subscribes, as soon as somebody leads the shard.
+// attach subscribes, retrying until the shard has a leader.
 func (c *cluster) attach(ctx context.Context, cl *client.Client, stream string, cfg client.SubscribeConfig) (*client.Subscription, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -267,15 +269,15 @@ func (c *cluster) attach(ctx context.Context, cl *client.Client, stream string, 
 	}
 }
 
-// only leaves a client with the one address.
+// firstAddrOnly restricts a client to its first address.
 func only(cfg *client.Config) { cfg.Addrs = cfg.Addrs[:1] }
 
-// others are all members but some.
+// others returns all members except the given ones.
 func (c *cluster) others(except ...member) []member {
 	return slices.DeleteFunc(slices.Clone(c.members), func(m member) bool { return slices.Contains(except, m) })
 }
 
-// process is a member as a process.
+// process returns the process of member i.
 func (c *cluster) process(i int) *process {
 	c.t.Helper()
 	p, is := c.members[i].(*process)
@@ -287,7 +289,7 @@ func (c *cluster) process(i int) *process {
 
 func (c *cluster) index(m member) int { return slices.Index(c.members, m) }
 
-// pause stops the process while f runs.
+// pause suspends the process while f runs.
 func (p *process) pause(f func()) {
 	p.t.Helper()
 	p.signal(syscall.SIGSTOP)
@@ -295,7 +297,7 @@ func (p *process) pause(f func()) {
 	f()
 }
 
-// wipe removes what a process that is not there has kept, as a new volume would.
+// wipe deletes the data of a stopped process, as replacing its volume would.
 func (p *process) wipe() {
 	p.t.Helper()
 	if err := os.RemoveAll(p.data()); err != nil {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// rounds is how often the broker is killed.
+// rounds returns the number of times to kill the broker.
 func rounds(t *testing.T) int {
 	t.Helper()
 	s := os.Getenv("FELIX_CHAOS_ROUNDS")
@@ -36,7 +36,7 @@ func rounds(t *testing.T) int {
 	return n
 }
 
-// letRun lets the load go on for a random time.
+// runFor lets the load run for a random duration.
 func (l *load) letRun(rng *rand.Rand, least, most time.Duration) {
 	l.t.Helper()
 	timer := time.NewTimer(least + time.Duration(rng.Int64N(int64(most-least))))
@@ -48,7 +48,7 @@ func (l *load) letRun(rng *rand.Rand, least, most time.Duration) {
 	l.check()
 }
 
-// underWay waits until publishers of every shard, and readers, have found the broker.
+// awaitProgress waits until the subscribers and every shard's publishers have reached the broker.
 func (l *load) underWay() {
 	l.t.Helper()
 	acks, seen := map[place]int{}, map[*follower]uint64{}
@@ -74,11 +74,10 @@ func (l *load) underWay() {
 	l.check()
 }
 
-// overlap is how much before the last verified offset a round reads again.
+// overlap is the number of already verified offsets that each round rereads.
 const overlap = 1_000
 
-// TestKillUnderLoad kills the broker again and again while it is published to and read
-// from, and verifies after each restart.
+// TestKillUnderLoad repeatedly kills the broker under load, and verifies its logs after each restart.
 func TestKillUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
@@ -88,7 +87,7 @@ func TestKillUnderLoad(t *testing.T) {
 	verified := map[place]uint64{}
 	n := rounds(t)
 	for round := range n {
-		if rng.IntN(5) > 0 { // else it is killed while everybody is still coming back
+		if rng.IntN(5) > 0 { // otherwise kill it while the clients are still reconnecting
 			l.underWay()
 		}
 		l.letRun(rng, 0, 400*time.Millisecond)
@@ -98,7 +97,7 @@ func TestKillUnderLoad(t *testing.T) {
 			acked[at] = k.ackedEnd()
 		}
 		p.inspect(false)
-		for rng.IntN(3) == 0 { // nor does a kill in the middle of the repair do harm
+		for rng.IntN(3) == 0 { // a kill during recovery must be harmless too
 			p.startInVain(time.Duration(rng.Int64N(int64(40 * time.Millisecond))))
 			p.inspect(false)
 		}
@@ -120,7 +119,7 @@ func TestKillUnderLoad(t *testing.T) {
 		}
 		l.check()
 	}
-	l.underWay() // for who reads from memory and was behind at the kill, only what comes next shows where it is
+	l.underWay() // a Memory subscriber that was behind at the kill learns its position only from the next record
 	l.quiesce()
 	p.terminate()
 	p.inspect(true)
@@ -132,13 +131,13 @@ func TestKillUnderLoad(t *testing.T) {
 	}
 }
 
-// TestTerminateUnderLoad asks the broker to end under load: everything it has taken is
-// answered, its logs are clean, and readers and publishers go on with the next one.
+// TestTerminateUnderLoad shuts the broker down under load. Every accepted publish gets a response, the logs are clean,
+// and clients resume after the restart.
 func TestTerminateUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
 	p := newProcess(t)
-	p.idle = 30 * time.Second // nobody dies here: who is silent for a while has other things to do
+	p.idle = 30 * time.Second // no broker crashes here, so silence only means a busy host
 	p.start()
 	l := startLoad(p, rng)
 	for range max(3, rounds(t)/10) {
@@ -160,8 +159,8 @@ func TestTerminateUnderLoad(t *testing.T) {
 	p.inspect(true)
 }
 
-// TestPauseUnderLoad stops the broker's process for a while, for less and for longer
-// than a connection lives without a sign of it, and kills it while it is stopped.
+// TestPauseUnderLoad suspends the broker for less and for more than the idle timeout, and kills it while it is
+// suspended.
 func TestPauseUnderLoad(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)

@@ -17,31 +17,31 @@ import (
 	"felix.dev/felix/test/chaos/history"
 )
 
-// crowd is publishers and readers of a cluster that go on whatever becomes of its brokers, and a history of it.
+// workload runs publishers and subscribers through any faults in a cluster, and records their history.
 type crowd struct {
 	t   *testing.T
 	c   *cluster
 	rec *history.Recorder
 
-	ctx        context.Context // ends when something is wrong, or with the test
+	ctx        context.Context // canceled on a violation or at the end of the test
 	fail       context.CancelCauseFunc
-	quit       chan struct{} // closed when publishers are to stop
+	quit       chan struct{} // closed to stop the publishers
 	publishing sync.WaitGroup
 	reading    sync.WaitGroup
 
 	mu sync.Mutex
-	// All guarded by mu.
+	// mu guards the following fields.
 	shards  map[history.Shard]bool
 	acks    []*count
 	readers []*history.Reading
-	trims   map[string]bool // streams with a retention that takes what readers may not have read
-	// gaveUp counts publishes of idempotent publishers that failed.
+	trims   map[string]bool // streams whose retention may remove unread records
+	// gaveUp counts the failed publishes of idempotent publishers.
 	gaveUp int
 }
 
-// count is one publisher's acknowledgements.
+// ackCounter counts one publisher's acknowledgements.
 type count struct {
-	over sync.WaitGroup // its publisher
+	over sync.WaitGroup // waits for the publisher
 	mu   sync.Mutex
 	n    int
 }
@@ -59,19 +59,19 @@ func newCrowd(c *cluster) *crowd {
 // defaultPause limits the CPU time of a simulation, which is proportional to the number of requests.
 const defaultPause = 50 * time.Millisecond
 
-// flow is one publisher.
+// flow configures one publisher.
 type flow struct {
 	stream string
-	shards uint32 // 0: 1
+	shards uint32 // defaults to 1
 	via    member
 	how    client.PublisherConfig
-	burst  int           // records at once; they are answered before the next burst
-	pause  time.Duration // between bursts; 0: defaultPause
-	size   int           // of a record at most; 0: 600
-	until  chan struct{} // closed when it is to end before the others; nil: it ends with them
+	burst  int           // records per burst; all are acknowledged before the next burst
+	pause  time.Duration // between bursts; defaults to defaultPause
+	size   int           // maximum record size; defaults to 600
+	until  chan struct{} // if not nil, closing it stops this publisher early
 }
 
-// publish runs a publisher.
+// publish starts a publisher.
 func (w *crowd) publish(f flow, rng *rand.Rand) {
 	w.t.Helper()
 	shards := max(f.shards, 1)
@@ -82,7 +82,7 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 	sources := make([]uint32, shards)
 	for i := range sources {
 		at := history.Shard{Stream: f.stream, Number: uint32(i)}
-		// Without a number a publish that was given up may still arrive, behind those that came after it.
+		// Without idempotence, an abandoned publish may still be stored after later ones.
 		sources[i] = w.rec.Source(history.Source{Shard: at, Repeats: f.how.AtLeastOnce, Unordered: !f.how.Idempotent})
 		w.mu.Lock()
 		w.shards[at] = true
@@ -131,7 +131,7 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 	})
 }
 
-// told enters what a publisher was told.
+// recordOutcome records the result of a publish.
 func (w *crowd) told(u underWay, r client.Receipt, err error, f *flow, acks *count) {
 	switch {
 	case w.ctx.Err() != nil:
@@ -153,14 +153,14 @@ func (w *crowd) told(u underWay, r client.Receipt, err error, f *flow, acks *cou
 	}
 }
 
-// follow reads a shard from its beginning, as long as the test lasts.
+// follow subscribes to a shard from its start until the test ends.
 func (w *crowd) follow(stream string, shard uint32, via member) *history.Reading {
 	w.t.Helper()
 	return w.read(w.ctx, history.Reader{Name: fmt.Sprintf("through %s", via.node()), Shard: history.Shard{Stream: stream, Number: shard}, Via: via.node()},
 		w.c.dial(via), client.Earliest())
 }
 
-// latest begins to read at the end, and reads until stop is called.
+// latest subscribes at the latest offset until stop is called.
 func (w *crowd) latest(stream string, shard uint32, via member) (reading *history.Reading, stop func()) {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -169,7 +169,7 @@ func (w *crowd) latest(stream string, shard uint32, via member) (reading *histor
 	return reading, cancel
 }
 
-// read subscribes and takes down what comes until ctx ends.
+// read subscribes and records the deliveries until ctx ends.
 func (w *crowd) read(ctx context.Context, r history.Reader, cl *client.Client, from client.Start) *history.Reading {
 	w.t.Helper()
 	w.mu.Lock()
@@ -219,7 +219,7 @@ func deliver(reading *history.Reading, e *client.Event) error {
 	return nil
 }
 
-// check fails the test if something is wrong already.
+// check fails the test if the workload has already failed.
 func (w *crowd) check() {
 	w.t.Helper()
 	if w.ctx.Err() != nil {

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// publishAll publishes records [from, to), which say their numbers, through a client, and wants all of them acknowledged.
+// publishAll publishes the records numbered [from, to) and fails unless all are acknowledged.
 func (c *cluster) publishAll(cl *client.Client, stream string, from, to, batch int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
@@ -34,7 +34,7 @@ func (c *cluster) publishAll(cl *client.Client, stream string, from, to, batch i
 	}
 }
 
-// subscribe makes a subscription that goes on for as long as there is patience.
+// subscribe returns a subscription that keeps resuming for up to waitTimeout.
 func (c *cluster) subscribe(cl *client.Client, stream string, from client.Start, change ...func(*client.SubscribeConfig)) *client.Subscription {
 	c.t.Helper()
 	cfg := client.SubscribeConfig{Start: from, ResumeTimeout: patience}
@@ -49,7 +49,7 @@ func (c *cluster) subscribe(cl *client.Client, stream string, from client.Start,
 	return sub
 }
 
-// expect reads records [from, to), each once and in order.
+// expect receives the records [from, to), each once and in order.
 func (c *cluster) expect(sub *client.Subscription, from, to int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
@@ -276,7 +276,7 @@ func TestOnlyBrokerKilled(t *testing.T) {
 			_, err = pending.Wait(t.Context())
 		}
 		testkit.TimeLimit(t, "the result of the publish", time.Since(begin), 10*time.Second)
-		// Its address is all that it was given, and it has learned the others: it may have gone there.
+		// The client was given only this address, but it may have discovered the other brokers and failed over.
 		if err != nil && !errors.Is(err, client.ErrOutcomeUnknown) && !errors.Is(err, client.ErrRetryable) {
 			t.Errorf("got %v", err)
 		}

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// id is a record: number of a source. The zero id is none.
+// id identifies a record by its source and number. The zero id is invalid.
 type id struct {
 	source uint32
 	number uint64 // from 1
@@ -29,7 +29,7 @@ var pattern = func() []byte {
 	return b
 }()
 
-// payload is a record as it is published, of size bytes at least recordHead.
+// payload returns the record's payload, of at least recordHead bytes.
 func (i id) payload(size int) []byte {
 	b := make([]byte, max(size, recordHead))
 	binary.BigEndian.PutUint32(b, i.source)
@@ -38,7 +38,7 @@ func (i id) payload(size int) []byte {
 	return b
 }
 
-// parse reads a payload back, every byte of it.
+// parse returns the id of a payload and verifies every byte.
 func parse(b []byte) (id, error) {
 	if len(b) < recordHead {
 		return id{}, fmt.Errorf("a record of %d bytes is none of ours", len(b))
@@ -50,16 +50,16 @@ func parse(b []byte) (id, error) {
 	return i, nil
 }
 
-// outcome is what a publisher was told about a record.
+// outcome is the result of a publish, as the publisher saw it.
 type outcome uint8
 
 const (
-	unknown outcome = iota // nothing yet, nothing certain, or nothing was asked for
+	unknown outcome = iota // no response yet, an ambiguous error, or no acknowledgement requested
 	acked
-	refused // it is not stored
+	refused // rejected, and therefore not stored
 )
 
-// place is a shard of a stream.
+// shardID identifies one shard of a stream.
 type place struct {
 	stream string
 	shard  uint32
@@ -67,28 +67,26 @@ type place struct {
 
 func (p place) String() string { return fmt.Sprintf("%s/%d", p.stream, p.shard) }
 
-// ledger is all that is known of a shard's records. Everybody writes into it, and
-// whoever contradicts it has found a fault.
+// ledger collects all observations of a shard's records. An observation that contradicts an earlier one is a violation.
 type ledger struct {
 	place
-	// forgets says that a killed broker may lose records that were acknowledged: the
-	// stream is in memory.
+	// forgets is set for a Memory stream, which loses acknowledged records when the broker is killed.
 	forgets bool
 
 	mu sync.Mutex
-	// All guarded by mu.
-	at       map[uint64]id // what stands at an offset
+	// mu guards the following fields.
+	at       map[uint64]id // the record at each offset
 	where    map[id]uint64
 	outcomes map[id]outcome
 	end      uint64 // after the last acknowledged offset
-	acks     int    // how many there were
+	acks     int    // number of acknowledgements
 }
 
 func newLedger(p place, forgets bool) *ledger {
 	return &ledger{place: p, forgets: forgets, at: map[uint64]id{}, where: map[id]uint64{}, outcomes: map[id]outcome{}}
 }
 
-// ack notes that a record was acknowledged at an offset.
+// ack records that a record was acknowledged at an offset.
 func (l *ledger) ack(i id, offset uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,7 +96,7 @@ func (l *ledger) ack(i id, offset uint64) error {
 	return l.put("acknowledged", i, offset)
 }
 
-// settle notes the end of a record that was not acknowledged.
+// settle records the outcome of a record that was not acknowledged.
 func (l *ledger) settle(i id, o outcome) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +107,7 @@ func (l *ledger) settle(i id, o outcome) error {
 	return nil
 }
 
-// saw notes that a reader got a record.
+// saw records a delivery.
 func (l *ledger) saw(i id, offset uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +117,7 @@ func (l *ledger) saw(i id, offset uint64) error {
 	return l.put("read", i, offset)
 }
 
-// put checks an offset and a record against each other. The lock is held.
+// put checks that a record and an offset agree with earlier observations. The caller must hold l.mu.
 func (l *ledger) put(how string, i id, offset uint64) error {
 	if before, ok := l.at[offset]; ok && before != i {
 		return fmt.Errorf("%s: offset %d holds %s (%s), and held %s", l.place, offset, i, how, before)
@@ -131,23 +129,22 @@ func (l *ledger) put(how string, i id, offset uint64) error {
 	return nil
 }
 
-// ackedEnd is the offset after the last one that was acknowledged.
+// ackedEnd returns the offset after the last acknowledged one.
 func (l *ledger) ackedEnd() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.end
 }
 
-// acknowledged counts the acknowledgements so far.
+// acknowledged returns the number of acknowledgements so far.
 func (l *ledger) acknowledged() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acks
 }
 
-// inOrder checks that every source's records stand in the order of their numbers, and
-// that a source all of whose records were acknowledged (complete) lacks none up to its
-// last.
+// inOrder checks that each source's records are stored in order. The sources in complete had every record acknowledged,
+// so they must also have no gaps.
 func (l *ledger) inOrder(complete map[uint32]uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,14 +18,13 @@ import (
 	"felix.dev/felix/client"
 )
 
-// The streams of every test. Limits are small, so that segments roll and are trimmed
-// all the time.
+// The streams of every test. Their limits are small, so that segments roll and are trimmed constantly.
 const (
-	streamLog   = "log"   // durable, keeps everything
-	streamKept  = "kept"  // durable, keeps a MiB
-	streamSoon  = "soon"  // durable, synced by interval: kill -9 loses nothing of it
+	streamLog   = "log"   // durable, without retention
+	streamKept  = "kept"  // durable, retains 1 MiB
+	streamSoon  = "soon"  // durable with interval syncs, which loses nothing to SIGKILL
 	streamKeyed = "keyed" // durable, two shards
-	streamMem   = "mem"   // memory: a kill loses its records, and none of its offsets
+	streamMem   = "mem"   // in memory: a kill loses its records but does not reuse offsets
 )
 
 var streams = []struct {
@@ -42,31 +41,29 @@ var streams = []struct {
 	{streamMem, 1, func(s *admin.StreamSpec) { s.Durability = "Memory" }},
 }
 
-// load is publishers and readers that go on whatever becomes of the broker.
+// load runs publishers and subscribers through any faults in a standalone broker.
 type load struct {
 	t       *testing.T
 	p       *process
 	ledgers map[place]*ledger
 
-	ctx        context.Context // ends when something is wrong, or with the test
+	ctx        context.Context // canceled on a violation or at the end of the test
 	fail       context.CancelCauseFunc
-	quit       chan struct{} // closed when publishers are to stop
+	quit       chan struct{} // closed to stop the publishers
 	publishing sync.WaitGroup
 	reading    sync.WaitGroup
 	sources    atomic.Uint32
-	// life counts the broker's starts, and draining is the one in which it was said that it
-	// shuts down: who is told stops, as it should, until the next one. One who hears of it
-	// late stops nobody.
+	// life counts the broker's starts, and draining is the last one in which the broker announced a shutdown.
+	// Publishers then wait for the next start. A late announcement from an earlier start has no effect.
 	life, draining atomic.Int64
 	followers      []*follower
 
 	mu sync.Mutex
-	// complete counts, for sources whose every record was acknowledged, how many those
-	// are. Guarded by mu.
+	// complete has the record count of each source whose records were all acknowledged. It is guarded by mu.
 	complete map[place]map[uint32]uint64
 }
 
-// startLoad makes the streams and starts to publish and to read.
+// startLoad creates the streams and starts the publishers and subscribers.
 func startLoad(p *process, rng *rand.Rand) *load {
 	p.t.Helper()
 	l := &load{t: p.t, p: p, ledgers: map[place]*ledger{}, quit: make(chan struct{}), complete: map[place]map[uint32]uint64{}}
@@ -106,15 +103,15 @@ func startLoad(p *process, rng *rand.Rand) *load {
 	return l
 }
 
-// sent is a record on its way.
+// sent is a publish in flight.
 type sent struct {
 	id      id
 	ledger  *ledger
-	life    int64 // of the broker
+	life    int64 // the value of load.life when it was sent
 	pending *client.Pending
 }
 
-// publish runs one publisher of bursts.
+// publish runs one publisher, which sends in bursts.
 func (l *load) publish(name string, how client.PublisherConfig, burst int, keys bool, rng *rand.Rand) {
 	l.t.Helper()
 	c := l.p.dial()
@@ -122,7 +119,7 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	sources := [2]uint32{l.sources.Add(1), l.sources.Add(1)} // one for each shard: order is by shard
+	sources := [2]uint32{l.sources.Add(1), l.sources.Add(1)} // one per shard, because order is per shard
 	l.publishing.Go(func() {
 		var numbers [2]uint64
 		pace := time.NewTicker(10 * time.Millisecond)
@@ -137,7 +134,7 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 			case <-pace.C:
 			}
 			life := l.life.Load()
-			if l.draining.Load() == life { // the broker has said so: there is no point in sending
+			if l.draining.Load() == life { // the broker has announced its shutdown
 				continue
 			}
 			var under []sent
@@ -162,7 +159,7 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 			for _, s := range under {
 				r, err := s.pending.Wait(l.ctx)
 				if how.Unacked {
-					continue // what it says is that the record was sent, or not
+					continue // the result shows only whether the record was sent
 				}
 				if !l.told(s, r, err, how) {
 					return
@@ -172,7 +169,7 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 	})
 }
 
-// told enters what a publisher was told. It returns false when the load is over.
+// recordOutcome records the result of a publish. It returns false when the load has ended.
 func (l *load) told(s sent, r client.Receipt, err error, how client.PublisherConfig) bool {
 	switch {
 	case l.ctx.Err() != nil:
@@ -182,7 +179,7 @@ func (l *load) told(s sent, r client.Receipt, err error, how client.PublisherCon
 	case err == nil:
 		err = s.ledger.ack(s.id, r.Offset)
 	case how.Idempotent:
-		// It sends again by itself, for longer than any of these tests keeps the broker away.
+		// An idempotent publisher retries for longer than any outage in these tests.
 		err = fmt.Errorf("%s: %s of an idempotent publisher: %w", s.ledger.place, s.id, err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		err = s.ledger.settle(s.id, unknown)
@@ -201,7 +198,7 @@ func (l *load) told(s sent, r client.Receipt, err error, how client.PublisherCon
 	return true
 }
 
-// finish notes what a publisher that lost nothing has published.
+// finish records the totals of a publisher whose records were all acknowledged.
 func (l *load) finish(name string, sources [2]uint32, numbers [2]uint64, how client.PublisherConfig) {
 	if !how.Idempotent {
 		return
@@ -215,7 +212,7 @@ func (l *load) finish(name string, sources [2]uint32, numbers [2]uint64, how cli
 	}
 }
 
-// check fails the test if anybody has found a fault.
+// check fails the test if a client has found a violation.
 func (l *load) check() {
 	l.t.Helper()
 	if l.ctx.Err() != nil {
@@ -223,8 +220,8 @@ func (l *load) check() {
 	}
 }
 
-// quiesce lets the publishers end and the readers come to the end, and checks all that
-// is known. The broker has to be there.
+// quiesce stops the publishers, waits for the subscribers to catch up and checks the ledgers. The broker must be
+// running.
 func (l *load) quiesce() {
 	l.t.Helper()
 	close(l.quit)
@@ -257,7 +254,7 @@ func (l *load) quiesce() {
 			at := place{s.name, uint32(i)}
 			l.readBack(at, shard.OldestOffset, shard.NextOffset)
 			complete := l.complete[at]
-			if s.name == streamKept { // the followers may have missed what retention took
+			if s.name == streamKept { // subscribers may have missed records that retention removed
 				complete = nil
 			}
 			if err := l.ledgers[at].inOrder(complete); err != nil {
@@ -274,7 +271,7 @@ func (l *load) quiesce() {
 	l.wait("the readers have ended", &l.reading)
 }
 
-// behind names the readers that have not come to their end.
+// behind lists the subscribers that have not reached their target.
 func (l *load) behind() string {
 	var names []string
 	for _, f := range l.followers {
@@ -285,7 +282,7 @@ func (l *load) behind() string {
 	return "readers behind: " + strings.Join(names, ", ")
 }
 
-// wait waits for a group as long as there is patience.
+// wait waits for wg for up to waitTimeout.
 func (l *load) wait(what string, wg *sync.WaitGroup) {
 	l.t.Helper()
 	done := make(chan struct{})

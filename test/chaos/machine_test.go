@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// peakMemory is the most that the process has held, in bytes.
+// peakMemory returns the peak resident memory of the process, in bytes.
 func peakMemory(t *testing.T, p *process) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))

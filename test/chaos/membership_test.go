@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// lagBound is how many entries a broker that is ready may be behind under load: less than a second's worth.
+// maxReadyLag is the number of entries by which a ready broker may lag under load, which is less than a second's worth.
 const lagBound = 500
 
 // All brokers are restarted under load, each when the previous one is ready. A ready broker has caught up, and no record
@@ -53,7 +53,7 @@ func TestRollingRestart(t *testing.T) {
 						}
 					}
 				}
-				c.until("the next one can stop", func() bool { // as whoever rolls waits for
+				c.until("the next one can stop", func() bool { // as the operator does in a rolling restart
 					s, err := c.status()
 					next := c.members[(i+1)%len(c.members)].node()
 					for _, b := range s.Brokers {
@@ -88,7 +88,7 @@ func TestVolumeWiped(t *testing.T) {
 			leader := c.leader(streamQuorum, 0)
 			wiped := simulated(c.others(leader)[rng.IntN(2)])
 			wiped.killMember()
-			w.underWay() // acknowledged by the other two
+			w.underWay() // acknowledged by the other two brokers
 			wiped.ReplaceVolume()
 			wiped.startMember()
 			leader.killMember()
@@ -166,7 +166,7 @@ func TestRemovedBrokerReturns(t *testing.T) {
 		}
 		c.members = c.members[:3]
 		c.untilInSync()
-		c.untilBalanced() // or a leader might go where it belongs meanwhile
+		c.untilBalanced() // otherwise rebalancing might move a leader during the test
 		before, err := c.status()
 		if err != nil {
 			t.Fatal(err)
@@ -198,7 +198,7 @@ func (c *cluster) untilDrained(m member) {
 	}, &last)
 }
 
-// terms lists who leads what in which term.
+// terms lists each group's leader and term.
 func terms(s *admin.ClusterStatus) string {
 	var b strings.Builder
 	for _, g := range s.Groups {
@@ -249,8 +249,8 @@ func TestAddressesChange(t *testing.T) {
 	})
 }
 
-// A follower is paused while the leader's retention takes what it has not stored. When it leads afterwards, all that is
-// retained is there.
+// A follower is paused while retention on the leader removes records that it lacks. When it later leads, it has every
+// retained record.
 func TestRetentionAndAPausedFollower(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)
@@ -271,14 +271,14 @@ func TestRetentionAndAPausedFollower(t *testing.T) {
 	for _, m := range c.others(slow) {
 		m.killMember()
 	}
-	c.others(slow)[0].startMember() // two of three, and one of the two was paused
+	c.others(slow)[0].startMember() // a majority that includes the paused broker
 	c.untilReady(c.others(slow)[0])
 	c.startAll()
 	w.finish()
 }
 
-// A follower that was away while more was published than logs keep catches up by a snapshot of each group, installed once, in
-// bounded memory.
+// A follower that missed more records than the Raft logs retain catches up in bounded memory, with one snapshot per
+// group.
 func TestFollowerFarBehind(t *testing.T) {
 	t.Parallel()
 	rng := testkit.Rand(t)

@@ -25,7 +25,7 @@ func TestMinorityRefuses(t *testing.T) {
 		w := newCrowd(c)
 		for range 3 {
 			leader := c.leader(streamQuorum, 0)
-			// Readers and publishers on both sides; some know nobody else.
+			// There are clients on both sides of the partition, and some know only one broker.
 			stuck := w.pinned(streamQuorum, leader)
 			w.follow(streamQuorum, 0, c.others(leader)[0])
 			stop := w.burst(flow{stream: streamQuorum, via: leader, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 2}, burst: 32}, rng)
@@ -75,7 +75,7 @@ func TestOneWayCuts(t *testing.T) {
 			c.wakeWorkloads()
 			cut(leader.node(), []string{others[0].node(), others[1].node()})
 			w.letRun(rng, time.Second, 3*time.Second)
-			w.underWay() // a majority can talk, so it goes on
+			w.underWay() // a majority is still connected
 			c.heal()
 		}
 		w.underWay()
@@ -115,7 +115,7 @@ func TestSlowFollower(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		c.untilBalanced() // or the slow one might come to lead
+		c.untilBalanced() // otherwise the slow broker might become a leader
 		leader := c.leader(streamQuorum, 0)
 		p, err := c.dial(leader).NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
 		if err != nil {
@@ -161,7 +161,7 @@ func TestIsolatedBrokerReturns(t *testing.T) {
 			others := c.ledByOthers(witness, m, nil)
 			c.isolate(m)
 			time.Sleep(15 * time.Second)
-			before := c.ledByOthers(witness, m, others) // what two of three did meanwhile was not its doing
+			before := c.ledByOthers(witness, m, others) // elections among the other two were not caused by the isolated broker
 			c.heal()
 			c.untilInSync()
 			if after := c.ledByOthers(witness, m, before); terms(before) != terms(after) {
@@ -171,7 +171,7 @@ func TestIsolatedBrokerReturns(t *testing.T) {
 	})
 }
 
-// ledByOthers is how a broker sees the groups that another one does not lead, or those that were seen before.
+// ledByOthers returns witness's view of the groups that m does not lead or, if before is set, of the groups in before.
 func (c *cluster) ledByOthers(witness, m member, before *admin.ClusterStatus) *admin.ClusterStatus {
 	c.t.Helper()
 	s, err := c.statusAt(witness)
@@ -187,7 +187,7 @@ func (c *cluster) ledByOthers(witness, m member, before *admin.ClusterStatus) *a
 	return &s
 }
 
-// untilBalanced waits until everybody leads what it should.
+// untilBalanced waits until leadership is balanced.
 func (c *cluster) untilBalanced() {
 	c.t.Helper()
 	var last any
@@ -227,7 +227,7 @@ func TestClockSteps(t *testing.T) {
 	})
 }
 
-// TestNetworkSeeds disturbs network, disks and clocks at random, under load.
+// TestNetworkSeeds injects random network, disk and clock faults under load.
 func TestNetworkSeeds(t *testing.T) {
 	t.Parallel()
 	simulateSeeds(t, func(t *testing.T, rng *rand.Rand) {
@@ -240,7 +240,7 @@ func TestNetworkSeeds(t *testing.T) {
 				what, heal := injectFault(c, rng)
 				w.logf("%s", what)
 				w.letRun(rng, 0, 4*time.Second)
-				if rng.IntN(4) == 0 { // two at once
+				if rng.IntN(4) == 0 { // two concurrent faults
 					what, also := injectFault(c, rng)
 					w.logf("and %s", what)
 					w.letRun(rng, 0, 2*time.Second)

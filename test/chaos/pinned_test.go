@@ -12,19 +12,19 @@ import (
 	"felix.dev/felix/test/chaos/history"
 )
 
-// pinned is a publisher and a reader that stay with one broker, whatever becomes of it.
+// pinned is a publisher and a subscriber that use only one broker, even if it fails.
 type pinned struct {
 	w      *crowd
 	cancel context.CancelFunc
 	over   sync.WaitGroup
 
 	mu sync.Mutex
-	// Guarded by mu.
+	// mu guards the following fields.
 	refusals int
 	err      error
 }
 
-// pinned starts them. They connect anew each time, so that they learn of no other broker that they could go to.
+// pinned starts a pinned client. It reconnects for every request, so that it never discovers another broker.
 func (w *crowd) pinned(stream string, m member) *pinned {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -47,13 +47,13 @@ func (w *crowd) pinned(stream string, m member) *pinned {
 	return p
 }
 
-// publish publishes one record with a client of its own.
+// publish publishes one record with a new client.
 func (p *pinned) publish(ctx context.Context, stream string, m member, id history.ID) {
 	cl, err := client.Dial(ctx, p.config(m))
 	if err != nil {
 		return
 	}
-	defer func() { _ = cl.Close() }() // it was answered
+	defer func() { _ = cl.Close() }() // the publish has completed
 	note := p.w.rec.Publish(id)
 	r, err := cl.Publish(ctx, streamOf(stream), client.Message{Payload: id.Payload(100)})
 	if ctx.Err() != nil {
@@ -68,16 +68,16 @@ func (p *pinned) publish(ctx context.Context, stream string, m member, id histor
 	}
 }
 
-// read reads for a moment what the broker gives as committed. That it gives nothing is no fault.
+// read briefly reads the records that the broker reports as committed. Receiving none is not an error.
 func (p *pinned) read(ctx context.Context, shard history.Shard, m member, round int) {
 	cl, err := client.Dial(ctx, p.config(m))
 	if err != nil {
 		return
 	}
-	defer func() { _ = cl.Close() }() // what was read is noted
+	defer func() { _ = cl.Close() }() // the deliveries are already recorded
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	// Where another broker leads this is refused: nobody is followed there.
+	// Redirects are not followed, so subscribing fails if another broker leads.
 	owners, err := cl.ShardOwners(ctx, streamOf(shard.Stream))
 	if err != nil || len(owners) == 0 || owners[0].NodeID != m.node() {
 		return
@@ -109,7 +109,7 @@ func (p *pinned) config(m member) client.Config {
 	return cfg
 }
 
-// refused counts the publishes that failed, last is why the last one did.
+// refused returns the number of failed publishes, and last the most recent error.
 func (p *pinned) refused() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

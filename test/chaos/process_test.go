@@ -30,9 +30,9 @@ import (
 const (
 	binaryVariable = "FELIX_BINARY"
 
-	tenant    = "dev" // that of a prepared cluster
+	tenant    = "dev" // the tenant that prepare creates
 	namespace = "default"
-	// patience bounds every wait. Nothing is measured by it.
+	// waitTimeout limits every wait. It is not a performance target.
 	patience = 90 * time.Second
 )
 
@@ -58,23 +58,23 @@ var felixBinary = sync.OnceValues(func() (string, error) {
 	return path, nil
 })
 
-// process is a broker that can be killed and started again with its data.
+// process is a broker process that can be killed and restarted with its data.
 type process struct {
 	t           *testing.T
 	felix       string
-	dir         string // of data, configuration and identity
-	name        string // of the node
+	dir         string // contains the data, configuration and certificates
+	name        string // node id
 	addr, admin string
 	token, ca   string
-	idle        time.Duration // after which its clients believe that it is dead
+	idle        time.Duration // idle timeout of its clients
 
-	cmd    *exec.Cmd     // nil: not running
-	exited chan struct{} // closed when cmd is over
-	err    error         // of cmd, once it is
+	cmd    *exec.Cmd     // nil if not running
+	exited chan struct{} // closed when cmd has exited
+	err    error         // result of cmd, valid once exited is closed
 	log    *os.File
 }
 
-// newProcess prepares a broker; start runs it.
+// newProcess prepares a broker without starting it.
 func newProcess(t *testing.T) *process {
 	t.Helper()
 	felix, err := felixBinary()
@@ -82,7 +82,7 @@ func newProcess(t *testing.T) *process {
 		t.Fatal(err)
 	}
 	p := &process{t: t, felix: felix, dir: t.TempDir(), name: "chaos", addr: testkit.FreeAddr(t), admin: testkit.FreeAddr(t)}
-	p.idle = 800 * time.Millisecond // what was killed is to be noticed before it is killed again
+	p.idle = 800 * time.Millisecond // clients must notice one kill before the next
 	made, err := server.EnsureSelfSigned(p.dir, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func newProcess(t *testing.T) *process {
 		TLS:   broker.TLS{CertFile: made.CertFile, KeyFile: made.KeyFile},
 		Auth:  broker.Auth{Keys: map[string]string{tenant: jwks}},
 		Admin: broker.Admin{Listen: p.admin},
-		// Small, so that every round has rolls, reads from logs and lag notices.
+		// Small limits, so that every round has segment rolls, log reads and lag notices.
 		Streams: broker.StreamDefaults{SegmentBytes: 256 << 10, TailBytes: 256 << 10, QueueEntries: 16},
 	})
 	if err != nil {
@@ -126,7 +126,7 @@ func newProcess(t *testing.T) *process {
 	return p
 }
 
-// attend opens the log, and sees to the process's end.
+// attachToTest opens the log file and registers the process's cleanup.
 func (p *process) attend() {
 	p.t.Helper()
 	var err error
@@ -144,7 +144,7 @@ func (p *process) attend() {
 
 func (p *process) data() string { return filepath.Join(p.dir, "data") }
 
-// showLog prints the end of what the broker had to say.
+// showLog prints the end of the broker's log.
 func (p *process) showLog() {
 	b, err := os.ReadFile(p.log.Name())
 	if err != nil {
@@ -155,7 +155,7 @@ func (p *process) showLog() {
 	p.t.Logf("the last words of broker %s:\n%s", p.name, b[max(0, len(b)-end):])
 }
 
-// says counts what the broker has said.
+// countLogged returns the number of occurrences of a text in the broker's log.
 func (p *process) says(what string) int {
 	p.t.Helper()
 	b, err := os.ReadFile(p.log.Name())
@@ -182,7 +182,7 @@ func (p *process) start() {
 	})
 }
 
-// startInVain runs the broker and kills it while it may still be opening its logs.
+// startAndKill starts the broker and kills it while it may still be opening its logs.
 func (p *process) startInVain(after time.Duration) {
 	p.t.Helper()
 	p.run()
@@ -215,12 +215,12 @@ func (p *process) until(what string, ok func() bool, diagnostics ...func() strin
 	testkit.Eventually(p.t, what, ok, diagnostics...)
 }
 
-// kill is kill -9. The broker may have ended by itself.
+// kill sends SIGKILL. The broker may already have exited.
 func (p *process) kill() {
 	if p.cmd == nil {
 		return
 	}
-	_ = p.cmd.Process.Kill() // it may be over
+	_ = p.cmd.Process.Kill() // it may have exited
 	<-p.exited
 	p.cmd = nil
 }
@@ -232,7 +232,7 @@ func (p *process) signal(s syscall.Signal) {
 	}
 }
 
-// terminate asks for a shutdown and wants a good one.
+// terminate requests a shutdown and fails unless it is clean.
 func (p *process) terminate() {
 	p.t.Helper()
 	p.signal(syscall.SIGTERM)
@@ -247,11 +247,11 @@ func (p *process) terminate() {
 	}
 }
 
-// inspect is `felix inspect` on the data of a broker that is down.
+// inspect runs `felix inspect` on the data of a stopped broker.
 func (p *process) inspect(wantClean bool) {
 	p.t.Helper()
 	out, err := exec.Command(p.felix, "inspect", p.data()).CombinedOutput()
-	const repairable = 3 // the exit status
+	const repairable = 3 // exit status of felix inspect
 	exit, ended := errors.AsType[*exec.ExitError](err)
 	switch {
 	case err == nil:
@@ -274,7 +274,7 @@ func (p *process) create(name string, change func(*admin.StreamSpec)) {
 	}
 }
 
-// shards shows a stream.
+// shards returns the status of a stream's shards.
 func (p *process) shards(name string) []admin.Shard {
 	p.t.Helper()
 	s, err := p.http().Stream(p.t.Context(), admin.Name{Tenant: tenant, Namespace: namespace, Stream: name})
@@ -289,7 +289,7 @@ func isConnectError(err error) bool {
 	return ok
 }
 
-// dial makes a client. It lives as long as the test, whatever becomes of the broker.
+// dial returns a client that outlives broker restarts and is closed with the test.
 func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	p.t.Helper()
 	cfg := client.Config{
@@ -302,7 +302,7 @@ func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
 	defer cancel()
 	c, err := client.Dial(ctx, cfg)
-	for isConnectError(err) && ctx.Err() == nil { // this process may have been held up itself for as long as idle
+	for isConnectError(err) && ctx.Err() == nil { // the test process itself may have stalled for the idle timeout
 		c, err = client.Dial(ctx, cfg)
 	}
 	if err != nil {

@@ -12,20 +12,20 @@ import (
 	"felix.dev/felix/client"
 )
 
-// follower is a subscription that lives as long as the test.
+// subscriber is a subscription that lasts for the whole test.
 type follower struct {
 	at     place
-	skips  bool // some of what it follows may be taken from under it
+	skips  bool // records may be removed before it receives them
 	slow   bool
 	next   atomic.Uint64 // offset of the next event
-	target atomic.Uint64 // where the test wants it to come, once it knows
+	target atomic.Uint64 // the offset to stop at, or 0 until it is known
 
 	lagged, lost, gaps atomic.Int64
 }
 
 func streamOf(name string) client.Stream { return client.Stream{Namespace: namespace, Name: name} }
 
-// follow starts the readers that resume across everything.
+// follow starts the subscribers, which resume after every fault.
 func (l *load) follow(rng *rand.Rand) {
 	l.t.Helper()
 	for _, f := range []*follower{
@@ -66,8 +66,7 @@ func (f *follower) run(ctx context.Context, sub *client.Subscription, l *ledger,
 	pace := time.NewTimer(0)
 	defer pace.Stop()
 	for {
-		// A slow one stops now and then for long enough to be cut off, until it has to
-		// come to the end.
+		// Until it has a target, a slow subscriber occasionally pauses long enough to be ended for lagging.
 		if f.slow && f.target.Load() == 0 && pauses.IntN(50) == 0 {
 			pace.Reset(time.Duration(pauses.IntN(400)) * time.Millisecond)
 			select {
@@ -93,7 +92,7 @@ func (f *follower) run(ctx context.Context, sub *client.Subscription, l *ledger,
 	}
 }
 
-// take checks one event against its reader's position and the ledger.
+// checkEvent checks one event against the subscriber's position and the ledger.
 func take(l *ledger, e *client.Event, next uint64, skips bool) (after uint64, err error) {
 	switch {
 	case !e.HasOffset:
@@ -110,8 +109,7 @@ func take(l *ledger, e *client.Event, next uint64, skips bool) (after uint64, er
 	return e.Offset + 1, l.saw(i, e.Offset)
 }
 
-// readBack reads [from, to) of a shard with a reader of its own and holds it against
-// the ledger.
+// readBack reads [from, to) of a shard with a new subscription and checks it against the ledger.
 func (l *load) readBack(at place, from, to uint64) {
 	l.t.Helper()
 	if from >= to {
@@ -119,7 +117,7 @@ func (l *load) readBack(at place, from, to uint64) {
 	}
 	ctx, cancel := context.WithTimeoutCause(l.ctx, patience, fmt.Errorf("not within %s", patience))
 	defer cancel()
-	// What retention may take meanwhile is skipped, and only that.
+	// Gaps are allowed only where records can be removed concurrently.
 	skips := at.stream == streamKept || at.stream == streamMem
 	c := l.p.dial()
 	defer c.Close()

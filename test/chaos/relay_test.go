@@ -49,7 +49,7 @@ func (c *cluster) startRelays(count int) (relays []member) {
 	return relays
 }
 
-// upstreamSubscriptions counts the core's readers of a stream.
+// upstreamSubscriptions counts a stream's subscriptions on the upstream cluster.
 func (c *cluster) upstreamSubscriptions(stream string) int {
 	c.t.Helper()
 	n := 0
@@ -145,7 +145,7 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 			if _, err := p.Publish(ctx, client.Message{Payload: strconv.AppendInt(nil, int64(i), 10)}); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(5 * time.Millisecond) // the load lasts as long as what happens meanwhile
+			time.Sleep(5 * time.Millisecond) // pace the load, so that it lasts through the faults
 		}
 		if err := p.Close(ctx); err != nil {
 			t.Fatal(err)

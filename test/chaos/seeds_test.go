@@ -38,14 +38,14 @@ func simulateSeeds(t *testing.T, run func(t *testing.T, rng *rand.Rand)) {
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) { testkit.Simulate(t, func(t *testing.T) { run(t, rng) }) })
 }
 
-// The streams of a seed.
+// The streams of a seeded run.
 const (
 	streamQuorum = "quorum" // one shard
-	streamParts  = "parts"  // two shards, keeps a MiB
-	streamOwned  = "owned"  // durable: one broker has it
+	streamParts  = "parts"  // two shards, retains 1 MiB
+	streamOwned  = "owned"  // Durable, so stored on one broker
 )
 
-// gather makes the streams and starts publishers and readers of all kinds.
+// startWorkload creates the streams and starts publishers and subscribers of every kind.
 func gather(c *cluster, rng *rand.Rand) *crowd {
 	c.t.Helper()
 	c.create(streamQuorum, "Quorum")
@@ -76,7 +76,7 @@ func gather(c *cluster, rng *rand.Rand) *crowd {
 	return w
 }
 
-// TestProcessSeeds kills, pauses, ends and empties brokers that are processes, at random, under load.
+// TestProcessSeeds randomly kills, pauses, terminates and wipes broker processes under load.
 func TestProcessSeeds(t *testing.T) {
 	t.Parallel()
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
@@ -87,7 +87,7 @@ func TestProcessSeeds(t *testing.T) {
 		for range 4 + rng.IntN(4) {
 			ops.around(func() { disturb(w, rng) })
 			w.letRun(rng, 0, time.Second)
-			if rng.IntN(3) > 0 { // else the next misfortune comes at once
+			if rng.IntN(3) > 0 { // otherwise the next fault follows immediately
 				c.startAll()
 				w.underWay()
 			}
@@ -103,7 +103,7 @@ func TestProcessSeeds(t *testing.T) {
 	})
 }
 
-// disturb is one misfortune. Everybody runs afterwards, or is about to.
+// injectProcessFault injects one fault. Afterwards every broker is running or starting.
 func disturb(w *crowd, rng *rand.Rand) {
 	w.t.Helper()
 	c := w.c
@@ -137,12 +137,12 @@ func disturb(w *crowd, rng *rand.Rand) {
 		return
 	case n < 95:
 		w.logf("end %s", p.name)
-		c.startAll() // a majority has to be there, or it cannot hand over
+		c.startAll() // transferring leadership needs a majority
 		p.terminate()
 	default:
 		c.startAll()
 		c.untilSettled()
-		// Not the one that alone has a stream: that would be lost, as it should.
+		// Spare the owner of the Durable stream, which has the only copy.
 		q := c.process(c.index(c.others(c.leader(streamQuorum, 0), c.leader(streamOwned, 0))[0]))
 		w.logf("empty %s", q.name)
 		q.kill()

@@ -11,19 +11,19 @@ import (
 	"felix.dev/felix/test/chaos/history"
 )
 
-// logf says when.
+// logf logs with a timestamp.
 func (w *crowd) logf(format string, args ...any) {
 	w.t.Helper()
 	w.t.Logf("%s %s", time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 }
 
-// underWay is a record on its way.
+// inflight is a publish in flight.
 type underWay struct {
 	note    history.Published
 	pending *client.Pending
 }
 
-// underWay waits until every publisher has had acknowledgements from now on.
+// awaitProgress waits until every publisher has received a new acknowledgement.
 func (w *crowd) underWay() {
 	w.t.Helper()
 	w.mu.Lock()
@@ -46,7 +46,7 @@ func (w *crowd) underWay() {
 	w.check()
 }
 
-// letRun lets it go on for a random time.
+// runFor lets the workload run for a random duration.
 func (w *crowd) letRun(rng *rand.Rand, least, most time.Duration) {
 	w.t.Helper()
 	timer := time.NewTimer(least + time.Duration(rng.Int64N(int64(most-least)+1)))
@@ -58,12 +58,12 @@ func (w *crowd) letRun(rng *rand.Rand, least, most time.Duration) {
 	w.check()
 }
 
-// source is a new publisher to the first shard of a stream, of publishes that are entered one by one.
+// source registers a source on a stream's first shard, for publishes that the test records individually.
 func (w *crowd) source(stream string) uint32 {
 	return w.rec.Source(history.Source{Shard: history.Shard{Stream: stream}, Unordered: true})
 }
 
-// begin publishes a number of a source.
+// begin publishes one record of a source.
 func (w *crowd) begin(p *client.Publisher, source uint32, number uint64) underWay {
 	w.t.Helper()
 	id := history.ID{Source: source, Number: number}
@@ -76,12 +76,12 @@ func (w *crowd) begin(p *client.Publisher, source uint32, number uint64) underWa
 	return u
 }
 
-// settle enters what became of it.
+// settle records the result of a publish.
 func (w *crowd) settle(u underWay, r client.Receipt, err error) {
 	w.told(u, r, err, &flow{}, &count{})
 }
 
-// burst is publish of a publisher that ends when stop is called, with all its publishes answered.
+// burst starts a publisher. stop ends it and waits for its publishes in flight.
 func (w *crowd) burst(f flow, rng *rand.Rand) (stop func()) {
 	w.t.Helper()
 	f.until = make(chan struct{})
@@ -92,7 +92,7 @@ func (w *crowd) burst(f flow, rng *rand.Rand) (stop func()) {
 	return func() {
 		w.mu.Lock()
 		for i, a := range w.acks {
-			if a == mine { // nobody waits for it any more
+			if a == mine { // awaitProgress must not wait for a stopped publisher
 				w.acks = append(w.acks[:i:i], w.acks[i+1:]...)
 				break
 			}

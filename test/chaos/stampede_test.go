@@ -31,10 +31,10 @@ func TestAllComeBackAtOnce(t *testing.T) {
 		}
 		c := startSimulated(t, 3, testkit.Rand(t))
 		c.create(streamQuorum, "Quorum")
-		c.untilBalanced() // or the lead, and with it all readers, might go to another broker before this one is killed
+		c.untilBalanced() // otherwise leadership, and with it all subscribers, might move before the kill
 		leader := c.leader(streamQuorum, 0)
 		others := c.others(leader)
-		// What was there before.
+		// This client is connected before the kill.
 		established := c.dial(others[0])
 		p, err := established.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{Idempotent: true})
 		if err != nil {
@@ -45,7 +45,7 @@ func TestAllComeBackAtOnce(t *testing.T) {
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer cancel()
-		var first, last atomic.Int64 // of those that came back, since the kill
+		var first, last atomic.Int64 // first and last reconnect, measured from the kill
 		var lost, back atomic.Int64
 		var killed atomic.Pointer[time.Time]
 		subscriptions := 0

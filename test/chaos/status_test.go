@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// untilReady waits until a broker says that it serves.
+// untilReady waits until a broker reports that it is ready.
 func (c *cluster) untilReady(m member) {
 	c.t.Helper()
 	var last any
@@ -58,7 +58,7 @@ func (c *cluster) poll(what string, interval time.Duration, ok func() bool, last
 	}
 }
 
-// leader waits until a running broker leads a shard that serves, and returns it.
+// leader waits until a running broker leads and serves the shard, and returns that broker.
 func (c *cluster) leader(stream string, shard uint32, except ...member) member {
 	c.t.Helper()
 	var found member
@@ -84,7 +84,7 @@ func (c *cluster) leader(stream string, shard uint32, except ...member) member {
 	return found
 }
 
-// ownerAt asks one broker who leads.
+// ownerAt returns the shard's leader according to m.
 func (c *cluster) ownerAt(m member, stream string, shard uint32) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Second)
 	defer cancel()
@@ -94,7 +94,7 @@ func (c *cluster) ownerAt(m member, stream string, shard uint32) (string, error)
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = cl.Close() }() // it was asked
+	defer func() { _ = cl.Close() }() // the request has completed
 	owners, err := cl.ShardOwners(ctx, streamOf(stream))
 	if err != nil || int(shard) >= len(owners) {
 		return "", err
@@ -102,7 +102,7 @@ func (c *cluster) ownerAt(m member, stream string, shard uint32) (string, error)
 	return owners[shard].NodeID, nil
 }
 
-// untilInSync waits until nobody is behind: every group has as many replicas as it should, and all have caught up.
+// untilInSync waits until every group has all its replicas and they have caught up.
 func (c *cluster) untilInSync() {
 	c.t.Helper()
 	var last any
@@ -115,7 +115,7 @@ func (c *cluster) untilInSync() {
 	}, &last)
 }
 
-// status asks somebody who is running, statusAt one of them.
+// status returns the cluster status from any running member, and statusAt from a given one.
 func (c *cluster) status() (admin.ClusterStatus, error) {
 	c.t.Helper()
 	for _, m := range c.members {

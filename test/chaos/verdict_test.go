@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/test/chaos/history"
 )
 
-// finish lets the publishers end and the readers come to the end, reads every shard once more through every broker that is
-// running, and holds all of it against each other.
+// finish stops the publishers, waits for the subscribers to catch up, rereads every shard through every running broker
+// and checks the history.
 func (w *crowd) finish() {
 	w.t.Helper()
 	close(w.quit)
@@ -61,8 +61,8 @@ func (w *crowd) finish() {
 	}
 }
 
-// mark publishes a record behind all others of a shard and returns its offset. What had an unknown outcome and comes later still
-// would stand behind it: that is read by the followers, and of no interest to anybody else.
+// publishSentinel publishes a final record to a shard and returns its offset. A publish with an unknown outcome may
+// still be stored after it. Only the long-lived subscriptions see such records.
 func (w *crowd) mark(s history.Shard) uint64 {
 	w.t.Helper()
 	id := history.ID{Source: w.rec.Source(history.Source{Shard: s}), Number: 1}
@@ -116,7 +116,7 @@ func (w *crowd) readBack(s history.Shard, end uint64, via member) {
 			if err != nil || e.Offset != next+e.Skipped+e.Gap || e.Gap > 0 && !trims {
 				w.t.Fatalf("%s: read back through %s: offset %d, hidden %d, gap %d, when %d was next: %v", s, via.node(), e.Offset, e.Skipped, e.Gap, next, err)
 			}
-			if e.Gap > 0 { // retention was faster
+			if e.Gap > 0 { // retention removed records first
 				final.Oldest = e.Offset
 				clear(final.Records)
 			}
@@ -128,7 +128,7 @@ func (w *crowd) readBack(s history.Shard, end uint64, via member) {
 	w.rec.Final(final)
 }
 
-// running is a broker that runs.
+// running returns a running broker.
 func (w *crowd) running() member {
 	w.t.Helper()
 	for _, m := range w.c.members {
@@ -154,7 +154,7 @@ func (w *crowd) shardCount(stream string) uint32 {
 
 func (w *crowd) keyed(stream string) bool { return w.shardCount(stream) > 1 }
 
-// keyOf finds a key of a shard.
+// keyOf returns a key that routes to the shard.
 func keyOf(shard, shards uint32) []byte {
 	for i := 0; ; i++ {
 		if key := fmt.Append(nil, i); wire.ShardOf(key, true, shards, wire.RoutingModulo) == shard {
@@ -163,7 +163,7 @@ func keyOf(shard, shards uint32) []byte {
 	}
 }
 
-// wait waits for a group as long as there is patience.
+// wait waits for wg for up to waitTimeout.
 func (w *crowd) wait(what string, wg *sync.WaitGroup) {
 	w.t.Helper()
 	done := make(chan struct{})

@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// root is the repository, and folder the chart.
+// root is the repository's directory, and chartDir the chart's.
 const (
 	root   = "../.."
 	folder = root + "/charts/felix"
@@ -35,8 +35,8 @@ func readYAML(t *testing.T, name string, into any) {
 	}
 }
 
-// TestCopies: kinds and rules of the chart are those of config/. `make manifests` copies them. None is too large
-// for the annotation that `kubectl apply` makes of it.
+// The chart's CRDs and RBAC rules match config/, from which `make manifests` copies them. No CRD is too large for the
+// annotation that `kubectl apply` adds.
 func TestCopies(t *testing.T) {
 	pairs := map[string]string{"config/rbac/role.yaml": "files/role.yaml"}
 	kinds, err := filepath.Glob(root + "/config/crd/bases/*.yaml")
@@ -60,7 +60,7 @@ func TestCopies(t *testing.T) {
 	}
 }
 
-// leaves are the values that have a line of their own: all but maps that have entries of ours.
+// leaves collects the values that need their own table row, which is all except maps with entries defined by the chart.
 func leaves(prefix string, value any, into map[string]string) {
 	fields, ok := value.(map[string]any)
 	whole := slices.Contains([]string{"operator.resources", "metrics.dashboard.labels"}, prefix)
@@ -80,7 +80,7 @@ func leaves(prefix string, value any, into map[string]string) {
 	into[prefix] = string(text)
 }
 
-// TestValuesAreDocumented: the table of README.md has every value with its default, and no other.
+// The table in README.md lists exactly the chart's values and their defaults.
 func TestValuesAreDocumented(t *testing.T) {
 	var values map[string]any
 	readYAML(t, folder+"/values.yaml", &values)
@@ -95,7 +95,7 @@ func TestValuesAreDocumented(t *testing.T) {
 	}
 }
 
-// TestSchemaKnowsValues: the schema names every value, and takes no others: a name with a typing error is refused.
+// The schema lists every value and allows no others, so that a misspelt name is rejected.
 func TestSchemaKnowsValues(t *testing.T) {
 	var values map[string]any
 	readYAML(t, folder+"/values.yaml", &values)
@@ -107,7 +107,7 @@ func TestSchemaKnowsValues(t *testing.T) {
 	compare = func(path string, schema map[string]any, values map[string]any) {
 		properties, ok := schema["properties"].(map[string]any)
 		if !ok {
-			return // a map of the user's
+			return // a free-form map
 		}
 		if schema["additionalProperties"] != false {
 			t.Errorf("%s: the schema takes any name", path)
@@ -126,7 +126,7 @@ func TestSchemaKnowsValues(t *testing.T) {
 			}
 		}
 		for name := range properties {
-			// Helm gives every chart a value of that name.
+			// Helm adds "global" to every chart.
 			if _, ok := values[name]; !ok && name != "global" && !strings.HasPrefix(path, ".operator.resources") {
 				t.Errorf("%s.%s is in the schema only", path, name)
 			}

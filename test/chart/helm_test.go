@@ -23,11 +23,11 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 )
 
-// lab is what all tests share: an API server without nodes that does not know our kinds, and how helm reaches it.
+// testEnv is shared by all tests. It has an API server without nodes or Felix CRDs, and helm's configuration for it.
 var lab struct {
 	config     *rest.Config
 	kubeconfig string
-	home       string // helm's
+	home       string // helm's home directory
 }
 
 func TestMain(m *testing.M) {
@@ -77,7 +77,7 @@ func run(m *testing.M) (int, error) {
 	return code, env.Stop()
 }
 
-// program runs a program and returns what it printed. It sees our API server, and nothing of the user's.
+// program runs a program against the test API server, isolated from the user's configuration, and returns its output.
 func program(ctx context.Context, stdin, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -100,7 +100,7 @@ func helm(t *testing.T, values string, args ...string) (string, error) {
 	return program(t.Context(), values, os.Getenv("HELM"), args...)
 }
 
-// must runs helm, and ends the test if it fails.
+// must runs helm and fails the test on an error.
 func must(t *testing.T, values string, args ...string) string {
 	t.Helper()
 	out, err := helm(t, values, args...)
@@ -110,7 +110,7 @@ func must(t *testing.T, values string, args ...string) string {
 	return out
 }
 
-// objects reads what helm has rendered.
+// objects parses helm's rendered output.
 func objects(t *testing.T, text string) []unstructured.Unstructured {
 	t.Helper()
 	var all []unstructured.Unstructured

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// metric is a line of the documentation.
+// metric is a documented metric.
 type metric struct {
 	kind   string
 	labels []string
@@ -25,7 +25,7 @@ var (
 	operator = regexp.MustCompile(`Name:\s+"(felix_operator_[a-z_]+)"`)
 )
 
-// documented are the metrics of brokers and of the operator.
+// documented returns the documented metrics of brokers and the operator.
 func documented(t *testing.T) map[string]metric {
 	t.Helper()
 	metrics := map[string]metric{}
@@ -77,13 +77,13 @@ func TestOperatorMetrics(t *testing.T) {
 	}
 }
 
-// foreign are metrics of others: of the kubelet, which knows volumes.
+// foreign lists the kubelet's volume metrics, which Felix does not document.
 var foreign = []string{"kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
 
-// target are the labels that a scrape adds, and what kubelet names volumes by.
+// target lists the labels that a scrape adds, and the kubelet's volume label.
 var target = []string{"namespace", "pod", "job", "instance", "persistentvolumeclaim"}
 
-// check reads an expression and holds the metrics and labels in it against the documents.
+// check parses an expression and verifies that its metrics and labels are documented.
 func check(t *testing.T, where, expression string, metrics map[string]metric) {
 	t.Helper()
 	expression = strings.NewReplacer("$__rate_interval", "5m", "$namespace", ".*").Replace(expression)
@@ -132,7 +132,7 @@ func check(t *testing.T, where, expression string, metrics map[string]metric) {
 	})
 }
 
-// TestAlerts: every alert can be evaluated, names only what exists, and says what to do.
+// Every alert parses, uses only existing metrics and labels, and describes a remedy.
 func TestAlerts(t *testing.T) {
 	var rules struct {
 		Groups []struct {
@@ -164,8 +164,8 @@ func TestAlerts(t *testing.T) {
 			}
 		}
 	}
-	// What was asked for: a quorum at its edge, what is under-replicated, readers that lag, disks that fill,
-	// certificates that expire.
+	// The required alerts cover quorum at risk, under-replication, subscriber lag, full disks and expiring
+	// certificates.
 	for _, name := range []string{
 		"FelixQuorumAtEdge", "FelixUnderReplicated", "FelixSubscriptionsLagging", "FelixDiskFilling", "FelixDiskFull",
 		"FelixCertificateExpiring", "FelixBrokerNotReady", "FelixBrokersNotScraped", "FelixBackupStale", "FelixPVCDeleted",
@@ -177,7 +177,7 @@ func TestAlerts(t *testing.T) {
 	}
 }
 
-// TestDashboard: the dashboard is one, and every query on it can be evaluated and names only what exists.
+// The dashboard is valid, and every query parses and uses only existing metrics and labels.
 func TestDashboard(t *testing.T) {
 	var dashboard struct {
 		UID, Title string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestRefused: values that cannot be right are refused before anything is made, and the message says where.
+// Invalid values are rejected before anything is created, with a message that names the value.
 func TestRefused(t *testing.T) {
 	for _, c := range []struct{ values, says string }{
 		{`{imge: {}}`, "imge"},

@@ -25,10 +25,10 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// patience is how long a test waits for the API server to take note of something.
+// waitTimeout limits each wait for the API server.
 const patience = time.Minute
 
-// connect is a client. What it applies may have no field that the API server does not know, and what it creates neither.
+// connect returns a client with strict field validation.
 func connect(t *testing.T) client.Client {
 	t.Helper()
 	c, err := client.New(lab.config, client.Options{Scheme: scheme(t)})
@@ -38,7 +38,7 @@ func connect(t *testing.T) client.Client {
 	return client.WithFieldValidation(c, metav1.FieldValidationStrict)
 }
 
-// namespace makes a namespace in which only pods under the strictest policy may run.
+// namespace creates a namespace that enforces the strictest Pod Security level.
 func namespace(t *testing.T, c client.Client, name string) {
 	t.Helper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}}}
@@ -47,7 +47,7 @@ func namespace(t *testing.T, c client.Client, name string) {
 	}
 }
 
-// kind reads one of our kinds at the API server.
+// getCRD reads a Felix CRD from the API server.
 func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomResourceDefinition {
 	t.Helper()
 	var crd apiextensions.CustomResourceDefinition
@@ -57,7 +57,7 @@ func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomRes
 	return &crd
 }
 
-// removeKinds leaves the API server as it was at the start.
+// removeCRDs restores the API server's initial state.
 func removeKinds(t *testing.T, c client.Client) {
 	t.Helper()
 	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
@@ -75,7 +75,8 @@ func removeKinds(t *testing.T, c client.Client) {
 	}
 }
 
-// The API server takes every object that the chart can make, strictly, and every pod of it under the policy "restricted".
+// The API server accepts every object of the chart under strict validation, and every pod under the "restricted"
+// policy.
 func TestServerTakesEverything(t *testing.T) {
 	c := connect(t)
 	for _, name := range []string{"fx", "shop"} {
@@ -92,7 +93,7 @@ func TestServerTakesEverything(t *testing.T) {
 			all = append(all, objects(t, inner)...)
 		}
 	}
-	for i := range all { // the kinds first, for the others need them
+	for i := range all { // CRDs first, because the other objects need them
 		if all[i].GetKind() == "CustomResourceDefinition" {
 			if err := c.Apply(t.Context(), client.ApplyConfigurationFromUnstructured(all[i].DeepCopy()), client.FieldOwner("test")); err != nil {
 				t.Fatal(err)
@@ -104,7 +105,7 @@ func TestServerTakesEverything(t *testing.T) {
 	for i := range all {
 		u := &all[i]
 		name := u.GetKind() + " " + u.GetNamespace() + "/" + u.GetName()
-		// A kind that was made a moment ago is not served at once.
+		// A new CRD is not served immediately.
 		testkit.Retry(t, name+" is accepted", 200*time.Millisecond, func(ctx context.Context) error {
 			return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(u.DeepCopy()), client.FieldOwner("test"), client.DryRunAll, client.ForceOwnership)
 		})
@@ -121,7 +122,7 @@ func TestServerTakesEverything(t *testing.T) {
 	}
 }
 
-// podTemplate is that of a Deployment or a Job; nil for others.
+// podTemplate returns the pod template of a Deployment or Job, or nil for other kinds.
 func podTemplate(t *testing.T, u *unstructured.Unstructured) *corev1.PodTemplateSpec {
 	t.Helper()
 	r := rendered{}
@@ -137,7 +138,7 @@ func podTemplate(t *testing.T, u *unstructured.Unstructured) *corev1.PodTemplate
 	return nil
 }
 
-// previous is a copy of the chart as an earlier version would be: its FelixBrokers lack a field.
+// previous returns a copy of the chart that simulates an earlier version, whose FelixBroker lacks a field.
 func previous(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "felix")
@@ -168,8 +169,8 @@ func hasNewField(crd *apiextensions.CustomResourceDefinition) bool {
 	return ok
 }
 
-// An upgrade from an earlier chart serves the new schema and keeps what there is; uninstalling leaves the kinds, the
-// objects and what running brokers need; the next installation takes all of it over.
+// An upgrade serves the new schema and preserves existing objects. Uninstalling leaves the CRDs, the objects and the
+// brokers' permissions, and the next installation adopts them.
 func TestUpgradeAndUninstall(t *testing.T) {
 	c := connect(t)
 	namespace(t, c, "upgrade")
@@ -182,7 +183,7 @@ func TestUpgradeAndUninstall(t *testing.T) {
 
 	values := `{brokers: {felix: {spec: {replicas: 1, voters: 1, quorum: {replicationFactor: 1}}}}, streams: {orders: {spec: {brokerRef: {name: felix}, durability: Memory}}}}`
 	apply := func(extra string) error {
-		// What the hook's Job does: there are no nodes here to run it.
+		// Do the work of the hook Job, because there are no nodes to run it.
 		r := rendered{}
 		decode(t, r, objects(t, must(t, values+extra, "template", "felix", folder, "--namespace", "upgrade")))
 		file := filepath.Join(t.TempDir(), "objects.yaml")
@@ -244,11 +245,11 @@ func TestUpgradeAndUninstall(t *testing.T) {
 	must(t, "", append([]string{"uninstall", "--no-hooks", release[0]}, release[1:]...)...)
 }
 
-// What a file has that the kind does not know, or that somebody else has set, is named and not overwritten.
+// Unknown fields and fields owned by another manager are reported instead of overwritten.
 func TestApplyRefuses(t *testing.T) {
 	c := connect(t)
 	namespace(t, c, "refuse")
-	// What an earlier release has left, of whatever name, is taken over when that is asked for.
+	// With --take-ownership, the release adopts the objects of any earlier release.
 	must(t, "", "install", "refuse", folder, "--namespace", "refuse", "--take-ownership")
 	defer removeKinds(t, c)
 	defer must(t, "", "uninstall", "refuse", "--no-hooks", "--namespace", "refuse")

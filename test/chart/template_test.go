@@ -24,7 +24,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// scheme has all kinds that the chart makes, but the Prometheus operator's.
+// scheme returns a scheme with all kinds in the chart except the Prometheus operator's.
 func scheme(t *testing.T) *runtime.Scheme {
 	t.Helper()
 	s := runtime.NewScheme()
@@ -36,7 +36,7 @@ func scheme(t *testing.T) *runtime.Scheme {
 	return s
 }
 
-// rendered are objects by "Kind namespace/name", each read strictly as its own type.
+// rendered maps "Kind namespace/name" to objects, each decoded strictly as its own type.
 type rendered map[string]runtime.Object
 
 func decode(t *testing.T, into rendered, all []unstructured.Unstructured) {
@@ -68,7 +68,7 @@ func decode(t *testing.T, into rendered, all []unstructured.Unstructured) {
 	}
 }
 
-// render is the chart with values, as release felix in namespace fx.
+// render renders the chart as release felix in namespace fx.
 func render(t *testing.T, values string) rendered {
 	t.Helper()
 	r := rendered{}
@@ -76,7 +76,7 @@ func render(t *testing.T, values string) rendered {
 	return r
 }
 
-// get is one of the objects.
+// get returns one of the rendered objects.
 func get[T runtime.Object](t *testing.T, r rendered, name string) T {
 	t.Helper()
 	object, ok := r[name].(T)
@@ -94,7 +94,7 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// What a release is made of, with the values as they are and with all there is.
+// Checks a release's objects with the default values and with every feature enabled.
 func TestObjects(t *testing.T) {
 	common := []string{
 		"ClusterRole /felix-broker", "ClusterRole /felix-edit", "ClusterRole /felix-operator", "ClusterRole /felix-operator-cluster",
@@ -138,7 +138,7 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// The chart's operator is that of config/: the same process, with the same rights and the same roles.
+// The chart's operator has the same container, permissions and roles as that of config/.
 func TestSameAsConfig(t *testing.T) {
 	r := render(t, "")
 	var want appsv1.Deployment
@@ -207,7 +207,7 @@ func TestKindsStay(t *testing.T) {
 	}
 }
 
-// The operator has rights in the namespaces that it is given, and nowhere else.
+// The operator has permissions only in the watched namespaces.
 func TestWatchNamespaces(t *testing.T) {
 	r := render(t, `{watchNamespaces: [a, b]}`)
 	if _, everywhere := r["ClusterRoleBinding /felix-operator"]; everywhere {
@@ -224,11 +224,11 @@ func TestWatchNamespaces(t *testing.T) {
 	if !slices.Contains(args, "--namespaces=a,b") {
 		t.Errorf("arguments %v", args)
 	}
-	// The test's broker is where the operator sees it.
+	// The test broker is in a watched namespace.
 	get[*v1alpha1.FelixBroker](t, r, "FelixBroker a/felix-test")
 }
 
-// Every value of the operator's reaches its pod.
+// Every operator value reaches the pod.
 func TestOperatorValues(t *testing.T) {
 	r := render(t, read(t, "testdata/everything.yaml"))
 	d := get[*appsv1.Deployment](t, r, "Deployment fx/felix-operator")
@@ -260,7 +260,7 @@ func TestOperatorValues(t *testing.T) {
 	}
 }
 
-// Brokers, streams and access are what the values say; a broker without an image has the chart's.
+// Brokers, streams and access match the values. A broker's image defaults to the chart's.
 func TestOwnObjects(t *testing.T) {
 	r := render(t, read(t, "testdata/everything.yaml"))
 	felix, other := get[*v1alpha1.FelixBroker](t, r, "FelixBroker shop/felix"), get[*v1alpha1.FelixBroker](t, r, "FelixBroker shop/other")
@@ -282,7 +282,7 @@ func TestOwnObjects(t *testing.T) {
 	}
 }
 
-// The test's pod has a token for its broker and no other credential, asks the right one, and may do nothing else.
+// The helm test pod targets the right broker, has only a token for it, and has no other permissions.
 func TestHelmTest(t *testing.T) {
 	for name, c := range map[string]struct{ values, namespace, broker, addr string }{
 		"its own":     {"", "fx", "felix-test", "felix-test.fx.svc:5000"},
@@ -321,7 +321,7 @@ func TestHelmTest(t *testing.T) {
 	}
 }
 
-// An alert can be left out; the others are as they are in the file.
+// Disabling an alert leaves the others unchanged.
 func TestAlertsFromValues(t *testing.T) {
 	r := render(t, read(t, "testdata/everything.yaml"))
 	rule := get[*unstructured.Unstructured](t, r, "PrometheusRule fx/felix")

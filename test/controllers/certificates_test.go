@@ -27,13 +27,13 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// party is somebody with certificates: a broker, or the operator.
+// tlsPeer is a broker or the operator, with its certificates.
 type party struct {
 	trusts []*x509.Certificate
-	leaves map[string]*x509.Certificate // server, peer; or operator
+	leaves map[string]*x509.Certificate // "server" and "peer" for a broker, or "operator"
 }
 
-// party reads Secrets as somebody does who has them as files.
+// loadPeer reads certificates from Secrets, as a pod that mounts them would.
 func (l *lab) party(b *v1alpha1.FelixBroker, names ...string) (party, error) {
 	p := party{leaves: map[string]*x509.Certificate{}}
 	for _, name := range names {
@@ -69,7 +69,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// accepts says why somebody does not take another's certificate.
+// verify returns an error if p does not trust leaf.
 func (p party) accepts(leaf *x509.Certificate) error {
 	roots := x509.NewCertPool()
 	for _, c := range p.trusts {
@@ -79,13 +79,13 @@ func (p party) accepts(leaf *x509.Certificate) error {
 	return err
 }
 
-// town is all parties of a FelixBroker, each with the files that it has read last.
+// peerSet is all TLS peers of a FelixBroker, each with the files that it last loaded.
 type town struct {
 	mu      sync.Mutex
 	parties map[string]party
 }
 
-// handshakes has everybody meet everybody.
+// handshakes verifies the certificates between every pair of peers.
 func (w *town) handshakes() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -110,8 +110,8 @@ func serials(certs []*x509.Certificate) []string {
 	return out
 }
 
-// mount has brokers read their files anew, one after the other, and say what they have read; a failed handshake fails
-// the test.
+// mount reloads the brokers' files one at a time and reports the loaded certificates. A failed handshake fails the
+// test.
 func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
 	w := &town{parties: map[string]party{}}
 	l.background("files", func(ctx context.Context) error {
@@ -125,7 +125,7 @@ func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
 			}
 			who := []string{"fx-0", "fx-1", "fx-2"}[turn%3]
 			p, err := l.party(b, "server", "peer")
-			// The operator waits for no report of itself: it reads its own anew each time that it looks.
+			// The operator needs no report of its own certificate, because it reloads it on every reconcile.
 			operator, operatorErr := l.party(b, "operator")
 			if err := errors.Join(err, operatorErr); err != nil {
 				if ctx.Err() != nil || l.Context().Err() != nil {
@@ -214,7 +214,7 @@ func TestExternalCertificateIsTrusted(t *testing.T) {
 		b.Spec.TLS.Mode, b.Spec.TLS.SecretName = v1alpha1.TLSSecret, "mine"
 	}))
 	l.until(b, "CertificatesValid=False/SecretMissing")
-	// Another FelixBroker's will do.
+	// Use the certificates of another FelixBroker.
 	giver := l.create(l.newBroker(single, func(b *v1alpha1.FelixBroker) { b.Name = "giver" }))
 	l.settled(giver)
 	give := func() []byte {
@@ -251,7 +251,7 @@ func TestExternalCertificateIsTrusted(t *testing.T) {
 	}
 	l.eventually("its authority is trusted", trusted(ca))
 	l.until(b, "CertificatesValid=True")
-	// The user's authority changes.
+	// Replace the user's CA.
 	l.must(l.client.Delete(l.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: desired.CAName(giver)}}))
 	l.must(l.client.Delete(l.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: "giver-server-tls"}}))
 	l.must(l.client.Delete(l.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: "giver-peer-tls"}}))

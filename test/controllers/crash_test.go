@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// crasher ends the operator right after changes that it has made, and starts another one.
+// crasher stops the operator immediately after it makes a change, and starts a new one.
 type crasher struct {
 	*lab
 	mu   sync.Mutex
@@ -21,10 +21,10 @@ type crasher struct {
 	due  chan struct{}
 }
 
-// most is how often the operator is ended after the same kind of change.
+// crashesPerKind limits the crashes after the same kind of change.
 const most = 2
 
-// crash has the operator end after each of the first changes of every kind, until the function that it returns is called.
+// crash stops the operator after the first few changes of each kind, until end is called.
 func (l *lab) crash() (end func()) {
 	c := &crasher{lab: l, seen: map[string]int{}, due: make(chan struct{}, 1)}
 	done, over := make(chan struct{}), make(chan struct{})
@@ -53,8 +53,8 @@ func (l *lab) crash() (end func()) {
 	}
 }
 
-// after asks for the end of the operator. The call that it comes from waits until that is under way, so that it is the
-// last one of that operator's that counts.
+// after requests a crash. It blocks the triggering call until the crash has begun, so that the call is that operator's
+// last effective one.
 func (c *crasher) after(call string) {
 	kind := kindOf(call)
 	if kind == "" {
@@ -69,18 +69,18 @@ func (c *crasher) after(call string) {
 		case c.due <- struct{}{}:
 		default:
 		}
-		time.Sleep(20 * time.Millisecond) // The answer is late: by then the operator's context has ended.
+		time.Sleep(20 * time.Millisecond) // Delay the response until the operator's context has ended.
 	}
 }
 
-// kindOf is what sort of change a call is; empty: none that matters.
+// kindOf classifies a call by the change that it makes. It returns "" for irrelevant calls.
 func kindOf(call string) string {
 	if strings.Contains(call, "/events") {
 		return ""
 	}
 	parts := strings.Split(call, "/")
 	if len(parts) < 3 {
-		return call // of brokers
+		return call // an admin API call
 	}
 	method, name := strings.TrimSpace(parts[0]), parts[len(parts)-1]
 	if i := strings.LastIndexByte(name, '-'); i > 0 {

@@ -17,20 +17,19 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// inDatabase has a stream be kept in the database of Secret shop.
+// inDatabase stores a stream in the database of the Secret "shop".
 func inDatabase(s *v1alpha1.FelixStream) {
 	s.Spec.Durability = v1alpha1.DurabilityPostgres
 	s.Spec.Postgres = &v1alpha1.Postgres{SecretRef: v1alpha1.SecretKeyReference{Name: "shop"}}
 }
 
-// uri is a Secret as people have one for a program of theirs.
+// uri returns a Secret with a connection string, as an application would have.
 func (l *lab) uri(name, value string) *corev1.Secret {
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name}, Data: map[string][]byte{"uri": []byte(value)},
 	}
 }
 
-// editSecret changes a Secret.
 func (l *lab) editSecret(name string, change func(*corev1.Secret)) {
 	l.Helper()
 	var is corev1.Secret
@@ -41,7 +40,7 @@ func (l *lab) editSecret(name string, change func(*corev1.Secret)) {
 
 func grant(s *corev1.Secret) { s.Labels = map[string]string{v1alpha1.LabelPostgres: "true"} }
 
-// copied waits until the brokers' Secret has that and nothing else.
+// copied waits until the brokers' Secret contains exactly want.
 func (l *lab) copied(want map[string]string) {
 	l.Helper()
 	l.eventually(fmt.Sprintf("copies %v", want), func() error {
@@ -60,9 +59,8 @@ func (l *lab) copied(want map[string]string) {
 	})
 }
 
-// The whole way of a stream in a database: it is made when its Secret may be used, the copy follows the Secret, trouble
-// with the database is said, the records and the copy outlive the object as long as the stream does, and no pod is ever
-// restarted for any of it.
+// The stream is created once its Secret is labelled, the copied Secret tracks the original, and database errors are
+// reported. The records and the copy outlive the object for as long as the stream exists. No pod is restarted.
 func TestAStreamInADatabase(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())
@@ -71,7 +69,7 @@ func TestAStreamInADatabase(t *testing.T) {
 	s := l.createStream(l.newStream("orders", inDatabase))
 	l.streamUntil(s, "Ready=False/SecretNotFound", "DatabaseReachable=Unknown", "Supported=True")
 	l.must(l.client.Create(l.Context(), l.uri("shop", "postgres://1")))
-	l.streamUntil(s, "Ready=False/SecretNotFound") // nobody has let it be used
+	l.streamUntil(s, "Ready=False/SecretNotFound") // the Secret is not labelled
 	l.editSecret("shop", grant)
 	l.copied(map[string]string{l.namespace + ".shop_uri": "postgres://1"})
 	l.served(s)
@@ -95,7 +93,7 @@ func TestAStreamInADatabase(t *testing.T) {
 	l.streamUntil(s, "ConfigApplied=False/SecretNotFound", "Ready=True")
 	l.copied(map[string]string{l.namespace + ".shop_uri": "postgres://2"})
 
-	// Retain: the stream is there without its object, and so is what it needs.
+	// With Retain, the stream and its copied Secret outlive the object.
 	l.removed(s)
 	l.clock.advance(leftoversAskedFor)
 	l.hush(b)
@@ -108,10 +106,10 @@ func TestAStreamInADatabase(t *testing.T) {
 	}
 }
 
-// leftoversAskedFor is more than the time after which brokers are asked again what they still use.
+// leftoverPollWait exceeds the interval at which the operator asks brokers which Secrets they still use.
 const leftoversAskedFor = 90 * time.Second
 
-// podUIDs are the pods of the lab.
+// podUIDs returns the UIDs of the namespace's pods.
 func (l *lab) podUIDs() map[string]types.UID {
 	l.Helper()
 	var pods corev1.PodList
@@ -123,8 +121,7 @@ func (l *lab) podUIDs() map[string]types.UID {
 	return out
 }
 
-// A Secret of another namespace is no Secret of the stream's, whatever it is labelled with, and the one that the brokers
-// have of streams is not a person's to name.
+// A stream cannot use a Secret in another namespace, even a labelled one, nor the brokers' own Secret of copies.
 func TestAStreamReachesSecretsOfItsNamespaceOnly(t *testing.T) {
 	l := newLab(t)
 	l.create(l.newBroker())

@@ -31,10 +31,10 @@ import (
 	"felix.dev/felix/test/controllers/podsim"
 )
 
-// patience is how long a test waits for what must happen. A machine that does other things is slow.
+// waitTimeout limits each wait. It allows for a busy host.
 const patience = 90 * time.Second
 
-// lab is a namespace with a simulated cluster and an operator.
+// testEnv is a namespace with a simulated cluster and an operator.
 type lab struct {
 	*testing.T
 	namespace string
@@ -44,15 +44,15 @@ type lab struct {
 	pods      *podsim.Sim
 	writes    *writes
 	clock     *clock
-	frozen    atomic.Bool // brokers move nothing
+	frozen    atomic.Bool // brokers make no progress on moves
 
 	stopOperator func()
 }
 
-// background is for what outlives a test's context: the end of things.
+// background returns a context for cleanup, which outlives the test's context.
 func background() context.Context { return context.Background() }
 
-// newLab makes a lab; its operator runs unless a test stops it.
+// newTestEnv returns an environment with a running operator.
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	t.Parallel()
@@ -71,7 +71,7 @@ func newLab(t *testing.T) *lab {
 	return l
 }
 
-// background runs something until the test is over.
+// background runs a function until stop is called or the test ends.
 func (l *lab) background(what string, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(background())
 	var running sync.WaitGroup
@@ -91,7 +91,7 @@ func (l *lab) background(what string, run func(context.Context) error) (stop fun
 	return stop
 }
 
-// startOperator runs the operator; another one than the last.
+// startOperator starts a new instance of the operator.
 func (l *lab) startOperator() {
 	l.Helper()
 	scheme, err := operator.Scheme()
@@ -126,7 +126,7 @@ func (l *lab) eventually(what string, check func() error) {
 	testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error { return check() })
 }
 
-// always watches for a while that something stays so.
+// always verifies that a condition stays true for the given duration.
 func (l *lab) always(what string, during time.Duration, is func() error) {
 	l.Helper()
 	for end := time.Now().Add(during); time.Now().Before(end); {
@@ -141,7 +141,7 @@ func (l *lab) always(what string, during time.Duration, is func() error) {
 	}
 }
 
-// newBroker is a FelixBroker of three with volumes.
+// newBroker returns a FelixBroker with three replicas and persistent volumes.
 func (l *lab) newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	class := growing
 	b := &v1alpha1.FelixBroker{
@@ -157,7 +157,7 @@ func (l *lab) newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBr
 	return b
 }
 
-// create makes a FelixBroker, and has its brokers found their cluster as it says.
+// create creates a FelixBroker and configures its simulated brokers to bootstrap accordingly.
 func (l *lab) create(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	l.Helper()
 	l.brokers(b).Configure(int(b.ReplicationFactor()), int(b.Groups()), int(b.Voters()))
@@ -165,12 +165,12 @@ func (l *lab) create(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	return b
 }
 
-// brokers are the simulated brokers of a FelixBroker.
+// brokers returns the simulated brokers of a FelixBroker.
 func (l *lab) brokers(b *v1alpha1.FelixBroker) *fleettest.Sim {
 	return l.world.Sim(types.NamespacedName{Namespace: b.Namespace, Name: b.Name})
 }
 
-// freeze has brokers move nothing, or go on.
+// freeze suspends or resumes the brokers' moves.
 func (l *lab) freeze(b *v1alpha1.FelixBroker, frozen bool) {
 	l.frozen.Store(frozen)
 	speed := 64
@@ -180,7 +180,7 @@ func (l *lab) freeze(b *v1alpha1.FelixBroker, frozen bool) {
 	l.brokers(b).SetSpeed(speed)
 }
 
-// read returns a FelixBroker as it is.
+// read returns the current state of a FelixBroker.
 func (l *lab) read(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	l.Helper()
 	var is v1alpha1.FelixBroker
@@ -188,7 +188,7 @@ func (l *lab) read(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	return &is
 }
 
-// edit changes a FelixBroker, whoever else does.
+// edit updates a FelixBroker, retrying on conflicts.
 func (l *lab) edit(b *v1alpha1.FelixBroker, change func(*v1alpha1.FelixBroker)) {
 	l.Helper()
 	l.eventually("edit "+b.Name, func() error {
@@ -202,7 +202,8 @@ func (l *lab) edit(b *v1alpha1.FelixBroker, change func(*v1alpha1.FelixBroker)) 
 	})
 }
 
-// want says how a condition differs from what it should be: "Ready=True", "Progressing=False/BrokerNotRecovering".
+// want returns an error unless a condition matches text, such as "Ready=True" or
+// "Progressing=False/BrokerNotRecovering".
 func want(conditions []metav1.Condition, text string) error {
 	kind, rest, _ := strings.Cut(text, "=")
 	state, reason, hasReason := strings.Cut(rest, "/")
@@ -216,7 +217,7 @@ func want(conditions []metav1.Condition, text string) error {
 	return nil
 }
 
-// until waits for conditions of the newest generation.
+// until waits for conditions that reflect the latest generation.
 func (l *lab) until(b *v1alpha1.FelixBroker, conditions ...string) {
 	l.Helper()
 	l.eventually(strings.Join(conditions, ", "), func() error {
@@ -233,7 +234,7 @@ func (l *lab) until(b *v1alpha1.FelixBroker, conditions ...string) {
 	})
 }
 
-// settled waits until a FelixBroker is as it should be.
+// settled waits until a FelixBroker has converged.
 func (l *lab) settled(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.until(b, "Ready=True", "Healthy=True", "Progressing=False/Complete")

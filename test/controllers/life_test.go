@@ -80,7 +80,7 @@ func TestABrokerIsProtectedByItsStreams(t *testing.T) {
 	l.served(s)
 	l.must(l.client.Delete(l.Context(), b))
 	l.until(b, "Progressing=False/Deleting", "Ready=True")
-	// What is protected is looked after.
+	// A protected FelixBroker is still reconciled.
 	was := l.uids(b)
 	l.deletePod("fx-0")
 	l.eventually("fx-0 is back", func() error {
@@ -233,7 +233,7 @@ func TestWhatSomebodyEditsIsSetRight(t *testing.T) {
 	set := l.set(b)
 	was := set.DeepCopy()
 	set.Spec.Template.Spec.Containers[0].Image = "felix.test/felix:mine"
-	l.must(l.client.Patch(l.Context(), set, client.MergeFrom(was))) // its status may change meanwhile
+	l.must(l.client.Patch(l.Context(), set, client.MergeFrom(was))) // a patch, because the status may change concurrently
 	var config corev1.ConfigMap
 	key := types.NamespacedName{Namespace: l.namespace, Name: desired.ConfigMapName(b)}
 	l.must(l.client.Get(l.Context(), key, &config))

@@ -24,7 +24,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// set is the StatefulSet of a FelixBroker.
+// statefulSet returns the StatefulSet of a FelixBroker.
 func (l *lab) set(b *v1alpha1.FelixBroker) *appsv1.StatefulSet {
 	l.Helper()
 	var set appsv1.StatefulSet
@@ -32,7 +32,7 @@ func (l *lab) set(b *v1alpha1.FelixBroker) *appsv1.StatefulSet {
 	return &set
 }
 
-// uids are the pods of a FelixBroker that are not on their way out, with who they are.
+// uids returns the UIDs of a FelixBroker's pods by name, excluding terminating ones.
 func (l *lab) uids(b *v1alpha1.FelixBroker) map[string]types.UID {
 	l.Helper()
 	var pods corev1.PodList
@@ -46,7 +46,7 @@ func (l *lab) uids(b *v1alpha1.FelixBroker) map[string]types.UID {
 	return uids
 }
 
-// changed are the names of pods that are others than they were.
+// changed returns the names of the pods that were replaced.
 func changed(was, is map[string]types.UID) []string {
 	var names []string
 	for name, uid := range was {
@@ -58,7 +58,7 @@ func changed(was, is map[string]types.UID) []string {
 	return names
 }
 
-// claims are the claims of a FelixBroker, with who they are.
+// claims returns the UIDs of a FelixBroker's PVCs by name.
 func (l *lab) claims(b *v1alpha1.FelixBroker) map[string]types.UID {
 	l.Helper()
 	var claims corev1.PersistentVolumeClaimList
@@ -72,7 +72,7 @@ func (l *lab) claims(b *v1alpha1.FelixBroker) map[string]types.UID {
 	return uids
 }
 
-// pod is one pod, as it is.
+// pod returns the current state of a pod.
 func (l *lab) pod(name string) *corev1.Pod {
 	l.Helper()
 	var pod corev1.Pod
@@ -80,13 +80,13 @@ func (l *lab) pod(name string) *corev1.Pod {
 	return &pod
 }
 
-// deletePod deletes a pod as a person does.
+// deletePod deletes a pod, as a user would.
 func (l *lab) deletePod(name string) {
 	l.Helper()
 	l.must(l.client.Delete(l.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name}}))
 }
 
-// told says whether there is an event.
+// hasEvent returns an error unless the FelixBroker has an event with the given reason.
 func (l *lab) told(b *v1alpha1.FelixBroker, reason string) error {
 	l.Helper()
 	var all eventsv1.EventList
@@ -101,14 +101,14 @@ func (l *lab) told(b *v1alpha1.FelixBroker, reason string) error {
 	return fmt.Errorf("there are only %v", reasons)
 }
 
-// film is everything that a StatefulSet has been, as far as it matters here.
+// setHistory records the replica counts and pod templates that a StatefulSet has had.
 type film struct {
 	mu       sync.Mutex
 	replicas []int32
-	specs    map[string]bool // pod templates, by the revision that the simulated controller gives them
+	specs    map[string]bool // pod templates, by the revision that the simulated controller assigns
 }
 
-// record has a film made of a FelixBroker's StatefulSet from now on.
+// record starts recording the history of a FelixBroker's StatefulSet.
 func (l *lab) record(b *v1alpha1.FelixBroker) *film {
 	l.Helper()
 	f := &film{specs: map[string]bool{}}
@@ -144,7 +144,7 @@ func (f *film) see(set *appsv1.StatefulSet) {
 	}
 }
 
-// steps are the numbers of replicas that there were, one after the other.
+// steps returns the replica counts in order.
 func (f *film) steps() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -155,12 +155,12 @@ func (f *film) steps() string {
 	return strings.Join(texts, " ")
 }
 
-// revisions are the pod templates that there were.
+// revisions returns the revisions of the recorded pod templates.
 func (f *film) revisions() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Sorted(maps.Keys(f.specs))
 }
 
-// aWhile is how long a test watches that something does not happen: many passes of the operator.
+// observationPeriod is how long a test checks that something does not happen. It spans many reconciles.
 const aWhile = 3 * time.Second

@@ -22,7 +22,7 @@ import (
 	operator "felix.dev/felix/controllers"
 )
 
-// apiServer is how to reach the API server that all tests share.
+// apiServer is the configuration of the API server that all tests share.
 var apiServer *rest.Config
 
 func TestMain(m *testing.M) {
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	}),
 		// controller-runtime leaks this goroutine if a manager stops before its informers have synced, as in the crash tests.
 		goleak.IgnoreTopFunction("sigs.k8s.io/controller-runtime/pkg/cache.newMultiNamespaceInformerHandlerRegistration.func1"),
-		// client-go keeps one transport for each configuration, with its idle connections, as long as the process lives.
+		// client-go caches a transport and its idle connections per configuration for the life of the process.
 		goleak.IgnoreAnyFunction("net/http.(*http2clientConnReadLoop).run"),
 		goleak.IgnoreAnyFunction("net/http.(*http2ClientConn).readLoop"),
 		goleak.IgnoreAnyFunction("golang.org/x/net/http2.(*clientConnReadLoop).run"),
@@ -51,7 +51,7 @@ func TestMain(m *testing.M) {
 	)
 }
 
-// start runs an API server that knows our kinds, and gives it a storage class.
+// start runs an API server with the Felix CRDs and the storage classes.
 func start() (*envtest.Environment, error) {
 	assets := os.Getenv("KUBEBUILDER_ASSETS")
 	for _, program := range []string{"etcd", "kube-apiserver"} {
@@ -78,7 +78,7 @@ func start() (*envtest.Environment, error) {
 	return env, nil
 }
 
-// Storage classes: of the first claims can grow, of the second they cannot.
+// Only the first storage class allows volume expansion.
 const (
 	growing = "grows"
 	fixed   = "fixed"

@@ -11,16 +11,16 @@ import (
 	"felix.dev/felix/controllers/fleet/fleettest"
 )
 
-// mask has brokers call themselves otherwise than their pods are called; their addresses stay. Without names it is the
-// world as it is.
+// nodeAliases gives brokers node ids that differ from their pod names, without changing their addresses. It has no
+// effect until an alias is set.
 type mask struct {
 	*fleettest.World
-	after func(call string) // is told of what brokers were told
+	after func(call string) // called after each admin request that changes something
 	mu    sync.Mutex
-	names map[string]string // pod: node id
+	names map[string]string // node ids by pod name
 }
 
-// call has the broker in a pod call itself something.
+// setAlias sets the node id of the broker in a pod.
 func (m *mask) call(pod, node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -50,7 +50,7 @@ func (m *mask) pod(node string) string {
 	return node
 }
 
-// Dial returns the cluster behind the mask.
+// Dial returns a cluster client that applies the aliases.
 func (m *mask) Dial(ctx context.Context, target fleet.Target) (fleet.Cluster, error) {
 	c, err := m.World.Dial(ctx, target)
 	if err != nil {

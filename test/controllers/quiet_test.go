@@ -10,19 +10,18 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// quiet is how long nothing is written, in passes that are a quarter of a second apart: twenty times what a second look
-// at everything takes.
+// quietPeriod is how long there must be no writes. It spans twenty reconciles at intervals of 250 ms.
 const quiet = 5 * time.Second
 
-// hush waits until nothing is written any more, and fails if something is during quiet.
+// expectConverged waits for the writes to stop, and fails if another occurs within quietPeriod.
 func (l *lab) hush(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.settled(b)
 	brokers := l.brokers(b)
-	// The status may be the word of an operator that is no more, and the next one applies everything once.
+	// The status may come from a previous operator, and a new one applies everything once.
 	before := brokers.Counts().Calls["ClusterStatus"]
 	l.eventually("the operator has looked", func() error {
-		// A pass asks twice at most.
+		// A reconcile requests the status at most twice.
 		if n := brokers.Counts().Calls["ClusterStatus"] - before; n < 3 {
 			return fmt.Errorf("brokers were asked %d times", n)
 		}
@@ -34,10 +33,10 @@ func (l *lab) hush(b *v1alpha1.FelixBroker) {
 	}
 }
 
-// still waits until nothing is written any more, has it be known, and fails if something is written during quiet.
+// expectNoWrites waits for the writes to stop, calls begins, and fails if another occurs within quietPeriod.
 func (l *lab) still(begins func()) {
 	l.Helper()
-	// The last word on the last change may still be on its way: what brokers say of streams is kept for three seconds.
+	// The last status update may still be pending, because stream status is cached for three seconds.
 	l.eventually("nothing is written", func() error { return l.silent(quiet) })
 	begins()
 	if err := l.silent(quiet); err != nil {
@@ -45,7 +44,7 @@ func (l *lab) still(begins func()) {
 	}
 }
 
-// silent says what was written during some time.
+// checkNoWrites waits for the given duration and returns an error that lists any writes.
 func (l *lab) silent(during time.Duration) error {
 	l.writes.take()
 	select {

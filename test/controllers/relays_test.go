@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// pool is a pool of relays in front of fx.
+// pool returns a relay pool whose upstream is fx.
 func (l *lab) pool(n int32, change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return l.newBroker(append([]func(*v1alpha1.FelixBroker){func(b *v1alpha1.FelixBroker) {
 		b.Name, b.Spec.Storage, b.Spec.Replicas = "edge", nil, &n
@@ -29,7 +29,7 @@ func (l *lab) pool(n int32, change ...func(*v1alpha1.FelixBroker)) *v1alpha1.Fel
 	}}, change...)...)
 }
 
-// relaysAt waits until there are n relays and nothing more is to be done.
+// relaysAt waits until the pool has converged at n relays.
 func (l *lab) relaysAt(b *v1alpha1.FelixBroker, n int32) {
 	l.Helper()
 	l.until(b, "Ready=True/Serving", "Healthy=True")
@@ -61,7 +61,7 @@ func TestAPoolOfRelays(t *testing.T) {
 	if token < 0 || set.Spec.Template.Spec.Volumes[token].Projected.Sources[0].ServiceAccountToken.Audience != "felix.dev/"+l.namespace+"/fx" {
 		t.Errorf("volumes %+v", set.Spec.Template.Spec.Volumes)
 	}
-	// A newer image: one after the other.
+	// A new image is rolled out one relay at a time.
 	was := l.uids(pool)
 	l.edit(pool, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:2" })
 	l.eventually("both are replaced", func() error {
@@ -97,14 +97,14 @@ func TestExternalAutoscalerScalesRelayPool(t *testing.T) {
 	}
 }
 
-// during lets a minute and more pass in which relays have so many connections together, until something is so; fewer than
-// none: they say nothing.
+// underLoad advances the clock, with the given total number of connections on the relays, until a condition is true. If
+// connections is negative, the relays report no load.
 func (l *lab) during(b *v1alpha1.FelixBroker, connections int, what string, is func() error) {
 	l.Helper()
 	started, asked := l.clock.Now(), 0
 	l.eventually(what, func() error {
-		// Time passes only as fast as the operator looks: figures that lie far apart count for nothing. A look at four relays
-		// is four questions.
+		// Advance time only as fast as the operator polls, because it ignores samples that are far apart. Polling four
+		// relays takes four requests.
 		if n := l.brokers(b).Counts().Reads; n != asked {
 			asked = n
 			l.clock.advance(5 * time.Second)
@@ -122,8 +122,7 @@ func (l *lab) during(b *v1alpha1.FelixBroker, connections int, what string, is f
 	})
 }
 
-// There are more relays by themselves, none fewer while nobody knows what they do, and fewer when they are known
-// to do little.
+// The pool scales up under load, keeps its size while the load is unknown, and scales down when the load is low.
 func TestRelaysScaleWithLoad(t *testing.T) {
 	l := newLab(t)
 	l.settled(l.create(l.newBroker()))

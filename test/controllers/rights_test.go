@@ -16,10 +16,10 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// operatorAccount is who the operator is to the API server, and may do no more than config/rbac lets it.
+// operatorAccount is the operator's identity. It has only the permissions in config/rbac.
 const operatorAccount = "system:serviceaccount:felix-system:felix-operator"
 
-// rights gives the operator what config/rbac says.
+// grantPermissions applies config/rbac.
 func rights(config *rest.Config) error {
 	c, err := client.New(config, client.Options{})
 	if err != nil {
@@ -55,7 +55,7 @@ func rights(config *rest.Config) error {
 	return nil
 }
 
-// asOperator has a configuration be the operator's own, and the test fail if it does what it may not.
+// asOperator makes config impersonate the operator, and fails the test on an RBAC denial.
 func (l *lab) asOperator(config *rest.Config) {
 	config.Impersonate = rest.ImpersonationConfig{
 		UserName: operatorAccount,
@@ -70,7 +70,7 @@ func (l *lab) asOperator(config *rest.Config) {
 			text, err := io.ReadAll(answer.Body)
 			_ = answer.Body.Close()
 			answer.Body = io.NopCloser(bytes.NewReader(text))
-			if bytes.Contains(text, []byte("cannot")) { // not: the namespace is being terminated
+			if bytes.Contains(text, []byte("cannot")) { // a terminating namespace also returns Forbidden
 				l.Errorf("config/rbac does not allow %s %s: %s", r.Method, r.URL.Path, text)
 			}
 			return answer, err

@@ -27,7 +27,7 @@ func TestBadImageHaltsUpdateAtFirstPod(t *testing.T) {
 		}
 		return want(l.read(b).Status.Conditions, "Ready=True")
 	})
-	// The way back is open.
+	// Rolling back still works.
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:1" })
 	l.settled(b)
 	if gone := changed(was, l.uids(b)); len(gone) > 1 {
@@ -41,7 +41,7 @@ func TestJoiningBrokerIsNotRestarted(t *testing.T) {
 	l.settled(b)
 	brokers := l.brokers(b)
 	was := l.uids(b)
-	// Whichever is restarted does not come back before it is known to be the one that is behind.
+	// Keep the restarted pod from recovering until the test has identified it as the lagging one.
 	for pod := range was {
 		l.pods.HoldTerminating(pod, true)
 	}
@@ -131,7 +131,7 @@ func TestSingleBrokerIsRestarted(t *testing.T) {
 	}
 }
 
-// single has a FelixBroker be of one broker.
+// single sets a FelixBroker to one replica.
 func single(b *v1alpha1.FelixBroker) {
 	b.Spec.Replicas, b.Spec.Voters = new(int32(1)), new(int32(1))
 	b.Spec.Quorum = &v1alpha1.Quorum{ReplicationFactor: new(int32(1))}
@@ -160,7 +160,7 @@ func TestLeadersAreBalancedAfterUpdate(t *testing.T) {
 		for _, broker := range status.Brokers {
 			least, most = min(least, broker.Leads), max(most, broker.Leads)
 		}
-		// The metadata group counts on top of them.
+		// Allow for the additional leader of the metadata group.
 		if most-least > 2 {
 			return fmt.Errorf("one leads %d, another %d", least, most)
 		}

@@ -22,7 +22,7 @@ import (
 
 const samples = "../../config/samples"
 
-// samplesApplied are the files in the order in which `kubectl apply -k` has them.
+// samplesApplied returns the sample files in the order in which `kubectl apply -k` applies them.
 func samplesApplied(t *testing.T) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(samples, "kustomization.yaml"))
@@ -55,8 +55,7 @@ func TestEverySampleIsApplied(t *testing.T) {
 	}
 }
 
-// Every sample is taken by a real API server that refuses what it does not know, applying it again changes nothing, and the
-// operator does all that it asks for.
+// Every sample passes strict validation on a real API server, is unchanged when applied again, and is fully reconciled.
 func TestSamples(t *testing.T) {
 	l := newLab(t)
 	strict := client.WithFieldValidation(l.client, metav1.FieldValidationStrict)
@@ -97,7 +96,7 @@ func TestSamples(t *testing.T) {
 	}
 }
 
-// documents are the objects of a sample.
+// documents returns the objects of a sample file.
 func (l *lab) documents(file string) []*unstructured.Unstructured {
 	l.Helper()
 	text, err := os.ReadFile(filepath.Join(samples, file))

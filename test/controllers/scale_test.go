@@ -17,12 +17,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// replicas has a FelixBroker be of n brokers.
+// replicas sets a FelixBroker to n replicas.
 func replicas(n int32) func(*v1alpha1.FelixBroker) {
 	return func(b *v1alpha1.FelixBroker) { b.Spec.Replicas = &n }
 }
 
-// settledAt waits until there are n brokers and nothing more is to be done.
+// settledAt waits until the cluster has converged at n brokers.
 func (l *lab) settledAt(b *v1alpha1.FelixBroker, n int32) {
 	l.Helper()
 	l.settled(b)
@@ -96,7 +96,7 @@ func TestScaleDownMovesReplicasFirstAndRejectsTooFewBrokers(t *testing.T) {
 	})
 	l.freeze(b, false)
 	l.settledAt(b, 3)
-	// A patch: the operator may write the status meanwhile.
+	// Use a patch, because the operator may update the status concurrently.
 	fewer := client.RawPatch(types.MergePatchType, []byte(`{"spec":{"replicas":2}}`))
 	if err := l.client.Patch(l.Context(), l.read(b), fewer); !apierrors.IsInvalid(err) || !strings.Contains(err.Error(), "voters") {
 		t.Errorf("2 brokers: %v", err)
@@ -141,7 +141,7 @@ func TestAScaleDownIsTakenBack(t *testing.T) {
 	l.edit(b, replicas(3))
 	l.until(b, "Progressing=True/Draining")
 	l.edit(b, replicas(4))
-	l.until(b) // a pass that has not heard of it would take the pod away as soon as it is drained
+	l.until(b) // a reconcile of the old spec would delete the pod once it is drained
 	l.freeze(b, false)
 	l.settledAt(b, 4)
 	if gone := changed(was, l.uids(b)); len(gone) > 0 {
@@ -174,7 +174,7 @@ func TestReplicationFactorAndSizeChangeTogether(t *testing.T) {
 		}
 		return nil
 	})
-	// And back: the factor first, then the brokers.
+	// Going back reduces the replication factor before the number of brokers.
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Quorum.ReplicationFactor = new(int32(3)) })
 	l.eventually("every group has three", func() error {
 		status := l.brokers(b).Peek()
@@ -204,7 +204,7 @@ func TestDirectStatefulSetScalingIsReverted(t *testing.T) {
 	}
 	l.eventually("somebody is told", func() error { return l.told(b, "ReplicasRestored") })
 	l.settledAt(b, 3)
-	// Who scales the FelixBroker is heard, and finds the pods by what the status says.
+	// The FelixBroker's scale subresource takes effect, and its selector matches the pods.
 	var scale autoscalingv1.Scale
 	l.must(l.client.SubResource("scale").Get(l.Context(), l.read(b), &scale))
 	if scale.Status.Selector == "" || scale.Status.Replicas != 3 {

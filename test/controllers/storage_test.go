@@ -128,7 +128,7 @@ func TestClaimsGoIfTheSpecSaysSo(t *testing.T) {
 	})
 }
 
-// brokerGone waits until a FelixBroker is no more, and what belonged to it is being collected.
+// brokerGone waits until a FelixBroker is deleted and its dependents are being garbage collected.
 func (l *lab) brokerGone(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.eventually(b.Name+" is gone", func() error {
@@ -191,7 +191,7 @@ func TestNonExpandableStorageClassIsReported(t *testing.T) {
 	}
 }
 
-// strand has a pod be on a machine that is no more, with its volume.
+// strand pins a pod and its volume to a node that no longer exists.
 func (l *lab) strand(pod string) {
 	l.Helper()
 	l.must(l.pods.Strand(l.Context(), "data-"+pod, "lost-"+l.namespace))
@@ -327,7 +327,7 @@ func TestMemoryOnlyBrokersFormAClusterAgain(t *testing.T) {
 	}
 }
 
-// stopped says that a broker does not run.
+// stopped returns an error if the broker is running.
 func stopped(brokers *fleettest.Sim, node string) error {
 	for _, b := range brokers.Peek().Brokers {
 		if b.Node == node && b.Up {

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// newStream is a FelixStream of the FelixBroker that newBroker makes.
+// newStream returns a FelixStream that refers to the FelixBroker of newBroker.
 func (l *lab) newStream(name string, change ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name},
@@ -29,7 +29,7 @@ func (l *lab) newStream(name string, change ...func(*v1alpha1.FelixStream)) *v1a
 	return s
 }
 
-// deletes has the stream go with its object.
+// withDeletePolicy makes deleting the object delete the stream.
 func deletes(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
 
 func (l *lab) createStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
@@ -45,7 +45,7 @@ func (l *lab) readStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
 	return &is
 }
 
-// editStream changes a FelixStream, whoever else does.
+// editStream updates a FelixStream, retrying on conflicts.
 func (l *lab) editStream(s *v1alpha1.FelixStream, change func(*v1alpha1.FelixStream)) {
 	l.Helper()
 	l.eventually("edit "+s.Name, func() error {
@@ -59,7 +59,7 @@ func (l *lab) editStream(s *v1alpha1.FelixStream, change func(*v1alpha1.FelixStr
 	})
 }
 
-// streamUntil waits for conditions of the newest generation.
+// streamUntil waits for conditions that reflect the latest generation.
 func (l *lab) streamUntil(s *v1alpha1.FelixStream, conditions ...string) {
 	l.Helper()
 	l.eventually(s.Name+": "+strings.Join(conditions, ", "), func() error {
@@ -76,19 +76,19 @@ func (l *lab) streamUntil(s *v1alpha1.FelixStream, conditions ...string) {
 	})
 }
 
-// served waits until a stream is as its object says.
+// served waits until a stream matches its FelixStream.
 func (l *lab) served(s *v1alpha1.FelixStream) {
 	l.Helper()
 	l.streamUntil(s, "Ready=True", "InSync=True", "ConfigApplied=True", "Placed=True", "Supported=True")
 }
 
-// made is the stream as the simulated brokers have it.
+// storedStream returns the stream from the simulated brokers.
 func (l *lab) made(s *v1alpha1.FelixStream) (admin.Stream, bool) {
 	n := s.WireName()
 	return l.brokers(l.newBroker()).Made(admin.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream})
 }
 
-// removed deletes an object and waits until it is gone.
+// deleteAndWait deletes an object and waits until it is gone.
 func (l *lab) removed(o client.Object) {
 	l.Helper()
 	l.must(client.IgnoreNotFound(l.client.Delete(l.Context(), o)))

@@ -32,7 +32,7 @@ func TestAStreamIsServedAndGoesWithItsObject(t *testing.T) {
 	}
 }
 
-// Retain: the stream outlives the object, and one made again has it back.
+// With Retain, the stream outlives its object, and a recreated object adopts it.
 func TestARetainedStreamOutlivesItsObject(t *testing.T) {
 	l := newLab(t)
 	l.create(l.newBroker())
@@ -109,7 +109,7 @@ func TestBrokerStatusUpdateEnqueuesNoStream(t *testing.T) {
 	l.served(s)
 	l.hush(b)
 	l.brokers(b).ResetCounts()
-	// Every pass of a FelixBroker is caused by such a change; no alter may come of it.
+	// Each change triggers a reconcile of the FelixBroker, which must not update any stream.
 	for i := range 20 {
 		is := l.read(b)
 		before := is.DeepCopy()
@@ -133,7 +133,7 @@ func TestStreamsDoNotBlockNamespaceDeletion(t *testing.T) {
 	}
 	l.served(streams[0])
 	l.served(streams[1])
-	// Brokers go first, as a namespace has no order in which it ends.
+	// The brokers stop first, because namespace deletion has no defined order.
 	l.brokers(b).SetUnreachable(true)
 	begin := time.Now()
 	l.must(l.client.Delete(l.Context(), b))
@@ -155,7 +155,7 @@ func TestStreamIsDeletedWithoutItsBroker(t *testing.T) {
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated })
 	l.streamUntil(s, "Ready=False/Hibernated")
 	l.removed(s)
-	// None of that name was ever there.
+	// This FelixBroker has never existed.
 	absent := l.createStream(l.newStream("absent", deletes, func(s *v1alpha1.FelixStream) { s.Spec.BrokerRef.Name = "nobody" }))
 	l.streamUntil(absent, "Ready=False/BrokerNotFound")
 	l.removed(absent)
@@ -175,7 +175,7 @@ func TestStreamCreatedBeforeBrokerBecomesReady(t *testing.T) {
 func TestOlderFelixStreamWinsNameConflict(t *testing.T) {
 	l := newLab(t)
 	first := l.createStream(l.newStream("first", func(s *v1alpha1.FelixStream) { s.Spec.StreamName = "orders" }))
-	// The API server keeps whole seconds.
+	// API server timestamps have a resolution of one second.
 	l.eventually("a second is over", func() error {
 		if time.Since(first.CreationTimestamp.Time) < 1100*time.Millisecond {
 			return errors.New("not yet")
@@ -271,7 +271,7 @@ func TestReplicationFactorChangeReportsProgress(t *testing.T) {
 	}
 }
 
-// The operator ends between making a stream and saying so: another one finds it.
+// The operator stops between creating a stream and writing the status, and the next one finds the stream.
 func TestAnotherOperatorTakesStreamsOver(t *testing.T) {
 	l := newLab(t)
 	b := l.create(l.newBroker())

@@ -15,20 +15,20 @@ import (
 	"felix.dev/felix/controllers/fleet/fleettest"
 )
 
-// processes are the simulated brokers as the pods of a lab run them.
+// processes runs the simulated brokers in the simulated pods.
 type processes struct {
 	*lab
 	mu      sync.Mutex
-	volumes map[string]string // pod: the disk that it had last
+	volumes map[string]string // each pod's most recent volume
 }
 
-// brokersOf is the cluster that a pod is of.
+// brokersOf returns the cluster that a pod belongs to.
 func (p *processes) brokersOf(pod string) (*fleettest.Sim, string) {
 	name := pod[:strings.LastIndexByte(pod, '-')]
 	return p.world.Sim(types.NamespacedName{Namespace: p.namespace, Name: name}), name
 }
 
-// Start has a broker run with what its pod's files say, on the disk that its pod has.
+// Start starts a broker with its pod's configuration and volume.
 func (p *processes) Start(pod, volume string) {
 	sim, name := p.brokersOf(pod)
 	var config corev1.ConfigMap
@@ -46,7 +46,7 @@ func (p *processes) Start(pod, volume string) {
 	sim.Start(pod)
 }
 
-// Stop ends a broker.
+// Stop stops a broker.
 func (p *processes) Stop(pod string) {
 	sim, _ := p.brokersOf(pod)
 	sim.Stop(pod)
@@ -58,7 +58,7 @@ func (p *processes) Stop(pod string) {
 	}
 }
 
-// Ready is so when the broker is a member that has everything.
+// Ready reports whether the broker is up and in sync.
 func (p *processes) Ready(pod string) bool {
 	sim, _ := p.brokersOf(pod)
 	if !p.frozen.Load() {
@@ -73,17 +73,17 @@ func (p *processes) Ready(pod string) bool {
 	return false
 }
 
-// writes is what an operator writes to the API server, and what becomes of that on bad days.
+// writeRecorder records the operator's writes to the API server and injects faults.
 type writes struct {
 	mu    sync.Mutex
 	calls []string
-	down  bool              // nothing gets through
-	crash func(call string) // is told of each call that changes something, once that is done
+	down  bool              // all requests fail
+	crash func(call string) // called after each mutating call
 }
 
 var errDown = errors.New("the API server cannot be reached")
 
-// transport counts the requests that go through it and change something.
+// transport records the mutating requests that pass through it.
 func (w *writes) transport(next http.RoundTripper) http.RoundTripper {
 	return roundTrip(func(r *http.Request) (*http.Response, error) {
 		w.mu.Lock()
@@ -103,7 +103,7 @@ func (w *writes) transport(next http.RoundTripper) http.RoundTripper {
 	})
 }
 
-// after is called when something has been changed, at the API server or by a broker.
+// after is called after each change to the API server or a broker.
 func (w *writes) after(call string) {
 	w.mu.Lock()
 	crash := w.crash
@@ -113,14 +113,14 @@ func (w *writes) after(call string) {
 	}
 }
 
-// crashing has a function told of each change; nil: nobody is.
+// setCrashHook sets the function that is called after each change. It may be nil.
 func (w *writes) crashing(crash func(call string)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.crash = crash
 }
 
-// cut has nothing get through, or everything again.
+// setDown makes all requests fail or succeed again.
 func (w *writes) cut(down bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,7 +131,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
-// take returns what was written since the last time.
+// take returns the writes since the previous call.
 func (w *writes) take() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,23 +140,23 @@ func (w *writes) take() []string {
 	return calls
 }
 
-// clock is the machine's, and some time ahead.
+// clock is the host's clock plus an offset.
 type clock struct {
 	mu    sync.Mutex
 	ahead time.Duration
 }
 
-// Now is the time.
+// Now returns the clock's time.
 func (c *clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.Now().Add(c.ahead)
 }
 
-// Since is how long ago a time was.
+// Since returns the time elapsed since t.
 func (c *clock) Since(t time.Time) time.Duration { return c.Now().Sub(t) }
 
-// advance has it be later.
+// advance moves the clock forward.
 func (c *clock) advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// From apply to Ready, and to the first acknowledged publish of a client that was there from the beginning.
+// Measures the time from apply to Ready, and to the first acknowledged publish of a client that started at the same
+// time.
 func TestApplyToFirstPublish(t *testing.T) {
 	if sharedBroker.b != nil {
 		t.Fatal("this test measures how the shared brokers are made, so it has to be the first one")
@@ -48,7 +49,7 @@ func TestApplyToFirstPublish(t *testing.T) {
 	l.during(t, "nothing happens", func() {})
 }
 
-// Who may do what is said by RBAC, for the ServiceAccount that a token is of.
+// RBAC determines the permissions of a token's ServiceAccount.
 func TestPermissions(t *testing.T) {
 	b := shared(t)
 	for account, verbs := range map[string][]string{"nobody": nil, "reader": {"subscribe"}, "writer": {"publish", "subscribe"}} {

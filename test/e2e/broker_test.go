@@ -20,7 +20,7 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// broker is a FelixBroker with one Quorum stream, in a namespace of its own.
+// broker is a FelixBroker with one Quorum stream, in its own namespace.
 type broker struct {
 	namespace, name, stream string
 	// applied is when the objects were applied.
@@ -32,7 +32,7 @@ const (
 	shards     = 4
 )
 
-// object is what is applied: the least that a user writes, and small volumes and pods.
+// object returns a minimal FelixBroker with small volumes and pods.
 func (b *broker) object() *felixv1.FelixBroker {
 	three := int32(3)
 	return &felixv1.FelixBroker{
@@ -57,7 +57,7 @@ func (b *broker) streamObject(name string, durability felixv1.Durability) *felix
 	}
 }
 
-// newBroker applies a FelixBroker and its stream, as a user would: both at once.
+// newBroker applies a FelixBroker and its stream together, as a user would.
 func newBroker(ctx context.Context, namespace string) (*broker, error) {
 	b := &broker{namespace: namespace, name: "main", stream: streamName}
 	if err := world.clearNamespace(ctx, namespace); err != nil {
@@ -89,8 +89,8 @@ var sharedBroker struct {
 	err   error
 }
 
-// shared is the broker that most tests use. It is made for the first of them, and each waits until it looks as if no
-// test had run before.
+// shared returns the broker that most tests use, creating it on first use. It waits until the effects of earlier tests
+// have settled.
 func shared(t *testing.T) *broker {
 	t.Helper()
 	s := &sharedBroker
@@ -117,7 +117,7 @@ func (b *broker) get(ctx context.Context) (*felixv1.FelixBroker, error) {
 	return &fb, world.get(ctx, b.namespace, b.name, &fb)
 }
 
-// ready: Ready=True of both kinds, for what was applied.
+// ready checks that the FelixBroker and FelixStream are Ready for their current generation.
 func (b *broker) ready(ctx context.Context) error {
 	fb, err := b.get(ctx)
 	if err != nil {
@@ -140,7 +140,7 @@ func (b *broker) streamReady(ctx context.Context, name string) error {
 	return nil
 }
 
-// holds tells whether a condition has a status, for the generation.
+// hasCondition returns an error unless a condition has the given status and generation.
 func holds(conditions []metav1.Condition, generation int64, kind string, status metav1.ConditionStatus) error {
 	c := meta.FindStatusCondition(conditions, kind)
 	if c == nil {
@@ -152,7 +152,7 @@ func holds(conditions []metav1.Condition, generation int64, kind string, status 
 	return nil
 }
 
-// isSettled: everything that was asked for is done and in sync.
+// isSettled checks that the spec is fully applied and the brokers are in sync.
 func (b *broker) isSettled(ctx context.Context, replicas int) error {
 	fb, err := b.get(ctx)
 	if err != nil {
@@ -179,7 +179,7 @@ func (b *broker) isSettled(ctx context.Context, replicas int) error {
 			return fmt.Errorf("broker %s is %s", br.Name, br.Phase)
 		}
 	}
-	// The status is held against the pods: it must not say what is not so.
+	// Check the status against the actual pods.
 	pods, err := world.pods(ctx, b.namespace, b.name)
 	if err != nil {
 		return err
@@ -217,7 +217,7 @@ func (b *broker) pods(t *testing.T) map[string]corev1.Pod {
 	return pods
 }
 
-// podIDs are the pods' uids, by name.
+// podIDs returns the pods' UIDs by name.
 func (b *broker) podIDs(t *testing.T) map[string]string {
 	t.Helper()
 	ids := map[string]string{}
@@ -227,7 +227,7 @@ func (b *broker) podIDs(t *testing.T) map[string]string {
 	return ids
 }
 
-// replaced counts the pods that are others than before.
+// replaced counts the pods whose UID has changed.
 func (b *broker) replaced(t *testing.T, before map[string]string) (n int) {
 	t.Helper()
 	now := b.podIDs(t)
@@ -239,7 +239,7 @@ func (b *broker) replaced(t *testing.T, before map[string]string) (n int) {
 	return n
 }
 
-// untouched: no pod was replaced, and no container restarted.
+// requireNoRestarts verifies that no pod was replaced and no container restarted.
 func (b *broker) untouched(t *testing.T, before map[string]string) {
 	t.Helper()
 	pods := b.pods(t)
@@ -257,7 +257,7 @@ func (b *broker) untouched(t *testing.T, before map[string]string) {
 	}
 }
 
-// leader is the pod that leads the stream's first shard, as the status says.
+// leader returns the pod that leads the stream's first shard, according to the status.
 func (b *broker) leader(t *testing.T) (name string) {
 	t.Helper()
 	eventually(t, 30*time.Second, "a leader in the stream's status", func(ctx context.Context) error {
@@ -276,7 +276,7 @@ func (b *broker) leader(t *testing.T) (name string) {
 	return name
 }
 
-// touch changes the pods' template in a way that means nothing.
+// touch makes a harmless change to the pod template.
 func (b *broker) touch(t *testing.T) {
 	t.Helper()
 	b.patch(t, fmt.Sprintf(`{"spec":{"podTemplate":{"annotations":{"example.com/touched":"%d"}}}}`, time.Now().UnixNano()))

@@ -19,7 +19,7 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// All brokers get another image, one after the other.
+// The brokers are updated to another image one at a time.
 func TestRollingUpdate(t *testing.T) {
 	b := shared(t)
 	b.underLoad(t, "rolling update", func() {
@@ -70,7 +70,7 @@ func (b *broker) notReady(t *testing.T) int {
 	return n
 }
 
-// leadersEven waits until leaders are spread over the brokers.
+// leadersEven waits until leadership is balanced across the brokers.
 func (b *broker) leadersEven(t *testing.T) {
 	t.Helper()
 	took := eventually(t, 2*time.Minute, "leaders are spread", func(ctx context.Context) error {
@@ -169,7 +169,7 @@ func TestScaleUpAndDown(t *testing.T) {
 	})
 }
 
-// scale does what `kubectl scale` does.
+// scale is equivalent to `kubectl scale`.
 func (b *broker) scale(t *testing.T, replicas int) {
 	t.Helper()
 	fb := &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}
@@ -223,7 +223,7 @@ func TestRotateCA(t *testing.T) {
 			return b.isSettled(ctx, 3)
 		}))
 		b.untouched(t, before)
-		// Who comes now knows only the new one.
+		// A new client trusts only the new CA.
 		if r := b.once(t, "load", nil, "--once", "20"); r.Acked != 20 {
 			t.Errorf("a new client got %d of 20 acknowledged: %s", r.Acked, r.Failed)
 		}

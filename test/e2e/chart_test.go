@@ -28,14 +28,14 @@ import (
 const (
 	chartNamespace = "felix-e2e-chart"
 	chartFolder    = "../../charts/felix"
-	// chartRelease makes other names than config/default has: what it shares with it are the kinds and the brokers' role.
+	// chartRelease yields different names from config/default. The two share only the CRDs and the brokers' role.
 	chartRelease = "chart"
 	// The description of spec.image starts with oldText in the earlier chart and with newText in the current one.
 	oldText = "Earlier description of the image."
 	newText = "Container image of the brokers."
 )
 
-// helm runs helm for the release of this test.
+// helm runs helm for this test's release.
 func helm(t *testing.T, command string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(begun, 6*time.Minute)
@@ -52,7 +52,7 @@ func helm(t *testing.T, command string, args ...string) string {
 	return out.String()
 }
 
-// earlierChart is a copy of the chart with another version and another text in the kind FelixBroker.
+// earlierChart returns a copy of the chart with a different version and a different description in the FelixBroker CRD.
 func earlierChart(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "felix")
@@ -79,7 +79,7 @@ func earlierChart(t *testing.T) string {
 	return dir
 }
 
-// imageText is what the API server says of a FelixBroker's image, which is how old its kind is.
+// imageText returns the installed CRD's description of a FelixBroker's image, which identifies the CRD's version.
 func imageText(ctx context.Context) (string, error) {
 	crd := &unstructured.Unstructured{}
 	crd.SetAPIVersion("apiextensions.k8s.io/v1")
@@ -99,8 +99,8 @@ func imageText(ctx context.Context) (string, error) {
 	return text, err
 }
 
-// The chart's whole life: install with brokers from its values, `helm test`, upgrade, uninstall. The kinds follow the
-// chart, no broker restarts, and what was made stays and serves when the operator is gone.
+// Installs the chart with brokers in its values, runs `helm test`, upgrades and uninstalls. The CRDs are upgraded with
+// the chart, no broker restarts, and the brokers keep serving without the operator.
 func TestChart(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
 	if err := world.clearNamespace(begun, chartNamespace); err != nil {
@@ -109,7 +109,7 @@ func TestChart(t *testing.T) {
 	if err := world.makeNamespace(begun, chartNamespace); err != nil {
 		t.Fatal(err)
 	}
-	// The operator of the other tests would do the same work.
+	// Stop the other tests' operator, which would reconcile the same objects.
 	scaleOperator(t, 0)
 	defer scaleOperator(t, 1)
 
@@ -133,7 +133,7 @@ func TestChart(t *testing.T) {
 	}
 	b := &broker{namespace: chartNamespace, name: "main", stream: "orders"}
 
-	// The kinds are there, from config/: the release takes them over.
+	// The release adopts the CRDs installed from config/.
 	began := time.Now()
 	helm(t, "install", earlierChart(t), "--values", file, "--take-ownership", "--force-conflicts", "--wait", "--timeout", "4m")
 	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, oldText) {
@@ -178,7 +178,7 @@ func TestChart(t *testing.T) {
 	if err := world.get(begun, chartNamespace, "main-0", &pod); err != nil || pod.Status.Phase != corev1.PodRunning {
 		t.Errorf("the broker's pod: %s, %v", pod.Status.Phase, err)
 	}
-	// Brokers that run on may go on asking who is who.
+	// The remaining brokers can still authenticate clients.
 	role := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRole"}}
 	if err := world.get(begun, "", "felix-broker", role); err != nil {
 		t.Error(err)
@@ -197,7 +197,7 @@ func chartUID(t *testing.T, b *broker) types.UID {
 	return fb.UID
 }
 
-// sawRecords looks for what the test's pod has published in what it has read.
+// sawRecords verifies that the helm test pod received the records that it published.
 func sawRecords(t *testing.T, out string) {
 	t.Helper()
 	for _, record := range []string{"hello 1", "hello 2", "hello 3"} {

@@ -16,8 +16,7 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// What there is of brokers and streams in a namespace that is deleted goes within a minute, whatever finalizers they have,
-// and the namespace with it.
+// Deleting a namespace removes its brokers and streams within a minute, despite their finalizers, and then completes.
 func TestNamespaceDeletion(t *testing.T) {
 	long(t)
 	b := fresh(t, "felix-e2e-gone")
@@ -44,7 +43,7 @@ func TestNamespaceDeletion(t *testing.T) {
 		}
 		return nil
 	})
-	// Kubernetes looks again after half a minute only, when something has not ended in its first seconds.
+	// If objects outlast the first few seconds, Kubernetes checks the namespace again only after half a minute.
 	rest := eventually(t, time.Minute, "the namespace's end", func(ctx context.Context) error {
 		var ns corev1.Namespace
 		if err := gone(ctx, "", b.namespace, &ns); err != nil {
@@ -106,7 +105,7 @@ func TestDeletedAndMadeAgain(t *testing.T) {
 	})
 }
 
-// fresh makes brokers for one test, which go with their namespace.
+// fresh creates brokers for one test, which are deleted with their namespace.
 func fresh(t *testing.T, namespace string) *broker {
 	t.Helper()
 	b, err := newBroker(begun, namespace)

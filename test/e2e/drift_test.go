@@ -45,7 +45,7 @@ func TestHandEditedObjects(t *testing.T) {
 			continue
 		}
 		was := object.GetUID()
-		// The pods of a StatefulSet that goes by mistake would go with it: that is not what is tested here.
+		// Orphan the pods, because cascading deletion is not under test.
 		if err := world.Delete(begun, object, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
@@ -99,7 +99,7 @@ func TestHandEditedObjects(t *testing.T) {
 	b.untouched(t, before)
 }
 
-// watched are the kinds of which nothing is written when nothing changes.
+// watched lists the kinds that must not be written in the steady state.
 var watched = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
@@ -117,7 +117,7 @@ var watched = []schema.GroupVersionKind{
 	{Group: "discovery.k8s.io", Version: "v1", Kind: "EndpointSlice"},
 }
 
-// versions are the resource versions of everything in the broker's namespace.
+// versions returns the resource versions of the objects in the broker's namespace.
 func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 	found := map[string]string{}
 	for _, gvk := range watched {
@@ -127,7 +127,7 @@ func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 			return nil, err
 		}
 		for _, item := range list.Items {
-			// Kubelets and schedulers tell what they do in their own time.
+			// Ignore events from kubelets and schedulers, which can arrive late.
 			if by, _, _ := unstructured.NestedString(item.Object, "reportingComponent"); gvk.Kind == "Event" && !strings.Contains(by, "felix") {
 				continue
 			}
@@ -137,12 +137,11 @@ func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 	return found, nil
 }
 
-// When nothing changes nothing is written: not one object, and not one request of the operator but those by which it
-// stays the leader.
+// In the steady state no object changes, and the operator's only writes renew its leader lease.
 func TestSteadyState(t *testing.T) {
 	long(t)
 	b := shared(t)
-	// What other tests have left is written while it goes.
+	// Namespaces of earlier tests cause writes while they terminate.
 	eventually(t, 3*time.Minute, "no namespace is on its way out", func(ctx context.Context) error {
 		var all corev1.NamespaceList
 		if err := world.List(ctx, &all); err != nil {
@@ -155,16 +154,16 @@ func TestSteadyState(t *testing.T) {
 		}
 		return nil
 	})
-	// What the last changes have left to do is done when nothing moves for a while. From then on writes are counted. Brokers
-	// that were held up for seconds have chosen other leaders by then, and that is a change: it begins anew.
-	const quiet = 40 * time.Second // longer than from one look at a stream to the next
+	// Count writes only after a quiet period. Brokers that stall for seconds elect new leaders, which is a real change
+	// and restarts the measurement.
+	const quiet = 40 * time.Second // longer than the resync interval of a stream
 	const span = time.Minute
 	var last map[string]string
 	var wrote, writes map[string]int
 	var since, counting time.Time
 	eventually(t, 6*time.Minute, fmt.Sprintf("nothing moves for %s", quiet+span), func(ctx context.Context) (err error) {
 		looked := time.Now()
-		// The requests first: an object that one of them has written is another one then.
+		// Read the request counters first, so that any write they miss shows up as a changed object.
 		writes = nil
 		if last != nil && looked.Sub(since) >= quiet && (wrote == nil || looked.Sub(counting) >= span) {
 			if writes, err = operatorWrites(ctx); err != nil {
@@ -192,7 +191,7 @@ func TestSteadyState(t *testing.T) {
 	for method := range writes {
 		writes[method] -= wrote[method]
 	}
-	// The operator renews its lease by PUT, every two seconds; it writes everything else by PATCH and POST.
+	// The operator renews its lease with a PUT every two seconds. All its other writes are PATCH or POST.
 	leases := int(took/(2*time.Second)) + 3
 	if writes["PATCH"]+writes["POST"]+writes["DELETE"] > 0 || writes["PUT"] > leases {
 		t.Errorf("writes of the operator within %s: %v (at most %d PUTs are of its lease)", took.Round(time.Second), writes, leases)
@@ -215,7 +214,7 @@ func differing(a, b map[string]string) (names []string) {
 	return names
 }
 
-// operatorWrites reads from the operator's metrics how many requests it has made, by method.
+// operatorWrites returns the operator's API request counts by method, from its metrics.
 func operatorWrites(ctx context.Context) (map[string]int, error) {
 	pods, _, err := operatorPods(ctx)
 	if err != nil || len(pods) != 1 {

@@ -19,14 +19,14 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// The pod that leads is deleted, as a drain of its node would.
+// The leader's pod is deleted gracefully, as in a node drain.
 func TestLeaderPodDeleted(t *testing.T) {
 	long(t)
 	b := shared(t)
 	b.underLoad(t, "leader's pod deleted", func() { b.deleteLeader(t, nil) })
 }
 
-// The same without time to hand anything over.
+// The leader's pod is deleted with no time to transfer leadership.
 func TestLeaderPodKilled(t *testing.T) {
 	b := shared(t)
 	b.underLoad(t, "leader's pod killed", func() { b.deleteLeader(t, client.GracePeriodSeconds(1)) })
@@ -73,7 +73,7 @@ func TestNodePowerCut(t *testing.T) {
 	claims := b.claimIDs(t)
 	l.during(t, "power cut of the leader's node", func() {
 		power(t, "off", victim)
-		// Should the test fail here, the next ones need the node.
+		// Later tests need the node even if this one fails.
 		on := func() { power(t, "on", victim) }
 		defer func() { on() }()
 		l.flowing(t, 1000, time.Minute)
@@ -107,8 +107,7 @@ func TestNodePowerCut(t *testing.T) {
 	}
 }
 
-// Two of three nodes lose their power: the status says so, nothing is formed anew, and all records are there when the
-// nodes are back.
+// Two of three nodes lose power. The status reports it, no new cluster is bootstrapped, and all records survive.
 func TestMajorityLost(t *testing.T) {
 	mustHave(t, env.power, "E2E_POWER")
 	long(t)
@@ -233,7 +232,7 @@ func TestClaimLost(t *testing.T) {
 	})
 }
 
-// gone tells whether an object is not there any more.
+// gone returns an error if the object still exists.
 func gone(ctx context.Context, namespace, name string, object client.Object) error {
 	err := world.get(ctx, namespace, name, object)
 	switch {

@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// grant makes a ServiceAccount that may do that with the streams of the namespace; nothing, if there are no verbs.
+// grant creates a ServiceAccount with the given verbs, if any, on the namespace's streams.
 func (b *broker) grant(ctx context.Context, account string, verbs ...string) error {
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: account}
 	if err := world.apply(ctx, &corev1.ServiceAccount{ObjectMeta: object}); err != nil || len(verbs) == 0 {
@@ -29,7 +29,7 @@ func (b *broker) grant(ctx context.Context, account string, verbs ...string) err
 	return b.allow(ctx, account, verbs...)
 }
 
-// allow has a ServiceAccount do that with the streams of the namespace.
+// allow grants a ServiceAccount the given verbs on the namespace's streams.
 func (b *broker) allow(ctx context.Context, account string, verbs ...string) error {
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: account}
 	err := world.apply(ctx, &rbacv1.Role{ObjectMeta: object, Rules: []rbacv1.PolicyRule{
@@ -53,7 +53,7 @@ type load struct {
 	name, run string
 }
 
-// loadPod is the pod of a load client. It has a token for the brokers and the brokers' CA, and no other credential.
+// loadPod returns the pod of a load client. Its only credentials are a broker token and the brokers' CA.
 func (b *broker) loadPod(account string, args ...string) *corev1.Pod {
 	name := fmt.Sprintf("load-%d", runs.Add(1))
 	yes, no, user, expires := true, false, int64(65532), int64(600)
@@ -70,7 +70,7 @@ func (b *broker) loadPod(account string, args ...string) *corev1.Pod {
 				RunAsNonRoot: &yes, RunAsUser: &user, FSGroup: &user,
 				SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
-			// A node that is lost must not take the account along: the test says when this pod may go.
+			// Do not evict the pod from a lost node, because its ledger would be lost.
 			Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 			Containers: []corev1.Container{{
 				Name: "load", Image: env.image, ImagePullPolicy: corev1.PullIfNotPresent,
@@ -99,14 +99,14 @@ func (b *broker) loadPod(account string, args ...string) *corev1.Pod {
 	}
 }
 
-// startLoad starts a load client, which begins as soon as it is let in.
+// startLoad starts a load client, which publishes as soon as it is authorized.
 func (b *broker) startLoad(t *testing.T, change func(*corev1.Pod)) *load {
 	t.Helper()
 	pod := b.loadPod("load", "--publishers", "8", "--rate", "50")
 	if change != nil {
 		change(pod)
 	}
-	// kubelet tries less and less often to mount what is not there: that must not count as the brokers' time.
+	// Wait for the bundle first, so that the kubelet's mount backoff is not attributed to the brokers.
 	eventually(t, 2*time.Minute, "the CA bundle for clients", func(ctx context.Context) error {
 		return world.get(ctx, b.namespace, b.name+"-ca", &corev1.ConfigMap{})
 	})
@@ -139,7 +139,7 @@ func (l *load) report(ctx context.Context) (report.Report, error) {
 	return r, nil
 }
 
-// flowing waits until so many more records were acknowledged.
+// awaitAcks waits until the given number of further records are acknowledged.
 func (l *load) flowing(t *testing.T, records uint64, within time.Duration) report.Report {
 	t.Helper()
 	var last report.Report
@@ -160,7 +160,7 @@ func (l *load) flowing(t *testing.T, records uint64, within time.Duration) repor
 	return last
 }
 
-// finish ends the load and returns the verdict.
+// finish stops the load and returns its final report.
 func (l *load) finish(t *testing.T) report.Report {
 	t.Helper()
 	err := world.kube.CoreV1().RESTClient().Post().Namespace(l.b.namespace).Resource("pods").
@@ -180,14 +180,14 @@ func (l *load) finish(t *testing.T) report.Report {
 	return last
 }
 
-// underLoad does something while records are published and read, and holds the account to the promises.
+// underLoad calls do while records are published and received, and then checks the delivery guarantees.
 func (b *broker) underLoad(t *testing.T, what string, do func()) report.Report {
 	t.Helper()
 	l := b.startLoad(t, nil)
 	return l.during(t, what, do)
 }
 
-// during is underLoad with a load that was started before.
+// during is like underLoad, for a load that is already running.
 func (l *load) during(t *testing.T, what string, do func()) report.Report {
 	t.Helper()
 	l.flowing(t, 500, 2*time.Minute)
@@ -213,7 +213,7 @@ func (l *load) during(t *testing.T, what string, do func()) report.Report {
 	return r
 }
 
-// once runs a load client that ends by itself, and returns what it printed.
+// once runs a load client to completion and returns its report.
 func (b *broker) once(t *testing.T, account string, change func(*corev1.Pod), args ...string) report.Report {
 	t.Helper()
 	pod := b.loadPod(account, append([]string{"--publishers", "1", "--patience", "30s"}, args...)...)
@@ -238,7 +238,7 @@ func (b *broker) once(t *testing.T, account string, change func(*corev1.Pod), ar
 	if err != nil {
 		t.Fatal(err)
 	}
-	// What it logs is above, the report is the last line.
+	// The report is the last line, after the log.
 	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
 	var r report.Report
 	if err := json.Unmarshal(lines[len(lines)-1], &r); err != nil {

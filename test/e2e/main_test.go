@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// needed is what the environment says. README.md describes it.
+// settings come from the environment variables that README.md describes.
 type needed struct {
 	image, nextImage string
-	power            string // a command: POWER off NODE, POWER on NODE
-	helm             string // a program
+	power            string // a command, run as POWER off NODE or POWER on NODE
+	helm             string // path of helm
 	artifacts        string
 	short            bool
 	keep             bool
@@ -26,7 +26,7 @@ type needed struct {
 var (
 	env   needed
 	world *kubernetesWorld
-	// begun ends when the tests are told to: what waits, waits on it.
+	// suiteCtx is canceled when the tests are interrupted. Every wait uses it.
 	begun context.Context
 )
 
@@ -73,7 +73,7 @@ func run(m *testing.M) int {
 
 var measurements []string
 
-// measured keeps a line for the end of the run.
+// measured records a figure for the summary at the end of the run.
 func measured(what string, value any) {
 	if d, ok := value.(time.Duration); ok {
 		value = d.Round(100 * time.Millisecond)
@@ -81,7 +81,7 @@ func measured(what string, value any) {
 	measurements = append(measurements, fmt.Sprintf("%s: %v", what, value))
 }
 
-// long marks a test that the short run has no time for.
+// long skips the test in a short run.
 func long(t *testing.T) {
 	t.Helper()
 	if env.short {
@@ -89,7 +89,7 @@ func long(t *testing.T) {
 	}
 }
 
-// mustHave ends a test that the environment does not offer what it needs. Where everything is offered it is a failure.
+// mustHave skips a test whose setting is missing, or fails it in CI.
 func mustHave(t *testing.T, value, name string) {
 	t.Helper()
 	switch {
@@ -101,5 +101,5 @@ func mustHave(t *testing.T, value, name string) {
 	}
 }
 
-// title makes a name for files from a test's.
+// title returns the test's name in a form usable as a file name.
 func title(t *testing.T) string { return strings.ReplaceAll(t.Name(), "/", "-") }

@@ -23,7 +23,7 @@ import (
 	"felix.dev/felix/test/newcomer"
 )
 
-// newcomerNamespace is what the newcomer's kubectl is set to.
+// newcomerNamespace is the default namespace of the newcomer's kubectl.
 const newcomerNamespace = "felix-e2e-newcomer"
 
 // TestNewcomer runs the Kubernetes quick start, which includes the README's commands, on a cluster without Felix.
@@ -119,7 +119,7 @@ echo "warnings=$(kubectl get events --field-selector type=Warning,involvedObject
 `
 }
 
-// emptyCluster takes away what the other tests have made. Those that share a FelixBroker make another one afterwards.
+// emptyCluster deletes the other tests' objects. Later tests recreate the shared FelixBroker.
 func emptyCluster(t *testing.T) {
 	t.Helper()
 	if err := removeOurs(begun); err != nil {
@@ -135,7 +135,7 @@ func emptyCluster(t *testing.T) {
 	}
 }
 
-// newcomersEnvironment has helm in its PATH, and a kubectl that is set to a namespace.
+// newcomersEnvironment returns an environment with helm in its PATH and a default namespace for kubectl.
 func newcomersEnvironment(t *testing.T) []string {
 	t.Helper()
 	config, err := clientcmd.LoadFromFile(os.Getenv("KUBECONFIG"))
@@ -154,7 +154,7 @@ func newcomersEnvironment(t *testing.T) []string {
 		user.Impersonate = newcomerUser
 	}
 	testkit.Must(t, clientcmd.WriteToFile(*config, kubeconfig+".restricted"))
-	// helm may be called anything where it is.
+	// The helm binary may have another name.
 	if err := os.Symlink(env.helm, filepath.Join(home, "helm")); err != nil {
 		t.Fatal(err)
 	}
@@ -168,7 +168,7 @@ func newcomersEnvironment(t *testing.T) []string {
 		"HELM_CACHE_HOME="+home, "HELM_CONFIG_HOME="+home, "HELM_DATA_HOME="+home)
 }
 
-// goneByName looks for an object that has no namespace.
+// goneByName returns an error if a cluster-scoped object still exists.
 func goneByName(ctx context.Context, object string) error {
 	kind, name, _ := strings.Cut(object, "/")
 	u := &unstructured.Unstructured{}

@@ -23,10 +23,10 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// operator is where the operator runs: whatever config/default says.
+// operator is the operator's namespace and name, taken from config/default.
 var operator struct{ namespace, name string }
 
-// installOperator applies config/default with our image in it.
+// installOperator applies config/default with the image under test.
 func installOperator(ctx context.Context) error {
 	var problems strings.Builder
 	cmd := exec.CommandContext(ctx, "kubectl", "kustomize", "../../config/default")
@@ -90,7 +90,7 @@ func operatorAvailable(ctx context.Context) error {
 	return nil
 }
 
-// operatorPods are those that are not about to go, and how many are.
+// operatorPods returns the live operator pods and the number of terminating ones.
 func operatorPods(ctx context.Context) (alive []corev1.Pod, going int, err error) {
 	var d appsv1.Deployment
 	if err := world.get(ctx, operator.namespace, operator.name, &d); err != nil {
@@ -108,7 +108,7 @@ func operatorPods(ctx context.Context) (alive []corev1.Pod, going int, err error
 	return alive, going, err
 }
 
-// killOperator ends the operator without a chance to finish anything.
+// killOperator deletes the operator's pod without a grace period.
 func killOperator(t *testing.T) {
 	t.Helper()
 	pods, _, err := operatorPods(begun)
@@ -122,7 +122,7 @@ func killOperator(t *testing.T) {
 	}
 }
 
-// scaleOperator changes how many operators there are. One that is about to go works until it has gone.
+// scaleOperator sets the number of operator pods. A terminating operator keeps reconciling until it exits.
 func scaleOperator(t *testing.T, replicas int) {
 	t.Helper()
 	d := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: operator.namespace, Name: operator.name}}
@@ -139,7 +139,7 @@ func scaleOperator(t *testing.T, replicas int) {
 	})
 }
 
-// An operator that dies again and again in the middle of a change finishes it all the same.
+// A change completes even if the operator is killed repeatedly during it.
 func TestOperatorKilledInTheMiddle(t *testing.T) {
 	long(t)
 	b := shared(t)

@@ -17,13 +17,13 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Changing things with kubectl felix.
+// Tests the kubectl felix commands that change a cluster.
 func TestPluginChanges(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	var c admin.ClusterStatus
 	var to string
-	// Another one may come to lead in between, and a member that is behind cannot.
+	// Retry, because leadership may change concurrently and a lagging member cannot lead.
 	eventually(t, time.Minute, "transfer-leader 0", func(context.Context) error {
 		c = b.clusterNow(t)
 		to = followerIn(c)
@@ -33,7 +33,7 @@ func TestPluginChanges(t *testing.T) {
 		}
 		return says(out, "group 0: leadership transferred from "+c.Leader+" to "+to)
 	})
-	// The other one led, then: the brokers may have evened their leaders out since, and that may bring it back.
+	// Compare terms, because rebalancing may since have returned leadership to the original broker.
 	term := func(c admin.ClusterStatus) uint64 {
 		return c.Groups[slices.IndexFunc(c.Groups, func(g admin.ClusterGroup) bool { return g.Group == 0 })].Term
 	}
@@ -89,7 +89,7 @@ func TestPluginChanges(t *testing.T) {
 	b.settled(t, 3, 3*time.Minute)
 }
 
-// follower is a broker that does not lead the metadata.
+// follower returns a broker that does not lead the metadata group.
 func (b *broker) follower(t *testing.T) string {
 	t.Helper()
 	return followerIn(b.clusterNow(t))
@@ -99,11 +99,11 @@ func followerIn(c admin.ClusterStatus) string {
 	return c.Brokers[slices.IndexFunc(c.Brokers, func(m admin.ClusterBroker) bool { return m.Node != c.Leader })].Node
 }
 
-// evacuates has all that a broker leads be led by others.
+// evacuate transfers all of a broker's leaderships to other brokers.
 func (b *broker) evacuates(t *testing.T, node string) {
 	t.Helper()
 	gave := false
-	// A member that is behind cannot lead, and then nothing is done.
+	// Retry, because the transfer does nothing while the other members lag.
 	eventually(t, time.Minute, "transfer-leader "+node, func(context.Context) error {
 		var led []uint32
 		for _, g := range b.clusterNow(t).Groups {
@@ -128,7 +128,7 @@ func (b *broker) evacuates(t *testing.T, node string) {
 	}
 }
 
-// Without the operator kubectl felix says that nothing comes of what it changes, and what does not need it works.
+// Without the operator, kubectl felix warns that its changes will not take effect, and its other commands still work.
 func TestPluginWithoutOperator(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)

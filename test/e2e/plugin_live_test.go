@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal opens a terminal of 160 columns and 50 lines: what somebody sits before, and what the command has.
+// terminal opens a pseudo-terminal of 160 columns and 50 lines, and returns the user's end and the command's end.
 func terminal(t *testing.T) (person, command *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -38,7 +38,7 @@ func terminal(t *testing.T) (person, command *os.File) {
 	return person, command
 }
 
-// On a terminal top goes on, until q or Ctrl-C.
+// On a terminal, top refreshes until q or Ctrl-C.
 func TestPluginTopLive(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)

@@ -20,7 +20,7 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// pluginStream makes a stream for one test.
+// pluginStream creates a stream for one test.
 func (b *broker) pluginStream(t *testing.T, name string) {
 	t.Helper()
 	stream := b.streamObject(name, felixv1.DurabilityQuorum)
@@ -31,7 +31,7 @@ func (b *broker) pluginStream(t *testing.T, name string) {
 	eventually(t, time.Minute, "a stream of its own", func(ctx context.Context) error { return b.streamReady(ctx, name) })
 }
 
-// clientPods counts the pods that kubectl felix has made.
+// clientPods counts the pods that kubectl felix has created.
 func (b *broker) clientPods(ctx context.Context) (running, all int, err error) {
 	list, err := world.kube.CoreV1().Pods(b.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/managed-by=kubectl-felix"})
 	if err != nil {
@@ -56,7 +56,7 @@ func (b *broker) noClientPod(t *testing.T) {
 	})
 }
 
-// Publishing and reading with kubectl felix.
+// Tests publishing and subscribing with kubectl felix.
 func TestPluginRecords(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
@@ -98,7 +98,7 @@ func TestPluginRecords(t *testing.T) {
 	b.noClientPod(t)
 }
 
-// The account, not whoever runs the command, is who publishes and reads.
+// Publishing and subscribing use the ServiceAccount's permissions, not the user's.
 func TestPluginRecordsRefused(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
@@ -113,7 +113,7 @@ func TestPluginRecordsRefused(t *testing.T) {
 	b.noClientPod(t)
 }
 
-// However a command is interrupted, its pod goes with it.
+// A command's pod is deleted however the command is interrupted.
 func TestPluginRecordsInterrupted(t *testing.T) {
 	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
@@ -121,7 +121,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	const name = "plugin-interrupted"
 	b.pluginStream(t, name)
 	b.felix(t, []string{"pub", name, "one", "two", "--account", "load"})
-	// What runs these tests may ignore that terminals are closed (nohup), and commands would inherit that.
+	// The tests may run with SIGHUP ignored (nohup), which commands would inherit.
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
@@ -132,7 +132,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 		}
 		b.noClientPod(t)
 	}
-	// It may be interrupted before anything runs, too.
+	// Interrupt the command before its pod is running.
 	r := b.start(t, nil, []string{"sub", "--via=pod", name, "--account", "load"})
 	eventually(t, time.Minute, "a pod", func(ctx context.Context) error {
 		_, n, err := b.clientPods(ctx)
@@ -144,7 +144,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	_ = r.ends(t, syscall.SIGINT)
 	b.noClientPod(t)
 
-	// Whoever reads has enough: | head -1.
+	// Close the output pipe early, as `| head -1` does.
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -159,13 +159,13 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = read.Close()
-	b.felix(t, []string{"pub", name, "three", "--account", "load"}) // by which it notices
+	b.felix(t, []string{"pub", name, "three", "--account", "load"}) // the next write detects the closed pipe
 	if err := r.end(t); err != nil || r.errs.Len() > 0 {
 		t.Errorf("sub without a reader: %v, %s", err, &r.errs)
 	}
 	b.noClientPod(t)
 
-	// Somebody types, and thinks better of it.
+	// Interrupt an interactive publish.
 	stdin, typed, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

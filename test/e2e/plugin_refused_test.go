@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// may gives a user what the rules say.
+// grantRules grants a user the given RBAC rules.
 func (b *broker) may(t *testing.T, user string, rules ...rbacv1.PolicyRule) {
 	t.Helper()
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: user}
@@ -37,7 +37,7 @@ func (b *broker) may(t *testing.T, user string, rules ...rbacv1.PolicyRule) {
 	b.known(t, user, rules[0])
 }
 
-// known waits until the API server goes by a rule that was given to a user: it hears of Roles by a watch, as others do.
+// awaitRule waits until the API server's authorizer, which watches Roles asynchronously, applies a user's rule.
 func (b *broker) known(t *testing.T, user string, rule rbacv1.PolicyRule) {
 	t.Helper()
 	asked := &authorizationv1.ResourceAttributes{Namespace: b.namespace, Verb: rule.Verbs[0], Group: rule.APIGroups[0]}
@@ -89,7 +89,7 @@ func TestPluginWithOnePermission(t *testing.T) {
 	} {
 		b.refuses(t, as(c.args...), "missing permission to "+c.verb+" "+c.missing+" in namespace "+b.namespace, "\n  to grant it, bind a Role with the rule ", c.rule)
 	}
-	// Nothing is to be changed here, so nothing is lacking.
+	// The command changes nothing, so it needs no further permission.
 	b.felix(t, as("resume", b.name), "is not paused")
 	b.felix(t, as("wake", b.name), "is not hibernated")
 	_, errs, err := b.plugin("", as("report", b.name, "--to", filepath.Join(t.TempDir(), "report.tar.gz"))...)
@@ -124,11 +124,11 @@ func TestPluginAsDocumented(t *testing.T) {
 		}
 	}
 	b.refuses(t, as("pause"), "missing permission to patch felixbrokers.felix.dev "+b.name)
-	// The brokers do not let it change anything either.
+	// The brokers also deny changes by this account.
 	b.refuses(t, as("transfer-leader", "0", "--to", b.follower(t)), "forbidden", "grant this permission to the --account ServiceAccount in a Role")
 }
 
-// viewer makes a ServiceAccount that may get the FelixBroker and see the streams.
+// viewer creates a ServiceAccount that can get the FelixBroker and view its streams.
 func (b *broker) viewer(t *testing.T, account string) {
 	t.Helper()
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: account + "-account"}

@@ -26,11 +26,11 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// planted is a secret that somebody has put where it does not belong.
+// planted is a secret value that the test stores in an annotation.
 const planted = "hunter2-of-the-tests"
 
-// A report has all that helps, and no secret: none of the Secrets of the namespace, no token, and nothing that says of
-// itself that it is one.
+// A support bundle is complete, but contains no Secret of the namespace, no token, and no value that is labelled as a
+// secret.
 func TestPluginReports(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
@@ -75,7 +75,7 @@ func TestPluginReports(t *testing.T) {
 	b.refuses(t, []string{"report", "--to", file}, "file exists")
 }
 
-// token is one of a ServiceAccount, for the brokers.
+// token returns a ServiceAccount token for the brokers.
 func (b *broker) token(t *testing.T, account string) string {
 	t.Helper()
 	made, err := world.kube.CoreV1().ServiceAccounts(b.namespace).CreateToken(begun, account,
@@ -86,7 +86,7 @@ func (b *broker) token(t *testing.T, account string) string {
 	return made.Status.Token
 }
 
-// plant puts annotations on the FelixBroker, for as long as the test takes.
+// plant annotates the FelixBroker until the test ends.
 func (b *broker) plant(t *testing.T, annotations map[string]string) {
 	t.Helper()
 	set := func(value func(string) string) error {
@@ -104,7 +104,7 @@ func (b *broker) plant(t *testing.T, annotations map[string]string) {
 	t.Cleanup(func() { _ = set(func(string) string { return "null" }) })
 }
 
-// secrets are what must not be found anywhere, by what they are.
+// secrets returns the values that must not appear in a bundle, keyed by description.
 func (b *broker) secrets(t *testing.T, token string) map[string]string {
 	t.Helper()
 	all := map[string]string{"what was planted": planted, "a token": token, "the signature of a token": token[strings.LastIndex(token, ".")+1:]}
@@ -115,14 +115,14 @@ func (b *broker) secrets(t *testing.T, token string) map[string]string {
 	keys := 0
 	for _, s := range list.Items {
 		for field, value := range s.Data {
-			if strings.HasSuffix(field, ".crt") || field == "since" || len(value) < 16 { // certificates are for everybody, and so is the time
+			if strings.HasSuffix(field, ".crt") || field == "since" || len(value) < 16 { // certificates and timestamps are public
 				continue
 			}
 			what := fmt.Sprintf("%s of Secret %s", field, s.Name)
 			all[what+", in base64"] = base64.StdEncoding.EncodeToString(value)
 			if lines := strings.Fields(string(bytes.TrimSpace(value))); strings.Contains(string(value), "PRIVATE KEY") {
 				keys++
-				all[what] = lines[len(lines)/2] // of the key itself
+				all[what] = lines[len(lines)/2] // a line of the key material
 			} else {
 				all[what] = string(value)
 			}
@@ -134,7 +134,7 @@ func (b *broker) secrets(t *testing.T, token string) map[string]string {
 	return all
 }
 
-// unpacked are the files of an archive, by their names in its only folder.
+// unpacked returns an archive's files, keyed by their names within its single directory.
 func unpacked(t *testing.T, file string) map[string]string {
 	t.Helper()
 	f, err := os.Open(file)

@@ -24,7 +24,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// pluginCommand is kubectl felix in the broker's namespace.
+// pluginCommand returns a kubectl felix command for the broker's namespace.
 func (b *broker) pluginCommand(ctx context.Context, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, os.Getenv("E2E_PLUGIN"), append([]string{"--namespace", b.namespace}, args...)...)
 }
@@ -40,7 +40,7 @@ func (b *broker) plugin(stdin string, args ...string) (stdout, stderr string, er
 	return out.String(), errs.String(), err
 }
 
-// felix runs a verb that has to work, and checks that it prints all of the given texts.
+// felix runs a command that must succeed and print all of texts.
 func (b *broker) felix(t *testing.T, args []string, texts ...string) string {
 	t.Helper()
 	out, errs, err := b.plugin("", args...)
@@ -53,7 +53,7 @@ func (b *broker) felix(t *testing.T, args []string, texts ...string) string {
 	return out
 }
 
-// refuses runs a verb that has to fail, and checks that it gives all of the given reasons.
+// requireFailure runs a command that must fail and print all of reasons.
 func (b *broker) refuses(t *testing.T, args []string, reasons ...string) {
 	t.Helper()
 	out, errs, err := b.plugin("", args...)
@@ -73,7 +73,7 @@ func says(out string, texts ...string) error {
 	return nil
 }
 
-// running is a command that runs until it is told to end.
+// running is a command that runs until it is signalled.
 type running struct {
 	cmd *exec.Cmd
 
@@ -81,7 +81,7 @@ type running struct {
 	out, errs bytes.Buffer
 }
 
-// Write takes what the command prints.
+// Write collects the command's output.
 func (r *running) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +94,7 @@ func (r *running) printed() string {
 	return r.out.String()
 }
 
-// start starts a verb that goes on, and waits until it has printed all of the texts.
+// start starts a long-running command and waits until it has printed all of texts.
 func (b *broker) start(t *testing.T, stdin io.Reader, args []string, texts ...string) *running {
 	t.Helper()
 	r := &running{cmd: b.pluginCommand(begun, args...)}
@@ -107,7 +107,7 @@ func (b *broker) start(t *testing.T, stdin io.Reader, args []string, texts ...st
 	return r
 }
 
-// ends sends a signal, and waits for the end.
+// stop sends a signal and waits for the command to exit.
 func (r *running) ends(t *testing.T, signal syscall.Signal) error {
 	t.Helper()
 	if err := r.cmd.Process.Signal(signal); err != nil {
@@ -116,7 +116,7 @@ func (r *running) ends(t *testing.T, signal syscall.Signal) error {
 	return r.end(t)
 }
 
-// end waits for the end.
+// wait waits for the command to exit.
 func (r *running) end(t *testing.T) error {
 	t.Helper()
 	late := time.AfterFunc(30*time.Second, func() { _ = r.cmd.Process.Kill() })
@@ -127,7 +127,7 @@ func (r *running) end(t *testing.T) error {
 	return err
 }
 
-// statusDocument is what is checked of `status -o json` and `-o yaml`.
+// statusDocument contains the checked fields of `status -o json` and `-o yaml`.
 type statusDocument struct {
 	Broker  felixv1.FelixBroker  `json:"broker"`
 	Cluster *admin.ClusterStatus `json:"cluster"`
@@ -143,7 +143,7 @@ type statusDocument struct {
 	NotShown []any                 `json:"notShown"`
 }
 
-// document reads what a verb prints in a form for machines, json or yaml.
+// document decodes a command's JSON or YAML output.
 func (b *broker) document(t *testing.T, form string, into any, args ...string) {
 	t.Helper()
 	read := yaml.Unmarshal
@@ -156,7 +156,7 @@ func (b *broker) document(t *testing.T, form string, into any, args ...string) {
 	}
 }
 
-// clusterNow is what `status -o json` says of the cluster.
+// clusterNow returns the cluster status from `status -o json`.
 func (b *broker) clusterNow(t *testing.T) admin.ClusterStatus {
 	t.Helper()
 	var d statusDocument
@@ -166,11 +166,11 @@ func (b *broker) clusterNow(t *testing.T) admin.ClusterStatus {
 	return *d.Cluster
 }
 
-// Looking with kubectl felix: what it prints for people, and for machines.
+// Tests the read-only commands of kubectl felix, in text and structured formats.
 func TestPluginLooks(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
-	// A group may be behind for a moment, and is no longer counted among those of which there is nothing to say.
+	// Retry, because a group that lags briefly is not counted as healthy.
 	eventually(t, time.Minute, "the page of a cluster that is well", func(context.Context) error {
 		out, _, err := b.plugin("", "status")
 		if err != nil {
@@ -181,7 +181,7 @@ func TestPluginLooks(t *testing.T) {
 	})
 	b.felix(t, []string{"status", "-o", "wide"}, " NODE   ", "AsExpected", "zone-", b.name+"-0 "+b.name+"-1 "+b.name+"-2")
 	for _, form := range []string{"json", "yaml"} {
-		// The same goes for who leads.
+		// Leadership can also change briefly.
 		eventually(t, time.Minute, "status and streams -o "+form, func(context.Context) error {
 			var d statusDocument
 			b.document(t, form, &d, "status", b.name)
@@ -210,7 +210,7 @@ func TestPluginLooks(t *testing.T) {
 	b.refuses(t, []string{"look"}, `unknown command "look"`)
 }
 
-// The logs of all brokers, or of one.
+// Tests the logs of all brokers and of a single one.
 func TestPluginLogs(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
@@ -234,7 +234,7 @@ func TestPluginLogs(t *testing.T) {
 	}
 }
 
-// What brokers take and send, under load.
+// Tests the ingress and egress rates that top reports under load.
 func TestPluginTop(t *testing.T) {
 	long(t)
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
@@ -242,7 +242,7 @@ func TestPluginTop(t *testing.T) {
 	l := b.startLoad(t, nil)
 	l.flowing(t, 100, time.Minute)
 	b.felix(t, []string{"top", "--once"}, b.name+"-0", b.name+"-1", b.name+"-2", b.namespace+"/default/"+b.stream, "SUBSCRIBERS")
-	b.felix(t, []string{"top", "--interval", "500ms"}, b.name+"-0", "CLIENTS") // one picture: nobody sits before it
+	b.felix(t, []string{"top", "--interval", "500ms"}, b.name+"-0", "CLIENTS") // one snapshot, because the output is not a terminal
 	for _, form := range []string{"json", "yaml"} {
 		var top struct {
 			Brokers []struct {
@@ -256,7 +256,7 @@ func TestPluginTop(t *testing.T) {
 			}
 			NotShown []any
 		}
-		// The load may pause for as long as rates are counted over.
+		// Retry, because the load may pause for a whole rate interval.
 		eventually(t, time.Minute, "top -o "+form+" under load", func(context.Context) error {
 			top.Brokers, top.Streams, top.NotShown = nil, nil, nil
 			b.document(t, form, &top, "top", "--once")
@@ -278,7 +278,7 @@ func TestPluginTop(t *testing.T) {
 	}
 }
 
-// kubectl finds the plugin, and completes what is typed after it.
+// kubectl discovers the plugin and completes its arguments.
 func TestPluginOfKubectl(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
@@ -315,7 +315,7 @@ func TestPluginOfKubectl(t *testing.T) {
 		{[]string{"__complete", "felix", "-n", b.namespace, "sub", ""}, b.stream + "\n"},
 		{[]string{"__complete", "felix", "-n", b.namespace, "drain", ""}, b.name + "-0\n" + b.name + "-1\n" + b.name + "-2\n"},
 	} {
-		// A shell is not kept waiting for names: when the API server takes its time there are none.
+		// Retry, because completion returns no names when the API server is slow.
 		eventually(t, time.Minute, fmt.Sprintf("kubectl %v", c.args), func(ctx context.Context) error {
 			out, err := kubectl(ctx, c.args...)
 			if err != nil {

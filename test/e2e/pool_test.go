@@ -22,20 +22,20 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// publishers of what a crowd reads, and how many records a second each of them publishes.
+// The number of publishers that feed a crowd, and the records per second of each.
 const (
 	crowdPublishers = 2
 	crowdRate       = 10
 )
 
-// relayPool is relays in front of a broker, and a stream that is read through them.
+// relayPool is a pool of relays, their upstream and a stream served through them.
 type relayPool struct {
 	*broker // the relays
 
-	core *broker // upstream, with the stream
+	core *broker // the upstream, which stores the stream
 }
 
-// newRelays makes a pool of n relays in front of the broker, and a Quorum stream of one shard for it.
+// newRelays creates a pool of n relays for the broker, and a Quorum stream with one shard.
 func (b *broker) newRelays(t *testing.T, n int32, change func(*felixv1.FelixBrokerSpec)) *relayPool {
 	t.Helper()
 	pool := &relayPool{
@@ -63,7 +63,7 @@ func (b *broker) newRelays(t *testing.T, n int32, change func(*felixv1.FelixBrok
 	return pool
 }
 
-// remove leaves the broker as it was.
+// remove deletes the pool's objects and leaves the upstream unchanged.
 func (p *relayPool) remove(t *testing.T, objects ...client.Object) {
 	ctx := context.WithoutCancel(begun)
 	if t.Failed() {
@@ -89,7 +89,7 @@ func (p *relayPool) remove(t *testing.T, objects ...client.Object) {
 	}
 }
 
-// relaysAt waits until there are n relays and nothing more is to be done.
+// relaysAt waits until the pool has converged at n relays.
 func (p *relayPool) relaysAt(t *testing.T, n int, within time.Duration) time.Duration {
 	t.Helper()
 	return eventually(t, within, fmt.Sprintf("%d relays", n), func(ctx context.Context) error {
@@ -115,7 +115,7 @@ func (p *relayPool) relaysAt(t *testing.T, n int, within time.Duration) time.Dur
 	})
 }
 
-// allReady: there are n pods, each ready. The status must not say what is not so.
+// allReady checks against the actual pods that exactly n exist and are ready.
 func (b *broker) allReady(ctx context.Context, n int) error {
 	pods, err := world.pods(ctx, b.namespace, b.name)
 	if err != nil {
@@ -132,8 +132,8 @@ func (b *broker) allReady(ctx context.Context, n int) error {
 	return nil
 }
 
-// crowd starts a load client with so many subscriptions through the pool, to what the publishers of a run publish. They
-// begin at a relay, if one is named, and wherever the Service leads to if not.
+// crowd starts a load client that subscribes to a run through the pool. It connects first to the relay in at, if any,
+// and otherwise through the Service.
 func (p *relayPool) crowd(t *testing.T, run string, subscriptions, connections int, at ...string) *load {
 	t.Helper()
 	return p.startLoad(t, func(pod *corev1.Pod) {
@@ -148,7 +148,7 @@ func (p *relayPool) crowd(t *testing.T, run string, subscriptions, connections i
 	})
 }
 
-// publishing starts the publishers that crowds read of, slow as they are.
+// publishing starts the low-rate publishers that feed the crowds.
 func (p *relayPool) publishing(t *testing.T, run string) *load {
 	t.Helper()
 	return p.startLoad(t, func(pod *corev1.Pod) {
@@ -157,7 +157,7 @@ func (p *relayPool) publishing(t *testing.T, run string) *load {
 	})
 }
 
-// opened waits until all subscriptions of crowds are there.
+// awaitSubscriptions waits until the crowds have opened all their subscriptions.
 func opened(t *testing.T, subscriptions int, crowds ...*load) time.Duration {
 	t.Helper()
 	return eventually(t, 2*time.Minute, fmt.Sprintf("%d subscriptions", subscriptions), func(ctx context.Context) error {
@@ -176,8 +176,8 @@ func opened(t *testing.T, subscriptions int, crowds ...*load) time.Duration {
 	})
 }
 
-// caughtUp waits until each reader of a crowd has read up to a number of records, and holds it to having read each of
-// them once, in order.
+// caughtUp waits until every subscriber of a crowd has reached a record count, and verifies that it received each
+// record once and in order.
 func (l *load) caughtUp(t *testing.T, records uint64) report.Report {
 	t.Helper()
 	var last report.Report
@@ -195,7 +195,7 @@ func (l *load) caughtUp(t *testing.T, records uint64) report.Report {
 	return last
 }
 
-// unharmed: nothing is missing of what a crowd has read, and nothing was read twice.
+// requireIntact verifies that a crowd has no missing or duplicate records.
 func (l *load) unharmed(t *testing.T, r report.Report) {
 	t.Helper()
 	for _, wrong := range r.Wrong() {
@@ -206,7 +206,7 @@ func (l *load) unharmed(t *testing.T, r report.Report) {
 	}
 }
 
-// figures adds up, for each pod of the broker, the samples of a metric that it tells of itself.
+// metricByPod returns the sum of a metric's series for each of the broker's pods.
 func (b *broker) figures(ctx context.Context, metric string) (map[string]float64, error) {
 	pods, err := world.pods(ctx, b.namespace, b.name)
 	if err != nil {

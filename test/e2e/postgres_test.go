@@ -18,8 +18,8 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// runDatabase makes a database with the schema and two users that brokers may be, and then says every other second who
-// of the two is connected, and from where.
+// runDatabase creates a database with the schema and two broker users. Every two seconds it then logs their connections
+// and addresses.
 const runDatabase = `set -eu
 export PATH="$POSTGRES:/bin:/usr/bin" LC_ALL=C TMPDIR=/data PGHOST=/data PGUSER=postgres PGPASSWORD=admin
 echo admin >/data/password
@@ -38,7 +38,7 @@ while kill -0 $server; do
 	sleep 2
 done`
 
-// database is a PostgreSQL in a pod: the programs are those of the node, which has a folder of them.
+// database is a PostgreSQL server in a pod, which mounts the programs from its node.
 type database struct{ namespace string }
 
 func startDatabase(t *testing.T, programs string) *database {
@@ -47,7 +47,7 @@ func startDatabase(t *testing.T, programs string) *database {
 	if err := world.clearNamespace(begun, d.namespace); err != nil {
 		t.Fatal(err)
 	}
-	// Not a restricted one, as those of the product are: the pod has folders of its node.
+	// This namespace is not restricted, because the pod needs hostPath volumes.
 	world.namespaces = append(world.namespaces, d.namespace)
 	object := metav1.ObjectMeta{Namespace: d.namespace, Name: "postgres", Labels: map[string]string{"app": "postgres"}}
 	pod := &corev1.Pod{ObjectMeta: object, Spec: corev1.PodSpec{
@@ -82,7 +82,7 @@ func startDatabase(t *testing.T, programs string) *database {
 	return d
 }
 
-// connected are the users of brokers that were connected last, with their addresses.
+// connected returns the most recently logged broker users and their addresses.
 func (d *database) connected(ctx context.Context) ([]string, error) {
 	text, err := world.log(ctx, d.namespace, "postgres", false)
 	if err != nil {
@@ -97,7 +97,7 @@ func (d *database) connected(ctx context.Context) ([]string, error) {
 	return nil, fmt.Errorf("the database says: %.500s", text)
 }
 
-// only says whether all brokers are connected as one user, and nobody as another.
+// only checks that all brokers are connected as user, and none as another user.
 func (d *database) only(ctx context.Context, user string, brokers int) error {
 	users, err := d.connected(ctx)
 	if err != nil {
@@ -110,8 +110,8 @@ func (d *database) only(ctx context.Context, user string, brokers int) error {
 	return nil
 }
 
-// A stream that is kept in PostgreSQL, from a Secret to its end: it is served when the Secret may be used, by every broker;
-// a new user is taken up under load; a database that is gone is said; and no pod is touched by any of it.
+// Every broker serves a PostgreSQL stream once its Secret is labelled, new credentials are picked up under load, and an
+// unavailable database is reported. No pod is restarted.
 func TestPostgres(t *testing.T) {
 	long(t)
 	programs := os.Getenv("E2E_POSTGRES")
@@ -152,7 +152,7 @@ func TestPostgres(t *testing.T) {
 	if err := world.apply(begun, secret("first", "one")); err != nil {
 		t.Fatal(err)
 	}
-	// The kubelet looks after Secrets once in a minute or two.
+	// The kubelet refreshes mounted Secrets every one to two minutes.
 	measured("a stream in PostgreSQL: from its Secret to Ready", eventually(t, 4*time.Minute, "a stream in the database",
 		condition(felixv1.ConditionDatabaseReachable, metav1.ConditionTrue)))
 	eventually(t, 3*time.Minute, "every broker at the database", func(ctx context.Context) error { return d.only(ctx, "first", 3) })
@@ -169,7 +169,7 @@ func TestPostgres(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, 2*time.Minute, "the database is away", condition(felixv1.ConditionDatabaseReachable, metav1.ConditionFalse))
-	b.settled(t, 3, time.Minute) // and nothing else is
+	b.settled(t, 3, time.Minute) // the brokers are unaffected
 	if err := world.Delete(begun, object); err != nil {
 		t.Fatal(err)
 	}

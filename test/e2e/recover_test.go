@@ -19,8 +19,8 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// The volumes of two of three brokers are lost: kubectl felix says so and what there is to do, and begins anew only when
-// what is lost was typed.
+// Two of three brokers lose their volumes. kubectl felix reports the loss and the options, and recreates the cluster
+// only after a typed confirmation of the data loss.
 func TestPluginRecovers(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)
@@ -75,8 +75,8 @@ func TestPluginRecovers(t *testing.T) {
 	b.felix(t, []string{"sub", b.stream, "--from", "earliest", "--count", "1", "--account", "load"}, "again")
 }
 
-// A broker's pod has no machine, and its volume is given up: whoever does that is told what is lost, and it comes back
-// empty and gets everything from the others.
+// A broker's pod cannot be scheduled and its volume is abandoned. The command reports what is lost, and the broker
+// returns empty and replicates from the others.
 func TestPluginGivesUp(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)
@@ -127,7 +127,7 @@ func TestPluginGivesUp(t *testing.T) {
 	b.felix(t, []string{"recover"}, "there is nothing to recover")
 }
 
-// cordon keeps new pods off a node.
+// cordon marks a node unschedulable, or reverts that.
 func cordon(t *testing.T, node string, off bool) {
 	t.Helper()
 	world.patch(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, fmt.Sprintf(`{"spec":{"unschedulable":%t}}`, off))

@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// 1,500 subscriptions through three relays, while relays and the leader of the brokers upstream go: every reader has every
-// record once, in order, and upstream sends each record once to each relay.
+// Runs 1,500 subscriptions through three relays while relays and the upstream leader are deleted. Every subscriber
+// receives every record once and in order, and the upstream sends each record once per relay.
 func TestRelayPool(t *testing.T) {
 	long(t)
 	b := shared(t)
@@ -81,7 +81,7 @@ func TestRelayPool(t *testing.T) {
 	measured("1,500 subscriptions through relays, of which one is deleted and one killed, and the leader deleted", line)
 }
 
-// sent is how many records upstream has sent.
+// sent returns the number of records that the upstream has sent.
 func (p *relayPool) sent(t *testing.T) float64 {
 	t.Helper()
 	sums, err := p.core.figures(begun, "felix_egress_records_total")
@@ -91,8 +91,8 @@ func (p *relayPool) sent(t *testing.T) float64 {
 	return total(sums)
 }
 
-// sentOnceEach: upstream has a subscription for each relay that somebody reads at, and no other one. Those of a relay that
-// is gone end when it is noticed. It returns how many relays those are.
+// sentOnceEach waits until the upstream has exactly one subscription per relay with subscribers, and returns their
+// number. The subscription of a deleted relay ends only when its loss is detected.
 func (p *relayPool) sentOnceEach(t *testing.T) (relays int) {
 	t.Helper()
 	eventually(t, time.Minute, "one subscription upstream for each relay", func(ctx context.Context) error {
@@ -119,10 +119,10 @@ func (p *relayPool) sentOnceEach(t *testing.T) (relays int) {
 	return relays
 }
 
-// clock is a time of day, to hold what clients say against what was done.
+// clock formats a time of day, for comparing client logs with the test's actions.
 func clock(at time.Time) string { return at.UTC().Format("15:04:05.0") }
 
-// losesRelay deletes a relay's pod and waits for its successor.
+// replaceRelay deletes a relay's pod and waits for its replacement.
 func (p *relayPool) losesRelay(t *testing.T, name string, how client.DeleteOption) {
 	t.Helper()
 	before := p.podIDs(t)

@@ -21,8 +21,8 @@ import (
 	felixv1 "felix.dev/felix/api/v1alpha1"
 )
 
-// The load grows from 50 subscriptions to 1,500 and falls again: there are more relays, and fewer, without a step in
-// between that is taken back; no reader loses a record; each step is explained. Then somebody else scales them.
+// The load grows from 50 to 1,500 subscriptions and falls again. The pool scales up and down without flapping, no
+// subscriber loses a record, and each step has an event. The pool is then scaled externally.
 func TestAutoscaling(t *testing.T) {
 	long(t)
 	b := shared(t)
@@ -44,7 +44,7 @@ func TestAutoscaling(t *testing.T) {
 	pool.targetIs(t, 3)
 	pool.relaysAt(t, 3, 2*time.Minute)
 	measured("50 -> 1,500 subscriptions: three relays after", time.Since(began))
-	// Those who stay have come when there were three: most of them will have to go on elsewhere.
+	// These subscribers connect while there are three relays, so most must move on scale-down.
 	stay := pool.crowd(t, run, few, 8)
 	opened(t, many, append(guests, stay)...)
 	always(t, 30*time.Second, "three relays are enough", func(context.Context) error {
@@ -80,7 +80,7 @@ func TestAutoscaling(t *testing.T) {
 	measured("autoscaling", line)
 }
 
-// byEgress asks for relays by what they send, with short windows: so many subscriptions take 2.6 of them.
+// byEgress scales on egress with short windows, so that the given number of subscriptions needs 2.6 relays.
 func byEgress(subscriptions int64) *felixv1.Autoscaling {
 	window := func(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
 	return &felixv1.Autoscaling{
@@ -93,7 +93,7 @@ func byEgress(subscriptions int64) *felixv1.Autoscaling {
 	}
 }
 
-// eventSize is what a record of the load client takes on the way to a reader: itself, its key and what is around it.
+// eventSize is the wire size of a load client's record, including its key and framing.
 const eventSize = 160
 
 func (p *relayPool) targetIs(t *testing.T, n int32) {
@@ -108,7 +108,7 @@ func (p *relayPool) targetIs(t *testing.T, n int32) {
 	})
 }
 
-// kubectlScale scales as people do, by the scale subresource.
+// kubectlScale scales through the scale subresource, as a user would.
 func (p *relayPool) kubectlScale(t *testing.T, n int) {
 	t.Helper()
 	out, err := exec.CommandContext(begun, "kubectl", "--namespace", p.namespace, "scale", "felixbroker/"+p.name, fmt.Sprintf("--replicas=%d", n)).CombinedOutput()
@@ -117,7 +117,7 @@ func (p *relayPool) kubectlScale(t *testing.T, n int) {
 	}
 }
 
-// scalings is how a FelixBroker was scaled, as its status told.
+// scalings is the scaling history from a FelixBroker's status.
 type scalings struct {
 	watching sync.WaitGroup
 	stop     context.CancelFunc
@@ -127,14 +127,14 @@ type scalings struct {
 	err   error     // guarded by mu
 }
 
-// scaling is what the status said from some time on.
+// scaling is one change of the status.
 type scaling struct {
 	at              time.Time
 	target, ready   int32
 	reason, message string
 }
 
-// watchScaling follows the status, every change of it.
+// watchScaling records every change of the status.
 func (p *relayPool) watchScaling(t *testing.T) *scalings {
 	t.Helper()
 	ctx, stop := context.WithCancel(begun)
@@ -156,7 +156,7 @@ func (p *relayPool) watchScaling(t *testing.T) *scalings {
 	return s
 }
 
-// follow follows until the server ends the watch, as it does from time to time.
+// follow processes one watch until the server ends it, which it does periodically.
 func (s *scalings) follow(ctx context.Context, p *relayPool) error {
 	w, err := world.Watch(ctx, &felixv1.FelixBrokerList{}, client.InNamespace(p.namespace), client.MatchingFields{"metadata.name": p.name})
 	if err != nil {
@@ -187,7 +187,7 @@ func (s *scalings) add(fb *felixv1.FelixBroker) {
 	s.steps = append(s.steps, is)
 }
 
-// target is how many relays are worked to.
+// target returns the current target number of relays.
 func (s *scalings) target() int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,7 +197,7 @@ func (s *scalings) target() int32 {
 	return s.steps[len(s.steps)-1].target
 }
 
-// check prints how many relays there were over time, and holds it to one way up and one down, each step explained.
+// check logs the relay counts over time, and verifies one scale-up and one scale-down with a reason for each step.
 func (s *scalings) check(t *testing.T, p *relayPool) {
 	t.Helper()
 	s.watching.Wait()
@@ -230,7 +230,7 @@ func (s *scalings) check(t *testing.T, p *relayPool) {
 	p.explained(t, moves)
 }
 
-// explained: there is an event for each step.
+// requireEvents verifies that each step has an event.
 func (p *relayPool) explained(t *testing.T, moves []string) {
 	t.Helper()
 	eventually(t, 30*time.Second, "an event for each step", func(ctx context.Context) error {

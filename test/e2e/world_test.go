@@ -29,15 +29,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// kubernetesWorld is the cluster.
+// kubeCluster is the Kubernetes cluster under test.
 type kubernetesWorld struct {
 	client.WithWatch
 	kube kubernetes.Interface
-	// namespaces that the tests have made, for the end.
+	// namespaces lists those that the tests created, for cleanup.
 	namespaces []string
 }
 
-// owner is the field manager of what the tests apply.
+// owner is the tests' field manager.
 const owner = client.FieldOwner("felix-e2e")
 
 func connect(kubeconfig string) (*kubernetesWorld, error) {
@@ -62,7 +62,7 @@ func connect(kubeconfig string) (*kubernetesWorld, error) {
 	return &kubernetesWorld{WithWatch: c, kube: kube}, err
 }
 
-// eventually asks until check is content, and says what it was not content with if that takes too long.
+// eventually retries check until it succeeds, and fails with its last error after the timeout.
 func eventually(t *testing.T, within time.Duration, what string, check func(ctx context.Context) error) time.Duration {
 	t.Helper()
 	took, err := until(within, check)
@@ -81,7 +81,7 @@ func until(within time.Duration, check func(ctx context.Context) error) (time.Du
 	return time.Since(began), err
 }
 
-// always asks for so long, and fails as soon as check is not content.
+// always repeats check for the given duration and fails at its first error.
 func always(t *testing.T, span time.Duration, what string, check func(ctx context.Context) error) {
 	t.Helper()
 	end := time.NewTimer(span)
@@ -106,14 +106,14 @@ func always(t *testing.T, span time.Duration, what string, check func(ctx contex
 func (w *kubernetesWorld) makeNamespace(ctx context.Context, name string) error {
 	ns := &corev1.Namespace{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
-		// What does not run under the strictest policy does not run here.
+		// Every pod must satisfy the strictest Pod Security level.
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}},
 	}
 	w.namespaces = append(w.namespaces, name)
 	return w.apply(ctx, ns)
 }
 
-// clearNamespace deletes what an earlier run has kept.
+// clearNamespace deletes a namespace left by an earlier run.
 func (w *kubernetesWorld) clearNamespace(ctx context.Context, name string) error {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	if err := w.Delete(ctx, ns); err != nil {
@@ -123,7 +123,7 @@ func (w *kubernetesWorld) clearNamespace(ctx context.Context, name string) error
 	return err
 }
 
-// apply makes an object as given, or brings it there.
+// apply creates or updates an object with server-side apply.
 func (w *kubernetesWorld) apply(ctx context.Context, object client.Object) error {
 	gvk, err := w.GroupVersionKindFor(object)
 	if err != nil {
@@ -146,7 +146,7 @@ func (w *kubernetesWorld) apply(ctx context.Context, object client.Object) error
 	return nil
 }
 
-// patch merges a change into an object, as `kubectl patch` does.
+// patch applies a merge patch, as `kubectl patch` does.
 func (w *kubernetesWorld) patch(t *testing.T, object client.Object, change string) {
 	t.Helper()
 	if err := w.Patch(begun, object, client.RawPatch("application/merge-patch+json", []byte(change)), owner); err != nil {
@@ -158,7 +158,7 @@ func (w *kubernetesWorld) get(ctx context.Context, namespace, name string, objec
 	return w.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, object)
 }
 
-// pods are those of a broker, by name.
+// pods returns a broker's pods by name.
 func (w *kubernetesWorld) pods(ctx context.Context, namespace, instance string) (map[string]corev1.Pod, error) {
 	var list corev1.PodList
 	err := w.List(ctx, &list, client.InNamespace(namespace),
@@ -182,7 +182,7 @@ func mountNodePaths(pod *corev1.Pod, paths ...string) {
 	}
 }
 
-// kept are the kinds that tell what happened.
+// diagnosticKinds lists the kinds that saveDiagnostics saves.
 var kept = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
@@ -195,7 +195,7 @@ var kept = []schema.GroupVersionKind{
 	{Version: "v1", Kind: "Node"},
 }
 
-// keepEverything writes the state of the cluster and the logs of all our pods into the folder for that.
+// saveDiagnostics writes the cluster's state and the logs of the tests' pods to the artifacts directory.
 func (w *kubernetesWorld) keepEverything(name string) {
 	if env.artifacts == "" {
 		return
@@ -252,7 +252,7 @@ func (w *kubernetesWorld) log(ctx context.Context, namespace, pod string, previo
 	return io.ReadAll(stream)
 }
 
-// removeOurs deletes the namespaces of the tests, and waits until they are gone.
+// deleteTestNamespaces deletes the tests' namespaces and waits until they are gone.
 func removeOurs(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

@@ -18,9 +18,8 @@ import (
 	"felix.dev/felix/internal/testkit/simnet"
 )
 
-// TestPowerCutKeepsWhatWasAcknowledged: whatever of the un-synced bytes and
-// names is lost with the power, every record that was acknowledged before is in the
-// log that is left, where it was said to be.
+// Every acknowledged record survives a power failure at its acknowledged offset, whichever unsynced bytes and directory
+// entries are lost.
 func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -31,9 +30,9 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 		c := k.node.dial()
 		ctx := bounded(t)
 		rounds := scaled(20, 6)
-		acked := map[uint64]string{} // offset to record
+		acked := map[uint64]string{} // records by offset
 		for round := range rounds {
-			// Several publishers, and the power goes while they are at it.
+			// The power fails while several publishers are active.
 			image := make(chan *faultfs.FS, 1)
 			policy := []faultfs.Policy{faultfs.Drop, faultfs.Random}[round%2]
 			before := maps.Clone(acked)
@@ -63,7 +62,7 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 			checkLog(t, <-image, before)
 			checkLog(t, fs.CrashImage(policy, rng.Uint64()), acked)
 		}
-		// And over the network, from what is left in the worst case.
+		// Read the worst-case crash image over the network too.
 		after := startStack(t, fs.CrashImage(faultfs.Drop, 0))
 		r := newReader(subscribe(t, after.node.dial(), stackStream, client.SubscribeConfig{Start: client.Earliest()}))
 		r.check = func(e *client.Event, source uint32, number uint64) error {
@@ -78,7 +77,7 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// checkLog opens a log as it was left and wants records in it.
+// checkLog opens the log on fs and verifies that it contains want.
 func checkLog(t *testing.T, fs *faultfs.FS, want map[uint64]string) {
 	t.Helper()
 	report, err := seglog.Inspect(fs, stackDir)
@@ -123,8 +122,8 @@ func checkLog(t *testing.T, fs *faultfs.FS, want map[uint64]string) {
 	}
 }
 
-// publishUntil publishes single records until what happens to one satisfies stop, and
-// returns what was acknowledged and the last outcome.
+// publishUntil publishes single records until a result satisfies stop. It returns the acknowledged records and the last
+// result.
 func publishUntil(t *testing.T, p *client.Publisher, number *uint64, stop func(error) bool) (acked []published, last error) {
 	t.Helper()
 	ctx := bounded(t)
@@ -147,10 +146,8 @@ func publishUntil(t *testing.T, p *client.Publisher, number *uint64, stop func(e
 	}
 }
 
-// TestDiskThatRefusesWrites: on a read-only or full disk, publishes are
-// refused with a typed error, readers go on, and once the disk takes writes again so
-// does the log, at the next offset. A disk that became read-only in the middle of a
-// flush may need the log reopened; the offsets go on all the same.
+// On a read-only or full disk, publishes fail with a typed error and subscribers continue. Once the disk is writable,
+// the log continues at the next offset. If the disk failed during a flush, the log may have to be reopened first.
 func TestDiskThatRefusesWrites(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []struct {
@@ -191,14 +188,14 @@ func TestDiskThatRefusesWrites(t *testing.T) {
 						t.Fatalf("round %d: the publisher was told %v", round, err)
 					}
 					t.Logf("round %d: %v", round, err)
-					// Readers go on, from the ring and from the log.
+					// Subscribers continue, from both the ring and the log.
 					r := newReader(subscribe(t, k.node.dial(), stackStream, client.SubscribeConfig{Start: client.Earliest()}))
 					r.check = seen.check
 					if err := r.until(ctx, end); err != nil {
 						t.Fatalf("round %d: %v", round, err)
 					}
 					fs.Heal()
-					if e.Code == wire.CodeStorage { // nobody knows what is on the disk: only a new start can tell
+					if e.Code == wire.CodeStorage { // the state of the disk is unknown until a restart
 						restarts++
 						k.restart()
 						p = publisher(t, k.node.dial(), stackStream)
@@ -217,9 +214,8 @@ func TestDiskThatRefusesWrites(t *testing.T) {
 	}
 }
 
-// TestReaderStopsAtTheFirstUncommittedRecord: what
-// is written and not yet synced is read by nobody, also not by who asks for the end, and
-// then comes in order.
+// Records that are written but not synced are invisible, even to a subscription at the latest offset. They are
+// delivered in order after the sync.
 func TestReaderStopsAtTheFirstUncommittedRecord(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -269,9 +265,8 @@ func TestReaderStopsAtTheFirstUncommittedRecord(t *testing.T) {
 	})
 }
 
-// TestFailedSyncPoisons holds what section 6 says about a sync that fails: nothing is
-// acknowledged from then on, what was acknowledged stays readable, and a restart goes
-// on behind it.
+// After a failed sync nothing more is acknowledged, acknowledged records stay readable, and a restart continues after
+// them.
 func TestFailedSyncPoisons(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -285,7 +280,7 @@ func TestFailedSyncPoisons(t *testing.T) {
 		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeStorage || e.Retry != wire.RetryOutcomeUnknown {
 			t.Errorf("the publish whose sync failed was told %v", err)
 		}
-		for range 3 { // the disk is well again, but who knows what is on it
+		for range 3 { // the disk has recovered, but its contents are unknown
 			_, err = publishUntil(t, p, &number, func(error) bool { return true })
 			if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeStorage {
 				t.Errorf("a publish afterwards was told %v", err)

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// wantCursor checks a typed refusal of a position.
+// wantCursor verifies that err is the given cursor error.
 func wantCursor(t *testing.T, err error, want client.CursorError) {
 	t.Helper()
 	if e, ok := errors.AsType[*client.CursorError](err); !ok || *e != want {
@@ -23,8 +23,7 @@ func wantCursor(t *testing.T, err error, want client.CursorError) {
 	}
 }
 
-// TestRecreatedStreamIsAnotherStream: a position in a stream that was deleted
-// is never read as one in the stream that has its name now.
+// An offset of a deleted stream is never interpreted as an offset of a new stream with the same name.
 func TestRecreatedStreamIsAnotherStream(t *testing.T) {
 	t.Parallel()
 	for _, durability := range []string{"Durable", "Memory"} {
@@ -37,7 +36,7 @@ func TestRecreatedStreamIsAnotherStream(t *testing.T) {
 				s := n.create(durability, kind)
 				publish(t, publisher(t, c, s), 1, 0, 51, 100)
 				ctx := bounded(t)
-				// One reader is there when it happens, one comes back later.
+				// One subscriber is connected during the deletion, and another resumes later.
 				there := newReader(subscribe(t, c, s, client.SubscribeConfig{Start: client.Earliest()}))
 				if err := there.until(ctx, 51); err != nil {
 					t.Fatal(err)
@@ -64,10 +63,8 @@ func TestRecreatedStreamIsAnotherStream(t *testing.T) {
 	}
 }
 
-// TestSubscriptionsGetTheirOwnEvents: after thousands of subscribes and
-// unsubscribes on eight connections each live subscription gets its stream's events
-// and no others. The event streams of a connection are few, so those that were
-// given up must have been closed on both sides.
+// After thousands of subscribes and unsubscribes on eight connections, each live subscription receives only its own
+// stream's events. A connection allows few event streams, so abandoned ones must have been closed on both sides.
 func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -134,8 +131,7 @@ func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 	})
 }
 
-// TestSubscribeAndUnsubscribeForEver: a connection that allows few event
-// streams never runs out of them, and the broker holds none that are over.
+// A connection that allows few event streams never runs out of them, and the broker retains no closed ones.
 func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -143,14 +139,14 @@ func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 		n := startNode(t)
 		s := n.create("s", memory)
 		publish(t, publisher(t, n.dial(), s), 1, 0, 100, 1<<10)
-		c := n.dial(func(c *client.Config) { c.MaxSubscriptionsPerConn = 1 }) // and a margin of 64
+		c := n.dial(func(c *client.Config) { c.MaxSubscriptionsPerConn = 1 }) // plus a margin of 64
 		ctx := bounded(t)
 		for i := range loops {
 			sub, err := c.Subscribe(ctx, s, client.SubscribeConfig{Start: client.Earliest(), NoReconnect: true})
 			if err != nil {
 				t.Fatalf("subscribe %d: %v", i, err)
 			}
-			if i%4 == 0 { // some are in the middle of something
+			if i%4 == 0 { // close some subscriptions while they are active
 				if err := newReader(sub).until(ctx, 10); err != nil {
 					t.Fatal(err)
 				}
@@ -169,8 +165,7 @@ func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
 	})
 }
 
-// TestPositionAheadOfARestoredLog: a position past the end of a log that was
-// set back is refused at once and names the end.
+// An offset past the end of a restored log is rejected immediately, with an error that reports the end.
 func TestPositionAheadOfARestoredLog(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -192,26 +187,26 @@ func TestPositionAheadOfARestoredLog(t *testing.T) {
 		want := client.CursorError{Reason: "in_future", Requested: 101, Available: 80}
 		_, err := n.dial().Subscribe(ctx, s, client.SubscribeConfig{Start: client.At(101)})
 		wantCursor(t, err, want)
-		wantCursor(t, keeps.toEnd(ctx), want) // a subscription that was there all the time
+		wantCursor(t, keeps.toEnd(ctx), want) // a subscription that was open during the restore
 	})
 }
 
-// TestRetentionThenRestart: after retention and a restart the earliest record is
-// the oldest that was kept, and what is older is refused by name.
+// After retention and a restart, the earliest offset is the oldest retained record, and older offsets fail with a
+// cursor error.
 func TestRetentionThenRestart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) { c.Streams.SegmentBytes = 64 << 10 })
 		s := n.create("s", func(s *admin.StreamSpec) { s.Retention.MaxAge = admin.Duration(time.Second) })
 		p := publisher(t, n.dial(), s)
-		publish(t, p, 1, 0, 200, 1<<10) // three segments and some
+		publish(t, p, 1, 0, 200, 1<<10) // a little over three segments
 		next := uint64(200)
 		testkit.Eventually(t, "retention has taken the first segments", func() bool {
 			publish(t, p, 1, next, 10, 1<<10)
 			next += 10
 			return n.shard("s").OldestOffset > 0
 		})
-		// What is left stays: whoever reads it below need not be faster than retention.
+		// Disable retention, so that the reads below do not race with it.
 		if _, err := n.admin.UpdateStream(bounded(t), adminName("s"), admin.StreamChange{Retention: &admin.Retention{}}); err != nil {
 			t.Fatal(err)
 		}
@@ -248,8 +243,7 @@ func TestRetentionThenRestart(t *testing.T) {
 	})
 }
 
-// TestCreateCanBeSentAgain: a create whose answer was lost is not refused when
-// it is sent again, and what is different is.
+// Retrying a create after a lost response succeeds, but a create with a different spec fails.
 func TestCreateCanBeSentAgain(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -261,7 +255,7 @@ func TestCreateCanBeSentAgain(t *testing.T) {
 			t.Fatalf("create: created %v, %v", created, err)
 		}
 		n.Stop()
-		n.Start() // the broker has forgotten the request, its catalog has not
+		n.Start() // the broker forgets the request, but the catalog retains its result
 		again, created, err := n.admin.CreateStream(ctx, spec, "request-1")
 		if err != nil || created || again.Incarnation != first.Incarnation {
 			t.Errorf("sent again: created %v, incarnation %s (was %s), %v", created, again.Incarnation, first.Incarnation, err)

@@ -11,9 +11,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestIdleLogsNeverSync: many streams that are synced by interval cost
-// no sync while nothing is written to them, however often the interval of another one
-// comes round.
+// Idle streams with interval syncs cause no syncs, however often another stream's interval elapses.
 func TestIdleLogsNeverSync(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -26,14 +24,14 @@ func TestIdleLogsNeverSync(t *testing.T) {
 		for i := range streams {
 			n.create(fmt.Sprint("idle", i), interval)
 		}
-		for i := range uint64(10) { // some have been written to, in their time
+		for i := range uint64(10) { // some of the streams have earlier writes
 			publish(t, publisher(t, c, streamOf(fmt.Sprint("idle", i))), 1, 0, 1, 100)
 		}
 		busy := publisher(t, c, n.create("busy", interval))
 		synced := func() float64 { return sum(n.metrics(), "felix_log_sync_seconds_count") }
 		var before float64
 		for i := range uint64(2 * rounds) {
-			if i == rounds { // what was written before is synced by now
+			if i == rounds { // the earlier writes are synced by now
 				before = synced()
 			}
 			was := synced()
@@ -46,8 +44,7 @@ func TestIdleLogsNeverSync(t *testing.T) {
 	})
 }
 
-// TestIdleReadersCostNothing: readers with nothing to read are not woken,
-// however many polls pass, and get the next event all the same.
+// Idle subscribers are not woken by polls, but still receive the next event.
 func TestIdleReadersCostNothing(t *testing.T) {
 	t.Parallel()
 	const readers, poll = 50, 20 * time.Millisecond
@@ -74,8 +71,8 @@ func TestIdleReadersCostNothing(t *testing.T) {
 					testkit.Eventually(t, "all readers wait", func() bool {
 						return sum(n.metrics(), "felix_subscriptions", `state="waiting"`) == sum(n.metrics(), "felix_subscriptions")
 					})
-					// The commit of the last event and the first poll after it wake readers once each, however late they get to it.
-					// From then on there is nothing.
+					// The last commit and the first poll after it each wake the subscribers once, possibly late. No
+					// wake-ups follow.
 					testkit.Eventually(t, "many polls pass and cost nothing", func() bool {
 						before := n.metrics()
 						time.Sleep(20 * poll)

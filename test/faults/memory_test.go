@@ -17,8 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// TestReplaysHoldBoundedMemory: fifty readers that go through an old log as
-// slowly as they like cost the broker a page each, not the log.
+// Fifty slow subscribers that replay a log cost the broker one page each, not the whole log.
 func TestReplaysHoldBoundedMemory(t *testing.T) {
 	t.Parallel()
 	const readers, size, page = 50, 16 << 10, 256 << 10
@@ -48,24 +47,22 @@ func TestReplaysHoldBoundedMemory(t *testing.T) {
 	if budget := int64(readers*page + 8<<20); most > budget {
 		t.Errorf("the broker holds %d bytes for them, more than %d", most, budget)
 	}
-	// They get the rest if they want it: one does.
+	// A subscriber that continues receives the rest.
 	if err := all[0].until(bounded(t), records); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestStalledTenthCostsNoMemory: of many readers on one
-// stream a tenth has stopped. The others lose nothing, and the broker holds no more
-// than 64 MiB above what it holds without the stalled ones.
+// When a tenth of a stream's subscribers stall, the others lose nothing and the broker's heap grows by at most 64 MiB.
 func TestStalledTenthCostsNoMemory(t *testing.T) {
 	t.Parallel()
 	healthy := scaled(900, 90)
-	const records, size, each = 400, 1 << 10, 100 // more than a window, a queue and a write hold
+	const records, size, each = 400, 1 << 10, 100 // more than a window, a queue and a write can buffer
 	resident := map[bool]float64{}
 	for _, stalled := range []bool{false, true} {
 		p := startProcess(t, nil, func(c *broker.Config) {
 			c.Streams.TailBytes = 4 << 20
-			c.Egress.SlowConsumerTimeout = admin.Duration(2 * testWait) // the stalled ones are there to the end
+			c.Egress.SlowConsumerTimeout = admin.Duration(2 * testWait) // the stalled subscriptions last until the end
 		})
 		s := p.create("s", queue(16, 128<<10, "DropNew"))
 		ctx := bounded(t)
@@ -91,7 +88,7 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 		if all := sum(p.metrics(), "felix_subscriptions"); stalled && all < float64(healthy+healthy/9) {
 			t.Errorf("%v subscriptions, the stalled ones are not there: the test shows nothing", all)
 		}
-		p.heap() // what is garbage has gone
+		p.heap() // collect garbage first
 		resident[stalled] = p.metrics()["process_resident_memory_bytes"]
 		p.stop()
 	}
@@ -101,13 +98,12 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 	}
 }
 
-// TestConnectionsThatComeToNothing: handshakes that never authenticate and
-// connections that vanish without a word leave neither goroutines nor memory behind.
+// Connections that never authenticate, or that vanish without closing, leak neither goroutines nor memory.
 func TestConnectionsThatComeToNothing(t *testing.T) {
 	t.Parallel()
 	attempts, atOnce := scaled(1_000, 150), 16
 	p := startProcess(t, nil, func(c *broker.Config) {
-		// Those that do subscribe need a part of it, on a machine that has other things to do.
+		// Leave enough time for the connections that subscribe, even on a busy host.
 		c.Limits.AuthTimeout = admin.Duration(4 * time.Second)
 		c.Limits.IdleTimeout = admin.Duration(8 * time.Second)
 	})
@@ -128,7 +124,7 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Some are gone before the broker has the last word of their handshake.
+	// Some clients vanish before the broker completes their handshake.
 	if n := sum(p.metrics(), "felix_connections_accepted_total"); n < float64(attempts) {
 		t.Errorf("%v connections were accepted of %d", n, 2*attempts)
 	}
@@ -140,7 +136,7 @@ func TestConnectionsThatComeToNothing(t *testing.T) {
 	}
 }
 
-// vanish connects, perhaps subscribes, and drops its socket.
+// vanish connects, optionally subscribes, and drops its socket.
 func (p *process) vanish(ctx context.Context, to net.Addr, s client.Stream, subscribes bool) error {
 	socket, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
@@ -148,7 +144,7 @@ func (p *process) vanish(ctx context.Context, to net.Addr, s client.Stream, subs
 	}
 	tr := &quic.Transport{Conn: socket}
 	defer tr.Close()
-	defer socket.Close() // before the transport could say goodbye
+	defer socket.Close() // before the transport can send CONNECTION_CLOSE
 	conn, err := tr.Dial(ctx, to, &tls.Config{InsecureSkipVerify: true}, &quic.Config{MaxIncomingUniStreams: 10})
 	if err != nil {
 		return err
@@ -165,7 +161,7 @@ func (p *process) vanish(ctx context.Context, to net.Addr, s client.Stream, subs
 			TenantID: tenant, Namespace: s.Namespace, Stream: s.Name, Start: &wire.Start{Kind: wire.StartEarliest},
 		})
 	} else {
-		b = wire.AppendHeader(b, 0, wire.PreauthMaxPayload) // and then nothing
+		b = wire.AppendHeader(b, 0, wire.PreauthMaxPayload) // a header without its payload
 	}
 	if _, err := k.Write(b); err != nil {
 		return err

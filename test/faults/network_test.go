@@ -16,8 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// TestPathMTUShrinks: when large datagrams stop getting through, both ways go
-// on with smaller ones, and what is idle but for pings is still good when it is used.
+// When large datagrams are dropped, both directions continue with smaller ones, and an idle connection remains usable.
 func TestPathMTUShrinks(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -25,7 +24,7 @@ func TestPathMTUShrinks(t *testing.T) {
 		n.net.EnableMTUDiscovery()
 		n.Start()
 		s := n.create("s")
-		// The reader, the publisher and one that is idle meanwhile have a path each.
+		// The subscriber, the publisher and an idle client each have their own path.
 		var lost atomic.Int32
 		r := newReader(subscribe(t, n.dial(overQUIC), s, client.SubscribeConfig{OnLost: func(err error) {
 			lost.Add(1)
@@ -38,7 +37,7 @@ func TestPathMTUShrinks(t *testing.T) {
 		idle.check = numbered(0)
 		p := publisher(t, n.dial(overQUIC), s, func(c *client.PublisherConfig) { c.Idempotent = true })
 		ctx := bounded(t)
-		// Enough for path MTU discovery to end where it wants to.
+		// Enough traffic for path MTU discovery to complete.
 		const before, after, size = 3_000, 300, 4 << 10
 		publish(t, p, 1, 0, before, size)
 		if err := r.until(ctx, before); err != nil {
@@ -62,8 +61,7 @@ func TestPathMTUShrinks(t *testing.T) {
 	})
 }
 
-// TestOneWayCut: when datagrams get through in one direction only, a
-// publisher and a reader are told within the time of a dead connection.
+// When datagrams pass in only one direction, publishers and subscribers get an error within the idle timeout.
 func TestOneWayCut(t *testing.T) {
 	t.Parallel()
 	for _, way := range []struct{ name, from, to string }{
@@ -91,7 +89,7 @@ func TestOneWayCut(t *testing.T) {
 				}
 				t.Logf("the publisher was told after %s", time.Since(begin))
 				for err = error(nil); err == nil; {
-					_, err = sub.Next(ctx) // what got through before the end is fine
+					_, err = sub.Next(ctx) // events that arrived before the cut are valid
 				}
 				if _, ok := errors.AsType[*client.LostError](err); !ok {
 					t.Errorf("the reader was told %v", err)
@@ -112,8 +110,7 @@ func TestOneWayCut(t *testing.T) {
 // longPublishTimeout ensures that only the loss of the connection can fail a publish.
 func longPublishTimeout(c *client.Config) { c.PublishTimeout = time.Hour }
 
-// TestKillWithAPublishInFlight: the caller of a publish that is under
-// way when the broker dies has its answer within 10 s.
+// A publish that is in flight when the broker is killed returns within 10 s.
 func TestKillWithAPublishInFlight(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -135,9 +132,7 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 	})
 }
 
-// TestKillAndRestartKeepsASubscription: a subscription object outlives kill -9
-// of the broker and goes on at the next offset. It also checks durability as far as a process
-// meets it: whatever was acknowledged is there.
+// A subscription survives SIGKILL of the broker and resumes at the next offset. Every acknowledged record survives too.
 func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	t.Parallel()
 	b := startProcess(t, nil, comesBack(t))
@@ -156,7 +151,7 @@ func TestKillAndRestartKeepsASubscription(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := r.until(ctx, 500*(2*round+1)); err != nil { // some are not read yet
+		if err := r.until(ctx, 500*(2*round+1)); err != nil { // leave some records unread
 			t.Fatal(err)
 		}
 		b.kill()
@@ -174,8 +169,7 @@ func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	}
 }
 
-// TestWithoutOffload: with segmentation offload switched off everything is
-// delivered all the same.
+// All records are delivered with segmentation offload disabled.
 func TestWithoutOffload(t *testing.T) {
 	t.Parallel()
 	b := startProcess(t, []string{"QUIC_GO_DISABLE_GSO=true", "QUIC_GO_DISABLE_ECN=true"})
@@ -192,8 +186,7 @@ func TestWithoutOffload(t *testing.T) {
 	}
 }
 
-// TestLagNoticeIsAlwaysReadable: a reader that is slow, not gone, reads all
-// that it was owed and then the notice; it is never replaced by a reset.
+// A slow subscriber receives all its queued records and then the lag notice, which is never replaced by a stream reset.
 func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -205,7 +198,7 @@ func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 			r := newReader(subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true}))
 			r.check = numbered(0)
 			p := publisher(t, n.dial(), s, single)
-			for at := range 40 + i { // one by one, so that each is an entry of the queue
+			for at := range 40 + i { // one at a time, so that each is a queue entry
 				publish(t, p, 1, at, 1, 4<<10)
 			}
 			err := r.toEnd(ctx)
@@ -217,8 +210,8 @@ func TestLagNoticeIsAlwaysReadable(t *testing.T) {
 	})
 }
 
-// TestRecordLargerThanTheWindow: records many times as large as what the client
-// lets the broker send ahead are delivered, alone, and so are those around them.
+// Records many times larger than the client's receive window are delivered in their own frames, as are their
+// neighbours.
 func TestRecordLargerThanTheWindow(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -245,8 +238,8 @@ func TestRecordLargerThanTheWindow(t *testing.T) {
 	})
 }
 
-// TestReplayLargerThanEveryWindow: a history of many times the stream's and the
-// connection's window flows to a client that waits for the answer first.
+// A history many times larger than the stream and connection windows reaches a client that first waits for the
+// subscribe response.
 func TestReplayLargerThanEveryWindow(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -256,7 +249,7 @@ func TestReplayLargerThanEveryWindow(t *testing.T) {
 		publish(t, publisher(t, n.dial(), s), 1, 0, records, 16<<10) // 16 MiB
 		c := n.dial(window(32<<10), func(c *client.Config) { c.MaxSubscriptionsPerConn = 3 })
 		var readers []*reader
-		for range 3 { // all of them before anybody reads
+		for range 3 { // open all subscriptions before reading any
 			r := newReader(subscribe(t, c, s, client.SubscribeConfig{Start: client.Earliest()}))
 			r.check = numbered(0)
 			readers = append(readers, r)
@@ -270,9 +263,8 @@ func TestReplayLargerThanEveryWindow(t *testing.T) {
 	})
 }
 
-// TestBacklogDoesNotStarveLiveSubscriptions: on one connection with a
-// subscription that works through a large backlog, 20 others get their events while it
-// has barely moved. What is measured is how much of the backlog went past meanwhile.
+// While one subscription replays a large backlog, 20 live subscriptions on the same connection receive their events
+// promptly. The delay is measured in backlog records delivered meanwhile.
 func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
 	t.Parallel()
 	const live, size = 20, 32 << 10
@@ -296,7 +288,7 @@ func TestBacklogDoesNotStarveLiveSubscriptions(t *testing.T) {
 	enough := make(chan struct{})
 	var replay errgroup.Group
 	replay.Go(func() error {
-		for { // again and again, so that it is always busy
+		for { // repeat the replay, so that there is always a backlog
 			sub, err := c.Subscribe(ctx, backlog, client.SubscribeConfig{Start: client.Earliest()})
 			if err != nil {
 				return err

@@ -75,7 +75,7 @@ func (n *endpoint) dial(change ...func(*client.Config)) *client.Client {
 	return c
 }
 
-// window gives a client receive windows of n bytes a stream.
+// window sets a client's per-stream receive window to n bytes.
 func window(n uint64) func(*client.Config) {
 	return func(c *client.Config) { c.StreamWindow = n }
 }
@@ -86,7 +86,7 @@ func adminName(stream string) admin.Name {
 
 func streamOf(name string) client.Stream { return client.Stream{Namespace: namespace, Name: name} }
 
-// create makes a stream.
+// create creates a stream.
 func (n *endpoint) create(name string, change ...func(*admin.StreamSpec)) client.Stream {
 	n.t.Helper()
 	spec := admin.StreamSpec{Name: adminName(name)}
@@ -101,7 +101,7 @@ func (n *endpoint) create(name string, change ...func(*admin.StreamSpec)) client
 
 func memory(s *admin.StreamSpec) { s.Durability = "Memory" }
 
-// queue bounds the lag of a stream's subscriptions.
+// queue limits the lag of a stream's subscriptions.
 func queue(entries int, bytes int64, onFull string) func(*admin.StreamSpec) {
 	return func(s *admin.StreamSpec) { s.Queue = admin.Queue{Entries: entries, Bytes: bytes, OnFull: onFull} }
 }
@@ -113,7 +113,7 @@ func (n *endpoint) remove(name string) {
 	}
 }
 
-// shard shows shard 0 of a stream.
+// shard returns the status of shard 0 of a stream.
 func (n *endpoint) shard(name string) admin.Shard {
 	n.t.Helper()
 	s, err := n.admin.Stream(bounded(n.t), adminName(name))
@@ -123,7 +123,7 @@ func (n *endpoint) shard(name string) admin.Shard {
 	return s.Shards[0]
 }
 
-// subscriptions are the readers of a stream, by id.
+// subscriptions returns a stream's subscriptions, ordered by id.
 func (n *endpoint) subscriptions(name string) []admin.Subscription {
 	n.t.Helper()
 	l, err := n.admin.Subscriptions(bounded(n.t), admin.SubscriptionQuery{Stream: adminName(name)})
@@ -133,8 +133,7 @@ func (n *endpoint) subscriptions(name string) []admin.Subscription {
 	return l.Subscriptions
 }
 
-// metrics is one scrape: by name and labels as they stand in the text, like
-// `felix_subscriptions{state="live"}`.
+// metrics scrapes the broker. The keys are series in the text format, such as `felix_subscriptions{state="live"}`.
 func (n *endpoint) metrics() map[string]float64 {
 	n.t.Helper()
 	req, err := http.NewRequestWithContext(bounded(n.t), http.MethodGet, n.admin.BaseURL+"/metrics", nil)
@@ -162,8 +161,8 @@ func (n *endpoint) metrics() map[string]float64 {
 	return out
 }
 
-// sum adds up a metric over its labels; some restrict it to series with that text. A
-// metric of which there is no series at all is misspelt, unless it is about streams.
+// sum totals the series of a metric, optionally only those whose labels contain the given texts. A metric without any
+// series is assumed to be misspelt, unless it is a per-stream metric.
 func sum(metrics map[string]float64, name string, some ...string) (total float64) {
 	known := strings.HasPrefix(name, "felix_stream_") || strings.HasPrefix(name, "felix_subscription_")
 	defer func() {
@@ -187,7 +186,7 @@ func sum(metrics map[string]float64, name string, some ...string) (total float64
 	return total
 }
 
-// publisher makes a publisher that is closed with its client.
+// publisher returns a publisher that is closed with its client.
 func publisher(t *testing.T, c *client.Client, s client.Stream, change ...func(*client.PublisherConfig)) *client.Publisher {
 	t.Helper()
 	var cfg client.PublisherConfig
@@ -201,10 +200,10 @@ func publisher(t *testing.T, c *client.Client, s client.Stream, change ...func(*
 	return p
 }
 
-// single sends each record in a frame of its own.
+// single sends each record in its own frame.
 func single(c *client.PublisherConfig) { c.MaxBatchRecords = 1 }
 
-// subscribe begins to read.
+// subscribe opens a subscription.
 func subscribe(t *testing.T, c *client.Client, s client.Stream, cfg client.SubscribeConfig) *client.Subscription {
 	t.Helper()
 	sub, err := c.Subscribe(bounded(t), s, cfg)

@@ -15,8 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// witness holds what any reader or publisher has seen at an offset: nobody else may
-// see something different there.
+// offsetChecker verifies that all publishers and subscribers observe the same record at each offset.
 type witness struct {
 	mu sync.Mutex
 	at map[uint64]string
@@ -39,7 +38,7 @@ func (w *witness) check(e *client.Event, source uint32, number uint64) error {
 	return w.saw(e.Offset, source, number)
 }
 
-// raise makes v at least n.
+// raise increases v to at least n.
 func raise(v *atomic.Uint64, n uint64) {
 	for was := v.Load(); was < n; was = v.Load() {
 		if v.CompareAndSwap(was, n) {
@@ -48,15 +47,14 @@ func raise(v *atomic.Uint64, n uint64) {
 	}
 }
 
-// TestJoinsUnderLoad: readers that subscribe at random offsets while four
-// publishers are at full speed see everything from there to the end, once, in order;
-// the ones that are cut off are told where, exactly.
+// Subscribers that join at random offsets under four saturating publishers receive every later record once and in
+// order. Those ended for lagging are given their exact resume offset.
 func TestJoinsUnderLoad(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		readers := scaled(200, 48)
-		most := scaled(16_000, 4_000) // records; publishers stop there if readers take for ever
+		most := scaled(16_000, 4_000) // caps the records if the subscribers are very slow
 		n := startNode(t)
 		s := n.create("s", queue(8, 64<<10, "DropNew"))
 		seen := newWitness()
@@ -88,7 +86,7 @@ func TestJoinsUnderLoad(t *testing.T) {
 
 		var subs []*reader
 		for i := range readers {
-			c := n.dial() // a few share one
+			c := n.dial() // several subscribers share each client
 			for range 8 {
 				r := newReader(subscribe(t, c, s, client.SubscribeConfig{
 					Start: client.At(rng.Uint64N(end.Load() + 1)), NoReconnect: i%2 == 0,
@@ -132,8 +130,8 @@ func TestJoinsUnderLoad(t *testing.T) {
 	})
 }
 
-// TestLongReplayIsNotCutShort: a reader slower than the publisher gets all of
-// its history; what is below live_offset is never dropped, whatever the queue.
+// A subscriber slower than the publisher receives its whole history. Records below live_offset are never dropped,
+// regardless of the queue limit.
 func TestLongReplayIsNotCutShort(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -154,8 +152,7 @@ func TestLongReplayIsNotCutShort(t *testing.T) {
 		if live := r.sub.LiveOffset(); live != history {
 			t.Fatalf("live from %d, want %d", live, history)
 		}
-		// For each eight records that it reads two more are published: it is far behind
-		// with more to come all the time.
+		// Publish two records for every eight read, so that the subscriber stays far behind a growing log.
 		ctx := bounded(t)
 		total := history
 		for r.next < history {
@@ -176,8 +173,7 @@ func TestLongReplayIsNotCutShort(t *testing.T) {
 	})
 }
 
-// TestOffsetsAreConsecutiveAcrossSegments: readers from random offsets of a log
-// of many segments never jump.
+// Subscriptions from random offsets of a log with many segments never skip an offset.
 func TestOffsetsAreConsecutiveAcrossSegments(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -26,15 +26,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// brokerEnv makes the test program a broker: its value is the configuration. The
-// broker is then the code under test, race detector included, in a process that can
-// be killed.
+// brokerEnv makes the test binary run as a broker, with the variable's value as its configuration. This runs the code
+// under test, including the race detector, in a process that can be killed.
 const brokerEnv = "FELIX_FAULTS_BROKER"
 
-// addresses is what a broker process prints once it serves.
+// addresses is the output of a broker process once it serves.
 type addresses struct{ QUIC, Admin string }
 
-// runBroker serves until its input ends, and is what TestMain becomes.
+// runBroker replaces TestMain in a broker process. It serves until its standard input ends.
 func runBroker(config string) int {
 	var cfg broker.Config
 	if err := json.Unmarshal([]byte(config), &cfg); err != nil {
@@ -50,7 +49,7 @@ func runBroker(config string) int {
 	if err := json.NewEncoder(os.Stdout).Encode(addresses{b.Addr().String(), b.AdminAddr().String()}); err != nil {
 		return 1
 	}
-	for in := bufio.NewScanner(os.Stdin); in.Scan(); { // each line asks for what is garbage to go
+	for in := bufio.NewScanner(os.Stdin); in.Scan(); { // each line requests a garbage collection
 		runtime.GC() // sync.Pool keeps its contents for one more collection
 		debug.FreeOSMemory()
 		fmt.Println()
@@ -117,7 +116,7 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 		TLS:   broker.TLS{CertFile: id.cert, KeyFile: id.key},
 		Auth:  broker.Auth{Keys: map[string]string{tenant: id.jwks}},
 		Admin: broker.Admin{Listen: "127.0.0.1:0"},
-		// A disk that is busy with other things is no fault: publishes wait for it.
+		// A busy disk is not a fault, so publishes wait for it.
 		Limits: broker.Limits{PublishIngressWait: admin.Duration(testWait)},
 	}
 	for _, f := range change {
@@ -126,13 +125,13 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 	return cfg
 }
 
-// comesBack is for a broker that is restarted: its addresses are its own until then.
+// withFixedAddrs reserves a broker's addresses, so that it can be restarted on them.
 func comesBack(t testing.TB) func(*broker.Config) {
 	addr, adminAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
 	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, adminAddr }
 }
 
-// process is a broker in a process of its own.
+// process is a broker in a child process.
 type process struct {
 	endpoint
 
@@ -154,7 +153,7 @@ func startProcess(t *testing.T, env []string, change ...func(*broker.Config)) *p
 	return p
 }
 
-// start runs the broker, at the addresses that it had before.
+// start runs the broker on its previous addresses.
 func (p *process) start() {
 	p.t.Helper()
 	self, err := os.Executable()
@@ -199,7 +198,7 @@ func (p *process) start() {
 	p.cfg.Listen, p.cfg.Admin.Listen = a.QUIC, a.Admin
 }
 
-// heap is how many bytes the broker holds once its garbage is collected.
+// heap returns the broker's heap size after a garbage collection.
 func (p *process) heap() int64 {
 	p.t.Helper()
 	return p.afterGC("go_memstats_heap_inuse_bytes")
@@ -225,17 +224,17 @@ func (p *process) afterGC(metric string) int64 {
 	return int64(sum(p.metrics(), metric))
 }
 
-// kill is kill -9.
+// kill sends SIGKILL.
 func (p *process) kill() {
 	p.t.Helper()
 	if err := p.cmd.Process.Kill(); err != nil {
 		p.t.Errorf("kill: %v", err)
 	}
-	_ = p.cmd.Wait() // it says that the process was killed
+	_ = p.cmd.Wait() // reports the kill
 	p.cmd = nil
 }
 
-// stop shuts the broker down, if it runs.
+// stop shuts the broker down if it is running.
 func (p *process) stop() {
 	p.t.Helper()
 	if p.cmd == nil {

@@ -12,11 +12,11 @@ import (
 	"felix.dev/felix/client"
 )
 
-// testWait bounds every wait of a test. It is no measure of anything.
+// testWait limits every wait. It is not a performance target.
 const testWait = 2 * time.Minute
 
-// scaled is a volume: under the race detector, which makes everything ten times as
-// slow, it is a part of it that still passes all buffers.
+// scaled selects a data volume. The race detector slows tests tenfold, so it gets a smaller volume that still fills
+// every buffer.
 func scaled(n, underRace uint64) uint64 {
 	if raceEnabled {
 		return underRace
@@ -24,8 +24,7 @@ func scaled(n, underRace uint64) uint64 {
 	return n
 }
 
-// bounded is a context of the test that ends after testWait, so that what hangs says
-// where it hangs.
+// bounded returns a context that ends after testWait, so that a hang fails at the blocked call.
 func bounded(t *testing.T) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), testWait, fmt.Errorf("not within %s", testWait))
@@ -33,11 +32,10 @@ func bounded(t *testing.T) context.Context {
 	return ctx
 }
 
-// recordHead is the part of a record that says which one it is.
+// recordHead is the size of the header that identifies a record.
 const recordHead = 12
 
-// record is number n of a source, of size bytes (at least recordHead). Every byte of
-// it follows from the two.
+// record returns record n of a source, with size bytes but at least recordHead. Its content is deterministic.
 func record(source uint32, n uint64, size int) []byte {
 	b := make([]byte, max(size, recordHead))
 	binary.BigEndian.PutUint32(b, source)
@@ -46,7 +44,7 @@ func record(source uint32, n uint64, size int) []byte {
 	return b
 }
 
-// filling is what the rest of record n begins with.
+// filling returns the bytes that follow the header of record n.
 func filling(n uint64) []byte { return pattern[n%256:] }
 
 // pattern is longer than any record of a test.
@@ -58,7 +56,7 @@ var pattern = func() []byte {
 	return bytes.Repeat(b, 128)
 }()
 
-// parseRecord reads a record back and checks all of it.
+// parseRecord returns a record's source and number, and verifies every byte.
 func parseRecord(b []byte) (source uint32, n uint64, err error) {
 	if len(b) < recordHead {
 		return 0, 0, fmt.Errorf("a record of %d bytes is none of ours", len(b))
@@ -70,11 +68,11 @@ func parseRecord(b []byte) (source uint32, n uint64, err error) {
 	return source, n, nil
 }
 
-// published is one record that was acknowledged.
+// published is an acknowledged record.
 type published struct{ offset, number uint64 }
 
-// publish sends records [from, from+n) of a source, a window at a time, and fails the
-// test unless each is acknowledged with its offset.
+// publish sends the records [from, from+n) of a source, one window at a time, and fails unless each is acknowledged
+// with an offset.
 func publish(t *testing.T, p *client.Publisher, source uint32, from, n uint64, size int) []published {
 	t.Helper()
 	got, err := tryPublish(bounded(t), p, source, from, n, size)
@@ -84,7 +82,7 @@ func publish(t *testing.T, p *client.Publisher, source uint32, from, n uint64, s
 	return got
 }
 
-// tryPublish is publish for goroutines that are not the test's own.
+// tryPublish is like publish, but returns an error, for use outside the test's goroutine.
 func tryPublish(ctx context.Context, p *client.Publisher, source uint32, from, n uint64, size int) ([]published, error) {
 	pending := make([]*client.Pending, 0, n)
 	for i := range n {
@@ -108,7 +106,7 @@ func tryPublish(ctx context.Context, p *client.Publisher, source uint32, from, n
 	return got, nil
 }
 
-// reader follows one subscription and holds it to the order of offsets.
+// reader reads one subscription and verifies the order of its offsets.
 type reader struct {
 	sub  *client.Subscription
 	next uint64 // offset of the next event
@@ -120,7 +118,7 @@ func newReader(sub *client.Subscription) *reader {
 	return &reader{sub: sub, next: sub.StartOffset()}
 }
 
-// take looks at events.
+// take verifies events and advances the reader.
 func (r *reader) take(events []client.Event) error {
 	for i := range events {
 		e := &events[i]
@@ -167,7 +165,7 @@ func (r *reader) one(ctx context.Context) (client.Event, error) {
 	return e, r.take([]client.Event{e})
 }
 
-// toEnd reads until the subscription ends and returns why it did.
+// toEnd reads until the subscription ends and returns its error.
 func (r *reader) toEnd(ctx context.Context) error {
 	for {
 		events, err := r.sub.NextBatch(ctx)
@@ -180,7 +178,7 @@ func (r *reader) toEnd(ctx context.Context) error {
 	}
 }
 
-// cause names the deadline that ended a wait.
+// cause annotates err with the deadline that ended the wait.
 func cause(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		return context.Cause(ctx)
@@ -188,7 +186,7 @@ func cause(ctx context.Context, err error) error {
 	return err
 }
 
-// numbered checks that record n is at offset first+n: one publisher, one at a time.
+// numbered checks that record n is at offset first+n, which is true for a single sequential publisher.
 func numbered(first uint64) func(*client.Event, uint32, uint64) error {
 	return func(e *client.Event, _ uint32, number uint64) error {
 		if e.Offset != first+number {

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// resumeAt is where an ended subscription says that its reader goes on.
+// resumeAt returns the resume offset in the error of an ended subscription.
 func resumeAt(err error) (uint64, bool) {
 	if lagged, ok := errors.AsType[*client.LaggedError](err); ok {
 		return lagged.ResumeFrom, true
@@ -30,8 +30,7 @@ func resumeAt(err error) (uint64, bool) {
 	return 0, false
 }
 
-// TestStalledReaderAmongFastOnes: nine readers that keep reading get every
-// record in order while a tenth has stopped, and the publisher is refused nothing.
+// While one of ten subscribers is stalled, the other nine receive every record in order and no publish is rejected.
 func TestStalledReaderAmongFastOnes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -63,7 +62,7 @@ func TestStalledReaderAmongFastOnes(t *testing.T) {
 			t.Errorf("%v records accepted, want %d; %v publishes shed", ok, records, all)
 		}
 
-		// The stalled one comes to life, is told where it was cut off, and gets the rest.
+		// The stalled subscriber reads again, receives its resume offset and catches up.
 		err := stalled.toEnd(ctx)
 		at, ok := resumeAt(err)
 		if !ok || at != stalled.next || at == records {
@@ -77,8 +76,8 @@ func TestStalledReaderAmongFastOnes(t *testing.T) {
 	})
 }
 
-// paced publishes a chunk at a time and lets the readers come up to its end before the
-// next one, so that no reader but a stalled one can lag by more than a chunk.
+// paced publishes in chunks and waits for the readers after each, so that only a stalled subscriber can lag by more
+// than a chunk.
 func paced(ctx context.Context, p *client.Publisher, records, chunk uint64, size int, readers []*reader) error {
 	for at := uint64(0); at < records; at += chunk {
 		if _, err := tryPublish(ctx, p, 1, at, chunk, size); err != nil {
@@ -95,8 +94,7 @@ func paced(ctx context.Context, p *client.Publisher, records, chunk uint64, size
 	return nil
 }
 
-// TestStalledSubscriptionOnASharedConnection: of three subscriptions on one
-// connection only the stalled one ends.
+// Of three subscriptions on one connection, only the stalled one ends.
 func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 	t.Parallel()
 	const chunk, size = 100, 4 << 10
@@ -133,9 +131,8 @@ func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 	}
 }
 
-// TestSlowConsumerIsNamedAndItsConnectionLives: the subscription goes, the
-// connection and the publisher on it stay, and the operator sees who it was. It is also
-// The write that is given up is in the middle of a frame larger than the window.
+// A slow subscription is ended and identified in the admin API and metrics, while its connection and the publisher on
+// it survive. The abandoned write is in the middle of a frame larger than the window.
 func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -146,9 +143,9 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 		r := newReader(subscribe(t, c, s, client.SubscribeConfig{OnLost: func(err error) { lost <- err }}))
 		r.check = numbered(0)
 		p := publisher(t, c, s)
-		publish(t, p, 1, 0, 1, 1<<20) // far more than the window takes
+		publish(t, p, 1, 0, 1, 1<<20) // far larger than the window
 
-		// Who is slow? While it is blocked it has a name, in the list and in the metrics.
+		// The blocked subscription appears in the list and in the metrics.
 		var slow admin.Subscription
 		testkit.Eventually(t, "the stalled subscription is listed as lagging", func() bool {
 			l, err := n.admin.Subscriptions(bounded(t), admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 1})
@@ -174,7 +171,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 			t.Errorf("%d connections, want the one", len(conns))
 		}
 
-		// The half frame is thrown away with its stream, and the record comes once, whole.
+		// The partial frame is discarded with its stream, and the record is delivered once and complete.
 		ctx := bounded(t)
 		if err := r.until(ctx, 101); err != nil {
 			t.Fatal(err)
@@ -190,14 +187,14 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 			t.Errorf("subscriptions ended: %v in all", ended)
 		}
 		id := `subscription="` + strconv.FormatUint(n.subscriptions("s")[0].ID, 10) + `"`
-		testkit.Eventually(t, "a reader that has everything has no lag", func() bool { // it may have the last record before the broker notes it
+		testkit.Eventually(t, "a reader that has everything has no lag", func() bool { // the client may receive the last record before the broker accounts for it
 			return sum(n.metrics(), "felix_subscription_lag_records", `stream="dev/default/s"`, id) == 0
 		})
 	})
 }
 
-// TestNothingIsLeftOfOverflownSubscriptions: registry, goroutines and gauges are
-// as before once many subscriptions have overflown and gone.
+// The registry, goroutine count and gauges return to their initial values after many subscriptions have overflowed and
+// ended.
 func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 	t.Parallel()
 	const conns, each, records, size = 4, 125, 64, 4 << 10
@@ -218,13 +215,13 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 			subs = append(subs, subscribe(t, c, s, client.SubscribeConfig{NoReconnect: true}))
 		}
 	}
-	// Each gets more than its window and its queue hold.
+	// Publish more than each window and queue can buffer.
 	publish(t, pub, 1, 1, 4*records, 16<<10)
 	testkit.Eventually(t, "all subscriptions are over", func() bool { return len(p.subscriptions("s")) == 0 })
 	if n := sum(p.metrics(), "felix_subscriptions"); n != 0 {
 		t.Errorf("the gauge says %v subscriptions", n)
 	}
-	testkit.Eventually(t, "as many have ended as were started", func() bool { // each is counted after it has left the list
+	testkit.Eventually(t, "as many have ended as were started", func() bool { // each is counted after it is removed from the list
 		m := p.metrics()
 		return sum(m, "felix_subscriptions_started_total") == conns*each && sum(m, "felix_subscriptions_ended_total") == conns*each
 	})
@@ -243,8 +240,7 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 	}
 }
 
-// TestBlockingReaderIsNotWaitedForForEver: under Block a reader that has stopped
-// costs publishers the configured time and no more.
+// With Block, a stalled subscriber delays publishers for no longer than the configured timeout.
 func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -257,7 +253,7 @@ func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 		p := publisher(t, n.dial(), s, single)
 		ctx := bounded(t)
 		accepted, refused := uint64(0), 0
-		for sum(n.metrics(), "felix_subscriptions") > 0 { // until it is ended
+		for sum(n.metrics(), "felix_subscriptions") > 0 { // until the broker ends the subscription
 			time.Sleep(250 * time.Millisecond)
 			for range 16 {
 				pending, err := p.Publish(ctx, client.Message{Payload: record(1, accepted, 4<<10)})
@@ -279,7 +275,7 @@ func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 		if refused == 0 {
 			t.Error("no publisher was told that it is held up")
 		}
-		publish(t, p, 1, accepted, 200, 4<<10) // nobody is in the way any more
+		publish(t, p, 1, accepted, 200, 4<<10) // no subscriber blocks publishes any more
 		err := stalled.toEnd(ctx)
 		if at, ok := resumeAt(err); !ok || at != stalled.next {
 			t.Errorf("the blocking reader stands at %d and was told %v", stalled.next, err)
@@ -292,8 +288,8 @@ func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 	})
 }
 
-// TestBytesHeldForAReaderAreBounded: with entries far below their bound it is
-// the bytes that end a reader that has stopped, and what is held for it stays below.
+// The byte limit ends a stalled subscription that is far below its entry limit, and its queued bytes stay below the
+// limit.
 func TestBytesHeldForAReaderAreBounded(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -312,15 +308,14 @@ func TestBytesHeldForAReaderAreBounded(t *testing.T) {
 		if at, ok := resumeAt(err); !ok || at != stalled.next {
 			t.Errorf("the reader stands at %d and was told %v", stalled.next, err)
 		}
-		// What it got is what its window, one write under way and its bound hold.
+		// It received at most its window, one write in flight and its byte limit.
 		if got := stalled.next * size; got > 2*bound {
 			t.Errorf("the stalled reader was kept %d bytes, its bound is %d", got, bound)
 		}
 	})
 }
 
-// TestGaugesSurviveTheRace: after subscribing, overflowing and unsubscribing at
-// random beside a publisher the gauges are 0, and were never below.
+// After random subscribes, overflows and unsubscribes under load, the gauges are 0 and were never negative.
 func TestGaugesSurviveTheRace(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -349,7 +344,7 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 						return err
 					}
 					switch i % 3 {
-					case 0: // at once
+					case 0: // unsubscribe immediately
 					case 1: // after some records
 						r := newReader(sub)
 						if err := r.until(ctx, r.next+8); err != nil {
@@ -357,7 +352,7 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 								return err
 							}
 						}
-					case 2: // when it has overflown, or nearly
+					case 2: // at or near overflow
 						time.Sleep(2 * time.Millisecond)
 					}
 					if err := sub.Close(); err != nil {
@@ -398,9 +393,8 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 	})
 }
 
-// TestHeldUpStreamLeavesTheOthers: publishes to a
-// stream that waits (here for a reader under Block) do not hold up those to another
-// stream on the same connection.
+// Publishes to a stream that is blocked by a subscriber do not delay publishes to another stream on the same
+// connection.
 func TestHeldUpStreamLeavesTheOthers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -78,8 +78,7 @@ func (k *stack) start() {
 	}
 }
 
-// stop shuts down in the order that package broker does. What a failing disk says
-// about it is not an error of the test.
+// stop shuts down in the same order as package broker. It ignores errors from a failing disk.
 func (k *stack) stop() {
 	if k.server == nil {
 		return
@@ -100,7 +99,7 @@ func (k *stack) restart() {
 	k.start()
 }
 
-// directory knows one stream.
+// directory is a server.Directory with one stream.
 type directory struct {
 	st         *stream.Stream
 	generation atomic.Uint64
@@ -117,7 +116,7 @@ func (d *directory) Stream(n stream.Name) (*stream.Stream, error) {
 	return d.st, nil
 }
 
-// everybody may do everything.
+// allowAll accepts every token and grants all permissions.
 type everybody struct{}
 
 func (everybody) Verify(context.Context, string, string) (*auth.Principal, error) {

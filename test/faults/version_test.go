@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// floors are the oldest versions of the modules that read the network which no advisory
-// known to us is about. `govulncheck` knows more; this holds without a network.
+// minVersions are the oldest versions of the network-facing modules without a known advisory. `govulncheck` is more
+// thorough, but needs network access.
 var floors = map[string]string{
 	// v0.57.0: expansion of HTTP/3 header fields; v0.54.1: panic on an unfinished
 	// handshake; v0.48.2 and before: floods of control frames.
@@ -23,8 +23,7 @@ var floors = map[string]string{
 	"github.com/cenkalti/backoff/v5": "v5.0.0",
 }
 
-// TestPinnedVersions: what speaks to strangers is pinned at a version that is
-// not known to be vulnerable.
+// Modules that parse untrusted input are pinned at versions without known vulnerabilities.
 func TestPinnedVersions(t *testing.T) {
 	b, err := os.ReadFile("../../go.mod")
 	if err != nil {
@@ -37,7 +36,7 @@ func TestPinnedVersions(t *testing.T) {
 	for module, floor := range floors {
 		have, ok := pinned[module]
 		if !ok && module != "github.com/quic-go/quic-go" {
-			continue // it is not used any more
+			continue // no longer a dependency
 		}
 		if older(have, floor) {
 			t.Errorf("%s is pinned at %q, below %s", module, have, floor)
@@ -50,7 +49,7 @@ func TestPinnedVersions(t *testing.T) {
 	}
 }
 
-// older compares versions without pre-releases.
+// older compares two versions that have no pre-release suffix.
 func older(a, b string) bool {
 	x, y := numbers(a), numbers(b)
 	for i := range x {
@@ -64,7 +63,7 @@ func older(a, b string) bool {
 func numbers(v string) (n [3]int) {
 	v, _, _ = strings.Cut(strings.TrimPrefix(v, "v"), "-")
 	for i, part := range strings.SplitN(v, ".", 3) {
-		n[i], _ = strconv.Atoi(part) // what is no number is older than all
+		n[i], _ = strconv.Atoi(part) // a non-numeric part sorts first
 	}
 	return n
 }

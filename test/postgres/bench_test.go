@@ -53,7 +53,7 @@ func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 const measured = 5 * time.Second
 
-// rate is how many appends writers manage in a second.
+// rate returns the appends per second of concurrent writers.
 func rate(t testing.TB, writers int, appendOne func(context.Context, int) error) float64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), measured)
@@ -102,12 +102,12 @@ func byQUIC(t testing.TB, d *database) func(context.Context, int) error {
 	}
 }
 
-// latency is from COMMIT to the reader's receipt.
+// latency measures the time from COMMIT to delivery.
 func latency(t testing.TB, d *database, listen bool) (p50, p99 time.Duration) {
 	t.Helper()
 	n, pause := 1000, 2*time.Millisecond
 	if !listen {
-		n, pause = 100, 100*time.Millisecond // not in step with the poll
+		n, pause = 100, 100*time.Millisecond // out of phase with the poll interval
 	}
 	b := startBroker(t, func(c *broker.Config) {
 		c.Streams.PollInterval, c.Postgres.NoListen = broker.Duration(5*time.Second), !listen
@@ -140,7 +140,7 @@ func latency(t testing.TB, d *database, listen bool) (p50, p99 time.Duration) {
 		mu.Lock()
 		sent := at[i]
 		mu.Unlock()
-		if !sent.IsZero() { // else it was received before COMMIT had returned
+		if !sent.IsZero() { // otherwise it was delivered before COMMIT returned
 			all = append(all, received.Sub(sent))
 		} else {
 			all = append(all, 0)
@@ -150,8 +150,8 @@ func latency(t testing.TB, d *database, listen bool) (p50, p99 time.Duration) {
 	return all[len(all)/2], all[len(all)*99/100]
 }
 
-// databaseCPU is what all processes of the server use in twenty seconds, in which a thousand records are appended and
-// read by many.
+// databaseCPU returns the CPU time of all server processes over twenty seconds, during which a thousand records are
+// appended and delivered to many subscribers.
 func databaseCPU(t testing.TB, d *database, pid, readers int) time.Duration {
 	t.Helper()
 	b := startBroker(t, polls(5*time.Second))
@@ -185,7 +185,7 @@ func databaseCPU(t testing.TB, d *database, pid, readers int) time.Duration {
 	return groupCPU(t, pid) - before
 }
 
-// groupCPU adds up what a process and its children have used, those that have ended included.
+// groupCPU returns the CPU time of a process and its children, including those that have exited.
 func groupCPU(t testing.TB, pid int) (sum time.Duration) {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
@@ -203,7 +203,7 @@ func groupCPU(t testing.TB, pid int) (sum time.Duration) {
 		if !ok || len(fields) < 15 || !own && fields[1] != strconv.Itoa(pid) {
 			continue
 		}
-		sched, err := os.ReadFile("/proc/" + e.Name() + "/schedstat") // exact, where the times in stat are of ticks
+		sched, err := os.ReadFile("/proc/" + e.Name() + "/schedstat") // exact, whereas stat counts ticks
 		if err != nil {
 			continue
 		}
@@ -216,7 +216,7 @@ func groupCPU(t testing.TB, pid int) (sum time.Duration) {
 		if !own {
 			continue
 		}
-		for _, ticks := range fields[13:15] { // of children that have ended
+		for _, ticks := range fields[13:15] { // time of exited children
 			n, _ := strconv.Atoi(ticks)
 			sum += time.Duration(n) * 10 * time.Millisecond
 		}

@@ -26,13 +26,13 @@ type member struct {
 	access *access
 }
 
-// access is how clients come to brokers, and what these come with.
+// access contains the credentials and certificates of brokers and their clients.
 type access struct {
 	keys, token string
 	served      pki.Paths
 }
 
-// startCluster runs three brokers that are one cluster, with a client that knows only its own.
+// startCluster starts a three-broker cluster. Each member has a client that knows only that broker.
 func startCluster(t *testing.T) []*member {
 	t.Helper()
 	dir := t.TempDir()
@@ -82,15 +82,14 @@ func startCluster(t *testing.T) []*member {
 			_ = m.client.Close()
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
-			_ = b.Shutdown(ctx) // the last ones have no majority
+			_ = b.Shutdown(ctx) // the last brokers have no majority
 		})
 		members = append(members, m)
 	}
 	return members
 }
 
-// Nobody owns a stream in a database: every broker of a cluster serves all of it, takes publishes, and goes on
-// without the others.
+// A PostgreSQL stream has no owner. Every broker serves it, accepts publishes and continues without the others.
 func TestEveryBrokerServes(t *testing.T) {
 	d := newDatabase(t)
 	members := startCluster(t)
@@ -119,7 +118,7 @@ func TestEveryBrokerServes(t *testing.T) {
 			wants(t, sub, r.Offset, text)
 		}
 	}
-	// One that has lost the others, and with them the catalog's majority, serves on.
+	// A broker keeps serving after the catalog has lost its majority.
 	for _, m := range members[1:] {
 		_ = m.client.Close()
 		if err := m.Shutdown(bounded(t)); err != nil {
@@ -134,7 +133,7 @@ func TestEveryBrokerServes(t *testing.T) {
 	wants(t, subs[0], 5, "c")
 }
 
-// A stream that a cluster deletes and makes again begins beyond the first, and misses nothing in between.
+// A recreated stream starts after the deleted one and includes the records appended in between.
 func TestClusterDeletesAndMakesAgain(t *testing.T) {
 	d := newDatabase(t)
 	members := startCluster(t)

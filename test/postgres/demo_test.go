@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker"
 )
 
-// The command line: migrate, the script, and the demonstration over a database that was named and over its own. It
-// ends by itself, and shows what it says.
+// Runs migrate, its script output, and the demo against both a given database and a temporary one. The demo exits
+// unprompted with the expected output.
 func TestCommandLine(t *testing.T) {
 	felix := filepath.Join(t.TempDir(), "felix")
 	run := func(want string, name string, args ...string) string {
@@ -21,7 +21,7 @@ func TestCommandLine(t *testing.T) {
 		}
 		return string(out)
 	}
-	// It may have to compile everything, which takes minutes beside other work.
+	// A cold build can take minutes on a busy host.
 	if out, err := osexec.CommandContext(t.Context(), "go", "build", "-o", felix, "felix.dev/felix/cmd/felix").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// createMany makes n streams in a database, called s0, s1, ...
+// createMany creates n streams named s0, s1, ... in a database.
 func (b *brokerOf) createMany(d *database, n int) {
 	b.t.Helper()
 	for i := range n {
@@ -33,7 +33,7 @@ func (b *brokerOf) createNamed(name string, db admin.Database) {
 	testkit.Eventually(b.t, "stream "+name, func() bool { return b.shard(name).Error == "" })
 }
 
-// connections of a broker to a database.
+// connections counts a broker's connections to a database.
 func connections(t testing.TB, c rower, name string) (n int) {
 	t.Helper()
 	if err := c.QueryRow(bounded(t), "SELECT count(*) FROM pg_stat_activity WHERE datname = $1 AND application_name = 'felix'", name).Scan(&n); err != nil {
@@ -42,12 +42,12 @@ func connections(t testing.TB, c rower, name string) (n int) {
 	return n
 }
 
-// A transaction holds more streams than a broker has connections: publishes to those wait, and are refused in bounded
-// time; what is published to others is written, and all of them are read.
+// A transaction locks more streams than the broker has connections. Publishes to those streams are rejected in bounded
+// time, publishes to others succeed, and every stream can be read.
 func TestTransactionHoldsManyStreams(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, func(c *broker.Config) {
-		c.Postgres.Connections = 4                               // of which publishes have one, for a second each
+		c.Postgres.Connections = 4                               // publishes share one connection, for a second each
 		c.Postgres.StatementTimeout = broker.Duration(time.Hour) // a read that waits for a publish outlasts the test
 	})
 	const held = 6
@@ -72,7 +72,7 @@ func TestTransactionHoldsManyStreams(t *testing.T) {
 		}
 	}
 	began := time.Now()
-	appendTo(t, d.connect(), "a") // is read although all publishes wait
+	appendTo(t, d.connect(), "a") // delivered although all publishes are blocked
 	wants(t, sub, 0, "a")
 	testkit.TimeLimit(t, "reading", time.Since(began), 15*time.Second)
 	if at, err := b.publish("b"); err != nil || at != 1 {
@@ -90,12 +90,12 @@ func TestTransactionHoldsManyStreams(t *testing.T) {
 	}
 }
 
-// Many streams are a goroutine or two each and no connection, idle or busy; and what one broker hears is looked for in
-// the stream that it is about.
+// A stream costs one or two goroutines and no connection, whether idle or busy. A notification causes a read of only
+// its own stream.
 func TestManyStreams(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(2*time.Second))
-	n := 300 // a thousand take a minute to make, and look the same
+	n := 300 // a thousand take a minute to create and give the same result
 	if testing.Short() {
 		n = 100
 	}
@@ -106,7 +106,7 @@ func TestManyStreams(t *testing.T) {
 	if each := float64(runtime.NumGoroutine()-before) / float64(n); each > 3 {
 		t.Errorf("%.1f goroutines for each of %d streams", each, n)
 	}
-	time.Sleep(time.Second) // what making them has left to do
+	time.Sleep(time.Second) // let the work caused by their creation finish
 	used, reads := cpu(t), b.count("felix_postgres_reads_total")
 	idle := measure()
 	used, reads = cpu(t)-used, b.count("felix_postgres_reads_total")-reads
@@ -130,8 +130,8 @@ func TestManyStreams(t *testing.T) {
 	}
 }
 
-// Two transactions append to two streams in opposite order. PostgreSQL ends one of them, whose client sees a deadlock
-// (40P01); the other commits, and nothing of the first is left.
+// Two transactions append to two streams in opposite order. PostgreSQL aborts one with a deadlock error (40P01), which
+// leaves no records, and the other commits.
 func TestStreamsInOppositeOrder(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -172,8 +172,7 @@ func TestStreamsInOppositeOrder(t *testing.T) {
 	}
 }
 
-// A prepared transaction holds its stream as any other does, also when who prepared it is gone; what is published
-// meanwhile is refused, and follows once it is committed.
+// A prepared transaction locks its stream even after its session has ended. Publishes are rejected until it commits.
 func TestPreparedTransactionHoldsTheStream(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6), func(c *broker.Config) { c.Postgres.StatementTimeout = broker.Duration(300 * time.Millisecond) })
@@ -192,7 +191,7 @@ func TestPreparedTransactionHoldsTheStream(t *testing.T) {
 	appendTo(t, tx, "never")
 	exec(t, tx, "ROLLBACK TO s")
 	exec(t, tx, "PREPARE TRANSACTION '"+d.name+"'")
-	testkit.Eventually(t, "a publish that is refused for it", func() bool { // and not because something else took too long
+	testkit.Eventually(t, "a publish that is refused for it", func() bool { // and not because of an unrelated timeout
 		at, err := b.publish("never")
 		if err == nil {
 			t.Fatalf("published at %d", at)

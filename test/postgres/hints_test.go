@@ -10,14 +10,14 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// cutListeners ends the connections that listen in a database.
+// cutListeners terminates the database's LISTEN connections.
 func (d *database) cutListeners(t *testing.T) {
 	t.Helper()
 	exec(t, d.connect(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1 AND query = 'LISTEN felix'", d.name)
 }
 
-// The listener is cut, and then the log goes quiet but for one record without a hint. It comes within a poll
-// interval; and the listener comes back by itself.
+// After the LISTEN connection is terminated, a record without a notification arrives within a poll interval, and the
+// listener reconnects.
 func TestListenerIsCut(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(time.Second))
@@ -39,7 +39,8 @@ func TestListenerIsCut(t *testing.T) {
 	b.listening()
 }
 
-// Nobody can listen: streams are read at the poll interval, readiness says so and stays, and nothing spins.
+// If LISTEN is unavailable, streams are polled without busy-looping, and the broker stays ready and reports the
+// problem.
 func TestNobodyCanListen(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond), deaf)
@@ -69,7 +70,7 @@ func TestIdleCostsNothing(t *testing.T) {
 		b.subscribe(client.Latest())
 	}
 	d.cutListeners(t)
-	time.Sleep(2 * time.Second) // what subscribing has left to do
+	time.Sleep(2 * time.Second) // let the work caused by subscribing finish
 	reads, before := b.count("felix_postgres_reads_total"), cpu(t)
 	idle := measure()
 	used, reads := cpu(t)-before, b.count("felix_postgres_reads_total")-reads
@@ -82,14 +83,14 @@ func TestIdleCostsNothing(t *testing.T) {
 	}
 }
 
-// measure waits for four seconds, or for longer on a machine that is busy, and says how long it was.
+// measure sleeps for at least four seconds and returns the elapsed time.
 func measure() time.Duration {
 	begin := time.Now()
 	time.Sleep(4 * time.Second) //nolint:forbidigo // it is what is measured
 	return time.Since(begin)
 }
 
-// cpu is what this process has used.
+// cpu returns the CPU time of this process.
 func cpu(t testing.TB) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
@@ -99,8 +100,8 @@ func cpu(t testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// The queue of notifications is full, because somebody listens and never takes them: appends commit all the same,
-// without a hint, and come by the poll.
+// When a stuck listener fills the notification queue, appends still commit without a notification and are found by
+// polling.
 func TestQueueOfNotificationsIsFull(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200*time.Millisecond))
@@ -108,7 +109,7 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 
-	stuck := d.connect() // holds what is notified from here on
+	stuck := d.connect() // keeps later notifications in the queue
 	exec(t, stuck, "LISTEN something")
 	exec(t, stuck, "BEGIN")
 	exec(t, c, "SELECT pg_notify('something', repeat('x', 7000) || i) FROM generate_series(1, 1000) i")
@@ -116,7 +117,7 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	if err := c.QueryRow(bounded(t), "SELECT pg_notification_queue_usage()").Scan(&usage); err != nil || usage == 0 {
 		t.Fatal(usage, err)
 	}
-	// The whole queue is 8 GB: it counts as full earlier here.
+	// The real queue is 8 GB, so lower the threshold at which it counts as full.
 	exec(t, c, fmt.Sprintf("SET felix.notify_below = '%.12f'", usage/2))
 	hints := b.count("felix_postgres_notifications_total")
 	for i := range 5 {
@@ -126,7 +127,7 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	if n := b.count("felix_postgres_notifications_total"); n != hints {
 		t.Errorf("%v hints", n-hints)
 	}
-	// Once it is emptied there are hints again.
+	// Notifications resume once the queue is drained.
 	exec(t, stuck, "COMMIT")
 	exec(t, stuck, "UNLISTEN *")
 	b.listening()
@@ -138,7 +139,7 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	testkit.Eventually(t, "a hint", func() bool { return b.count("felix_postgres_notifications_total") > hints })
 }
 
-// What somebody sets felix.notify_below to is no reason for his appends to fail.
+// An invalid felix.notify_below does not make appends fail.
 func TestNonsenseThatNotifiesAnyway(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)

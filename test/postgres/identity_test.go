@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// rewound is a database that was set back behind what readers have seen, and has gone on since: what a failover that
-// loses commits, or a backup, leaves behind before any broker has looked.
+// rewound rolls a database back past delivered records and appends new ones before any broker polls, as a lossy
+// failover or a restore would.
 func rewound(t *testing.T, d *database, keep, more int) {
 	t.Helper()
 	c := d.connect()
@@ -23,8 +23,8 @@ func rewound(t *testing.T, d *database, keep, more int) {
 	commit(t, tx)
 }
 
-// A database that was set back and has gone on beyond what readers know, all before the broker looked, is another log:
-// nothing of it is delivered as if it followed, also not to who reads history.
+// A database that was rolled back and then passed the delivered offsets, all between two polls, is a different log.
+// None of it is delivered as a continuation, even to a subscriber that reads history.
 func TestDatabaseGoesBackAndOn(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
@@ -42,7 +42,7 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
-	// A reader of history, which nobody had read before the database went back.
+	// This subscriber requests history that was not read before the rollback.
 	late := b.subscribe(client.At(15))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -55,7 +55,7 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 			t.Fatalf("offset %d is %q", e.Offset, e.Payload)
 		}
 	}
-	// Made again it begins beyond both.
+	// The recreated stream starts after both logs.
 	if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); err != nil {
 		t.Fatal(err)
 	}
@@ -67,10 +67,10 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 	wants(t, b.subscribe(client.Earliest()), at, "new")
 }
 
-// Before the tailer has noticed, readers of history get nothing of another log either.
+// History reads return nothing from a different log, even before the tailer has noticed.
 func TestHistoryOfALogThatWentBack(t *testing.T) {
 	d := newDatabase(t)
-	b := startBroker(t, deaf) // and never polls
+	b := startBroker(t, deaf) // and it never polls
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
 	for range 10 {
@@ -92,11 +92,11 @@ func TestHistoryOfALogThatWentBack(t *testing.T) {
 			}
 		}
 		cancel()
-		b.problem("was rolled back") // it was noticed by that
+		b.problem("was rolled back") // the history read detected it
 	}
 }
 
-// The DSN file is swapped to another database with the same schema and stream.
+// The DSN file is switched to another database with the same schema and stream.
 func TestAnotherDatabase(t *testing.T) {
 	d, other := newDatabase(t), newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
@@ -119,13 +119,13 @@ func TestAnotherDatabase(t *testing.T) {
 	b.problem("")
 	appendTo(t, d.connect(), "b")
 	wants(t, sub, 1, "b")
-	// One without the stream.
+	// A database without the stream.
 	empty := newDatabase(t)
 	d.write(empty.dsn())
 	b.problem("no such stream")
 	d.write(d.dsn())
 	b.problem("")
-	// And one that is the same: a move, with the log.
+	// A copy of the original database, including the log.
 	exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
 	moved := &database{t: t, server: shared, name: d.name + "_moved", file: d.file}
 	testkit.Eventually(t, "a copy", func() bool {
@@ -140,7 +140,7 @@ func TestAnotherDatabase(t *testing.T) {
 	wants(t, sub, 2, "c")
 }
 
-// replicaOf is a read-only copy of a server, which follows it.
+// replicaOf starts a read-only streaming replica of a server.
 func replicaOf(t *testing.T, d *database) *database {
 	t.Helper()
 	replica, err := d.server.Clone(bounded(t), serverDir(t))
@@ -151,15 +151,15 @@ func replicaOf(t *testing.T, d *database) *database {
 	return &database{t: t, server: replica, name: d.name, file: d.file}
 }
 
-// A replica that lags has not gone back: the stream goes on by itself once it has caught up. One that was promoted
-// without the last commits has, and says so. Once it can be written to, retention and publishes work.
+// A lagging replica is not a rollback, and the stream resumes once it catches up. A replica promoted without the last
+// commits is reported as one. Retention and publishes work once it is writable.
 func TestFailover(t *testing.T) {
 	d := newDatabaseOf(t, ownServer(t), true)
 	exec(t, d.connect(), "SELECT felix.create_stream('orders')")
 	replica := replicaOf(t, d)
 	c, r := d.connect(), replica.connect()
 	b := startBroker(t, polls(50*time.Millisecond))
-	b.create(d, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 20 }) // never the newest, by which the log is recognised
+	b.create(d, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 20 }) // never removes the newest record, which identifies the log
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, c, "a")
 	wants(t, sub, 0, "a")
@@ -181,7 +181,7 @@ func TestFailover(t *testing.T) {
 	appendTo(t, c, "c")
 	wants(t, sub, 2, "c")
 
-	// The primary is lost with a commit that readers have seen.
+	// The primary is lost with a commit that subscribers have received.
 	d.write(d.dsn())
 	testkit.Eventually(t, "the primary", func() bool { _, err := b.publish("d"); return err == nil })
 	wants(t, sub, 3, "d")
@@ -197,7 +197,7 @@ func TestFailover(t *testing.T) {
 	}
 	d.write(replica.dsn())
 	b.problem("was rolled back")
-	// It was replayed with the rest of what it had received; the record is taken away, as if it had not.
+	// The replica replays everything that it received, so delete the record to simulate its loss.
 	exec(t, r, "SELECT pg_wal_replay_resume()")
 	exec(t, r, "SELECT pg_promote()")
 	exec(t, r, "DELETE FROM felix.records WHERE log_offset = 4")

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/pglog/pgserver"
 )
 
-// shared is the server that tests have databases of their own in.
+// shared is the server in which each test creates its own databases.
 var shared *pgserver.Server
 
 func TestMain(m *testing.M) {

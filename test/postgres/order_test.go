@@ -9,8 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// Two transactions append at once. The second waits for the first, so that a reader never passes what is not
-// committed yet.
+// Of two concurrent appends, the second waits for the first, so that a subscriber never passes an uncommitted record.
 func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -25,7 +24,7 @@ func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	}
 	done := make(chan uint64, 1)
 	go func() { done <- appendTo(t, second, "b") }()
-	silent(t, sub) // also what the second has, which is not there yet
+	silent(t, sub) // the second transaction's record is not visible either
 	select {
 	case at := <-done:
 		t.Fatalf("the second got %d while the first is open", at)
@@ -38,7 +37,7 @@ func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	wants(t, sub, 0, "a", "b")
 }
 
-// A rollback leaves no offset behind, whether it is of a transaction, of a savepoint or of a backend that dies.
+// Rolling back a transaction or savepoint, or killing the backend, leaves no gap in the offsets.
 func TestWhatIsRolledBackLeavesNoOffset(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -76,7 +75,7 @@ func TestWhatIsRolledBackLeavesNoOffset(t *testing.T) {
 	wants(t, sub, 0, "a", "b", "c")
 }
 
-// A batch is one behind the other, and nothing of it comes without the rest.
+// A batch has consecutive offsets and becomes visible atomically.
 func TestBatch(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -103,7 +102,7 @@ func TestBatch(t *testing.T) {
 	}
 }
 
-// A transaction that is prepared cannot have notified: it says so beforehand, and its record comes by the poll.
+// A prepared transaction cannot notify, so it disables notifications first and its record is found by polling.
 func TestPreparedTransaction(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6))
@@ -119,7 +118,7 @@ func TestPreparedTransaction(t *testing.T) {
 	wants(t, sub, 0, "a")
 }
 
-// What is appended to several streams, and in several ways, by many at once is dense in each of them.
+// Concurrent appends to several streams, by several methods, leave no gaps in any stream.
 func TestManyWritersAtOnce(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)

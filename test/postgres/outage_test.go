@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// serverDir is a folder for a server's data, which runs as another user.
+// serverDir returns a data directory for a server, which runs as another user.
 func serverDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "felix-postgres")
@@ -31,7 +31,7 @@ func serverDir(t testing.TB) string {
 	return dir
 }
 
-// ownServer is a server that a test may do anything to.
+// ownServer starts a dedicated server, which the test may stop or reconfigure.
 func ownServer(t testing.TB, settings ...string) *pgserver.Server {
 	t.Helper()
 	s, err := pgserver.Start(bounded(t), serverDir(t), settings...)
@@ -46,8 +46,8 @@ func ownServer(t testing.TB, settings ...string) *pgserver.Server {
 	return s
 }
 
-// The database is killed under load and comes back: what was committed is delivered once and in order, by the same
-// subscription, and the streams that are not in it notice nothing.
+// The database is killed and restarted under load. The same subscription receives each committed record once and in
+// order, and other streams are unaffected.
 func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
@@ -60,7 +60,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	acked := map[string]bool{} // committed for certain
+	acked := map[string]bool{} // known to be committed
 	for w := range writers {
 		wg.Go(func() {
 			for i := 0; ; i++ {
@@ -143,7 +143,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	t.Logf("%d records committed, %d of them acknowledged", rows, len(acked))
 }
 
-// once appends in a connection of its own. A payload is not sent again by another.
+// appendOnce appends over a new connection and does not retry.
 func once(ctx context.Context, dsn, payload string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -156,7 +156,7 @@ func once(ctx context.Context, dsn, payload string) error {
 	return err
 }
 
-// The broker starts while the database is away: it serves everything else, and the stream once there is a database.
+// A broker that starts while the database is down serves its other streams, and this one once the database is up.
 func TestDatabaseIsAwayAtTheStart(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
@@ -178,7 +178,8 @@ func TestDatabaseIsAwayAtTheStart(t *testing.T) {
 	wants(t, b.subscribe(client.Earliest()), 0, "a")
 }
 
-// A wrong password is rotated in: what is connected goes on, readiness tells, and the right one is taken up.
+// After rotation to a wrong password, open connections keep working and readiness reports the problem. The broker then
+// picks up the correct password.
 func TestWrongPasswordIsRotatedIn(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -221,7 +222,7 @@ func TestWrongPasswordIsRotatedIn(t *testing.T) {
 	}
 }
 
-// A read-only replica is a source: it is read by the poll, as nobody can listen there, and publishes are refused.
+// A stream on a read-only replica is polled, because LISTEN is unavailable there, and rejects publishes.
 func TestReadOnlyReplica(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
@@ -242,10 +243,10 @@ func TestReadOnlyReplica(t *testing.T) {
 		t.Errorf("published: %v", err)
 	}
 	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "LISTEN") })
-	b.problem("") // it is served
+	b.problem("") // the stream is available
 }
 
-// The database is set back: nothing is delivered in the place of what readers have seen, until it goes on beyond.
+// After a rollback of the database, no record replaces one that was already delivered.
 func TestDatabaseGoesBack(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
@@ -261,7 +262,7 @@ func TestDatabaseGoesBack(t *testing.T) {
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
-	for range 3 { // beyond what readers have seen, with other records
+	for range 3 { // pass the delivered offsets with different records
 		appendTo(t, c, "other")
 	}
 	silent(t, sub)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// proxy stands between a broker and its database, and can keep answers.
+// proxy forwards between a broker and its database, and can withhold responses.
 type proxy struct {
 	l    net.Listener
 	to   atomic.Pointer[string] // target of new connections
@@ -17,7 +17,7 @@ type proxy struct {
 
 	mu    sync.Mutex
 	keeps bool
-	loses string // in a statement, whose connection gets no answer from then on
+	loses string // a connection gets no more responses after a statement with this text
 	conns []net.Conn
 }
 
@@ -66,7 +66,7 @@ func (p *proxy) run() {
 	}
 }
 
-// pass copies what is to be passed on until one side ends.
+// pass copies the data that passes accepts until either side closes.
 func pass(to, from net.Conn, passes func([]byte) bool) {
 	defer func() { _, _ = to.Close(), from.Close() }()
 	b := make([]byte, 32<<10)
@@ -95,21 +95,21 @@ func (p *proxy) isLost(statement []byte) bool {
 	return p.loses != "" && bytes.Contains(statement, []byte(p.loses))
 }
 
-// lose has whoever sends a statement with a text in it get no answer; empty: everybody gets his.
+// dropResponsesTo drops the responses to connections that send a statement containing text. An empty text disables it.
 func (p *proxy) lose(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loses = text
 }
 
-// keep says whether answers are kept from now on.
+// withhold sets whether responses are withheld.
 func (p *proxy) keep(keeps bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keeps = keeps
 }
 
-// cut ends all connections.
+// cut closes all connections.
 func (p *proxy) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Publishes over QUIC and appends in SQL are one log.
+// Publishes over QUIC and SQL appends share one log.
 func TestPublishOverQUIC(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -35,8 +35,8 @@ func TestPublishOverQUIC(t *testing.T) {
 	wants(t, sub, 0, "a", "b", "c")
 }
 
-// Batches of many publishers are committed together; each publisher's are in his order, and each has the offset that
-// he was told.
+// Batches of many publishers are committed together. Each publisher's records stay in order, at their acknowledged
+// offsets.
 func TestManyPublishers(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -94,7 +94,7 @@ type published struct {
 	Expected int64
 }
 
-// What felix.publish says of batches of idempotent publishers.
+// Checks the outcomes that felix.publish returns for idempotent batches.
 func TestIdempotentBatches(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -122,11 +122,11 @@ func TestIdempotentBatches(t *testing.T) {
 	for i := range int64(70) {
 		want(publish(-7, 1+i, 100+i, "d"), published{1 + i, "appended", 0})
 	}
-	// 71 were written; the last 64 are remembered.
+	// Of the 71 batches written, the last 64 are remembered.
 	want(publish(-7, 70, 169, "d"), published{70, "repeated", 0})
 	want(publish(-7, 7, 106, "d"), published{7, "repeated", 0})
 	want(publish(-7, 6, 105, "d"), published{71, "expired", 0})
-	// In one transaction: a batch, the same again, another's, one behind a gap, the next.
+	// One transaction has a batch, its duplicate, another producer's batch, a batch after a gap, and the next batch.
 	rows, err := c.Query(bounded(t), `SELECT log_offset, outcome, coalesce(expected, 0) FROM felix.publish('orders', '{t,t,f,t,t}',
 		'{1,1,0,1,1}', '{0,0,0,5,1}', '{1,1,0,9,2}', '{2,2,1,1,1}', '{a,b,a,b,c,x,d}')`)
 	if err != nil {
@@ -149,8 +149,8 @@ func TestIdempotentBatches(t *testing.T) {
 	}
 }
 
-// A transaction holds the stream: publishes are refused in bounded time, nothing of them is written, and readers of
-// history go on.
+// While a transaction locks the stream, publishes are rejected in bounded time without being written, and history reads
+// continue.
 func TestTransactionHoldsTheStream(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, func(c *broker.Config) { c.Postgres.StatementTimeout = broker.Duration(300 * time.Millisecond) })
@@ -182,7 +182,7 @@ func TestTransactionHoldsTheStream(t *testing.T) {
 	wants(t, b.subscribe(client.Earliest()), 0, "a", "b", "c")
 }
 
-// Behind a pooler that shares sessions nothing is prepared, and nobody listens: all of it works by the poll.
+// A transaction pooler allows neither prepared statements nor LISTEN, so the broker relies on polling.
 func TestWithoutPreparedStatements(t *testing.T) {
 	d := newDatabase(t)
 	for _, mode := range []string{"exec", "simple_protocol"} {
@@ -209,7 +209,7 @@ func TestWithoutPreparedStatements(t *testing.T) {
 			t.Error(err)
 		}
 		wants(t, sub, first, payloads...)
-		b.retain(admin.Retention{MaxBytes: 3, MaxAge: admin.Duration(time.Hour)}) // now that they were read
+		b.retain(admin.Retention{MaxBytes: 3, MaxAge: admin.Duration(time.Hour)}) // after the records were read
 		testkit.Eventually(t, "retention", func() bool { return b.shard(orders).OldestOffset > first })
 		b.restart()
 		wants(t, b.subscribe(client.At(first+3)), first+3, "d")

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// startRelay runs a relay in front of brokers, with a client that knows only the relay.
+// startRelay starts a relay for the given brokers, with a client that knows only the relay.
 func startRelay(t *testing.T, upstream []*member) *member {
 	t.Helper()
 	in, token := upstream[0].access, filepath.Join(t.TempDir(), "token")
@@ -47,8 +47,8 @@ func startRelay(t *testing.T, upstream []*member) *member {
 	return m
 }
 
-// A relay in front of a cluster: history that neither ring has, what is published through it and what applications
-// append reach its readers once and in order, while the database is restarted and brokers leave.
+// A relay's subscribers receive history beyond both rings, publishes through the relay and SQL appends once and in
+// order, while the database restarts and brokers stop.
 func TestRelayOfADatabase(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
@@ -85,7 +85,7 @@ func TestRelayOfADatabase(t *testing.T) {
 	expect(0, readers[0])
 	expect(500, readers[1])
 
-	// Idempotent: what a lost connection leaves open is sent again, and is there once.
+	// An idempotent publisher retries after a lost connection without duplicates.
 	publisher, err := relay.client.NewPublisher(ordersStream, client.PublisherConfig{Idempotent: true})
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestRelayOfADatabase(t *testing.T) {
 	if err := s.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	// The relay passes on why nothing can be published, and readers of it wait.
+	// The relay passes on the publish error, and its subscribers wait.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if r, err := relay.client.Publish(ctx, ordersStream, client.Message{Payload: []byte("lost")}); err == nil {
@@ -128,7 +128,7 @@ func TestRelayOfADatabase(t *testing.T) {
 	}
 	both()
 
-	// Nobody owns the stream: the relay goes on with whoever is left.
+	// The stream has no owner, so the relay continues with the remaining broker.
 	for _, m := range members[:2] {
 		_ = m.client.Close()
 		if err := m.Shutdown(bounded(t)); err != nil {

@@ -14,15 +14,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Retention takes what a tailer has not read yet, and what a reader has not: they are told what the oldest is now.
+// If retention removes records that the tailer and a subscriber have not read, they learn the new oldest offset.
 func TestRetentionOvertakesTheTailer(t *testing.T) {
 	d := newDatabase(t)
-	b := startBroker(t, deaf) // and never polls
+	b := startBroker(t, deaf) // and it never polls
 	b.create(d)
 	sub := b.subscribe(client.Earliest())
-	tx := begin(t, d.connect()) // nobody can read in between
+	tx := begin(t, d.connect()) // one transaction, so that the tailer cannot read in between
 	exec(t, tx, "SELECT felix.append('orders', i::text::bytea) FROM generate_series(0, 299) i")
-	exec(t, tx, "SELECT felix.trim_stream('orders', 100, NULL, 1000)") // some thirty are left
+	exec(t, tx, "SELECT felix.trim_stream('orders', 100, NULL, 1000)") // leaves about thirty records
 	commit(t, tx)
 	if _, err := b.publish("newest"); err != nil { // wakes the tailer
 		t.Fatal(err)
@@ -41,14 +41,14 @@ func TestRetentionOvertakesTheTailer(t *testing.T) {
 	wants(t, again, 300, "newest")
 }
 
-// A reader of history whose stream is dropped in the database is told so, and not led past what is gone: when it
-// subscribes if the tailer knows by then, and with its first page otherwise.
+// If a stream is dropped in the database, a history subscriber gets an error instead of skipping the lost records. The
+// error comes on subscribing if the tailer has noticed, and otherwise with the first page.
 func TestDropUnderAReaderOfHistory(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
 	exec(t, c, "SELECT felix.append('orders', 'a') FROM generate_series(1, 100)")
-	b := startBroker(t, deaf) // and never polls
+	b := startBroker(t, deaf) // and it never polls
 	b.create(d)
 	b.looked()
 	exec(t, c, "SELECT felix.drop_stream('orders')")
@@ -63,7 +63,7 @@ func TestDropUnderAReaderOfHistory(t *testing.T) {
 	}
 }
 
-// Two brokers remove at the same time: never more than what is beyond the bound.
+// Two brokers that apply retention concurrently remove only the records beyond the limit.
 func TestTwoWhoRemove(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -96,7 +96,7 @@ func TestTwoWhoRemove(t *testing.T) {
 	}
 }
 
-// While somebody removes, nobody else does; and whoever may not write to the schema cannot keep others from it.
+// Only one session applies retention at a time, and a role without write access to the schema cannot block it.
 func TestRemovalIsExclusive(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -115,7 +115,7 @@ func TestRemovalIsExclusive(t *testing.T) {
 	if n := trim(d.connect()); n != 0 {
 		t.Errorf("removed %d while another one did", n)
 	}
-	if at := appendTo(t, d.connect(), "x"); at != 20 { // appends do not wait for it
+	if at := appendTo(t, d.connect(), "x"); at != 20 { // appends do not wait for retention
 		t.Errorf("offset %d", at)
 	}
 	commit(t, tx)
@@ -124,8 +124,8 @@ func TestRemovalIsExclusive(t *testing.T) {
 	}
 }
 
-// The database's clock has jumped: a record that is from the future does not keep older ones, offsets stay in order,
-// and what was appended after the clock went back is delivered like anything else.
+// After the database's clock jumps, a record with a future time does not block retention, offsets stay in order, and
+// later records are delivered normally.
 func TestClockJumps(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100e6))
@@ -139,12 +139,12 @@ func TestClockJumps(t *testing.T) {
 		commit(t, tx)
 		wants(t, sub, uint64(i), at)
 	}
-	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)}) // now that they were read
+	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)}) // after the records were read
 	testkit.Eventually(t, "the first three to go", func() bool { return b.shard(orders).OldestOffset == 3 })
 	wants(t, b.subscribe(client.Earliest()), 3, "5 minutes", "-5 minutes")
 }
 
-// What is remembered of publishers is bounded, also of a stream that keeps everything; the newest are remembered.
+// Producer state is limited to the newest producers, even for a stream without retention.
 func TestProducersAreForgotten(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -158,7 +158,7 @@ func TestProducersAreForgotten(t *testing.T) {
 	}
 }
 
-// A role that may not remove is given the right, or a replica is promoted: retention is tried again.
+// Retention is retried after the role is granted the permission or a replica is promoted.
 func TestRetentionIsTriedAgain(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -168,7 +168,7 @@ func TestRetentionIsTriedAgain(t *testing.T) {
 	d.write(d.dsnOf(role, "x"))
 	b := startBroker(t, polls(10*time.Millisecond))
 	b.create(d, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 5 })
-	time.Sleep(500 * time.Millisecond) // it has tried by then
+	time.Sleep(500 * time.Millisecond) // wait for the first attempt
 	if at := b.shard(orders).OldestOffset; at != 0 {
 		t.Fatalf("the oldest is %d", at)
 	}

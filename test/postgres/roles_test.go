@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A role may do what its name says and nothing else.
+// Each role has exactly the permissions that its name implies.
 func TestRoles(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -56,7 +56,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// Functions that run with their owner's rights use none of the caller's objects, whatever his search_path.
+// SECURITY DEFINER functions use none of the caller's objects, regardless of its search_path.
 func TestCallersObjectsAreNotUsed(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -80,8 +80,8 @@ func TestCallersObjectsAreNotUsed(t *testing.T) {
 	}
 }
 
-// Nothing in the schema is for everybody, whatever the database's defaults are, and every function that runs with its
-// owner's rights has a search_path without anybody's objects before the system's.
+// Nothing in the schema is granted to PUBLIC, regardless of default privileges. Every SECURITY DEFINER function has a
+// search_path with no user schema before the system's.
 func TestNothingIsPublic(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	c := d.connect()
@@ -106,8 +106,8 @@ func TestNothingIsPublic(t *testing.T) {
 	}
 }
 
-// A schema that somebody else has prepared is not filled: he could change functions that run with our rights. One's
-// own is.
+// Migration rejects an existing schema owned by another role, which could replace the SECURITY DEFINER functions. It
+// accepts the migrating role's own schema.
 func TestSchemaOfSomebodyElse(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	c := d.connect()
@@ -123,7 +123,7 @@ func TestSchemaOfSomebodyElse(t *testing.T) {
 	}
 }
 
-// A name is a name, whatever is in it: in the database, and in the statements that are shown to people.
+// Stream names with special characters are quoted correctly, in the database and in statements suggested to users.
 func TestNamesThatMislead(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100e6))
@@ -144,7 +144,7 @@ func TestNamesThatMislead(t *testing.T) {
 		}
 		wants(t, sub, 0, "a", "b")
 		_ = sub.Close()
-		// The statement that a person is to run does what it says.
+		// The suggested statement works as described.
 		exec(t, c, "DELETE FROM felix.records r USING felix.streams s WHERE s.id = r.stream AND s.name = $1", name)
 		testkit.Eventually(t, "gone back", func() bool {
 			return strings.Contains(b.shard(shown).Error+b.shard(shown).Detail, "SELECT felix.open_stream")
@@ -160,7 +160,7 @@ func TestNamesThatMislead(t *testing.T) {
 	}
 }
 
-// Two tenants have a stream of one name, each in the database of his own file: nothing of one is seen by the other.
+// Two tenants' streams of the same name, each in the database of its tenant's DSN file, are isolated.
 func TestOneNameInTwoTenants(t *testing.T) {
 	dir := t.TempDir()
 	b := startBroker(t, polls(100e6), func(c *broker.Config) { c.Postgres.Dir = dir })

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Four who migrate at once do it once; a second time there is nothing to do.
+// Four concurrent migrations apply the schema once, and a later one does nothing.
 func TestMigrateAtOnce(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	var wg sync.WaitGroup
@@ -36,7 +36,7 @@ func TestMigrateAtOnce(t *testing.T) {
 	}
 }
 
-// What --print prints is what Migrate does.
+// The script that --print outputs is equivalent to Migrate.
 func TestScript(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	text, err := pglog.Script(0)
@@ -51,8 +51,7 @@ func TestScript(t *testing.T) {
 	}
 }
 
-// A schema that is older or newer than the broker keeps its own stream from being served, with a typed error; the
-// others go on, and so does it once the schema is right.
+// An incompatible schema version makes only its own streams unavailable, with a typed error, until it is corrected.
 func TestSchemaOfAnotherVersion(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	b := startBroker(t, polls(200e6))
@@ -71,11 +70,11 @@ func TestSchemaOfAnotherVersion(t *testing.T) {
 	appendTo(t, c, "a")
 	wants(t, sub, 0, "a")
 
-	// A newer one that still serves this release.
+	// A newer schema that still supports this release.
 	exec(t, c, "INSERT INTO felix.schema_versions (version, serves) VALUES (98, $1)", pglog.SchemaVersion)
 	appendTo(t, c, "b")
 	wants(t, sub, 1, "b")
-	// And one that does not.
+	// A newer schema that does not.
 	exec(t, c, "INSERT INTO felix.schema_versions (version, serves) VALUES (99, 99)")
 	b.problem("version 99")
 	if _, err := b.publish("never"); err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
@@ -93,7 +92,7 @@ func TestSchemaOfAnotherVersion(t *testing.T) {
 	}
 }
 
-// The role of a broker reads only: it serves what there is, and says what it may not do.
+// With a read-only role, the broker serves existing records and reports the missing permissions.
 func TestBrokerThatReadsOnly(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -113,7 +112,7 @@ func TestBrokerThatReadsOnly(t *testing.T) {
 	}
 }
 
-// Who migrates is killed in the middle: nothing of it is there, and the next one does all of it.
+// An interrupted migration leaves nothing behind, and the next one completes.
 func TestMigrationIsInterrupted(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	c := d.connect()
@@ -144,7 +143,7 @@ func TestMigrationIsInterrupted(t *testing.T) {
 	}
 }
 
-// Databases of one server that has no roles yet are migrated at once.
+// Several databases can be migrated concurrently on a server that has no Felix roles yet.
 func TestMigrateDatabasesAtOnce(t *testing.T) {
 	s := ownServer(t)
 	var wg sync.WaitGroup
@@ -159,7 +158,7 @@ func TestMigrateDatabasesAtOnce(t *testing.T) {
 	wg.Wait()
 }
 
-// Who may not make roles migrates all the same, and what he made works for him.
+// A user without CREATEROLE can migrate and use the resulting schema.
 func TestMigrateWithoutTheRightToMakeRoles(t *testing.T) {
 	d := newDatabaseOf(t, ownServer(t), false)
 	c := d.connect()

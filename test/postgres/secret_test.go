@@ -12,14 +12,15 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// mounted is a folder as a kubelet mounts a Secret: each key a link into a folder of one state, which one link changes.
+// secretMount is a directory laid out as the kubelet mounts a Secret. Each key links into a versioned directory, which
+// one symlink switches atomically.
 type mounted struct {
 	t   testing.TB
 	dir string
 	n   int
 }
 
-// hold has the Secret hold other values.
+// update replaces the Secret's values.
 func (m *mounted) hold(values map[string]string) {
 	m.t.Helper()
 	check := func(err error) {
@@ -44,8 +45,8 @@ func (m *mounted) hold(values map[string]string) {
 	}
 }
 
-// As an operator has it: the stream is made before the file is on the broker's machine, the file comes and changes by
-// itself, and a stream of another tenant cannot mean it.
+// As under the operator, the stream is created before its DSN file exists, the file appears and changes later, and
+// another tenant's stream cannot use it.
 func TestFolderOfASecret(t *testing.T) {
 	d := newDatabase(t)
 	m := &mounted{t: t, dir: t.TempDir()}

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A record that no frame carries is refused with a typed error, in SQL however it is put there, and over QUIC. The
-// largest that one carries arrives.
+// A record too large for a frame is rejected with a typed error, by every SQL method and over QUIC. The largest valid
+// record is delivered.
 func TestLargeRecords(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -40,7 +40,7 @@ func TestLargeRecords(t *testing.T) {
 		t.Errorf("offset %d", at)
 	}
 	wants(t, sub, 0, string(largest))
-	most := string(largest[:wire.MaxRecord-56]) // what a publish frame carries
+	most := string(largest[:wire.MaxRecord-56]) // the largest payload of a publish frame
 	if at, err := b.publish(most); err != nil || at != 1 {
 		t.Errorf("%d %v", at, err)
 	}
@@ -48,13 +48,13 @@ func TestLargeRecords(t *testing.T) {
 		t.Error("published")
 	}
 	wants(t, sub, 1, most)
-	wants(t, b.subscribe(client.Earliest()), 0, string(largest), most) // from the ring, or the database
+	wants(t, b.subscribe(client.Earliest()), 0, string(largest), most) // from the ring or the database
 	b.restart()
 	wants(t, b.subscribe(client.Earliest()), 0, string(largest), most)
 }
 
-// Somebody has gone round the constraint: readers get what is before, the broker says which row it is, and goes on
-// once it is gone.
+// If an oversized row bypasses the constraint, subscribers receive the earlier records, and the broker reports the row
+// and resumes once it is deleted.
 func TestRecordThatNoFrameCarries(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6))
@@ -74,7 +74,7 @@ func TestRecordThatNoFrameCarries(t *testing.T) {
 	}
 }
 
-// A thousand subscribers cost the database one reader, those who begin at the earliest record included.
+// A thousand subscribers, including those that start at the earliest record, cost the database one reader.
 func TestThousandReadersAreOne(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -83,7 +83,7 @@ func TestThousandReadersAreOne(t *testing.T) {
 	c := d.connect()
 	const before, after = 600, 100
 	exec(t, c, "SELECT felix.append('orders', i::text::bytea) FROM generate_series(0, $1) i", before-1)
-	b.restart() // the ring is empty
+	b.restart() // empties the ring
 	b.listening()
 	readers := 1000
 	if testing.Short() {
@@ -118,7 +118,7 @@ func TestThousandReadersAreOne(t *testing.T) {
 	}
 }
 
-// Retention removes the oldest in bounded transactions; who wants them is told what there is.
+// Retention removes the oldest records in bounded transactions. A request for them fails with the available range.
 func TestRetention(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100e6))
@@ -141,11 +141,11 @@ func TestRetention(t *testing.T) {
 	if e, err := sub.Next(bounded(t)); err != nil || e.Offset != 2900 {
 		t.Error(e.Offset, err)
 	}
-	// By age, and never what is newer.
+	// Retention by age removes no newer record.
 	exec(t, c, "UPDATE felix.records SET at = at - interval '2 hours' WHERE log_offset < 2950")
 	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)})
 	testkit.Eventually(t, "50 records", func() bool { return b.shard(orders).OldestOffset == 2950 })
-	// Everything is gone, and offsets go on.
+	// Offsets continue after all records are removed.
 	b.retain(admin.Retention{MaxBytes: 1})
 	testkit.Eventually(t, "no records", func() bool { return b.shard(orders).OldestOffset == 3000 })
 	if at := appendTo(t, c, "a"); at != 3000 {

@@ -9,7 +9,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Above read committed a transaction is told to begin again also if the append that it has not seen is gone already.
+// Above READ COMMITTED, a transaction gets a serialization failure even if retention has removed the append that it
+// missed.
 func TestIsolationLevelsAndRetention(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -19,7 +20,7 @@ func TestIsolationLevelsAndRetention(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		exec(t, tx, "SELECT 1") // it has its snapshot
+		exec(t, tx, "SELECT 1") // takes the snapshot
 		at := appendTo(t, c, "first")
 		exec(t, c, "SELECT felix.trim_stream('orders', 0, NULL, 100)")
 		if _, err := tx.Exec(bounded(t), "SELECT felix.append('orders', 'second')"); stateOf(err) != "40001" {
@@ -31,15 +32,15 @@ func TestIsolationLevelsAndRetention(t *testing.T) {
 		if next := appendTo(t, c, "third"); next != at+1 {
 			t.Errorf("offset %d behind %d", next, at)
 		}
-		if i == 0 { // the next one is made as a broker does
+		if i == 0 { // the next append is made as a broker would
 			exec(t, c, "DELETE FROM felix.streams")
 			exec(t, c, "DELETE FROM felix.records")
 		}
 	}
 }
 
-// Above read committed a transaction that meets another one's append is told to begin again, as PostgreSQL does with
-// every row that two change. What it appends then is in order.
+// Above READ COMMITTED, a transaction that conflicts with another's append gets the usual serialization failure. Its
+// retry is stored in order.
 func TestIsolationLevelsAboveReadCommitted(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -51,7 +52,7 @@ func TestIsolationLevelsAboveReadCommitted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		exec(t, tx, "SELECT 1") // it has its snapshot
+		exec(t, tx, "SELECT 1") // takes the snapshot
 		appendTo(t, other, "first")
 		if _, err := tx.Exec(bounded(t), "SELECT felix.append('orders', 'second')"); stateOf(err) != "40001" {
 			t.Fatalf("%s: %v", level, err)
@@ -69,8 +70,8 @@ func TestIsolationLevelsAboveReadCommitted(t *testing.T) {
 	}
 }
 
-// Appends leave no versions of the stream's row behind, through which the next would have to find its way while
-// somebody has an old snapshot: a dump, say.
+// Appends create no versions of the stream's row, which would slow later appends while an old snapshot, such as a
+// dump's, is open.
 func TestAppendsBesideAnOldSnapshot(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -103,7 +104,7 @@ func TestAppendsBesideAnOldSnapshot(t *testing.T) {
 	}
 }
 
-// Sessions go on to find records by their key that have planned when there were none, and statistics that said so.
+// Sessions still use the index for records after planning against an empty table with matching statistics.
 func TestPlansOfAnEmptyTable(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
@@ -130,7 +131,7 @@ func TestPlansOfAnEmptyTable(t *testing.T) {
 		exec(t, c, "SELECT felix.trim_stream('orders', 1000, '1 hour', 10)")
 		wants(t, sub, uint64(3*i), "a", "b", "c")
 	}
-	b.stop() // what its connections count is known with their end
+	b.stop() // its connections' statistics are flushed when they close
 	testkit.Eventually(t, "their end", func() bool { return connections(t, c, d.name) == 0 })
 	scans(&after)
 	if after != before {

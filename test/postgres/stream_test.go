@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// A stream that is dropped in the database and made again goes on beyond every cursor of the first.
+// A stream that is dropped and recreated in the database continues after all its earlier offsets.
 func TestDroppedInTheDatabase(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6))
@@ -39,8 +39,8 @@ func TestDroppedInTheDatabase(t *testing.T) {
 	}
 }
 
-// A stream of Felix that is deleted and made again over the same stream of the database begins beyond what the first
-// had, and misses nothing that was appended in between.
+// A Felix stream that is recreated over the same database stream starts after the deleted one and includes the records
+// appended in between.
 func TestDeletedAndMadeAgain(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -66,7 +66,7 @@ func TestDeletedAndMadeAgain(t *testing.T) {
 	}
 }
 
-// A name that another kind of stream had: the database goes on beyond its offsets.
+// If a stream of another durability had the name, the database continues after its offsets.
 func TestNameThatWasUsedBefore(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
@@ -91,7 +91,7 @@ func TestNameThatWasUsedBefore(t *testing.T) {
 	wants(t, b.subscribe(client.Earliest()), at, "a")
 }
 
-// Settings change without losing readers, and a restart goes on.
+// Subscriptions survive changes of settings, and the stream continues after a restart.
 func TestChangesAndRestarts(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// through has the broker reach its database through a proxy.
+// through routes the broker's database connections through a proxy.
 func (d *database) through(t *testing.T) *proxy {
 	t.Helper()
 	u, err := url.Parse(d.dsn())
@@ -20,19 +20,19 @@ func (d *database) through(t *testing.T) *proxy {
 		t.Fatal(err)
 	}
 	p := startProxy(t, u.Host)
-	u.Host, u.RawQuery = p.l.Addr().String(), u.RawQuery+"&default_query_exec_mode=exec" // one answer for a statement
+	u.Host, u.RawQuery = p.l.Addr().String(), u.RawQuery+"&default_query_exec_mode=exec" // one response per statement
 	d.write(u.String())
 	return p
 }
 
-// A publish is committed and its answer is lost with the connection. Who is idempotent sends it again, and it is there
-// once; who is not is told that nobody knows.
+// A publish commits, but its response is lost with the connection. An idempotent publisher retries and the record is
+// stored once. Any other publisher gets an unknown outcome.
 func TestAnswerIsLost(t *testing.T) {
 	for _, idempotent := range []bool{true, false} {
 		t.Run(fmt.Sprint("idempotent ", idempotent), func(t *testing.T) {
 			d := newDatabase(t)
 			p := d.through(t)
-			b := startBroker(t, deaf) // and never polls
+			b := startBroker(t, deaf) // and it never polls
 			b.create(d)
 			publisher, err := b.client.NewPublisher(ordersStream, client.PublisherConfig{Idempotent: idempotent})
 			if err != nil {
@@ -49,7 +49,7 @@ func TestAnswerIsLost(t *testing.T) {
 			if _, err := publish("a").Wait(bounded(t)); err != nil {
 				t.Fatal(err)
 			}
-			p.lose("felix.publish(") // nobody else's: the broker may need another connection to send it
+			p.lose("felix.publish(") // only this statement, because the broker may need a new connection to send it
 			pending := publish("b")
 			c := d.connect()
 			testkit.Eventually(t, "a commit", func() bool {
@@ -62,7 +62,7 @@ func TestAnswerIsLost(t *testing.T) {
 			if idempotent && (err != nil || r.Offset != 1) || !idempotent && !errors.Is(err, client.ErrOutcomeUnknown) {
 				t.Errorf("offset %d, %v", r.Offset, err)
 			}
-			testkit.Eventually(t, "a publish", func() bool { // refused, with nothing written, while the broker has not looked
+			testkit.Eventually(t, "a publish", func() bool { // rejected without a write until the broker has reconnected
 				r, err = publish("c").Wait(bounded(t))
 				return err == nil
 			})
@@ -74,8 +74,8 @@ func TestAnswerIsLost(t *testing.T) {
 	}
 }
 
-// The database hangs: it takes what it is sent and answers nothing. Publishes are answered in bounded time, streams of
-// others go on, and so does this one once the database answers again.
+// While the database accepts statements but does not respond, publishes fail in bounded time and other streams
+// continue. The stream resumes when the database does.
 func TestDatabaseHangs(t *testing.T) {
 	d, well := newDatabase(t), newDatabase(t)
 	p := d.through(t)
@@ -111,7 +111,7 @@ func TestDatabaseHangs(t *testing.T) {
 	b.problem("")
 }
 
-// A statement of the broker is cancelled in the middle: nothing was written, and the publisher is told so.
+// If the broker's statement is canceled, nothing is written and the publisher gets a definite error.
 func TestPublishIsCancelled(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)

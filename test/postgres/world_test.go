@@ -33,17 +33,17 @@ const (
 	orders   = "orders"
 )
 
-// never is a poll interval that no test waits for.
+// never is a poll interval longer than any test.
 const never = 10 * time.Minute
 
 var ordersStream = client.Stream{Namespace: "default", Name: orders}
 
-// database is one of a test's own, with the schema.
+// database is a test's own database, with the Felix schema.
 type database struct {
 	t      testing.TB
 	server *pgserver.Server
 	name   string
-	file   string // with its DSN
+	file   string // path of its DSN file
 }
 
 func newDatabase(t *testing.T) *database { return newDatabaseOf(t, shared, true) }
@@ -70,7 +70,7 @@ func (d *database) dsnOf(user, password string) string {
 	return d.server.DSNFor(user, password, d.name)
 }
 
-// role makes a role of one of ours, which has the password x.
+// role creates a login that is a member of a Felix role, with the password x.
 func (d *database) role(c *pgx.Conn, suffix, of string) string {
 	d.t.Helper()
 	name := d.name + "_" + suffix
@@ -78,7 +78,7 @@ func (d *database) role(c *pgx.Conn, suffix, of string) string {
 	return name
 }
 
-// write puts a text in the DSN file.
+// write replaces the contents of the DSN file.
 func (d *database) write(dsn string) {
 	d.t.Helper()
 	if err := os.WriteFile(d.file, []byte(dsn+"\n"), 0o600); err != nil {
@@ -122,7 +122,7 @@ type rower interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// appendTo appends in whatever transaction c is in.
+// appendTo appends a record in c's current transaction, if any.
 func appendTo(t testing.TB, c rower, payload string) (offset uint64) {
 	t.Helper()
 	var at int64
@@ -155,7 +155,7 @@ func stateOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// brokerOf runs a broker in development mode.
+// testBroker is a broker in development mode.
 type brokerOf struct {
 	*broker.Broker
 
@@ -215,7 +215,7 @@ func dial(t testing.TB, addr, token, ca string) *client.Client {
 	t.Helper()
 	c, err := client.Dial(bounded(t), client.Config{
 		Addrs: []string{addr}, Tenant: tenant, Token: token, CAFile: ca,
-		// A broker on a machine that is busy is not one that has gone.
+		// Long timeouts, so that a broker on a busy host is not considered down.
 		DialTimeout: 30 * time.Second, IdleTimeout: 30 * time.Second, SilenceTimeout: 30 * time.Second, RequestTimeout: time.Minute,
 	})
 	if err != nil {
@@ -243,7 +243,8 @@ func (b *brokerOf) restart() {
 	b.start()
 }
 
-// create makes the stream orders over a database, and waits until it can be used: CreateStream does so for a while only.
+// create creates the stream orders in a database and waits until it is available, because CreateStream waits only
+// briefly.
 func (b *brokerOf) create(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
 	b.t.Helper()
 	st := b.declare(d, change...)
@@ -251,7 +252,7 @@ func (b *brokerOf) create(d *database, change ...func(*admin.StreamSpec)) admin.
 	return st
 }
 
-// declare makes the stream orders over a database that may not be one yet.
+// declare creates the stream orders without waiting, so the database need not be ready.
 func (b *brokerOf) declare(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
 	b.t.Helper()
 	spec := admin.StreamSpec{Name: nameOf(orders), Durability: "Postgres", Database: admin.Database{DSNFile: d.file}}
@@ -265,14 +266,14 @@ func (b *brokerOf) declare(d *database, change ...func(*admin.StreamSpec)) admin
 	return st
 }
 
-// looked waits until the tailer has looked at the database for the first time, which it does by itself once
-// the stream is open. After that a broker that is deaf and never polls knows of nothing that nobody tells it.
+// awaitFirstPoll waits for the poll that the tailer makes when the stream opens. Afterwards, a broker without LISTEN or
+// polling learns of no external change.
 func (b *brokerOf) looked() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "the tailer's first look", func() bool { return b.count("felix_postgres_reads_total") > 0 })
 }
 
-// retain changes what is kept of the stream orders.
+// retain changes the retention of the stream orders.
 func (b *brokerOf) retain(r admin.Retention) {
 	b.t.Helper()
 	if _, err := b.Admin().UpdateStream(bounded(b.t), nameOf(orders), admin.StreamChange{Retention: &r}); err != nil {
@@ -284,7 +285,7 @@ func nameOf(stream string) admin.Name {
 	return admin.Name{Tenant: tenant, Namespace: "default", Stream: stream}
 }
 
-// shard is how the only shard of a stream stands.
+// shard returns the status of a stream's only shard.
 func (b *brokerOf) shard(stream string) admin.Shard {
 	b.t.Helper()
 	st, err := b.Admin().Stream(bounded(b.t), nameOf(stream))
@@ -294,7 +295,7 @@ func (b *brokerOf) shard(stream string) admin.Shard {
 	return st.Shards[0]
 }
 
-// problem waits until the stream has a problem that says something; empty: until it has none.
+// awaitProblem waits until the stream's problem contains want or, if want is empty, until it has none.
 func (b *brokerOf) problem(want string) {
 	b.t.Helper()
 	testkit.Eventually(b.t, "problem "+want, func() bool {
@@ -303,7 +304,7 @@ func (b *brokerOf) problem(want string) {
 	})
 }
 
-// count is a counter or a gauge of the broker, its series added up.
+// count returns the sum of all series of a counter or gauge.
 func (b *brokerOf) count(name string) (n float64) {
 	b.t.Helper()
 	all, err := b.cfg.Registry.Gather()
@@ -320,7 +321,7 @@ func (b *brokerOf) count(name string) (n float64) {
 	return n
 }
 
-// listening waits until the broker hears the database.
+// awaitListening waits until the broker's LISTEN connection is up.
 func (b *brokerOf) listening() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a listener", func() bool { return b.count("felix_postgres_listeners") == 1 })
@@ -341,7 +342,7 @@ func subscribe(t testing.TB, c *client.Client, from client.Start) *client.Subscr
 	return sub
 }
 
-// wants reads records that follow each other from an offset on.
+// expectRecords receives consecutive records, starting at offset.
 func wants(t testing.TB, sub *client.Subscription, offset uint64, payloads ...string) {
 	t.Helper()
 	for _, want := range payloads {
@@ -356,7 +357,7 @@ func wants(t testing.TB, sub *client.Subscription, offset uint64, payloads ...st
 	}
 }
 
-// silent says that a reader gets nothing for a while.
+// expectNoRecords verifies that a subscription receives nothing for a short time.
 func silent(t testing.TB, sub *client.Subscription) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -371,7 +372,8 @@ func (b *brokerOf) publish(payload string) (uint64, error) {
 	return r.Offset, err
 }
 
-// published publishes until it is taken: of what is refused because a statement took too long nothing is written.
+// publishWithRetry publishes until it succeeds. A publish rejected for a statement timeout writes nothing, so retrying
+// is safe.
 func (b *brokerOf) published(payload string) (offset uint64) {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a publish", func() bool {
@@ -385,7 +387,7 @@ func (b *brokerOf) published(payload string) (offset uint64) {
 	return offset
 }
 
-// note is what readiness says of databases; the broker is ready all the same.
+// readinessMessage returns the message of the databases check. The broker must be ready regardless.
 func (b *brokerOf) note() string {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(bounded(b.t), http.MethodGet, "http://"+b.AdminAddr().String()+"/readyz", nil)

@@ -13,8 +13,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var shard = Shard{Stream: "s"}
 
-// good is a history without a fault: two sources, of which the second is told nothing about its second record, one hidden
-// record at offset 2, two readers, and the log at the end.
+// good returns a valid history with two sources, a control record at offset 2, two subscribers and a final log. The
+// second source gets no response for its second record.
 func good() History {
 	a1, a2, a3, b1, b2, b3 := ID{1, 1}, ID{1, 2}, ID{1, 3}, ID{2, 1}, ID{2, 2}, ID{2, 3}
 	return History{
@@ -23,9 +23,9 @@ func good() History {
 			{ID: a1, Call: 10, Return: 20, Outcome: Acked, Offset: 0},
 			{ID: b1, Call: 15, Return: 25, Outcome: Acked, Offset: 1},
 			{ID: a2, Call: 30, Return: 40, Outcome: Acked, Offset: 4},
-			{ID: b2, Call: 30, Return: Never},                   // it is there
-			{ID: b3, Call: 50, Return: 60, Outcome: Refused},    // it is not
-			{ID: a3, Call: 50, Return: Never, Outcome: Unknown}, // it is not
+			{ID: b2, Call: 30, Return: Never},                   // stored
+			{ID: b3, Call: 50, Return: 60, Outcome: Refused},    // not stored
+			{ID: a3, Call: 50, Return: Never, Outcome: Unknown}, // not stored
 		},
 		Readers: []Reader{
 			{Name: "first", Shard: shard, Deliveries: []Delivery{
@@ -45,13 +45,13 @@ func TestCheckGood(t *testing.T) {
 	}
 }
 
-// Each of these must be found. That is what the checker is for.
+// The checker must detect each of these violations.
 func TestCheckFinds(t *testing.T) {
 	tests := []struct {
 		name   string
 		spoil  func(h *History)
 		want   Kind
-		linear bool // porcupine has to find it as well
+		linear bool // porcupine must detect it too
 	}{
 		{name: "an acked record is not in the log", want: Lost, spoil: func(h *History) { delete(h.Finals[0].Records, 1) }},
 		{name: "a delivered record is not in the log", want: Lost, spoil: func(h *History) {
@@ -84,7 +84,7 @@ func TestCheckFinds(t *testing.T) {
 			h.Finals[0].End = 6
 		}},
 		{name: "a source's records out of order", want: Reordered, spoil: func(h *History) {
-			h.Publishes[5].Outcome, h.Publishes[5].Offset, h.Publishes[5].Return = Acked, 2, 70 // a3 in front of a2
+			h.Publishes[5].Outcome, h.Publishes[5].Offset, h.Publishes[5].Return = Acked, 2, 70 // a3 precedes a2
 			h.Finals[0].Records[2] = ID{1, 3}
 		}},
 		{name: "published after an ack, and in front of it", want: Reordered, linear: true, spoil: func(h *History) {
@@ -95,7 +95,7 @@ func TestCheckFinds(t *testing.T) {
 			h.Finals[0].Records[0], h.Finals[0].Records[1] = ID{2, 1}, ID{1, 1}
 		}},
 		{name: "latest begins behind what comes", want: Reordered, linear: true, spoil: func(h *History) {
-			h.Readers[1].Start, h.Readers[1].Deliveries = 5, nil // a2 was published at 30, the reader was there at 28
+			h.Readers[1].Start, h.Readers[1].Deliveries = 5, nil // a2 was published at 30, after the subscription began at 28
 		}},
 		{name: "latest begins in front of what was acked", want: Reordered, linear: true, spoil: func(h *History) {
 			h.Readers[1].Start = 1
@@ -130,7 +130,7 @@ func TestCheckFinds(t *testing.T) {
 	}
 }
 
-// What is allowed must not be found.
+// The checker must accept these permitted behaviours.
 func TestCheckAllows(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -178,8 +178,8 @@ func has(list []Violation, k Kind) bool {
 	return slices.ContainsFunc(list, func(v Violation) bool { return v.Kind == k })
 }
 
-// A log that keeps its promises, with publishers and readers at random, is found to; one acknowledged record taken from it is
-// found missing, and so is every swap of two records that were published one after the other.
+// A random history of a correct log passes. Removing an acknowledged record fails, and so does swapping two records
+// that were published in sequence.
 func TestCheckRandom(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -203,12 +203,12 @@ func TestCheckRandom(t *testing.T) {
 	}
 }
 
-// simulate runs publishers of one record at a time against a log that is right.
+// simulate runs publishers with one record in flight against a correct log.
 func simulate(rng *rand.Rand, steps int) History {
 	const sources = 5
 	type state struct {
 		number  uint64
-		under   int // index of the publish under way, -1: none
+		under   int // index of the publish in flight, or -1
 		applied bool
 	}
 	h := History{Sources: map[uint32]Source{}}
@@ -236,10 +236,10 @@ func simulate(rng *rand.Rand, steps int) History {
 			case 0:
 				p.Outcome, p.Return, s.under = Refused, now, -1
 			case 1:
-				s.under = -1 // not applied, and never answered
+				s.under = -1 // not applied, and no response
 			default:
 				if rng.IntN(20) == 0 {
-					end++ // a hidden record
+					end++ // a control record
 				}
 				log[end], p.Offset, s.applied = p.ID, end, true
 				end++
@@ -249,7 +249,7 @@ func simulate(rng *rand.Rand, steps int) History {
 			if rng.IntN(10) > 0 {
 				p.Outcome, p.Return = Acked, now
 			} else {
-				p.Offset = 0 // applied, and never answered
+				p.Offset = 0 // applied, but no response
 			}
 			s.under = -1
 		}
@@ -269,7 +269,7 @@ func simulate(rng *rand.Rand, steps int) History {
 	return h
 }
 
-// Many publishes at the same time, answered all at once or never, are no hard question.
+// The check stays fast with many concurrent publishes that complete together or never.
 func TestCheckManyAtOnce(t *testing.T) {
 	h := History{Sources: map[uint32]Source{}}
 	final := Final{Shard: shard, Via: "n1", Records: map[uint64]ID{}}

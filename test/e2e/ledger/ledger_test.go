@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// play makes an account from what happened to the records of one publisher: each is published; the given ones are
-// acknowledged at their number as their offset, and read in the given order.
+// play builds the report of one publisher. The records in acks are acknowledged with their number as the offset, and
+// those in reads are received in that order.
 func play(published int, acks []uint64, reads []uint64) report.Report {
 	l := New("run", 1)
 	payloads := make([][]byte, published)
