@@ -87,8 +87,7 @@ func TestHealthPort(t *testing.T) {
 	}
 }
 
-// A broker that waits for others lives, also while nobody of its cluster answers: a probe
-// that killed it would only make it wait from the start.
+// A broker that waits for an unreachable cluster passes its liveness probe, because a restart would not help.
 func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

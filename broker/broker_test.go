@@ -18,8 +18,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// What `felix serve --dev` promises: a context file is all that it takes to publish,
-// subscribe and manage, and what was published is there after a restart.
+// With `felix serve --dev`, the context file suffices to publish, subscribe and manage, and records survive a restart.
 func TestDevelopmentMode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	r := run(t, dir)
@@ -48,7 +47,7 @@ func TestDevelopmentMode(t *testing.T) {
 	r.stop()
 
 	again := run(t, dir)
-	again.dev.Token = token // the key is the same one
+	again.dev.Token = token // the signing key is unchanged
 	c = again.client()
 	publishNumbers(t, c, devStream, 10, 1)
 	readNumbers(t, c, devStream, client.At(5), 5, 6)
@@ -82,12 +81,12 @@ func TestMetricsAreServed(t *testing.T) {
 		`felix_stream_records_total{stream="dev/default/demo"} 3`, "felix_egress_records_total 3", "felix_connections_accepted_total 1",
 		`version="v1.2.3"`, "felix_subscriptions_started_total 1",
 	} {
-		// Totals that are carried over show with the next scrape, and what was sent is counted behind that.
+		// Retry, because carried-over totals appear only at the next scrape, and egress is counted after it is sent.
 		testkit.Eventually(t, line, func() bool { return strings.Contains(scrape(), line) })
 	}
 }
 
-// Two brokers never share a data directory; the second says so and touches nothing.
+// A second broker on the same data directory fails without modifying it.
 func TestDataDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
@@ -99,7 +98,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	run(t, dir)
 }
 
-// A start that fails leaves nothing behind: the next one works.
+// A failed start releases its resources, so that the next start succeeds.
 func TestFailedStartIsUndone(t *testing.T) {
 	dir := t.TempDir()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -135,7 +134,7 @@ func TestRunUntilTold(t *testing.T) {
 	}
 }
 
-// A broker without a data directory has memory streams and a certificate from files.
+// A broker without a data directory serves Memory streams with a configured certificate.
 func TestBrokerWithoutStorage(t *testing.T) {
 	first := run(t, t.TempDir()) // for its certificate and key file
 	jwks := filepath.Join(t.TempDir(), "keys.json")

@@ -13,9 +13,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Streams that come, change and go while others publish to them and read them:
-// every call ends, with an answer or a typed error, and a shutdown in the middle of
-// it is an orderly one.
+// While streams are created, updated and deleted under load, every call returns a result or a typed error, and a
+// concurrent shutdown is graceful.
 func TestChurn(t *testing.T) {
 	r := run(t, t.TempDir())
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -40,7 +39,7 @@ func TestChurn(t *testing.T) {
 					change := admin.StreamChange{Shards: new(2 + n%2), Queue: &admin.Queue{Entries: int(n)}}
 					_, _ = api.UpdateStream(ctx, named(fmt.Sprint("s", i)), change)
 				}
-				used, stop := context.WithTimeout(ctx, 5*time.Millisecond) // for others to use it
+				used, stop := context.WithTimeout(ctx, 5*time.Millisecond) // time for the clients to use the stream
 				<-used.Done()
 				stop()
 				_ = api.DeleteStream(ctx, named(fmt.Sprint("s", i)))

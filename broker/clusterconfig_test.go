@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// One configuration for all brokers says who founds, so that nobody else ever does; with
-// none, nobody does whose volume is lost.
+// With a shared configuration, only the named founder bootstraps. Without a founder, a broker that lost its volume
+// never does.
 func TestFounder(t *testing.T) {
 	join := []string{"a:5002", "b:5002"}
 	for _, tc := range []struct {
@@ -14,7 +14,7 @@ func TestFounder(t *testing.T) {
 		node    string
 		want    bool
 	}{
-		{Cluster{}, "a", true}, // with nobody to join
+		{Cluster{}, "a", true}, // no join addresses
 		{Cluster{Join: join}, "a", false},
 		{Cluster{Join: join, Found: true}, "a", true},
 		{Cluster{Join: join, Founder: "a"}, "a", true},

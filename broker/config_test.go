@@ -84,8 +84,8 @@ func TestClientAuthOfConfig(t *testing.T) {
 		{TLS{ClientAuth: "None"}, server.ClientAuthNone, true},
 		{TLS{ClientCAFile: "ca"}, server.ClientAuthRequired, true},
 		{TLS{ClientCAFile: "ca", ClientAuth: "Optional"}, server.ClientAuthOptional, true},
-		{TLS{ClientCAFile: "ca", ClientAuth: "None"}, 0, false}, // would be a file that does nothing
-		{TLS{ClientAuth: "Required"}, 0, false},                 // would let nobody in
+		{TLS{ClientCAFile: "ca", ClientAuth: "None"}, 0, false}, // the CA file would be unused
+		{TLS{ClientAuth: "Required"}, 0, false},                 // no client could connect
 		{TLS{ClientCAFile: "ca", ClientAuth: "required"}, 0, false},
 	} {
 		got, err := tt.tls.clientAuth()

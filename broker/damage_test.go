@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// damaged is a stopped broker with streams "good" and "bad" of 100 records each.
+// corruptedBroker returns a stopped broker with streams "good" and "bad" of 100 records each, after calling damage.
 func damaged(t *testing.T, damage func(bad, good string)) *running {
 	t.Helper()
 	dir := t.TempDir()
@@ -55,8 +55,8 @@ func flip(t *testing.T, path string, at int) {
 	}
 }
 
-// Acknowledged data that is damaged: what is before it can be read, nothing is
-// appended behind it, and the broker starts and serves the other streams.
+// If acknowledged data is corrupt, earlier records stay readable and appends are rejected. The broker starts and serves
+// its other streams.
 func TestDamagedLog(t *testing.T) {
 	r := damaged(t, func(bad, _ string) { flip(t, segmentIn(t, bad), 2000) })
 	c := r.client()
@@ -78,7 +78,7 @@ func TestDamagedLog(t *testing.T) {
 	}
 }
 
-// A log that cannot be opened at all: its stream is refused with the reason.
+// If a log cannot be opened, requests for its stream fail with the reason.
 func TestUnreadableLog(t *testing.T) {
 	r := damaged(t, func(bad, good string) { // a segment that belongs to another log
 		b, err := os.ReadFile(segmentIn(t, good))
@@ -99,7 +99,7 @@ func TestUnreadableLog(t *testing.T) {
 	if err != nil || st.Shards[0].Error == "" {
 		t.Errorf("shown as %+v, %v", st, err)
 	}
-	// It can be deleted all the same; its successor starts beyond whatever it held.
+	// The stream can still be deleted, and its successor starts after any offset that it may have had.
 	if err := r.admin().DeleteStream(bounded(t), named("bad")); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,7 @@ import (
 	"felix.dev/felix/internal/testkit/simdisk"
 )
 
-// fullDisk is a disk on which files can be made and written over, and none can grow, as
-// long as it is full.
+// fullDisk is a file system that, while full, allows creating and overwriting files but not extending them.
 type fullDisk struct {
 	*simdisk.Disk
 
@@ -41,9 +40,8 @@ func (f fullFile) WriteAt(b []byte, at int64) (int, error) {
 	return f.File.WriteAt(b, at)
 }
 
-// A broker whose disk is full is stopped and started again, as whoever looks for what is
-// wrong does: it lives and says what is wrong, the others go on, and it catches up by itself
-// once there is room.
+// A broker restarted with a full disk stays up and reports the problem while the others continue. It catches up
+// automatically once space is freed.
 func TestRestartWithAFullDisk(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// A broker that is the only one stops and starts within the time that it is given, and has
-// what it had: there is nobody to hand anything over to, and nobody to wait for.
+// The only broker of a cluster restarts within its time limits and retains its data, with no peer to transfer
+// leadership to or wait for.
 func TestOnlyBrokerRestarts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 		}
 		for i := range 20 {
 			at := a.Client()
-			// It may be refused for a while after the start: then it is not written.
+			// Publishes may be rejected, without being written, shortly after the start.
 			testkit.Eventually(t, "a publish is taken", func() bool {
 				_, err := at.Publish(ctx, streamOf("s"), client.Message{Payload: fmt.Append(nil, i)})
 				if err != nil && !errors.Is(err, client.ErrRetryable) {
@@ -49,8 +49,8 @@ func TestOnlyBrokerRestarts(t *testing.T) {
 	})
 }
 
-// A broker whose cluster has lost its majority stops within the time that it is given: a
-// pod that nobody can end keeps the next one from coming.
+// A broker stops in time even if its cluster has lost the majority, because a pod that does not terminate blocks its
+// replacement.
 func TestStopWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestStopWithoutAMajority(t *testing.T) {
 	})
 }
 
-// stopsInTime stops a broker, within shutdown_timeout and a bit.
+// stopsInTime stops a broker and fails if that takes much longer than shutdown_timeout.
 func stopsInTime(t *testing.T, b *simcluster.Node) {
 	t.Helper()
 	allowed := time.Duration(b.Broker().Config().ShutdownTimeout)
@@ -72,7 +72,7 @@ func stopsInTime(t *testing.T, b *simcluster.Node) {
 	if err := b.Broker().Shutdown(ctx); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%s: %v", b.Name, err)
 	}
-	// A pod has 15 s more than that before it is killed.
+	// A pod's termination grace period is 15 s longer.
 	testkit.TimeLimit(t, "shutdown of "+b.Name, time.Since(began), allowed+15*time.Second)
 	_ = b.TryStop() // returns the error of Shutdown again
 }

@@ -33,7 +33,7 @@ func bounded(t testing.TB) context.Context {
 	return ctx
 }
 
-// running is a broker in development mode on free ports, with whatever is in dir.
+// running is a broker in development mode on free ports, using any existing data in dir.
 type running struct {
 	t      *testing.T
 	dir    string
@@ -81,13 +81,13 @@ func (r *running) stop() {
 	}
 }
 
-// patient has a client not take a broker for gone that is only slow, on a machine that is busy.
+// withLongTimeouts prevents a client from treating a broker on a busy host as down.
 func patient(cfg client.Config) client.Config {
 	cfg.DialTimeout, cfg.IdleTimeout, cfg.SilenceTimeout = 10*time.Second, 30*time.Second, 30*time.Second
 	return cfg
 }
 
-// client connects as the command line does.
+// client connects in the same way as the felix command.
 func (r *running) client() *client.Client {
 	r.t.Helper()
 	c, err := client.Dial(bounded(r.t), patient(client.Config{

@@ -44,7 +44,7 @@ func startKubeAPI(t *testing.T) *kubeAPI {
 		c.serve(w, r, &in, func() {
 			body, _ := base64.RawURLEncoding.DecodeString(strings.Split(in.Spec.Token, ".")[1])
 			var claims struct{ Sub string }
-			_ = json.Unmarshal(body, &claims) // what is none is nobody's
+			_ = json.Unmarshal(body, &claims) // an invalid token has no subject
 			in.Status.Authenticated = claims.Sub != "" && !c.revoked[in.Spec.Token]
 			in.Status.Audiences, in.Status.User.Username = in.Spec.Audiences, "system:serviceaccount:"+claims.Sub
 		})
@@ -71,7 +71,7 @@ func (c *kubeAPI) serve(w http.ResponseWriter, r *http.Request, in any, answer f
 	}
 	answer()
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(in) // who has gone needs none
+	_ = json.NewEncoder(w).Encode(in) // the client may have disconnected
 }
 
 func (c *kubeAPI) set(do func()) {
@@ -80,7 +80,7 @@ func (c *kubeAPI) set(do func()) {
 	do()
 }
 
-// allow grants or, without ok, takes back: "user verb resource namespace/name".
+// allow grants or, if ok is false, revokes permissions of the form "user verb resource namespace/name".
 func (c *kubeAPI) allow(ok bool, what ...string) {
 	c.set(func() {
 		for _, w := range what {
@@ -89,7 +89,7 @@ func (c *kubeAPI) allow(ok bool, what ...string) {
 	})
 }
 
-// token is one of a ServiceAccount, NAMESPACE:NAME.
+// kubeToken returns a token for a ServiceAccount, given as NAMESPACE:NAME.
 func kubeToken(account string) string {
 	body, _ := json.Marshal(map[string]any{
 		"iss": "https://kubernetes.default.svc", "sub": account, "aud": []string{kubeAudience}, "exp": time.Now().Add(time.Hour).Unix(),
@@ -98,7 +98,7 @@ func kubeToken(account string) string {
 	return e([]byte(`{"alg":"RS256"}`)) + "." + e(body) + "." + e([]byte("signature"))
 }
 
-// believes has a broker ask the cluster, and again soon.
+// withAuth configures a broker to use this API server and to cache its decisions for ttl.
 func (c *kubeAPI) believes(ttl time.Duration) func(*broker.Config) {
 	return func(cfg *broker.Config) {
 		cfg.Auth.Kubernetes = &broker.Kubernetes{
@@ -107,14 +107,14 @@ func (c *kubeAPI) believes(ttl time.Duration) func(*broker.Config) {
 	}
 }
 
-// A pod with nothing but its token may do what roles in its namespace say, about the
-// stream that its FelixStream owns; tokens of both kinds are good beside each other.
+// A pod's token has the permissions that its namespace's Roles grant on the stream's FelixStream. ServiceAccount tokens
+// and signed tokens work side by side.
 func TestKubernetesIdentity(t *testing.T) {
 	c := startKubeAPI(t)
 	n := startNode(t, c.believes(time.Minute))
 	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned")
 	operator := n.http()
-	operator.Token = kubeToken("felix:operator") // who owns a stream is for those to say who may change the cluster
+	operator.Token = kubeToken("felix:operator") // setting a stream's owner requires permission to manage the cluster
 	spec := admin.StreamSpec{Name: named("owned"), Owner: admin.Owner{Namespace: "team", Name: "orders", UID: "1"}}
 	if _, _, err := operator.CreateStream(n.ctx(), spec, ""); err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func TestKubernetesIdentity(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// "demo" is nobody's: it stands for itself, in the namespace named like the tenant.
+	// "demo" has no owner, so it maps to the object of the same name in the tenant's namespace.
 	_, err = pod.Publish(n.ctx(), streamOf("demo"), client.Message{Payload: []byte("x")})
 	if refused, ok := errors.AsType[*client.Error](err); !ok || refused.Code != wire.CodeForbidden {
 		t.Errorf("got %v, want forbidden", err)
@@ -151,7 +151,7 @@ func TestKubernetesIdentity(t *testing.T) {
 	}
 }
 
-// The admin takes the same tokens: verb manage, and subscribe to look.
+// The admin API accepts the same tokens. Changes need the verb manage, and reads the verb subscribe.
 func TestKubernetesAdmin(t *testing.T) {
 	c := startKubeAPI(t)
 	n := startNode(t, c.believes(time.Minute))
@@ -218,10 +218,10 @@ func kubernetes(t *testing.T, w *witness) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A client asks for the topology by itself, on a stream of its own.
+	// The client also requests the topology in the background, on a separate stream.
 	testkit.Eventually(t, "nobody is about to come", func() bool { return n.since(`felix_auth_total{result="ok"}`) == 3 })
 
-	// The API server goes away: who is at work stays, who comes is told to come again.
+	// While the API server is down, existing sessions continue and new ones get a retryable error.
 	c.set(func() { c.away = true })
 	if _, m := n.peer().auth(tenant, kubeToken("dev:new")); !strings.Contains(refusalOf(m), "internal retry_after") {
 		t.Errorf("got %+v", m)
@@ -232,7 +232,7 @@ func kubernetes(t *testing.T, w *witness) {
 		t.Errorf("while the API server is away: answered %s", got)
 	}
 
-	// It comes back, and a role binding has gone.
+	// The API server returns, with a role binding removed.
 	c.allow(false, "dev:app publish felixstreams dev/demo", "dev:app subscribe felixstreams dev/demo")
 	c.set(func() { c.away = false })
 	lost := n.readToEnd(sub)

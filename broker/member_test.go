@@ -70,8 +70,8 @@ func TestThreeBrokersServeOneStream(t *testing.T) {
 	}
 }
 
-// keyedPublisher publishes to a stream what counts up, with as many keys, so that all shards get some. published is how
-// many there were. What a change of leaders leaves open is sent again, and is there once.
+// keyedPublisher returns a function that publishes consecutive numbers, each with its own key so that every shard gets
+// some, and counts them in published. It is idempotent, so retries after a leader change cause no duplicates.
 func keyedPublisher(ctx context.Context, t *testing.T, through *client.Client, stream string, published *int) func(n int) {
 	t.Helper()
 	p, err := through.NewPublisher(streamOf(stream), client.PublisherConfig{Idempotent: true})

@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A broker that waits for its cluster says so: it lives, is not ready, and answers who
-// asks about the cluster.
+// A broker that waits for its cluster is live but not ready, and responds to cluster status requests.
 func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -33,7 +32,7 @@ func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
 				return 0, nil
 			}
 			defer func() { _ = r.Body.Close() }()
-			_ = json.NewDecoder(r.Body).Decode(&body) // whatever it is
+			_ = json.NewDecoder(r.Body).Decode(&body) // the body may not be JSON
 			return r.StatusCode, body
 		}
 		testkit.Eventually(t, "the broker lives", func() bool { status, _ := get("/healthz"); return status == http.StatusOK })

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// metric is one series of a broker, 0 if it has none: `name` or `name{label}` with the
+// metric returns the value of a broker's series, or 0 if it is absent. series is `name` or `name{value}`, with the
 // value of its only label.
 func metric(t *testing.T, b *simcluster.Node, series string) float64 {
 	t.Helper()
@@ -38,8 +38,7 @@ func metric(t *testing.T, b *simcluster.Node, series string) float64 {
 	return 0
 }
 
-// The metrics of a cluster say who leads, what was proposed and forwarded, and why
-// readers had to go elsewhere.
+// Cluster metrics report leaders, proposals, forwarded publishes and the reasons for subscriber redirects.
 func TestClusterMetricsTellTheTruth(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

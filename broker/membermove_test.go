@@ -24,8 +24,8 @@ func holdings(t *testing.T, on *simcluster.Node, node string) string {
 	return ""
 }
 
-// A drained broker holds nothing, whatever it held: replicas and leaderships of groups,
-// durable shards with their records, memory shards.
+// Draining moves everything off a broker: Raft replicas and leaderships, Durable shards with their records, and Memory
+// shards.
 func TestDrainedBrokerHoldsNothing(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -102,7 +102,7 @@ func countRecords(ctx context.Context, t *testing.T, through *simcluster.Node, s
 	return n
 }
 
-// A broker that was alone founds a cluster with the streams that it has.
+// A standalone broker bootstraps a cluster with its existing streams.
 func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -134,8 +134,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 	})
 }
 
-// A broker that is stopped hands its leaderships over; its readers and publishers go
-// on elsewhere, and nothing is lost or repeated.
+// A stopping broker transfers its leaderships. Its clients continue on other brokers without loss or duplicates.
 func TestStoppedLeadersAreFollowed(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -184,7 +183,7 @@ func TestStoppedLeadersAreFollowed(t *testing.T) {
 
 const theEnd = "the end"
 
-// publishUntil publishes numbers until done is closed, and then the end.
+// publishUntil publishes numbers until done is closed, and then an end marker.
 func publishUntil(ctx context.Context, p *client.Publisher, done <-chan struct{}) error {
 	for i := 0; ; i++ {
 		select {

@@ -26,13 +26,13 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// witness remembers which series have moved, over several brokers.
+// metricsTracker records which series have changed, across several brokers.
 type witness struct {
 	moved map[string]bool
-	fresh map[string]bool // what a broker exports from its start
+	fresh map[string]bool // series that a broker exports from its start
 }
 
-// anyOf leaves out the labels whose values are the users' own.
+// freeLabels matches the labels that have arbitrary values.
 var anyOf = regexp.MustCompile(`(stream|subscription|version|revision|go_version)="[^"]*",?`)
 
 func general(series string) string {
@@ -40,7 +40,7 @@ func general(series string) string {
 	return strings.Replace(strings.Replace(s, ",}", "}", 1), "{}", "", 1)
 }
 
-// start starts a broker that is watched: each look at its metrics is noted.
+// start starts a broker whose scrapes are tracked.
 func (w *witness) start(t *testing.T, change ...func(*broker.Config)) *node {
 	t.Helper()
 	n := startNode(t, change...)
@@ -70,8 +70,7 @@ func documented(t *testing.T) (names []string) {
 	return names
 }
 
-// Every metric that is documented, and every value of its labels, moves when that
-// happens which it counts. What stays as it is from the start has the right value.
+// Every documented metric and label value changes when its event occurs, and constant metrics have the right value.
 func TestMetricsTellTheTruth(t *testing.T) {
 	w := &witness{moved: map[string]bool{}, fresh: map[string]bool{}}
 	constant := map[string]func(n *node, v float64) bool{
@@ -86,8 +85,7 @@ func TestMetricsTellTheTruth(t *testing.T) {
 			return v == float64(n.certificate().Leaf.NotAfter.Unix())
 		},
 	}
-	// A broker that is alone forwards nothing and hands nothing over. Tests of packages route
-	// and server move these.
+	// A standalone broker never forwards or transfers. The tests of packages route and server cover these.
 	for _, name := range []string{
 		"felix_forwarded_publishes_total", "felix_forward_retries_total", "felix_forward_held_publishes",
 		"felix_quorum_proposals_total", "felix_quorum_commit_seconds", "felix_quorum_store_seconds", "felix_quorum_leaderships_total",
@@ -101,10 +99,10 @@ func TestMetricsTellTheTruth(t *testing.T) {
 		"felix_oidc_failing_issuers",
 		// The tests of wrong clocks move these.
 		"felix_clock_offset_seconds", "felix_clock_problem",
-		// Of relays, which TestRelayCounts moves.
+		// TestRelayMetrics covers the relay metrics.
 		"felix_relay_streams", "felix_relay_upstream_subscriptions", "felix_relay_history_subscriptions", "felix_relay_records_total",
 		"felix_relay_bytes_total", "felix_relay_upstream_lost_total", "felix_relay_publishes_total",
-		// Of streams in a database, which test/postgres has.
+		// test/postgres covers the PostgreSQL metrics.
 		"felix_postgres_commit_seconds", "felix_postgres_databases", "felix_postgres_errors_total", "felix_postgres_history_reads_total",
 		"felix_postgres_listeners", "felix_postgres_notifications_total", "felix_postgres_reads_total", "felix_postgres_rows_total",
 		"felix_postgres_trimmed_records_total",
@@ -175,7 +173,7 @@ func (n *node) certificate() *tls.Certificate {
 	return &c
 }
 
-// sign makes a token of whatever header and claims.
+// sign returns a token with an arbitrary algorithm header and claims.
 func sign(t *testing.T, key auth.SigningKey, alg string, claims map[string]any) string {
 	t.Helper()
 	part := func(v any) string {
@@ -231,12 +229,12 @@ func tokens(t *testing.T, w *witness) {
 	if now := n.scrape(); now["felix_connections"] < 2 {
 		t.Errorf("%v connections", now["felix_connections"])
 	}
-	// The reason is for an operator, but not once for every attempt.
+	// The reason is logged, but rate-limited.
 	if l := n.log.with("INFO token refused", "remote=127.0.0.1:", "reason="); len(l) == 0 || len(l) > 11 {
 		t.Errorf("the log says %q", l)
 	}
 
-	// What is not Felix.
+	// A client of another protocol.
 	n.peer().open([]byte("GET / HTTP/1.1\r\n\r\n"))
 	rejected := func(reason string, want float64) {
 		t.Helper()
@@ -314,7 +312,7 @@ func publishes(t *testing.T, w *witness) {
 	answered(9)
 }
 
-// disks meets everything that a disk can do to a publisher.
+// diskErrors triggers every disk error that a publisher can see.
 func disks(t *testing.T, w *witness) {
 	n := w.start(t)
 	k := n.peer().session(n.token)
@@ -335,7 +333,7 @@ func disks(t *testing.T, w *witness) {
 	}{
 		"disk_full": {faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC}, "overloaded"},
 		"read_only": {faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.EROFS}, "overloaded"},
-		"write":     {faultfs.Fault{Op: faultfs.OpRename, Err: syscall.EIO}, "storage"}, // of the next segment
+		"write":     {faultfs.Fault{Op: faultfs.OpRename, Err: syscall.EIO}, "storage"}, // when creating the next segment
 	} {
 		n.create(kind)
 		if got := k.try(kind); got != "ok" {
@@ -370,7 +368,7 @@ func disks(t *testing.T, w *witness) {
 	}
 	n.want(series{problem("poisoned"): 1, `felix_log_errors_total{kind="poisoned"}`: 1})
 
-	// The write-ahead log fails: who shared it has his own log flushed from then on.
+	// After the write-ahead log fails, each shard syncs its own log.
 	n.create("one")
 	n.create("other")
 	n.disk.Inject(faultfs.Fault{Op: faultfs.OpDatasync, Name: func(name string) bool { return strings.Contains(name, "/wal/") }})
@@ -384,11 +382,11 @@ func disks(t *testing.T, w *witness) {
 	n.want(series{"felix_wal_poisoned": 1})
 }
 
-// noRoom fills every bound that a publish has to pass.
+// ingressLimits exhausts every limit that applies to a publish.
 func noRoom(t *testing.T, w *witness) {
 	n := w.start(t, func(c *broker.Config) {
 		l := &c.Limits
-		// A publish of 40 KiB counts for 64.5 KiB: one fits a shard, three a connection, four the broker.
+		// A 40 KiB publish is charged 64.5 KiB, so one fits in a shard, three in a connection and four in the broker.
 		l.ShardIngressBytes, l.ConnectionIngressBytes, l.IngressBytes = 100<<10, 210<<10, 280<<10
 		l.PublishIngressWait = admin.Duration(50 * time.Millisecond)
 		c.Streams.PublishWait = admin.Duration(50 * time.Millisecond)
@@ -441,7 +439,7 @@ func noRoom(t *testing.T, w *witness) {
 	shed(b, "full", "stream_full")
 }
 
-// endOfBroker looks at a broker while it shuts down, and afterwards.
+// shutdownMetrics checks a broker's metrics during and after shutdown.
 func endOfBroker(t *testing.T, w *witness) {
 	n := w.start(t)
 	p := n.peer()
@@ -474,7 +472,7 @@ func endOfBroker(t *testing.T, w *witness) {
 	})
 }
 
-// readers sees each state of a reader.
+// subscriptionStates observes each state of a subscription.
 func readers(t *testing.T, w *witness) {
 	n := w.start(t)
 	c := n.dial()
@@ -502,7 +500,7 @@ func readers(t *testing.T, w *witness) {
 		}
 	}
 	testkit.Eventually(t, "it has everything", func() bool { return n.scrape()[state("waiting")] == 1 })
-	for range 5 { // it stops to read while it is live
+	for range 5 { // it stops reading while it is live
 		n.publish(c, "history", 1)
 	}
 	testkit.Eventually(t, "it is live", func() bool { n.publish(c, "history", 1); return n.scrape()[state("live")] == 1 })
@@ -515,14 +513,14 @@ func readers(t *testing.T, w *witness) {
 	n.want(series{"felix_subscriptions_started_total": 1, `felix_stream_subscriptions{stream="dev/default/history"}`: 1})
 }
 
-// ended waits until so many readers have ended for a reason.
+// ended waits until want subscriptions have ended for the given reason.
 func (n *node) ended(reason string, want float64) {
 	n.t.Helper()
 	s := `felix_subscriptions_ended_total{reason="` + reason + `"}`
 	testkit.Eventually(n.t, s, func() bool { return n.since(s) == want })
 }
 
-// endsOfReaders sees each reason for the end of a reader.
+// subscriptionEnds triggers each reason for ending a subscription.
 func endsOfReaders(t *testing.T, w *witness) {
 	n := w.start(t)
 	c := n.dial()
@@ -538,7 +536,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 	if _, m := k.next(); m.MessageType() != "subscribed" {
 		t.Fatalf("got %+v", m)
 	}
-	_ = p.conn.CloseWithError(0, "") // it has no error
+	_ = p.conn.CloseWithError(0, "") // never fails
 	ended("connection")
 
 	s := n.subscribe(c, "demo", client.Latest())
@@ -563,13 +561,13 @@ func endsOfReaders(t *testing.T, w *witness) {
 		return err == nil && len(left) == 0
 	})
 
-	// Stalled for good.
+	// Stalled permanently.
 	impatient := w.start(t, func(c *broker.Config) { c.Egress.SlowConsumerTimeout = admin.Duration(200 * time.Millisecond) })
 	impatient.subscribe(impatient.dial(), "demo", client.Latest())
 	impatient.publish(impatient.dial(), "demo", 20)
 	impatient.ended("slow_consumer", 1)
 
-	// Stalled, and reading again when it is too late.
+	// Stalled until its queue has overflowed.
 	n.create("lagged", queue(4, "DropNew"))
 	s = n.subscribe(c, "lagged", client.Latest())
 	n.publish(c, "lagged", 40)
@@ -579,7 +577,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 		t.Errorf("%v records of 40 were dropped", got)
 	}
 
-	// Stalled in what retention takes.
+	// Stalled on records that retention then removes.
 	n.create("trimmed", queue(0, "CatchUp"), func(s *admin.StreamSpec) { s.Retention.MaxBytes = 512 << 10 })
 	n.publish(c, "trimmed", 100)
 	s = n.subscribe(c, "trimmed", client.Earliest())
@@ -601,25 +599,25 @@ func endsOfReaders(t *testing.T, w *witness) {
 	}
 }
 
-// badLogs lets readers meet what cannot be read.
+// unreadableLogs makes subscriptions fail on unreadable and corrupt logs.
 func badLogs(t *testing.T, w *witness) {
 	n := w.start(t)
 	c := n.dial()
 	for _, s := range []string{"rotten", "unreadable"} {
 		n.create(s)
-		n.publish(c, s, 60) // four segments; the ring holds the last one
+		n.publish(c, s, 60) // four segments, of which the ring has the last
 	}
 	n.damage("rotten")
 	t.Logf("damaged: %v", n.readToEnd(n.subscribe(c, "rotten", client.Earliest())))
 	n.ended("storage", 1)
 	n.want(series{`felix_log_errors_total{kind="corruption"}`: 1, `felix_shard_problems{problem="damaged"}`: 1})
-	n.disk.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: in("unreadable"), Times: -1}) // its index, too
+	n.disk.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: in("unreadable"), Times: -1}) // including its index
 	t.Logf("unreadable: %v", n.readToEnd(n.subscribe(c, "unreadable", client.Earliest())))
 	n.ended("storage", 2)
 	n.want(series{`felix_log_errors_total{kind="read"}`: 1, `felix_shard_problems{problem="damaged"}`: 1})
 }
 
-// logDir is where a stream's log is.
+// logDir returns the directory of a stream's log.
 func (n *node) logDir(stream string) string {
 	n.t.Helper()
 	st, err := n.http().Stream(n.ctx(), named(stream))

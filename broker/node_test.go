@@ -27,8 +27,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// node is a broker as its users and its operator see it: over QUIC, over HTTP, in its
-// metrics and in its log. The logs of its streams are on a disk that can fail.
+// node is a broker observed from outside, through QUIC, HTTP, metrics and its log. Its streams are stored on a disk
+// with fault injection.
 type node struct {
 	t      *testing.T
 	broker *broker.Broker
@@ -40,8 +40,8 @@ type node struct {
 	token  string
 	once   sync.Once
 
-	fresh series       // right after the start
-	note  func(series) // told of each scrape, if not nil
+	fresh series       // the scrape taken immediately after the start
+	note  func(series) // called with each scrape, if not nil
 }
 
 func startNode(t *testing.T, change ...func(*broker.Config)) *node {
@@ -73,8 +73,7 @@ func startNode(t *testing.T, change ...func(*broker.Config)) *node {
 	return n
 }
 
-// stop shuts the broker down. What a failing disk says about it is not an error of
-// the test.
+// stop shuts the broker down and ignores errors from a failing disk.
 func (n *node) stop() {
 	n.once.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), testWait)
@@ -91,7 +90,7 @@ func (n *node) ctx() context.Context {
 	return ctx
 }
 
-// dial connects a client whose window takes very little.
+// dial connects a client with a small receive window.
 func (n *node) dial() *client.Client {
 	n.t.Helper()
 	c, err := client.Dial(n.ctx(), client.Config{
@@ -148,7 +147,7 @@ func (n *node) subscribe(c *client.Client, stream string, start client.Start) *c
 	return s
 }
 
-// readToEnd reads until the subscription is over and says how.
+// readToEnd reads until the subscription ends and returns its error.
 func (n *node) readToEnd(s *client.Subscription) error {
 	n.t.Helper()
 	ctx := n.ctx()
@@ -162,7 +161,7 @@ func (n *node) readToEnd(s *client.Subscription) error {
 	}
 }
 
-// readers are the subscriptions of a stream, the one furthest behind first.
+// subscriptions returns a stream's subscriptions, with the largest lag first.
 func (n *node) readers(stream string) []admin.Subscription {
 	n.t.Helper()
 	l, err := n.http().Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: named(stream), Sort: admin.SortLag})
@@ -172,7 +171,7 @@ func (n *node) readers(stream string) []admin.Subscription {
 	return l.Subscriptions
 }
 
-// stateOf is what a stream's only reader is doing.
+// stateOf returns the state of a stream's only subscription.
 func (n *node) stateOf(stream string) string {
 	n.t.Helper()
 	l := n.readers(stream)
@@ -182,12 +181,12 @@ func (n *node) stateOf(stream string) string {
 	return l[0].State
 }
 
-// in says whether a file belongs to a stream.
+// inStream returns a predicate that matches the files of a stream.
 func in(stream string) func(name string) bool {
 	return func(name string) bool { return strings.Contains(name, "/"+stream+"/") }
 }
 
-// logged keeps the lines of a log at info and above.
+// logRecorder records log lines at level info and above.
 type logged struct {
 	mu    sync.Mutex
 	lines []string
@@ -209,7 +208,7 @@ func (l *logged) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// with are the lines that hold all of some texts.
+// with returns the lines that contain all of texts.
 func (l *logged) with(texts ...string) (out []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -233,7 +232,7 @@ func (w *withAttrs) Handle(ctx context.Context, r slog.Record) error {
 	return w.logged.Handle(ctx, r)
 }
 
-// peer is a connection that speaks frames, for what the client library does not do.
+// peer is a raw connection, for sending frames that the client library would not.
 type peer struct {
 	t    *testing.T
 	conn *quic.Conn
@@ -258,7 +257,7 @@ func (n *node) peer() *peer {
 	return p
 }
 
-// session is a client's stream.
+// session is a client's QUIC stream.
 type session struct {
 	t      *testing.T
 	s      *quic.Stream
@@ -280,7 +279,7 @@ func (p *peer) open(first []byte) *session {
 	return k
 }
 
-// auth opens a stream and authenticates; it returns what the broker said.
+// auth opens a stream, authenticates and returns the broker's response.
 func (p *peer) auth(of, token string) (*session, wire.Message) {
 	p.t.Helper()
 	flags := wire.StandaloneFlags | wire.IdempotentFlags
@@ -351,7 +350,7 @@ func (k *session) send(stream string, size int, change ...func(*wire.Publish)) {
 	k.write(wire.AppendPublish(nil, p))
 }
 
-// answer is what the next publish to be answered came to.
+// outcome returns the result of the next publish response.
 func (k *session) answer() string {
 	k.t.Helper()
 	switch a, m := k.next(); {
@@ -367,7 +366,7 @@ func (k *session) answer() string {
 	}
 }
 
-// try publishes one small record and says what came of it.
+// try publishes one small record and returns the outcome.
 func (k *session) try(stream string, change ...func(*wire.Publish)) string {
 	k.t.Helper()
 	k.send(stream, 100, change...)

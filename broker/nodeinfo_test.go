@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// Any broker says what each of them is on: whether the kernel gives it the buffers that
-// it wants, what room its disk has, when its certificates end and whom it trusts.
+// Any broker reports every member's socket buffers, disk space, certificate expiry and trusted CAs.
 func TestNodeInfo(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -30,7 +29,7 @@ func TestNodeInfo(t *testing.T) {
 		var of map[string]*admin.BrokerFacts
 		testkit.Eventually(t, "both say what they are on, and are ready", func() bool {
 			for _, m := range []*simcluster.Node{a, b} {
-				m.Broker().NodeInfo().Sample() // as happens every few seconds
+				m.Broker().NodeInfo().Sample() // normally runs every few seconds
 			}
 			st, err := api.ClusterStatus(ctx)
 			if err != nil {
@@ -81,7 +80,7 @@ func TestLoad(t *testing.T) {
 	r.broker.NodeInfo().Sample()
 	testkit.Eventually(t, "what was delivered is counted", func() bool { return r.broker.NodeInfo().Report().Load.EgressBytes > before.EgressBytes })
 	after := r.broker.NodeInfo().Report().Load
-	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten of one digit, ninety of two
+	if got := after.IngressBytes - before.IngressBytes; got != 190 { // ten one-digit and ninety two-digit payloads
 		t.Errorf("%d bytes published, want 190", got)
 	}
 	if after.CPUSeconds <= before.CPUSeconds || !after.At.After(before.At) {
@@ -92,7 +91,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// Who asks about a stream hears who holds it.
+// A stream's status lists the replicas of its shards.
 func TestShardsHaveReplicas(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

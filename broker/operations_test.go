@@ -23,7 +23,7 @@ func document(t *testing.T, name string) string {
 	return string(b)
 }
 
-// settings lists the fields of a configuration by the names that they have in a file.
+// settings yields the fields of a configuration under their names in the file.
 func settings(v reflect.Value, prefix string, yield func(name string, v reflect.Value)) {
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
@@ -65,7 +65,7 @@ func TestConfigurationIsDocumented(t *testing.T) {
 			t.Fatal(err)
 		}
 		is, said := strings.Trim(strings.TrimSpace(string(b)), `"`), defaults[name]
-		// What is no value says how the default is found.
+		// Other entries describe how the default is derived.
 		value := regexp.MustCompile(`^[0-9:]|^(true|false)$|^[A-Z][A-Za-z]+$`)
 		if value.MatchString(said) && is != inBytes(said) {
 			t.Errorf("%s: its default is %s, the document says %s", name, is, said)
@@ -78,14 +78,14 @@ func TestConfigurationIsDocumented(t *testing.T) {
 	}
 }
 
-// inBytes reads "64 MiB" and "16 MiB − 24" as numbers of bytes, and leaves anything else.
+// inBytes converts sizes such as "64 MiB" and "16 MiB − 24" to bytes, and returns other text unchanged.
 func inBytes(s string) string {
 	m := regexp.MustCompile(`^(\d+) (KiB|MiB|GiB)(?: − (\d+))?$`).FindStringSubmatch(s)
 	if m == nil {
 		return s
 	}
 	n, err := strconv.Atoi(m[1])
-	less, _ := strconv.Atoi(m[3]) // none: 0
+	less, _ := strconv.Atoi(m[3]) // 0 if absent
 	if err != nil {
 		return s
 	}
@@ -107,7 +107,7 @@ func TestAlertsNameMetrics(t *testing.T) {
 	}
 }
 
-// What is not set is filled in as it is used, and what is set stays.
+// Unset fields get the defaults that the broker uses, and set fields are preserved.
 func TestEffective(t *testing.T) {
 	c := Config{Auth: Auth{Keys: map[string]string{"t": "f"}}, DataDir: "d", Limits: Limits{Connections: 10}, Streams: StreamDefaults{OnFull: "Block"}}
 	e := c.Effective()

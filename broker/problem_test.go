@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// readyText is the detail of a check of /readyz; the broker has to be ready.
+// readyText returns the message of a /readyz check. The broker must be ready.
 func (n *node) readyText(check string) string {
 	n.t.Helper()
 	r, err := n.http().Readiness(n.ctx())
@@ -32,7 +32,7 @@ func (n *node) readyText(check string) string {
 	return ""
 }
 
-// shardText is what the list of streams says of a stream's shard.
+// shardText returns a shard's problem from the stream list.
 func (n *node) shardText(stream string) string {
 	n.t.Helper()
 	st, err := n.http().Stream(n.ctx(), named(stream))
@@ -45,14 +45,14 @@ func (n *node) shardText(stream string) string {
 	return st.Shards[0].Error + " " + st.Shards[0].Detail
 }
 
-// What is wrong with a shard is shown with what to do, in readiness and in the list of
-// streams, and said in the log once, however many publishes meet it.
+// A shard's problem and its remedy appear in readiness and in the stream list, and are logged once however many
+// publishes fail.
 func TestProblemsSayWhatToDo(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault    faultfs.Fault
 		what, do string
 		log      string
-		passes   bool // by itself
+		passes   bool // the problem resolves automatically
 	}{
 		"full": {
 			faultfs.Fault{Op: faultfs.OpWrite, Err: syscall.ENOSPC, Times: -1},
@@ -112,14 +112,14 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 	}
 }
 
-// Damage that a reader meets is shown, and said once for the stream.
+// Corruption that a subscriber encounters is reported, and logged once per stream.
 func TestDamageIsShown(t *testing.T) {
 	n := startNode(t)
 	n.create("s")
 	c := n.dial()
 	n.publish(c, "s", 60)
 	n.damage("s")
-	for range 3 { // as a client would that does not give up
+	for range 3 { // like a client that keeps retrying
 		_ = n.readToEnd(n.subscribe(c, "s", client.Earliest()))
 	}
 	for where, text := range map[string]string{"readiness": n.readyText("streams"), "stream": n.shardText("s")} {
@@ -133,7 +133,7 @@ func TestDamageIsShown(t *testing.T) {
 	testkit.Eventually(t, "each end is said", func() bool {
 		return len(n.log.with("ERROR subscription ended: failed to read the log", "offset=7")) == 3
 	})
-	// Publishing goes on, and what lies in segments behind can be read from there on.
+	// Publishing continues, and later segments remain readable.
 	n.publish(c, "s", 1)
 	behind := n.subscribe(c, "s", client.At(20))
 	for at := uint64(20); at < 61; at++ {
@@ -143,7 +143,7 @@ func TestDamageIsShown(t *testing.T) {
 	}
 }
 
-// A certificate that is about to expire is shown and said, and a new one is taken.
+// An expiring certificate is reported and logged, and its replacement is loaded.
 func TestCertificateExpiryIsShown(t *testing.T) {
 	dir := t.TempDir()
 	made := func(left time.Duration) server.SelfSigned {
@@ -179,7 +179,7 @@ func TestCertificateExpiryIsShown(t *testing.T) {
 	testkit.Eventually(t, "one that has expired is shown", func() bool { return strings.HasPrefix(n.readyText("certificate"), "expired at ") })
 }
 
-// A key file that cannot be used any more is shown; its keys go on to be good.
+// An unusable key file is reported, and its last valid keys stay in force.
 func TestBadKeyFileIsShown(t *testing.T) {
 	jwks := filepath.Join(t.TempDir(), "shop.jwks")
 	key, err := auth.GenerateKey(nil)

@@ -12,9 +12,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A cluster that grows, shrinks and grows again, with the volume of the last time: the
-// broker joins as a new one, with what the others have agreed on since, and nothing of
-// what it had.
+// A removed broker that returns with its old volume joins as a new instance. It gets the state committed since, and
+// uses none of its old data.
 func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

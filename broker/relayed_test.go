@@ -21,14 +21,13 @@ func countSubscribers(t *testing.T, b *simcluster.Node, stream string) int {
 	t.Helper()
 	all, err := b.Broker().Admin().Subscriptions(t.Context(), named(stream))
 	if err != nil {
-		return 0 // a relay does not have it any more
+		return 0 // the relay has dropped the stream
 	}
 	return len(all)
 }
 
-// A relay has one upstream subscription for a stream, whatever the number of its readers:
-// those who begin at the end, in the history and in between see the same offsets as at
-// the core.
+// A relay has one upstream subscription per stream, however many subscribers it has. They see the upstream's offsets
+// wherever they start.
 func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 	t.Parallel()
 	_, c, core := startCore(t)
@@ -65,7 +64,7 @@ func TestRelayServesReadersFromOneSubscription(t *testing.T) {
 	}
 }
 
-// What is older than the ring comes from upstream until the reader meets the ring.
+// Records older than the ring come from the upstream until the subscriber reaches the ring.
 func TestRelayHistoryMeetsTheRing(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -108,7 +107,7 @@ func TestRelayHistoryMeetsTheRing(t *testing.T) {
 	})
 }
 
-// What upstream says of a position is what the reader is told.
+// The relay passes on the upstream's cursor errors.
 func TestRelayRefusesPositionsAsUpstreamDoes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -142,7 +141,7 @@ func TestRelayRefusesPositionsAsUpstreamDoes(t *testing.T) {
 	})
 }
 
-// A stream that is deleted upstream ends here as it does there; its successor is another.
+// Deleting a stream upstream ends its subscriptions at the relay in the same way, and a recreated stream is distinct.
 func TestRelayEndsWithTheStream(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -183,7 +182,7 @@ func TestRelayEndsWithTheStream(t *testing.T) {
 	})
 }
 
-// What nobody uses goes: the upstream subscription, and then the stream.
+// An idle relay drops the upstream subscription, and then the stream.
 func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -201,7 +200,7 @@ func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 	})
 }
 
-// The metrics of a relay move when that happens which they count.
+// Each relay metric changes when its event occurs.
 func TestRelayCounts(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -229,7 +228,7 @@ func TestRelayCounts(t *testing.T) {
 		for name, want := range map[string]func(v float64) bool{
 			"felix_relay_streams":                func(v float64) bool { return v == 1 },
 			"felix_relay_upstream_subscriptions": func(v float64) bool { return v == 1 },
-			"felix_relay_history_subscriptions":  func(v float64) bool { return v == 0 }, // again
+			"felix_relay_history_subscriptions":  func(v float64) bool { return v == 0 }, // back to zero
 			"felix_relay_records_total":          func(v float64) bool { return v >= 6 && v <= 7+17 },
 			"felix_relay_bytes_total":            func(v float64) bool { return v >= 12 },
 			"felix_relay_publishes_total":        func(v float64) bool { return v == 6 },

@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// reasonOf is the reason of a refusal; empty: it is none.
+// reasonOf returns the reason of a broker error, or "" for other errors.
 func reasonOf(err error) string {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Reason
@@ -26,8 +26,8 @@ func reasonOf(err error) string {
 	return ""
 }
 
-// Names of streams that are not there take no stream's place: a tenant's client that
-// makes them up keeps nobody from his streams.
+// Requests for nonexistent streams do not count against the relay's stream limit, so a client cannot lock others out
+// with them.
 func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 			}
 		}
 		publishNumbers(t, through, "s", 0, 5)
-		// To ask how many shards a stream has does not open it.
+		// Requesting a stream's shard count does not open it.
 		for i := range 5 {
 			name := fmt.Sprintf("there-%d", i)
 			createStream(t, core, admin.StreamSpec{Name: named(name)})
@@ -55,7 +55,7 @@ func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
 	})
 }
 
-// A tenant for whom the relay has no token is not told that upstream is away.
+// A missing token for a tenant is not reported as an unreachable upstream.
 func TestRelayWithoutATokenForTheTenant(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestRelayWithoutATokenForTheTenant(t *testing.T) {
 	})
 }
 
-// Relays that are each other's upstream say so, and nobody waits for a time to run out.
+// Relays that are each other's upstream report the loop without waiting for a timeout.
 func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 	t.Parallel()
 	for name, ring := range map[string]int{"itself": 1, "two": 2, "three": 3} {
@@ -98,7 +98,7 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 	}
 }
 
-// Readers who want the newest do not wait for large records that are older.
+// Subscriptions at the latest offset do not wait for the backfill of large records.
 func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -138,8 +138,8 @@ func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 	})
 }
 
-// Block holds through relays: a reader who takes nothing holds publishers at the core up,
-// loses nothing, and everybody goes on when he reads again.
+// Block applies through relays. A stalled subscriber blocks the upstream's publishers and loses nothing, and they
+// resume when it does.
 func TestRelayBlocksForItsReaders(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 		near := c.AddRelay("near", []*simcluster.Node{core}).Start()
 		far := c.AddRelay("far", []*simcluster.Node{near}).Start()
 		early := core.Client()
-		const before = 20 // what relays fetch first is no reader's to wait for
+		const before = 20 // backfilled records do not block publishers
 		for range before {
 			if _, err := early.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("early")}); err != nil {
 				t.Fatal(err)
@@ -164,7 +164,8 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		publisher := core.Client()
-		// A reader holds nobody up before he has caught up. Once the second of these is here, that was so on all the way.
+		// A subscription blocks publishers only once it has caught up. The second of these records shows that every hop
+		// has.
 		const read = 2
 		for i := range read {
 			if _, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: []byte("read")}); err != nil {
@@ -176,7 +177,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 		}
 		payload := make([]byte, 1<<20)
 		n, held := 0, false
-		for ; n < 300 && !held; n++ { // in the windows on the way there is room for some tens
+		for ; n < 300 && !held; n++ { // the windows along the path fit a few dozen records
 			_, err := publisher.Publish(ctx, streamOf("paced"), client.Message{Payload: payload})
 			if held = reasonOf(err) == stream.ReasonSubscriberBlocking; held {
 				break
@@ -204,8 +205,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 	})
 }
 
-// Readers of history whose clients take nothing are not in the way of others, and go on
-// when they take something.
+// Stalled history subscribers do not block others, and continue when they read again.
 func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -247,8 +247,7 @@ func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
 	})
 }
 
-// Rings have a bound together, whatever there are of them, and nobody loses anything when
-// it is reached.
+// The total size of all rings is limited, and reaching the limit loses no records.
 func TestRelayBoundsItsRings(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

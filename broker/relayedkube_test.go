@@ -15,8 +15,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// relayOf starts a relay of upstream, with the certificate of the core, which comes there
-// with a token of Kubernetes.
+// relayOf starts a relay that uses core's certificate and authenticates to upstream with a ServiceAccount token.
 func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *broker.Broker {
 	t := core.t
 	t.Helper()
@@ -40,9 +39,8 @@ func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *
 	return b
 }
 
-// What a pod may do at a relay is what it may do at the core, of streams with an owner and
-// without: permissions are looked up on the same object, also when the owner changes, when
-// the name on the wire is that of another's object, and through two relays.
+// A pod has the same permissions at a relay as upstream, because both check the same object. This covers streams with
+// and without an owner, a change of owner, a stream named like another's object, and a chain of two relays.
 func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
 	c := startKubeAPI(t)
 	core := startNode(t, c.believes(time.Minute))

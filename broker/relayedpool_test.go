@@ -19,14 +19,14 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// crowd are readers that count what they were given, in order and once.
+// relaySubscribers are subscribers that verify that they receive each record once and in order.
 type relayCrowd struct {
 	t    *testing.T
 	wg   sync.WaitGroup
 	read []atomic.Int64
 }
 
-// follow begins n readers of a stream, of which each is to see the offsets from 0 to end.
+// follow starts n subscribers of a stream, each of which must receive the offsets from 0 to end.
 func (w *relayCrowd) follow(ctx context.Context, cl func(i int) *client.Client, stream string, n, end int) {
 	w.t.Helper()
 	w.read = make([]atomic.Int64, n)
@@ -56,7 +56,7 @@ func (w *relayCrowd) follow(ctx context.Context, cl func(i int) *client.Client, 
 	}
 }
 
-// least is what the slowest has read.
+// least returns the progress of the slowest subscriber.
 func (w *relayCrowd) least() int64 {
 	least := w.read[0].Load()
 	for i := range w.read {
@@ -65,8 +65,8 @@ func (w *relayCrowd) least() int64 {
 	return least
 }
 
-// Readers through three relays of a Quorum core have every record once and in order, while
-// the core's leader and a relay go; and the core sends the stream once to each relay.
+// Subscribers of three relays receive every record once and in order while the upstream leader and a relay fail. The
+// upstream sends the stream once to each relay.
 func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 					published <- err
 					return
 				}
-				time.Sleep(2 * time.Millisecond) // the load lasts as long as what happens meanwhile
+				time.Sleep(2 * time.Millisecond) // pace the load, so that it lasts through the faults
 			}
 			published <- p.Close(ctx)
 		}()
@@ -130,7 +130,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 	})
 }
 
-// gathered is the value of a metric, of all its labels.
+// gathered returns the sum of all series of a metric.
 func gathered(b *simcluster.Node, name string) (float64, error) {
 	families, err := b.Broker().Config().Registry.Gather()
 	if err != nil {
@@ -148,8 +148,7 @@ func gathered(b *simcluster.Node, name string) (float64, error) {
 	return 0, errors.New("no such metric")
 }
 
-// A relay that shuts down sends its readers to the others, all of them, and they find
-// their place in the ring there.
+// A stopping relay spreads its subscribers over the rest of the pool, where they resume from the ring.
 func TestRelayDrainsToItsPool(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -193,7 +192,7 @@ func TestRelayDrainsToItsPool(t *testing.T) {
 	})
 }
 
-// A relay of a relay: offsets, history, publishes and ends pass through both.
+// Offsets, history, publishes and subscription ends pass through a chain of two relays.
 func TestRelayOfARelay(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -208,7 +207,7 @@ func TestRelayOfARelay(t *testing.T) {
 		testkit.Eventually(t, "one subscription at the core and one at the relay", func() bool {
 			return countSubscribers(t, core, "s") == 1 && countSubscribers(t, near, "s") == 1
 		})
-		// Records of a key are on the shard that a publisher at the core would use.
+		// A key routes to the same shard as it does upstream.
 		key := func(i int) []byte { return fmt.Appendf(nil, "key-%d", i%40) }
 		for _, cl := range []*client.Client{core.Client(), through} {
 			for _, idempotent := range []bool{false, true} {
@@ -263,8 +262,8 @@ func TestRelayOfARelay(t *testing.T) {
 	})
 }
 
-// A relay waits for upstream: what was published meanwhile is refused in time, readers
-// stay, and go on when it is there again.
+// While the upstream is down, publishes are rejected in bounded time, and subscriptions stay open and resume when it
+// returns.
 func TestRelayWithoutUpstream(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -19,9 +19,8 @@ import (
 	"felix.dev/felix/internal/testkit/simnet"
 )
 
-// A stream that was deleted and made anew while the relay could not see it is another one:
-// a reader of the first hears that his position is gone, as at the core, and is not given
-// records of the second as if they went on.
+// If a stream is recreated while the relay is disconnected, its subscribers get the same cursor error as upstream, not
+// the new stream's records.
 func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -37,7 +36,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 
 		core.Stop()
 		at := core.Config.Listen
-		core.Config.Listen = c.Net.FreeAddr(core.Name) // where the relay does not look
+		core.Config.Listen = c.Net.FreeAddr(core.Name) // an address that the relay does not know
 		core.Start()
 		if err := core.Broker().Admin().DeleteStream(ctx, named("s")); err != nil {
 			t.Fatal(err)
@@ -72,7 +71,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 	})
 }
 
-// Readers who are behind wait for their turn to read from upstream, and all get everything.
+// Lagging subscribers wait for a history slot, and all receive every record.
 func TestRelayBoundsReadersOfHistory(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -94,7 +93,7 @@ func TestRelayBoundsReadersOfHistory(t *testing.T) {
 		}
 		done := make(chan struct{})
 		go func() { wg.Wait(); close(done) }()
-		// Counted at the relay: the core hears of an end a moment later, when another one has begun.
+		// Count at the relay, because the upstream may see the next subscription start before the previous one ends.
 		most := 0.0
 		for over := false; !over; {
 			select {
@@ -115,7 +114,7 @@ func TestRelayBoundsReadersOfHistory(t *testing.T) {
 	})
 }
 
-// Readers of history who leave while they wait for upstream give their turn back at once.
+// A history subscriber that leaves while waiting for the upstream releases its slot immediately.
 func TestRelayReadersOfHistoryLeave(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -146,8 +145,7 @@ func TestRelayReadersOfHistoryLeave(t *testing.T) {
 	})
 }
 
-// A relay gives nobody more than it may have itself, and uses a better token as soon as
-// there is one.
+// A relay grants no more than its own token permits, and picks up a new token without a restart.
 func TestRelayMayNot(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -164,7 +162,7 @@ func TestRelayMayNot(t *testing.T) {
 		if err := auth.WriteJWKS(vfs.OS, keys, set); err != nil {
 			t.Fatal(err)
 		}
-		other := c.AddStandalone("other", func(cfg *broker.Config) { cfg.Auth.Keys[tenant] = keys }).Start() // believes another key
+		other := c.AddStandalone("other", func(cfg *broker.Config) { cfg.Auth.Keys[tenant] = keys }).Start() // trusts another key
 		createStream(t, other, admin.StreamSpec{Name: named("s")})
 		mint := func(permissions ...string) string {
 			token, err := auth.Mint(key, auth.Claims{
@@ -195,7 +193,7 @@ func TestRelayMayNot(t *testing.T) {
 			t.Errorf("a publish that the relay may not pass on: %v", err)
 		}
 		write(mint("stream.subscribe:stream:dev/default/*", "stream.publish:stream:dev/default/*"))
-		other.Stop() // connections are made with what is in the file then
+		other.Stop() // new connections read the current token file
 		other.Start()
 		testkit.Eventually(t, "the new token is used", func() bool {
 			_, err := through.Publish(ctx, streamOf("s"), client.Message{Payload: []byte("0")})
@@ -205,8 +203,8 @@ func TestRelayMayNot(t *testing.T) {
 	})
 }
 
-// Upstream that comes back with less than it had, as from a backup, is believed: readers
-// who have more hear so, and what the relay still has of the rest is not served.
+// If the upstream returns with fewer records, as after a restore, subscribers past its end get an error and the relay
+// stops serving the lost records.
 func TestRelayOfUpstreamThatHasLostRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -24,7 +24,7 @@ func TestARelayShowsItself(t *testing.T) {
 		api := relay.Broker().ClusterAPI()
 		var self admin.ClusterBroker
 		testkit.Eventually(t, "it is ready, and has delivered", func() bool {
-			relay.Broker().NodeInfo().Sample() // as happens every few seconds
+			relay.Broker().NodeInfo().Sample() // normally runs every few seconds
 			st, err := api.ClusterStatus(ctx)
 			if err != nil || len(st.Brokers) != 1 || st.Cluster != "" || len(st.Groups) != 0 {
 				t.Fatalf("got %+v, %v", st, err)

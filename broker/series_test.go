@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// series are the values of one scrape by name and labels, as `name{label="value"}`; of
-// a histogram it is the count.
+// series maps each `name{label="value"}` of one scrape to its value, or for a histogram to its count.
 type series map[string]float64
 
 func (n *node) scrape() series {
@@ -45,13 +44,13 @@ func (n *node) scrape() series {
 	return out
 }
 
-// nameOf is a series without its labels.
+// nameOf returns a series name without its labels.
 func nameOf(s string) string {
 	name, _, _ := strings.Cut(s, "{")
 	return name
 }
 
-// since is how much a series has grown since the broker started.
+// since returns the increase of a series since the broker started.
 func (n *node) since(s string) float64 { return n.scrape()[s] - n.fresh[s] }
 
 // want waits until series have grown by the given amounts since the broker started.

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// Whichever broker of a cluster is asked, it says how a stream stands, also if others serve it; and if they do not
-// answer, that nothing is known, instead of nothing being there.
+// Every broker reports a stream's status, including shards that others serve. If those are unreachable, it reports the
+// shards as unknown, not as empty.
 func TestEveryBrokerShowsTheSameStream(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

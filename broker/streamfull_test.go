@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// refusedAsFull says whether a publisher was told that the stream is full; be it of a batch that was sent twice, whose
-// outcome a client takes for unknown.
+// refusedAsFull reports whether err means that the stream is full, even for a retried batch whose outcome the client
+// considers unknown.
 func refusedAsFull(err error) bool {
 	return err != nil && strings.Contains(err.Error(), stream.ReasonStreamFull)
 }
@@ -25,11 +25,11 @@ func refusedAsFull(err error) bool {
 // fillStream publishes records of 16 KiB until the stream takes no more, and gives how many it has.
 func fillStream(t *testing.T, c *client.Client, name string, have int) int {
 	t.Helper()
-	p, err := c.NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: true}) // a change of leaders is not its concern
+	p, err := c.NewPublisher(streamOf(name), client.PublisherConfig{Idempotent: true}) // survives leader changes
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = p.Close(bounded(t)) }() // it tells of the refusal again
+	defer func() { _ = p.Close(bounded(t)) }() // returns the rejection again
 	for {
 		pending, err := p.Publish(bounded(t), client.Message{Payload: make([]byte, 16<<10)})
 		if err == nil {
@@ -45,7 +45,7 @@ func fillStream(t *testing.T, c *client.Client, name string, have int) int {
 	}
 }
 
-// oldest is the first offset that a stream of one shard has.
+// oldest returns the first retained offset of a stream with one shard.
 func (r *running) oldest(name string) uint64 {
 	r.t.Helper()
 	st, err := r.admin().Stream(bounded(r.t), named(name))
@@ -62,10 +62,10 @@ func (r *running) retain(name string, to admin.Retention) {
 	}
 }
 
-// A stream that rejects what is new never loses a record to its size: not over a restart, and
-// not over a change of its settings. Age, more bytes and the other policy make room.
+// A stream that rejects new records never drops one for its size, even across a restart or a change of settings.
+// Expiry, a larger limit and the other policy free capacity.
 func TestAFullStream(t *testing.T) {
-	var later atomic.Int64 // how far the broker's clock is ahead
+	var later atomic.Int64 // offset of the broker's clock
 	clock := func(c *broker.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
 	}
@@ -74,7 +74,7 @@ func TestAFullStream(t *testing.T) {
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Retention: keep})
 	n := fillStream(t, r.client(), "ledger", 0)
-	if n != 15 { // the sixteenth has no room for its header
+	if n != 15 { // the sixteenth does not fit with its header
 		t.Errorf("%d records of 16 KiB in 256 KiB", n)
 	}
 	r.stop()
@@ -114,7 +114,7 @@ func TestAFullStream(t *testing.T) {
 	}
 }
 
-// All that a full memory stream has can be read, and its settings stay as they are.
+// All records of a full Memory stream are readable, and its settings cannot be changed.
 func TestAFullMemoryStream(t *testing.T) {
 	r := run(t, t.TempDir())
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
@@ -133,8 +133,8 @@ func TestAFullMemoryStream(t *testing.T) {
 	}
 }
 
-// fullFor waits until a publish of 16 KiB is refused as there is no room, through whichever broker.
-// While a cluster elects it may be refused for that; it is never taken.
+// awaitFull waits until a 16 KiB publish is rejected because the stream is full. During an election it may fail for
+// other reasons, but it must never succeed.
 func fullFor(t *testing.T, c *client.Client, name string) {
 	t.Helper()
 	testkit.Eventually(t, "the stream is said to be full", func() bool {
@@ -146,8 +146,7 @@ func fullFor(t *testing.T, c *client.Client, name string) {
 	})
 }
 
-// A full stream of a cluster refuses whoever asks, through every broker and relay, also after its
-// leader has gone.
+// A full stream in a cluster rejects publishes through every broker and relay, also after a failover.
 func TestAFullStreamOfACluster(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -177,7 +176,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 		left := brokers[(leader+1)%len(brokers)]
 		fullFor(t, left.Client(), "Quorum")
 		keep.MaxBytes *= 2
-		testkit.Eventually(t, "the stream is changed", func() bool { // which a cluster that elects refuses
+		testkit.Eventually(t, "the stream is changed", func() bool { // rejected during an election
 			_, err := left.Broker().Admin().UpdateStream(bounded(t), named("Quorum"), admin.StreamChange{Retention: &keep})
 			return err == nil
 		})
@@ -185,7 +184,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, "there is room", func() bool { // as soon as its leader has heard of it
+		testkit.Eventually(t, "there is room", func() bool { // once the leader has applied the change
 			pending, err := p.Publish(bounded(t), client.Message{Payload: make([]byte, 16<<10)})
 			if err == nil {
 				_, err = pending.Wait(bounded(t))
@@ -198,7 +197,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 	})
 }
 
-// More shards do not leave a stream without the room that it has.
+// Adding shards does not reduce a stream's existing capacity.
 func TestAFullStreamIsGivenShards(t *testing.T) {
 	r := run(t, t.TempDir())
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
@@ -214,7 +213,7 @@ func TestAFullStreamIsGivenShards(t *testing.T) {
 	}
 }
 
-// What cannot be is said when it is asked for.
+// Unsupported combinations are rejected by the request that sets them.
 func TestRejectNewIsRefused(t *testing.T) {
 	r := run(t, t.TempDir())
 	for want, spec := range map[string]admin.StreamSpec{

@@ -31,8 +31,7 @@ func TestCreateIsIdempotent(t *testing.T) {
 	}
 }
 
-// What was read of a deleted stream says nothing about the one that was created
-// under its name afterwards.
+// Offsets of a deleted stream are not valid in a new stream with the same name.
 func TestDeletedAndRecreated(t *testing.T) {
 	for _, durability := range []string{"Durable", "Memory"} {
 		t.Run(durability, func(t *testing.T) {
@@ -76,8 +75,7 @@ func TestDeletedAndRecreated(t *testing.T) {
 	}
 }
 
-// A memory stream's offsets go on after a restart, so that an old cursor is too old
-// and never misread.
+// A Memory stream's offsets continue after a restart, so that an old cursor is rejected instead of misinterpreted.
 func TestMemoryOffsetsAfterARestart(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
@@ -116,7 +114,7 @@ func TestUpdateStream(t *testing.T) {
 	defer func() { _ = sub.Close() }()
 	expectNumbers(t, sub, 0, 5)
 
-	// More shards leave the others alone.
+	// Adding shards does not affect the existing ones.
 	st, err := r.admin().UpdateStream(bounded(t), named("s"), admin.StreamChange{Shards: new(uint32(3))})
 	if err != nil || len(st.Shards) != 3 || st.Shards[0].NextOffset != 5 || st.Shards[0].Subscriptions != 1 {
 		t.Fatalf("%+v, %v", st, err)
@@ -138,7 +136,7 @@ func TestUpdateStream(t *testing.T) {
 	if err != nil || len(subs.Subscriptions) != 1 || subs.Subscriptions[0].OnFull != "CatchUp" || subs.Subscriptions[0].Principal != "dev/developer" {
 		t.Fatalf("%+v, %v", subs, err)
 	}
-	// And an operator can end one reader: it comes back by itself.
+	// A subscription that an administrator ends resumes automatically.
 	if err := r.admin().EndSubscription(bounded(t), subs.Subscriptions[0].ID); err != nil {
 		t.Fatal(err)
 	}

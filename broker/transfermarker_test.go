@@ -14,9 +14,8 @@ import (
 	"felix.dev/felix/internal/testkit/simcluster"
 )
 
-// A broker that has handed a durable shard to another one takes nothing more for it, also
-// after it was restarted: the other one may become the owner at any moment, and would not
-// have it. When the move is called off it goes on.
+// A broker that has transferred a Durable shard rejects its publishes even after a restart, because the destination may
+// become the owner at any time and would lack them. It accepts them again if the move is canceled.
 func TestShardTransferIsPersistent(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
@@ -45,7 +44,7 @@ func TestShardTransferIsPersistent(t *testing.T) {
 				to = b
 			}
 		}
-		to.Stop() // so that it does not come to take the shard
+		to.Stop() // so that it cannot complete the move
 		move := catalog.MoveShard{Name: e.Spec.Name, Incarnation: e.Incarnation, Epoch: e.Places[0].Epoch, To: to.Name}
 		propose := func(cmd catalog.Command) {
 			t.Helper()
@@ -66,7 +65,7 @@ func TestShardTransferIsPersistent(t *testing.T) {
 		owner.Stop()
 		owner.Start()
 		testkit.Eventually(t, "the shard is open again", func() bool { return owner.Broker().Transfers().Local.Shard(k) != nil })
-		if entry(owner).Places[0].Moving == to.Name { // the cluster may have called it off meanwhile
+		if entry(owner).Places[0].Moving == to.Name { // the cluster may already have canceled the move
 			if at := owner.Broker().Streams().Lookup(k); at.Local != nil {
 				t.Errorf("it serves a shard that it has handed over: %+v", at)
 			}
@@ -85,9 +84,8 @@ func TestShardTransferIsPersistent(t *testing.T) {
 	})
 }
 
-// A broker that a durable shard comes back to may still have records of its own that it
-// had acknowledged to nobody, at offsets that were others' since: what comes is not put
-// behind them.
+// A broker that a Durable shard returns to may still have unacknowledged records at offsets that were since reassigned.
+// The transferred records are not appended after those.
 func TestMovedOntoWhatWasLeft(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

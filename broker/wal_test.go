@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// After an orderly end the write-ahead log holds nothing of durable streams, so that a
-// data directory without one, as earlier releases leave it, is as good as one with it.
+// After a clean shutdown the write-ahead log has no records of Durable streams, so a data directory without one, as
+// earlier releases leave it, is equivalent.
 func TestDataWithoutWriteAheadLog(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
@@ -25,7 +25,7 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 	for round := range 2 {
 		with, before := round == 0, 20*round
 		c := r.client()
-		for n := range 20 { // in turn: they share the write-ahead log
+		for n := range 20 { // alternate, because the streams share the write-ahead log
 			publishNumbers(t, c, "a", before+n, 1)
 			publishNumbers(t, c, "b", before+n, 1)
 		}
@@ -58,8 +58,7 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 	}
 }
 
-// A write-ahead log that is damaged keeps the broker from starting, and it says what
-// can be done.
+// A corrupt write-ahead log prevents the start, with an error that gives the remedy.
 func TestDamagedWriteAheadLog(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
@@ -67,7 +66,7 @@ func TestDamagedWriteAheadLog(t *testing.T) {
 	path := filepath.Join(dir, datadir.WALDir, "00000000000000000001.wal")
 	flip(t, path, 10)
 	cfg := *r.broker.Config()
-	cfg.Registry = nil // that one is the first broker's
+	cfg.Registry = nil // it belongs to the first broker
 	_, err := broker.Start(context.Background(), cfg)
 	if _, ok := errors.AsType[*wal.CorruptionError](err); !ok || !strings.Contains(err.Error(), "move the directory") {
 		t.Fatalf("start: %v", err)

@@ -11,20 +11,19 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// A reader that stalls has a name while it does, in the list and in
-// the metrics, and once more in one line of the log when it is ended for it.
+// A stalled subscription is identified in the list and the metrics, and in one log line when it is ended.
 func TestWhoIsSlow(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		queue   func(*admin.StreamSpec)
-		timeout time.Duration // long enough to look at who is slow
+		timeout time.Duration // long enough to inspect the stalled subscription
 		text    string
 		reason  string
 		end     func(n *node, s *client.Subscription)
 	}{
 		"slow": {
 			queue(0, "DropNew"), 15 * time.Second, "read nothing for the slow-consumer timeout", "slow_consumer",
-			func(*node, *client.Subscription) {}, // by itself
+			func(*node, *client.Subscription) {}, // the broker ends it
 		},
 		"lagged": {
 			queue(4, "DropNew"), 10 * time.Minute, "exceeded its lag limit", "lagged",
@@ -49,7 +48,7 @@ func TestWhoIsSlow(t *testing.T) {
 				return len(l) == 2 && l[0].State == "blocked" && l[1].State == "waiting"
 			})
 			slow := l[0]
-			// What its window and a piece of 32 KiB take is not lag.
+			// Records in the window and in one 32 KiB write do not count as lag.
 			if slow.LagRecords < 20 || slow.LagRecords >= 40 || slow.LagEntries != slow.LagRecords || slow.LagBytes < slow.LagRecords*4<<10 ||
 				slow.NextOffset != 40-slow.LagRecords || slow.Delivered != slow.NextOffset || slow.OnFull != "DropNew" {
 				t.Errorf("the slow one is shown as %+v", slow)
@@ -82,7 +81,7 @@ func TestWhoIsSlow(t *testing.T) {
 	}
 }
 
-// A reader that catches up with the log is behind, and its lag goes down to nothing.
+// A subscription that reads history reports lag, which falls to zero.
 func TestLagOfAReaderOfHistory(t *testing.T) {
 	n := startNode(t)
 	n.create("s", queue(0, "CatchUp"))
@@ -91,7 +90,7 @@ func TestLagOfAReaderOfHistory(t *testing.T) {
 	s := n.subscribe(n.dial(), "s", client.Earliest())
 	testkit.Eventually(t, "it does not go on by itself", func() bool { return n.stateOf("s") == "blocked" })
 	before := n.readers("s")[0]
-	// In history nobody has counted batches and bytes.
+	// Lag in history is not counted in entries or bytes.
 	if before.LagRecords < 80 || before.LagEntries+before.LagBytes != 0 {
 		t.Errorf("lag %d records, %d batches, %d bytes", before.LagRecords, before.LagEntries, before.LagBytes)
 	}
@@ -104,7 +103,7 @@ func TestLagOfAReaderOfHistory(t *testing.T) {
 		l := n.readers("s")[0]
 		return l.State == "waiting" && l.LagRecords+l.LagEntries+l.LagBytes+l.Dropped == 0 && l.Delivered == 100
 	})
-	// Under CatchUp nothing is bounded, but what there is is counted.
+	// CatchUp has no queue limit, but the lag is still counted.
 	n.publish(p, "s", 40)
 	testkit.Eventually(t, "it stalls again", func() bool {
 		l := n.readers("s")[0]
