@@ -22,7 +22,7 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 PACKAGES = $(shell go list ./... | sed 's,^felix.dev/felix,.,' | grep -v -E '/test/(chaos$$|e2e$$|postgres$$|controllers(/|$$)|conformance(/|$$))')
 # The race detector makes these five to ten times slower, so only RACED_CLUSTER_TESTS run with it.
 CLUSTERS = ./test/sim ./test/faults ./broker ./broker/quorum ./broker/cluster ./broker/replica ./internal/testkit/simcluster ./cmd/felix/internal/featuretable
-RACED_CLUSTER_TESTS = ThreeBrokersServeOneStream PlainPublisherSurvivesLeaderStop DrainedBrokerHoldsNothing \
+RACED_CLUSTER_TESTS = ThreeBrokersServeOneStream PlainPublisherSurvivesLeaderStop DrainMovesAllReplicasAndShards \
 	CacheInClusterBehindOneAddress ConsumerGroupAcrossLeaderChangeAndRelay ForcedRecoveryFromAStaleSurvivor \
 	BrokerRebuildsAfterMajorityRollback RandomFaults Replace LeaderFailsDuringARemoval WipedVolume MoveAndTransfer \
 	FailoversUnderLoad CatchUpIsResumed CorruptionIsRepaired

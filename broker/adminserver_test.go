@@ -109,7 +109,7 @@ func TestLivenessDoesNotDependOnOthers(t *testing.T) {
 	})
 }
 
-func TestAdminConfigThatDoesNothing(t *testing.T) {
+func TestIneffectiveAdminConfigIsRejected(t *testing.T) {
 	for _, tc := range []struct {
 		change func(*broker.Config)
 		want   string

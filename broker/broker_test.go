@@ -99,7 +99,7 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 }
 
 // A failed start releases its resources, so that the next start succeeds.
-func TestFailedStartIsUndone(t *testing.T) {
+func TestFailedStartReleasesResources(t *testing.T) {
 	dir := t.TempDir()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -122,7 +122,7 @@ func TestAdminOverTLS(t *testing.T) {
 	}
 }
 
-func TestRunUntilTold(t *testing.T) {
+func TestRunStopsWithItsContext(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

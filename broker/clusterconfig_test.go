@@ -27,7 +27,7 @@ func TestFounder(t *testing.T) {
 	}
 }
 
-func TestSettingsOfACluster(t *testing.T) {
+func TestClusterBootstrapSettings(t *testing.T) {
 	for _, tc := range []struct{ voters, want int }{{0, 0}, {5, 0}, {3, 3}, {1, 1}} {
 		c := Cluster{Voters: tc.voters}
 		c.setDefaults("a:5000")
@@ -37,7 +37,7 @@ func TestSettingsOfACluster(t *testing.T) {
 	}
 }
 
-func TestClusterConfigThatMakesNoSense(t *testing.T) {
+func TestInvalidClusterConfigIsRejected(t *testing.T) {
 	for _, tc := range []struct {
 		cluster Cluster
 		want    string

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func consumerGroups(t *testing.T, w *witness) {
+func consumerGroups(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	c := n.dial()
 	n.create("jobs")

@@ -82,7 +82,7 @@ func (r *running) stop() {
 }
 
 // withLongTimeouts prevents a client from treating a broker on a busy host as down.
-func patient(cfg client.Config) client.Config {
+func withLongTimeouts(cfg client.Config) client.Config {
 	cfg.DialTimeout, cfg.IdleTimeout, cfg.SilenceTimeout = 10*time.Second, 30*time.Second, 30*time.Second
 	return cfg
 }
@@ -90,7 +90,7 @@ func patient(cfg client.Config) client.Config {
 // client connects in the same way as the felix command.
 func (r *running) client() *client.Client {
 	r.t.Helper()
-	c, err := client.Dial(bounded(r.t), patient(client.Config{
+	c, err := client.Dial(bounded(r.t), withLongTimeouts(client.Config{
 		Addrs: []string{r.dev.Addr}, Tenant: r.dev.Tenant, Token: r.dev.Token,
 		CAFile: filepath.Join(r.dir, datadir.DevDir, r.dev.CAFile),
 	}))

@@ -30,7 +30,7 @@ type kubeAPI struct {
 	*httptest.Server
 
 	mu      sync.Mutex
-	away    bool
+	down    bool
 	revoked map[string]bool // tokens
 	allowed map[string]bool // "user verb resource namespace/name"
 }
@@ -65,7 +65,7 @@ func startKubeAPI(t *testing.T) *kubeAPI {
 func (c *kubeAPI) serve(w http.ResponseWriter, r *http.Request, in any, answer func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := json.NewDecoder(r.Body).Decode(in); err != nil || c.away {
+	if err := json.NewDecoder(r.Body).Decode(in); err != nil || c.down {
 		http.Error(w, "away", http.StatusServiceUnavailable)
 		return
 	}
@@ -99,7 +99,7 @@ func kubeToken(account string) string {
 }
 
 // withAuth configures a broker to use this API server and to cache its decisions for ttl.
-func (c *kubeAPI) believes(ttl time.Duration) func(*broker.Config) {
+func (c *kubeAPI) withAuth(ttl time.Duration) func(*broker.Config) {
 	return func(cfg *broker.Config) {
 		cfg.Auth.Kubernetes = &broker.Kubernetes{
 			Audience: kubeAudience, APIServer: c.URL, AllowTTL: admin.Duration(ttl), DenyTTL: admin.Duration(time.Millisecond),
@@ -111,7 +111,7 @@ func (c *kubeAPI) believes(ttl time.Duration) func(*broker.Config) {
 // and signed tokens work side by side.
 func TestKubernetesIdentity(t *testing.T) {
 	c := startKubeAPI(t)
-	n := startNode(t, c.believes(time.Minute))
+	n := startNode(t, c.withAuth(time.Minute))
 	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned")
 	operator := n.http()
 	operator.Token = kubeToken("felix:operator") // setting a stream's owner requires permission to manage the cluster
@@ -154,7 +154,7 @@ func TestKubernetesIdentity(t *testing.T) {
 // The admin API accepts the same tokens. Changes need the verb manage, and reads the verb subscribe.
 func TestKubernetesAdmin(t *testing.T) {
 	c := startKubeAPI(t)
-	n := startNode(t, c.believes(time.Minute))
+	n := startNode(t, c.withAuth(time.Minute))
 	n.create("mine")
 	n.create("theirs")
 	c.allow(true, "dev:boss manage felixstreams dev/mine", "dev:boss manage felixstreams dev/new", "dev:reader subscribe felixstreams dev/mine",
@@ -188,7 +188,7 @@ func TestKubernetesAdmin(t *testing.T) {
 	if got, err := as("dev:boss").Subscriptions(n.ctx(), admin.SubscriptionQuery{}); err != nil || got.Total != 1 {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	c.set(func() { c.away = true })
+	c.set(func() { c.down = true })
 	_, err := as("dev:other").Streams(n.ctx(), "", "")
 	e, ok := errors.AsType[*admin.Error](err)
 	if !ok || e.Status != http.StatusServiceUnavailable || e.Retry != admin.RetryAfter {
@@ -197,9 +197,9 @@ func TestKubernetesAdmin(t *testing.T) {
 }
 
 // kubernetes meets all that an API server can say, also while clients are at work.
-func kubernetes(t *testing.T, w *witness) {
+func kubernetes(t *testing.T, w *metricsTracker) {
 	c := startKubeAPI(t)
-	n := w.start(t, c.believes(time.Millisecond))
+	n := w.start(t, c.withAuth(time.Millisecond))
 	app := kubeToken("dev:app")
 	c.allow(true, "dev:app publish felixstreams dev/demo", "dev:app subscribe felixstreams dev/demo")
 	k := n.peer().session(app)
@@ -222,7 +222,7 @@ func kubernetes(t *testing.T, w *witness) {
 	testkit.Eventually(t, "nobody is about to come", func() bool { return n.since(`felix_auth_total{result="ok"}`) == 3 })
 
 	// While the API server is down, existing sessions continue and new ones get a retryable error.
-	c.set(func() { c.away = true })
+	c.set(func() { c.down = true })
 	if _, m := n.peer().auth(tenant, kubeToken("dev:new")); !strings.Contains(refusalOf(m), "internal retry_after") {
 		t.Errorf("got %+v", m)
 	}
@@ -234,7 +234,7 @@ func kubernetes(t *testing.T, w *witness) {
 
 	// The API server returns, with a role binding removed.
 	c.allow(false, "dev:app publish felixstreams dev/demo", "dev:app subscribe felixstreams dev/demo")
-	c.set(func() { c.away = false })
+	c.set(func() { c.down = false })
 	lost := n.readToEnd(sub)
 	refused, ok := errors.AsType[*client.Error](lost)
 	if !ok || refused.Code != wire.CodeForbidden {

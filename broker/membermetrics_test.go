@@ -39,7 +39,7 @@ func metric(t *testing.T, b *simcluster.Node, series string) float64 {
 }
 
 // Cluster metrics report leaders, proposals, forwarded publishes and the reasons for subscriber redirects.
-func TestClusterMetricsTellTheTruth(t *testing.T) {
+func TestClusterMetrics(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

@@ -26,7 +26,7 @@ func holdings(t *testing.T, on *simcluster.Node, node string) string {
 
 // Draining moves everything off a broker: Raft replicas and leaderships, Durable shards with their records, and Memory
 // shards.
-func TestDrainedBrokerHoldsNothing(t *testing.T) {
+func TestDrainMovesAllReplicasAndShards(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -135,7 +135,7 @@ func TestSingleBrokerGrowsIntoACluster(t *testing.T) {
 }
 
 // A stopping broker transfers its leaderships. Its clients continue on other brokers without loss or duplicates.
-func TestStoppedLeadersAreFollowed(t *testing.T) {
+func TestClientsFailOverWhenLeaderStops(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)

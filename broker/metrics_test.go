@@ -27,21 +27,21 @@ import (
 )
 
 // metricsTracker records which series have changed, across several brokers.
-type witness struct {
+type metricsTracker struct {
 	moved map[string]bool
 	fresh map[string]bool // series that a broker exports from its start
 }
 
 // freeLabels matches the labels that have arbitrary values.
-var anyOf = regexp.MustCompile(`(stream|subscription|version|revision|go_version)="[^"]*",?`)
+var freeLabels = regexp.MustCompile(`(stream|subscription|version|revision|go_version)="[^"]*",?`)
 
 func general(series string) string {
-	s := anyOf.ReplaceAllString(series, "")
+	s := freeLabels.ReplaceAllString(series, "")
 	return strings.Replace(strings.Replace(s, ",}", "}", 1), "{}", "", 1)
 }
 
 // start starts a broker whose scrapes are tracked.
-func (w *witness) start(t *testing.T, change ...func(*broker.Config)) *node {
+func (w *metricsTracker) start(t *testing.T, change ...func(*broker.Config)) *node {
 	t.Helper()
 	n := startNode(t, change...)
 	for s := range n.fresh {
@@ -71,8 +71,8 @@ func documented(t *testing.T) (names []string) {
 }
 
 // Every documented metric and label value changes when its event occurs, and constant metrics have the right value.
-func TestMetricsTellTheTruth(t *testing.T) {
-	w := &witness{moved: map[string]bool{}, fresh: map[string]bool{}}
+func TestEveryMetricTracksItsEvent(t *testing.T) {
+	w := &metricsTracker{moved: map[string]bool{}, fresh: map[string]bool{}}
 	constant := map[string]func(n *node, v float64) bool{
 		"felix_build_info":                      func(_ *node, v float64) bool { return v == 1 },
 		"felix_udp_receive_buffer_bytes":        func(_ *node, v float64) bool { return v > 0 },
@@ -116,9 +116,9 @@ func TestMetricsTellTheTruth(t *testing.T) {
 	} {
 		w.moved[s] = true
 	}
-	for name, scenario := range map[string]func(*testing.T, *witness){
-		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": disks, "no room": noRoom, "tenant limits": tenantLimits,
-		"end of the broker": endOfBroker, "readers": readers, "ends of readers": endsOfReaders, "bad logs": badLogs, "kubernetes": kubernetes,
+	for name, scenario := range map[string]func(*testing.T, *metricsTracker){
+		"tokens": tokens, "limits": limits, "publishes": publishes, "disks": diskErrors, "no room": ingressLimits, "tenant limits": tenantLimits,
+		"end of the broker": shutdownMetrics, "readers": subscriptionStates, "ends of readers": subscriptionEnds, "bad logs": unreadableLogs, "kubernetes": kubernetes,
 		"consumer groups": consumerGroups,
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, w) })
@@ -155,7 +155,7 @@ func TestMetricsTellTheTruth(t *testing.T) {
 	}
 }
 
-func (w *witness) movedAny(name string) bool {
+func (w *metricsTracker) movedAny(name string) bool {
 	for s := range w.moved {
 		if nameOf(s) == name {
 			return true
@@ -187,7 +187,7 @@ func sign(t *testing.T, key auth.SigningKey, alg string, claims map[string]any) 
 	return text + "." + base64.RawURLEncoding.EncodeToString(ed25519.Sign(key.Private, []byte(text)))
 }
 
-func tokens(t *testing.T, w *witness) {
+func tokens(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	stranger, err := auth.GenerateKey(nil)
 	if err != nil {
@@ -250,7 +250,7 @@ func tokens(t *testing.T, w *witness) {
 	rejected("handshake", 1)
 }
 
-func limits(t *testing.T, w *witness) {
+func limits(t *testing.T, w *metricsTracker) {
 	for reason, limit := range map[string]func(*broker.Config){
 		"connection_limit": func(c *broker.Config) { c.Limits.Connections = 1 },
 		"address_limit":    func(c *broker.Config) { c.Limits.ConnectionsPerAddress = 1 },
@@ -266,7 +266,7 @@ func limits(t *testing.T, w *witness) {
 	}
 }
 
-func publishes(t *testing.T, w *witness) {
+func publishes(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	n.create("memory", func(s *admin.StreamSpec) { s.Durability = "Memory" })
 	n.publish(n.dial(), "demo", 3)
@@ -298,7 +298,7 @@ func publishes(t *testing.T, w *witness) {
 	}
 	k.send("demo", -1)
 	for _, try := range []struct{ want, got string }{
-		{"invalid_request", k.answer()},
+		{"invalid_request", k.outcome()},
 		{"not_found", k.try("nowhere")},
 		{"forbidden", n.peer().session(reader).try("demo")},
 		{"refused", k.try("demo", func(p *wire.Publish) { p.Idempotent, p.ProducerID, p.Sequence = true, 5, 7 })},
@@ -313,12 +313,12 @@ func publishes(t *testing.T, w *witness) {
 }
 
 // diskErrors triggers every disk error that a publisher can see.
-func disks(t *testing.T, w *witness) {
+func diskErrors(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	k := n.peer().session(n.token)
 	problem := func(kind string) string { return `felix_shard_problems{problem="` + kind + `"}` }
 
-	n.disk.Inject(faultfs.Fault{Op: faultfs.OpReadDir, Name: in("broken"), Times: -1})
+	n.disk.Inject(faultfs.Fault{Op: faultfs.OpReadDir, Name: inStream("broken"), Times: -1})
 	if _, _, err := n.http().CreateStream(n.ctx(), admin.StreamSpec{Name: named("broken"), Shards: 2}, ""); err == nil {
 		t.Error("a stream was created on a broken disk")
 	}
@@ -339,12 +339,12 @@ func disks(t *testing.T, w *witness) {
 		if got := k.try(kind); got != "ok" {
 			t.Fatalf("%s: before the fault: %s", kind, got)
 		}
-		c.fault.Name, c.fault.Times = in(kind), -1
+		c.fault.Name, c.fault.Times = inStream(kind), -1
 		n.disk.Inject(c.fault)
 		failed, logErrors := 0.0, `felix_log_errors_total{kind="`+kind+`"}`
 		for failed < 3 {
 			k.send(kind, 30<<10)
-			if got := k.answer(); got == c.answer {
+			if got := k.outcome(); got == c.answer {
 				failed++
 			} else if got != "ok" || failed > 0 {
 				t.Fatalf("%s: answered %s", kind, got)
@@ -359,10 +359,10 @@ func disks(t *testing.T, w *witness) {
 	}
 
 	n.create("poisoned")
-	n.disk.Inject(faultfs.Fault{Op: faultfs.OpDatasync, Name: in("poisoned")})
+	n.disk.Inject(faultfs.Fault{Op: faultfs.OpDatasync, Name: inStream("poisoned")})
 	for range 3 {
 		k.send("poisoned", 40<<10) // too large for the write-ahead log
-		if got := k.answer(); got != "storage" {
+		if got := k.outcome(); got != "storage" {
 			t.Errorf("failed flush: %s", got)
 		}
 	}
@@ -383,7 +383,7 @@ func disks(t *testing.T, w *witness) {
 }
 
 // ingressLimits exhausts every limit that applies to a publish.
-func noRoom(t *testing.T, w *witness) {
+func ingressLimits(t *testing.T, w *metricsTracker) {
 	n := w.start(t, func(c *broker.Config) {
 		l := &c.Limits
 		// A 40 KiB publish is charged 64.5 KiB, so one fits in a shard, three in a connection and four in the broker.
@@ -400,7 +400,7 @@ func noRoom(t *testing.T, w *witness) {
 	shed := func(k *session, stream, reason string) {
 		t.Helper()
 		k.send(stream, 40<<10)
-		if got := k.answer(); got != "overloaded" {
+		if got := k.outcome(); got != "overloaded" {
 			t.Errorf("%s: answered %s", reason, got)
 		}
 		n.want(series{`felix_publish_shed_total{reason="` + reason + `"}`: 1})
@@ -417,11 +417,11 @@ func noRoom(t *testing.T, w *witness) {
 	}
 	release()
 	for range 3 {
-		if got := a.answer(); got != "ok" {
+		if got := a.outcome(); got != "ok" {
 			t.Errorf("after the wait: %s", got)
 		}
 	}
-	if got := b.answer(); got != "ok" {
+	if got := b.outcome(); got != "ok" {
 		t.Errorf("after the wait: %s", got)
 	}
 	testkit.Eventually(t, "nothing is held", func() bool { return n.scrape()["felix_ingress_bytes"] == 0 })
@@ -431,7 +431,7 @@ func noRoom(t *testing.T, w *witness) {
 	reader := `felix_publish_shed_total{reason="readers"}`
 	testkit.Eventually(t, "the reader has no room", func() bool {
 		b.send("blocked", 30<<10)
-		return b.answer() == "overloaded"
+		return b.outcome() == "overloaded"
 	})
 	n.want(series{reader: 1, `felix_publish_requests_total{result="overloaded"}`: 4})
 
@@ -440,12 +440,12 @@ func noRoom(t *testing.T, w *witness) {
 }
 
 // shutdownMetrics checks a broker's metrics during and after shutdown.
-func endOfBroker(t *testing.T, w *witness) {
+func shutdownMetrics(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	p := n.peer()
 	k := p.session(n.token)
 	n.subscribe(n.dial(), "demo", client.Latest())
-	entered, release := n.disk.Hold(faultfs.OpDatasync, in("demo"))
+	entered, release := n.disk.Hold(faultfs.OpDatasync, inStream("demo"))
 	k.send("demo", 100)
 	<-entered
 	down := make(chan struct{})
@@ -456,7 +456,7 @@ func endOfBroker(t *testing.T, w *witness) {
 	testkit.Eventually(t, "the broker is not ready any more", func() bool { return n.scrape()["felix_ready"] == 0 })
 	testkit.Eventually(t, "publishes are refused", func() bool {
 		k.send("demo", 100)
-		return k.answer() == "draining"
+		return k.outcome() == "draining"
 	})
 	if _, m := p.auth(tenant, n.token); m.MessageType() != "error" {
 		t.Errorf("a session was begun: %+v", m)
@@ -473,7 +473,7 @@ func endOfBroker(t *testing.T, w *witness) {
 }
 
 // subscriptionStates observes each state of a subscription.
-func readers(t *testing.T, w *witness) {
+func subscriptionStates(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	c := n.dial()
 	state := func(s string) string { return `felix_subscriptions{state="` + s + `"}` }
@@ -488,7 +488,7 @@ func readers(t *testing.T, w *witness) {
 	if st := n.stateOf("history"); st != "blocked" {
 		t.Errorf("who does not read is %s", st)
 	}
-	l := n.readers("history")[0]
+	l := n.subscriptions("history")[0]
 	lag := n.scrape()[`felix_subscription_lag_records{stream="dev/default/history",subscription="`+strconv.FormatUint(l.ID, 10)+`"}`]
 	if lag == 0 || lag > 100 || lag != n.scrape()[`felix_stream_lag_records_max{stream="dev/default/history"}`] ||
 		lag != n.scrape()[`felix_stream_lag_records{stream="dev/default/history"}`] || l.LagRecords != uint64(lag) {
@@ -521,7 +521,7 @@ func (n *node) ended(reason string, want float64) {
 }
 
 // subscriptionEnds triggers each reason for ending a subscription.
-func endsOfReaders(t *testing.T, w *witness) {
+func subscriptionEnds(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	c := n.dial()
 	ended := func(reason string) { t.Helper(); n.ended(reason, 1) }
@@ -540,7 +540,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 	ended("connection")
 
 	s := n.subscribe(c, "demo", client.Latest())
-	if err := n.http().EndSubscription(n.ctx(), n.readers("demo")[0].ID); err != nil {
+	if err := n.http().EndSubscription(n.ctx(), n.subscriptions("demo")[0].ID); err != nil {
 		t.Fatal(err)
 	}
 	ended("admin")
@@ -600,7 +600,7 @@ func endsOfReaders(t *testing.T, w *witness) {
 }
 
 // unreadableLogs makes subscriptions fail on unreadable and corrupt logs.
-func badLogs(t *testing.T, w *witness) {
+func unreadableLogs(t *testing.T, w *metricsTracker) {
 	n := w.start(t)
 	c := n.dial()
 	for _, s := range []string{"rotten", "unreadable"} {
@@ -611,7 +611,7 @@ func badLogs(t *testing.T, w *witness) {
 	t.Logf("damaged: %v", n.readToEnd(n.subscribe(c, "rotten", client.Earliest())))
 	n.ended("storage", 1)
 	n.want(series{`felix_log_errors_total{kind="corruption"}`: 1, `felix_shard_problems{problem="damaged"}`: 1})
-	n.disk.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: in("unreadable"), Times: -1}) // including its index
+	n.disk.Inject(faultfs.Fault{Op: faultfs.OpRead, Name: inStream("unreadable"), Times: -1}) // including its index
 	t.Logf("unreadable: %v", n.readToEnd(n.subscribe(c, "unreadable", client.Earliest())))
 	n.ended("storage", 2)
 	n.want(series{`felix_log_errors_total{kind="read"}`: 1, `felix_shard_problems{problem="damaged"}`: 1})

@@ -35,7 +35,7 @@ type node struct {
 	dir    string
 	disk   *faultfs.FS
 	reg    *prometheus.Registry
-	log    *logged
+	log    *logRecorder
 	key    auth.SigningKey
 	token  string
 	once   sync.Once
@@ -47,7 +47,7 @@ type node struct {
 func startNode(t *testing.T, change ...func(*broker.Config)) *node {
 	t.Helper()
 	dir := t.TempDir()
-	n := &node{t: t, dir: dir, disk: faultfs.New(1), reg: prometheus.NewRegistry(), log: &logged{}}
+	n := &node{t: t, dir: dir, disk: faultfs.New(1), reg: prometheus.NewRegistry(), log: &logRecorder{}}
 	cfg := broker.Config{
 		DataDir: dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"},
 		Streams: broker.StreamDefaults{SegmentBytes: 64 << 10, TailBytes: 64 << 10},
@@ -162,7 +162,7 @@ func (n *node) readToEnd(s *client.Subscription) error {
 }
 
 // subscriptions returns a stream's subscriptions, with the largest lag first.
-func (n *node) readers(stream string) []admin.Subscription {
+func (n *node) subscriptions(stream string) []admin.Subscription {
 	n.t.Helper()
 	l, err := n.http().Subscriptions(n.ctx(), admin.SubscriptionQuery{Stream: named(stream), Sort: admin.SortLag})
 	if err != nil {
@@ -174,7 +174,7 @@ func (n *node) readers(stream string) []admin.Subscription {
 // stateOf returns the state of a stream's only subscription.
 func (n *node) stateOf(stream string) string {
 	n.t.Helper()
-	l := n.readers(stream)
+	l := n.subscriptions(stream)
 	if len(l) != 1 {
 		n.t.Fatalf("%d readers of %s", len(l), stream)
 	}
@@ -182,24 +182,24 @@ func (n *node) stateOf(stream string) string {
 }
 
 // inStream returns a predicate that matches the files of a stream.
-func in(stream string) func(name string) bool {
+func inStream(stream string) func(name string) bool {
 	return func(name string) bool { return strings.Contains(name, "/"+stream+"/") }
 }
 
 // logRecorder records log lines at level info and above.
-type logged struct {
+type logRecorder struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (*logged) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
-func (l *logged) WithGroup(string) slog.Handler              { return l }
+func (*logRecorder) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+func (l *logRecorder) WithGroup(string) slog.Handler              { return l }
 
 // WithAttrs implements slog.Handler.
-func (l *logged) WithAttrs(attrs []slog.Attr) slog.Handler { return &withAttrs{l, attrs} }
+func (l *logRecorder) WithAttrs(attrs []slog.Attr) slog.Handler { return &withAttrs{l, attrs} }
 
 // Handle implements slog.Handler.
-func (l *logged) Handle(_ context.Context, r slog.Record) error {
+func (l *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	line := r.Level.String() + " " + r.Message
 	r.Attrs(func(a slog.Attr) bool { line += fmt.Sprintf(" %s=%v", a.Key, a.Value); return true })
 	l.mu.Lock()
@@ -209,7 +209,7 @@ func (l *logged) Handle(_ context.Context, r slog.Record) error {
 }
 
 // with returns the lines that contain all of texts.
-func (l *logged) with(texts ...string) (out []string) {
+func (l *logRecorder) with(texts ...string) (out []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, line := range l.lines {
@@ -221,7 +221,7 @@ func (l *logged) with(texts ...string) (out []string) {
 }
 
 type withAttrs struct {
-	*logged
+	*logRecorder
 	attrs []slog.Attr
 }
 
@@ -229,7 +229,7 @@ type withAttrs struct {
 func (w *withAttrs) Handle(ctx context.Context, r slog.Record) error {
 	r = r.Clone()
 	r.AddAttrs(w.attrs...)
-	return w.logged.Handle(ctx, r)
+	return w.logRecorder.Handle(ctx, r)
 }
 
 // peer is a raw connection, for sending frames that the client library would not.
@@ -351,7 +351,7 @@ func (k *session) send(stream string, size int, change ...func(*wire.Publish)) {
 }
 
 // outcome returns the result of the next publish response.
-func (k *session) answer() string {
+func (k *session) outcome() string {
 	k.t.Helper()
 	switch a, m := k.next(); {
 	case a != nil && a.OK:
@@ -370,5 +370,5 @@ func (k *session) answer() string {
 func (k *session) try(stream string, change ...func(*wire.Publish)) string {
 	k.t.Helper()
 	k.send(stream, 100, change...)
-	return k.answer()
+	return k.outcome()
 }

@@ -37,7 +37,7 @@ func TestOIDCFromConfigurationFile(t *testing.T) {
 	testkit.Must(t, err)
 	t.Cleanup((&running{t: t, broker: b}).stop)
 	dial := func(token string) *client.Client {
-		c, err := client.Dial(bounded(t), patient(client.Config{Addrs: []string{b.Addr().String()}, Tenant: tenant, Token: token, CAFile: b.CAFile()}))
+		c, err := client.Dial(bounded(t), withLongTimeouts(client.Config{Addrs: []string{b.Addr().String()}, Tenant: tenant, Token: token, CAFile: b.CAFile()}))
 		testkit.Must(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		return c

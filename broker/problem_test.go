@@ -47,7 +47,7 @@ func (n *node) shardText(stream string) string {
 
 // A shard's problem and its remedy appear in readiness and in the stream list, and are logged once however many
 // publishes fail.
-func TestProblemsSayWhatToDo(t *testing.T) {
+func TestShardProblemsIncludeRemedy(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault    faultfs.Fault
 		what, do string
@@ -75,7 +75,7 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 			if got := k.try("s"); got != "ok" || n.readyText("streams") != "" || n.shardText("s") != " " {
 				t.Fatalf("before the fault: %s, %q", got, n.readyText("streams"))
 			}
-			c.fault.Name = in("s")
+			c.fault.Name = inStream("s")
 			n.disk.Inject(c.fault)
 			for range 50 {
 				if got := k.try("s"); got == "ok" {
@@ -113,7 +113,7 @@ func TestProblemsSayWhatToDo(t *testing.T) {
 }
 
 // Corruption that a subscriber encounters is reported, and logged once per stream.
-func TestDamageIsShown(t *testing.T) {
+func TestCorruptionIsReported(t *testing.T) {
 	n := startNode(t)
 	n.create("s")
 	c := n.dial()
@@ -144,7 +144,7 @@ func TestDamageIsShown(t *testing.T) {
 }
 
 // An expiring certificate is reported and logged, and its replacement is loaded.
-func TestCertificateExpiryIsShown(t *testing.T) {
+func TestCertificateExpiryIsReported(t *testing.T) {
 	dir := t.TempDir()
 	made := func(left time.Duration) server.SelfSigned {
 		t.Helper()
@@ -180,7 +180,7 @@ func TestCertificateExpiryIsShown(t *testing.T) {
 }
 
 // An unusable key file is reported, and its last valid keys stay in force.
-func TestBadKeyFileIsShown(t *testing.T) {
+func TestBadKeyFileIsReported(t *testing.T) {
 	jwks := filepath.Join(t.TempDir(), "shop.jwks")
 	key, err := auth.GenerateKey(nil)
 	if err != nil {

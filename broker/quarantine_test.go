@@ -14,7 +14,7 @@ import (
 
 // A removed broker that returns with its old volume joins as a new instance. It gets the state committed since, and
 // uses none of its old data.
-func TestRemovedBrokerComesBackWithItsData(t *testing.T) {
+func TestRemovedBrokerRejoinsAsNewInstance(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -183,7 +183,7 @@ func TestRelayEndsWithTheStream(t *testing.T) {
 }
 
 // An idle relay drops the upstream subscription, and then the stream.
-func TestRelayForgetsWhatNobodyUses(t *testing.T) {
+func TestRelayDropsIdleStreams(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -201,7 +201,7 @@ func TestRelayForgetsWhatNobodyUses(t *testing.T) {
 }
 
 // Each relay metric changes when its event occurs.
-func TestRelayCounts(t *testing.T) {
+func TestRelayMetrics(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

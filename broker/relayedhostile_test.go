@@ -28,7 +28,7 @@ func reasonOf(err error) string {
 
 // Requests for nonexistent streams do not count against the relay's stream limit, so a client cannot lock others out
 // with them.
-func TestRelayIsNotFullOfWhatIsNotThere(t *testing.T) {
+func TestMissingStreamsDoNotCountAgainstRelayLimit(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -72,7 +72,7 @@ func TestRelayWithoutATokenForTheTenant(t *testing.T) {
 }
 
 // Relays that are each other's upstream report the loop without waiting for a timeout.
-func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
+func TestRelayLoopIsDetected(t *testing.T) {
 	t.Parallel()
 	for name, ring := range map[string]int{"itself": 1, "two": 2, "three": 3} {
 		t.Run(name, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestRelaysThatAreEachOthersUpstream(t *testing.T) {
 }
 
 // Subscriptions at the latest offset do not wait for the backfill of large records.
-func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
+func TestRelayLimitsBackfillOfLargeRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -140,7 +140,7 @@ func TestRelayFetchesLittleOfLargeRecords(t *testing.T) {
 
 // Block applies through relays. A stalled subscriber blocks the upstream's publishers and loses nothing, and they
 // resume when it does.
-func TestRelayBlocksForItsReaders(t *testing.T) {
+func TestBlockAppliesThroughRelays(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -206,7 +206,7 @@ func TestRelayBlocksForItsReaders(t *testing.T) {
 }
 
 // Stalled history subscribers do not block others, and continue when they read again.
-func TestRelaySlowReadersOfHistoryLoseTheirTurns(t *testing.T) {
+func TestStalledSubscribersLoseRelayHistorySlots(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

@@ -29,7 +29,7 @@ func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *
 		TLS:   broker.TLS{CertFile: ca, KeyFile: filepath.Join(filepath.Dir(ca), "tls.key")},
 		Relay: &broker.Relay{Upstream: broker.Upstream{Addrs: []string{upstream.Addr().String()}, CAFile: ca, TokenFile: token}},
 	}
-	c.believes(time.Minute)(&cfg)
+	c.withAuth(time.Minute)(&cfg)
 	b, err := broker.Start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -41,9 +41,9 @@ func (c *kubeAPI) relayOf(upstream *broker.Broker, core *node, account string) *
 
 // A pod has the same permissions at a relay as upstream, because both check the same object. This covers streams with
 // and without an owner, a change of owner, a stream named like another's object, and a chain of two relays.
-func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
+func TestRelayAuthorizesAgainstUpstreamObject(t *testing.T) {
 	c := startKubeAPI(t)
-	core := startNode(t, c.believes(time.Minute))
+	core := startNode(t, c.withAuth(time.Minute))
 	c.allow(true, "felix:operator manage felixbrokers prod/broker", "felix:operator manage felixstreams dev/owned")
 	operator := core.http()
 	operator.Token = kubeToken("felix:operator")
@@ -90,7 +90,7 @@ func TestRelayAsksForTheObjectOfTheCore(t *testing.T) {
 
 func TestSubscribeNamesRelaysMissingPermission(t *testing.T) {
 	c := startKubeAPI(t)
-	core := startNode(t, c.believes(time.Minute))
+	core := startNode(t, c.withAuth(time.Minute))
 	c.allow(true, "dev:app subscribe felixstreams dev/demo")
 	pod, err := client.Dial(core.ctx(), client.Config{
 		Addrs: []string{c.relayOf(core.broker, core, "dev:relay").Addr().String()}, Tenant: tenant, Token: kubeToken("dev:app"), CAFile: core.broker.CAFile(),

@@ -20,14 +20,14 @@ import (
 )
 
 // relaySubscribers are subscribers that verify that they receive each record once and in order.
-type relayCrowd struct {
+type relaySubscribers struct {
 	t    *testing.T
 	wg   sync.WaitGroup
 	read []atomic.Int64
 }
 
 // follow starts n subscribers of a stream, each of which must receive the offsets from 0 to end.
-func (w *relayCrowd) follow(ctx context.Context, cl func(i int) *client.Client, stream string, n, end int) {
+func (w *relaySubscribers) follow(ctx context.Context, cl func(i int) *client.Client, stream string, n, end int) {
 	w.t.Helper()
 	w.read = make([]atomic.Int64, n)
 	for i := range n {
@@ -57,7 +57,7 @@ func (w *relayCrowd) follow(ctx context.Context, cl func(i int) *client.Client, 
 }
 
 // least returns the progress of the slowest subscriber.
-func (w *relayCrowd) least() int64 {
+func (w *relaySubscribers) least() int64 {
 	least := w.read[0].Load()
 	for i := range w.read {
 		least = min(least, w.read[i].Load())
@@ -67,7 +67,7 @@ func (w *relayCrowd) least() int64 {
 
 // Subscribers of three relays receive every record once and in order while the upstream leader and a relay fail. The
 // upstream sends the stream once to each relay.
-func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
+func TestRelaysSurviveLeaderAndRelayFailure(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -84,7 +84,7 @@ func TestRelaysOutliveTheirLeaderAndEachOther(t *testing.T) {
 		for i := range 6 {
 			clients = append(clients, c.Dial(slices.Concat(relays[i%len(relays):], relays[:i%len(relays)])))
 		}
-		w := &relayCrowd{t: t}
+		w := &relaySubscribers{t: t}
 		w.follow(ctx, func(i int) *client.Client { return clients[i%len(clients)] }, "s", readers, records)
 		testkit.Eventually(t, "the core sends the stream once to each relay", func() bool {
 			upstream := 0

@@ -13,7 +13,7 @@ import (
 )
 
 // A relay says how it is and how much it has to do, as a cluster of itself, and that there is nothing to change.
-func TestARelayShowsItself(t *testing.T) {
+func TestRelayReportsItsStatus(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)

@@ -64,7 +64,7 @@ func (r *running) retain(name string, to admin.Retention) {
 
 // A stream that rejects new records never drops one for its size, even across a restart or a change of settings.
 // Expiry, a larger limit and the other policy free capacity.
-func TestAFullStream(t *testing.T) {
+func TestFullStream(t *testing.T) {
 	var later atomic.Int64 // offset of the broker's clock
 	clock := func(c *broker.Config) {
 		c.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
@@ -115,7 +115,7 @@ func TestAFullStream(t *testing.T) {
 }
 
 // All records of a full Memory stream are readable, and its settings cannot be changed.
-func TestAFullMemoryStream(t *testing.T) {
+func TestFullMemoryStream(t *testing.T) {
 	r := run(t, t.TempDir())
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Durability: "Memory", Retention: keep})
@@ -135,7 +135,7 @@ func TestAFullMemoryStream(t *testing.T) {
 
 // awaitFull waits until a 16 KiB publish is rejected because the stream is full. During an election it may fail for
 // other reasons, but it must never succeed.
-func fullFor(t *testing.T, c *client.Client, name string) {
+func awaitFull(t *testing.T, c *client.Client, name string) {
 	t.Helper()
 	testkit.Eventually(t, "the stream is said to be full", func() bool {
 		got, err := c.Publish(t.Context(), streamOf(name), client.Message{Payload: make([]byte, 16<<10)})
@@ -147,7 +147,7 @@ func fullFor(t *testing.T, c *client.Client, name string) {
 }
 
 // A full stream in a cluster rejects publishes through every broker and relay, also after a failover.
-func TestAFullStreamOfACluster(t *testing.T) {
+func TestFullStreamInCluster(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := startCluster(t)
@@ -161,8 +161,8 @@ func TestAFullStreamOfACluster(t *testing.T) {
 		}
 		relay := c.AddRelay("relay", brokers).Start()
 		for _, b := range append(brokers, relay) {
-			fullFor(t, b.Client(), "Quorum")
-			fullFor(t, b.Client(), "Durable")
+			awaitFull(t, b.Client(), "Quorum")
+			awaitFull(t, b.Client(), "Durable")
 		}
 		leader := -1
 		testkit.Eventually(t, "somebody leads", func() bool {
@@ -174,7 +174,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 		})
 		brokers[leader].Stop()
 		left := brokers[(leader+1)%len(brokers)]
-		fullFor(t, left.Client(), "Quorum")
+		awaitFull(t, left.Client(), "Quorum")
 		keep.MaxBytes *= 2
 		testkit.Eventually(t, "the stream is changed", func() bool { // rejected during an election
 			_, err := left.Broker().Admin().UpdateStream(bounded(t), named("Quorum"), admin.StreamChange{Retention: &keep})
@@ -198,7 +198,7 @@ func TestAFullStreamOfACluster(t *testing.T) {
 }
 
 // Adding shards does not reduce a stream's existing capacity.
-func TestAFullStreamIsGivenShards(t *testing.T) {
+func TestAddingShardsToFullStream(t *testing.T) {
 	r := run(t, t.TempDir())
 	keep := admin.Retention{MaxBytes: 256 << 10, OnFull: "RejectNew"}
 	r.create(admin.StreamSpec{Name: named("ledger"), Retention: keep})

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// tenantLimits is a scenario of TestMetricsTellTheTruth.
-func tenantLimits(t *testing.T, w *witness) {
+// tenantLimits is a scenario of TestEveryMetricTracksItsEvent.
+func tenantLimits(t *testing.T, w *metricsTracker) {
 	n := w.start(t, func(c *broker.Config) {
 		c.TenantLimits.Default = broker.TenantLimit{Connections: 2, Subscriptions: 1, PublishBytesPerSecond: 1000}
 	})
@@ -44,7 +44,7 @@ func tenantLimits(t *testing.T, w *witness) {
 	publish := func(size int, want string) {
 		t.Helper()
 		k.send("demo", size)
-		if got := k.answer(); got != want {
+		if got := k.outcome(); got != want {
 			t.Fatalf("publish of %d bytes: got %s, want %s", size, got, want)
 		}
 	}

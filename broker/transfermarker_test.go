@@ -86,7 +86,7 @@ func TestShardTransferIsPersistent(t *testing.T) {
 
 // A broker that a Durable shard returns to may still have unacknowledged records at offsets that were since reassigned.
 // The transferred records are not appended after those.
-func TestMovedOntoWhatWasLeft(t *testing.T) {
+func TestShardTransferReplacesStaleRecords(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

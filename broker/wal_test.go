@@ -59,7 +59,7 @@ func TestDataWithoutWriteAheadLog(t *testing.T) {
 }
 
 // A corrupt write-ahead log prevents the start, with an error that gives the remedy.
-func TestDamagedWriteAheadLog(t *testing.T) {
+func TestCorruptWriteAheadLog(t *testing.T) {
 	dir := t.TempDir()
 	r := run(t, dir)
 	r.stop()

@@ -112,7 +112,7 @@ func (c *cluster) newMember(cfg broker.Config) *process {
 		addr: cfg.Listen, admin: cfg.Admin.Listen, token: c.token, ca: c.ca,
 	}
 	p.configure(cfg)
-	p.attend()
+	p.attachToTest()
 	return p
 }
 
@@ -175,7 +175,7 @@ func (c *cluster) http(m member) *admin.Client {
 	if c.sim != nil {
 		hc = c.sim.HTTP()
 	}
-	hc.Timeout = patience
+	hc.Timeout = waitTimeout
 	return &admin.Client{BaseURL: "http://" + m.adminAddr(), Token: c.token, HTTP: hc}
 }
 
@@ -234,7 +234,7 @@ func (c *cluster) create(name, durability string, change ...func(*admin.StreamSp
 func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Client {
 	c.t.Helper()
 	cfg := c.clientConfig(append([]member{first}, c.others(first)...)...)
-	cfg.PublishTimeout = patience
+	cfg.PublishTimeout = waitTimeout
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -258,7 +258,7 @@ func (c *cluster) dial(first member, change ...func(*client.Config)) *client.Cli
 
 // attach subscribes, retrying until the shard has a leader.
 func (c *cluster) attach(ctx context.Context, cl *client.Client, stream string, cfg client.SubscribeConfig) (*client.Subscription, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		sub, err := cl.Subscribe(ctx, streamOf(stream), cfg)
@@ -270,7 +270,7 @@ func (c *cluster) attach(ctx context.Context, cl *client.Client, stream string, 
 }
 
 // firstAddrOnly restricts a client to its first address.
-func only(cfg *client.Config) { cfg.Addrs = cfg.Addrs[:1] }
+func firstAddrOnly(cfg *client.Config) { cfg.Addrs = cfg.Addrs[:1] }
 
 // others returns all members except the given ones.
 func (c *cluster) others(except ...member) []member {

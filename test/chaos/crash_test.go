@@ -37,7 +37,7 @@ func rounds(t *testing.T) int {
 }
 
 // runFor lets the load run for a random duration.
-func (l *load) letRun(rng *rand.Rand, least, most time.Duration) {
+func (l *load) runFor(rng *rand.Rand, least, most time.Duration) {
 	l.t.Helper()
 	timer := time.NewTimer(least + time.Duration(rng.Int64N(int64(most-least))))
 	defer timer.Stop()
@@ -49,9 +49,9 @@ func (l *load) letRun(rng *rand.Rand, least, most time.Duration) {
 }
 
 // awaitProgress waits until the subscribers and every shard's publishers have reached the broker.
-func (l *load) underWay() {
+func (l *load) awaitProgress() {
 	l.t.Helper()
-	acks, seen := map[place]int{}, map[*follower]uint64{}
+	acks, seen := map[shardID]int{}, map[*subscriber]uint64{}
 	for at, k := range l.ledgers {
 		acks[at] = k.acknowledged()
 	}
@@ -84,27 +84,27 @@ func TestKillUnderLoad(t *testing.T) {
 	p := newProcess(t)
 	p.start()
 	l := startLoad(p, rng)
-	verified := map[place]uint64{}
+	verified := map[shardID]uint64{}
 	n := rounds(t)
 	for round := range n {
 		if rng.IntN(5) > 0 { // otherwise kill it while the clients are still reconnecting
-			l.underWay()
+			l.awaitProgress()
 		}
-		l.letRun(rng, 0, 400*time.Millisecond)
+		l.runFor(rng, 0, 400*time.Millisecond)
 		p.kill()
-		acked := map[place]uint64{}
+		acked := map[shardID]uint64{}
 		for at, k := range l.ledgers {
 			acked[at] = k.ackedEnd()
 		}
 		p.inspect(false)
 		for rng.IntN(3) == 0 { // a kill during recovery must be harmless too
-			p.startInVain(time.Duration(rng.Int64N(int64(40 * time.Millisecond))))
+			p.startAndKill(time.Duration(rng.Int64N(int64(40 * time.Millisecond))))
 			p.inspect(false)
 		}
 		p.start()
 		for _, s := range streams {
 			for i, shard := range p.shards(s.name) {
-				at := place{s.name, uint32(i)}
+				at := shardID{s.name, uint32(i)}
 				if shard.NextOffset < acked[at] || shard.Error != "" {
 					t.Fatalf("round %d: %s goes to %d after the restart, %d was acknowledged before it (%s)",
 						round, at, shard.NextOffset, acked[at]-1, shard.Error)
@@ -119,7 +119,7 @@ func TestKillUnderLoad(t *testing.T) {
 		}
 		l.check()
 	}
-	l.underWay() // a Memory subscriber that was behind at the kill learns its position only from the next record
+	l.awaitProgress() // a Memory subscriber that was behind at the kill learns its position only from the next record
 	l.quiesce()
 	p.terminate()
 	p.inspect(true)
@@ -141,14 +141,14 @@ func TestTerminateUnderLoad(t *testing.T) {
 	p.start()
 	l := startLoad(p, rng)
 	for range max(3, rounds(t)/10) {
-		l.underWay()
-		l.letRun(rng, 0, 400*time.Millisecond)
+		l.awaitProgress()
+		l.runFor(rng, 0, 400*time.Millisecond)
 		p.terminate()
 		p.inspect(true)
 		p.start()
 		l.life.Add(1)
 	}
-	l.underWay()
+	l.awaitProgress()
 	l.quiesce()
 	for at, k := range l.ledgers {
 		if _, _, unknowns, _ := k.tally(); unknowns > 0 {
@@ -168,18 +168,18 @@ func TestPauseUnderLoad(t *testing.T) {
 	p.start()
 	l := startLoad(p, rng)
 	for _, pause := range []time.Duration{50 * time.Millisecond, 500 * time.Millisecond, 2500 * time.Millisecond} {
-		l.underWay()
+		l.awaitProgress()
 		p.signal(syscall.SIGSTOP)
-		l.letRun(rng, pause, pause+time.Millisecond)
+		l.runFor(rng, pause, pause+time.Millisecond)
 		p.signal(syscall.SIGCONT)
 	}
-	l.underWay()
+	l.awaitProgress()
 	p.signal(syscall.SIGSTOP)
-	l.letRun(rng, 50*time.Millisecond, 60*time.Millisecond)
+	l.runFor(rng, 50*time.Millisecond, 60*time.Millisecond)
 	p.kill()
 	p.inspect(false)
 	p.start()
-	l.underWay()
+	l.awaitProgress()
 	l.quiesce()
 	p.terminate()
 	p.inspect(true)

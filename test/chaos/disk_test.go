@@ -20,18 +20,18 @@ const (
 )
 
 // simulateDiskFault runs fault against one broker under load. It then heals the disk and requires the broker to catch up.
-func simulateDiskFault(t *testing.T, target role, fault func(w *crowd, n *simNode)) {
+func simulateDiskFault(t *testing.T, target role, fault func(w *workload, n *simNode)) {
 	t.Helper()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		for _, m := range c.members {
 			w.follow(streamQuorum, 0, m)
 			w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 4}, burst: 16}, rng)
 		}
-		w.underWay()
+		w.awaitProgress()
 		leader := c.leader(streamQuorum, 0)
 		n := simulated(leader)
 		if target == onFollower {
@@ -42,11 +42,11 @@ func simulateDiskFault(t *testing.T, target role, fault func(w *crowd, n *simNod
 		fault(w, n)
 		w.logf("heal the disk")
 		n.healDisk()
-		w.underWay()
+		w.awaitProgress()
 		c.startAll()
 		c.untilInSync()
 		w.logf("in sync")
-		w.underWay()
+		w.awaitProgress()
 		w.finish()
 	})
 }
@@ -59,9 +59,9 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	for name, fill := range fullDisks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+			simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
 				fill(n)
-				w.underWay()
+				w.awaitProgress()
 				w.c.leader(streamQuorum, 0, n)
 				w.c.until("the status reports the fault", func() bool {
 					s, err := w.c.statusAt(w.c.others(n)[0])
@@ -79,11 +79,11 @@ func TestDiskFullOnAFollower(t *testing.T) {
 	for name, fill := range fullDisks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, onFollower, func(w *crowd, n *simNode) {
+			simulateDiskFault(t, onFollower, func(w *workload, n *simNode) {
 				fill(n)
-				w.underWay()
-				w.letRun(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
-				w.underWay()
+				w.awaitProgress()
+				w.runFor(testkit.Rand(w.t), 2*time.Second, 3*time.Second)
+				w.awaitProgress()
 			})
 		})
 	}
@@ -92,9 +92,9 @@ func TestDiskFullOnAFollower(t *testing.T) {
 // A leader whose syncs hang is replaced, and publishes continue.
 func TestFlushHangsOnTheLeader(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+	simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
 		blocked := n.hangSyncs()
-		w.underWay()
+		w.awaitProgress()
 		w.c.leader(streamQuorum, 0, n)
 		if len(blocked) == 0 {
 			w.t.Error("no sync was blocked")
@@ -104,10 +104,10 @@ func TestFlushHangsOnTheLeader(t *testing.T) {
 
 func TestFlushHangsOnAFollower(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onFollower, func(w *crowd, n *simNode) {
+	simulateDiskFault(t, onFollower, func(w *workload, n *simNode) {
 		n.hangSyncs()
 		for range 5 {
-			w.underWay()
+			w.awaitProgress()
 		}
 	})
 }
@@ -115,9 +115,9 @@ func TestFlushHangsOnAFollower(t *testing.T) {
 // A sync of the leader's write-ahead log fails, and the broker is restarted. No acknowledged record is lost.
 func TestFlushFailsOnTheLeader(t *testing.T) {
 	t.Parallel()
-	simulateDiskFault(t, onLeader, func(w *crowd, n *simNode) {
+	simulateDiskFault(t, onLeader, func(w *workload, n *simNode) {
 		w.c.until("a sync has failed", n.failSync("wal"))
-		w.underWay()
+		w.awaitProgress()
 		n.killMember()
 		n.startMember()
 		w.c.untilReady(n)
@@ -129,10 +129,10 @@ func TestSlowDisk(t *testing.T) {
 	for _, target := range []role{onLeader, onFollower} {
 		t.Run(string(target), func(t *testing.T) {
 			t.Parallel()
-			simulateDiskFault(t, target, func(w *crowd, n *simNode) {
+			simulateDiskFault(t, target, func(w *workload, n *simNode) {
 				n.Disk().SetSyncLatency(200 * time.Millisecond)
 				for range 3 {
-					w.underWay()
+					w.awaitProgress()
 				}
 			})
 		})

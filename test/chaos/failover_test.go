@@ -18,7 +18,7 @@ import (
 // publishAll publishes the records numbered [from, to) and fails unless all are acknowledged.
 func (c *cluster) publishAll(cl *client.Client, stream string, from, to, batch int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	p, err := cl.NewPublisher(streamOf(stream), client.PublisherConfig{Idempotent: true, MaxBatchRecords: batch, Linger: 20 * time.Millisecond})
 	if err != nil {
@@ -37,7 +37,7 @@ func (c *cluster) publishAll(cl *client.Client, stream string, from, to, batch i
 // subscribe returns a subscription that keeps resuming for up to waitTimeout.
 func (c *cluster) subscribe(cl *client.Client, stream string, from client.Start, change ...func(*client.SubscribeConfig)) *client.Subscription {
 	c.t.Helper()
-	cfg := client.SubscribeConfig{Start: from, ResumeTimeout: patience}
+	cfg := client.SubscribeConfig{Start: from, ResumeTimeout: waitTimeout}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -52,7 +52,7 @@ func (c *cluster) subscribe(cl *client.Client, stream string, from client.Start,
 // expect receives the records [from, to), each once and in order.
 func (c *cluster) expect(sub *client.Subscription, from, to int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waitTimeout)
 	defer cancel()
 	for i := from; i < to; i++ {
 		e, err := sub.Next(ctx)
@@ -85,7 +85,7 @@ func TestLeaderKilledInFlight(t *testing.T) {
 func killLeaderInFlight(c *cluster, rng *rand.Rand) {
 	t := c.t
 	c.create(streamQuorum, "Quorum")
-	w := newCrowd(c)
+	w := newWorkload(c)
 	for _, m := range c.members {
 		w.follow(streamQuorum, 0, m)
 		w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1}, burst: 64, pause: c.interval(25 * time.Millisecond)}, rng)
@@ -93,7 +93,7 @@ func killLeaderInFlight(c *cluster, rng *rand.Rand) {
 	for range 3 {
 		c.startAll()
 		c.untilInSync()
-		w.underWay()
+		w.awaitProgress()
 		leader := c.leader(streamQuorum, 0)
 		told := make(chan time.Duration, 64)
 		plain, err := c.dial(leader).NewPublisher(streamOf(streamQuorum), client.PublisherConfig{MaxBatchRecords: 1})
@@ -114,7 +114,7 @@ func killLeaderInFlight(c *cluster, rng *rand.Rand) {
 		for range cap(told) {
 			testkit.TimeLimit(t, "the result of a publish in flight", <-told, 10*time.Second)
 		}
-		w.underWay()
+		w.awaitProgress()
 	}
 	c.startAll()
 	w.finish()
@@ -207,7 +207,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		w.publish(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true}, burst: 4, pause: time.Millisecond}, rng)
 		c.until("there is a history", func() bool { return w.rec.AckCount() >= 15 })
 		for range 5 {
@@ -222,7 +222,7 @@ func TestLatestWhileRecordsFlow(t *testing.T) {
 }
 
 // After all brokers are killed and restarted, a subscription resumes at the next record.
-func TestReaderOverAHardRestart(t *testing.T) {
+func TestSubscriberSurvivesHardRestart(t *testing.T) {
 	t.Parallel()
 	for _, durability := range []string{"Quorum", "Durable"} {
 		t.Run(durability, func(t *testing.T) {
@@ -263,7 +263,7 @@ func TestOnlyBrokerKilled(t *testing.T) {
 		c := startSimulated(t, 3, testkit.Rand(t))
 		c.create(streamQuorum, "Quorum")
 		leader := c.leader(streamQuorum, 0)
-		cl := c.dial(leader, only, func(cfg *client.Config) { cfg.PublishTimeout = client.DefaultPublishTimeout })
+		cl := c.dial(leader, firstAddrOnly, func(cfg *client.Config) { cfg.PublishTimeout = client.DefaultPublishTimeout })
 		c.publishAll(cl, streamQuorum, 0, 1, 1)
 		p, err := cl.NewPublisher(streamOf(streamQuorum), client.PublisherConfig{})
 		if err != nil {

@@ -60,16 +60,16 @@ const (
 )
 
 // shardID identifies one shard of a stream.
-type place struct {
+type shardID struct {
 	stream string
 	shard  uint32
 }
 
-func (p place) String() string { return fmt.Sprintf("%s/%d", p.stream, p.shard) }
+func (p shardID) String() string { return fmt.Sprintf("%s/%d", p.stream, p.shard) }
 
 // ledger collects all observations of a shard's records. An observation that contradicts an earlier one is a violation.
 type ledger struct {
-	place
+	shardID
 	// forgets is set for a Memory stream, which loses acknowledged records when the broker is killed.
 	forgets bool
 
@@ -82,8 +82,8 @@ type ledger struct {
 	acks     int    // number of acknowledgements
 }
 
-func newLedger(p place, forgets bool) *ledger {
-	return &ledger{place: p, forgets: forgets, at: map[uint64]id{}, where: map[id]uint64{}, outcomes: map[id]outcome{}}
+func newLedger(p shardID, forgets bool) *ledger {
+	return &ledger{shardID: p, forgets: forgets, at: map[uint64]id{}, where: map[id]uint64{}, outcomes: map[id]outcome{}}
 }
 
 // ack records that a record was acknowledged at an offset.
@@ -102,7 +102,7 @@ func (l *ledger) settle(i id, o outcome) error {
 	defer l.mu.Unlock()
 	l.outcomes[i] = o
 	if at, ok := l.where[i]; ok && o == refused {
-		return fmt.Errorf("%s: %s was refused and stands at offset %d", l.place, i, at)
+		return fmt.Errorf("%s: %s was refused and stands at offset %d", l.shardID, i, at)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (l *ledger) saw(i id, offset uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.outcomes[i] == refused {
-		return fmt.Errorf("%s: %s was refused and is read at offset %d", l.place, i, offset)
+		return fmt.Errorf("%s: %s was refused and is read at offset %d", l.shardID, i, offset)
 	}
 	return l.put("read", i, offset)
 }
@@ -120,10 +120,10 @@ func (l *ledger) saw(i id, offset uint64) error {
 // put checks that a record and an offset agree with earlier observations. The caller must hold l.mu.
 func (l *ledger) put(how string, i id, offset uint64) error {
 	if before, ok := l.at[offset]; ok && before != i {
-		return fmt.Errorf("%s: offset %d holds %s (%s), and held %s", l.place, offset, i, how, before)
+		return fmt.Errorf("%s: offset %d holds %s (%s), and held %s", l.shardID, offset, i, how, before)
 	}
 	if before, ok := l.where[i]; ok && before != offset {
-		return fmt.Errorf("%s: %s is %s at offset %d, and was at %d", l.place, i, how, offset, before)
+		return fmt.Errorf("%s: %s is %s at offset %d, and was at %d", l.shardID, i, how, offset, before)
 	}
 	l.at[offset], l.where[i] = i, offset
 	return nil
@@ -157,14 +157,14 @@ func (l *ledger) inOrder(complete map[uint32]uint64) error {
 	for _, o := range offsets {
 		i := l.at[o]
 		if i.number <= last[i.source] {
-			return fmt.Errorf("%s: %s stands at offset %d, behind number %d", l.place, i, o, last[i.source])
+			return fmt.Errorf("%s: %s stands at offset %d, behind number %d", l.shardID, i, o, last[i.source])
 		}
 		last[i.source] = i.number
 		count[i.source]++
 	}
 	for source, n := range complete {
 		if count[source] != n {
-			return fmt.Errorf("%s: source %d has %d records there, %d were acknowledged", l.place, source, count[source], n)
+			return fmt.Errorf("%s: source %d has %d records there, %d were acknowledged", l.shardID, source, count[source], n)
 		}
 	}
 	return nil

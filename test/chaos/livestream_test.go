@@ -97,7 +97,7 @@ func (s *liveStream) locked(f func()) {
 
 func (s *liveStream) subscribeConfig(shard uint32) client.SubscribeConfig {
 	return client.SubscribeConfig{
-		Shard: shard, Start: client.Earliest(), ResumeTimeout: patience, SkipLost: true,
+		Shard: shard, Start: client.Earliest(), ResumeTimeout: waitTimeout, SkipLost: true,
 		OnLost: func(err error) {
 			if s.undisturbed {
 				s.fail(fmt.Errorf("the subscription to shard %d was interrupted: %w", shard, err))

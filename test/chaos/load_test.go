@@ -45,7 +45,7 @@ var streams = []struct {
 type load struct {
 	t       *testing.T
 	p       *process
-	ledgers map[place]*ledger
+	ledgers map[shardID]*ledger
 
 	ctx        context.Context // canceled on a violation or at the end of the test
 	fail       context.CancelCauseFunc
@@ -56,24 +56,24 @@ type load struct {
 	// life counts the broker's starts, and draining is the last one in which the broker announced a shutdown.
 	// Publishers then wait for the next start. A late announcement from an earlier start has no effect.
 	life, draining atomic.Int64
-	followers      []*follower
+	followers      []*subscriber
 
 	mu sync.Mutex
 	// complete has the record count of each source whose records were all acknowledged. It is guarded by mu.
-	complete map[place]map[uint32]uint64
+	complete map[shardID]map[uint32]uint64
 }
 
 // startLoad creates the streams and starts the publishers and subscribers.
 func startLoad(p *process, rng *rand.Rand) *load {
 	p.t.Helper()
-	l := &load{t: p.t, p: p, ledgers: map[place]*ledger{}, quit: make(chan struct{}), complete: map[place]map[uint32]uint64{}}
+	l := &load{t: p.t, p: p, ledgers: map[shardID]*ledger{}, quit: make(chan struct{}), complete: map[shardID]map[uint32]uint64{}}
 	ctx, cancel := context.WithCancelCause(p.t.Context())
 	l.ctx, l.fail = ctx, cancel
 	l.life.Store(1)
 	for _, s := range streams {
 		p.create(s.name, s.change)
 		for i := range s.shards {
-			at := place{s.name, i}
+			at := shardID{s.name, i}
 			l.ledgers[at] = newLedger(at, s.name == streamMem)
 			l.complete[at] = map[uint32]uint64{}
 		}
@@ -146,10 +146,10 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 					shard = wire.ShardOf(m.Key, true, 2, wire.RoutingModulo)
 				}
 				numbers[shard]++
-				s := sent{id: id{sources[shard], numbers[shard]}, ledger: l.ledgers[place{name, shard}], life: life}
+				s := sent{id: id{sources[shard], numbers[shard]}, ledger: l.ledgers[shardID{name, shard}], life: life}
 				m.Payload = s.id.payload(recordHead + rng.IntN(600))
 				if s.pending, err = pub.Publish(l.ctx, m); err != nil {
-					if !l.told(s, client.Receipt{}, err, how) {
+					if !l.recordOutcome(s, client.Receipt{}, err, how) {
 						return
 					}
 					continue
@@ -161,7 +161,7 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 				if how.Unacked {
 					continue // the result shows only whether the record was sent
 				}
-				if !l.told(s, r, err, how) {
+				if !l.recordOutcome(s, r, err, how) {
 					return
 				}
 			}
@@ -170,17 +170,17 @@ func (l *load) publish(name string, how client.PublisherConfig, burst int, keys 
 }
 
 // recordOutcome records the result of a publish. It returns false when the load has ended.
-func (l *load) told(s sent, r client.Receipt, err error, how client.PublisherConfig) bool {
+func (l *load) recordOutcome(s sent, r client.Receipt, err error, how client.PublisherConfig) bool {
 	switch {
 	case l.ctx.Err() != nil:
 		return false
 	case err == nil && !r.HasOffset:
-		err = fmt.Errorf("%s: %s was acknowledged without an offset", s.ledger.place, s.id)
+		err = fmt.Errorf("%s: %s was acknowledged without an offset", s.ledger.shardID, s.id)
 	case err == nil:
 		err = s.ledger.ack(s.id, r.Offset)
 	case how.Idempotent:
 		// An idempotent publisher retries for longer than any outage in these tests.
-		err = fmt.Errorf("%s: %s of an idempotent publisher: %w", s.ledger.place, s.id, err)
+		err = fmt.Errorf("%s: %s of an idempotent publisher: %w", s.ledger.shardID, s.id, err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		err = s.ledger.settle(s.id, unknown)
 	case errors.Is(err, client.ErrRetryable):
@@ -207,7 +207,7 @@ func (l *load) finish(name string, sources [2]uint32, numbers [2]uint64, how cli
 	defer l.mu.Unlock()
 	for shard, n := range numbers {
 		if n > 0 {
-			l.complete[place{name, uint32(shard)}][sources[shard]] = n
+			l.complete[shardID{name, uint32(shard)}][sources[shard]] = n
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (l *load) quiesce() {
 	l.check()
 	for _, s := range streams {
 		for i, shard := range l.p.shards(s.name) {
-			at := place{s.name, uint32(i)}
+			at := shardID{s.name, uint32(i)}
 			if end := l.ledgers[at].ackedEnd(); end > shard.NextOffset {
 				l.t.Errorf("%s ends at %d, %d was acknowledged", at, shard.NextOffset, end-1)
 			}
@@ -251,7 +251,7 @@ func (l *load) quiesce() {
 	l.check()
 	for _, s := range streams {
 		for i, shard := range l.p.shards(s.name) {
-			at := place{s.name, uint32(i)}
+			at := shardID{s.name, uint32(i)}
 			l.readBack(at, shard.OldestOffset, shard.NextOffset)
 			complete := l.complete[at]
 			if s.name == streamKept { // subscribers may have missed records that retention removed
@@ -292,7 +292,7 @@ func (l *load) wait(what string, wg *sync.WaitGroup) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
-		l.t.Fatalf("not within %s: %s", patience, what)
+	case <-time.After(waitTimeout):
+		l.t.Fatalf("not within %s: %s", waitTimeout, what)
 	}
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // maxReadyLag is the number of entries by which a ready broker may lag under load, which is less than a second's worth.
-const lagBound = 500
+const maxReadyLag = 500
 
 // All brokers are restarted under load, each when the previous one is ready. A ready broker has caught up, and no record
 // is lost, duplicated or reordered.
@@ -29,17 +29,17 @@ func TestRollingRestart(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		for _, m := range c.members {
 			w.follow(streamQuorum, 0, m)
 		}
 		w.publish(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 4}, burst: 32, pause: 5 * time.Millisecond}, rng)
 		for range 2 {
 			for i := range c.members {
-				w.underWay()
+				w.awaitProgress()
 				p := simulated(c.members[i])
 				p.terminate()
-				w.letRun(rng, 0, time.Second)
+				w.runFor(rng, 0, time.Second)
 				p.startMember()
 				c.untilReady(p)
 				s, err := c.status()
@@ -48,7 +48,7 @@ func TestRollingRestart(t *testing.T) {
 				}
 				for _, g := range s.Groups {
 					for _, m := range g.Members {
-						if m.Node == p.Name && m.Lag > lagBound {
+						if m.Node == p.Name && m.Lag > maxReadyLag {
 							t.Errorf("broker %s says that it is ready and is %d entries behind in group %d", p.Name, m.Lag, g.Group)
 						}
 					}
@@ -78,23 +78,23 @@ func TestVolumeWiped(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		w.follow(streamQuorum, 0, c.members[0])
 		for range 3 {
 			c.startAll()
 			c.untilInSync()
 			stop := w.burst(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true}, burst: 16}, rng)
-			w.underWay()
+			w.awaitProgress()
 			leader := c.leader(streamQuorum, 0)
 			wiped := simulated(c.others(leader)[rng.IntN(2)])
 			wiped.killMember()
-			w.underWay() // acknowledged by the other two brokers
+			w.awaitProgress() // acknowledged by the other two brokers
 			wiped.ReplaceVolume()
 			wiped.startMember()
 			leader.killMember()
-			w.letRun(rng, time.Second, 3*time.Second)
+			w.runFor(rng, time.Second, 3*time.Second)
 			leader.startMember()
-			w.underWay()
+			w.awaitProgress()
 			stop()
 		}
 		c.startAll()
@@ -154,7 +154,7 @@ func TestRemovedBrokerReturns(t *testing.T) {
 		c.create(streamQuorum, "Quorum")
 		gone := simulated(c.members[3])
 		c.publishAll(c.dial(c.members[0]), streamQuorum, 0, 10, 1)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		if err := c.http(c.members[0]).DrainBroker(ctx, gone.Name, "drain"); err != nil {
 			t.Fatal(err)
@@ -214,9 +214,9 @@ func TestAddressesChange(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		stop := w.burst(flow{stream: streamQuorum, via: c.members[0], how: client.PublisherConfig{Idempotent: true}, burst: 8}, rng)
-		w.underWay()
+		w.awaitProgress()
 		move := func(n *simNode) {
 			cfg, nw := &n.Config, c.sim.Net
 			cfg.Listen, cfg.Admin.Listen, cfg.Cluster.Listen = nw.FreeAddr(n.Name), nw.FreeAddr(n.Name), nw.FreeAddr(n.Name)
@@ -228,7 +228,7 @@ func TestAddressesChange(t *testing.T) {
 		one.startMember()
 		c.untilReady(one)
 		c.untilInSync()
-		w.underWay()
+		w.awaitProgress()
 		stop()
 		var peers []string
 		for _, m := range c.members {
@@ -243,7 +243,7 @@ func TestAddressesChange(t *testing.T) {
 		c.startAll()
 		c.untilInSync()
 		stop = w.burst(flow{stream: streamQuorum, via: c.members[1], how: client.PublisherConfig{Idempotent: true}, burst: 8}, rng)
-		w.underWay()
+		w.awaitProgress()
 		stop()
 		w.finish()
 	})
@@ -256,12 +256,12 @@ func TestRetentionAndAPausedFollower(t *testing.T) {
 	rng := testkit.Rand(t)
 	c := newProcesses(t, 3)
 	c.create(streamParts, "Quorum", func(s *admin.StreamSpec) { s.Retention.MaxBytes = 256 << 10 })
-	w := newCrowd(c)
+	w := newWorkload(c)
 	w.trims[streamParts] = true
 	leader := c.leader(streamParts, 0)
 	slow := c.process(c.index(c.others(leader)[0]))
 	stop := w.burst(flow{stream: streamParts, via: leader, how: client.PublisherConfig{Idempotent: true}, burst: 64, size: 4 << 10, pause: time.Millisecond}, rng)
-	w.underWay()
+	w.awaitProgress()
 	slow.pause(func() {
 		begin := w.rec.AckCount()
 		c.until("ten segments are acknowledged", func() bool { return w.rec.AckCount() > begin+10*(256<<10)/2048 || w.ctx.Err() != nil })
@@ -286,7 +286,7 @@ func TestFollowerFarBehind(t *testing.T) {
 	c.create(streamQuorum, "Quorum")
 	away := c.process(c.index(c.others(c.leader(streamQuorum, 0))[0]))
 	away.kill()
-	w := newCrowd(c)
+	w := newWorkload(c)
 	stop := w.burst(flow{stream: streamQuorum, via: c.others(away)[0], how: client.PublisherConfig{Idempotent: true}, burst: 64, size: 32 << 10, pause: time.Millisecond}, rng)
 	const bytes = 160 << 20
 	c.until("much is acknowledged", func() bool { return w.rec.AckCount() > bytes/(16<<10) || w.ctx.Err() != nil })
@@ -294,7 +294,7 @@ func TestFollowerFarBehind(t *testing.T) {
 	away.startMember()
 	c.untilReady(away)
 	c.untilInSync()
-	if n, again := away.says("snapshot installed"), away.says("snapshot was not installed"); n < 1 || n > 3 || again > 0 {
+	if n, again := away.countLogged("snapshot installed"), away.countLogged("snapshot was not installed"); n < 1 || n > 3 || again > 0 {
 		t.Errorf("%d snapshots were installed, of at most three groups, and %d were not", n, again)
 	}
 	if peak := peakMemory(t, away); peak > 400<<20 {

@@ -16,20 +16,20 @@ import (
 
 // An isolated leader rejects publishes with a reason, and clients that know other brokers move to them. No subscriber
 // receives a record that only the isolated leader has stored.
-func TestMinorityRefuses(t *testing.T) {
+func TestMinorityRejectsPublishes(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		for range 3 {
 			leader := c.leader(streamQuorum, 0)
 			// There are clients on both sides of the partition, and some know only one broker.
 			stuck := w.pinned(streamQuorum, leader)
 			w.follow(streamQuorum, 0, c.others(leader)[0])
 			stop := w.burst(flow{stream: streamQuorum, via: leader, how: client.PublisherConfig{Idempotent: true, MaxBatchRecords: 2}, burst: 32}, rng)
-			w.underWay()
+			w.awaitProgress()
 			c.isolate(leader)
 			told := stuck.refused()
 			c.until("the minority refuses", func() bool { return stuck.refused() > told+2 || w.ctx.Err() != nil })
@@ -38,12 +38,12 @@ func TestMinorityRefuses(t *testing.T) {
 			} else {
 				t.Logf("the minority says: %v", err)
 			}
-			w.underWay()
+			w.awaitProgress()
 			c.leader(streamQuorum, 0, leader)
 			stuck.stop()
 			c.heal()
 			c.untilInSync()
-			w.underWay()
+			w.awaitProgress()
 			stop()
 		}
 		w.finish()
@@ -51,13 +51,13 @@ func TestMinorityRefuses(t *testing.T) {
 }
 
 // Publishes continue while links of the leader are cut in one direction, to or from one or both followers.
-func TestOneWayCuts(t *testing.T) {
+func TestOneWayPartitions(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		for _, m := range c.members {
 			w.follow(streamQuorum, 0, m)
 			w.publish(flow{stream: streamQuorum, via: m, how: client.PublisherConfig{Idempotent: true}, burst: 8}, rng)
@@ -69,16 +69,16 @@ func TestOneWayCuts(t *testing.T) {
 			func(l string, o []string) { nw.CutOneWay(l, o[0]); nw.CutOneWay(l, o[1]) },
 			func(l string, o []string) { nw.CutOneWay(o[0], l); nw.CutOneWay(o[1], l) },
 		} {
-			w.underWay()
+			w.awaitProgress()
 			leader := c.leader(streamQuorum, 0)
 			others := c.others(leader)
 			c.wakeWorkloads()
 			cut(leader.node(), []string{others[0].node(), others[1].node()})
-			w.letRun(rng, time.Second, 3*time.Second)
-			w.underWay() // a majority is still connected
+			w.runFor(rng, time.Second, 3*time.Second)
+			w.awaitProgress() // a majority is still connected
 			c.heal()
 		}
-		w.underWay()
+		w.awaitProgress()
 		w.finish()
 	})
 }
@@ -89,19 +89,19 @@ func TestRecoversAfterFullPartition(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
-		w := gather(c, rng)
+		w := startWorkload(c, rng)
 		for range 8 {
-			w.underWay()
-			w.letRun(rng, 0, 200*time.Millisecond)
+			w.awaitProgress()
+			w.runFor(rng, 0, 200*time.Millisecond)
 			i := rng.IntN(len(c.members))
 			one, other, third := c.members[i], c.members[(i+1)%len(c.members)].node(), c.members[(i+2)%len(c.members)].node()
 			c.isolate(one)
-			w.letRun(rng, 0, time.Second)
+			w.runFor(rng, 0, time.Second)
 			c.sim.Net.Cut(other, third)
-			w.letRun(rng, 0, 4*time.Second)
+			w.runFor(rng, 0, 4*time.Second)
 			c.heal()
 			begin := time.Now()
-			w.underWay()
+			w.awaitProgress()
 			t.Logf("%v until everybody was acknowledged again", time.Since(begin).Round(time.Millisecond))
 		}
 		w.finish()
@@ -213,15 +213,15 @@ func TestClockSteps(t *testing.T) {
 		rng := testkit.Rand(t)
 		c := startSimulated(t, 3, rng)
 		c.create(streamQuorum, "Quorum")
-		w := newCrowd(c)
+		w := newWorkload(c)
 		w.follow(streamQuorum, 0, c.members[0])
 		w.publish(flow{stream: streamQuorum, via: c.members[1], how: client.PublisherConfig{Idempotent: true}, burst: 16}, rng)
-		w.underWay()
+		w.awaitProgress()
 		for _, step := range []time.Duration{time.Hour, -2 * time.Hour, 24 * time.Hour, -24 * time.Hour} {
 			simulated(c.leader(streamQuorum, 0)).StepClock(step)
-			w.letRun(rng, 500*time.Millisecond, time.Second)
+			w.runFor(rng, 500*time.Millisecond, time.Second)
 			simulated(c.others(c.leader(streamQuorum, 0))[0]).StepClock(-step)
-			w.underWay()
+			w.awaitProgress()
 		}
 		w.finish()
 	})
@@ -232,25 +232,25 @@ func TestNetworkSeeds(t *testing.T) {
 	t.Parallel()
 	simulateSeeds(t, func(t *testing.T, rng *rand.Rand) {
 		c := startSimulated(t, 3, rng)
-		w := gather(c, rng)
+		w := startWorkload(c, rng)
 		ops := newAdministrator(w, rng, "Quorum", "Durable")
-		w.underWay()
+		w.awaitProgress()
 		for range 4 + rng.IntN(4) {
 			ops.around(func() {
 				what, heal := injectFault(c, rng)
 				w.logf("%s", what)
-				w.letRun(rng, 0, 4*time.Second)
+				w.runFor(rng, 0, 4*time.Second)
 				if rng.IntN(4) == 0 { // two concurrent faults
 					what, also := injectFault(c, rng)
 					w.logf("and %s", what)
-					w.letRun(rng, 0, 2*time.Second)
+					w.runFor(rng, 0, 2*time.Second)
 					also()
 				}
 				heal()
 				c.heal()
 			})
 			if rng.IntN(3) > 0 {
-				w.underWay()
+				w.awaitProgress()
 			}
 		}
 		for _, m := range c.members {
@@ -258,7 +258,7 @@ func TestNetworkSeeds(t *testing.T) {
 		}
 		c.startAll()
 		c.untilInSync()
-		w.underWay()
+		w.awaitProgress()
 		ops.finish()
 		w.finish()
 	})

@@ -179,19 +179,19 @@ func (c *cluster) createLive(name, durability string, undisturbed bool) *liveStr
 		}
 	})
 	if c.relay != nil {
-		return c.startLive(name, durability, undisturbed, c.dial(c.relay, only))
+		return c.startLive(name, durability, undisturbed, c.dial(c.relay, firstAddrOnly))
 	}
 	return c.startLive(name, durability, undisturbed, c.dial(c.members[0]))
 }
 
 // administrator draws operations among the faults of a random-fault test.
 type administrator struct {
-	w       *crowd
+	w       *workload
 	rng     *rand.Rand
 	streams []*liveStream
 }
 
-func newAdministrator(w *crowd, rng *rand.Rand, durabilities ...string) *administrator {
+func newAdministrator(w *workload, rng *rand.Rand, durabilities ...string) *administrator {
 	a := &administrator{w: w, rng: rng}
 	for _, d := range durabilities {
 		a.streams = append(a.streams, w.c.createLive("administered-"+d, d, false))

@@ -14,7 +14,7 @@ import (
 
 // pinned is a publisher and a subscriber that use only one broker, even if it fails.
 type pinned struct {
-	w      *crowd
+	w      *workload
 	cancel context.CancelFunc
 	over   sync.WaitGroup
 
@@ -25,7 +25,7 @@ type pinned struct {
 }
 
 // pinned starts a pinned client. It reconnects for every request, so that it never discovers another broker.
-func (w *crowd) pinned(stream string, m member) *pinned {
+func (w *workload) pinned(stream string, m member) *pinned {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(w.ctx)
 	p := &pinned{w: w, cancel: cancel}
@@ -59,7 +59,7 @@ func (p *pinned) publish(ctx context.Context, stream string, m member, id histor
 	if ctx.Err() != nil {
 		return
 	}
-	p.w.told(underWay{note: note}, r, err, &flow{stream: stream}, &count{})
+	p.w.recordOutcome(inflight{note: note}, r, err, &flow{stream: stream}, &ackCounter{})
 	if err != nil {
 		p.mu.Lock()
 		p.refusals++

@@ -33,7 +33,7 @@ const (
 	tenant    = "dev" // the tenant that prepare creates
 	namespace = "default"
 	// waitTimeout limits every wait. It is not a performance target.
-	patience = 90 * time.Second
+	waitTimeout = 90 * time.Second
 )
 
 // buildDir is the directory that felixBinary has created, if any. TestMain removes it.
@@ -122,12 +122,12 @@ func newProcess(t *testing.T) *process {
 	if err := os.WriteFile(filepath.Join(p.dir, "broker.yaml"), cfg, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p.attend()
+	p.attachToTest()
 	return p
 }
 
 // attachToTest opens the log file and registers the process's cleanup.
-func (p *process) attend() {
+func (p *process) attachToTest() {
 	p.t.Helper()
 	var err error
 	if p.log, err = os.Create(filepath.Join(p.dir, "broker.log")); err != nil {
@@ -156,7 +156,7 @@ func (p *process) showLog() {
 }
 
 // countLogged returns the number of occurrences of a text in the broker's log.
-func (p *process) says(what string) int {
+func (p *process) countLogged(what string) int {
 	p.t.Helper()
 	b, err := os.ReadFile(p.log.Name())
 	if err != nil {
@@ -183,7 +183,7 @@ func (p *process) start() {
 }
 
 // startAndKill starts the broker and kills it while it may still be opening its logs.
-func (p *process) startInVain(after time.Duration) {
+func (p *process) startAndKill(after time.Duration) {
 	p.t.Helper()
 	p.run()
 	select {
@@ -238,8 +238,8 @@ func (p *process) terminate() {
 	p.signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
-	case <-time.After(patience):
-		p.t.Fatalf("the broker has not ended %s after SIGTERM", patience)
+	case <-time.After(waitTimeout):
+		p.t.Fatalf("the broker has not ended %s after SIGTERM", waitTimeout)
 	}
 	p.cmd = nil
 	if p.err != nil {
@@ -262,7 +262,7 @@ func (p *process) inspect(wantClean bool) {
 }
 
 func (p *process) http() *admin.Client {
-	return &admin.Client{BaseURL: "http://" + p.admin, Token: p.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: patience}}
+	return &admin.Client{BaseURL: "http://" + p.admin, Token: p.token, HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: waitTimeout}}
 }
 
 func (p *process) create(name string, change func(*admin.StreamSpec)) {
@@ -294,12 +294,12 @@ func (p *process) dial(change ...func(*client.Config)) *client.Client {
 	p.t.Helper()
 	cfg := client.Config{
 		Addrs: []string{p.addr}, Tenant: tenant, Token: p.token, CAFile: p.ca, Transport: client.Transport(testkit.Transport()),
-		IdleTimeout: p.idle, KeepAlive: 200 * time.Millisecond, PublishTimeout: patience,
+		IdleTimeout: p.idle, KeepAlive: 200 * time.Millisecond, PublishTimeout: waitTimeout,
 	}
 	for _, f := range change {
 		f(&cfg)
 	}
-	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.t.Context(), waitTimeout)
 	defer cancel()
 	c, err := client.Dial(ctx, cfg)
 	for isConnectError(err) && ctx.Err() == nil { // the test process itself may have stalled for the idle timeout

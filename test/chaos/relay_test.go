@@ -83,7 +83,7 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 		c := startSimulated(t, 3, testkit.Rand(t))
 		c.create(streamQuorum, "Quorum")
 		relays := c.startRelays(3)
-		ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
 		defer cancel()
 
 		const records = 2000
@@ -91,7 +91,7 @@ func TestRelaysAndTheirLeaderKilled(t *testing.T) {
 		for i := range 15 {
 			first := i % len(relays)
 			cfg := c.clientConfig(slices.Concat(relays[first:], relays[:first])...)
-			cfg.PublishTimeout = patience
+			cfg.PublishTimeout = waitTimeout
 			cl, err := client.Dial(ctx, cfg)
 			if err != nil {
 				t.Fatal(err)

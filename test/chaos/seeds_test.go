@@ -46,12 +46,12 @@ const (
 )
 
 // startWorkload creates the streams and starts publishers and subscribers of every kind.
-func gather(c *cluster, rng *rand.Rand) *crowd {
+func startWorkload(c *cluster, rng *rand.Rand) *workload {
 	c.t.Helper()
 	c.create(streamQuorum, "Quorum")
 	c.create(streamParts, "Quorum", func(s *admin.StreamSpec) { s.Shards, s.Retention.MaxBytes = 2, 1<<20 })
 	c.create(streamOwned, "Durable")
-	w := newCrowd(c)
+	w := newWorkload(c)
 	w.trims[streamParts] = true
 	anybody := func() member { return c.members[rng.IntN(len(c.members))] }
 	for _, s := range []struct {
@@ -81,15 +81,15 @@ func TestProcessSeeds(t *testing.T) {
 	t.Parallel()
 	trySeeds(t, func(t *testing.T, rng *rand.Rand) {
 		c := newProcesses(t, 3)
-		w := gather(c, rng)
+		w := startWorkload(c, rng)
 		ops := newAdministrator(w, rng, "Quorum") // a wiped volume would lose a Durable shard
-		w.underWay()
+		w.awaitProgress()
 		for range 4 + rng.IntN(4) {
-			ops.around(func() { disturb(w, rng) })
-			w.letRun(rng, 0, time.Second)
+			ops.around(func() { injectProcessFault(w, rng) })
+			w.runFor(rng, 0, time.Second)
 			if rng.IntN(3) > 0 { // otherwise the next fault follows immediately
 				c.startAll()
-				w.underWay()
+				w.awaitProgress()
 			}
 			if rng.IntN(3) == 0 {
 				_, stop := w.latest(streamQuorum, 0, c.members[rng.IntN(3)])
@@ -97,14 +97,14 @@ func TestProcessSeeds(t *testing.T) {
 			}
 		}
 		c.startAll()
-		w.underWay()
+		w.awaitProgress()
 		ops.finish()
 		w.finish()
 	})
 }
 
 // injectProcessFault injects one fault. Afterwards every broker is running or starting.
-func disturb(w *crowd, rng *rand.Rand) {
+func injectProcessFault(w *workload, rng *rand.Rand) {
 	w.t.Helper()
 	c := w.c
 	p := c.process(rng.IntN(len(c.members)))
@@ -113,27 +113,27 @@ func disturb(w *crowd, rng *rand.Rand) {
 		leader := c.leader(streamQuorum, 0)
 		w.logf("kill the leader %s", leader.node())
 		leader.killMember()
-		w.letRun(rng, 0, 3*time.Second)
+		w.runFor(rng, 0, 3*time.Second)
 	case n < 50:
 		w.logf("kill %s", p.name)
 		p.kill()
-		w.letRun(rng, 0, 2*time.Second)
+		w.runFor(rng, 0, 2*time.Second)
 	case n < 60:
 		q := c.process((rng.IntN(2) + 1 + c.index(p)) % len(c.members))
 		w.logf("kill %s and %s", p.name, q.name)
 		p.kill()
 		q.kill()
-		w.letRun(rng, 0, 3*time.Second)
+		w.runFor(rng, 0, 3*time.Second)
 	case n < 67:
 		w.logf("kill all")
 		for i := range c.members {
 			c.process(i).kill()
 		}
-		w.letRun(rng, 0, time.Second)
+		w.runFor(rng, 0, time.Second)
 	case n < 85:
 		d := time.Duration(rng.Int64N(int64(4 * time.Second)))
 		w.logf("pause %s for %v", p.name, d)
-		p.pause(func() { w.letRun(rng, d, d) })
+		p.pause(func() { w.runFor(rng, d, d) })
 		return
 	case n < 95:
 		w.logf("end %s", p.name)

@@ -12,19 +12,19 @@ import (
 )
 
 // logf logs with a timestamp.
-func (w *crowd) logf(format string, args ...any) {
+func (w *workload) logf(format string, args ...any) {
 	w.t.Helper()
 	w.t.Logf("%s %s", time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 }
 
 // inflight is a publish in flight.
-type underWay struct {
+type inflight struct {
 	note    history.Published
 	pending *client.Pending
 }
 
 // awaitProgress waits until every publisher has received a new acknowledgement.
-func (w *crowd) underWay() {
+func (w *workload) awaitProgress() {
 	w.t.Helper()
 	w.mu.Lock()
 	acks := w.acks
@@ -47,7 +47,7 @@ func (w *crowd) underWay() {
 }
 
 // runFor lets the workload run for a random duration.
-func (w *crowd) letRun(rng *rand.Rand, least, most time.Duration) {
+func (w *workload) runFor(rng *rand.Rand, least, most time.Duration) {
 	w.t.Helper()
 	timer := time.NewTimer(least + time.Duration(rng.Int64N(int64(most-least)+1)))
 	defer timer.Stop()
@@ -59,15 +59,15 @@ func (w *crowd) letRun(rng *rand.Rand, least, most time.Duration) {
 }
 
 // source registers a source on a stream's first shard, for publishes that the test records individually.
-func (w *crowd) source(stream string) uint32 {
+func (w *workload) source(stream string) uint32 {
 	return w.rec.Source(history.Source{Shard: history.Shard{Stream: stream}, Unordered: true})
 }
 
 // begin publishes one record of a source.
-func (w *crowd) begin(p *client.Publisher, source uint32, number uint64) underWay {
+func (w *workload) begin(p *client.Publisher, source uint32, number uint64) inflight {
 	w.t.Helper()
 	id := history.ID{Source: source, Number: number}
-	u := underWay{note: w.rec.Publish(id)}
+	u := inflight{note: w.rec.Publish(id)}
 	var err error
 	if u.pending, err = p.Publish(w.ctx, client.Message{Payload: id.Payload(history.Head)}); err != nil {
 		u.note.Refused()
@@ -77,12 +77,12 @@ func (w *crowd) begin(p *client.Publisher, source uint32, number uint64) underWa
 }
 
 // settle records the result of a publish.
-func (w *crowd) settle(u underWay, r client.Receipt, err error) {
-	w.told(u, r, err, &flow{}, &count{})
+func (w *workload) settle(u inflight, r client.Receipt, err error) {
+	w.recordOutcome(u, r, err, &flow{}, &ackCounter{})
 }
 
 // burst starts a publisher. stop ends it and waits for its publishes in flight.
-func (w *crowd) burst(f flow, rng *rand.Rand) (stop func()) {
+func (w *workload) burst(f flow, rng *rand.Rand) (stop func()) {
 	w.t.Helper()
 	f.until = make(chan struct{})
 	w.publish(f, rng)

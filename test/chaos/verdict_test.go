@@ -15,7 +15,7 @@ import (
 
 // finish stops the publishers, waits for the subscribers to catch up, rereads every shard through every running broker
 // and checks the history.
-func (w *crowd) finish() {
+func (w *workload) finish() {
 	w.t.Helper()
 	close(w.quit)
 	w.wait("the publishers have their last answers", &w.publishing)
@@ -29,7 +29,7 @@ func (w *crowd) finish() {
 	w.mu.Unlock()
 	ends := map[history.Shard]uint64{}
 	for _, s := range shards {
-		ends[s] = w.mark(s) + 1
+		ends[s] = w.publishSentinel(s) + 1
 	}
 	for _, m := range w.c.members {
 		if !m.running() {
@@ -63,7 +63,7 @@ func (w *crowd) finish() {
 
 // publishSentinel publishes a final record to a shard and returns its offset. A publish with an unknown outcome may
 // still be stored after it. Only the long-lived subscriptions see such records.
-func (w *crowd) mark(s history.Shard) uint64 {
+func (w *workload) publishSentinel(s history.Shard) uint64 {
 	w.t.Helper()
 	id := history.ID{Source: w.rec.Source(history.Source{Shard: s}), Number: 1}
 	pub, err := w.c.dial(w.running()).NewPublisher(streamOf(s.Stream), client.PublisherConfig{Idempotent: true})
@@ -74,7 +74,7 @@ func (w *crowd) mark(s history.Shard) uint64 {
 	if s.Number > 0 || w.keyed(s.Stream) {
 		m.Keyed, m.Key = true, keyOf(s.Number, w.shardCount(s.Stream))
 	}
-	ctx, cancel := context.WithTimeoutCause(w.ctx, patience, fmt.Errorf("not within %s", patience))
+	ctx, cancel := context.WithTimeoutCause(w.ctx, waitTimeout, fmt.Errorf("not within %s", waitTimeout))
 	defer cancel()
 	note := w.rec.Publish(id)
 	pending, err := pub.Publish(ctx, m)
@@ -90,15 +90,15 @@ func (w *crowd) mark(s history.Shard) uint64 {
 }
 
 // readBack reads a shard up to end through one broker.
-func (w *crowd) readBack(s history.Shard, end uint64, via member) {
+func (w *workload) readBack(s history.Shard, end uint64, via member) {
 	w.t.Helper()
 	w.mu.Lock()
 	trims := w.trims[s.Stream]
 	w.mu.Unlock()
-	ctx, cancel := context.WithTimeoutCause(w.ctx, patience, fmt.Errorf("not within %s", patience))
+	ctx, cancel := context.WithTimeoutCause(w.ctx, waitTimeout, fmt.Errorf("not within %s", waitTimeout))
 	defer cancel()
 	sub, err := w.c.attach(ctx, w.c.dial(via), s.Stream, client.SubscribeConfig{
-		Start: client.Earliest(), Shard: s.Number, ResumeTimeout: patience, SkipLost: trims,
+		Start: client.Earliest(), Shard: s.Number, ResumeTimeout: waitTimeout, SkipLost: trims,
 	})
 	if err != nil {
 		w.t.Fatalf("%s: read back through %s: %v", s, via.node(), err)
@@ -129,7 +129,7 @@ func (w *crowd) readBack(s history.Shard, end uint64, via member) {
 }
 
 // running returns a running broker.
-func (w *crowd) running() member {
+func (w *workload) running() member {
 	w.t.Helper()
 	for _, m := range w.c.members {
 		if m.running() {
@@ -140,7 +140,7 @@ func (w *crowd) running() member {
 	return nil
 }
 
-func (w *crowd) shardCount(stream string) uint32 {
+func (w *workload) shardCount(stream string) uint32 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := uint32(0)
@@ -152,7 +152,7 @@ func (w *crowd) shardCount(stream string) uint32 {
 	return n
 }
 
-func (w *crowd) keyed(stream string) bool { return w.shardCount(stream) > 1 }
+func (w *workload) keyed(stream string) bool { return w.shardCount(stream) > 1 }
 
 // keyOf returns a key that routes to the shard.
 func keyOf(shard, shards uint32) []byte {
@@ -164,7 +164,7 @@ func keyOf(shard, shards uint32) []byte {
 }
 
 // wait waits for wg for up to waitTimeout.
-func (w *crowd) wait(what string, wg *sync.WaitGroup) {
+func (w *workload) wait(what string, wg *sync.WaitGroup) {
 	w.t.Helper()
 	done := make(chan struct{})
 	go func() {
@@ -173,7 +173,7 @@ func (w *crowd) wait(what string, wg *sync.WaitGroup) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience + 10*time.Second):
-		w.t.Fatalf("not within %s: %s", patience, what)
+	case <-time.After(waitTimeout + 10*time.Second):
+		w.t.Fatalf("not within %s: %s", waitTimeout, what)
 	}
 }

@@ -56,7 +56,7 @@ func runJob(t *testing.T, c client.Client, job *batchv1.Job) {
 	for name, text := range files.Data {
 		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	config, err := clientcmd.LoadFromFile(lab.kubeconfig)
+	config, err := clientcmd.LoadFromFile(testEnv.kubeconfig)
 	testkit.Must(t, err)
 	for _, user := range config.AuthInfos {
 		user.Impersonate = "system:serviceaccount:" + job.Namespace + ":" + pod.ServiceAccountName
@@ -90,7 +90,7 @@ func createWithNewField(t *testing.T, c client.Client, namespace string) (check 
 		t.Helper()
 		var now v1alpha1.FelixBroker
 		testkit.Must(t, c.Get(t.Context(), client.ObjectKeyFromObject(b), &now))
-		if served := hasNewField(kind(t, c, "felixbrokers")); !served || now.Spec.RackTopologyKey != b.Spec.RackTopologyKey {
+		if served := hasNewField(getCRD(t, c, "felixbrokers")); !served || now.Spec.RackTopologyKey != b.Spec.RackTopologyKey {
 			t.Fatalf("after %s, the CRD has the new field: %t; its value is %q", after, served, now.Spec.RackTopologyKey)
 		}
 	}
@@ -101,15 +101,15 @@ func TestRollbackKeepsNewerCRDs(t *testing.T) {
 	c, old := connect(t), previous(t)
 	namespace(t, c, ns)
 	withCRDHook(t, c, ns, "install", old, "--take-ownership")
-	defer removeKinds(t, c)
+	defer removeCRDs(t, c)
 	defer must(t, "", "uninstall", "felix", "--no-hooks", "--namespace", ns)
-	withCRDHook(t, c, ns, "upgrade", folder)
+	withCRDHook(t, c, ns, "upgrade", chartDir)
 	check := createWithNewField(t, c, ns)
 	withCRDHook(t, c, ns, "rollback", "1")
 	check("a rollback")
 	withCRDHook(t, c, ns, "upgrade", old)
 	check("an upgrade to the earlier chart")
-	if withCRDHook(t, c, ns, "upgrade", folder) {
+	if withCRDHook(t, c, ns, "upgrade", chartDir) {
 		t.Error("a Job ran although the CRDs are current")
 	}
 }
@@ -125,12 +125,12 @@ func TestUpgradeFromCRDsInTheManifest(t *testing.T) {
 			namespace(t, c, ns)
 			testkit.Must(t, os.WriteFile(filepath.Join(old, "templates", "crds.yaml"), []byte(released), 0o600))
 			withCRDHook(t, c, ns, "install", old, "--take-ownership", "--server-side="+serverSide)
-			defer removeKinds(t, c)
+			defer removeCRDs(t, c)
 			defer must(t, "", "uninstall", "felix", "--no-hooks", "--namespace", ns)
-			uid := kind(t, c, "felixstreams").UID
-			withCRDHook(t, c, ns, "upgrade", folder)
+			uid := getCRD(t, c, "felixstreams").UID
+			withCRDHook(t, c, ns, "upgrade", chartDir)
 			withCRDHook(t, c, ns, "rollback", "1")
-			withCRDHook(t, c, ns, "upgrade", folder)
+			withCRDHook(t, c, ns, "upgrade", chartDir)
 			check := createWithNewField(t, c, ns)
 			withCRDHook(t, c, ns, "upgrade", old, "--set", "crds.install=false")
 			check("going back with crds.install=false")
@@ -139,8 +139,8 @@ func TestUpgradeFromCRDsInTheManifest(t *testing.T) {
 			} else { // a client-side rollback cannot patch a CRD that the current manifest lacks
 				withCRDHook(t, c, ns, "upgrade", old, "--reset-values")
 			}
-			withCRDHook(t, c, ns, "upgrade", folder, "--reset-values")
-			if crd := kind(t, c, "felixstreams"); crd.UID != uid || crd.DeletionTimestamp != nil || !hasNewField(kind(t, c, "felixbrokers")) {
+			withCRDHook(t, c, ns, "upgrade", chartDir, "--reset-values")
+			if crd := getCRD(t, c, "felixstreams"); crd.UID != uid || crd.DeletionTimestamp != nil || !hasNewField(getCRD(t, c, "felixbrokers")) {
 				t.Error("a CRD was deleted, or was not upgraded again")
 			}
 		})

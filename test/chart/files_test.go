@@ -15,8 +15,8 @@ import (
 
 // root is the repository's directory, and chartDir the chart's.
 const (
-	root   = "../.."
-	folder = root + "/charts/felix"
+	root     = "../.."
+	chartDir = root + "/charts/felix"
 )
 
 func read(t *testing.T, name string) string {
@@ -50,11 +50,11 @@ func TestCopies(t *testing.T) {
 		}
 	}
 	for from, to := range pairs {
-		if diff := cmp.Diff(read(t, filepath.Join(root, from)), read(t, filepath.Join(folder, to))); diff != "" {
+		if diff := cmp.Diff(read(t, filepath.Join(root, from)), read(t, filepath.Join(chartDir, to))); diff != "" {
 			t.Errorf("%s is not %s; `make manifests` copies it:\n%s", to, from, diff)
 		}
 	}
-	copies, err := filepath.Glob(folder + "/files/crds/*")
+	copies, err := filepath.Glob(chartDir + "/files/crds/*")
 	if err != nil || len(copies) != len(kinds) {
 		t.Errorf("the chart has the kinds %v, %v", copies, err)
 	}
@@ -83,11 +83,11 @@ func leaves(prefix string, value any, into map[string]string) {
 // The table in README.md lists exactly the chart's values and their defaults.
 func TestValuesAreDocumented(t *testing.T) {
 	var values map[string]any
-	readYAML(t, folder+"/values.yaml", &values)
+	readYAML(t, chartDir+"/values.yaml", &values)
 	want := map[string]string{}
 	leaves("", values, want)
 	got := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-zA-Z.]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, folder+"/README.md"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([a-zA-Z.]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, chartDir+"/README.md"), -1) {
 		got[row[1]] = row[2]
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -98,9 +98,9 @@ func TestValuesAreDocumented(t *testing.T) {
 // The schema lists every value and allows no others, so that a misspelt name is rejected.
 func TestSchemaKnowsValues(t *testing.T) {
 	var values map[string]any
-	readYAML(t, folder+"/values.yaml", &values)
+	readYAML(t, chartDir+"/values.yaml", &values)
 	var schema map[string]any
-	if err := json.Unmarshal([]byte(read(t, folder+"/values.schema.json")), &schema); err != nil {
+	if err := json.Unmarshal([]byte(read(t, chartDir+"/values.schema.json")), &schema); err != nil {
 		t.Fatal(err)
 	}
 	var compare func(path string, schema map[string]any, values map[string]any)

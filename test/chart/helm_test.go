@@ -24,7 +24,7 @@ import (
 )
 
 // testEnv is shared by all tests. It has an API server without nodes or Felix CRDs, and helm's configuration for it.
-var lab struct {
+var testEnv struct {
 	config     *rest.Config
 	kubeconfig string
 	home       string // helm's home directory
@@ -65,12 +65,12 @@ func run(m *testing.M) (int, error) {
 		ControlPlaneStartTimeout: time.Minute,
 		ControlPlaneStopTimeout:  time.Minute,
 	}
-	if lab.config, err = env.Start(); err != nil {
+	if testEnv.config, err = env.Start(); err != nil {
 		return 0, err
 	}
-	lab.config.QPS, lab.config.Burst = -1, -1
-	lab.home, lab.kubeconfig = home, filepath.Join(home, "kubeconfig")
-	if err := os.WriteFile(lab.kubeconfig, env.KubeConfig, 0o600); err != nil {
+	testEnv.config.QPS, testEnv.config.Burst = -1, -1
+	testEnv.home, testEnv.kubeconfig = home, filepath.Join(home, "kubeconfig")
+	if err := os.WriteFile(testEnv.kubeconfig, env.KubeConfig, 0o600); err != nil {
 		return 0, errors.Join(err, env.Stop())
 	}
 	code := m.Run()
@@ -82,7 +82,7 @@ func program(ctx context.Context, stdin, name string, args ...string) (string, e
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Env = []string{"HOME=" + lab.home, "PATH=" + os.Getenv("PATH"), "KUBECONFIG=" + lab.kubeconfig}
+	cmd.Env = []string{"HOME=" + testEnv.home, "PATH=" + os.Getenv("PATH"), "KUBECONFIG=" + testEnv.kubeconfig}
 	var out, problems bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &problems
 	if err := cmd.Run(); err != nil {

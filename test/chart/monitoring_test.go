@@ -143,7 +143,7 @@ func TestAlerts(t *testing.T) {
 			}
 		}
 	}
-	readYAML(t, folder+"/files/alerts.yaml", &rules)
+	readYAML(t, chartDir+"/files/alerts.yaml", &rules)
 	metrics := documented(t)
 	seen := map[string]bool{}
 	for _, group := range rules.Groups {
@@ -189,7 +189,7 @@ func TestDashboard(t *testing.T) {
 			Targets []struct{ RefID, Expr string }
 		}
 	}
-	if err := json.Unmarshal([]byte(read(t, folder+"/files/dashboards/felix.json")), &dashboard); err != nil {
+	if err := json.Unmarshal([]byte(read(t, chartDir+"/files/dashboards/felix.json")), &dashboard); err != nil {
 		t.Fatal(err)
 	}
 	metrics := documented(t)

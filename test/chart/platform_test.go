@@ -25,7 +25,7 @@ func TestResourceChangesAreVisibleWithoutHooks(t *testing.T) {
 	seen := map[string]bool{}
 	for _, counts := range [][2]int{{3, 1}, {4, 1}, {3, 2}} {
 		values := fmt.Sprintf(`{brokers: {a: {spec: {replicas: %d}}}, streams: {s: {spec: {brokerRef: {name: a}, shards: %d}}}}`, counts[0], counts[1])
-		seen[must(t, values, "template", "felix", folder, "--no-hooks")] = true
+		seen[must(t, values, "template", "felix", chartDir, "--no-hooks")] = true
 	}
 	if len(seen) != 3 {
 		t.Errorf("3 sets of values have %d different outputs", len(seen))
@@ -34,7 +34,7 @@ func TestResourceChangesAreVisibleWithoutHooks(t *testing.T) {
 
 func TestSubchart(t *testing.T) {
 	dir := t.TempDir()
-	testkit.Must(t, os.CopyFS(filepath.Join(dir, "charts", "felix"), os.DirFS(folder)))
+	testkit.Must(t, os.CopyFS(filepath.Join(dir, "charts", "felix"), os.DirFS(chartDir)))
 	const parent = `{apiVersion: v2, name: parent, version: 1.0.0, dependencies: [{name: felix, version: ">=0.0.0-0", condition: felix.enabled}]}`
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "Chart.yaml"), []byte(parent), 0o600))
 	for _, enabled := range []bool{true, false} {

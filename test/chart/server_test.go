@@ -26,12 +26,12 @@ import (
 )
 
 // waitTimeout limits each wait for the API server.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // connect returns a client with strict field validation.
 func connect(t *testing.T) client.Client {
 	t.Helper()
-	c, err := client.New(lab.config, client.Options{Scheme: scheme(t)})
+	c, err := client.New(testEnv.config, client.Options{Scheme: scheme(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func namespace(t *testing.T, c client.Client, name string) {
 }
 
 // getCRD reads a Felix CRD from the API server.
-func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomResourceDefinition {
+func getCRD(t *testing.T, c client.Client, plural string) *apiextensions.CustomResourceDefinition {
 	t.Helper()
 	var crd apiextensions.CustomResourceDefinition
 	if err := c.Get(t.Context(), client.ObjectKey{Name: plural + ".felix.dev"}, &crd); err != nil {
@@ -58,7 +58,7 @@ func kind(t *testing.T, c client.Client, plural string) *apiextensions.CustomRes
 }
 
 // removeCRDs restores the API server's initial state.
-func removeKinds(t *testing.T, c client.Client) {
+func removeCRDs(t *testing.T, c client.Client) {
 	t.Helper()
 	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
 		crd := &apiextensions.CustomResourceDefinition{ObjectMeta: metav1.ObjectMeta{Name: plural + ".felix.dev"}}
@@ -77,12 +77,12 @@ func removeKinds(t *testing.T, c client.Client) {
 
 // The API server accepts every object of the chart under strict validation, and every pod under the "restricted"
 // policy.
-func TestServerTakesEverything(t *testing.T) {
+func TestServerAcceptsAllObjects(t *testing.T) {
 	c := connect(t)
 	for _, name := range []string{"fx", "shop"} {
 		namespace(t, c, name)
 	}
-	text := must(t, read(t, "testdata/everything.yaml"), "template", "felix", folder, "--namespace", "fx")
+	text := must(t, read(t, "testdata/everything.yaml"), "template", "felix", chartDir, "--namespace", "fx")
 	all := objects(t, text)
 	for i := range all {
 		if all[i].GetKind() == "ConfigMap" {
@@ -100,7 +100,7 @@ func TestServerTakesEverything(t *testing.T) {
 			}
 		}
 	}
-	defer removeKinds(t, c)
+	defer removeCRDs(t, c)
 	pods := 0
 	for i := range all {
 		u := &all[i]
@@ -142,7 +142,7 @@ func podTemplate(t *testing.T, u *unstructured.Unstructured) *corev1.PodTemplate
 func previous(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "felix")
-	if err := os.CopyFS(dir, os.DirFS(folder)); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(chartDir)); err != nil {
 		t.Fatal(err)
 	}
 	change := func(name string, old, replacement string) {
@@ -176,8 +176,8 @@ func TestUpgradeAndUninstall(t *testing.T) {
 	namespace(t, c, "upgrade")
 	release := []string{"felix", "--namespace", "upgrade"}
 	must(t, "", append([]string{"install", release[0], previous(t), "--take-ownership"}, release[1:]...)...)
-	defer removeKinds(t, c)
-	if hasNewField(kind(t, c, "felixbrokers")) {
+	defer removeCRDs(t, c)
+	if hasNewField(getCRD(t, c, "felixbrokers")) {
 		t.Fatal("the earlier chart has the new field: the test tests nothing")
 	}
 
@@ -185,7 +185,7 @@ func TestUpgradeAndUninstall(t *testing.T) {
 	apply := func(extra string) error {
 		// Do the work of the hook Job, because there are no nodes to run it.
 		r := rendered{}
-		decode(t, r, objects(t, must(t, values+extra, "template", "felix", folder, "--namespace", "upgrade")))
+		decode(t, r, objects(t, must(t, values+extra, "template", "felix", chartDir, "--namespace", "upgrade")))
 		file := filepath.Join(t.TempDir(), "objects.yaml")
 		if err := os.WriteFile(file, []byte(get[*corev1.ConfigMap](t, r, "ConfigMap upgrade/felix-resources").Data["objects.yaml"]), 0o600); err != nil {
 			t.Fatal(err)
@@ -203,9 +203,9 @@ func TestUpgradeAndUninstall(t *testing.T) {
 	}
 	uid := broker.UID
 
-	withCRDHook(t, c, "upgrade", "upgrade", folder)
-	must(t, values, append([]string{"upgrade", release[0], folder, "--no-hooks"}, release[1:]...)...)
-	if !hasNewField(kind(t, c, "felixbrokers")) {
+	withCRDHook(t, c, "upgrade", "upgrade", chartDir)
+	must(t, values, append([]string{"upgrade", release[0], chartDir, "--no-hooks"}, release[1:]...)...)
+	if !hasNewField(getCRD(t, c, "felixbrokers")) {
 		t.Error("the upgrade does not serve the new schema")
 	}
 	values = strings.Replace(values, "replicas: 1", newField+": example.com/rack, replicas: 1", 1)
@@ -217,10 +217,10 @@ func TestUpgradeAndUninstall(t *testing.T) {
 	}
 
 	must(t, "", append([]string{"uninstall", "--no-hooks", release[0]}, release[1:]...)...)
-	if !hasNewField(kind(t, c, "felixbrokers")) {
+	if !hasNewField(getCRD(t, c, "felixbrokers")) {
 		t.Error("uninstalling took the schema back")
 	}
-	kind(t, c, "felixstreams")
+	getCRD(t, c, "felixstreams")
 	if err := c.Get(t.Context(), key, &broker); err != nil || broker.UID != uid || broker.DeletionTimestamp != nil {
 		t.Errorf("after uninstalling: %v, uid %s (was %s)", err, broker.UID, uid)
 	}
@@ -238,7 +238,7 @@ func TestUpgradeAndUninstall(t *testing.T) {
 		t.Error("the operator is there:", err)
 	}
 
-	must(t, values, append([]string{"install", release[0], folder, "--no-hooks"}, release[1:]...)...)
+	must(t, values, append([]string{"install", release[0], chartDir, "--no-hooks"}, release[1:]...)...)
 	if err := c.Get(t.Context(), key, &broker); err != nil || broker.UID != uid {
 		t.Errorf("after installing again: %v, uid %s (was %s)", err, broker.UID, uid)
 	}
@@ -250,8 +250,8 @@ func TestApplyRefuses(t *testing.T) {
 	c := connect(t)
 	namespace(t, c, "refuse")
 	// With --take-ownership, the release adopts the objects of any earlier release.
-	must(t, "", "install", "refuse", folder, "--namespace", "refuse", "--take-ownership")
-	defer removeKinds(t, c)
+	must(t, "", "install", "refuse", chartDir, "--namespace", "refuse", "--take-ownership")
+	defer removeCRDs(t, c)
 	defer must(t, "", "uninstall", "refuse", "--no-hooks", "--namespace", "refuse")
 	const object = `{apiVersion: felix.dev/v1alpha1, kind: FelixBroker, metadata: {name: felix, namespace: refuse}, spec: {image: a, %s}}`
 	apply := func(fields string) error {

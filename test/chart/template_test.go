@@ -72,7 +72,7 @@ func decode(t *testing.T, into rendered, all []unstructured.Unstructured) {
 func render(t *testing.T, values string) rendered {
 	t.Helper()
 	r := rendered{}
-	decode(t, r, objects(t, must(t, values, "template", "felix", folder, "--namespace", "fx")))
+	decode(t, r, objects(t, must(t, values, "template", "felix", chartDir, "--namespace", "fx")))
 	return r
 }
 
@@ -88,7 +88,7 @@ func get[T runtime.Object](t *testing.T, r rendered, name string) T {
 
 func TestLint(t *testing.T) {
 	for _, values := range []string{"", read(t, "testdata/everything.yaml")} {
-		if out, err := helm(t, values, "lint", "--strict", folder); err != nil {
+		if out, err := helm(t, values, "lint", "--strict", chartDir); err != nil {
 			t.Error(out, err)
 		}
 	}
@@ -187,7 +187,7 @@ func TestSameAsConfig(t *testing.T) {
 }
 
 // The kinds are those of config/crd, in templates, and marked to stay. So is the role that running brokers need.
-func TestKindsStay(t *testing.T) {
+func TestCRDsAreRetained(t *testing.T) {
 	r := render(t, "")
 	const keep = "helm.sh/resource-policy"
 	for _, plural := range []string{"felixbrokers", "felixstreams", "felixcaches"} {
@@ -326,7 +326,7 @@ func TestAlertsFromValues(t *testing.T) {
 	r := render(t, read(t, "testdata/everything.yaml"))
 	rule := get[*unstructured.Unstructured](t, r, "PrometheusRule fx/felix")
 	var file struct{ Groups []any }
-	readYAML(t, folder+"/files/alerts.yaml", &file)
+	readYAML(t, chartDir+"/files/alerts.yaml", &file)
 	groups, _, err := unstructured.NestedSlice(rule.Object, "spec", "groups")
 	if err != nil || len(groups) != len(file.Groups) {
 		t.Fatalf("%d groups, want %d: %v", len(groups), len(file.Groups), err)

@@ -17,10 +17,10 @@ import (
 )
 
 func TestCacheLifecycle(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.newBroker()
 	l.create(b)
-	stream := l.createStream(l.newStream("sessions", deletes))
+	stream := l.createStream(l.newStream("sessions", withDeletePolicy))
 	create := func(name string) *v1alpha1.FelixCache {
 		c := &v1alpha1.FelixCache{
 			ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name},
@@ -67,12 +67,12 @@ func TestCacheLifecycle(t *testing.T) {
 	if message != "the older FelixCache sessions already uses the cache name "+name.String() {
 		t.Errorf("message %q", message)
 	}
-	l.removed(duplicate)
-	l.removed(cache)
+	l.deleteAndWait(duplicate)
+	l.deleteAndWait(cache)
 	if _, ok := l.brokers(b).Made(name.EntryName()); ok {
 		t.Error("the cache was not deleted")
 	}
-	if _, ok := l.made(stream); !ok {
+	if _, ok := l.storedStream(stream); !ok {
 		t.Error("the stream with the same name was deleted")
 	}
 }

@@ -28,14 +28,14 @@ import (
 )
 
 // tlsPeer is a broker or the operator, with its certificates.
-type party struct {
+type tlsPeer struct {
 	trusts []*x509.Certificate
 	leaves map[string]*x509.Certificate // "server" and "peer" for a broker, or "operator"
 }
 
 // loadPeer reads certificates from Secrets, as a pod that mounts them would.
-func (l *lab) party(b *v1alpha1.FelixBroker, names ...string) (party, error) {
-	p := party{leaves: map[string]*x509.Certificate{}}
+func (l *testEnv) loadPeer(b *v1alpha1.FelixBroker, names ...string) (tlsPeer, error) {
+	p := tlsPeer{leaves: map[string]*x509.Certificate{}}
 	for _, name := range names {
 		var secret corev1.Secret
 		key := types.NamespacedName{Namespace: l.namespace, Name: b.Name + "-" + name + "-tls"}
@@ -70,7 +70,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 }
 
 // verify returns an error if p does not trust leaf.
-func (p party) accepts(leaf *x509.Certificate) error {
+func (p tlsPeer) verify(leaf *x509.Certificate) error {
 	roots := x509.NewCertPool()
 	for _, c := range p.trusts {
 		roots.AddCert(c)
@@ -80,19 +80,19 @@ func (p party) accepts(leaf *x509.Certificate) error {
 }
 
 // peerSet is all TLS peers of a FelixBroker, each with the files that it last loaded.
-type town struct {
+type peerSet struct {
 	mu      sync.Mutex
-	parties map[string]party
+	parties map[string]tlsPeer
 }
 
 // handshakes verifies the certificates between every pair of peers.
-func (w *town) handshakes() error {
+func (w *peerSet) handshakes() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for x, p := range w.parties {
 		for y, q := range w.parties {
 			for name, leaf := range q.leaves {
-				if err := p.accepts(leaf); err != nil {
+				if err := p.verify(leaf); err != nil {
 					return fmt.Errorf("%s does not take the %s certificate of %s: %w", x, name, y, err)
 				}
 			}
@@ -112,8 +112,8 @@ func serials(certs []*x509.Certificate) []string {
 
 // mount reloads the brokers' files one at a time and reports the loaded certificates. A failed handshake fails the
 // test.
-func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
-	w := &town{parties: map[string]party{}}
+func (l *testEnv) mount(b *v1alpha1.FelixBroker) *peerSet {
+	w := &peerSet{parties: map[string]tlsPeer{}}
 	l.background("files", func(ctx context.Context) error {
 		tick := time.NewTicker(100 * time.Millisecond)
 		defer tick.Stop()
@@ -124,9 +124,9 @@ func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
 			case <-tick.C:
 			}
 			who := []string{"fx-0", "fx-1", "fx-2"}[turn%3]
-			p, err := l.party(b, "server", "peer")
+			p, err := l.loadPeer(b, "server", "peer")
 			// The operator needs no report of its own certificate, because it reloads it on every reconcile.
-			operator, operatorErr := l.party(b, "operator")
+			operator, operatorErr := l.loadPeer(b, "operator")
 			if err := errors.Join(err, operatorErr); err != nil {
 				if ctx.Err() != nil || l.Context().Err() != nil {
 					return nil
@@ -152,25 +152,25 @@ func (l *lab) mount(b *v1alpha1.FelixBroker) *town {
 }
 
 func TestCARotationCausesNoFailedHandshake(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.mount(b)
 	was := l.uids(b)
-	before, err := l.party(b, "peer")
+	before, err := l.loadPeer(b, "peer")
 	l.must(err)
 	l.edit(b, func(b *v1alpha1.FelixBroker) {
 		b.Annotations = map[string]string{pki.RotateAnnotation: "now"}
 	})
 	l.eventually("only another authority is trusted", func() error {
-		now, err := l.party(b, "peer")
+		now, err := l.loadPeer(b, "peer")
 		if err != nil {
 			return err
 		}
 		if len(now.trusts) != 1 || now.trusts[0].Equal(before.trusts[0]) {
 			return fmt.Errorf("trusted are %v, was %v", serials(now.trusts), serials(before.trusts))
 		}
-		return now.accepts(now.leaves["peer"])
+		return now.verify(now.leaves["peer"])
 	})
 	l.until(b, "CertificatesValid=True")
 	l.settled(b)
@@ -179,7 +179,7 @@ func TestCARotationCausesNoFailedHandshake(t *testing.T) {
 	}
 	var bundle corev1.ConfigMap
 	l.must(l.client.Get(l.Context(), types.NamespacedName{Namespace: l.namespace, Name: desired.CAName(b)}, &bundle))
-	now, err := l.party(b, "peer")
+	now, err := l.loadPeer(b, "peer")
 	l.must(err)
 	shown, err := certificates([]byte(bundle.Data[pki.KeyBundle]))
 	if err != nil || !slices.Equal(serials(shown), serials(now.trusts)) {
@@ -188,15 +188,15 @@ func TestCARotationCausesNoFailedHandshake(t *testing.T) {
 }
 
 func TestLostCAIsReplaced(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.mount(b)
-	before, err := l.party(b, "peer")
+	before, err := l.loadPeer(b, "peer")
 	l.must(err)
 	l.must(l.client.Delete(l.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: desired.CAName(b)}}))
 	l.eventually("there is another authority", func() error {
-		now, err := l.party(b, "peer")
+		now, err := l.loadPeer(b, "peer")
 		if err != nil {
 			return err
 		}
@@ -209,7 +209,7 @@ func TestLostCAIsReplaced(t *testing.T) {
 }
 
 func TestExternalCertificateIsTrusted(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.TLS.Mode, b.Spec.TLS.SecretName = v1alpha1.TLSSecret, "mine"
 	}))

@@ -15,18 +15,18 @@ import (
 
 // crasher stops the operator immediately after it makes a change, and starts a new one.
 type crasher struct {
-	*lab
+	*testEnv
 	mu   sync.Mutex
 	seen map[string]int
 	due  chan struct{}
 }
 
 // crashesPerKind limits the crashes after the same kind of change.
-const most = 2
+const crashesPerKind = 2
 
 // crash stops the operator after the first few changes of each kind, until end is called.
-func (l *lab) crash() (end func()) {
-	c := &crasher{lab: l, seen: map[string]int{}, due: make(chan struct{}, 1)}
+func (l *testEnv) crash() (end func()) {
+	c := &crasher{testEnv: l, seen: map[string]int{}, due: make(chan struct{}, 1)}
 	done, over := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(over)
@@ -40,9 +40,9 @@ func (l *lab) crash() (end func()) {
 			}
 		}
 	}()
-	l.writes.crashing(c.after)
+	l.writes.setCrashHook(c.after)
 	return func() {
-		l.writes.crashing(nil)
+		l.writes.setCrashHook(nil)
 		close(done)
 		<-over
 		c.mu.Lock()
@@ -62,7 +62,7 @@ func (c *crasher) after(call string) {
 	}
 	c.mu.Lock()
 	c.seen[kind]++
-	due := c.seen[kind] <= most
+	due := c.seen[kind] <= crashesPerKind
 	c.mu.Unlock()
 	if due {
 		select {
@@ -89,8 +89,8 @@ func kindOf(call string) string {
 	return method + " " + parts[len(parts)-2] + " " + name
 }
 
-func TestAnOperatorThatDiesAfterAnyStepIsFollowedByOneThatGoesOn(t *testing.T) {
-	l := newLab(t)
+func TestOperatorResumesAfterCrashAtAnyStep(t *testing.T) {
+	l := newTestEnv(t)
 	end := l.crash()
 	b := l.create(l.newBroker(replicas(4)))
 	l.settledAt(b, 4)
@@ -106,38 +106,38 @@ func TestAnOperatorThatDiesAfterAnyStepIsFollowedByOneThatGoesOn(t *testing.T) {
 			t.Errorf("%s has %s", pod, image)
 		}
 	}
-	l.hush(b)
+	l.expectConverged(b)
 }
 
-func TestAnAPIServerThatIsAwayIsWaitedFor(t *testing.T) {
-	l := newLab(t)
+func TestRecoversFromAPIServerOutage(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.uids(b)
-	l.writes.cut(true)
+	l.writes.setDown(true)
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:2" })
-	l.always("nothing happens", aWhile, func() error {
+	l.always("nothing happens", observationPeriod, func() error {
 		if gone := changed(was, l.uids(b)); len(gone) > 0 {
 			t.Errorf("replaced: %v", gone)
 		}
 		return nil
 	})
-	l.writes.cut(false)
+	l.writes.setDown(false)
 	l.settled(b)
 	if gone := changed(was, l.uids(b)); len(gone) != 3 {
 		t.Errorf("replaced: %v", gone)
 	}
 }
 
-func TestBrokersThatAreAwayAreSaidAndNobodyIsTouched(t *testing.T) {
-	l := newLab(t)
+func TestUnreachableBrokersAreReportedAndNotRestarted(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.uids(b)
 	l.brokers(b).SetUnreachable(true)
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:2" })
 	l.until(b, "Ready=Unknown", "Healthy=Unknown")
-	l.always("no pod is touched", aWhile, func() error {
+	l.always("no pod is touched", observationPeriod, func() error {
 		if gone := changed(was, l.uids(b)); len(gone) > 0 {
 			t.Errorf("replaced: %v", gone)
 		}

@@ -24,13 +24,13 @@ func inDatabase(s *v1alpha1.FelixStream) {
 }
 
 // uri returns a Secret with a connection string, as an application would have.
-func (l *lab) uri(name, value string) *corev1.Secret {
+func (l *testEnv) uri(name, value string) *corev1.Secret {
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name}, Data: map[string][]byte{"uri": []byte(value)},
 	}
 }
 
-func (l *lab) editSecret(name string, change func(*corev1.Secret)) {
+func (l *testEnv) editSecret(name string, change func(*corev1.Secret)) {
 	l.Helper()
 	var is corev1.Secret
 	l.must(l.client.Get(l.Context(), types.NamespacedName{Namespace: l.namespace, Name: name}, &is))
@@ -41,7 +41,7 @@ func (l *lab) editSecret(name string, change func(*corev1.Secret)) {
 func grant(s *corev1.Secret) { s.Labels = map[string]string{v1alpha1.LabelPostgres: "true"} }
 
 // copied waits until the brokers' Secret contains exactly want.
-func (l *lab) copied(want map[string]string) {
+func (l *testEnv) copied(want map[string]string) {
 	l.Helper()
 	l.eventually(fmt.Sprintf("copies %v", want), func() error {
 		var is corev1.Secret
@@ -61,8 +61,8 @@ func (l *lab) copied(want map[string]string) {
 
 // The stream is created once its Secret is labelled, the copied Secret tracks the original, and database errors are
 // reported. The records and the copy outlive the object for as long as the stream exists. No pod is restarted.
-func TestAStreamInADatabase(t *testing.T) {
-	l := newLab(t)
+func TestPostgresStreamLifecycle(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	pods := l.podUIDs()
@@ -74,7 +74,7 @@ func TestAStreamInADatabase(t *testing.T) {
 	l.copied(map[string]string{l.namespace + ".shop_uri": "postgres://1"})
 	l.served(s)
 	l.streamUntil(s, "DatabaseReachable=True")
-	made, ok := l.made(s)
+	made, ok := l.storedStream(s)
 	if !ok || made.Spec.Database.DSNFile != "shop_uri" || made.Spec.Durability != "Postgres" {
 		t.Errorf("made %+v", made.Spec)
 	}
@@ -94,12 +94,12 @@ func TestAStreamInADatabase(t *testing.T) {
 	l.copied(map[string]string{l.namespace + ".shop_uri": "postgres://2"})
 
 	// With Retain, the stream and its copied Secret outlive the object.
-	l.removed(s)
-	l.clock.advance(leftoversAskedFor)
-	l.hush(b)
+	l.deleteAndWait(s)
+	l.clock.advance(leftoverPollWait)
+	l.expectConverged(b)
 	l.copied(map[string]string{l.namespace + ".shop_uri": "postgres://2"})
 	l.brokers(b).Drop(made.Spec.Name)
-	l.clock.advance(leftoversAskedFor)
+	l.clock.advance(leftoverPollWait)
 	l.copied(map[string]string{})
 	if now := l.podUIDs(); !maps.Equal(pods, now) {
 		t.Errorf("pods were replaced: %v, %v", pods, now)
@@ -107,10 +107,10 @@ func TestAStreamInADatabase(t *testing.T) {
 }
 
 // leftoverPollWait exceeds the interval at which the operator asks brokers which Secrets they still use.
-const leftoversAskedFor = 90 * time.Second
+const leftoverPollWait = 90 * time.Second
 
 // podUIDs returns the UIDs of the namespace's pods.
-func (l *lab) podUIDs() map[string]types.UID {
+func (l *testEnv) podUIDs() map[string]types.UID {
 	l.Helper()
 	var pods corev1.PodList
 	l.must(l.client.List(l.Context(), &pods, client.InNamespace(l.namespace)))
@@ -122,8 +122,8 @@ func (l *lab) podUIDs() map[string]types.UID {
 }
 
 // A stream cannot use a Secret in another namespace, even a labelled one, nor the brokers' own Secret of copies.
-func TestAStreamReachesSecretsOfItsNamespaceOnly(t *testing.T) {
-	l := newLab(t)
+func TestStreamUsesOnlySecretsOfItsNamespace(t *testing.T) {
+	l := newTestEnv(t)
 	l.create(l.newBroker())
 	other := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "other-"}}
 	l.must(l.client.Create(l.Context(), other))
@@ -137,7 +137,7 @@ func TestAStreamReachesSecretsOfItsNamespaceOnly(t *testing.T) {
 		s.Spec.Postgres.SecretRef = v1alpha1.SecretKeyReference{Name: "fx-ca", Key: "ca.key"}
 	}))
 	l.streamUntil(key, "Ready=False/SecretNotFound")
-	if _, made := l.made(s); made {
+	if _, made := l.storedStream(s); made {
 		t.Error("it was made")
 	}
 	var is corev1.Secret
@@ -148,17 +148,17 @@ func TestAStreamReachesSecretsOfItsNamespaceOnly(t *testing.T) {
 }
 
 func TestConvergedPostgresStreamCausesNoWrites(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	secret := l.uri("shop", "postgres://1")
 	grant(secret)
 	l.must(l.client.Create(l.Context(), secret))
-	l.served(l.createStream(l.newStream("a", inDatabase, deletes)))
-	s := l.createStream(l.newStream("b", inDatabase, deletes))
+	l.served(l.createStream(l.newStream("a", inDatabase, withDeletePolicy)))
+	s := l.createStream(l.newStream("b", inDatabase, withDeletePolicy))
 	l.served(s)
-	l.hush(b)
-	l.removed(s)
-	if _, ok := l.made(s); ok {
+	l.expectConverged(b)
+	l.deleteAndWait(s)
+	if _, ok := l.storedStream(s); ok {
 		t.Error("the stream is still there")
 	}
 }

@@ -70,7 +70,7 @@ func start() (*envtest.Environment, error) {
 	if _, err := env.Start(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(storageClasses(env.Config), rights(env.Config)); err != nil {
+	if err := errors.Join(storageClasses(env.Config), grantPermissions(env.Config)); err != nil {
 		_ = env.Stop()
 		return nil, err
 	}

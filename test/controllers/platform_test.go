@@ -19,7 +19,7 @@ import (
 )
 
 func TestSwitchFromCertManagerToManaged(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.TLS = v1alpha1.TLS{Mode: v1alpha1.TLSCertManager, IssuerRef: &v1alpha1.IssuerReference{Name: "ca"}}
 	}))
@@ -46,7 +46,7 @@ func TestSwitchFromCertManagerToManaged(t *testing.T) {
 }
 
 func TestRelayPoolWithoutRoleIsUnhealthy(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	core := l.create(l.newBroker())
 	ref := v1alpha1.BrokerReference{Name: core.Name}
 	orders := metav1.ObjectMeta{Namespace: l.namespace, Name: "orders"}

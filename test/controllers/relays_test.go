@@ -22,7 +22,7 @@ import (
 )
 
 // pool returns a relay pool whose upstream is fx.
-func (l *lab) pool(n int32, change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
+func (l *testEnv) pool(n int32, change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return l.newBroker(append([]func(*v1alpha1.FelixBroker){func(b *v1alpha1.FelixBroker) {
 		b.Name, b.Spec.Storage, b.Spec.Replicas = "edge", nil, &n
 		b.Spec.Upstream = &v1alpha1.Upstream{BrokerRef: &v1alpha1.BrokerReference{Name: "fx"}}
@@ -30,7 +30,7 @@ func (l *lab) pool(n int32, change ...func(*v1alpha1.FelixBroker)) *v1alpha1.Fel
 }
 
 // relaysAt waits until the pool has converged at n relays.
-func (l *lab) relaysAt(b *v1alpha1.FelixBroker, n int32) {
+func (l *testEnv) relaysAt(b *v1alpha1.FelixBroker, n int32) {
 	l.Helper()
 	l.until(b, "Ready=True/Serving", "Healthy=True")
 	l.eventually(fmt.Sprintf("%d relays", n), func() error {
@@ -41,14 +41,14 @@ func (l *lab) relaysAt(b *v1alpha1.FelixBroker, n int32) {
 	})
 }
 
-func TestAPoolOfRelays(t *testing.T) {
-	l := newLab(t)
+func TestRelayPoolLifecycle(t *testing.T) {
+	l := newTestEnv(t)
 	pool := l.create(l.pool(2))
 	l.until(pool, "Ready=False/BrokerNotFound")
 	core := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Listeners = []v1alpha1.Listener{{Name: "quic", Port: 5443}} }))
 	l.settled(core)
 	l.relaysAt(pool, 2)
-	set := l.set(pool)
+	set := l.statefulSet(pool)
 	if len(set.Spec.VolumeClaimTemplates) != 0 {
 		t.Error("relays have claims")
 	}
@@ -77,7 +77,7 @@ func TestAPoolOfRelays(t *testing.T) {
 
 // What scales anything by the scale subresource scales relays, and finds their pods by its selector.
 func TestExternalAutoscalerScalesRelayPool(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	l.settled(l.create(l.newBroker()))
 	pool := l.create(l.pool(2))
 	l.relaysAt(pool, 2)
@@ -99,7 +99,7 @@ func TestExternalAutoscalerScalesRelayPool(t *testing.T) {
 
 // underLoad advances the clock, with the given total number of connections on the relays, until a condition is true. If
 // connections is negative, the relays report no load.
-func (l *lab) during(b *v1alpha1.FelixBroker, connections int, what string, is func() error) {
+func (l *testEnv) underLoad(b *v1alpha1.FelixBroker, connections int, what string, is func() error) {
 	l.Helper()
 	started, asked := l.clock.Now(), 0
 	l.eventually(what, func() error {
@@ -124,7 +124,7 @@ func (l *lab) during(b *v1alpha1.FelixBroker, connections int, what string, is f
 
 // The pool scales up under load, keeps its size while the load is unknown, and scales down when the load is low.
 func TestRelaysScaleWithLoad(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	l.settled(l.create(l.newBroker()))
 	window := func(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
 	pool := l.create(l.pool(2, func(b *v1alpha1.FelixBroker) {
@@ -145,12 +145,12 @@ func TestRelaysScaleWithLoad(t *testing.T) {
 		}
 	}
 	l.relaysAt(pool, 2)
-	l.during(pool, 350, "there are four", at(4))
-	l.during(pool, -1, "nothing is known", func() error {
+	l.underLoad(pool, 350, "there are four", at(4))
+	l.underLoad(pool, -1, "nothing is known", func() error {
 		return want(l.read(pool).Status.Conditions, "AutoscalingActive=False/MetricsMissing")
 	})
 	l.clock.advance(30 * time.Minute)
-	l.always("none goes", aWhile, at(4))
-	l.during(pool, 20, "there are two again", at(2))
+	l.always("none goes", observationPeriod, at(4))
+	l.underLoad(pool, 20, "there are two again", at(2))
 	l.relaysAt(pool, 2)
 }

@@ -16,9 +16,9 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// The lab has no Job controller, so the test reports the Job's events and completion.
+// The test environment has no Job controller, so the test reports the Job's events and completion.
 func TestRestoreReportsRefusalAndIsRecordedOnPVCs(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Restore = &v1alpha1.Restore{Source: v1alpha1.BackupLocation{URL: "s3://bucket"}}
 	}))

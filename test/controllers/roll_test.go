@@ -14,14 +14,14 @@ import (
 )
 
 func TestBadImageHaltsUpdateAtFirstPod(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.uids(b)
 	l.pods.BreakImage("felix.test/felix:bad", true)
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:bad" })
 	l.until(b, "Progressing=False/BrokerNotRecovering", "Healthy=False")
-	l.always("one pod only", aWhile, func() error {
+	l.always("one pod only", observationPeriod, func() error {
 		if gone := changed(was, l.uids(b)); len(gone) > 1 {
 			return fmt.Errorf("pods were replaced: %v", gone)
 		}
@@ -36,7 +36,7 @@ func TestBadImageHaltsUpdateAtFirstPod(t *testing.T) {
 }
 
 func TestJoiningBrokerIsNotRestarted(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	brokers := l.brokers(b)
@@ -65,7 +65,7 @@ func TestJoiningBrokerIsNotRestarted(t *testing.T) {
 		}
 		return nil
 	})
-	l.always(first+" is the only one, and stays", aWhile, func() error {
+	l.always(first+" is the only one, and stays", observationPeriod, func() error {
 		is := l.uids(b)
 		if gone := changed(was, is); is[first] != uid || len(gone) > 1 {
 			return fmt.Errorf("%s is %s and was %s; replaced: %v", first, is[first], uid, gone)
@@ -81,7 +81,7 @@ func TestJoiningBrokerIsNotRestarted(t *testing.T) {
 }
 
 func TestDeletedObjectsAreRecreatedDuringHaltedUpdate(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.pods.BreakImage("felix.test/felix:bad", true)
@@ -105,7 +105,7 @@ func TestDeletedObjectsAreRecreatedDuringHaltedUpdate(t *testing.T) {
 }
 
 func TestMissingPodsDoNotLowerReplicas(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	film := l.record(b)
@@ -117,11 +117,11 @@ func TestMissingPodsDoNotLowerReplicas(t *testing.T) {
 }
 
 func TestSingleBrokerIsRestarted(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(single))
 	l.settled(b)
 	was := l.uids(b)
-	if grace := *l.set(b).Spec.Template.Spec.TerminationGracePeriodSeconds; grace > 300 {
+	if grace := *l.statefulSet(b).Spec.Template.Spec.TerminationGracePeriodSeconds; grace > 300 {
 		t.Errorf("a pod may take %d s to end", grace)
 	}
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:2" })
@@ -138,7 +138,7 @@ func single(b *v1alpha1.FelixBroker) {
 }
 
 func TestStuckTerminatingPodIsReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.pods.HoldTerminating("fx-2", true)
@@ -149,7 +149,7 @@ func TestStuckTerminatingPodIsReported(t *testing.T) {
 }
 
 func TestLeadersAreBalancedAfterUpdate(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Image = "felix.test/felix:2" })
@@ -168,8 +168,8 @@ func TestLeadersAreBalancedAfterUpdate(t *testing.T) {
 	})
 }
 
-func TestARollTakesOneAtATimeAndTheLeaderLast(t *testing.T) {
-	l := newLab(t)
+func TestRollingUpdateRestartsLeaderLast(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	leader := l.read(b).Status.MetadataLeader
@@ -201,14 +201,14 @@ func TestARollTakesOneAtATimeAndTheLeaderLast(t *testing.T) {
 }
 
 func TestOperatorUpgradeRestartsNoPods(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.uids(b)
 	film := l.record(b)
 	l.stopOperator()
 	l.startOperator()
-	l.hush(b)
+	l.expectConverged(b)
 	if gone := changed(was, l.uids(b)); len(gone) > 0 {
 		t.Errorf("replaced: %v", gone)
 	}

@@ -57,7 +57,7 @@ func TestEverySampleIsApplied(t *testing.T) {
 
 // Every sample passes strict validation on a real API server, is unchanged when applied again, and is fully reconciled.
 func TestSamples(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	strict := client.WithFieldValidation(l.client, metav1.FieldValidationStrict)
 	ours := 0
 	for range 2 {
@@ -97,7 +97,7 @@ func TestSamples(t *testing.T) {
 }
 
 // documents returns the objects of a sample file.
-func (l *lab) documents(file string) []*unstructured.Unstructured {
+func (l *testEnv) documents(file string) []*unstructured.Unstructured {
 	l.Helper()
 	text, err := os.ReadFile(filepath.Join(samples, file))
 	l.must(err)

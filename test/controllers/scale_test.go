@@ -23,7 +23,7 @@ func replicas(n int32) func(*v1alpha1.FelixBroker) {
 }
 
 // settledAt waits until the cluster has converged at n brokers.
-func (l *lab) settledAt(b *v1alpha1.FelixBroker, n int32) {
+func (l *testEnv) settledAt(b *v1alpha1.FelixBroker, n int32) {
 	l.Helper()
 	l.settled(b)
 	l.eventually(fmt.Sprintf("%d brokers", n), func() error {
@@ -35,7 +35,7 @@ func (l *lab) settledAt(b *v1alpha1.FelixBroker, n int32) {
 }
 
 func TestScaleDownRemovesOnePodPerDrain(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(replicas(6)))
 	l.settledAt(b, 6)
 	film := l.record(b)
@@ -45,10 +45,10 @@ func TestScaleDownRemovesOnePodPerDrain(t *testing.T) {
 	for n := int32(5); n >= 3; n-- {
 		leaver := fmt.Sprintf("fx-%d", n)
 		l.eventually(leaver+" is to go", func() error {
-			if *l.set(b).Spec.Replicas <= n {
+			if *l.statefulSet(b).Spec.Replicas <= n {
 				return nil
 			}
-			return fmt.Errorf("replicas are %d", *l.set(b).Spec.Replicas)
+			return fmt.Errorf("replicas are %d", *l.statefulSet(b).Spec.Replicas)
 		})
 		for _, each := range brokers.Peek().Brokers {
 			if each.Node == leaver && each.Holds() {
@@ -63,9 +63,9 @@ func TestScaleDownRemovesOnePodPerDrain(t *testing.T) {
 }
 
 func TestScaleDownDrainsBrokerOfLastPod(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	for i := range 4 {
-		l.mask.call(fmt.Sprintf("fx-%d", i), fmt.Sprintf("fx-%d", 3-i))
+		l.mask.setAlias(fmt.Sprintf("fx-%d", i), fmt.Sprintf("fx-%d", 3-i))
 	}
 	b := l.create(l.newBroker(replicas(4)))
 	l.settledAt(b, 4)
@@ -82,14 +82,14 @@ func TestScaleDownDrainsBrokerOfLastPod(t *testing.T) {
 }
 
 func TestScaleDownMovesReplicasFirstAndRejectsTooFewBrokers(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(replicas(5)))
 	l.settledAt(b, 5)
 	l.freeze(b, true)
 	l.edit(b, replicas(3))
 	l.until(b, "Progressing=True/Draining", "ScaleSafe=False/Draining")
-	l.always("nobody goes while something is to be moved", aWhile, func() error {
-		if n := *l.set(b).Spec.Replicas; n != 5 {
+	l.always("nobody goes while something is to be moved", observationPeriod, func() error {
+		if n := *l.statefulSet(b).Spec.Replicas; n != 5 {
 			return fmt.Errorf("replicas are %d", n)
 		}
 		return nil
@@ -104,7 +104,7 @@ func TestScaleDownMovesReplicasFirstAndRejectsTooFewBrokers(t *testing.T) {
 }
 
 func TestRejoiningBrokerHasNoStaleLog(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)
 	l.edit(b, replicas(5))
@@ -131,8 +131,8 @@ func TestRejoiningBrokerHasNoStaleLog(t *testing.T) {
 	}
 }
 
-func TestAScaleDownIsTakenBack(t *testing.T) {
-	l := newLab(t)
+func TestScaleDownCanBeCanceled(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(replicas(4)))
 	l.settledAt(b, 4)
 	brokers := l.brokers(b)
@@ -155,7 +155,7 @@ func TestAScaleDownIsTakenBack(t *testing.T) {
 }
 
 func TestReplicationFactorAndSizeChangeTogether(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)
 	l.edit(b, func(b *v1alpha1.FelixBroker) {
@@ -189,20 +189,20 @@ func TestReplicationFactorAndSizeChangeTogether(t *testing.T) {
 }
 
 func TestDirectStatefulSetScalingIsReverted(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settledAt(b, 3)
 	for _, n := range []int32{5, 1} {
 		scale := &autoscalingv1.Scale{Spec: autoscalingv1.ScaleSpec{Replicas: n}}
-		l.must(l.client.SubResource("scale").Update(l.Context(), l.set(b), client.WithSubResourceBody(scale)))
+		l.must(l.client.SubResource("scale").Update(l.Context(), l.statefulSet(b), client.WithSubResourceBody(scale)))
 		l.eventually("it is set back", func() error {
-			if is := *l.set(b).Spec.Replicas; is != 3 {
+			if is := *l.statefulSet(b).Spec.Replicas; is != 3 {
 				return fmt.Errorf("replicas are %d", is)
 			}
 			return nil
 		})
 	}
-	l.eventually("somebody is told", func() error { return l.told(b, "ReplicasRestored") })
+	l.eventually("somebody is told", func() error { return l.hasEvent(b, "ReplicasRestored") })
 	l.settledAt(b, 3)
 	// The FelixBroker's scale subresource takes effect, and its selector matches the pods.
 	var scale autoscalingv1.Scale

@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/controllers/fleet/fleettest"
 )
 
-func (l *lab) claim(name string) *corev1.PersistentVolumeClaim {
+func (l *testEnv) claim(name string) *corev1.PersistentVolumeClaim {
 	l.Helper()
 	var claim corev1.PersistentVolumeClaim
 	l.must(l.client.Get(l.Context(), types.NamespacedName{Namespace: l.namespace, Name: name}, &claim))
@@ -29,10 +29,10 @@ func (l *lab) claim(name string) *corev1.PersistentVolumeClaim {
 }
 
 func TestFieldsOfOtherManagersArePreserved(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
-	others := []client.Object{l.claim("data-fx-0"), l.set(b)}
+	others := []client.Object{l.claim("data-fx-0"), l.statefulSet(b)}
 	var service corev1.Service
 	l.must(l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &service))
 	others = append(others, &service)
@@ -40,7 +40,7 @@ func TestFieldsOfOtherManagersArePreserved(t *testing.T) {
 		patch := []byte(`{"metadata":{"labels":{"other":"yes"},"annotations":{"other.test/note":"mine"}}}`)
 		l.must(l.client.Patch(l.Context(), object, client.RawPatch(types.MergePatchType, patch), client.FieldOwner("other")))
 	}
-	l.hush(b)
+	l.expectConverged(b)
 	for _, object := range others {
 		l.must(l.client.Get(l.Context(), client.ObjectKeyFromObject(object), object))
 		if object.GetLabels()["other"] != "yes" || object.GetAnnotations()["other.test/note"] != "mine" {
@@ -50,7 +50,7 @@ func TestFieldsOfOtherManagersArePreserved(t *testing.T) {
 }
 
 func TestPVCsAreRetainedAndReused(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was, id := l.claims(b), l.read(b).Status.ClusterID
@@ -77,7 +77,7 @@ func TestPVCsAreRetainedAndReused(t *testing.T) {
 }
 
 func TestPodsWithTerminatingPVCsKeepRunning(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.uids(b)
@@ -113,8 +113,8 @@ func TestPodsWithTerminatingPVCsKeepRunning(t *testing.T) {
 	l.brokerGone(b)
 }
 
-func TestClaimsGoIfTheSpecSaysSo(t *testing.T) {
-	l := newLab(t)
+func TestPVCsAreDeletedByPolicy(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }))
 	l.settled(b)
 	l.must(l.client.Delete(l.Context(), b))
@@ -129,7 +129,7 @@ func TestClaimsGoIfTheSpecSaysSo(t *testing.T) {
 }
 
 // brokerGone waits until a FelixBroker is deleted and its dependents are being garbage collected.
-func (l *lab) brokerGone(b *v1alpha1.FelixBroker) {
+func (l *testEnv) brokerGone(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.eventually(b.Name+" is gone", func() error {
 		err := l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &v1alpha1.FelixBroker{})
@@ -142,10 +142,10 @@ func (l *lab) brokerGone(b *v1alpha1.FelixBroker) {
 }
 
 func TestPVCsExpandWithoutRestarts(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
-	was, set := l.uids(b), l.set(b).UID
+	was, set := l.uids(b), l.statefulSet(b).UID
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.Storage.Size = resource.MustParse("2Gi") })
 	l.eventually("claims and their template have the size", func() error {
 		for name := range l.claims(b) {
@@ -168,7 +168,7 @@ func TestPVCsExpandWithoutRestarts(t *testing.T) {
 	if gone := changed(was, l.uids(b)); len(gone) > 0 {
 		t.Errorf("replaced: %v", gone)
 	}
-	if l.set(b).UID == set {
+	if l.statefulSet(b).UID == set {
 		t.Error("the StatefulSet is the old one")
 	}
 	l.edit(b, replicas(4))
@@ -179,7 +179,7 @@ func TestPVCsExpandWithoutRestarts(t *testing.T) {
 }
 
 func TestNonExpandableStorageClassIsReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	class := fixed
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.StorageClassName = &class }))
 	l.settled(b)
@@ -192,7 +192,7 @@ func TestNonExpandableStorageClassIsReported(t *testing.T) {
 }
 
 // strand pins a pod and its volume to a node that no longer exists.
-func (l *lab) strand(pod string) {
+func (l *testEnv) strand(pod string) {
 	l.Helper()
 	l.must(l.pods.Strand(l.Context(), "data-"+pod, "lost-"+l.namespace))
 	l.pods.HoldPending(pod, true)
@@ -210,7 +210,7 @@ func (l *lab) strand(pod string) {
 }
 
 func TestPVCOnLostNodeIsReplacedOnce(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was := l.claims(b)
@@ -238,7 +238,7 @@ func TestPVCOnLostNodeIsReplacedOnce(t *testing.T) {
 }
 
 func TestQuorumLossIsReportedWithoutRebootstrap(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was, id := l.claims(b), l.read(b).Status.ClusterID
@@ -248,7 +248,7 @@ func TestQuorumLossIsReportedWithoutRebootstrap(t *testing.T) {
 	l.clock.advance(time.Hour)
 	brokers := l.brokers(b)
 	brokers.ResetCounts()
-	l.always("nothing is touched", aWhile, func() error {
+	l.always("nothing is touched", observationPeriod, func() error {
 		if is := l.claims(b); !maps.Equal(is, was) {
 			return fmt.Errorf("claims were %v, are %v", was, is)
 		}
@@ -266,7 +266,7 @@ func TestQuorumLossIsReportedWithoutRebootstrap(t *testing.T) {
 }
 
 func TestLostVolumesFormNoSecondCluster(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	brokers := l.brokers(b)
@@ -289,7 +289,7 @@ func TestLostVolumesFormNoSecondCluster(t *testing.T) {
 		return nil
 	})
 	l.until(b, "Ready=False")
-	l.always("no cluster is founded", aWhile, func() error {
+	l.always("no cluster is founded", observationPeriod, func() error {
 		if id := brokers.ID(); id != "" {
 			return fmt.Errorf("there is cluster %s", id)
 		}
@@ -298,7 +298,7 @@ func TestLostVolumesFormNoSecondCluster(t *testing.T) {
 }
 
 func TestMemoryOnlyBrokersFormAClusterAgain(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }))
 	l.settled(b)
 	id := l.read(b).Status.ClusterID

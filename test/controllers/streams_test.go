@@ -16,39 +16,39 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func TestAStreamIsServedAndGoesWithItsObject(t *testing.T) {
-	l := newLab(t)
+func TestStreamIsCreatedAndDeletedWithItsObject(t *testing.T) {
+	l := newTestEnv(t)
 	l.create(l.newBroker())
-	s := l.createStream(l.newStream("orders", deletes))
+	s := l.createStream(l.newStream("orders", withDeletePolicy))
 	l.served(s)
-	made, ok := l.made(s)
+	made, ok := l.storedStream(s)
 	is := l.readStream(s)
 	if !ok || made.Incarnation != is.Status.StreamID || made.Spec.Owner.UID != string(is.UID) || is.Status.ReplicationFactor != 3 {
 		t.Errorf("made %+v, status %+v", made, is.Status)
 	}
-	l.removed(s)
-	if _, ok := l.made(s); ok {
+	l.deleteAndWait(s)
+	if _, ok := l.storedStream(s); ok {
 		t.Error("the stream is still there")
 	}
 }
 
 // With Retain, the stream outlives its object, and a recreated object adopts it.
-func TestARetainedStreamOutlivesItsObject(t *testing.T) {
-	l := newLab(t)
+func TestRetainedStreamOutlivesItsObject(t *testing.T) {
+	l := newTestEnv(t)
 	l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders"))
 	l.served(s)
-	before, _ := l.made(s)
-	l.removed(s)
+	before, _ := l.storedStream(s)
+	l.deleteAndWait(s)
 	again := l.createStream(l.newStream("orders"))
 	l.served(again)
-	if after, _ := l.made(again); after.Incarnation != before.Incarnation || after.Spec.Owner.UID != string(again.UID) {
+	if after, _ := l.storedStream(again); after.Incarnation != before.Incarnation || after.Spec.Owner.UID != string(again.UID) {
 		t.Errorf("before %+v, after %+v", before, after)
 	}
 }
 
-func TestAStreamThatWasThereBeforeIsAdoptedOnRequest(t *testing.T) {
-	l := newLab(t)
+func TestExistingStreamIsAdoptedOnRequest(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	s := l.newStream("orders")
@@ -61,25 +61,25 @@ func TestAStreamThatWasThereBeforeIsAdoptedOnRequest(t *testing.T) {
 	l.streamUntil(s, "Ready=False/AlreadyExists")
 	l.editStream(s, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt })
 	l.served(s)
-	if after, _ := l.made(s); after.Incarnation != before.Incarnation {
+	if after, _ := l.storedStream(s); after.Incarnation != before.Incarnation {
 		t.Errorf("before %+v, after %+v", before, after)
 	}
 }
 
-func TestAStreamThatSomebodyChangesIsCorrectedOrReported(t *testing.T) {
-	l := newLab(t)
+func TestStreamDriftIsCorrectedOrReported(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) {
 		s.Spec.Retention.MaxBytes = new(resource.MustParse("1Gi"))
 	}))
 	l.served(s)
-	made, _ := l.made(s)
+	made, _ := l.storedStream(s)
 	drift := func() {
 		l.must(l.brokers(b).Change(made.Spec.Name, admin.StreamChange{Retention: &admin.Retention{MaxBytes: 1}}))
 	}
 	drift()
 	l.eventually("corrected", func() error {
-		if is, _ := l.made(s); is.Spec.Retention.MaxBytes != 1<<30 {
+		if is, _ := l.storedStream(s); is.Spec.Retention.MaxBytes != 1<<30 {
 			return errors.New("it is as it was changed")
 		}
 		return nil
@@ -88,26 +88,26 @@ func TestAStreamThatSomebodyChangesIsCorrectedOrReported(t *testing.T) {
 	l.served(s)
 	drift()
 	l.streamUntil(s, "ConfigApplied=False/Drifted", "Ready=True")
-	if is, _ := l.made(s); is.Spec.Retention.MaxBytes != 1 {
+	if is, _ := l.storedStream(s); is.Spec.Retention.MaxBytes != 1 {
 		t.Error("it was corrected")
 	}
 }
 
 func TestConvergedStreamCausesNoWrites(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	for _, name := range []string{"a", "b", "c"} {
-		l.served(l.createStream(l.newStream(name, deletes)))
+		l.served(l.createStream(l.newStream(name, withDeletePolicy)))
 	}
-	l.hush(b)
+	l.expectConverged(b)
 }
 
 func TestBrokerStatusUpdateEnqueuesNoStream(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
 	l.served(s)
-	l.hush(b)
+	l.expectConverged(b)
 	l.brokers(b).ResetCounts()
 	// Each change triggers a reconcile of the FelixBroker, which must not update any stream.
 	for i := range 20 {
@@ -123,9 +123,9 @@ func TestBrokerStatusUpdateEnqueuesNoStream(t *testing.T) {
 }
 
 func TestStreamsDoNotBlockNamespaceDeletion(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
-	streams := []*v1alpha1.FelixStream{l.newStream("kept"), l.newStream("deleted", deletes), l.newStream("waiting", deletes, func(s *v1alpha1.FelixStream) {
+	streams := []*v1alpha1.FelixStream{l.newStream("kept"), l.newStream("deleted", withDeletePolicy), l.newStream("waiting", withDeletePolicy, func(s *v1alpha1.FelixStream) {
 		s.Spec.BrokerRef.Name = "nobody"
 	})}
 	for _, s := range streams {
@@ -148,21 +148,21 @@ func TestStreamsDoNotBlockNamespaceDeletion(t *testing.T) {
 }
 
 func TestStreamIsDeletedWithoutItsBroker(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
-	s := l.createStream(l.newStream("orders", deletes))
+	s := l.createStream(l.newStream("orders", withDeletePolicy))
 	l.served(s)
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated })
 	l.streamUntil(s, "Ready=False/Hibernated")
-	l.removed(s)
+	l.deleteAndWait(s)
 	// This FelixBroker has never existed.
-	absent := l.createStream(l.newStream("absent", deletes, func(s *v1alpha1.FelixStream) { s.Spec.BrokerRef.Name = "nobody" }))
+	absent := l.createStream(l.newStream("absent", withDeletePolicy, func(s *v1alpha1.FelixStream) { s.Spec.BrokerRef.Name = "nobody" }))
 	l.streamUntil(absent, "Ready=False/BrokerNotFound")
-	l.removed(absent)
+	l.deleteAndWait(absent)
 }
 
 func TestStreamCreatedBeforeBrokerBecomesReady(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	s := l.createStream(l.newStream("orders"))
 	l.streamUntil(s, "Ready=False/BrokerNotFound")
 	b := l.create(l.newBroker())
@@ -173,7 +173,7 @@ func TestStreamCreatedBeforeBrokerBecomesReady(t *testing.T) {
 }
 
 func TestOlderFelixStreamWinsNameConflict(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	first := l.createStream(l.newStream("first", func(s *v1alpha1.FelixStream) { s.Spec.StreamName = "orders" }))
 	// API server timestamps have a resolution of one second.
 	l.eventually("a second is over", func() error {
@@ -182,28 +182,28 @@ func TestOlderFelixStreamWinsNameConflict(t *testing.T) {
 		}
 		return nil
 	})
-	second := l.createStream(l.newStream("second", deletes, func(s *v1alpha1.FelixStream) { s.Spec.StreamName = "orders" }))
+	second := l.createStream(l.newStream("second", withDeletePolicy, func(s *v1alpha1.FelixStream) { s.Spec.StreamName = "orders" }))
 	l.create(l.newBroker())
 	l.served(first)
 	l.streamUntil(second, "Ready=False/NameConflict")
-	made, _ := l.made(first)
-	l.removed(second)
-	if after, ok := l.made(first); !ok || after.Incarnation != made.Incarnation {
+	made, _ := l.storedStream(first)
+	l.deleteAndWait(second)
+	if after, ok := l.storedStream(first); !ok || after.Incarnation != made.Incarnation {
 		t.Error("the second one took the first one's stream with it")
 	}
 	third := l.createStream(l.newStream("third", func(s *v1alpha1.FelixStream) {
 		s.Spec.StreamName, s.Spec.AdoptionPolicy = "orders", v1alpha1.AdoptionAdopt
 	}))
 	l.streamUntil(third, "Ready=False/NameConflict")
-	l.removed(first)
+	l.deleteAndWait(first)
 	l.served(third)
-	if after, _ := l.made(third); after.Incarnation != made.Incarnation || after.Spec.Owner.Name != "third" {
+	if after, _ := l.storedStream(third); after.Incarnation != made.Incarnation || after.Spec.Owner.Name != "third" {
 		t.Errorf("got %+v", after)
 	}
 }
 
 func TestUnsupportedStreamSettingIsReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	rejects := func(s *v1alpha1.FelixStream) {
 		s.Spec.Retention = v1alpha1.Retention{MaxBytes: new(resource.MustParse("1Gi")), OnFull: v1alpha1.RetentionRejectNew}
 	}
@@ -211,23 +211,23 @@ func TestUnsupportedStreamSettingIsReported(t *testing.T) {
 	l.editStream(outside, rejects) // the CRD rejects this only at creation
 	l.create(l.newBroker())
 	l.streamUntil(outside, "Ready=False/NotSupported", "Supported=False/NotSupported")
-	if _, ok := l.made(outside); ok {
+	if _, ok := l.storedStream(outside); ok {
 		t.Error("another stream was made than was asked for")
 	}
 	keeps := l.createStream(l.newStream("keeps", rejects))
 	l.served(keeps)
-	if made, _ := l.made(keeps); made.Spec.Retention != (admin.Retention{MaxBytes: 1 << 30, OnFull: "RejectNew"}) {
+	if made, _ := l.storedStream(keeps); made.Spec.Retention != (admin.Retention{MaxBytes: 1 << 30, OnFull: "RejectNew"}) {
 		t.Errorf("got %+v", made.Spec.Retention)
 	}
 	l.editStream(keeps, func(s *v1alpha1.FelixStream) { s.Spec.Retention.OnFull = v1alpha1.RetentionDropOldest })
 	l.served(keeps)
-	if made, _ := l.made(keeps); made.Spec.Retention != (admin.Retention{MaxBytes: 1 << 30}) {
+	if made, _ := l.storedStream(keeps); made.Spec.Retention != (admin.Retention{MaxBytes: 1 << 30}) {
 		t.Errorf("got %+v", made.Spec.Retention)
 	}
 }
 
 func TestStreamChangeIsAppliedOrRejected(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	l.create(l.newBroker())
 	s := l.createStream(l.newStream("orders", func(s *v1alpha1.FelixStream) { s.Spec.Shards = 4 }))
 	l.served(s)
@@ -243,7 +243,7 @@ func TestStreamChangeIsAppliedOrRejected(t *testing.T) {
 	}
 	l.editStream(s, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 8 })
 	l.served(s)
-	if made, _ := l.made(s); len(made.Shards) != 8 {
+	if made, _ := l.storedStream(s); len(made.Shards) != 8 {
 		t.Errorf("got %d shards", len(made.Shards))
 	}
 	if is := l.readStream(s); len(is.Status.Shards) != 8 || is.Status.ShardSummary.Total != 8 {
@@ -253,7 +253,7 @@ func TestStreamChangeIsAppliedOrRejected(t *testing.T) {
 
 // Another replication factor shows its progress at the streams too, and is no change of any.
 func TestReplicationFactorChangeReportsProgress(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Replicas, b.Spec.Voters = new(int32(5)), new(int32(3))
 	}))
@@ -272,18 +272,18 @@ func TestReplicationFactorChangeReportsProgress(t *testing.T) {
 }
 
 // The operator stops between creating a stream and writing the status, and the next one finds the stream.
-func TestAnotherOperatorTakesStreamsOver(t *testing.T) {
-	l := newLab(t)
+func TestRestartedOperatorAdoptsCreatedStream(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
-	s := l.createStream(l.newStream("orders", deletes))
+	s := l.createStream(l.newStream("orders", withDeletePolicy))
 	l.served(s)
-	made, _ := l.made(s)
+	made, _ := l.storedStream(s)
 	l.stopOperator()
 	l.editStream(s, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 3 })
 	l.brokers(b).ResetCounts()
 	l.startOperator()
 	l.served(s)
-	if after, _ := l.made(s); after.Incarnation != made.Incarnation || len(after.Shards) != 3 {
+	if after, _ := l.storedStream(s); after.Incarnation != made.Incarnation || len(after.Shards) != 3 {
 		t.Errorf("got %+v", after)
 	}
 	if n := l.brokers(b).Counts(); n.Calls["CreateStream"] != 0 || n.Calls["UpdateStream"] != 1 {

@@ -28,9 +28,9 @@ func TestBackupAndRestore(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	location := startObjectStore(t)
 	b := fresh(t, "felix-e2e-backup")
-	b.refuses(t, []string{"backup"}, "spec.backup is not set")
+	b.requireFailure(t, []string{"backup"}, "spec.backup is not set")
 	b.storeCredentials(t, location.CredentialsSecret, s3server.SecretKey)
-	testkit.Must(t, world.Create(begun, b.streamObject("audit", felixv1.DurabilityDurable), owner))
+	testkit.Must(t, kube.Create(suiteCtx, b.streamObject("audit", felixv1.DurabilityDurable), owner))
 	eventually(t, time.Minute, "the Durable stream", func(ctx context.Context) error { return b.streamReady(ctx, "audit") })
 	b.felix(t, []string{"pub", "audit", "one", "two", "--account", "load"})
 	audit, pods := b.records(t, "audit"), b.podIDs(t)
@@ -45,12 +45,12 @@ func TestBackupAndRestore(t *testing.T) {
 		b.felix(t, []string{"backup", "--timeout", "90s"}, "the backup has completed")
 	})
 	b.awaitBackup(t)
-	b.untouched(t, pods)
+	b.requireNoRestarts(t, pods)
 	all := b.records(t, b.stream)
 
 	var claims corev1.PersistentVolumeClaimList
-	testkit.Must(t, world.List(begun, &claims))
-	testkit.Must(t, world.clearNamespace(begun, b.namespace))
+	testkit.Must(t, kube.List(suiteCtx, &claims))
+	testkit.Must(t, kube.clearNamespace(suiteCtx, b.namespace))
 	for i := range claims.Items {
 		if c := &claims.Items[i]; c.Namespace == b.namespace {
 			eventually(t, time.Minute, "delete the volume", func(ctx context.Context) error {
@@ -60,8 +60,8 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 
 	// Everything is applied at once, with wrong credentials at first and under a UID that the image does not know.
-	testkit.Must(t, world.makeNamespace(begun, b.namespace))
-	testkit.Must(t, b.grant(begun, "load", "publish", "subscribe"))
+	testkit.Must(t, kube.createNamespace(suiteCtx, b.namespace))
+	testkit.Must(t, b.grant(suiteCtx, "load", "publish", "subscribe"))
 	b.storeCredentials(t, location.CredentialsSecret, s3server.SecretKey)
 	b.storeCredentials(t, "wrong", "wrong")
 	b.name = "restored"
@@ -70,18 +70,18 @@ func TestBackupAndRestore(t *testing.T) {
 	fb.Spec.Backup, fb.Spec.Restore, fb.Spec.AssignedUID = backup, &felixv1.Restore{Source: location}, true
 	fb.Spec.Restore.Source.CredentialsSecret = "wrong"
 	fb.Spec.PodTemplate = &felixv1.PodTemplate{Spec: &runtime.RawExtension{Raw: []byte(`{"securityContext":{"runAsUser":54321,"fsGroup":54321}}`)}}
-	testkit.Must(t, world.Create(begun, orders, owner))
-	testkit.Must(t, world.Create(begun, b.streamObject("audit", felixv1.DurabilityDurable), owner))
-	testkit.Must(t, world.Create(begun, fb, owner))
+	testkit.Must(t, kube.Create(suiteCtx, orders, owner))
+	testkit.Must(t, kube.Create(suiteCtx, b.streamObject("audit", felixv1.DurabilityDurable), owner))
+	testkit.Must(t, kube.Create(suiteCtx, fb, owner))
 	eventually(t, 3*time.Minute, "the status reports the wrong credentials", func(ctx context.Context) error {
 		fb, err := b.get(ctx)
 		if err != nil {
 			return err
 		}
-		return says(strings.ToLower(fmt.Sprint(fb.Status.Restore)), "is retrying", "signature")
+		return containsAll(strings.ToLower(fmt.Sprint(fb.Status.Restore)), "is retrying", "signature")
 	})
-	testkit.Must(t, says(fmt.Sprint(b.streamReady(begun, b.stream)), felixv1.ReasonRestoring))
-	b.refuses(t, []string{"backup"}, "spec.restore has not completed")
+	testkit.Must(t, containsAll(fmt.Sprint(b.streamReady(suiteCtx, b.stream)), felixv1.ReasonRestoring))
+	b.requireFailure(t, []string{"backup"}, "spec.restore has not completed")
 	b.patch(t, `{"spec":{"restore":{"source":{"credentialsSecret":"s3"}}}}`)
 	b.settled(t, 3, 2*time.Minute)
 
@@ -104,11 +104,11 @@ func TestForcedRecovery(t *testing.T) {
 	b := fresh(t, "felix-e2e-survivor")
 	lost, away, survivor := b.name+"-0", b.name+"-1", b.name+"-2"
 	command := []string{"recover", "--survivor", survivor, "--timeout", "2m"}
-	b.refuses(t, command, "requires confirmed quorum loss")
+	b.requireFailure(t, command, "requires confirmed quorum loss")
 	b.underLoad(t, "records before a forced recovery", func() {})
 	before := b.records(t, b.stream)
 	b.settled(t, 3, time.Minute)
-	old, err := b.get(begun)
+	old, err := b.get(suiteCtx)
 	testkit.Must(t, err)
 
 	pods := b.pods(t)
@@ -119,27 +119,27 @@ func TestForcedRecovery(t *testing.T) {
 	cordon(t, node, true)
 	defer cordon(t, node, false)
 	named := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: b.namespace, Name: name} }
-	testkit.Must(t, world.Delete(begun, &corev1.PersistentVolumeClaim{ObjectMeta: named("data-" + lost)}))
+	testkit.Must(t, kube.Delete(suiteCtx, &corev1.PersistentVolumeClaim{ObjectMeta: named("data-" + lost)}))
 	for _, pod := range []string{away, lost} {
-		testkit.Must(t, world.Delete(begun, &corev1.Pod{ObjectMeta: named(pod)}, client.GracePeriodSeconds(1)))
+		testkit.Must(t, kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: named(pod)}, client.GracePeriodSeconds(1)))
 	}
 	phrase := "keep only the data of " + b.namespace + "/" + survivor
 	eventually(t, 2*time.Minute, "the plugin states the losses and requires the phrase", func(context.Context) error {
 		out, _, _ := b.plugin("", "recover")
 		_, errs, _ := b.plugin("yes\n", command...)
-		return says(out+errs, "1 of 3 voters up", lost+": lost", "even if they were acknowledged", "To confirm, type: "+phrase, "nothing was changed")
+		return containsAll(out+errs, "1 of 3 voters up", lost+": lost", "even if they were acknowledged", "To confirm, type: "+phrase, "nothing was changed")
 	})
-	b.refuses(t, []string{"recover", "--survivor", lost}, "has no data")
+	b.requireFailure(t, []string{"recover", "--survivor", lost}, "has no data")
 	began := time.Now()
-	if out, errs, err := b.plugin(phrase+"\n", command...); err != nil || says(out, "was recovered from "+survivor) != nil {
+	if out, errs, err := b.plugin(phrase+"\n", command...); err != nil || containsAll(out, "was recovered from "+survivor) != nil {
 		t.Fatalf("recover: %v\n%s%s", err, out, errs)
 	}
 	measured("forced recovery: serving again after", time.Since(began))
 	cordon(t, node, false)
 	b.settled(t, 3, 3*time.Minute)
-	now, err := b.get(begun)
+	now, err := b.get(suiteCtx)
 	testkit.Must(t, err)
-	testkit.Must(t, says(now.Status.ClusterID, old.Status.ClusterID+"-r1-"))
+	testkit.Must(t, containsAll(now.Status.ClusterID, old.Status.ClusterID+"-r1-"))
 
 	b.patch(t, `{"spec":{"recovery":null}}`)
 	b.settled(t, 3, 4*time.Minute)

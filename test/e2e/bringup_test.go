@@ -18,7 +18,7 @@ func TestApplyToFirstPublish(t *testing.T) {
 	if sharedBroker.b != nil {
 		t.Fatal("this test measures how the shared brokers are made, so it has to be the first one")
 	}
-	b, err := newBroker(begun, "felix-e2e")
+	b, err := newBroker(suiteCtx, "felix-e2e")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,12 +28,12 @@ func TestApplyToFirstPublish(t *testing.T) {
 		sharedBroker.ready, sharedBroker.err = until(3*time.Minute, b.ready)
 	})
 	if sharedBroker.err != nil {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 		t.Fatal(sharedBroker.err)
 	}
 	ready := time.Since(b.applied)
 	measured("from apply to Ready=True of broker and stream", ready)
-	first := l.flowing(t, 1, time.Minute).FirstAck.Sub(b.applied)
+	first := l.awaitAcks(t, 1, time.Minute).FirstAck.Sub(b.applied)
 	measured("from apply to the first acknowledged publish", first)
 	t.Logf("Ready after %s, first acknowledged publish after %s", ready.Round(100*time.Millisecond), first.Round(100*time.Millisecond))
 	testkit.TimeLimit(t, "readiness and the first publish", max(ready, first), time.Minute)
@@ -53,7 +53,7 @@ func TestApplyToFirstPublish(t *testing.T) {
 func TestPermissions(t *testing.T) {
 	b := shared(t)
 	for account, verbs := range map[string][]string{"nobody": nil, "reader": {"subscribe"}, "writer": {"publish", "subscribe"}} {
-		if err := b.grant(begun, account, verbs...); err != nil {
+		if err := b.grant(suiteCtx, account, verbs...); err != nil {
 			t.Fatal(err)
 		}
 	}

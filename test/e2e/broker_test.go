@@ -60,10 +60,10 @@ func (b *broker) streamObject(name string, durability felixv1.Durability) *felix
 // newBroker applies a FelixBroker and its stream together, as a user would.
 func newBroker(ctx context.Context, namespace string) (*broker, error) {
 	b := &broker{namespace: namespace, name: "main", stream: streamName}
-	if err := world.clearNamespace(ctx, namespace); err != nil {
+	if err := kube.clearNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
-	if err := world.makeNamespace(ctx, namespace); err != nil {
+	if err := kube.createNamespace(ctx, namespace); err != nil {
 		return nil, err
 	}
 	if err := b.grant(ctx, "load", "publish", "subscribe"); err != nil {
@@ -74,12 +74,12 @@ func newBroker(ctx context.Context, namespace string) (*broker, error) {
 }
 
 func (b *broker) apply(ctx context.Context) error {
-	if err := world.Create(ctx, b.object(), owner); err != nil {
+	if err := kube.Create(ctx, b.object(), owner); err != nil {
 		return err
 	}
 	stream := b.streamObject(b.stream, felixv1.DurabilityQuorum)
 	stream.Spec.Shards = shards
-	return world.Create(ctx, stream, owner)
+	return kube.Create(ctx, stream, owner)
 }
 
 var sharedBroker struct {
@@ -95,18 +95,18 @@ func shared(t *testing.T) *broker {
 	t.Helper()
 	s := &sharedBroker
 	s.once.Do(func() {
-		if s.b, s.err = newBroker(begun, "felix-e2e"); s.err == nil {
+		if s.b, s.err = newBroker(suiteCtx, "felix-e2e"); s.err == nil {
 			s.ready, s.err = until(3*time.Minute, s.b.ready)
 		}
 	})
 	if s.err != nil {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 		t.Fatalf("the brokers that tests share: %v", s.err)
 	}
 	s.b.settled(t, 3, 4*time.Minute)
 	t.Cleanup(func() {
 		if t.Failed() {
-			world.keepEverything(title(t))
+			kube.saveDiagnostics(title(t))
 		}
 	})
 	return s.b
@@ -114,7 +114,7 @@ func shared(t *testing.T) *broker {
 
 func (b *broker) get(ctx context.Context) (*felixv1.FelixBroker, error) {
 	var fb felixv1.FelixBroker
-	return &fb, world.get(ctx, b.namespace, b.name, &fb)
+	return &fb, kube.get(ctx, b.namespace, b.name, &fb)
 }
 
 // ready checks that the FelixBroker and FelixStream are Ready for their current generation.
@@ -123,7 +123,7 @@ func (b *broker) ready(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := holds(fb.Status.Conditions, fb.Generation, felixv1.ConditionReady, metav1.ConditionTrue); err != nil {
+	if err := hasCondition(fb.Status.Conditions, fb.Generation, felixv1.ConditionReady, metav1.ConditionTrue); err != nil {
 		return err
 	}
 	return b.streamReady(ctx, b.stream)
@@ -131,17 +131,17 @@ func (b *broker) ready(ctx context.Context) error {
 
 func (b *broker) streamReady(ctx context.Context, name string) error {
 	var fs felixv1.FelixStream
-	if err := world.get(ctx, b.namespace, name, &fs); err != nil {
+	if err := kube.get(ctx, b.namespace, name, &fs); err != nil {
 		return err
 	}
-	if err := holds(fs.Status.Conditions, fs.Generation, felixv1.ConditionReady, metav1.ConditionTrue); err != nil {
+	if err := hasCondition(fs.Status.Conditions, fs.Generation, felixv1.ConditionReady, metav1.ConditionTrue); err != nil {
 		return fmt.Errorf("stream %s: %w", name, err)
 	}
 	return nil
 }
 
 // hasCondition returns an error unless a condition has the given status and generation.
-func holds(conditions []metav1.Condition, generation int64, kind string, status metav1.ConditionStatus) error {
+func hasCondition(conditions []metav1.Condition, generation int64, kind string, status metav1.ConditionStatus) error {
 	c := meta.FindStatusCondition(conditions, kind)
 	if c == nil {
 		return fmt.Errorf("no condition %s", kind)
@@ -164,7 +164,7 @@ func (b *broker) isSettled(ctx context.Context, replicas int) error {
 		felixv1.ConditionQuorumHealthy: metav1.ConditionTrue, felixv1.ConditionProgressing: metav1.ConditionFalse,
 		felixv1.ConditionStorageReady: metav1.ConditionTrue, felixv1.ConditionCertificatesValid: metav1.ConditionTrue,
 	} {
-		if err := holds(s.Conditions, fb.Generation, kind, status); err != nil {
+		if err := hasCondition(s.Conditions, fb.Generation, kind, status); err != nil {
 			return err
 		}
 	}
@@ -180,7 +180,7 @@ func (b *broker) isSettled(ctx context.Context, replicas int) error {
 		}
 	}
 	// Check the status against the actual pods.
-	pods, err := world.pods(ctx, b.namespace, b.name)
+	pods, err := kube.pods(ctx, b.namespace, b.name)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func podReady(p corev1.Pod) bool {
 
 func (b *broker) pods(t *testing.T) map[string]corev1.Pod {
 	t.Helper()
-	pods, err := world.pods(begun, b.namespace, b.name)
+	pods, err := kube.pods(suiteCtx, b.namespace, b.name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +240,7 @@ func (b *broker) replaced(t *testing.T, before map[string]string) (n int) {
 }
 
 // requireNoRestarts verifies that no pod was replaced and no container restarted.
-func (b *broker) untouched(t *testing.T, before map[string]string) {
+func (b *broker) requireNoRestarts(t *testing.T, before map[string]string) {
 	t.Helper()
 	pods := b.pods(t)
 	for _, name := range slices.Sorted(maps.Keys(before)) {
@@ -262,7 +262,7 @@ func (b *broker) leader(t *testing.T) (name string) {
 	t.Helper()
 	eventually(t, 30*time.Second, "a leader in the stream's status", func(ctx context.Context) error {
 		var fs felixv1.FelixStream
-		if err := world.get(ctx, b.namespace, b.stream, &fs); err != nil {
+		if err := kube.get(ctx, b.namespace, b.stream, &fs); err != nil {
 			return err
 		}
 		for _, s := range fs.Status.Shards {
@@ -284,7 +284,7 @@ func (b *broker) touch(t *testing.T) {
 
 func (b *broker) patch(t *testing.T, change string) {
 	t.Helper()
-	world.patch(t, &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}, change)
+	kube.patch(t, &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}, change)
 }
 
 func (b *broker) audience() string {

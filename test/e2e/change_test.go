@@ -26,7 +26,7 @@ func TestRollingUpdate(t *testing.T) {
 		before := b.podIDs(t)
 		image := env.image
 		if env.nextImage != "" {
-			fb, err := b.get(begun)
+			fb, err := b.get(suiteCtx)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -94,7 +94,7 @@ func (b *broker) leadersEven(t *testing.T) {
 func TestBadImage(t *testing.T) {
 	long(t)
 	b := shared(t)
-	fb, err := b.get(begun)
+	fb, err := b.get(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestScaleUpAndDown(t *testing.T) {
 		least := int32(5)
 		eventually(t, 8*time.Minute, "3 brokers", func(ctx context.Context) error {
 			var set appsv1.StatefulSet
-			if err := world.get(ctx, b.namespace, b.name, &set); err != nil {
+			if err := kube.get(ctx, b.namespace, b.name, &set); err != nil {
 				return err
 			}
 			if now := *set.Spec.Replicas; now < least-1 {
@@ -156,7 +156,7 @@ func TestScaleUpAndDown(t *testing.T) {
 			}
 			return nil
 		})
-		b.untouched(t, before)
+		b.requireNoRestarts(t, before)
 		b.scale(t, 5)
 		b.settled(t, 5, 6*time.Minute)
 		for _, name := range []string{"data-" + b.name + "-3", "data-" + b.name + "-4"} {
@@ -174,7 +174,7 @@ func (b *broker) scale(t *testing.T, replicas int) {
 	t.Helper()
 	fb := &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}
 	change := client.RawPatch("application/merge-patch+json", fmt.Appendf(nil, `{"spec":{"replicas":%d}}`, replicas))
-	if err := world.SubResource("scale").Patch(begun, fb, change, &client.SubResourcePatchOptions{PatchOptions: client.PatchOptions{FieldManager: string(owner)}}); err != nil {
+	if err := kube.SubResource("scale").Patch(suiteCtx, fb, change, &client.SubResourcePatchOptions{PatchOptions: client.PatchOptions{FieldManager: string(owner)}}); err != nil {
 		t.Fatalf("scaling to %d: %v", replicas, err)
 	}
 }
@@ -202,10 +202,10 @@ func TestRotateCA(t *testing.T) {
 	b := shared(t)
 	bundle := func(ctx context.Context) (string, error) {
 		var m corev1.ConfigMap
-		err := world.get(ctx, b.namespace, b.name+"-ca", &m)
+		err := kube.get(ctx, b.namespace, b.name+"-ca", &m)
 		return m.Data["ca.crt"], err
 	}
-	old, err := bundle(begun)
+	old, err := bundle(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -222,7 +222,7 @@ func TestRotateCA(t *testing.T) {
 			}
 			return b.isSettled(ctx, 3)
 		}))
-		b.untouched(t, before)
+		b.requireNoRestarts(t, before)
 		// A new client trusts only the new CA.
 		if r := b.once(t, "load", nil, "--once", "20"); r.Acked != 20 {
 			t.Errorf("a new client got %d of 20 acknowledged: %s", r.Acked, r.Failed)
@@ -234,7 +234,7 @@ func TestRotateCA(t *testing.T) {
 func TestStorageGrows(t *testing.T) {
 	b := shared(t)
 	before := b.podIDs(t)
-	fb, err := b.get(begun)
+	fb, err := b.get(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestStorageGrows(t *testing.T) {
 	b.patch(t, fmt.Sprintf(`{"spec":{"storage":{"size":%q}}}`, size.String()))
 	took := eventually(t, 2*time.Minute, "claims and template have the new size", func(ctx context.Context) error {
 		var claims corev1.PersistentVolumeClaimList
-		if err := world.List(ctx, &claims, client.InNamespace(b.namespace)); err != nil {
+		if err := kube.List(ctx, &claims, client.InNamespace(b.namespace)); err != nil {
 			return err
 		}
 		for _, c := range claims.Items {
@@ -252,7 +252,7 @@ func TestStorageGrows(t *testing.T) {
 			}
 		}
 		var set appsv1.StatefulSet
-		if err := world.get(ctx, b.namespace, b.name, &set); err != nil {
+		if err := kube.get(ctx, b.namespace, b.name, &set); err != nil {
 			return err
 		}
 		if now := set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests[corev1.ResourceStorage]; now.Cmp(size) != 0 {
@@ -261,5 +261,5 @@ func TestStorageGrows(t *testing.T) {
 		return b.isSettled(ctx, 3)
 	})
 	measured("volumes grown", took)
-	b.untouched(t, before)
+	b.requireNoRestarts(t, before)
 }

@@ -38,7 +38,7 @@ const (
 // helm runs helm for this test's release.
 func helm(t *testing.T, command string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(begun, 6*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 6*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, env.helm, append([]string{command, "--namespace", chartNamespace, chartRelease}, args...)...)
 	home := t.TempDir()
@@ -46,7 +46,7 @@ func helm(t *testing.T, command string, args ...string) string {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 		t.Fatalf("helm %s: %v\n%s", command, err, out.String())
 	}
 	return out.String()
@@ -84,7 +84,7 @@ func imageText(ctx context.Context) (string, error) {
 	crd := &unstructured.Unstructured{}
 	crd.SetAPIVersion("apiextensions.k8s.io/v1")
 	crd.SetKind("CustomResourceDefinition")
-	if err := world.get(ctx, "", "felixbrokers.felix.dev", crd); err != nil {
+	if err := kube.get(ctx, "", "felixbrokers.felix.dev", crd); err != nil {
 		return "", err
 	}
 	versions, _, err := unstructured.NestedSlice(crd.Object, "spec", "versions")
@@ -103,10 +103,10 @@ func imageText(ctx context.Context) (string, error) {
 // the chart, no broker restarts, and the brokers keep serving without the operator.
 func TestChart(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
-	if err := world.clearNamespace(begun, chartNamespace); err != nil {
+	if err := kube.clearNamespace(suiteCtx, chartNamespace); err != nil {
 		t.Fatal(err)
 	}
-	if err := world.makeNamespace(begun, chartNamespace); err != nil {
+	if err := kube.createNamespace(suiteCtx, chartNamespace); err != nil {
 		t.Fatal(err)
 	}
 	// Stop the other tests' operator, which would reconcile the same objects.
@@ -136,7 +136,7 @@ func TestChart(t *testing.T) {
 	// The release adopts the CRDs installed from config/.
 	began := time.Now()
 	helm(t, "install", earlierChart(t), "--values", file, "--take-ownership", "--force-conflicts", "--wait", "--timeout", "4m")
-	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, oldText) {
+	if text, err := imageText(suiteCtx); err != nil || !strings.HasPrefix(text, oldText) {
 		t.Errorf("after installing the earlier chart the kind says %q, %v", text, err)
 	}
 	eventually(t, 3*time.Minute, "brokers and streams from values are ready", b.ready)
@@ -148,7 +148,7 @@ func TestChart(t *testing.T) {
 	measured("helm test", time.Since(began))
 
 	helm(t, "upgrade", chartFolder, "--values", file, "--force-conflicts", "--wait", "--timeout", "4m")
-	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, newText) {
+	if text, err := imageText(suiteCtx); err != nil || !strings.HasPrefix(text, newText) {
 		t.Errorf("after the upgrade the kind says %q, %v", text, err)
 	}
 	eventually(t, time.Minute, "brokers and streams are ready after the upgrade", b.ready)
@@ -158,39 +158,39 @@ func TestChart(t *testing.T) {
 	sawRecords(t, helm(t, "test", "--timeout", "5m"))
 
 	helm(t, "uninstall", "--wait", "--timeout", "2m")
-	err = world.get(begun, chartNamespace, chartRelease+"-felix-operator", &appsv1.Deployment{})
+	err = kube.get(suiteCtx, chartNamespace, chartRelease+"-felix-operator", &appsv1.Deployment{})
 	if !apierrors.IsNotFound(err) {
 		t.Errorf("the operator is there after uninstalling: %v", err)
 	}
-	if text, err := imageText(begun); err != nil || !strings.HasPrefix(text, newText) {
+	if text, err := imageText(suiteCtx); err != nil || !strings.HasPrefix(text, newText) {
 		t.Errorf("after uninstalling the kind says %q, %v", text, err)
 	}
 	if got := chartUID(t, b); got != uid {
 		t.Errorf("uninstalling left another FelixBroker: %s, was %s", got, uid)
 	}
-	if err := b.streamReady(begun, "orders"); err != nil {
+	if err := b.streamReady(suiteCtx, "orders"); err != nil {
 		t.Error(err)
 	}
 	if n := b.replaced(t, pods); n != 0 {
 		t.Errorf("%d brokers were restarted by an upgrade of the operator, or by its end", n)
 	}
 	var pod corev1.Pod
-	if err := world.get(begun, chartNamespace, "main-0", &pod); err != nil || pod.Status.Phase != corev1.PodRunning {
+	if err := kube.get(suiteCtx, chartNamespace, "main-0", &pod); err != nil || pod.Status.Phase != corev1.PodRunning {
 		t.Errorf("the broker's pod: %s, %v", pod.Status.Phase, err)
 	}
 	// The remaining brokers can still authenticate clients.
 	role := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRole"}}
-	if err := world.get(begun, "", "felix-broker", role); err != nil {
+	if err := kube.get(suiteCtx, "", "felix-broker", role); err != nil {
 		t.Error(err)
 	}
-	if err := world.Delete(begun, &felixv1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: chartNamespace, Name: "orders"}}); err != nil {
+	if err := kube.Delete(suiteCtx, &felixv1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: chartNamespace, Name: "orders"}}); err != nil {
 		t.Error(err)
 	}
 }
 
 func chartUID(t *testing.T, b *broker) types.UID {
 	t.Helper()
-	fb, err := b.get(begun)
+	fb, err := b.get(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,19 +22,19 @@ func TestNamespaceDeletion(t *testing.T) {
 	b := fresh(t, "felix-e2e-gone")
 	eager := b.streamObject("eager", felixv1.DurabilityQuorum)
 	eager.Spec.DeletionPolicy = felixv1.StreamDelete
-	if err := world.Create(begun, eager); err != nil {
+	if err := kube.Create(suiteCtx, eager); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, time.Minute, "the second stream", func(ctx context.Context) error { return b.streamReady(ctx, "eager") })
 	if r := b.once(t, "load", nil, "--once", "20"); r.Acked != 20 {
 		t.Fatalf("%d of 20 acknowledged: %s", r.Acked, r.Failed)
 	}
-	if err := world.Delete(begun, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: b.namespace}}); err != nil {
+	if err := kube.Delete(suiteCtx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: b.namespace}}); err != nil {
 		t.Fatal(err)
 	}
 	ours := eventually(t, time.Minute, "the end of brokers, streams and pods", func(ctx context.Context) error {
 		for _, list := range []client.ObjectList{&felixv1.FelixBrokerList{}, &felixv1.FelixStreamList{}, &corev1.PodList{}} {
-			if err := world.List(ctx, list, client.InNamespace(b.namespace)); err != nil {
+			if err := kube.List(ctx, list, client.InNamespace(b.namespace)); err != nil {
 				return err
 			}
 			if n := meta.LenList(list); n > 0 {
@@ -55,17 +55,17 @@ func TestNamespaceDeletion(t *testing.T) {
 }
 
 // A FelixBroker that is deleted leaves its volumes, and one of the same name takes them back with all records.
-func TestDeletedAndMadeAgain(t *testing.T) {
+func TestDeletedAndRecreated(t *testing.T) {
 	long(t)
 	b := fresh(t, "felix-e2e-again")
 	l := b.startLoad(t, nil)
 	r := l.during(t, "before the brokers are deleted", func() {})
 	claims := b.claimIDs(t)
 	stream := b.streamObject(b.stream, felixv1.DurabilityQuorum)
-	if err := world.Delete(begun, stream); err != nil {
+	if err := kube.Delete(suiteCtx, stream); err != nil {
 		t.Fatal(err)
 	}
-	if err := world.Delete(begun, b.object()); err != nil {
+	if err := kube.Delete(suiteCtx, b.object()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, 90*time.Second, "the brokers' end", func(ctx context.Context) error {
@@ -80,18 +80,18 @@ func TestDeletedAndMadeAgain(t *testing.T) {
 	if now := b.claimIDs(t); fmt.Sprint(now) != fmt.Sprint(claims) {
 		t.Fatalf("claims: %v, before: %v", now, claims)
 	}
-	if err := world.Create(begun, b.object(), owner); err != nil {
+	if err := kube.Create(suiteCtx, b.object(), owner); err != nil {
 		t.Fatal(err)
 	}
 	again := b.streamObject(b.stream, felixv1.DurabilityQuorum)
 	again.Spec.Shards, again.Spec.AdoptionPolicy = shards, felixv1.AdoptionAdopt
-	if err := world.Create(begun, again, owner); err != nil {
+	if err := kube.Create(suiteCtx, again, owner); err != nil {
 		t.Fatal(err)
 	}
 	b.settled(t, 3, 3*time.Minute)
 	eventually(t, time.Minute, "all records are there", func(ctx context.Context) error {
 		var fs felixv1.FelixStream
-		if err := world.get(ctx, b.namespace, b.stream, &fs); err != nil {
+		if err := kube.get(ctx, b.namespace, b.stream, &fs); err != nil {
 			return err
 		}
 		var n int64
@@ -108,16 +108,16 @@ func TestDeletedAndMadeAgain(t *testing.T) {
 // fresh creates brokers for one test, which are deleted with their namespace.
 func fresh(t *testing.T, namespace string) *broker {
 	t.Helper()
-	b, err := newBroker(begun, namespace)
+	b, err := newBroker(suiteCtx, namespace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			world.keepEverything(title(t))
+			kube.saveDiagnostics(title(t))
 		}
 		if !env.keep {
-			_ = world.Delete(context.WithoutCancel(begun), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
+			_ = kube.Delete(context.WithoutCancel(suiteCtx), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}})
 		}
 	})
 	b.settled(t, 3, 3*time.Minute)

@@ -32,13 +32,13 @@ func TestDeletedPVCsAreSaved(t *testing.T) {
 	const brokers, durable = 4, "images" // the fourth broker makes a scale-down possible
 	b := fresh(t, "felix-e2e-deleted-pvcs")
 	b.patch(t, `{"spec":{"replicas":4}}`)
-	testkit.Must(t, world.Create(begun, b.streamObject(durable, felixv1.DurabilityDurable), owner))
+	testkit.Must(t, kube.Create(suiteCtx, b.streamObject(durable, felixv1.DurabilityDurable), owner))
 	b.settled(t, brokers, 3*time.Minute)
 	eventually(t, time.Minute, "the Durable stream", func(ctx context.Context) error { return b.streamReady(ctx, durable) })
 	for _, stream := range []string{b.stream, durable} {
 		b.felix(t, []string{"pub", stream, "saved-" + stream, "--account", "load"})
 	}
-	before, err := b.get(begun)
+	before, err := b.get(suiteCtx)
 	testkit.Must(t, err)
 	pods := b.podIDs(t)
 
@@ -48,26 +48,26 @@ func TestDeletedPVCsAreSaved(t *testing.T) {
 	for pod := range pods {
 		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: pod}}
 		// The client would retry a refused eviction.
-		err := world.kube.PolicyV1().RESTClient().Post().AbsPath("/api/v1").Namespace(b.namespace).Resource("pods").Name(pod).SubResource("eviction").
-			MaxRetries(0).Body(eviction).Do(begun).Error()
+		err := kube.kube.PolicyV1().RESTClient().Post().AbsPath("/api/v1").Namespace(b.namespace).Resource("pods").Name(pod).SubResource("eviction").
+			MaxRetries(0).Body(eviction).Do(suiteCtx).Error()
 		if !apierrors.IsTooManyRequests(err) {
 			t.Fatalf("evicting %s: %v, want a refusal by the disruption budget", pod, err)
 		}
 	}
-	b.refuses(t, []string{"hibernate", "--wait", "--timeout", "30s"}, "is terminating")
+	b.requireFailure(t, []string{"hibernate", "--wait", "--timeout", "30s"}, "is terminating")
 	for _, change := range []string{`{"spec":{"state":"Hibernated"}}`, `{"spec":{"state":"Reconcile","replicas":3}}`} {
 		b.patch(t, change)
 		b.awaitReason(t, felixv1.ConditionProgressing, felixv1.ReasonClaimTerminating)
 	}
 	b.patch(t, `{"spec":{"replicas":4}}`)
-	b.refuses(t, []string{"restart", "--wait", "--timeout", "30s"}, felixv1.ReasonClaimTerminating)
-	if b.untouched(t, pods); t.Failed() {
+	b.requireFailure(t, []string{"restart", "--wait", "--timeout", "30s"}, felixv1.ReasonClaimTerminating)
+	if b.requireNoRestarts(t, pods); t.Failed() {
 		return
 	}
 
 	b.followManual(t, "../../docs/operations/deleted-pvcs.md")
 	b.settled(t, brokers, 3*time.Minute)
-	after, err := b.get(begun)
+	after, err := b.get(suiteCtx)
 	testkit.Must(t, err)
 	if after.Status.ClusterID != before.Status.ClusterID || fmt.Sprint(after.Status.Volumes) != fmt.Sprint(before.Status.Volumes) {
 		t.Errorf("cluster %s on %v, was %s on %v", after.Status.ClusterID, after.Status.Volumes, before.Status.ClusterID, before.Status.Volumes)
@@ -78,20 +78,20 @@ func TestDeletedPVCsAreSaved(t *testing.T) {
 
 	// Deleting the FelixBroker comes last, because it cannot be cancelled.
 	for _, v := range after.Status.Volumes {
-		world.patch(t, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: v.Volume}}, `{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`)
+		kube.patch(t, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: v.Volume}}, `{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`)
 	}
 	pods = b.podIDs(t)
 	b.deleteClaims(t)
 	b.patch(t, `{"spec":{"deletionPolicy":"Delete"}}`)
-	testkit.Must(t, world.Delete(begun, after))
+	testkit.Must(t, kube.Delete(suiteCtx, after))
 	b.awaitReason(t, felixv1.ConditionProgressing, felixv1.ReasonDeleting)
 	always(t, 2*time.Second, "the pods keep running", func(ctx context.Context) error { return b.allReady(ctx, brokers) })
-	b.untouched(t, pods)
+	b.requireNoRestarts(t, pods)
 }
 
 func (b *broker) deleteClaims(t *testing.T) {
 	t.Helper()
-	testkit.Must(t, world.DeleteAllOf(begun, &corev1.PersistentVolumeClaim{}, client.InNamespace(b.namespace)))
+	testkit.Must(t, kube.DeleteAllOf(suiteCtx, &corev1.PersistentVolumeClaim{}, client.InNamespace(b.namespace)))
 }
 
 // awaitReason waits until a condition is False with a reason, for the current spec.
@@ -100,7 +100,7 @@ func (b *broker) awaitReason(t *testing.T, condition, reason string) {
 	eventually(t, 30*time.Second, condition+" reports "+reason, func(ctx context.Context) error {
 		fb, err := b.get(ctx)
 		if err == nil {
-			err = holds(fb.Status.Conditions, fb.Generation, condition, metav1.ConditionFalse)
+			err = hasCondition(fb.Status.Conditions, fb.Generation, condition, metav1.ConditionFalse)
 		}
 		if err != nil {
 			return err
@@ -129,7 +129,7 @@ func (b *broker) followManual(t *testing.T, page string) {
 	testkit.Must(t, clientcmd.WriteToFile(*config, kubeconfig))
 	testkit.Must(t, os.Symlink(os.Getenv("E2E_PLUGIN"), filepath.Join(dir, "kubectl-felix")))
 
-	ctx, cancel := context.WithTimeout(begun, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 5*time.Minute)
 	defer cancel()
 	shell := newcomer.Shell{Dir: dir, Env: append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+dir+":"+os.Getenv("PATH"))}
 	_, err = shell.Run(ctx, blocks)

@@ -40,18 +40,18 @@ func TestHandEditedObjects(t *testing.T) {
 	}
 	for _, what := range slices.Sorted(maps.Keys(deleted)) {
 		object := deleted[what]
-		if err := world.get(begun, object.GetNamespace(), object.GetName(), object); err != nil {
+		if err := kube.get(suiteCtx, object.GetNamespace(), object.GetName(), object); err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
 		was := object.GetUID()
 		// Orphan the pods, because cascading deletion is not under test.
-		if err := world.Delete(begun, object, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
+		if err := kube.Delete(suiteCtx, object, client.PropagationPolicy(metav1.DeletePropagationOrphan)); err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
 		}
 		took := eventually(t, 30*time.Second, what+" deleted", func(ctx context.Context) error {
-			if err := world.get(ctx, object.GetNamespace(), object.GetName(), object); err != nil {
+			if err := kube.get(ctx, object.GetNamespace(), object.GetName(), object); err != nil {
 				return err
 			}
 			if object.GetUID() == was {
@@ -62,10 +62,10 @@ func TestHandEditedObjects(t *testing.T) {
 		t.Logf("%s deleted: back after %s", what, took.Round(time.Millisecond))
 	}
 
-	world.patch(t, &appsv1.StatefulSet{ObjectMeta: at(b.name)}, `{"spec":{"replicas":5}}`)
+	kube.patch(t, &appsv1.StatefulSet{ObjectMeta: at(b.name)}, `{"spec":{"replicas":5}}`)
 	eventually(t, 30*time.Second, "StatefulSet scaled by hand", func(ctx context.Context) error {
 		var set appsv1.StatefulSet
-		if err := world.get(ctx, b.namespace, b.name, &set); err != nil {
+		if err := kube.get(ctx, b.namespace, b.name, &set); err != nil {
 			return err
 		}
 		if *set.Spec.Replicas != 3 {
@@ -73,10 +73,10 @@ func TestHandEditedObjects(t *testing.T) {
 		}
 		return nil
 	})
-	world.patch(t, &corev1.Service{ObjectMeta: at(b.name)}, `{"spec":{"selector":{"app.kubernetes.io/instance":"another"}}}`)
+	kube.patch(t, &corev1.Service{ObjectMeta: at(b.name)}, `{"spec":{"selector":{"app.kubernetes.io/instance":"another"}}}`)
 	eventually(t, 30*time.Second, "Service changed by hand", func(ctx context.Context) error {
 		var s corev1.Service
-		if err := world.get(ctx, b.namespace, b.name, &s); err != nil {
+		if err := kube.get(ctx, b.namespace, b.name, &s); err != nil {
 			return err
 		}
 		if s.Spec.Selector["app.kubernetes.io/instance"] != b.name {
@@ -84,10 +84,10 @@ func TestHandEditedObjects(t *testing.T) {
 		}
 		return nil
 	})
-	world.patch(t, &corev1.ConfigMap{ObjectMeta: at(b.name + "-config")}, `{"data":{"felix.yaml":"nonsense: true\n"}}`)
+	kube.patch(t, &corev1.ConfigMap{ObjectMeta: at(b.name + "-config")}, `{"data":{"felix.yaml":"nonsense: true\n"}}`)
 	eventually(t, 30*time.Second, "configuration changed by hand", func(ctx context.Context) error {
 		var m corev1.ConfigMap
-		if err := world.get(ctx, b.namespace, b.name+"-config", &m); err != nil {
+		if err := kube.get(ctx, b.namespace, b.name+"-config", &m); err != nil {
 			return err
 		}
 		if strings.Contains(m.Data["felix.yaml"], "nonsense") {
@@ -96,7 +96,7 @@ func TestHandEditedObjects(t *testing.T) {
 		return nil
 	})
 	b.settled(t, 3, 3*time.Minute)
-	b.untouched(t, before)
+	b.requireNoRestarts(t, before)
 }
 
 // watched lists the kinds that must not be written in the steady state.
@@ -123,7 +123,7 @@ func (b *broker) versions(ctx context.Context) (map[string]string, error) {
 	for _, gvk := range watched {
 		list := &unstructured.UnstructuredList{}
 		list.SetGroupVersionKind(gvk)
-		if err := world.List(ctx, list, client.InNamespace(b.namespace)); err != nil {
+		if err := kube.List(ctx, list, client.InNamespace(b.namespace)); err != nil {
 			return nil, err
 		}
 		for _, item := range list.Items {
@@ -144,7 +144,7 @@ func TestSteadyState(t *testing.T) {
 	// Namespaces of earlier tests cause writes while they terminate.
 	eventually(t, 3*time.Minute, "no namespace is on its way out", func(ctx context.Context) error {
 		var all corev1.NamespaceList
-		if err := world.List(ctx, &all); err != nil {
+		if err := kube.List(ctx, &all); err != nil {
 			return err
 		}
 		for i := range all.Items {
@@ -229,7 +229,7 @@ func operatorWrites(ctx context.Context) (map[string]int, error) {
 	if port == "" {
 		return nil, errors.New("the operator's container has no port named metrics")
 	}
-	text, err := world.kube.CoreV1().Pods(operator.namespace).ProxyGet("http", pods[0].Name, port, "/metrics", nil).DoRaw(ctx)
+	text, err := kube.kube.CoreV1().Pods(operator.namespace).ProxyGet("http", pods[0].Name, port, "/metrics", nil).DoRaw(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func (b *broker) deleteLeader(t *testing.T, how client.DeleteOption) {
 	if how != nil {
 		options = append(options, how)
 	}
-	if err := world.Delete(begun, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: name}}, options...); err != nil {
+	if err := kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: name}}, options...); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, time.Minute, "the pod's successor", func(context.Context) error {
@@ -76,14 +76,14 @@ func TestNodePowerCut(t *testing.T) {
 		// Later tests need the node even if this one fails.
 		on := func() { power(t, "on", victim) }
 		defer func() { on() }()
-		l.flowing(t, 1000, time.Minute)
+		l.awaitAcks(t, 1000, time.Minute)
 		eventually(t, 2*time.Minute, "Kubernetes notices", func(ctx context.Context) error {
 			if nodeReady(ctx, victim) {
 				return errors.New("the node is ready")
 			}
 			return nil
 		})
-		l.flowing(t, 2000, time.Minute)
+		l.awaitAcks(t, 2000, time.Minute)
 		eventually(t, time.Minute, "the status says that a broker is down", func(ctx context.Context) error {
 			if b.isSettled(ctx, 3) == nil {
 				return errors.New("it says that all is well")
@@ -112,7 +112,7 @@ func TestMajorityLost(t *testing.T) {
 	mustHave(t, env.power, "E2E_POWER")
 	long(t)
 	b := shared(t)
-	fb, err := b.get(begun)
+	fb, err := b.get(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestMajorityLost(t *testing.T) {
 	stays := b.pods(t)[b.name+"-0"].Spec.NodeName
 	delete(nodes, stays)
 	l := b.startLoad(t, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{corev1.LabelHostname: stays} })
-	l.flowing(t, 1000, time.Minute)
+	l.awaitAcks(t, 1000, time.Minute)
 	for node := range nodes {
 		power(t, "off", node)
 		t.Cleanup(func() { power(t, "on", node) })
@@ -155,7 +155,7 @@ func TestMajorityLost(t *testing.T) {
 		power(t, "on", node)
 	}
 	measured("majority lost: all in sync after its return", b.settled(t, 3, 5*time.Minute))
-	l.flowing(t, 1000, 2*time.Minute)
+	l.awaitAcks(t, 1000, 2*time.Minute)
 	r := l.finish(t)
 	for _, wrong := range r.Wrong() {
 		t.Error(wrong)
@@ -170,14 +170,14 @@ func TestMajorityLost(t *testing.T) {
 
 func power(t *testing.T, state, node string) {
 	t.Helper()
-	if out, err := exec.CommandContext(begun, env.power, state, node).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(suiteCtx, env.power, state, node).CombinedOutput(); err != nil {
 		t.Fatalf("%s %s %s: %v: %s", env.power, state, node, err, out)
 	}
 }
 
 func nodeReady(ctx context.Context, name string) bool {
 	var n corev1.Node
-	if err := world.get(ctx, "", name, &n); err != nil {
+	if err := kube.get(ctx, "", name, &n); err != nil {
 		return false
 	}
 	for _, c := range n.Status.Conditions {
@@ -191,7 +191,7 @@ func nodeReady(ctx context.Context, name string) bool {
 func (b *broker) claimIDs(t *testing.T) map[string]string {
 	t.Helper()
 	var list corev1.PersistentVolumeClaimList
-	if err := world.List(begun, &list, client.InNamespace(b.namespace)); err != nil {
+	if err := kube.List(suiteCtx, &list, client.InNamespace(b.namespace)); err != nil {
 		t.Fatal(err)
 	}
 	ids := map[string]string{}
@@ -211,16 +211,16 @@ func TestClaimLost(t *testing.T) {
 		name := b.leader(t)
 		claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: "data-" + name}}
 		before := b.claimIDs(t)[claim.Name]
-		if err := world.Delete(begun, claim); err != nil {
+		if err := kube.Delete(suiteCtx, claim); err != nil {
 			t.Fatal(err)
 		}
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: name}}
-		if err := world.Delete(begun, pod, client.GracePeriodSeconds(1)); err != nil {
+		if err := kube.Delete(suiteCtx, pod, client.GracePeriodSeconds(1)); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, 3*time.Minute, "another claim", func(ctx context.Context) error {
 			var c corev1.PersistentVolumeClaim
-			if err := world.get(ctx, b.namespace, claim.Name, &c); err != nil {
+			if err := kube.get(ctx, b.namespace, claim.Name, &c); err != nil {
 				return err
 			}
 			if string(c.UID) == before || c.Status.Phase != corev1.ClaimBound {
@@ -234,7 +234,7 @@ func TestClaimLost(t *testing.T) {
 
 // gone returns an error if the object still exists.
 func gone(ctx context.Context, namespace, name string, object client.Object) error {
-	err := world.get(ctx, namespace, name, object)
+	err := kube.get(ctx, namespace, name, object)
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil

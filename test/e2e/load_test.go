@@ -23,7 +23,7 @@ import (
 // grant creates a ServiceAccount with the given verbs, if any, on the namespace's streams.
 func (b *broker) grant(ctx context.Context, account string, verbs ...string) error {
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: account}
-	if err := world.apply(ctx, &corev1.ServiceAccount{ObjectMeta: object}); err != nil || len(verbs) == 0 {
+	if err := kube.apply(ctx, &corev1.ServiceAccount{ObjectMeta: object}); err != nil || len(verbs) == 0 {
 		return err
 	}
 	return b.allow(ctx, account, verbs...)
@@ -32,13 +32,13 @@ func (b *broker) grant(ctx context.Context, account string, verbs ...string) err
 // allow grants a ServiceAccount the given verbs on the namespace's streams.
 func (b *broker) allow(ctx context.Context, account string, verbs ...string) error {
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: account}
-	err := world.apply(ctx, &rbacv1.Role{ObjectMeta: object, Rules: []rbacv1.PolicyRule{
+	err := kube.apply(ctx, &rbacv1.Role{ObjectMeta: object, Rules: []rbacv1.PolicyRule{
 		{APIGroups: []string{"felix.dev"}, Resources: []string{"felixstreams"}, Verbs: verbs},
 	}})
 	if err != nil {
 		return err
 	}
-	return world.apply(ctx, &rbacv1.RoleBinding{
+	return kube.apply(ctx, &rbacv1.RoleBinding{
 		ObjectMeta: object,
 		RoleRef:    rbacv1.RoleRef{APIGroup: "rbac.authorization.k8s.io", Kind: "Role", Name: account},
 		Subjects:   []rbacv1.Subject{{Kind: "ServiceAccount", Namespace: b.namespace, Name: account}},
@@ -108,25 +108,25 @@ func (b *broker) startLoad(t *testing.T, change func(*corev1.Pod)) *load {
 	}
 	// Wait for the bundle first, so that the kubelet's mount backoff is not attributed to the brokers.
 	eventually(t, 2*time.Minute, "the CA bundle for clients", func(ctx context.Context) error {
-		return world.get(ctx, b.namespace, b.name+"-ca", &corev1.ConfigMap{})
+		return kube.get(ctx, b.namespace, b.name+"-ca", &corev1.ConfigMap{})
 	})
-	if err := world.Create(begun, pod); err != nil {
+	if err := kube.Create(suiteCtx, pod); err != nil {
 		t.Fatal(err)
 	}
 	l := &load{b: b, name: pod.Name}
 	t.Cleanup(func() {
-		ctx := context.WithoutCancel(begun)
+		ctx := context.WithoutCancel(suiteCtx)
 		if t.Failed() {
-			world.keepEverything(title(t))
+			kube.saveDiagnostics(title(t))
 		}
-		_ = world.Delete(ctx, pod, client.GracePeriodSeconds(0))
+		_ = kube.Delete(ctx, pod, client.GracePeriodSeconds(0))
 	})
 	return l
 }
 
 func (l *load) report(ctx context.Context) (report.Report, error) {
 	var r report.Report
-	text, err := world.kube.CoreV1().Pods(l.b.namespace).ProxyGet("http", l.name, "9090", "/report", nil).DoRaw(ctx)
+	text, err := kube.kube.CoreV1().Pods(l.b.namespace).ProxyGet("http", l.name, "9090", "/report", nil).DoRaw(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -140,7 +140,7 @@ func (l *load) report(ctx context.Context) (report.Report, error) {
 }
 
 // awaitAcks waits until the given number of further records are acknowledged.
-func (l *load) flowing(t *testing.T, records uint64, within time.Duration) report.Report {
+func (l *load) awaitAcks(t *testing.T, records uint64, within time.Duration) report.Report {
 	t.Helper()
 	var last report.Report
 	var until uint64
@@ -163,8 +163,8 @@ func (l *load) flowing(t *testing.T, records uint64, within time.Duration) repor
 // finish stops the load and returns its final report.
 func (l *load) finish(t *testing.T) report.Report {
 	t.Helper()
-	err := world.kube.CoreV1().RESTClient().Post().Namespace(l.b.namespace).Resource("pods").
-		Name(l.name + ":9090").SubResource("proxy").Suffix("stop").Do(begun).Error()
+	err := kube.kube.CoreV1().RESTClient().Post().Namespace(l.b.namespace).Resource("pods").
+		Name(l.name + ":9090").SubResource("proxy").Suffix("stop").Do(suiteCtx).Error()
 	if err != nil {
 		t.Fatalf("telling the load client to stop: %v", err)
 	}
@@ -190,14 +190,14 @@ func (b *broker) underLoad(t *testing.T, what string, do func()) report.Report {
 // during is like underLoad, for a load that is already running.
 func (l *load) during(t *testing.T, what string, do func()) report.Report {
 	t.Helper()
-	l.flowing(t, 500, 2*time.Minute)
+	l.awaitAcks(t, 500, 2*time.Minute)
 	began := time.Now()
 	do()
 	took := time.Since(began)
 	if t.Failed() {
 		return report.Report{}
 	}
-	l.flowing(t, 1000, 2*time.Minute)
+	l.awaitAcks(t, 1000, 2*time.Minute)
 	r := l.finish(t)
 	for _, wrong := range r.Wrong() {
 		t.Errorf("%s: %s", what, wrong)
@@ -220,13 +220,13 @@ func (b *broker) once(t *testing.T, account string, change func(*corev1.Pod), ar
 	if change != nil {
 		change(pod)
 	}
-	if err := world.Create(begun, pod); err != nil {
+	if err := kube.Create(suiteCtx, pod); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), pod, client.GracePeriodSeconds(0)) })
+	t.Cleanup(func() { _ = kube.Delete(context.WithoutCancel(suiteCtx), pod, client.GracePeriodSeconds(0)) })
 	eventually(t, 2*time.Minute, "the client's end", func(ctx context.Context) error {
 		var p corev1.Pod
-		if err := world.get(ctx, b.namespace, pod.Name, &p); err != nil {
+		if err := kube.get(ctx, b.namespace, pod.Name, &p); err != nil {
 			return err
 		}
 		if p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
@@ -234,7 +234,7 @@ func (b *broker) once(t *testing.T, account string, change func(*corev1.Pod), ar
 		}
 		return nil
 	})
-	text, err := world.log(begun, b.namespace, pod.Name, false)
+	text, err := kube.log(suiteCtx, b.namespace, pod.Name, false)
 	if err != nil {
 		t.Fatal(err)
 	}

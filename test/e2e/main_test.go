@@ -14,7 +14,7 @@ import (
 )
 
 // settings come from the environment variables that README.md describes.
-type needed struct {
+type settings struct {
 	image, nextImage string
 	power            string // a command, run as POWER off NODE or POWER on NODE
 	helm             string // path of helm
@@ -24,10 +24,10 @@ type needed struct {
 }
 
 var (
-	env   needed
-	world *kubernetesWorld
+	env  settings
+	kube *kubeCluster
 	// suiteCtx is canceled when the tests are interrupted. Every wait uses it.
-	begun context.Context
+	suiteCtx context.Context
 )
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -35,8 +35,8 @@ func TestMain(m *testing.M) { os.Exit(run(m)) }
 func run(m *testing.M) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	begun = ctx
-	env = needed{
+	suiteCtx = ctx
+	env = settings{
 		image: os.Getenv("E2E_IMAGE"), nextImage: os.Getenv("E2E_IMAGE_NEXT"), power: os.Getenv("E2E_POWER"),
 		helm:      os.Getenv("E2E_HELM"),
 		artifacts: os.Getenv("E2E_ARTIFACTS"), short: os.Getenv("E2E_SHORT") != "", keep: os.Getenv("E2E_KEEP") != "",
@@ -46,20 +46,20 @@ func run(m *testing.M) int {
 		return 1
 	}
 	var err error
-	if world, err = connect(os.Getenv("KUBECONFIG")); err != nil {
+	if kube, err = connect(os.Getenv("KUBECONFIG")); err != nil {
 		fmt.Fprintln(os.Stderr, "the cluster of KUBECONFIG:", err)
 		return 1
 	}
 	began := time.Now()
 	if err := installOperator(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "the operator cannot be installed:", err)
-		world.keepEverything("install")
+		kube.saveDiagnostics("install")
 		return 1
 	}
 	measured("operator installed and available", time.Since(began))
 	code := m.Run()
 	if !env.keep {
-		if err := removeOurs(context.WithoutCancel(ctx)); err != nil {
+		if err := deleteTestNamespaces(context.WithoutCancel(ctx)); err != nil {
 			fmt.Fprintln(os.Stderr, "cleaning up:", err)
 			code = 1
 		}

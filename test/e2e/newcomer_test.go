@@ -43,25 +43,25 @@ func TestNewcomer(t *testing.T) {
 	restrictNewcomer(t, blocks)
 	emptyCluster(t)
 	defer func() {
-		if err := installOperator(begun); err != nil {
+		if err := installOperator(suiteCtx); err != nil {
 			t.Error("the operator of the other tests:", err)
 		}
 	}()
-	if err := world.makeNamespace(begun, newcomerNamespace); err != nil {
+	if err := kube.createNamespace(suiteCtx, newcomerNamespace); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Must(t, world.apply(begun, &rbacv1.RoleBinding{
+	testkit.Must(t, kube.apply(suiteCtx, &rbacv1.RoleBinding{
 		ObjectMeta: metav1.ObjectMeta{Namespace: newcomerNamespace, Name: newcomerUser},
 		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "admin"},
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: newcomerUser}},
 	}))
 	s := newcomer.Shell{Dir: root, Env: newcomersEnvironment(t)}
-	ctx, cancel := context.WithTimeout(begun, 10*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 10*time.Minute)
 	defer cancel()
 	began := time.Now()
 	printed, err := s.Run(ctx, blocks)
 	if err != nil {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 		t.Fatal(err)
 	}
 	measured("quick start, from install to uninstall", time.Since(began))
@@ -80,12 +80,12 @@ func TestNewcomer(t *testing.T) {
 	if err := newcomer.Shown(blocks, printed, want); err != nil {
 		t.Error(err)
 	}
-	left, err := world.kube.CoreV1().PersistentVolumeClaims(newcomerNamespace).List(begun, metav1.ListOptions{})
+	left, err := kube.kube.CoreV1().PersistentVolumeClaims(newcomerNamespace).List(suiteCtx, metav1.ListOptions{})
 	if err != nil || len(left.Items) > 0 {
 		t.Errorf("%d claims are left, %v", len(left.Items), err)
 	}
 	for _, object := range []string{"CustomResourceDefinition/felixbrokers.felix.dev", "ClusterRole/felix-broker", "ClusterRole/felix-operator", "Namespace/felix-system"} {
-		if err := goneByName(begun, object); err != nil {
+		if err := goneByName(suiteCtx, object); err != nil {
 			t.Error(err)
 		}
 	}
@@ -122,12 +122,12 @@ echo "warnings=$(kubectl get events --field-selector type=Warning,involvedObject
 // emptyCluster deletes the other tests' objects. Later tests recreate the shared FelixBroker.
 func emptyCluster(t *testing.T) {
 	t.Helper()
-	if err := removeOurs(begun); err != nil {
+	if err := deleteTestNamespaces(suiteCtx); err != nil {
 		t.Fatal(err)
 	}
-	world.namespaces = nil
+	kube.namespaces = nil
 	sharedBroker.once, sharedBroker.b, sharedBroker.err = sync.Once{}, nil, nil
-	ctx, cancel := context.WithTimeout(begun, 3*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 3*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "kubectl", "delete", "--ignore-not-found", "--wait", "-k", "../../config/default").CombinedOutput()
 	if err != nil {
@@ -176,7 +176,7 @@ func goneByName(ctx context.Context, object string) error {
 	u.SetAPIVersion(map[string]string{
 		"CustomResourceDefinition": "apiextensions.k8s.io/v1", "ClusterRole": "rbac.authorization.k8s.io/v1", "Namespace": "v1",
 	}[kind])
-	if err := world.get(ctx, "", name, u); !apierrors.IsNotFound(err) {
+	if err := kube.get(ctx, "", name, u); !apierrors.IsNotFound(err) {
 		return fmt.Errorf("%s is left: %w", object, err)
 	}
 	return nil

@@ -26,8 +26,8 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 	weed := os.Getenv("E2E_SEAWEEDFS")
 	mustHave(t, weed, "E2E_SEAWEEDFS")
 	const namespace = "felix-e2e-s3"
-	testkit.Must(t, world.clearNamespace(begun, namespace))
-	world.namespaces = append(world.namespaces, namespace)
+	testkit.Must(t, kube.clearNamespace(suiteCtx, namespace))
+	kube.namespaces = append(kube.namespaces, namespace)
 	object := metav1.ObjectMeta{Namespace: namespace, Name: "s3", Labels: map[string]string{"app": "s3"}}
 	pod := &corev1.Pod{ObjectMeta: object, Spec: corev1.PodSpec{
 		AutomountServiceAccountToken: new(false), EnableServiceLinks: new(false), TerminationGracePeriodSeconds: new(int64(1)),
@@ -54,12 +54,12 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
 	for _, o := range []client.Object{ns, service, pod} {
 		// The pod is rejected until the namespace has its default ServiceAccount.
-		eventually(t, time.Minute, "create the S3 server", func(ctx context.Context) error { return world.apply(ctx, o) })
+		eventually(t, time.Minute, "create the S3 server", func(ctx context.Context) error { return kube.apply(ctx, o) })
 	}
-	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), ns) })
+	t.Cleanup(func() { _ = kube.Delete(context.WithoutCancel(suiteCtx), ns) })
 	// A bucket is a directory of the filer, which creates it with its first file.
 	eventually(t, 2*time.Minute, "create the bucket", func(ctx context.Context) error {
-		_, err := world.kube.CoreV1().RESTClient().Put().Namespace(namespace).Resource("services").Name("s3:filer").
+		_, err := kube.kube.CoreV1().RESTClient().Put().Namespace(namespace).Resource("services").Name("s3:filer").
 			SubResource("proxy").Suffix("buckets", s3server.Bucket, "created").Body([]byte("x")).DoRaw(ctx)
 		return err
 	})
@@ -71,7 +71,7 @@ func startObjectStore(t *testing.T) felixv1.BackupLocation {
 
 func (b *broker) storeCredentials(t *testing.T, name, secretKey string) {
 	t.Helper()
-	testkit.Must(t, world.apply(begun, &corev1.Secret{
+	testkit.Must(t, kube.apply(suiteCtx, &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: name},
 		StringData: map[string]string{"AWS_ACCESS_KEY_ID": s3server.AccessKey, "AWS_SECRET_ACCESS_KEY": secretKey},
 	}))

@@ -52,8 +52,8 @@ func (b *broker) withStream(t *testing.T, name string) *broker {
 	t.Helper()
 	stream := b.streamObject(name, felixv1.DurabilityQuorum)
 	stream.Spec.Shards = shards
-	testkit.Must(t, world.apply(begun, stream))
-	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), stream) })
+	testkit.Must(t, kube.apply(suiteCtx, stream))
+	t.Cleanup(func() { _ = kube.Delete(context.WithoutCancel(suiteCtx), stream) })
 	eventually(t, time.Minute, "the stream is ready", func(ctx context.Context) error { return b.streamReady(ctx, name) })
 	return &broker{namespace: b.namespace, name: b.name, stream: name}
 }
@@ -67,12 +67,12 @@ func (b *broker) portForward(t *testing.T, pod string) string {
 	service := desired.ClientService(owner)
 	service.Name, service.Labels, service.OwnerReferences = "forward-"+pod, nil, nil
 	service.Spec.Selector = map[string]string{desired.LabelPodName: pod}
-	testkit.Must(t, world.Create(begun, service))
-	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), service) })
+	testkit.Must(t, kube.Create(suiteCtx, service))
+	t.Cleanup(func() { _ = kube.Delete(context.WithoutCancel(suiteCtx), service) })
 	addr := testkit.FreeAddr(t)
 	host, port, err := net.SplitHostPort(addr)
 	testkit.Must(t, err)
-	r := &running{cmd: exec.CommandContext(begun, "kubectl", "--namespace", b.namespace, "port-forward", "--address", host, "service/"+service.Name, port+":5000")}
+	r := &running{cmd: exec.CommandContext(suiteCtx, "kubectl", "--namespace", b.namespace, "port-forward", "--address", host, "service/"+service.Name, port+":5000")}
 	r.cmd.Stdout, r.cmd.Stderr = r, r
 	testkit.Must(t, r.cmd.Start())
 	t.Cleanup(func() {
@@ -80,7 +80,7 @@ func (b *broker) portForward(t *testing.T, pod string) string {
 		_ = r.cmd.Wait()
 		t.Log(r.printed())
 	})
-	eventually(t, time.Minute, "the port-forward listens", func(context.Context) error { return says(r.printed(), "Forwarding from") })
+	eventually(t, time.Minute, "the port-forward listens", func(context.Context) error { return containsAll(r.printed(), "Forwarding from") })
 	return addr
 }
 
@@ -105,14 +105,14 @@ func (b *broker) nodePort(t *testing.T) (addr string) {
 		return fmt.Errorf("listeners: %v", fb.Status.Listeners)
 	})
 	b.settled(t, 3, 4*time.Minute)
-	b.untouched(t, before)
+	b.requireNoRestarts(t, before)
 	return addr
 }
 
 func (b *broker) dial(t *testing.T, addr string) (c *felix.Client) {
 	t.Helper()
 	var bundle corev1.ConfigMap
-	testkit.Must(t, world.get(begun, b.namespace, b.name+"-ca", &bundle))
+	testkit.Must(t, kube.get(suiteCtx, b.namespace, b.name+"-ca", &bundle))
 	cfg := felix.Config{
 		Addrs: []string{addr}, Transport: felix.TransportTCP, Tenant: b.namespace, Token: b.token(t, "load"), RootCAs: x509.NewCertPool(),
 		// A busy API server can stall the tunnel, and kubectl exits if a forwarded connection is reset.
@@ -132,7 +132,7 @@ func (b *broker) dial(t *testing.T, addr string) (c *felix.Client) {
 // useAllShards checks that every record arrives once and in order before, while and after the leader's pod is replaced.
 func (b *broker) useAllShards(t *testing.T, c *felix.Client, leader string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(begun, 6*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 6*time.Minute)
 	defer cancel()
 	stream := felix.Stream{Namespace: "default", Name: b.stream}
 	layout, err := c.Shards(ctx, stream)
@@ -179,7 +179,7 @@ func (b *broker) useAllShards(t *testing.T, c *felix.Client, leader string) {
 func (b *broker) replaceDuring(t *testing.T, name string, round func()) {
 	t.Helper()
 	old := b.pods(t)[name]
-	testkit.Must(t, world.Delete(begun, old.DeepCopy()))
+	testkit.Must(t, kube.Delete(suiteCtx, old.DeepCopy()))
 	eventually(t, 4*time.Minute, "the leader is replaced", func(context.Context) error {
 		round()
 		if pod := b.pods(t)[name]; pod.UID == old.UID || !podReady(pod) {
@@ -222,8 +222,8 @@ func (b *broker) useAllShardsWithPlugin(t *testing.T) {
 	round()
 	b.replaceDuring(t, b.leader(t), round)
 	testkit.Must(t, records.Close())
-	testkit.Must(t, pub.end(t))
-	testkit.Must(t, sub.ends(t, syscall.SIGINT))
+	testkit.Must(t, pub.wait(t))
+	testkit.Must(t, sub.stop(t, syscall.SIGINT))
 	last, seen := map[int]int{}, map[int]bool{}
 	for line := range strings.Lines(sub.printed()) {
 		var r struct {

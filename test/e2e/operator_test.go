@@ -52,7 +52,7 @@ func installOperator(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := world.apply(ctx, &u); err != nil {
+		if err := kube.apply(ctx, &u); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func useOurImage(u *unstructured.Unstructured) error {
 
 func operatorAvailable(ctx context.Context) error {
 	var d appsv1.Deployment
-	if err := world.get(ctx, operator.namespace, operator.name, &d); err != nil {
+	if err := kube.get(ctx, operator.namespace, operator.name, &d); err != nil {
 		return err
 	}
 	if d.Status.ObservedGeneration < d.Generation || d.Status.AvailableReplicas < *d.Spec.Replicas || d.Status.UpdatedReplicas < *d.Spec.Replicas {
@@ -93,11 +93,11 @@ func operatorAvailable(ctx context.Context) error {
 // operatorPods returns the live operator pods and the number of terminating ones.
 func operatorPods(ctx context.Context) (alive []corev1.Pod, going int, err error) {
 	var d appsv1.Deployment
-	if err := world.get(ctx, operator.namespace, operator.name, &d); err != nil {
+	if err := kube.get(ctx, operator.namespace, operator.name, &d); err != nil {
 		return nil, 0, err
 	}
 	var pods corev1.PodList
-	err = world.List(ctx, &pods, client.InNamespace(operator.namespace), client.MatchingLabels(d.Spec.Selector.MatchLabels))
+	err = kube.List(ctx, &pods, client.InNamespace(operator.namespace), client.MatchingLabels(d.Spec.Selector.MatchLabels))
 	for _, p := range pods.Items {
 		if p.DeletionTimestamp == nil {
 			alive = append(alive, p)
@@ -111,12 +111,12 @@ func operatorPods(ctx context.Context) (alive []corev1.Pod, going int, err error
 // killOperator deletes the operator's pod without a grace period.
 func killOperator(t *testing.T) {
 	t.Helper()
-	pods, _, err := operatorPods(begun)
+	pods, _, err := operatorPods(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range pods {
-		if err := world.Delete(begun, &p, client.GracePeriodSeconds(0)); client.IgnoreNotFound(err) != nil {
+		if err := kube.Delete(suiteCtx, &p, client.GracePeriodSeconds(0)); client.IgnoreNotFound(err) != nil {
 			t.Fatal(err)
 		}
 	}
@@ -126,7 +126,7 @@ func killOperator(t *testing.T) {
 func scaleOperator(t *testing.T, replicas int) {
 	t.Helper()
 	d := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: operator.namespace, Name: operator.name}}
-	world.patch(t, d, fmt.Sprintf(`{"spec":{"replicas":%d}}`, replicas))
+	kube.patch(t, d, fmt.Sprintf(`{"spec":{"replicas":%d}}`, replicas))
 	eventually(t, 2*time.Minute, fmt.Sprintf("operator scaled to %d", replicas), func(ctx context.Context) error {
 		alive, going, err := operatorPods(ctx)
 		if err == nil && (len(alive) != replicas || replicas == 0 && going > 0) {
@@ -171,24 +171,24 @@ func TestWithoutOperator(t *testing.T) {
 		scaleOperator(t, 0)
 		defer scaleOperator(t, 1)
 		made := b.streamObject("without-operator", felixv1.DurabilityQuorum)
-		if err := world.Create(begun, made, owner); err != nil {
+		if err := kube.Create(suiteCtx, made, owner); err != nil {
 			t.Errorf("a valid stream was not accepted: %v", err)
 		}
-		world.patch(t, made, `{"spec":{"shards":2}}`)
+		kube.patch(t, made, `{"spec":{"shards":2}}`)
 		bad := b.streamObject("bad", felixv1.DurabilityQuorum)
 		bad.Spec.Shards = 1000
-		if err := world.Create(begun, bad, owner); !apierrors.IsInvalid(err) {
+		if err := kube.Create(suiteCtx, bad, owner); !apierrors.IsInvalid(err) {
 			t.Errorf("an invalid stream was not refused: %v", err)
 		}
 		gone := b.streamObject("gone", felixv1.DurabilityQuorum)
-		if err := world.Create(begun, gone, owner); err != nil {
+		if err := kube.Create(suiteCtx, gone, owner); err != nil {
 			t.Errorf("a valid stream was not accepted: %v", err)
 		}
-		if err := world.Delete(begun, gone); err != nil {
+		if err := kube.Delete(suiteCtx, gone); err != nil {
 			t.Errorf("a stream was not deleted: %v", err)
 		}
 		eventually(t, 10*time.Second, "a deleted stream goes", func(ctx context.Context) error {
-			if err := world.get(ctx, b.namespace, "gone", &felixv1.FelixStream{}); !apierrors.IsNotFound(err) {
+			if err := kube.get(ctx, b.namespace, "gone", &felixv1.FelixStream{}); !apierrors.IsNotFound(err) {
 				return fmt.Errorf("it is there: %w", err)
 			}
 			return nil
@@ -197,7 +197,7 @@ func TestWithoutOperator(t *testing.T) {
 	eventually(t, time.Minute, "the stream that was made meanwhile is ready", func(ctx context.Context) error {
 		return b.streamReady(ctx, "without-operator")
 	})
-	if err := world.Delete(begun, b.streamObject("without-operator", felixv1.DurabilityQuorum)); err != nil {
+	if err := kube.Delete(suiteCtx, b.streamObject("without-operator", felixv1.DurabilityQuorum)); err != nil {
 		t.Error(err)
 	}
 }

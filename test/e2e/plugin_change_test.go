@@ -31,7 +31,7 @@ func TestPluginChanges(t *testing.T) {
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, errs)
 		}
-		return says(out, "group 0: leadership transferred from "+c.Leader+" to "+to)
+		return containsAll(out, "group 0: leadership transferred from "+c.Leader+" to "+to)
 	})
 	// Compare terms, because rebalancing may since have returned leadership to the original broker.
 	term := func(c admin.ClusterStatus) uint64 {
@@ -43,25 +43,25 @@ func TestPluginChanges(t *testing.T) {
 		}
 		return nil
 	})
-	b.evacuates(t, to)
+	b.evacuate(t, to)
 	b.felix(t, []string{"pause"}, "paused reconciliation of")
 	eventually(t, time.Minute, "it is paused", func(ctx context.Context) error {
 		fb, err := b.get(ctx)
 		if err != nil {
 			return err
 		}
-		return holds(fb.Status.Conditions, fb.Generation, felixv1.ConditionPaused, metav1.ConditionTrue)
+		return hasCondition(fb.Status.Conditions, fb.Generation, felixv1.ConditionPaused, metav1.ConditionTrue)
 	})
 	b.felix(t, []string{"pause"}, "is already paused")
 	b.felix(t, []string{"status"}, "state Paused: reconciliation is suspended")
-	b.refuses(t, []string{"restart"}, "is paused; run 'kubectl felix resume' first")
-	b.refuses(t, []string{"wake"}, "is paused, not hibernated; use 'kubectl felix resume'")
+	b.requireFailure(t, []string{"restart"}, "is paused; run 'kubectl felix resume' first")
+	b.requireFailure(t, []string{"wake"}, "is paused, not hibernated; use 'kubectl felix resume'")
 	b.felix(t, []string{"resume"}, "resumed reconciliation of")
 	b.settled(t, 3, time.Minute)
-	b.refuses(t, []string{"drain", b.name + "-2"}, "the operator would revert")
-	b.refuses(t, []string{"drain", b.name + "-7"}, b.name+"-7 is not a broker of")
-	b.refuses(t, []string{"recover", "--recreate", "--confirm", "anything"}, "--recreate requires confirmed quorum loss")
-	b.refuses(t, []string{"recover", "--give-up", b.name + "-2"}, b.name+"-2 is up: its volume is in use")
+	b.requireFailure(t, []string{"drain", b.name + "-2"}, "the operator would revert")
+	b.requireFailure(t, []string{"drain", b.name + "-7"}, b.name+"-7 is not a broker of")
+	b.requireFailure(t, []string{"recover", "--recreate", "--confirm", "anything"}, "--recreate requires confirmed quorum loss")
+	b.requireFailure(t, []string{"recover", "--give-up", b.name + "-2"}, b.name+"-2 is up: its volume is in use")
 	long(t)
 	before := b.podIDs(t)
 	b.felix(t, []string{"restart", "--wait", "--timeout", "4m"}, "requested a rolling restart", "all brokers have been restarted")
@@ -82,9 +82,9 @@ func TestPluginChanges(t *testing.T) {
 	})
 	b.felix(t, []string{"recover"}, "is hibernated: its volumes are retained")
 	b.felix(t, []string{"status"}, "state Hibernated: no pods", "data-"+b.name+"-2")
-	b.refuses(t, []string{"restart"}, "is hibernated; run 'kubectl felix wake' first")
-	b.refuses(t, []string{"pub", b.stream, "x", "--account", "load"}, "is hibernated; run 'kubectl felix wake' first")
-	b.refuses(t, []string{"resume"}, "is hibernated, not paused; use 'kubectl felix wake'")
+	b.requireFailure(t, []string{"restart"}, "is hibernated; run 'kubectl felix wake' first")
+	b.requireFailure(t, []string{"pub", b.stream, "x", "--account", "load"}, "is hibernated; run 'kubectl felix wake' first")
+	b.requireFailure(t, []string{"resume"}, "is hibernated, not paused; use 'kubectl felix wake'")
 	b.felix(t, []string{"wake"}, "are being started")
 	b.settled(t, 3, 3*time.Minute)
 }
@@ -100,7 +100,7 @@ func followerIn(c admin.ClusterStatus) string {
 }
 
 // evacuate transfers all of a broker's leaderships to other brokers.
-func (b *broker) evacuates(t *testing.T, node string) {
+func (b *broker) evacuate(t *testing.T, node string) {
 	t.Helper()
 	gave := false
 	// Retry, because the transfer does nothing while the other members lag.
@@ -117,7 +117,7 @@ func (b *broker) evacuates(t *testing.T, node string) {
 			return fmt.Errorf("%w: %s", err, errs)
 		}
 		for _, g := range led {
-			if err := says(out, fmt.Sprintf("group %d: leadership transferred from %s to ", g, node)); err != nil {
+			if err := containsAll(out, fmt.Sprintf("group %d: leadership transferred from %s to ", g, node)); err != nil {
 				return err
 			}
 		}

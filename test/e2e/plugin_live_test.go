@@ -44,7 +44,7 @@ func TestPluginTopLive(t *testing.T) {
 	b := shared(t)
 	for _, key := range []string{"q", "\x03"} {
 		person, command := terminal(t)
-		r := &running{cmd: b.pluginCommand(begun, "top", "--interval", "500ms")}
+		r := &running{cmd: b.pluginCommand(suiteCtx, "top", "--interval", "500ms")}
 		r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = command, command, &r.errs
 		r.cmd.Env = append(os.Environ(), "TERM=xterm-256color")
 		r.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
@@ -63,12 +63,12 @@ func TestPluginTopLive(t *testing.T) {
 			}
 		}()
 		eventually(t, time.Minute, "the live table", func(context.Context) error {
-			return says(r.printed(), "q to quit", b.name+"-0", b.name+"-2", "SUBSCRIBERS")
+			return containsAll(r.printed(), "q to quit", b.name+"-0", b.name+"-2", "SUBSCRIBERS")
 		})
 		if _, err := person.WriteString(key); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.end(t); err != nil {
+		if err := r.wait(t); err != nil {
 			t.Errorf("top, after %q: %v, %s", key, err, &r.errs)
 		}
 	}

@@ -24,16 +24,16 @@ import (
 func (b *broker) pluginStream(t *testing.T, name string) {
 	t.Helper()
 	stream := b.streamObject(name, felixv1.DurabilityQuorum)
-	if err := world.apply(begun, stream); err != nil {
+	if err := kube.apply(suiteCtx, stream); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = world.Delete(context.WithoutCancel(begun), stream) })
+	t.Cleanup(func() { _ = kube.Delete(context.WithoutCancel(suiteCtx), stream) })
 	eventually(t, time.Minute, "a stream of its own", func(ctx context.Context) error { return b.streamReady(ctx, name) })
 }
 
 // clientPods counts the pods that kubectl felix has created.
 func (b *broker) clientPods(ctx context.Context) (running, all int, err error) {
-	list, err := world.kube.CoreV1().Pods(b.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/managed-by=kubectl-felix"})
+	list, err := kube.kube.CoreV1().Pods(b.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/managed-by=kubectl-felix"})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -102,14 +102,14 @@ func TestPluginRecords(t *testing.T) {
 func TestPluginRecordsRefused(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
-	if err := b.grant(begun, "nobody"); err != nil {
+	if err := b.grant(suiteCtx, "nobody"); err != nil {
 		t.Fatal(err)
 	}
-	b.refuses(t, []string{"pub", b.stream, "x", "--account", "nobody"}, "forbidden", "publish")
-	b.refuses(t, []string{"sub", b.stream, "--account", "nobody"}, "forbidden", "subscribe")
-	b.refuses(t, []string{"pub", b.stream, "x", "--account", "unheard-of"}, `serviceaccount "unheard-of" not found`)
-	b.refuses(t, []string{"sub", "unheard-of"}, "there is no FelixStream unheard-of in namespace "+b.namespace)
-	b.refuses(t, []string{"sub", "--wire", "a/b/c"}, "--wire and --broker must be used together")
+	b.requireFailure(t, []string{"pub", b.stream, "x", "--account", "nobody"}, "forbidden", "publish")
+	b.requireFailure(t, []string{"sub", b.stream, "--account", "nobody"}, "forbidden", "subscribe")
+	b.requireFailure(t, []string{"pub", b.stream, "x", "--account", "unheard-of"}, `serviceaccount "unheard-of" not found`)
+	b.requireFailure(t, []string{"sub", "unheard-of"}, "there is no FelixStream unheard-of in namespace "+b.namespace)
+	b.requireFailure(t, []string{"sub", "--wire", "a/b/c"}, "--wire and --broker must be used together")
 	b.noClientPod(t)
 }
 
@@ -127,7 +127,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	defer signal.Stop(hangups)
 	for _, how := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
 		r := b.start(t, nil, []string{"sub", "--via=pod", name, "--from", "earliest", "--account", "load"}, "one\ntwo\n")
-		if err := r.ends(t, how); err != nil || r.errs.Len() > 0 {
+		if err := r.stop(t, how); err != nil || r.errs.Len() > 0 {
 			t.Errorf("sub, %s: %v, %s", how, err, &r.errs)
 		}
 		b.noClientPod(t)
@@ -141,7 +141,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 		}
 		return err
 	})
-	_ = r.ends(t, syscall.SIGINT)
+	_ = r.stop(t, syscall.SIGINT)
 	b.noClientPod(t)
 
 	// Close the output pipe early, as `| head -1` does.
@@ -149,7 +149,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r = &running{cmd: b.pluginCommand(begun, "sub", "--via=pod", name, "--from", "earliest", "--account", "load")}
+	r = &running{cmd: b.pluginCommand(suiteCtx, "sub", "--via=pod", name, "--from", "earliest", "--account", "load")}
 	r.cmd.Stdout, r.cmd.Stderr = write, &r.errs
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 	}
 	_ = read.Close()
 	b.felix(t, []string{"pub", name, "three", "--account", "load"}) // the next write detects the closed pipe
-	if err := r.end(t); err != nil || r.errs.Len() > 0 {
+	if err := r.wait(t); err != nil || r.errs.Len() > 0 {
 		t.Errorf("sub without a reader: %v, %s", err, &r.errs)
 	}
 	b.noClientPod(t)
@@ -180,7 +180,7 @@ func TestPluginRecordsInterrupted(t *testing.T) {
 		}
 		return err
 	})
-	if err := p.ends(t, syscall.SIGINT); err == nil || !strings.Contains(p.errs.String(), "interrupted") {
+	if err := p.stop(t, syscall.SIGINT); err == nil || !strings.Contains(p.errs.String(), "interrupted") {
 		t.Errorf("pub, interrupted: %v, %s", err, &p.errs)
 	}
 	b.noClientPod(t)

@@ -20,7 +20,7 @@ import (
 )
 
 // grantRules grants a user the given RBAC rules.
-func (b *broker) may(t *testing.T, user string, rules ...rbacv1.PolicyRule) {
+func (b *broker) grantRules(t *testing.T, user string, rules ...rbacv1.PolicyRule) {
 	t.Helper()
 	object := metav1.ObjectMeta{Namespace: b.namespace, Name: user}
 	for _, o := range []client.Object{
@@ -30,15 +30,15 @@ func (b *broker) may(t *testing.T, user string, rules ...rbacv1.PolicyRule) {
 			Subjects: []rbacv1.Subject{{APIGroup: "rbac.authorization.k8s.io", Kind: "User", Name: user}},
 		},
 	} {
-		if err := world.apply(begun, o); err != nil {
+		if err := kube.apply(suiteCtx, o); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.known(t, user, rules[0])
+	b.awaitRule(t, user, rules[0])
 }
 
 // awaitRule waits until the API server's authorizer, which watches Roles asynchronously, applies a user's rule.
-func (b *broker) known(t *testing.T, user string, rule rbacv1.PolicyRule) {
+func (b *broker) awaitRule(t *testing.T, user string, rule rbacv1.PolicyRule) {
 	t.Helper()
 	asked := &authorizationv1.ResourceAttributes{Namespace: b.namespace, Verb: rule.Verbs[0], Group: rule.APIGroups[0]}
 	asked.Resource, asked.Subresource, _ = strings.Cut(rule.Resources[0], "/")
@@ -47,7 +47,7 @@ func (b *broker) known(t *testing.T, user string, rule rbacv1.PolicyRule) {
 	}
 	review := &authorizationv1.SubjectAccessReview{Spec: authorizationv1.SubjectAccessReviewSpec{User: user, ResourceAttributes: asked}}
 	eventually(t, 30*time.Second, "the rights of "+user, func(ctx context.Context) error {
-		answer, err := world.kube.AuthorizationV1().SubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
+		answer, err := kube.kube.AuthorizationV1().SubjectAccessReviews().Create(ctx, review, metav1.CreateOptions{})
 		if err == nil && !answer.Status.Allowed {
 			err = fmt.Errorf("it may not %s %s yet", rule.Verbs[0], rule.Resources[0])
 		}
@@ -59,7 +59,7 @@ func (b *broker) known(t *testing.T, user string, rule rbacv1.PolicyRule) {
 func TestPluginWithOnePermission(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
-	b.may(t, "looks", rbacv1.PolicyRule{APIGroups: []string{"felix.dev"}, Resources: []string{"felixbrokers"}, Verbs: []string{"get"}})
+	b.grantRules(t, "looks", rbacv1.PolicyRule{APIGroups: []string{"felix.dev"}, Resources: []string{"felixbrokers"}, Verbs: []string{"get"}})
 	as := func(args ...string) []string { return append(args, "--as", "looks") }
 	b.felix(t, as("status", b.name), "3 of 3 brokers ready", "missing permission to list pods", "missing permission to list persistentvolumeclaims",
 		"missing permission to list felixstreams.felix.dev", "missing permission to get secrets "+b.name+"-operator-tls")
@@ -87,7 +87,7 @@ func TestPluginWithOnePermission(t *testing.T) {
 		{[]string{"recover", b.name, "--give-up", pod}, "list", "pods", "verbs: [list]"},
 		{[]string{"recover", b.name, "--recreate"}, "list", "pods", "verbs: [list]"},
 	} {
-		b.refuses(t, as(c.args...), "missing permission to "+c.verb+" "+c.missing+" in namespace "+b.namespace, "\n  to grant it, bind a Role with the rule ", c.rule)
+		b.requireFailure(t, as(c.args...), "missing permission to "+c.verb+" "+c.missing+" in namespace "+b.namespace, "\n  to grant it, bind a Role with the rule ", c.rule)
 	}
 	// The command changes nothing, so it needs no further permission.
 	b.felix(t, as("resume", b.name), "is not paused")
@@ -96,7 +96,7 @@ func TestPluginWithOnePermission(t *testing.T) {
 	if err != nil {
 		t.Errorf("report: %v", err)
 	}
-	if err := says(errs, "not collected: events: missing permission to list events", "not collected: configuration: missing permission to get configmaps "+b.name+"-config"); err != nil {
+	if err := containsAll(errs, "not collected: events: missing permission to list events", "not collected: configuration: missing permission to get configmaps "+b.name+"-config"); err != nil {
 		t.Errorf("report %v", err)
 	}
 }
@@ -115,7 +115,7 @@ func TestPluginAsDocumented(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(strings.ReplaceAll(example, "felix-ca", b.name+"-ca")), &role); err != nil || role.Name != "felix-viewer" {
 		t.Fatalf("the Role of docs/reference/kubectl.md: %v, %+v", err, role)
 	}
-	b.may(t, role.Name, role.Rules...)
+	b.grantRules(t, role.Name, role.Rules...)
 	b.viewer(t, role.Name)
 	as := func(args ...string) []string { return append(args, "--as", role.Name, "--account", role.Name) }
 	for _, args := range [][]string{as("status"), as("top", "--once"), as("streams")} {
@@ -123,9 +123,9 @@ func TestPluginAsDocumented(t *testing.T) {
 			t.Errorf("%v as docs/reference/kubectl.md has it:\n%s", args, out)
 		}
 	}
-	b.refuses(t, as("pause"), "missing permission to patch felixbrokers.felix.dev "+b.name)
+	b.requireFailure(t, as("pause"), "missing permission to patch felixbrokers.felix.dev "+b.name)
 	// The brokers also deny changes by this account.
-	b.refuses(t, as("transfer-leader", "0", "--to", b.follower(t)), "forbidden", "grant this permission to the --account ServiceAccount in a Role")
+	b.requireFailure(t, as("transfer-leader", "0", "--to", b.follower(t)), "forbidden", "grant this permission to the --account ServiceAccount in a Role")
 }
 
 // viewer creates a ServiceAccount that can get the FelixBroker and view its streams.
@@ -144,9 +144,9 @@ func (b *broker) viewer(t *testing.T, account string) {
 			Subjects: []rbacv1.Subject{{Kind: "ServiceAccount", Namespace: b.namespace, Name: account}},
 		},
 	} {
-		if err := world.apply(begun, o); err != nil {
+		if err := kube.apply(suiteCtx, o); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.known(t, "system:serviceaccount:"+b.namespace+":"+account, rules[0])
+	b.awaitRule(t, "system:serviceaccount:"+b.namespace+":"+account, rules[0])
 }

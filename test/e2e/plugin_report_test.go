@@ -72,13 +72,13 @@ func TestPluginReports(t *testing.T) {
 			t.Errorf("%s has what looks like a secret: %q", name, found)
 		}
 	}
-	b.refuses(t, []string{"report", "--to", file}, "file exists")
+	b.requireFailure(t, []string{"report", "--to", file}, "file exists")
 }
 
 // token returns a ServiceAccount token for the brokers.
 func (b *broker) token(t *testing.T, account string) string {
 	t.Helper()
-	made, err := world.kube.CoreV1().ServiceAccounts(b.namespace).CreateToken(begun, account,
+	made, err := kube.kube.CoreV1().ServiceAccounts(b.namespace).CreateToken(suiteCtx, account,
 		&authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{Audiences: []string{b.audience()}}}, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func (b *broker) plant(t *testing.T, annotations map[string]string) {
 		}
 		fb := &felixv1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: b.name}}
 		patch := `{"metadata":{"annotations":{` + strings.Join(fields, ",") + `}}}`
-		return world.Patch(context.WithoutCancel(begun), fb, client.RawPatch("application/merge-patch+json", []byte(patch)), owner)
+		return kube.Patch(context.WithoutCancel(suiteCtx), fb, client.RawPatch("application/merge-patch+json", []byte(patch)), owner)
 	}
 	if err := set(func(v string) string { return fmt.Sprintf("%q", v) }); err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func (b *broker) secrets(t *testing.T, token string) map[string]string {
 	t.Helper()
 	all := map[string]string{"what was planted": planted, "a token": token, "the signature of a token": token[strings.LastIndex(token, ".")+1:]}
 	var list corev1.SecretList
-	if err := world.List(begun, &list, client.InNamespace(b.namespace)); err != nil {
+	if err := kube.List(suiteCtx, &list, client.InNamespace(b.namespace)); err != nil {
 		t.Fatal(err)
 	}
 	keys := 0

@@ -31,7 +31,7 @@ func (b *broker) pluginCommand(ctx context.Context, args ...string) *exec.Cmd {
 
 // plugin runs kubectl felix.
 func (b *broker) plugin(stdin string, args ...string) (stdout, stderr string, err error) {
-	ctx, cancel := context.WithTimeout(begun, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(suiteCtx, 5*time.Minute)
 	defer cancel()
 	cmd := b.pluginCommand(ctx, args...)
 	var out, errs bytes.Buffer
@@ -47,24 +47,24 @@ func (b *broker) felix(t *testing.T, args []string, texts ...string) string {
 	if err != nil {
 		t.Fatalf("kubectl felix %v: %v\n%s%s", args, err, out, errs)
 	}
-	if err := says(out, texts...); err != nil {
+	if err := containsAll(out, texts...); err != nil {
 		t.Errorf("kubectl felix %v %v", args, err)
 	}
 	return out
 }
 
 // requireFailure runs a command that must fail and print all of reasons.
-func (b *broker) refuses(t *testing.T, args []string, reasons ...string) {
+func (b *broker) requireFailure(t *testing.T, args []string, reasons ...string) {
 	t.Helper()
 	out, errs, err := b.plugin("", args...)
 	if err == nil {
 		t.Errorf("kubectl felix %v was to be refused:\n%s%s", args, out, errs)
-	} else if err := says(errs, reasons...); err != nil {
+	} else if err := containsAll(errs, reasons...); err != nil {
 		t.Errorf("kubectl felix %v %v", args, err)
 	}
 }
 
-func says(out string, texts ...string) error {
+func containsAll(out string, texts ...string) error {
 	for _, text := range texts {
 		if !strings.Contains(out, text) {
 			return fmt.Errorf("does not say %q:\n%s", text, out)
@@ -97,27 +97,27 @@ func (r *running) printed() string {
 // start starts a long-running command and waits until it has printed all of texts.
 func (b *broker) start(t *testing.T, stdin io.Reader, args []string, texts ...string) *running {
 	t.Helper()
-	r := &running{cmd: b.pluginCommand(begun, args...)}
+	r := &running{cmd: b.pluginCommand(suiteCtx, args...)}
 	r.cmd.Stdin, r.cmd.Stdout, r.cmd.Stderr = stdin, r, &r.errs
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = r.cmd.Process.Kill() })
-	eventually(t, time.Minute, fmt.Sprintf("kubectl felix %v", args), func(context.Context) error { return says(r.printed(), texts...) })
+	eventually(t, time.Minute, fmt.Sprintf("kubectl felix %v", args), func(context.Context) error { return containsAll(r.printed(), texts...) })
 	return r
 }
 
 // stop sends a signal and waits for the command to exit.
-func (r *running) ends(t *testing.T, signal syscall.Signal) error {
+func (r *running) stop(t *testing.T, signal syscall.Signal) error {
 	t.Helper()
 	if err := r.cmd.Process.Signal(signal); err != nil {
 		t.Fatal(err)
 	}
-	return r.end(t)
+	return r.wait(t)
 }
 
 // wait waits for the command to exit.
-func (r *running) end(t *testing.T) error {
+func (r *running) wait(t *testing.T) error {
 	t.Helper()
 	late := time.AfterFunc(30*time.Second, func() { _ = r.cmd.Process.Kill() })
 	err := r.cmd.Wait()
@@ -167,7 +167,7 @@ func (b *broker) clusterNow(t *testing.T) admin.ClusterStatus {
 }
 
 // Tests the read-only commands of kubectl felix, in text and structured formats.
-func TestPluginLooks(t *testing.T) {
+func TestPluginReadOnlyCommands(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	// Retry, because a group that lags briefly is not counted as healthy.
@@ -176,7 +176,7 @@ func TestPluginLooks(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		return says(out, "FelixBroker "+b.namespace+"/"+b.name+": ready\n", "3 of 3 brokers ready", "9 groups with a leader and all members in sync",
+		return containsAll(out, "FelixBroker "+b.namespace+"/"+b.name+": ready\n", "3 of 3 brokers ready", "9 groups with a leader and all members in sync",
 			b.name+"-2", "data-"+b.name+"-0", "Certificates", "operator", b.stream, "conditions as expected")
 	})
 	b.felix(t, []string{"status", "-o", "wide"}, " NODE   ", "AsExpected", "zone-", b.name+"-0 "+b.name+"-1 "+b.name+"-2")
@@ -205,9 +205,9 @@ func TestPluginLooks(t *testing.T) {
 		t.Errorf("streams of another one: %q", out)
 	}
 	b.felix(t, []string{"recover"}, "there is nothing to recover")
-	b.refuses(t, []string{"status", "another"}, "there is no FelixBroker another in namespace "+b.namespace)
-	b.refuses(t, []string{"status", "-o", "xml"}, `-o "xml": must be one of wide, json, yaml`)
-	b.refuses(t, []string{"look"}, `unknown command "look"`)
+	b.requireFailure(t, []string{"status", "another"}, "there is no FelixBroker another in namespace "+b.namespace)
+	b.requireFailure(t, []string{"status", "-o", "xml"}, `-o "xml": must be one of wide, json, yaml`)
+	b.requireFailure(t, []string{"look"}, `unknown command "look"`)
 }
 
 // Tests the logs of all brokers and of a single one.
@@ -227,9 +227,9 @@ func TestPluginLogs(t *testing.T) {
 		t.Errorf("one line of one: %q", out)
 	}
 	b.felix(t, []string{"logs", "--since", "24h"}, b.name+"-2 ")
-	b.refuses(t, []string{"logs", "--pod", b.name + "-9"}, "there is no pod "+b.name+"-9")
+	b.requireFailure(t, []string{"logs", "--pod", b.name + "-9"}, "there is no pod "+b.name+"-9")
 	r := b.start(t, nil, []string{"logs", "-f", "--tail", "1"}, b.name+"-0 ", b.name+"-1 ", b.name+"-2 ")
-	if err := r.ends(t, syscall.SIGINT); err != nil {
+	if err := r.stop(t, syscall.SIGINT); err != nil {
 		t.Errorf("logs -f, interrupted: %v, %s", err, &r.errs)
 	}
 }
@@ -240,7 +240,7 @@ func TestPluginTop(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	l := b.startLoad(t, nil)
-	l.flowing(t, 100, time.Minute)
+	l.awaitAcks(t, 100, time.Minute)
 	b.felix(t, []string{"top", "--once"}, b.name+"-0", b.name+"-1", b.name+"-2", b.namespace+"/default/"+b.stream, "SUBSCRIBERS")
 	b.felix(t, []string{"top", "--interval", "500ms"}, b.name+"-0", "CLIENTS") // one snapshot, because the output is not a terminal
 	for _, form := range []string{"json", "yaml"} {
@@ -279,7 +279,7 @@ func TestPluginTop(t *testing.T) {
 }
 
 // kubectl discovers the plugin and completes its arguments.
-func TestPluginOfKubectl(t *testing.T) {
+func TestPluginDiscoveryAndCompletion(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	b := shared(t)
 	dir := t.TempDir()
@@ -321,7 +321,7 @@ func TestPluginOfKubectl(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return says(out, c.want)
+			return containsAll(out, c.want)
 		})
 	}
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {

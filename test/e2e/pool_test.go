@@ -50,11 +50,11 @@ func (b *broker) newRelays(t *testing.T, n int32, change func(*felixv1.FelixBrok
 		change(&relays.Spec)
 	}
 	t.Cleanup(func() { pool.remove(t, stream, relays) })
-	if err := b.allow(begun, pool.name, "publish", "subscribe"); err != nil {
+	if err := b.allow(suiteCtx, pool.name, "publish", "subscribe"); err != nil {
 		t.Fatal(err)
 	}
 	for _, o := range []client.Object{stream, relays} {
-		if err := world.Create(begun, o, owner); err != nil {
+		if err := kube.Create(suiteCtx, o, owner); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -65,17 +65,17 @@ func (b *broker) newRelays(t *testing.T, n int32, change func(*felixv1.FelixBrok
 
 // remove deletes the pool's objects and leaves the upstream unchanged.
 func (p *relayPool) remove(t *testing.T, objects ...client.Object) {
-	ctx := context.WithoutCancel(begun)
+	ctx := context.WithoutCancel(suiteCtx)
 	if t.Failed() {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 	}
 	for _, o := range objects {
-		if err := client.IgnoreNotFound(world.Delete(ctx, o)); err != nil {
+		if err := client.IgnoreNotFound(kube.Delete(ctx, o)); err != nil {
 			t.Error(err)
 		}
 	}
 	_, err := until(2*time.Minute, func(ctx context.Context) error {
-		pods, err := world.pods(ctx, p.namespace, p.name)
+		pods, err := kube.pods(ctx, p.namespace, p.name)
 		if err == nil && len(pods) > 0 {
 			err = fmt.Errorf("%d relays are there", len(pods))
 		}
@@ -101,7 +101,7 @@ func (p *relayPool) relaysAt(t *testing.T, n int, within time.Duration) time.Dur
 			felixv1.ConditionReady: metav1.ConditionTrue, felixv1.ConditionHealthy: metav1.ConditionTrue,
 			felixv1.ConditionProgressing: metav1.ConditionFalse,
 		} {
-			if err := holds(fb.Status.Conditions, fb.Generation, kind, status); err != nil {
+			if err := hasCondition(fb.Status.Conditions, fb.Generation, kind, status); err != nil {
 				return err
 			}
 		}
@@ -117,7 +117,7 @@ func (p *relayPool) relaysAt(t *testing.T, n int, within time.Duration) time.Dur
 
 // allReady checks against the actual pods that exactly n exist and are ready.
 func (b *broker) allReady(ctx context.Context, n int) error {
-	pods, err := world.pods(ctx, b.namespace, b.name)
+	pods, err := kube.pods(ctx, b.namespace, b.name)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (p *relayPool) publishing(t *testing.T, run string) *load {
 }
 
 // awaitSubscriptions waits until the crowds have opened all their subscriptions.
-func opened(t *testing.T, subscriptions int, crowds ...*load) time.Duration {
+func awaitSubscriptions(t *testing.T, subscriptions int, crowds ...*load) time.Duration {
 	t.Helper()
 	return eventually(t, 2*time.Minute, fmt.Sprintf("%d subscriptions", subscriptions), func(ctx context.Context) error {
 		n := 0
@@ -191,12 +191,12 @@ func (l *load) caughtUp(t *testing.T, records uint64) report.Report {
 		}
 		return nil
 	})
-	l.unharmed(t, last)
+	l.requireIntact(t, last)
 	return last
 }
 
 // requireIntact verifies that a crowd has no missing or duplicate records.
-func (l *load) unharmed(t *testing.T, r report.Report) {
+func (l *load) requireIntact(t *testing.T, r report.Report) {
 	t.Helper()
 	for _, wrong := range r.Wrong() {
 		t.Errorf("%s: %s", l.name, wrong)
@@ -207,14 +207,14 @@ func (l *load) unharmed(t *testing.T, r report.Report) {
 }
 
 // metricByPod returns the sum of a metric's series for each of the broker's pods.
-func (b *broker) figures(ctx context.Context, metric string) (map[string]float64, error) {
-	pods, err := world.pods(ctx, b.namespace, b.name)
+func (b *broker) metricByPod(ctx context.Context, metric string) (map[string]float64, error) {
+	pods, err := kube.pods(ctx, b.namespace, b.name)
 	if err != nil {
 		return nil, err
 	}
 	sums := map[string]float64{}
 	for name := range pods {
-		text, err := world.kube.CoreV1().Pods(b.namespace).ProxyGet("http", name, "8080", "/metrics", nil).DoRaw(ctx)
+		text, err := kube.kube.CoreV1().Pods(b.namespace).ProxyGet("http", name, "8080", "/metrics", nil).DoRaw(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("metrics of %s: %w", name, err)
 		}

@@ -44,11 +44,11 @@ type database struct{ namespace string }
 func startDatabase(t *testing.T, programs string) *database {
 	t.Helper()
 	d := &database{namespace: "felix-e2e-postgres"}
-	if err := world.clearNamespace(begun, d.namespace); err != nil {
+	if err := kube.clearNamespace(suiteCtx, d.namespace); err != nil {
 		t.Fatal(err)
 	}
 	// This namespace is not restricted, because the pod needs hostPath volumes.
-	world.namespaces = append(world.namespaces, d.namespace)
+	kube.namespaces = append(kube.namespaces, d.namespace)
 	object := metav1.ObjectMeta{Namespace: d.namespace, Name: "postgres", Labels: map[string]string{"app": "postgres"}}
 	pod := &corev1.Pod{ObjectMeta: object, Spec: corev1.PodSpec{
 		AutomountServiceAccountToken: new(false), TerminationGracePeriodSeconds: new(int64(1)),
@@ -65,15 +65,15 @@ func startDatabase(t *testing.T, programs string) *database {
 		Selector: object.Labels, Ports: []corev1.ServicePort{{Port: 5432}},
 	}}
 	for _, o := range []client.Object{&corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: d.namespace}}, service, pod} {
-		if err := world.apply(begun, o); err != nil {
+		if err := kube.apply(suiteCtx, o); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			world.keepEverything(title(t))
+			kube.saveDiagnostics(title(t))
 		}
-		_ = world.clearNamespace(context.WithoutCancel(begun), d.namespace)
+		_ = kube.clearNamespace(context.WithoutCancel(suiteCtx), d.namespace)
 	})
 	eventually(t, 2*time.Minute, "a database", func(ctx context.Context) error {
 		_, err := d.connected(ctx)
@@ -84,7 +84,7 @@ func startDatabase(t *testing.T, programs string) *database {
 
 // connected returns the most recently logged broker users and their addresses.
 func (d *database) connected(ctx context.Context) ([]string, error) {
-	text, err := world.log(ctx, d.namespace, "postgres", false)
+	text, err := kube.log(ctx, d.namespace, "postgres", false)
 	if err != nil {
 		return nil, err
 	}
@@ -131,25 +131,25 @@ func TestPostgres(t *testing.T) {
 	object.Spec.Postgres = &felixv1.Postgres{SecretRef: felixv1.SecretKeyReference{Name: "shop-db"}}
 	object.Spec.DeletionPolicy = felixv1.StreamDelete
 	t.Cleanup(func() {
-		ctx := context.WithoutCancel(begun)
-		_ = world.Delete(ctx, object)
-		_ = world.Delete(ctx, secret("", ""))
+		ctx := context.WithoutCancel(suiteCtx)
+		_ = kube.Delete(ctx, object)
+		_ = kube.Delete(ctx, secret("", ""))
 		_, _ = until(time.Minute, func(ctx context.Context) error { return gone(ctx, b.namespace, object.Name, &felixv1.FelixStream{}) })
 	})
-	if err := world.Create(begun, object, owner); err != nil {
+	if err := kube.Create(suiteCtx, object, owner); err != nil {
 		t.Fatal(err)
 	}
 	condition := func(kind string, status metav1.ConditionStatus) func(context.Context) error {
 		return func(ctx context.Context) error {
 			var fs felixv1.FelixStream
-			if err := world.get(ctx, b.namespace, stored.stream, &fs); err != nil {
+			if err := kube.get(ctx, b.namespace, stored.stream, &fs); err != nil {
 				return err
 			}
-			return holds(fs.Status.Conditions, fs.Generation, kind, status)
+			return hasCondition(fs.Status.Conditions, fs.Generation, kind, status)
 		}
 	}
 	eventually(t, time.Minute, "it waits for its Secret", condition(felixv1.ConditionReady, metav1.ConditionFalse))
-	if err := world.apply(begun, secret("first", "one")); err != nil {
+	if err := kube.apply(suiteCtx, secret("first", "one")); err != nil {
 		t.Fatal(err)
 	}
 	// The kubelet refreshes mounted Secrets every one to two minutes.
@@ -158,19 +158,19 @@ func TestPostgres(t *testing.T) {
 	eventually(t, 3*time.Minute, "every broker at the database", func(ctx context.Context) error { return d.only(ctx, "first", 3) })
 
 	stored.underLoad(t, "a stream in PostgreSQL gets another user", func() {
-		if err := world.apply(begun, secret("second", "two")); err != nil {
+		if err := kube.apply(suiteCtx, secret("second", "two")); err != nil {
 			t.Fatal(err)
 		}
 		took := eventually(t, 5*time.Minute, "every broker as the other user", func(ctx context.Context) error { return d.only(ctx, "second", 3) })
 		measured("a stream in PostgreSQL: from another Secret to the last broker's use of it", took)
 	})
 
-	if err := world.Delete(begun, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: d.namespace, Name: "postgres"}}); err != nil {
+	if err := kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: d.namespace, Name: "postgres"}}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, 2*time.Minute, "the database is away", condition(felixv1.ConditionDatabaseReachable, metav1.ConditionFalse))
 	b.settled(t, 3, time.Minute) // the brokers are unaffected
-	if err := world.Delete(begun, object); err != nil {
+	if err := kube.Delete(suiteCtx, object); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, time.Minute, "the stream goes without its database", func(ctx context.Context) error {
@@ -178,7 +178,7 @@ func TestPostgres(t *testing.T) {
 	})
 	eventually(t, 2*time.Minute, "the copy of its connection string goes", func(ctx context.Context) error {
 		var copies corev1.Secret
-		if err := world.get(ctx, b.namespace, b.name+"-dsn", &copies); err != nil {
+		if err := kube.get(ctx, b.namespace, b.name+"-dsn", &copies); err != nil {
 			return err
 		}
 		if len(copies.Data) > 0 {
@@ -186,5 +186,5 @@ func TestPostgres(t *testing.T) {
 		}
 		return nil
 	})
-	b.untouched(t, before)
+	b.requireNoRestarts(t, before)
 }

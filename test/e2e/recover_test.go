@@ -25,17 +25,17 @@ func TestPluginRecovers(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)
 	b := fresh(t, "felix-e2e-recover")
-	fb, err := b.get(begun)
+	fb, err := b.get(suiteCtx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	lost := fb.Status.ClusterID
 	for _, n := range []string{"1", "2"} {
 		pod := b.name + "-" + n
-		if err := world.Delete(begun, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: "data-" + pod}}); err != nil {
+		if err := kube.Delete(suiteCtx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: "data-" + pod}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := world.Delete(begun, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: pod}}, client.GracePeriodSeconds(0)); err != nil {
+		if err := kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: pod}}, client.GracePeriodSeconds(0)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -50,25 +50,25 @@ func TestPluginRecovers(t *testing.T) {
 		return nil
 	})
 	b.felix(t, []string{"recover"}, b.name+"-0: up, voter", b.name+"-1: lost, voter", "kubectl felix recover "+b.name+" --recreate", "all brokers from the same backup")
-	b.refuses(t, []string{"recover", "--give-up", b.name + "-1"}, "has no quorum")
+	b.requireFailure(t, []string{"recover", "--give-up", b.name + "-1"}, "has no quorum")
 	phrase := fmt.Sprintf("lose all records of 1 streams of %s/%s", b.namespace, b.name)
-	if _, errs, err := b.plugin("yes\n", "recover", "--recreate"); err == nil || says(errs, "all records of stream "+b.stream, "PVC data-"+b.name+"-0", "To confirm, type: "+phrase, "not confirmed, nothing was changed") != nil {
+	if _, errs, err := b.plugin("yes\n", "recover", "--recreate"); err == nil || containsAll(errs, "all records of stream "+b.stream, "PVC data-"+b.name+"-0", "To confirm, type: "+phrase, "not confirmed, nothing was changed") != nil {
 		t.Errorf("not confirmed: %v\n%s", err, errs)
 	}
-	if fb, err = b.get(begun); err != nil || fb.Status.ClusterID != lost || fb.DeletionTimestamp != nil {
+	if fb, err = b.get(suiteCtx); err != nil || fb.Status.ClusterID != lost || fb.DeletionTimestamp != nil {
 		t.Fatalf("something was done: %+v, %v", fb, err)
 	}
 	began := time.Now()
 	file := filepath.Join(t.TempDir(), "saved.yaml")
-	if out, errs, err := b.plugin(phrase+"\n", "recover", "--recreate", "--save", file, "--timeout", "3m"); err != nil || says(out, "was recreated") != nil {
+	if out, errs, err := b.plugin(phrase+"\n", "recover", "--recreate", "--save", file, "--timeout", "3m"); err != nil || containsAll(out, "was recreated") != nil {
 		t.Fatalf("recreate, as typed: %v\n%s%s", err, out, errs)
 	}
-	if saved, err := os.ReadFile(file); err != nil || says(string(saved), "kind: FelixBroker", "name: "+b.name, "size: 1Gi") != nil {
+	if saved, err := os.ReadFile(file); err != nil || containsAll(string(saved), "kind: FelixBroker", "name: "+b.name, "size: 1Gi") != nil {
 		t.Errorf("what it was: %v\n%s", err, saved)
 	}
 	b.settled(t, 3, 3*time.Minute)
 	measured("recover --recreate: serving again after", time.Since(began))
-	if fb, err = b.get(begun); err != nil || fb.Status.ClusterID == lost || fb.Spec.DeletionPolicy != felixv1.BrokerProtect {
+	if fb, err = b.get(suiteCtx); err != nil || fb.Status.ClusterID == lost || fb.Spec.DeletionPolicy != felixv1.BrokerProtect {
 		t.Errorf("made again: cluster %s, deletion policy %s, %v", fb.Status.ClusterID, fb.Spec.DeletionPolicy, err)
 	}
 	b.felix(t, []string{"pub", b.stream, "again", "--account", "load"})
@@ -77,7 +77,7 @@ func TestPluginRecovers(t *testing.T) {
 
 // A broker's pod cannot be scheduled and its volume is abandoned. The command reports what is lost, and the broker
 // returns empty and replicates from the others.
-func TestPluginGivesUp(t *testing.T) {
+func TestPluginAbandonsVolume(t *testing.T) {
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	long(t)
 	b := shared(t)
@@ -86,7 +86,7 @@ func TestPluginGivesUp(t *testing.T) {
 	b.underLoad(t, "a volume is given up", func() {
 		cordon(t, node, true)
 		defer cordon(t, node, false)
-		if err := world.Delete(begun, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: pod}}); err != nil {
+		if err := kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: b.namespace, Name: pod}}); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, 2*time.Minute, "recover names the pod that has no machine", func(context.Context) error {
@@ -94,28 +94,28 @@ func TestPluginGivesUp(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return says(out, "has quorum but is degraded", pod+": down, voter; pod cannot be scheduled: ", "PVC data-"+pod+" is bound to volume", "--give-up "+pod)
+			return containsAll(out, "has quorum but is degraded", pod+": down, voter; pod cannot be scheduled: ", "PVC data-"+pod+" is bound to volume", "--give-up "+pod)
 		})
 		eventually(t, time.Minute, "the status of a broker that has no machine", func(context.Context) error {
 			out, _, err := b.plugin("", "status")
 			if err != nil {
 				return err
 			}
-			return says(out, "Pending: ", "2 of 3 brokers ready", b.name+"-2!")
+			return containsAll(out, "Pending: ", "2 of 3 brokers ready", b.name+"-2!")
 		})
 		b.felix(t, []string{"top", "--once"}, b.name+"-0", pod+": Pending: ")
-		if out, errs, err := b.plugin("", "logs", "--tail", "1"); err != nil || says(out, b.name+"-0 ", b.name+"-1 ") != nil || says(errs, pod+": Pending: ", pod+": no log lines found") != nil {
+		if out, errs, err := b.plugin("", "logs", "--tail", "1"); err != nil || containsAll(out, b.name+"-0 ", b.name+"-1 ") != nil || containsAll(errs, pod+": Pending: ", pod+": no log lines found") != nil {
 			t.Errorf("logs: %v, %s%s", err, out, errs)
 		}
-		b.refuses(t, []string{"recover", "--give-up", b.name + "-0"}, b.name+"-0 is up")
+		b.requireFailure(t, []string{"recover", "--give-up", b.name + "-0"}, b.name+"-0 is up")
 		phrase := "lose the volume of " + pod
-		if _, errs, err := b.plugin("y\n", "recover", "--give-up", pod); err == nil || says(errs, "no records: all data on this broker is replicated", "To confirm, type: "+phrase, "nothing was changed") != nil {
+		if _, errs, err := b.plugin("y\n", "recover", "--give-up", pod); err == nil || containsAll(errs, "no records: all data on this broker is replicated", "To confirm, type: "+phrase, "nothing was changed") != nil {
 			t.Errorf("not confirmed: %v\n%s", err, errs)
 		}
 		if now := b.claimIDs(t); now["data-"+pod] != claims["data-"+pod] {
 			t.Error("the claim is another one")
 		}
-		if out, errs, err := b.plugin(phrase+"\n", "recover", "--give-up", pod); err != nil || says(out, "deleted PVC data-"+pod, "the broker will rejoin with an empty volume") != nil {
+		if out, errs, err := b.plugin(phrase+"\n", "recover", "--give-up", pod); err != nil || containsAll(out, "deleted PVC data-"+pod, "the broker will rejoin with an empty volume") != nil {
 			t.Fatalf("confirmed: %v\n%s%s", err, out, errs)
 		}
 		cordon(t, node, false)
@@ -130,5 +130,5 @@ func TestPluginGivesUp(t *testing.T) {
 // cordon marks a node unschedulable, or reverts that.
 func cordon(t *testing.T, node string, off bool) {
 	t.Helper()
-	world.patch(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, fmt.Sprintf(`{"spec":{"unschedulable":%t}}`, off))
+	kube.patch(t, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}}, fmt.Sprintf(`{"spec":{"unschedulable":%t}}`, off))
 }

@@ -28,28 +28,28 @@ func TestRelayPool(t *testing.T) {
 	for i := range crowds {
 		readers = append(readers, pool.crowd(t, run, each, 5, fmt.Sprintf("%s-%d", pool.name, i%relays)))
 	}
-	measured("1,500 subscriptions through relays: open", opened(t, crowds*each, readers...))
+	measured("1,500 subscriptions through relays: open", awaitSubscriptions(t, crowds*each, readers...))
 	if n := pool.sentOnceEach(t); n != relays {
 		t.Errorf("somebody reads at %d relays of %d", n, relays)
 	}
 
 	before := pool.sent(t)
 	l := pool.publishing(t, run)
-	r := l.flowing(t, 200, time.Minute)
-	sent, at := pool.sent(t)-before, l.flowing(t, 0, time.Minute)
+	r := l.awaitAcks(t, 200, time.Minute)
+	sent, at := pool.sent(t)-before, l.awaitAcks(t, 0, time.Minute)
 	t.Logf("upstream has sent %.0f records when %d to %d were published", sent, r.Acked, at.Published)
 	if sent > float64(relays*at.Published) {
 		t.Errorf("upstream has sent %.0f records, and %d times %d were published", sent, relays, at.Published)
 	}
 
-	pool.losesRelay(t, pool.name+"-1", nil)
+	pool.replaceRelay(t, pool.name+"-1", nil)
 	pool.sentOnceEach(t)
-	l.flowing(t, 50, time.Minute)
-	pool.losesRelay(t, pool.name+"-2", client.GracePeriodSeconds(1))
-	l.flowing(t, 50, time.Minute)
+	l.awaitAcks(t, 50, time.Minute)
+	pool.replaceRelay(t, pool.name+"-2", client.GracePeriodSeconds(1))
+	l.awaitAcks(t, 50, time.Minute)
 	t.Logf("%s the leader goes", clock(time.Now()))
 	pool.core.deleteLeader(t, nil)
-	l.flowing(t, 200, 2*time.Minute)
+	l.awaitAcks(t, 200, 2*time.Minute)
 	pool.sentOnceEach(t)
 
 	r = l.finish(t)
@@ -84,7 +84,7 @@ func TestRelayPool(t *testing.T) {
 // sent returns the number of records that the upstream has sent.
 func (p *relayPool) sent(t *testing.T) float64 {
 	t.Helper()
-	sums, err := p.core.figures(begun, "felix_egress_records_total")
+	sums, err := p.core.metricByPod(suiteCtx, "felix_egress_records_total")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,11 +96,11 @@ func (p *relayPool) sent(t *testing.T) float64 {
 func (p *relayPool) sentOnceEach(t *testing.T) (relays int) {
 	t.Helper()
 	eventually(t, time.Minute, "one subscription upstream for each relay", func(ctx context.Context) error {
-		there, err := p.core.figures(ctx, "felix_subscriptions")
+		there, err := p.core.metricByPod(ctx, "felix_subscriptions")
 		if err != nil {
 			return err
 		}
-		here, err := p.figures(ctx, "felix_subscriptions")
+		here, err := p.metricByPod(ctx, "felix_subscriptions")
 		if err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func (p *relayPool) sentOnceEach(t *testing.T) (relays int) {
 func clock(at time.Time) string { return at.UTC().Format("15:04:05.0") }
 
 // replaceRelay deletes a relay's pod and waits for its replacement.
-func (p *relayPool) losesRelay(t *testing.T, name string, how client.DeleteOption) {
+func (p *relayPool) replaceRelay(t *testing.T, name string, how client.DeleteOption) {
 	t.Helper()
 	before := p.podIDs(t)
 	t.Logf("%s %s goes", clock(time.Now()), name)
@@ -131,7 +131,7 @@ func (p *relayPool) losesRelay(t *testing.T, name string, how client.DeleteOptio
 	if how != nil {
 		options = append(options, how)
 	}
-	if err := world.Delete(begun, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.namespace, Name: name}}, options...); err != nil {
+	if err := kube.Delete(suiteCtx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: p.namespace, Name: name}}, options...); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, 2*time.Minute, "another relay in its place", func(context.Context) error {

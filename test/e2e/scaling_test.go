@@ -31,22 +31,22 @@ func TestAutoscaling(t *testing.T) {
 	seen := pool.watchScaling(t)
 	run := fmt.Sprintf("autoscaling-%d", time.Now().UnixNano())
 	first := pool.crowd(t, run, few, 2)
-	opened(t, few, first)
+	awaitSubscriptions(t, few, first)
 	l := pool.publishing(t, run)
-	l.flowing(t, 200, time.Minute)
+	l.awaitAcks(t, 200, time.Minute)
 	if n := seen.target(); n != 1 {
 		t.Errorf("%d relays for %d subscriptions", n, few)
 	}
 
 	began := time.Now()
 	guests := []*load{first, pool.crowd(t, run, many/2-few, 8), pool.crowd(t, run, many/2-few, 8)}
-	opened(t, many-few, guests...)
+	awaitSubscriptions(t, many-few, guests...)
 	pool.targetIs(t, 3)
 	pool.relaysAt(t, 3, 2*time.Minute)
 	measured("50 -> 1,500 subscriptions: three relays after", time.Since(began))
 	// These subscribers connect while there are three relays, so most must move on scale-down.
 	stay := pool.crowd(t, run, few, 8)
-	opened(t, many, append(guests, stay)...)
+	awaitSubscriptions(t, many, append(guests, stay)...)
 	always(t, 30*time.Second, "three relays are enough", func(context.Context) error {
 		if n := seen.target(); n != 3 {
 			return fmt.Errorf("worked to %d", n)
@@ -56,12 +56,12 @@ func TestAutoscaling(t *testing.T) {
 
 	began = time.Now()
 	for _, g := range guests {
-		g.unharmed(t, g.finish(t))
+		g.requireIntact(t, g.finish(t))
 	}
 	pool.targetIs(t, 1)
 	pool.relaysAt(t, 1, 3*time.Minute)
 	measured("1,500 -> 50 subscriptions: one relay after", time.Since(began))
-	l.flowing(t, 200, time.Minute)
+	l.awaitAcks(t, 200, time.Minute)
 	seen.stop()
 	seen.check(t, pool)
 
@@ -111,7 +111,7 @@ func (p *relayPool) targetIs(t *testing.T, n int32) {
 // kubectlScale scales through the scale subresource, as a user would.
 func (p *relayPool) kubectlScale(t *testing.T, n int) {
 	t.Helper()
-	out, err := exec.CommandContext(begun, "kubectl", "--namespace", p.namespace, "scale", "felixbroker/"+p.name, fmt.Sprintf("--replicas=%d", n)).CombinedOutput()
+	out, err := exec.CommandContext(suiteCtx, "kubectl", "--namespace", p.namespace, "scale", "felixbroker/"+p.name, fmt.Sprintf("--replicas=%d", n)).CombinedOutput()
 	if err != nil {
 		t.Fatalf("kubectl scale: %v: %s", err, out)
 	}
@@ -137,7 +137,7 @@ type scaling struct {
 // watchScaling records every change of the status.
 func (p *relayPool) watchScaling(t *testing.T) *scalings {
 	t.Helper()
-	ctx, stop := context.WithCancel(begun)
+	ctx, stop := context.WithCancel(suiteCtx)
 	s := &scalings{stop: stop}
 	s.watching.Go(func() {
 		for ctx.Err() == nil {
@@ -158,7 +158,7 @@ func (p *relayPool) watchScaling(t *testing.T) *scalings {
 
 // follow processes one watch until the server ends it, which it does periodically.
 func (s *scalings) follow(ctx context.Context, p *relayPool) error {
-	w, err := world.Watch(ctx, &felixv1.FelixBrokerList{}, client.InNamespace(p.namespace), client.MatchingFields{"metadata.name": p.name})
+	w, err := kube.Watch(ctx, &felixv1.FelixBrokerList{}, client.InNamespace(p.namespace), client.MatchingFields{"metadata.name": p.name})
 	if err != nil {
 		return err
 	}
@@ -227,11 +227,11 @@ func (s *scalings) check(t *testing.T, p *relayPool) {
 		t.Errorf("steps %q: want one way up and one down", moves)
 	}
 	measured("autoscaling, steps", strings.Join(moves, ""))
-	p.explained(t, moves)
+	p.requireEvents(t, moves)
 }
 
 // requireEvents verifies that each step has an event.
-func (p *relayPool) explained(t *testing.T, moves []string) {
+func (p *relayPool) requireEvents(t *testing.T, moves []string) {
 	t.Helper()
 	eventually(t, 30*time.Second, "an event for each step", func(ctx context.Context) error {
 		fb, err := p.get(ctx)
@@ -239,7 +239,7 @@ func (p *relayPool) explained(t *testing.T, moves []string) {
 			return err
 		}
 		var list eventsv1.EventList
-		if err := world.List(ctx, &list, client.InNamespace(p.namespace)); err != nil {
+		if err := kube.List(ctx, &list, client.InNamespace(p.namespace)); err != nil {
 			return err
 		}
 		var notes []string

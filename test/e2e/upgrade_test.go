@@ -37,9 +37,9 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(world.clearNamespace(begun, chartNamespace))
-	must(world.makeNamespace(begun, chartNamespace))
-	must(b.grant(begun, "load", "publish", "subscribe"))
+	must(kube.clearNamespace(suiteCtx, chartNamespace))
+	must(kube.createNamespace(suiteCtx, chartNamespace))
+	must(b.grant(suiteCtx, "load", "publish", "subscribe"))
 	scaleOperator(t, 0) // the chart brings its own
 	defer scaleOperator(t, 1)
 
@@ -60,9 +60,9 @@ func TestUpgradeRollbackAndFinalize(t *testing.T) {
 		release("rollback", released, "1")
 		upgrade()
 
-		must(world.Create(begun, b.streamObject(testStream, felixv1.DurabilityQuorum), owner))
+		must(kube.Create(suiteCtx, b.streamObject(testStream, felixv1.DurabilityQuorum), owner))
 		eventually(t, time.Minute, "a feature of the new format names the command", func(ctx context.Context) error {
-			return says(fmt.Sprint(b.streamReady(ctx, testStream)), "kubectl felix finalize")
+			return containsAll(fmt.Sprint(b.streamReady(ctx, testStream)), "kubectl felix finalize")
 		})
 		b.felix(t, []string{"finalize"}, fmt.Sprintf("%d finalized", testFormat))
 		b.awaitFormat(t, testFormat)

@@ -20,7 +20,7 @@ import (
 
 // Every acknowledged record survives a power failure at its acknowledged offset, whichever unsynced bytes and directory
 // entries are lost.
-func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
+func TestAcknowledgedRecordsSurvivePowerFailure(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		rng := testkit.Rand(t)
@@ -148,7 +148,7 @@ func publishUntil(t *testing.T, p *client.Publisher, number *uint64, stop func(e
 
 // On a read-only or full disk, publishes fail with a typed error and subscribers continue. Once the disk is writable,
 // the log continues at the next offset. If the disk failed during a flush, the log may have to be reopened first.
-func TestDiskThatRefusesWrites(t *testing.T) {
+func TestUnwritableDisk(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []struct {
 		name  string
@@ -163,7 +163,7 @@ func TestDiskThatRefusesWrites(t *testing.T) {
 				fs := faultfs.New(1)
 				k := startStack(t, fs)
 				ctx := bounded(t)
-				seen := newWitness()
+				seen := newOffsetChecker()
 				number, end, restarts := uint64(0), uint64(0), 0
 				note := func(acked []published) {
 					for _, a := range acked {

@@ -24,7 +24,7 @@ func wantCursor(t *testing.T, err error, want client.CursorError) {
 }
 
 // An offset of a deleted stream is never interpreted as an offset of a new stream with the same name.
-func TestRecreatedStreamIsAnotherStream(t *testing.T) {
+func TestRecreatedStreamRejectsOldOffsets(t *testing.T) {
 	t.Parallel()
 	for _, durability := range []string{"Durable", "Memory"} {
 		t.Run(durability, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestSubscriptionsGetTheirOwnEvents(t *testing.T) {
 }
 
 // A connection that allows few event streams never runs out of them, and the broker retains no closed ones.
-func TestSubscribeAndUnsubscribeForEver(t *testing.T) {
+func TestSubscriptionChurnLeaksNoStreams(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		loops := scaled(4_000, 500)
@@ -244,7 +244,7 @@ func TestRetentionThenRestart(t *testing.T) {
 }
 
 // Retrying a create after a lost response succeeds, but a create with a different spec fails.
-func TestCreateCanBeSentAgain(t *testing.T) {
+func TestCreateIsIdempotentAcrossRestart(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t)

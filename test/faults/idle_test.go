@@ -45,7 +45,7 @@ func TestIdleLogsNeverSync(t *testing.T) {
 }
 
 // Idle subscribers are not woken by polls, but still receive the next event.
-func TestIdleReadersCostNothing(t *testing.T) {
+func TestIdleSubscribersAreNotWoken(t *testing.T) {
 	t.Parallel()
 	const readers, poll = 50, 20 * time.Millisecond
 	for _, durability := range []string{"Durable", "Memory"} {

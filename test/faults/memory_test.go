@@ -99,7 +99,7 @@ func TestStalledTenthCostsNoMemory(t *testing.T) {
 }
 
 // Connections that never authenticate, or that vanish without closing, leak neither goroutines nor memory.
-func TestConnectionsThatComeToNothing(t *testing.T) {
+func TestAbandonedConnectionsLeakNothing(t *testing.T) {
 	t.Parallel()
 	attempts, atOnce := scaled(1_000, 150), 16
 	p := startProcess(t, nil, func(c *broker.Config) {

@@ -62,7 +62,7 @@ func TestPathMTUShrinks(t *testing.T) {
 }
 
 // When datagrams pass in only one direction, publishers and subscribers get an error within the idle timeout.
-func TestOneWayCut(t *testing.T) {
+func TestOneWayPartition(t *testing.T) {
 	t.Parallel()
 	for _, way := range []struct{ name, from, to string }{
 		{"towards the broker", simcluster.ClientHost, nodeName},
@@ -135,13 +135,13 @@ func TestKillWithAPublishInFlight(t *testing.T) {
 // A subscription survives SIGKILL of the broker and resumes at the next offset. Every acknowledged record survives too.
 func TestKillAndRestartKeepsASubscription(t *testing.T) {
 	t.Parallel()
-	b := startProcess(t, nil, comesBack(t))
+	b := startProcess(t, nil, withFixedAddrs(t))
 	s := b.create("s")
 	var resumed atomic.Int32
 	r := newReader(subscribe(t, b.dial(byDefault), s, client.SubscribeConfig{
 		Start: client.Earliest(), OnResumed: func(client.Resumed) { resumed.Add(1) },
 	}))
-	seen := newWitness()
+	seen := newOffsetChecker()
 	r.check = seen.check
 	ctx := bounded(t)
 	for round := range uint64(3) {

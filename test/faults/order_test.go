@@ -16,14 +16,14 @@ import (
 )
 
 // offsetChecker verifies that all publishers and subscribers observe the same record at each offset.
-type witness struct {
+type offsetChecker struct {
 	mu sync.Mutex
 	at map[uint64]string
 }
 
-func newWitness() *witness { return &witness{at: map[uint64]string{}} }
+func newOffsetChecker() *offsetChecker { return &offsetChecker{at: map[uint64]string{}} }
 
-func (w *witness) saw(offset uint64, source uint32, number uint64) error {
+func (w *offsetChecker) saw(offset uint64, source uint32, number uint64) error {
 	id := fmt.Sprint(source, "/", number)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -34,7 +34,7 @@ func (w *witness) saw(offset uint64, source uint32, number uint64) error {
 	return nil
 }
 
-func (w *witness) check(e *client.Event, source uint32, number uint64) error {
+func (w *offsetChecker) check(e *client.Event, source uint32, number uint64) error {
 	return w.saw(e.Offset, source, number)
 }
 
@@ -57,7 +57,7 @@ func TestJoinsUnderLoad(t *testing.T) {
 		most := scaled(16_000, 4_000) // caps the records if the subscribers are very slow
 		n := startNode(t)
 		s := n.create("s", queue(8, 64<<10, "DropNew"))
-		seen := newWitness()
+		seen := newOffsetChecker()
 		ctx := bounded(t)
 		stop, stopped := context.WithCancel(ctx)
 		defer stopped()

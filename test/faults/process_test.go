@@ -126,7 +126,7 @@ func newConfig(t *testing.T, change ...func(*broker.Config)) broker.Config {
 }
 
 // withFixedAddrs reserves a broker's addresses, so that it can be restarted on them.
-func comesBack(t testing.TB) func(*broker.Config) {
+func withFixedAddrs(t testing.TB) func(*broker.Config) {
 	addr, adminAddr := testkit.FreeAddr(t), testkit.FreeAddr(t)
 	return func(c *broker.Config) { c.Listen, c.Admin.Listen = addr, adminAddr }
 }

@@ -31,7 +31,7 @@ func resumeAt(err error) (uint64, bool) {
 }
 
 // While one of ten subscribers is stalled, the other nine receive every record in order and no publish is rejected.
-func TestStalledReaderAmongFastOnes(t *testing.T) {
+func TestStalledSubscriberDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const fast, size = 9, 1 << 10
@@ -133,7 +133,7 @@ func TestStalledSubscriptionOnASharedConnection(t *testing.T) {
 
 // A slow subscription is ended and identified in the admin API and metrics, while its connection and the publisher on
 // it survive. The abandoned write is in the middle of a frame larger than the window.
-func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
+func TestSlowConsumerIsReportedAndKeepsItsConnection(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t)
@@ -195,7 +195,7 @@ func TestSlowConsumerIsNamedAndItsConnectionLives(t *testing.T) {
 
 // The registry, goroutine count and gauges return to their initial values after many subscriptions have overflowed and
 // ended.
-func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
+func TestOverflowedSubscriptionsLeakNothing(t *testing.T) {
 	t.Parallel()
 	const conns, each, records, size = 4, 125, 64, 4 << 10
 	p := startProcess(t, nil, func(c *broker.Config) { c.Egress.SlowConsumerTimeout = admin.Duration(500 * time.Millisecond) })
@@ -241,7 +241,7 @@ func TestNothingIsLeftOfOverflownSubscriptions(t *testing.T) {
 }
 
 // With Block, a stalled subscriber delays publishers for no longer than the configured timeout.
-func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
+func TestBlockTimeoutEndsStalledSubscriber(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) {
@@ -290,7 +290,7 @@ func TestBlockingReaderIsNotWaitedForForEver(t *testing.T) {
 
 // The byte limit ends a stalled subscription that is far below its entry limit, and its queued bytes stay below the
 // limit.
-func TestBytesHeldForAReaderAreBounded(t *testing.T) {
+func TestQueuedBytesPerSubscriberAreLimited(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const records, size, bound = 600, 64 << 10, 1 << 20 // 37.5 MiB in all
@@ -316,7 +316,7 @@ func TestBytesHeldForAReaderAreBounded(t *testing.T) {
 }
 
 // After random subscribes, overflows and unsubscribes under load, the gauges are 0 and were never negative.
-func TestGaugesSurviveTheRace(t *testing.T) {
+func TestGaugesReturnToZeroAfterChurn(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		const workers, loops = 10, 30
@@ -395,7 +395,7 @@ func TestGaugesSurviveTheRace(t *testing.T) {
 
 // Publishes to a stream that is blocked by a subscriber do not delay publishes to another stream on the same
 // connection.
-func TestHeldUpStreamLeavesTheOthers(t *testing.T) {
+func TestBlockedStreamDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		n := startNode(t, func(c *broker.Config) {

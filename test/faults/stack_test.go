@@ -70,7 +70,7 @@ func (k *stack) start() {
 	}
 	k.server, err = server.Start(bounded(t), server.Config{
 		Addr: k.node.Config.Listen, Network: k.node.net.Host(k.node.Name),
-		Certificate: cert.Certificate, Egress: k.engine, Auth: everybody{},
+		Certificate: cert.Certificate, Egress: k.engine, Auth: allowAll{},
 		Directory: &directory{st: stream.NewStream(name, "1", stream.Durable, wire.RoutingModulo, []stream.Place{k.shard})},
 	})
 	if err != nil {
@@ -117,9 +117,9 @@ func (d *directory) Stream(n stream.Name) (*stream.Stream, error) {
 }
 
 // allowAll accepts every token and grants all permissions.
-type everybody struct{}
+type allowAll struct{}
 
-func (everybody) Verify(context.Context, string, string) (*auth.Principal, error) {
+func (allowAll) Verify(context.Context, string, string) (*auth.Principal, error) {
 	all := ":stream:" + tenant + "/*"
 	return auth.NewPrincipal("tester", tenant, []string{"stream.publish" + all, "stream.subscribe" + all}), nil
 }

@@ -10,7 +10,7 @@ import (
 
 // minVersions are the oldest versions of the network-facing modules without a known advisory. `govulncheck` is more
 // thorough, but needs network access.
-var floors = map[string]string{
+var minVersions = map[string]string{
 	// v0.57.0: expansion of HTTP/3 header fields; v0.54.1: panic on an unfinished
 	// handshake; v0.48.2 and before: floods of control frames.
 	"github.com/quic-go/quic-go":     "v0.57.0",
@@ -33,7 +33,7 @@ func TestPinnedVersions(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^(?:require )?\s*(\S+) (v\S+)`).FindAllStringSubmatch(string(b), -1) {
 		pinned[m[1]] = m[2]
 	}
-	for module, floor := range floors {
+	for module, floor := range minVersions {
 		have, ok := pinned[module]
 		if !ok && module != "github.com/quic-go/quic-go" {
 			continue // no longer a dependency
@@ -43,7 +43,7 @@ func TestPinnedVersions(t *testing.T) {
 		}
 	}
 	for _, m := range regexp.MustCompile(`(?m)^(?:replace )?\s*(\S+)(?: v\S+)? => `).FindAllStringSubmatch(string(b), -1) {
-		if _, held := floors[m[1]]; held {
+		if _, held := minVersions[m[1]]; held {
 			t.Errorf("go.mod replaces %s, so that its version says nothing", m[1])
 		}
 	}

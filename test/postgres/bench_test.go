@@ -114,7 +114,7 @@ func latency(t testing.TB, d *database, listen bool) (p50, p99 time.Duration) {
 	})
 	b.create(d)
 	if listen {
-		b.listening()
+		b.awaitListening()
 	}
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
@@ -156,7 +156,7 @@ func databaseCPU(t testing.TB, d *database, pid, readers int) time.Duration {
 	t.Helper()
 	b := startBroker(t, polls(5*time.Second))
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	subs := make([]*client.Subscription, readers)
 	for i := range subs {
 		subs[i] = b.subscribe(client.Earliest())

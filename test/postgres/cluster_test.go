@@ -106,7 +106,7 @@ func TestEveryBrokerServes(t *testing.T) {
 			return err == nil && st.Shards[0].NextOffset == 1
 		})
 		subs[i] = subscribe(t, m.client, client.Earliest())
-		wants(t, subs[i], 0, "a")
+		expectRecords(t, subs[i], 0, "a")
 	}
 	for i, m := range members {
 		text := fmt.Sprintf("from %d", i)
@@ -115,7 +115,7 @@ func TestEveryBrokerServes(t *testing.T) {
 			t.Fatal(r.Offset, err)
 		}
 		for _, sub := range subs {
-			wants(t, sub, r.Offset, text)
+			expectRecords(t, sub, r.Offset, text)
 		}
 	}
 	// A broker keeps serving after the catalog has lost its majority.
@@ -126,15 +126,15 @@ func TestEveryBrokerServes(t *testing.T) {
 		}
 	}
 	appendTo(t, c, "b")
-	wants(t, subs[0], 4, "b")
+	expectRecords(t, subs[0], 4, "b")
 	if r, err := members[0].client.Publish(bounded(t), ordersStream, client.Message{Payload: []byte("c")}); err != nil || r.Offset != 5 {
 		t.Error(r.Offset, err)
 	}
-	wants(t, subs[0], 5, "c")
+	expectRecords(t, subs[0], 5, "c")
 }
 
 // A recreated stream starts after the deleted one and includes the records appended in between.
-func TestClusterDeletesAndMakesAgain(t *testing.T) {
+func TestStreamIsRecreatedInCluster(t *testing.T) {
 	d := newDatabase(t)
 	members := startCluster(t)
 	spec := admin.StreamSpec{Name: nameOf(orders), Durability: "Postgres", Database: admin.Database{DSNFile: d.file}}
@@ -148,7 +148,7 @@ func TestClusterDeletesAndMakesAgain(t *testing.T) {
 				st, err := m.Admin().Stream(bounded(t), nameOf(orders))
 				return err == nil && st.Shards[0].NextOffset == at+1
 			})
-			wants(t, subscribe(t, m.client, client.At(at)), at, "a")
+			expectRecords(t, subscribe(t, m.client, client.At(at)), at, "a")
 		}
 		if err := members[2].Admin().DeleteStream(bounded(t), nameOf(orders)); err != nil {
 			t.Fatal(err)

@@ -21,8 +21,8 @@ func TestSilentFirstHostIsSkipped(t *testing.T) {
 	testkit.Must(t, err)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, d.connect(), "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 }

@@ -25,7 +25,7 @@ func rewound(t *testing.T, d *database, keep, more int) {
 
 // A database that was rolled back and then passed the delivered offsets, all between two polls, is a different log.
 // None of it is delivered as a continuation, even to a subscriber that reads history.
-func TestDatabaseGoesBackAndOn(t *testing.T) {
+func TestRollbackIsDetectedAfterNewAppends(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d, func(s *admin.StreamSpec) { s.TailBytes = 64 << 10 })
@@ -34,11 +34,11 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 	payload := strings.Repeat("x", 1000)
 	for i := range 300 { // more than the ring holds
 		appendTo(t, c, payload)
-		wants(t, sub, uint64(i), payload)
+		expectRecords(t, sub, uint64(i), payload)
 	}
 	rewound(t, d, 20, 400)
-	b.problem("has changed; restore")
-	silent(t, sub)
+	b.awaitProblem("has changed; restore")
+	expectNoRecords(t, sub)
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
@@ -64,20 +64,20 @@ func TestDatabaseGoesBackAndOn(t *testing.T) {
 	if at < 420 {
 		t.Errorf("offset %d", at)
 	}
-	wants(t, b.subscribe(client.Earliest()), at, "new")
+	expectRecords(t, b.subscribe(client.Earliest()), at, "new")
 }
 
 // History reads return nothing from a different log, even before the tailer has noticed.
-func TestHistoryOfALogThatWentBack(t *testing.T) {
+func TestHistoryReadDetectsRollback(t *testing.T) {
 	d := newDatabase(t)
-	b := startBroker(t, deaf) // and it never polls
+	b := startBroker(t, withoutListen) // and it never polls
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
 	for range 10 {
 		appendTo(t, c, "first")
 	}
 	b.create(d)
-	b.looked()
+	b.awaitFirstPoll()
 	for _, more := range []int{20, 3} {
 		rewound(t, d, 5, more)
 		sub := b.subscribe(client.At(3))
@@ -92,39 +92,39 @@ func TestHistoryOfALogThatWentBack(t *testing.T) {
 			}
 		}
 		cancel()
-		b.problem("was rolled back") // the history read detected it
+		b.awaitProblem("was rolled back") // the history read detected it
 	}
 }
 
 // The DSN file is switched to another database with the same schema and stream.
-func TestAnotherDatabase(t *testing.T) {
+func TestDSNSwitchedToAnotherDatabase(t *testing.T) {
 	d, other := newDatabase(t), newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d)
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, d.connect(), "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	c := other.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
 	for range 3 {
 		appendTo(t, c, "other")
 	}
 	d.write(other.dsn())
-	b.problem("or replaced")
-	silent(t, sub)
+	b.awaitProblem("or replaced")
+	expectNoRecords(t, sub)
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
 	d.write(d.dsn())
-	b.problem("")
+	b.awaitProblem("")
 	appendTo(t, d.connect(), "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	// A database without the stream.
 	empty := newDatabase(t)
 	d.write(empty.dsn())
-	b.problem("no such stream")
+	b.awaitProblem("no such stream")
 	d.write(d.dsn())
-	b.problem("")
+	b.awaitProblem("")
 	// A copy of the original database, including the log.
 	exec(t, connect(t, shared.DSN()), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = $1", d.name)
 	moved := &database{t: t, server: shared, name: d.name + "_moved", file: d.file}
@@ -137,7 +137,7 @@ func TestAnotherDatabase(t *testing.T) {
 	})
 	d.write(moved.dsn())
 	appendTo(t, moved.connect(), "c")
-	wants(t, sub, 2, "c")
+	expectRecords(t, sub, 2, "c")
 }
 
 // replicaOf starts a read-only streaming replica of a server.
@@ -162,7 +162,7 @@ func TestFailover(t *testing.T) {
 	b.create(d, func(s *admin.StreamSpec) { s.Retention.MaxBytes = 20 }) // never removes the newest record, which identifies the log
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	count := func(c rower) (n int) {
 		if err := c.QueryRow(bounded(t), "SELECT count(*) FROM felix.records").Scan(&n); err != nil {
 			t.Fatal(err)
@@ -173,30 +173,30 @@ func TestFailover(t *testing.T) {
 
 	exec(t, r, "SELECT pg_wal_replay_pause()")
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	d.write(replica.dsn())
-	b.problem("was rolled back")
+	b.awaitProblem("was rolled back")
 	exec(t, r, "SELECT pg_wal_replay_resume()")
-	b.problem("")
+	b.awaitProblem("")
 	appendTo(t, c, "c")
-	wants(t, sub, 2, "c")
+	expectRecords(t, sub, 2, "c")
 
 	// The primary is lost with a commit that subscribers have received.
 	d.write(d.dsn())
 	testkit.Eventually(t, "the primary", func() bool { _, err := b.publish("d"); return err == nil })
-	wants(t, sub, 3, "d")
+	expectRecords(t, sub, 3, "d")
 	testkit.Eventually(t, "a replica that follows", func() bool {
 		var n int
 		return r.QueryRow(bounded(t), "SELECT e.next_offset FROM felix.streams s, felix.ends(s.id) e").Scan(&n) == nil && n == 4
 	})
 	exec(t, r, "SELECT pg_wal_replay_pause()")
 	appendTo(t, c, "lost")
-	wants(t, sub, 4, "lost")
+	expectRecords(t, sub, 4, "lost")
 	if err := d.server.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	d.write(replica.dsn())
-	b.problem("was rolled back")
+	b.awaitProblem("was rolled back")
 	// The replica replays everything that it received, so delete the record to simulate its loss.
 	exec(t, r, "SELECT pg_wal_replay_resume()")
 	exec(t, r, "SELECT pg_promote()")
@@ -204,8 +204,8 @@ func TestFailover(t *testing.T) {
 	for range 3 {
 		appendTo(t, r, "other")
 	}
-	b.problem("has changed; restore")
-	silent(t, sub)
+	b.awaitProblem("has changed; restore")
+	expectNoRecords(t, sub)
 	_, err := b.publish("x")
 	if err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
 		t.Errorf("published: %v", err)

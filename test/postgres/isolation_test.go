@@ -39,8 +39,8 @@ func TestDocumentedSetupIsolatesTenants(t *testing.T) {
 	b := startBroker(t)
 	b.create(ours)
 	exec(t, connect(t, ours.dsnOf(app, "x")), `SELECT felix.append('orders', jsonb_build_object('order', 17))`)
-	b.published("b")
-	wants(t, b.subscribe(client.Earliest()), 0, `{"order": 17}`, "b")
+	b.publishWithRetry("b")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, `{"order": 17}`, "b")
 	for login, sql := range map[string]string{app: "SELECT * FROM felix.records", reader: "SELECT felix.append('orders', 'a')"} {
 		if _, err := connect(t, ours.dsnOf(login, "x")).Exec(bounded(t), sql); stateOf(err) != "42501" {
 			t.Errorf("%s: %s: %v", login, sql, err)
@@ -67,7 +67,7 @@ func TestIsolatesVersion1UnderRunningBroker(t *testing.T) {
 	asBroker.write(d.dsnOf(login, "x"))
 	b := startBroker(t)
 	b.create(&asBroker)
-	b.published("1")
+	b.publishWithRetry("1")
 	if err := d.isolate(); err == nil || !strings.Contains(err.Error(), "would lose access: "+login) {
 		t.Fatalf("isolated before the broker had its new role: %v", err)
 	}
@@ -77,8 +77,8 @@ func TestIsolatesVersion1UnderRunningBroker(t *testing.T) {
 	exec(t, connect(t, d.dsnOf(login, "x")), "SELECT felix.append('orders', '2'::jsonb)")
 	exec(t, c, "GRANT felix_owner_"+d.name+" TO "+login)
 	testkit.Must(t, d.isolate())
-	b.published("3")
-	wants(t, b.subscribe(client.Earliest()), 0, "1", "2", "3")
+	b.publishWithRetry("3")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "1", "2", "3")
 	d.denies(other)
 }
 

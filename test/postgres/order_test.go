@@ -14,7 +14,7 @@ func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 
 	first, second := d.connect(), d.connect()
@@ -24,7 +24,7 @@ func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	}
 	done := make(chan uint64, 1)
 	go func() { done <- appendTo(t, second, "b") }()
-	silent(t, sub) // the second transaction's record is not visible either
+	expectNoRecords(t, sub) // the second transaction's record is not visible either
 	select {
 	case at := <-done:
 		t.Fatalf("the second got %d while the first is open", at)
@@ -34,15 +34,15 @@ func TestCommitsAreDeliveredInOrder(t *testing.T) {
 	if at := <-done; at != 1 {
 		t.Fatalf("the second has offset %d", at)
 	}
-	wants(t, sub, 0, "a", "b")
+	expectRecords(t, sub, 0, "a", "b")
 }
 
 // Rolling back a transaction or savepoint, or killing the backend, leaves no gap in the offsets.
-func TestWhatIsRolledBackLeavesNoOffset(t *testing.T) {
+func TestRolledBackAppendLeavesNoGap(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 
@@ -72,7 +72,7 @@ func TestWhatIsRolledBackLeavesNoOffset(t *testing.T) {
 	if at := appendTo(t, c, "c"); at != 2 {
 		t.Fatalf("offset %d", at)
 	}
-	wants(t, sub, 0, "a", "b", "c")
+	expectRecords(t, sub, 0, "a", "b", "c")
 }
 
 // A batch has consecutive offsets and becomes visible atomically.
@@ -80,7 +80,7 @@ func TestBatch(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	var at int64
@@ -88,7 +88,7 @@ func TestBatch(t *testing.T) {
 		t.Fatal(at, err)
 	}
 	appendTo(t, c, "d")
-	wants(t, sub, 0, "a", "b", "", "d")
+	expectRecords(t, sub, 0, "a", "b", "", "d")
 	for sql, want := range map[string]string{
 		"SELECT felix.append_batch('orders', '{}')":                      "22023",
 		"SELECT felix.append_batch('orders', ARRAY['a', NULL]::bytea[])": "22004",
@@ -113,9 +113,9 @@ func TestPreparedTransaction(t *testing.T) {
 	exec(t, tx, "SET LOCAL felix.notify = off")
 	appendTo(t, tx, "a")
 	exec(t, tx, "PREPARE TRANSACTION '"+d.name+"'")
-	silent(t, sub)
+	expectNoRecords(t, sub)
 	exec(t, c, "COMMIT PREPARED '"+d.name+"'")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 }
 
 // Concurrent appends to several streams, by several methods, leave no gaps in any stream.
@@ -123,7 +123,7 @@ func TestManyWritersAtOnce(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.createMany(d, 2)
-	b.listening()
+	b.awaitListening()
 	const writers, each = 8, 40
 	var wg sync.WaitGroup
 	for w := range writers {

@@ -53,7 +53,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	d := newDatabaseOf(t, s, true)
 	b := startBroker(t, polls(500*time.Millisecond))
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 
 	const writers = 4
@@ -83,7 +83,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 					if cerr := p.Close(bounded(t)); cerr != nil || err != nil {
 						continue
 					}
-				} else if err := once(t.Context(), d.dsn(), payload); err != nil {
+				} else if err := appendOnce(t.Context(), d.dsn(), payload); err != nil {
 					time.Sleep(20 * time.Millisecond)
 					continue
 				}
@@ -108,7 +108,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	if _, err := b.client.Publish(bounded(t), other, client.Message{Payload: []byte("x")}); err != nil {
 		t.Errorf("another stream: %v", err)
 	}
-	b.problem("database")
+	b.awaitProblem("database")
 	if err := s.Run(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +118,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 	testkit.Eventually(t, "load again", busy(before+50))
 	close(stop)
 	wg.Wait()
-	b.problem("")
+	b.awaitProblem("")
 
 	var rows int
 	if err := d.connect().QueryRow(bounded(t), "SELECT count(*) FROM felix.records").Scan(&rows); err != nil {
@@ -144,7 +144,7 @@ func TestDatabaseIsRestartedUnderLoad(t *testing.T) {
 }
 
 // appendOnce appends over a new connection and does not retry.
-func once(ctx context.Context, dsn, payload string) error {
+func appendOnce(ctx context.Context, dsn, payload string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	c, err := pgx.Connect(ctx, dsn)
@@ -157,7 +157,7 @@ func once(ctx context.Context, dsn, payload string) error {
 }
 
 // A broker that starts while the database is down serves its other streams, and this one once the database is up.
-func TestDatabaseIsAwayAtTheStart(t *testing.T) {
+func TestDatabaseIsDownAtStart(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
 	b := startBroker(t, polls(300*time.Millisecond))
@@ -167,15 +167,15 @@ func TestDatabaseIsAwayAtTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.restart()
-	b.problem("database")
+	b.awaitProblem("database")
 	if _, err := b.publish("lost"); err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
 		t.Errorf("published: %v", err)
 	}
 	if err := s.Run(bounded(t)); err != nil {
 		t.Fatal(err)
 	}
-	b.problem("")
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	b.awaitProblem("")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 }
 
 // After rotation to a wrong password, open connections keep working and readiness reports the problem. The broker then
@@ -188,37 +188,39 @@ func TestWrongPasswordIsRotatedIn(t *testing.T) {
 	d.write(d.dsnOf(role, "first"))
 	b := startBroker(t, polls(200*time.Millisecond))
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 
 	d.write(d.dsnOf(role, "wrong"))
-	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "password authentication failed") })
+	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.readinessMessage(), "password authentication failed") })
 	if s := b.shard(orders); s.Error != "" || !strings.Contains(s.Note, "password authentication failed") {
 		t.Errorf("the stream has error %q and note %q", s.Error, s.Note)
 	}
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	if _, err := b.publish("c"); err != nil {
 		t.Error(err)
 	}
-	wants(t, sub, 2, "c")
+	expectRecords(t, sub, 2, "c")
 
 	exec(t, c, "ALTER ROLE "+role+" PASSWORD 'second'")
 	d.write(d.dsnOf(role, "second"))
-	testkit.Eventually(t, "no note", func() bool { return b.note() == "" })
+	testkit.Eventually(t, "no note", func() bool { return b.readinessMessage() == "" })
 	exec(t, c, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", role)
 	appendTo(t, c, "d")
-	wants(t, sub, 3, "d")
+	expectRecords(t, sub, 3, "d")
 	for i, text := range []string{"", "hello=there%zz://"} {
 		d.write(text)
-		testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "does not contain a PostgreSQL connection string") })
-		if strings.Contains(b.note(), "hello") {
+		testkit.Eventually(t, "a note", func() bool {
+			return strings.Contains(b.readinessMessage(), "does not contain a PostgreSQL connection string")
+		})
+		if strings.Contains(b.readinessMessage(), "hello") {
 			t.Error("the text of the file is shown")
 		}
 		appendTo(t, c, "e")
-		wants(t, sub, uint64(4+i), "e")
+		expectRecords(t, sub, uint64(4+i), "e")
 	}
 }
 
@@ -234,20 +236,20 @@ func TestReadOnlyReplica(t *testing.T) {
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d)
 	sub := b.subscribe(client.Earliest())
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	appendTo(t, primary, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	_, err := b.publish("never")
 	var refused *client.Error
 	if !errors.As(err, &refused) || errors.Is(err, client.ErrOutcomeUnknown) || !errors.Is(err, client.ErrRetryable) {
 		t.Errorf("published: %v", err)
 	}
-	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.note(), "LISTEN") })
-	b.problem("") // the stream is available
+	testkit.Eventually(t, "a note", func() bool { return strings.Contains(b.readinessMessage(), "LISTEN") })
+	b.awaitProblem("") // the stream is available
 }
 
 // After a rollback of the database, no record replaces one that was already delivered.
-func TestDatabaseGoesBack(t *testing.T) {
+func TestDatabaseRollback(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d)
@@ -256,20 +258,20 @@ func TestDatabaseGoesBack(t *testing.T) {
 	for _, p := range []string{"a", "b", "c"} {
 		appendTo(t, c, p)
 	}
-	wants(t, sub, 0, "a", "b", "c")
+	expectRecords(t, sub, 0, "a", "b", "c")
 	exec(t, c, "DELETE FROM felix.records WHERE log_offset >= 1")
-	b.problem("rolled back")
+	b.awaitProblem("rolled back")
 	if _, err := b.publish("x"); err == nil {
 		t.Error("published")
 	}
 	for range 3 { // pass the delivered offsets with different records
 		appendTo(t, c, "other")
 	}
-	silent(t, sub)
-	b.problem("rolled back")
+	expectNoRecords(t, sub)
+	b.awaitProblem("rolled back")
 	exec(t, c, "DELETE FROM felix.records WHERE log_offset >= 1")
 	exec(t, c, "SELECT felix.open_stream('orders', 7)")
-	b.problem("")
+	b.awaitProblem("")
 	appendTo(t, c, "d")
 	e, err := sub.Next(bounded(t))
 	if err != nil || e.Offset != 7 || string(e.Payload) != "d" || e.Skipped != 4 {

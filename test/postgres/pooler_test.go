@@ -57,14 +57,14 @@ func TestTransactionPoolerIsReported(t *testing.T) {
 	d.write(startPgBouncer(t, d, "transaction") + "&default_query_exec_mode=exec")
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d)
-	testkit.Eventually(t, "a note on the pooler", func() bool { return strings.Contains(b.note(), "transaction mode") })
+	testkit.Eventually(t, "a note on the pooler", func() bool { return strings.Contains(b.readinessMessage(), "transaction mode") })
 	if n := b.count("felix_postgres_listeners"); n != 0 {
 		t.Errorf("%v listeners are reported", n)
 	}
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, d.connect(), "a")
-	b.published("b")
-	wants(t, sub, 0, "a", "b")
+	b.publishWithRetry("b")
+	expectRecords(t, sub, 0, "a", "b")
 }
 
 func TestSessionPoolerDeliversNotifications(t *testing.T) {
@@ -72,8 +72,8 @@ func TestSessionPoolerDeliversNotifications(t *testing.T) {
 	d.write(startPgBouncer(t, d, "session"))
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, d.connect(), "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 }

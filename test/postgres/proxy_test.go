@@ -96,14 +96,14 @@ func (p *proxy) isLost(statement []byte) bool {
 }
 
 // dropResponsesTo drops the responses to connections that send a statement containing text. An empty text disables it.
-func (p *proxy) lose(text string) {
+func (p *proxy) dropResponsesTo(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loses = text
 }
 
 // withhold sets whether responses are withheld.
-func (p *proxy) keep(keeps bool) {
+func (p *proxy) withhold(keeps bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keeps = keeps

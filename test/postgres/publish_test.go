@@ -20,7 +20,7 @@ func TestPublishOverQUIC(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	if at, err := b.publish("a"); err != nil || at != 0 {
@@ -32,7 +32,7 @@ func TestPublishOverQUIC(t *testing.T) {
 	if at, err := b.publish("c"); err != nil || at != 2 {
 		t.Fatal(at, err)
 	}
-	wants(t, sub, 0, "a", "b", "c")
+	expectRecords(t, sub, 0, "a", "b", "c")
 }
 
 // Batches of many publishers are committed together. Each publisher's records stay in order, at their acknowledged
@@ -41,7 +41,7 @@ func TestManyPublishers(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	const publishers, each = 8, 100
 	told := make([]map[uint64]string, publishers)
 	var wg sync.WaitGroup
@@ -151,11 +151,11 @@ func TestIdempotentBatches(t *testing.T) {
 
 // While a transaction locks the stream, publishes are rejected in bounded time without being written, and history reads
 // continue.
-func TestTransactionHoldsTheStream(t *testing.T) {
+func TestTransactionLocksStream(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, func(c *broker.Config) { c.Postgres.StatementTimeout = broker.Duration(300 * time.Millisecond) })
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	c := d.connect()
 	appendTo(t, c, "a")
 	tx := begin(t, c)
@@ -174,12 +174,12 @@ func TestTransactionHoldsTheStream(t *testing.T) {
 	if _, err := pending.Wait(ctx); err == nil || ctx.Err() != nil {
 		t.Errorf("published: %v", err)
 	}
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 	commit(t, tx)
-	if at := b.published("c"); at != 2 {
+	if at := b.publishWithRetry("c"); at != 2 {
 		t.Errorf("offset %d", at)
 	}
-	wants(t, b.subscribe(client.Earliest()), 0, "a", "b", "c")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a", "b", "c")
 }
 
 // A transaction pooler allows neither prepared statements nor LISTEN, so the broker relies on polling.
@@ -187,7 +187,7 @@ func TestWithoutPreparedStatements(t *testing.T) {
 	d := newDatabase(t)
 	for _, mode := range []string{"exec", "simple_protocol"} {
 		d.write(d.dsn() + "&default_query_exec_mode=" + mode)
-		b := startBroker(t, polls(50*time.Millisecond), deaf)
+		b := startBroker(t, polls(50*time.Millisecond), withoutListen)
 		b.create(d)
 		first := b.shard(orders).NextOffset
 		sub := b.subscribe(client.At(first))
@@ -208,11 +208,11 @@ func TestWithoutPreparedStatements(t *testing.T) {
 		if err := p.Close(bounded(t)); err != nil {
 			t.Error(err)
 		}
-		wants(t, sub, first, payloads...)
+		expectRecords(t, sub, first, payloads...)
 		b.retain(admin.Retention{MaxBytes: 3, MaxAge: admin.Duration(time.Hour)}) // after the records were read
 		testkit.Eventually(t, "retention", func() bool { return b.shard(orders).OldestOffset > first })
 		b.restart()
-		wants(t, b.subscribe(client.At(first+3)), first+3, "d")
+		expectRecords(t, b.subscribe(client.At(first+3)), first+3, "d")
 		if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); err != nil {
 			t.Error(err)
 		}

@@ -49,7 +49,7 @@ func startRelay(t *testing.T, upstream []*member) *member {
 
 // A relay's subscribers receive history beyond both rings, publishes through the relay and SQL appends once and in
 // order, while the database restarts and brokers stop.
-func TestRelayOfADatabase(t *testing.T) {
+func TestRelayServesPostgresStream(t *testing.T) {
 	s := ownServer(t)
 	d := newDatabaseOf(t, s, true)
 	members := startCluster(t)
@@ -79,7 +79,7 @@ func TestRelayOfADatabase(t *testing.T) {
 	expect := func(from uint64, sub *client.Subscription) {
 		t.Helper()
 		for ; from < next; from++ {
-			wants(t, sub, from, text(from))
+			expectRecords(t, sub, from, text(from))
 		}
 	}
 	expect(0, readers[0])
@@ -121,7 +121,7 @@ func TestRelayOfADatabase(t *testing.T) {
 		t.Errorf("published at %d without a database", r.Offset)
 	}
 	for _, sub := range readers {
-		silent(t, sub)
+		expectNoRecords(t, sub)
 	}
 	if err := s.Run(bounded(t)); err != nil {
 		t.Fatal(err)

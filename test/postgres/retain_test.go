@@ -17,7 +17,7 @@ import (
 // If retention removes records that the tailer and a subscriber have not read, they learn the new oldest offset.
 func TestRetentionOvertakesTheTailer(t *testing.T) {
 	d := newDatabase(t)
-	b := startBroker(t, deaf) // and it never polls
+	b := startBroker(t, withoutListen) // and it never polls
 	b.create(d)
 	sub := b.subscribe(client.Earliest())
 	tx := begin(t, d.connect()) // one transaction, so that the tailer cannot read in between
@@ -36,21 +36,21 @@ func TestRetentionOvertakesTheTailer(t *testing.T) {
 	}
 	again := b.subscribe(client.Earliest())
 	for at := oldest; at < 300; at++ {
-		wants(t, again, at, fmt.Sprint(at))
+		expectRecords(t, again, at, fmt.Sprint(at))
 	}
-	wants(t, again, 300, "newest")
+	expectRecords(t, again, 300, "newest")
 }
 
 // If a stream is dropped in the database, a history subscriber gets an error instead of skipping the lost records. The
 // error comes on subscribing if the tailer has noticed, and otherwise with the first page.
-func TestDropUnderAReaderOfHistory(t *testing.T) {
+func TestStreamDroppedDuringHistoryRead(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
 	exec(t, c, "SELECT felix.append('orders', 'a') FROM generate_series(1, 100)")
-	b := startBroker(t, deaf) // and it never polls
+	b := startBroker(t, withoutListen) // and it never polls
 	b.create(d)
-	b.looked()
+	b.awaitFirstPoll()
 	exec(t, c, "SELECT felix.drop_stream('orders')")
 	var e client.Event
 	sub, err := b.client.Subscribe(bounded(t), ordersStream, client.SubscribeConfig{Start: client.At(10)})
@@ -64,7 +64,7 @@ func TestDropUnderAReaderOfHistory(t *testing.T) {
 }
 
 // Two brokers that apply retention concurrently remove only the records beyond the limit.
-func TestTwoWhoRemove(t *testing.T) {
+func TestConcurrentRetention(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
@@ -97,7 +97,7 @@ func TestTwoWhoRemove(t *testing.T) {
 }
 
 // Only one session applies retention at a time, and a role without write access to the schema cannot block it.
-func TestRemovalIsExclusive(t *testing.T) {
+func TestRetentionIsExclusive(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
@@ -137,15 +137,15 @@ func TestClockJumps(t *testing.T) {
 		offset := appendTo(t, tx, at)
 		exec(t, tx, "UPDATE felix.records SET at = now() + $1::interval WHERE log_offset = $2", at, offset)
 		commit(t, tx)
-		wants(t, sub, uint64(i), at)
+		expectRecords(t, sub, uint64(i), at)
 	}
 	b.retain(admin.Retention{MaxAge: admin.Duration(time.Hour)}) // after the records were read
 	testkit.Eventually(t, "the first three to go", func() bool { return b.shard(orders).OldestOffset == 3 })
-	wants(t, b.subscribe(client.Earliest()), 3, "5 minutes", "-5 minutes")
+	expectRecords(t, b.subscribe(client.Earliest()), 3, "5 minutes", "-5 minutes")
 }
 
 // Producer state is limited to the newest producers, even for a stream without retention.
-func TestProducersAreForgotten(t *testing.T) {
+func TestProducerStateIsLimited(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
@@ -159,7 +159,7 @@ func TestProducersAreForgotten(t *testing.T) {
 }
 
 // Retention is retried after the role is granted the permission or a replica is promoted.
-func TestRetentionIsTriedAgain(t *testing.T) {
+func TestRetentionIsRetried(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")

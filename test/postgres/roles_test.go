@@ -108,7 +108,7 @@ func TestNothingIsPublic(t *testing.T) {
 
 // Migration rejects an existing schema owned by another role, which could replace the SECURITY DEFINER functions. It
 // accepts the migrating role's own schema.
-func TestSchemaOfSomebodyElse(t *testing.T) {
+func TestForeignSchemaIsRejected(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	c := d.connect()
 	role := d.name + "_mallory"
@@ -124,7 +124,7 @@ func TestSchemaOfSomebodyElse(t *testing.T) {
 }
 
 // Stream names with special characters are quoted correctly, in the database and in statements suggested to users.
-func TestNamesThatMislead(t *testing.T) {
+func TestStreamNamesAreQuoted(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(100e6))
 	c := d.connect()
@@ -142,7 +142,7 @@ func TestNamesThatMislead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wants(t, sub, 0, "a", "b")
+		expectRecords(t, sub, 0, "a", "b")
 		_ = sub.Close()
 		// The suggested statement works as described.
 		exec(t, c, "DELETE FROM felix.records r USING felix.streams s WHERE s.id = r.stream AND s.name = $1", name)

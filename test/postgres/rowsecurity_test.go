@@ -19,24 +19,24 @@ func TestRowSecurityIsReported(t *testing.T) {
 	exec(t, c, "CREATE POLICY others ON felix.records TO felix_read USING (true)")
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.declare(d)
-	b.problem("row-level security hides all rows of felix.records")
+	b.awaitProblem("row-level security hides all rows of felix.records")
 	if s := b.shard(orders); s.Error == "" {
 		t.Fatalf("the stream is served: %+v", s)
 	}
 
 	// A conditional policy may be intended, such as one that limits a broker to its own streams.
 	exec(t, c, "CREATE POLICY broker ON felix.records TO felix_owner USING (stream = 1)")
-	b.problem("")
-	for _, note := range []string{b.shard(orders).Note, b.note()} {
+	b.awaitProblem("")
+	for _, note := range []string{b.shard(orders).Note, b.readinessMessage()} {
 		if !strings.Contains(note, "row-level security may hide rows of felix.records") {
 			t.Errorf("got %q, want a warning", note)
 		}
 	}
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 
 	exec(t, c, "ALTER POLICY broker ON felix.records USING (true)")
-	testkit.Eventually(t, "the warning to end", func() bool { return !strings.Contains(b.note(), "row-level") })
+	testkit.Eventually(t, "the warning to end", func() bool { return !strings.Contains(b.readinessMessage(), "row-level") })
 
 	exec(t, c, "ALTER TABLE felix.schema_versions ENABLE ROW LEVEL SECURITY")
-	b.problem("row-level security hides all rows of felix.schema_versions")
+	b.awaitProblem("row-level security hides all rows of felix.schema_versions")
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Four concurrent migrations apply the schema once, and a later one does nothing.
-func TestMigrateAtOnce(t *testing.T) {
+func TestConcurrentMigrations(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -56,7 +56,7 @@ func TestSchemaOfAnotherVersion(t *testing.T) {
 	d := newDatabaseOf(t, shared, false)
 	b := startBroker(t, polls(200e6))
 	b.declare(d)
-	b.problem("has no schema felix")
+	b.awaitProblem("has no schema felix")
 	other := client.Stream{Namespace: "default", Name: "demo"}
 	if _, err := b.client.Publish(bounded(t), other, client.Message{Payload: []byte("x")}); err != nil {
 		t.Errorf("another stream: %v", err)
@@ -64,27 +64,27 @@ func TestSchemaOfAnotherVersion(t *testing.T) {
 	if _, err := pglog.Migrate(bounded(t), d.dsn()); err != nil {
 		t.Fatal(err)
 	}
-	b.problem("")
+	b.awaitProblem("")
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 
 	// A newer schema that still supports this release.
 	exec(t, c, "INSERT INTO felix.schema_versions (version, serves) VALUES (98, $1)", pglog.SchemaVersion)
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	// A newer schema that does not.
 	exec(t, c, "INSERT INTO felix.schema_versions (version, serves) VALUES (99, 99)")
-	b.problem("version 99")
+	b.awaitProblem("version 99")
 	if _, err := b.publish("never"); err == nil || errors.Is(err, client.ErrOutcomeUnknown) {
 		t.Errorf("published: %v", err)
 	}
 	appendTo(t, c, "c")
-	silent(t, sub)
+	expectNoRecords(t, sub)
 	exec(t, c, "DELETE FROM felix.schema_versions WHERE version = 99")
-	b.problem("")
-	wants(t, sub, 2, "c")
+	b.awaitProblem("")
+	expectRecords(t, sub, 2, "c")
 	if _, err := pglog.Migrate(bounded(t), d.dsn()); err == nil {
 		t.Error("a newer schema was migrated")
 	} else if _, is := errors.AsType[*pglog.SchemaError](err); !is {
@@ -93,7 +93,7 @@ func TestSchemaOfAnotherVersion(t *testing.T) {
 }
 
 // With a read-only role, the broker serves existing records and reports the missing permissions.
-func TestBrokerThatReadsOnly(t *testing.T) {
+func TestReadOnlyBrokerRole(t *testing.T) {
 	d := newDatabase(t)
 	c := d.connect()
 	exec(t, c, "SELECT felix.create_stream('orders')")
@@ -102,11 +102,11 @@ func TestBrokerThatReadsOnly(t *testing.T) {
 	d.write(d.dsnOf(role, "x"))
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	if _, err := b.publish("never"); err == nil || !strings.Contains(err.Error(), "does not allow this broker to write") || errors.Is(err, client.ErrRetryable) {
 		t.Errorf("published: %v", err)
 	}
@@ -159,7 +159,7 @@ func TestMigrateDatabasesAtOnce(t *testing.T) {
 }
 
 // A user without CREATEROLE can migrate and use the resulting schema.
-func TestMigrateWithoutTheRightToMakeRoles(t *testing.T) {
+func TestMigrateWithoutCreateRole(t *testing.T) {
 	d := newDatabaseOf(t, ownServer(t), false)
 	c := d.connect()
 	exec(t, c, "CREATE ROLE migrator LOGIN PASSWORD 'x'")
@@ -170,9 +170,9 @@ func TestMigrateWithoutTheRightToMakeRoles(t *testing.T) {
 	d.write(d.dsnOf("migrator", "x"))
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	if at, err := b.publish("a"); err != nil || at != 0 {
 		t.Error(at, err)
 	}
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 }

@@ -14,14 +14,14 @@ import (
 
 // secretMount is a directory laid out as the kubelet mounts a Secret. Each key links into a versioned directory, which
 // one symlink switches atomically.
-type mounted struct {
+type secretMount struct {
 	t   testing.TB
 	dir string
 	n   int
 }
 
 // update replaces the Secret's values.
-func (m *mounted) hold(values map[string]string) {
+func (m *secretMount) update(values map[string]string) {
 	m.t.Helper()
 	check := func(err error) {
 		m.t.Helper()
@@ -47,36 +47,36 @@ func (m *mounted) hold(values map[string]string) {
 
 // As under the operator, the stream is created before its DSN file exists, the file appears and changes later, and
 // another tenant's stream cannot use it.
-func TestFolderOfASecret(t *testing.T) {
+func TestMountedSecret(t *testing.T) {
 	d := newDatabase(t)
-	m := &mounted{t: t, dir: t.TempDir()}
+	m := &secretMount{t: t, dir: t.TempDir()}
 	b := startBroker(t, polls(200*time.Millisecond), func(c *broker.Config) { c.Postgres = broker.Postgres{Dir: m.dir, Flat: true} })
 	b.declare(d, func(s *admin.StreamSpec) { s.Database.DSNFile = "shop_uri" })
-	b.problem("no such file")
+	b.awaitProblem("no such file")
 	if _, err := b.publish("early"); err == nil {
 		t.Error("published without a database")
 	}
-	m.hold(map[string]string{tenant + ".shop_uri": d.dsn()})
-	b.problem("")
+	m.update(map[string]string{tenant + ".shop_uri": d.dsn()})
+	b.awaitProblem("")
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 
 	exec(t, c, "DROP ROLE IF EXISTS felix_mounted")
 	exec(t, c, "CREATE ROLE felix_mounted LOGIN PASSWORD 'second' IN ROLE felix_owner")
-	m.hold(map[string]string{tenant + ".shop_uri": d.dsnOf("felix_mounted", "second")})
+	m.update(map[string]string{tenant + ".shop_uri": d.dsnOf("felix_mounted", "second")})
 	testkit.Eventually(t, "the broker as the other user", func() bool {
 		var n int
 		err := c.QueryRow(bounded(t), "SELECT count(*) FROM pg_stat_activity WHERE usename = 'felix_mounted' AND datname = current_database()").Scan(&n)
 		return err == nil && n > 0
 	})
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	if at, err := b.publish("c"); err != nil || at != 2 {
 		t.Error(at, err)
 	}
-	wants(t, sub, 2, "c")
+	expectRecords(t, sub, 2, "c")
 
 	for _, name := range []string{"/etc/passwd", filepath.Join(m.dir, tenant+".shop_uri"), "../x", ".data"} {
 		spec := admin.StreamSpec{Name: nameOf("other"), Durability: "Postgres", Database: admin.Database{DSNFile: name}}

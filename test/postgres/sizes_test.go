@@ -19,7 +19,7 @@ func TestLargeRecords(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	largest := make([]byte, wire.MaxRecord)
@@ -39,7 +39,7 @@ func TestLargeRecords(t *testing.T) {
 	if at := appendTo(t, c, string(largest)); at != 0 {
 		t.Errorf("offset %d", at)
 	}
-	wants(t, sub, 0, string(largest))
+	expectRecords(t, sub, 0, string(largest))
 	most := string(largest[:wire.MaxRecord-56]) // the largest payload of a publish frame
 	if at, err := b.publish(most); err != nil || at != 1 {
 		t.Errorf("%d %v", at, err)
@@ -47,15 +47,15 @@ func TestLargeRecords(t *testing.T) {
 	if _, err := b.publish(string(largest) + "x"); err == nil {
 		t.Error("published")
 	}
-	wants(t, sub, 1, most)
-	wants(t, b.subscribe(client.Earliest()), 0, string(largest), most) // from the ring or the database
+	expectRecords(t, sub, 1, most)
+	expectRecords(t, b.subscribe(client.Earliest()), 0, string(largest), most) // from the ring or the database
 	b.restart()
-	wants(t, b.subscribe(client.Earliest()), 0, string(largest), most)
+	expectRecords(t, b.subscribe(client.Earliest()), 0, string(largest), most)
 }
 
 // If an oversized row bypasses the constraint, subscribers receive the earlier records, and the broker reports the row
 // and resumes once it is deleted.
-func TestRecordThatNoFrameCarries(t *testing.T) {
+func TestOversizedRowIsReported(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6))
 	b.create(d)
@@ -65,26 +65,26 @@ func TestRecordThatNoFrameCarries(t *testing.T) {
 	exec(t, c, "ALTER TABLE felix.records DROP CONSTRAINT records_payload_check")
 	exec(t, c, "INSERT INTO felix.records SELECT id, 1, now(), convert_to(repeat('x', $1), 'UTF8') FROM felix.streams", wire.MaxRecord+1)
 	appendTo(t, c, "c")
-	wants(t, sub, 0, "a")
-	b.problem("offset 1")
+	expectRecords(t, sub, 0, "a")
+	b.awaitProblem("offset 1")
 	exec(t, c, "DELETE FROM felix.records WHERE log_offset = 1")
-	b.problem("")
+	b.awaitProblem("")
 	if e, err := sub.Next(bounded(t)); err != nil || e.Offset != 2 || e.Skipped != 1 || string(e.Payload) != "c" {
 		t.Errorf("%+v %v", e, err)
 	}
 }
 
 // A thousand subscribers, including those that start at the earliest record, cost the database one reader.
-func TestThousandReadersAreOne(t *testing.T) {
+func TestSubscribersShareOneDatabaseReader(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	c := d.connect()
 	const before, after = 600, 100
 	exec(t, c, "SELECT felix.append('orders', i::text::bytea) FROM generate_series(0, $1) i", before-1)
 	b.restart() // empties the ring
-	b.listening()
+	b.awaitListening()
 	readers := 1000
 	if testing.Short() {
 		readers = 100
@@ -95,7 +95,7 @@ func TestThousandReadersAreOne(t *testing.T) {
 	}
 	for _, sub := range subs[:readers/2] {
 		for i := range before {
-			wants(t, sub, uint64(i), fmt.Sprint(i))
+			expectRecords(t, sub, uint64(i), fmt.Sprint(i))
 		}
 	}
 	rows := b.count("felix_postgres_rows_total")
@@ -103,11 +103,11 @@ func TestThousandReadersAreOne(t *testing.T) {
 	for n, sub := range subs {
 		if n >= readers/2 {
 			for i := range before {
-				wants(t, sub, uint64(i), fmt.Sprint(i))
+				expectRecords(t, sub, uint64(i), fmt.Sprint(i))
 			}
 		}
 		for i := range after {
-			wants(t, sub, uint64(before+i), fmt.Sprint(i))
+			expectRecords(t, sub, uint64(before+i), fmt.Sprint(i))
 		}
 	}
 	if n := b.count("felix_postgres_rows_total") - rows; n != after {
@@ -151,5 +151,5 @@ func TestRetention(t *testing.T) {
 	if at := appendTo(t, c, "a"); at != 3000 {
 		t.Errorf("offset %d", at)
 	}
-	wants(t, b.subscribe(client.Earliest()), 3000, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 3000, "a")
 }

@@ -45,7 +45,7 @@ func TestIsolationLevelsAboveReadCommitted(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	for i, level := range []pgx.TxIsoLevel{pgx.RepeatableRead, pgx.Serializable} {
 		one, other := d.connect(), d.connect()
 		tx, err := one.BeginTx(bounded(t), pgx.TxOptions{IsoLevel: level})
@@ -66,7 +66,7 @@ func TestIsolationLevelsAboveReadCommitted(t *testing.T) {
 		appendTo(t, tx, "second")
 		commit(t, tx)
 		sub := b.subscribe(client.At(uint64(2 * i)))
-		wants(t, sub, uint64(2*i), "first", "second")
+		expectRecords(t, sub, uint64(2*i), "first", "second")
 	}
 }
 
@@ -111,7 +111,7 @@ func TestPlansOfAnEmptyTable(t *testing.T) {
 	exec(t, c, "ALTER TABLE felix.records SET (autovacuum_enabled = off)")
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	exec(t, c, "VACUUM ANALYZE")
 	var before, after int64
@@ -129,7 +129,7 @@ func TestPlansOfAnEmptyTable(t *testing.T) {
 			t.Fatal(err)
 		}
 		exec(t, c, "SELECT felix.trim_stream('orders', 1000, '1 hour', 10)")
-		wants(t, sub, uint64(3*i), "a", "b", "c")
+		expectRecords(t, sub, uint64(3*i), "a", "b", "c")
 	}
 	b.stop() // its connections' statistics are flushed when they close
 	testkit.Eventually(t, "their end", func() bool { return connections(t, c, d.name) == 0 })

@@ -20,18 +20,18 @@ func TestEndpointBrieflyLeadsToStandby(t *testing.T) {
 	}
 	endpoint := startProxy(t, host(replicaOf(t, d)))
 	d.write(strings.Replace(d.dsn(), host(d), endpoint.l.Addr().String(), 1))
-	b := startBroker(t, deaf)
+	b := startBroker(t, withoutListen)
 	b.create(d)
 	if _, err := b.publish("never"); !errors.Is(err, client.ErrRetryable) {
 		t.Fatalf("publish to a standby: got %v, want a retryable error", err)
 	}
-	if note := b.note(); !strings.Contains(note, "read-only") {
+	if note := b.readinessMessage(); !strings.Contains(note, "read-only") {
 		t.Errorf("readiness on a standby: %q", note)
 	}
 	endpoint.to.Store(new(host(d))) // open connections stay on the standby
-	b.published("a")
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
-	if note := b.note(); note != "" {
+	b.publishWithRetry("a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
+	if note := b.readinessMessage(); note != "" {
 		t.Errorf("readiness on the primary: %q", note)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 func TestBrokersShareConsumerGroups(t *testing.T) {
 	d, ctx := newDatabase(t), bounded(t)
-	brokers := []*brokerOf{startBroker(t), startBroker(t)}
+	brokers := []*testBroker{startBroker(t), startBroker(t)}
 	group := func(i int) *client.Group { return brokers[i%2].client.Group(ordersStream, "g") }
 	for _, b := range brokers {
 		b.create(d)
@@ -85,7 +85,7 @@ func TestStateRequiresMigrationAndOwnerRole(t *testing.T) {
 	d.write(d.dsnOf(d.role(c, "owner", "felix_owner"), "x"))
 	b := startBroker(t, polls(100*time.Millisecond))
 	b.create(d)
-	b.published("a")
+	b.publishWithRetry("a")
 	g := b.client.Group(ordersStream, "g")
 	_, err := g.Poll(ctx, 0, client.PollOptions{})
 	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeFeatureNotEnabled || !strings.Contains(e.Message, "migrate") {
@@ -110,7 +110,7 @@ func TestCommitIsAtomicAcrossBrokers(t *testing.T) {
 		expected        uint64
 		value, response string
 	}{{1, "first", "commit_ok"}, {2, "", "commit_ok"}, {2, "late", "publish_refused"}} {
-		m, err := []*brokerOf{a, b}[i%2].client.Request(ctx, &wire.Commit{
+		m, err := []*testBroker{a, b}[i%2].client.Request(ctx, &wire.Commit{
 			StreamRef: ref, Event: []byte("event"), ExpectedOffset: &step.expected,
 			Changes: []wire.StateChange{{Op: "put", Key: "k", Value: []byte("replaced")}, {Op: "put", Key: "k", Value: []byte(step.value)}},
 		}, nil)
@@ -122,6 +122,6 @@ func TestCommitIsAtomicAcrossBrokers(t *testing.T) {
 	if v, ok := m.(*wire.StateValue); !ok || len(v.Value) != 0 || v.Version == nil || *v.Version != 2 {
 		t.Errorf("state: %+v, %v", m, err)
 	}
-	a.published("next")
-	wants(t, b.subscribe(client.Earliest()), 0, "sql", "event", "event", "next")
+	a.publishWithRetry("next")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "sql", "event", "event", "next")
 }

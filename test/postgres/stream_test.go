@@ -18,21 +18,21 @@ func TestDroppedInTheDatabase(t *testing.T) {
 	c := d.connect()
 	appendTo(t, c, "a")
 	appendTo(t, c, "b")
-	wants(t, sub, 0, "a", "b")
+	expectRecords(t, sub, 0, "a", "b")
 	exec(t, c, "SELECT felix.drop_stream('orders')")
-	b.problem("no such stream")
+	b.awaitProblem("no such stream")
 	if _, err := c.Exec(bounded(t), "SELECT felix.append('orders', 'c')"); stateOf(err) != "UF002" {
 		t.Errorf("appended: %v", err)
 	}
 	exec(t, c, "SELECT felix.create_stream('orders')")
-	b.problem("")
+	b.awaitProblem("")
 	if at := appendTo(t, c, "d"); at != 3 {
 		t.Errorf("offset %d", at)
 	}
 	if e, err := sub.Next(bounded(t)); err == nil && (e.Offset != 3 || string(e.Payload) != "d") {
 		t.Errorf("%+v", e)
 	}
-	wants(t, b.subscribe(client.Earliest()), 3, "d")
+	expectRecords(t, b.subscribe(client.Earliest()), 3, "d")
 	_, err := b.client.Subscribe(bounded(t), ordersStream, client.SubscribeConfig{Start: client.At(1)})
 	if _, is := errors.AsType[*client.CursorError](err); !is {
 		t.Errorf("got %v", err)
@@ -41,14 +41,14 @@ func TestDroppedInTheDatabase(t *testing.T) {
 
 // A Felix stream that is recreated over the same database stream starts after the deleted one and includes the records
 // appended in between.
-func TestDeletedAndMadeAgain(t *testing.T) {
+func TestDeletedAndRecreated(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	first := b.create(d)
-	b.listening()
+	b.awaitListening()
 	c := d.connect()
 	appendTo(t, c, "a")
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 	if err := b.Admin().DeleteStream(bounded(t), nameOf(orders)); err != nil {
 		t.Fatal(err)
 	}
@@ -57,9 +57,9 @@ func TestDeletedAndMadeAgain(t *testing.T) {
 	if again.Incarnation == first.Incarnation {
 		t.Error("the same incarnation")
 	}
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
-	wants(t, sub, between, "between")
+	expectRecords(t, sub, between, "between")
 	_, err := b.client.Subscribe(bounded(t), ordersStream, client.SubscribeConfig{Start: client.At(0)})
 	if _, is := errors.AsType[*client.CursorError](err); !is {
 		t.Errorf("an offset of the first: %v", err)
@@ -83,12 +83,12 @@ func TestNameThatWasUsedBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	at := appendTo(t, d.connect(), "a")
 	if at < 11 {
 		t.Errorf("offset %d was used under this name", at)
 	}
-	wants(t, b.subscribe(client.Earliest()), at, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), at, "a")
 }
 
 // Subscriptions survive changes of settings, and the stream continues after a restart.
@@ -96,21 +96,21 @@ func TestChangesAndRestarts(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	tail := int64(1 << 20)
 	if _, err := b.Admin().UpdateStream(bounded(t), nameOf(orders), admin.StreamChange{TailBytes: &tail}); err != nil {
 		t.Fatal(err)
 	}
 	appendTo(t, c, "b")
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	b.restart()
-	b.listening()
+	b.awaitListening()
 	appendTo(t, c, "c")
-	wants(t, b.subscribe(client.At(1)), 1, "b", "c")
+	expectRecords(t, b.subscribe(client.At(1)), 1, "b", "c")
 	shards := uint32(2)
 	if _, err := b.Admin().UpdateStream(bounded(t), nameOf(orders), admin.StreamChange{Shards: &shards}); err == nil {
 		t.Error("two shards")

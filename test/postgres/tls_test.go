@@ -40,9 +40,9 @@ func TestVerifiesServerWithPrivateCA(t *testing.T) {
 		testkit.WriteCAs(t, d.file+".ca.crt", ca)
 		b := startBroker(t, polls(50*time.Millisecond))
 		b.create(d)
-		b.published("a")
+		b.publishWithRetry("a")
 		testkit.WriteCAs(t, d.file+".ca.crt", testkit.NewCA(t, "other"))
-		testkit.Eventually(t, "a rejected certificate", func() bool { return strings.Contains(b.note(), "unknown authority") })
+		testkit.Eventually(t, "a rejected certificate", func() bool { return strings.Contains(b.readinessMessage(), "unknown authority") })
 		b.stop()
 	}
 }

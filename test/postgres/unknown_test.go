@@ -27,12 +27,12 @@ func (d *database) through(t *testing.T) *proxy {
 
 // A publish commits, but its response is lost with the connection. An idempotent publisher retries and the record is
 // stored once. Any other publisher gets an unknown outcome.
-func TestAnswerIsLost(t *testing.T) {
+func TestLostCommitResponse(t *testing.T) {
 	for _, idempotent := range []bool{true, false} {
 		t.Run(fmt.Sprint("idempotent ", idempotent), func(t *testing.T) {
 			d := newDatabase(t)
 			p := d.through(t)
-			b := startBroker(t, deaf) // and it never polls
+			b := startBroker(t, withoutListen) // and it never polls
 			b.create(d)
 			publisher, err := b.client.NewPublisher(ordersStream, client.PublisherConfig{Idempotent: idempotent})
 			if err != nil {
@@ -49,14 +49,14 @@ func TestAnswerIsLost(t *testing.T) {
 			if _, err := publish("a").Wait(bounded(t)); err != nil {
 				t.Fatal(err)
 			}
-			p.lose("felix.publish(") // only this statement, because the broker may need a new connection to send it
+			p.dropResponsesTo("felix.publish(") // only this statement, because the broker may need a new connection to send it
 			pending := publish("b")
 			c := d.connect()
 			testkit.Eventually(t, "a commit", func() bool {
 				var n int
 				return c.QueryRow(bounded(t), "SELECT count(*) FROM felix.records").Scan(&n) == nil && n == 2
 			})
-			p.lose("")
+			p.dropResponsesTo("")
 			p.cut()
 			r, err := pending.Wait(bounded(t))
 			if idempotent && (err != nil || r.Offset != 1) || !idempotent && !errors.Is(err, client.ErrOutcomeUnknown) {
@@ -69,7 +69,7 @@ func TestAnswerIsLost(t *testing.T) {
 			if r.Offset != 2 {
 				t.Errorf("offset %d", r.Offset)
 			}
-			wants(t, b.subscribe(client.Earliest()), 0, "a", "b", "c")
+			expectRecords(t, b.subscribe(client.Earliest()), 0, "a", "b", "c")
 		})
 	}
 }
@@ -84,10 +84,10 @@ func TestDatabaseHangs(t *testing.T) {
 	b.createMany(well, 1)
 	sub := b.subscribe(client.Earliest())
 	appendTo(t, d.connect(), "a")
-	wants(t, sub, 0, "a")
-	p.keep(true)
+	expectRecords(t, sub, 0, "a")
+	p.withhold(true)
 	appendTo(t, d.connect(), "b")
-	b.problem("database")
+	b.awaitProblem("database")
 	other := client.Stream{Namespace: "default", Name: "s0"}
 	testkit.Eventually(t, "a publish to another database", func() bool {
 		_, err := b.client.Publish(bounded(t), other, client.Message{Payload: []byte("x")})
@@ -105,10 +105,10 @@ func TestDatabaseHangs(t *testing.T) {
 	if err == nil {
 		t.Error("published")
 	}
-	p.keep(false)
+	p.withhold(false)
 	p.cut()
-	wants(t, sub, 1, "b")
-	b.problem("")
+	expectRecords(t, sub, 1, "b")
+	b.awaitProblem("")
 }
 
 // If the broker's statement is canceled, nothing is written and the publisher gets a definite error.
@@ -116,7 +116,7 @@ func TestPublishIsCancelled(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	c := d.connect()
 	exec(t, c, `CREATE FUNCTION public.slow() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_sleep(30); RETURN NEW; END $$`)
 	exec(t, c, "CREATE TRIGGER slow BEFORE INSERT ON felix.records FOR EACH ROW EXECUTE FUNCTION public.slow()")
@@ -138,5 +138,5 @@ func TestPublishIsCancelled(t *testing.T) {
 	if r, err := pending.Wait(bounded(t)); err != nil || r.Offset != 0 {
 		t.Errorf("sent again: %d %v", r.Offset, err)
 	}
-	wants(t, b.subscribe(client.Earliest()), 0, "a")
+	expectRecords(t, b.subscribe(client.Earliest()), 0, "a")
 }

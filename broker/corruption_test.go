@@ -15,7 +15,7 @@ import (
 )
 
 // corruptedBroker returns a stopped broker with streams "good" and "bad" of 100 records each, after calling damage.
-func damaged(t *testing.T, damage func(bad, good string)) *running {
+func corruptedBroker(t *testing.T, damage func(bad, good string)) *running {
 	t.Helper()
 	dir := t.TempDir()
 	r := run(t, dir)
@@ -57,8 +57,8 @@ func flip(t *testing.T, path string, at int) {
 
 // If acknowledged data is corrupt, earlier records stay readable and appends are rejected. The broker starts and serves
 // its other streams.
-func TestDamagedLog(t *testing.T) {
-	r := damaged(t, func(bad, _ string) { flip(t, segmentIn(t, bad), 2000) })
+func TestCorruptLog(t *testing.T) {
+	r := corruptedBroker(t, func(bad, _ string) { flip(t, segmentIn(t, bad), 2000) })
 	c := r.client()
 	publishNumbers(t, c, "good", 100, 1)
 	readNumbers(t, c, "good", client.Earliest(), 0, 101)
@@ -80,7 +80,7 @@ func TestDamagedLog(t *testing.T) {
 
 // If a log cannot be opened, requests for its stream fail with the reason.
 func TestUnreadableLog(t *testing.T) {
-	r := damaged(t, func(bad, good string) { // a segment that belongs to another log
+	r := corruptedBroker(t, func(bad, good string) { // a segment that belongs to another log
 		b, err := os.ReadFile(segmentIn(t, good))
 		if err != nil {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func TestUnreadableLog(t *testing.T) {
 }
 
 // A damaged catalog is an error that says so, and nothing is removed because of it.
-func TestDamagedCatalog(t *testing.T) {
+func TestCorruptCatalog(t *testing.T) {
 	for name, tt := range map[string]struct {
 		damage func(path string) error
 		is     func(error) bool

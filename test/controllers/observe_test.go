@@ -25,7 +25,7 @@ import (
 )
 
 // statefulSet returns the StatefulSet of a FelixBroker.
-func (l *lab) set(b *v1alpha1.FelixBroker) *appsv1.StatefulSet {
+func (l *testEnv) statefulSet(b *v1alpha1.FelixBroker) *appsv1.StatefulSet {
 	l.Helper()
 	var set appsv1.StatefulSet
 	l.must(l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &set))
@@ -33,7 +33,7 @@ func (l *lab) set(b *v1alpha1.FelixBroker) *appsv1.StatefulSet {
 }
 
 // uids returns the UIDs of a FelixBroker's pods by name, excluding terminating ones.
-func (l *lab) uids(b *v1alpha1.FelixBroker) map[string]types.UID {
+func (l *testEnv) uids(b *v1alpha1.FelixBroker) map[string]types.UID {
 	l.Helper()
 	var pods corev1.PodList
 	l.must(l.client.List(l.Context(), &pods, client.InNamespace(l.namespace), client.MatchingLabels(desired.Selector(b))))
@@ -59,7 +59,7 @@ func changed(was, is map[string]types.UID) []string {
 }
 
 // claims returns the UIDs of a FelixBroker's PVCs by name.
-func (l *lab) claims(b *v1alpha1.FelixBroker) map[string]types.UID {
+func (l *testEnv) claims(b *v1alpha1.FelixBroker) map[string]types.UID {
 	l.Helper()
 	var claims corev1.PersistentVolumeClaimList
 	l.must(l.client.List(l.Context(), &claims, client.InNamespace(l.namespace), client.MatchingLabels(desired.Selector(b))))
@@ -73,7 +73,7 @@ func (l *lab) claims(b *v1alpha1.FelixBroker) map[string]types.UID {
 }
 
 // pod returns the current state of a pod.
-func (l *lab) pod(name string) *corev1.Pod {
+func (l *testEnv) pod(name string) *corev1.Pod {
 	l.Helper()
 	var pod corev1.Pod
 	l.must(l.client.Get(l.Context(), types.NamespacedName{Namespace: l.namespace, Name: name}, &pod))
@@ -81,13 +81,13 @@ func (l *lab) pod(name string) *corev1.Pod {
 }
 
 // deletePod deletes a pod, as a user would.
-func (l *lab) deletePod(name string) {
+func (l *testEnv) deletePod(name string) {
 	l.Helper()
 	l.must(l.client.Delete(l.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name}}))
 }
 
 // hasEvent returns an error unless the FelixBroker has an event with the given reason.
-func (l *lab) told(b *v1alpha1.FelixBroker, reason string) error {
+func (l *testEnv) hasEvent(b *v1alpha1.FelixBroker, reason string) error {
 	l.Helper()
 	var all eventsv1.EventList
 	l.must(l.client.List(l.Context(), &all, client.InNamespace(l.namespace)))
@@ -102,16 +102,16 @@ func (l *lab) told(b *v1alpha1.FelixBroker, reason string) error {
 }
 
 // setHistory records the replica counts and pod templates that a StatefulSet has had.
-type film struct {
+type setHistory struct {
 	mu       sync.Mutex
 	replicas []int32
 	specs    map[string]bool // pod templates, by the revision that the simulated controller assigns
 }
 
 // record starts recording the history of a FelixBroker's StatefulSet.
-func (l *lab) record(b *v1alpha1.FelixBroker) *film {
+func (l *testEnv) record(b *v1alpha1.FelixBroker) *setHistory {
 	l.Helper()
-	f := &film{specs: map[string]bool{}}
+	f := &setHistory{specs: map[string]bool{}}
 	w, err := l.client.Watch(background(), &appsv1.StatefulSetList{}, client.InNamespace(l.namespace))
 	l.must(err)
 	l.background("film", func(ctx context.Context) error {
@@ -133,7 +133,7 @@ func (l *lab) record(b *v1alpha1.FelixBroker) *film {
 	return f
 }
 
-func (f *film) see(set *appsv1.StatefulSet) {
+func (f *setHistory) see(set *appsv1.StatefulSet) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if n := *set.Spec.Replicas; len(f.replicas) == 0 || f.replicas[len(f.replicas)-1] != n {
@@ -145,7 +145,7 @@ func (f *film) see(set *appsv1.StatefulSet) {
 }
 
 // steps returns the replica counts in order.
-func (f *film) steps() string {
+func (f *setHistory) steps() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	texts := make([]string, 0, len(f.replicas))
@@ -156,11 +156,11 @@ func (f *film) steps() string {
 }
 
 // revisions returns the revisions of the recorded pod templates.
-func (f *film) revisions() []string {
+func (f *setHistory) revisions() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Sorted(maps.Keys(f.specs))
 }
 
 // observationPeriod is how long a test checks that something does not happen. It spans many reconciles.
-const aWhile = 3 * time.Second
+const observationPeriod = 3 * time.Second

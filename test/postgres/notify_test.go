@@ -18,15 +18,15 @@ func (d *database) cutListeners(t *testing.T) {
 
 // After the LISTEN connection is terminated, a record without a notification arrives within a poll interval, and the
 // listener reconnects.
-func TestListenerIsCut(t *testing.T) {
+func TestListenerReconnects(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(time.Second))
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 
 	d.cutListeners(t)
 	tx := begin(t, c)
@@ -34,22 +34,22 @@ func TestListenerIsCut(t *testing.T) {
 	appendTo(t, tx, "b")
 	begin := time.Now()
 	commit(t, tx)
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	testkit.TimeLimit(t, "delivery by polling", time.Since(begin), 20*time.Second)
-	b.listening()
+	b.awaitListening()
 }
 
 // If LISTEN is unavailable, streams are polled without busy-looping, and the broker stays ready and reports the
 // problem.
-func TestNobodyCanListen(t *testing.T) {
+func TestPollsWhenListenIsUnavailable(t *testing.T) {
 	d := newDatabase(t)
-	b := startBroker(t, polls(100*time.Millisecond), deaf)
+	b := startBroker(t, polls(100*time.Millisecond), withoutListen)
 	b.create(d)
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	for i := range 5 {
 		appendTo(t, c, fmt.Sprint(i))
-		wants(t, sub, uint64(i), fmt.Sprint(i))
+		expectRecords(t, sub, uint64(i), fmt.Sprint(i))
 	}
 	if n := b.count("felix_postgres_listeners"); n != 0 {
 		t.Errorf("%v listeners", n)
@@ -61,7 +61,7 @@ func TestIdleCostsNothing(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(time.Second))
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	n := 1000
 	if testing.Short() {
 		n = 100
@@ -102,7 +102,7 @@ func cpu(t testing.TB) time.Duration {
 
 // When a stuck listener fills the notification queue, appends still commit without a notification and are found by
 // polling.
-func TestQueueOfNotificationsIsFull(t *testing.T) {
+func TestFullNotificationQueue(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200*time.Millisecond))
 	b.create(d)
@@ -123,31 +123,31 @@ func TestQueueOfNotificationsIsFull(t *testing.T) {
 	for i := range 5 {
 		appendTo(t, c, fmt.Sprint(i))
 	}
-	wants(t, sub, 0, "0", "1", "2", "3", "4")
+	expectRecords(t, sub, 0, "0", "1", "2", "3", "4")
 	if n := b.count("felix_postgres_notifications_total"); n != hints {
 		t.Errorf("%v hints", n-hints)
 	}
 	// Notifications resume once the queue is drained.
 	exec(t, stuck, "COMMIT")
 	exec(t, stuck, "UNLISTEN *")
-	b.listening()
+	b.awaitListening()
 	testkit.Eventually(t, "an empty queue", func() bool {
 		return c.QueryRow(bounded(t), "SELECT pg_notification_queue_usage()").Scan(&usage) == nil && usage == 0
 	})
 	appendTo(t, c, "5")
-	wants(t, sub, 5, "5")
+	expectRecords(t, sub, 5, "5")
 	testkit.Eventually(t, "a hint", func() bool { return b.count("felix_postgres_notifications_total") > hints })
 }
 
 // An invalid felix.notify_below does not make appends fail.
-func TestNonsenseThatNotifiesAnyway(t *testing.T) {
+func TestInvalidNotifyThresholdIsIgnored(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	exec(t, c, "SET felix.notify_below = 'often'")
 	appendTo(t, c, "a")
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 }

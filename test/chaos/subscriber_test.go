@@ -13,8 +13,8 @@ import (
 )
 
 // subscriber is a subscription that lasts for the whole test.
-type follower struct {
-	at     place
+type subscriber struct {
+	at     shardID
 	skips  bool // records may be removed before it receives them
 	slow   bool
 	next   atomic.Uint64 // offset of the next event
@@ -28,15 +28,15 @@ func streamOf(name string) client.Stream { return client.Stream{Namespace: names
 // follow starts the subscribers, which resume after every fault.
 func (l *load) follow(rng *rand.Rand) {
 	l.t.Helper()
-	for _, f := range []*follower{
-		{at: place{streamLog, 0}},
-		{at: place{streamLog, 0}, slow: true},
-		{at: place{streamKept, 0}, skips: true},
-		{at: place{streamKept, 0}, skips: true, slow: true},
-		{at: place{streamSoon, 0}},
-		{at: place{streamKeyed, 0}},
-		{at: place{streamKeyed, 1}},
-		{at: place{streamMem, 0}, skips: true},
+	for _, f := range []*subscriber{
+		{at: shardID{streamLog, 0}},
+		{at: shardID{streamLog, 0}, slow: true},
+		{at: shardID{streamKept, 0}, skips: true},
+		{at: shardID{streamKept, 0}, skips: true, slow: true},
+		{at: shardID{streamSoon, 0}},
+		{at: shardID{streamKeyed, 0}},
+		{at: shardID{streamKeyed, 1}},
+		{at: shardID{streamMem, 0}, skips: true},
 	} {
 		c := l.p.dial(func(c *client.Config) {
 			if f.slow {
@@ -62,7 +62,7 @@ func (l *load) follow(rng *rand.Rand) {
 	}
 }
 
-func (f *follower) run(ctx context.Context, sub *client.Subscription, l *ledger, pauses *rand.Rand) error {
+func (f *subscriber) run(ctx context.Context, sub *client.Subscription, l *ledger, pauses *rand.Rand) error {
 	pace := time.NewTimer(0)
 	defer pace.Stop()
 	for {
@@ -80,7 +80,7 @@ func (f *follower) run(ctx context.Context, sub *client.Subscription, l *ledger,
 			return err
 		}
 		for i := range events {
-			next, err := take(l, &events[i], f.next.Load(), f.skips)
+			next, err := checkEvent(l, &events[i], f.next.Load(), f.skips)
 			if err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ func (f *follower) run(ctx context.Context, sub *client.Subscription, l *ledger,
 }
 
 // checkEvent checks one event against the subscriber's position and the ledger.
-func take(l *ledger, e *client.Event, next uint64, skips bool) (after uint64, err error) {
+func checkEvent(l *ledger, e *client.Event, next uint64, skips bool) (after uint64, err error) {
 	switch {
 	case !e.HasOffset:
 		return next, fmt.Errorf("an event without an offset")
@@ -110,12 +110,12 @@ func take(l *ledger, e *client.Event, next uint64, skips bool) (after uint64, er
 }
 
 // readBack reads [from, to) of a shard with a new subscription and checks it against the ledger.
-func (l *load) readBack(at place, from, to uint64) {
+func (l *load) readBack(at shardID, from, to uint64) {
 	l.t.Helper()
 	if from >= to {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(l.ctx, patience, fmt.Errorf("not within %s", patience))
+	ctx, cancel := context.WithTimeoutCause(l.ctx, waitTimeout, fmt.Errorf("not within %s", waitTimeout))
 	defer cancel()
 	// Gaps are allowed only where records can be removed concurrently.
 	skips := at.stream == streamKept || at.stream == streamMem
@@ -134,7 +134,7 @@ func (l *load) readBack(at place, from, to uint64) {
 	for next := from; next < to; {
 		events, err := sub.NextBatch(ctx)
 		for i := 0; i < len(events) && err == nil; i++ {
-			next, err = take(l.ledgers[at], &events[i], next, skips)
+			next, err = checkEvent(l.ledgers[at], &events[i], next, skips)
 		}
 		if err != nil {
 			l.t.Fatalf("%s: read back [%d,%d) at %d: %v (%v)", at, from, to, next, err, context.Cause(ctx))

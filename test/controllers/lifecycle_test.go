@@ -23,7 +23,7 @@ import (
 )
 
 func TestStalledFollowerIsReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.brokers(b).SetInSync("fx-1", false)
@@ -40,7 +40,7 @@ func TestStalledFollowerIsReported(t *testing.T) {
 	l.eventually("the budget lets one go", func() error { return l.budget(b, 1) })
 }
 
-func (l *lab) budget(b *v1alpha1.FelixBroker, want int) error {
+func (l *testEnv) budget(b *v1alpha1.FelixBroker, want int) error {
 	var pdb policyv1.PodDisruptionBudget
 	if err := l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &pdb); err != nil {
 		return err
@@ -52,10 +52,10 @@ func (l *lab) budget(b *v1alpha1.FelixBroker, want int) error {
 }
 
 func TestNamespaceWithBrokerAndStreamsIsDeleted(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
-	s := l.createStream(l.newStream("s", deletes))
+	s := l.createStream(l.newStream("s", withDeletePolicy))
 	l.served(s)
 	l.must(l.client.Delete(l.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: l.namespace}}))
 	l.eventually("the namespace is gone", func() error {
@@ -72,8 +72,8 @@ func TestNamespaceWithBrokerAndStreamsIsDeleted(t *testing.T) {
 	}
 }
 
-func TestABrokerIsProtectedByItsStreams(t *testing.T) {
-	l := newLab(t)
+func TestStreamsBlockBrokerDeletion(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	s := l.createStream(l.newStream("s"))
@@ -90,12 +90,12 @@ func TestABrokerIsProtectedByItsStreams(t *testing.T) {
 		return nil
 	})
 	l.until(b, "Healthy=True")
-	l.removed(s)
+	l.deleteAndWait(s)
 	l.brokerGone(b)
 }
 
-func TestABrokerThatIsNotProtectedGoesBeforeItsStreams(t *testing.T) {
-	l := newLab(t)
+func TestUnprotectedBrokerIsDeletedBeforeItsStreams(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.DeletionPolicy = v1alpha1.BrokerDelete }))
 	l.settled(b)
 	s := l.createStream(l.newStream("s"))
@@ -106,7 +106,7 @@ func TestABrokerThatIsNotProtectedGoesBeforeItsStreams(t *testing.T) {
 }
 
 func TestUnsupportedBrokerSettingIsReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	oversized := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) {
 		b.Name, b.Spec.Delivery.FanoutBatch.MaxBytes = "oversized", resource.MustParse("32Mi")
 		b.Spec.Delivery.SubscriberQueue.MaxBytes = resource.MustParse("64Mi")
@@ -121,7 +121,7 @@ func TestUnsupportedBrokerSettingIsReported(t *testing.T) {
 }
 
 func TestAPIWorksWithoutOperator(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	old := l.create(l.newBroker(func(b *v1alpha1.FelixBroker) { b.Name = "old" }))
 	l.settled(old)
 	l.stopOperator()
@@ -138,7 +138,7 @@ func TestAPIWorksWithoutOperator(t *testing.T) {
 }
 
 func TestSmallSocketBuffersAreReported(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	small := admin.BrokerFacts{UDP: admin.UDPBuffers{Wanted: 7 << 20, Receive: 416 << 10, Send: 416 << 10}}
@@ -146,8 +146,8 @@ func TestSmallSocketBuffersAreReported(t *testing.T) {
 	l.until(b, "UDPBuffersSufficient=False/KernelLimit", "Ready=True")
 }
 
-func TestAPausedBrokerIsLookedAtOnly(t *testing.T) {
-	l := newLab(t)
+func TestPausedBrokerIsOnlyObserved(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	l.edit(b, func(b *v1alpha1.FelixBroker) {
@@ -160,7 +160,7 @@ func TestAPausedBrokerIsLookedAtOnly(t *testing.T) {
 	l.must(l.client.Delete(l.Context(), &service))
 	l.brokers(b).SetInSync("fx-1", false)
 	l.until(b, "Healthy=False")
-	l.always("nothing is done", aWhile, func() error {
+	l.always("nothing is done", observationPeriod, func() error {
 		err := l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &corev1.Service{})
 		if !apierrors.IsNotFound(err) {
 			return fmt.Errorf("the Service is there: %w", err)
@@ -178,8 +178,8 @@ func TestAPausedBrokerIsLookedAtOnly(t *testing.T) {
 	}
 }
 
-func TestAHibernatedBrokerKeepsItsDataAndWakes(t *testing.T) {
-	l := newLab(t)
+func TestHibernatedBrokerRetainsDataAndResumes(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	was, id := l.claims(b), l.read(b).Status.ClusterID
@@ -195,7 +195,7 @@ func TestAHibernatedBrokerKeepsItsDataAndWakes(t *testing.T) {
 	if is.Replicas() != 3 || is.Status.TargetReplicas != 0 || !maps.Equal(was, l.claims(b)) {
 		t.Errorf("spec %d, target %d, claims %v", is.Replicas(), is.Status.TargetReplicas, l.claims(b))
 	}
-	l.still(func() {})
+	l.expectNoWrites(func() {})
 	l.edit(b, func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateReconcile })
 	l.settledAt(b, 3)
 	if now := l.read(b).Status.ClusterID; now != id {
@@ -203,8 +203,8 @@ func TestAHibernatedBrokerKeepsItsDataAndWakes(t *testing.T) {
 	}
 }
 
-func TestAnObjectOfSomebodyElseIsNotTaken(t *testing.T) {
-	l := newLab(t)
+func TestForeignObjectIsNotAdopted(t *testing.T) {
+	l := newTestEnv(t)
 	other := &corev1.Service{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: "fx-admin"},
 		Spec:       corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}},
@@ -226,11 +226,11 @@ func TestAnObjectOfSomebodyElseIsNotTaken(t *testing.T) {
 	l.settled(b)
 }
 
-func TestWhatSomebodyEditsIsSetRight(t *testing.T) {
-	l := newLab(t)
+func TestManualEditsAreReverted(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
-	set := l.set(b)
+	set := l.statefulSet(b)
 	was := set.DeepCopy()
 	set.Spec.Template.Spec.Containers[0].Image = "felix.test/felix:mine"
 	l.must(l.client.Patch(l.Context(), set, client.MergeFrom(was))) // a patch, because the status may change concurrently
@@ -245,7 +245,7 @@ func TestWhatSomebodyEditsIsSetRight(t *testing.T) {
 	service.Spec.Selector = map[string]string{"app": "mine"}
 	l.must(l.client.Update(l.Context(), &service))
 	l.eventually("all is set right", func() error {
-		if image := l.set(b).Spec.Template.Spec.Containers[0].Image; image != "felix.test/felix:1" {
+		if image := l.statefulSet(b).Spec.Template.Spec.Containers[0].Image; image != "felix.test/felix:1" {
 			return fmt.Errorf("image %s", image)
 		}
 		var is corev1.ConfigMap

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func TestABrokerBecomesReady(t *testing.T) {
-	l := newLab(t)
+func TestBrokerBecomesReady(t *testing.T) {
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
 	l.settled(b)
 	is := l.read(b)

@@ -20,7 +20,7 @@ import (
 const operatorAccount = "system:serviceaccount:felix-system:felix-operator"
 
 // grantPermissions applies config/rbac.
-func rights(config *rest.Config) error {
+func grantPermissions(config *rest.Config) error {
 	c, err := client.New(config, client.Options{})
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func rights(config *rest.Config) error {
 }
 
 // asOperator makes config impersonate the operator, and fails the test on an RBAC denial.
-func (l *lab) asOperator(config *rest.Config) {
+func (l *testEnv) asOperator(config *rest.Config) {
 	config.Impersonate = rest.ImpersonationConfig{
 		UserName: operatorAccount,
 		Groups:   []string{"system:serviceaccounts", "system:serviceaccounts:felix-system", "system:authenticated"},

@@ -8,7 +8,7 @@ import (
 )
 
 // Invalid values are rejected before anything is created, with a message that names the value.
-func TestRefused(t *testing.T) {
+func TestInvalidValuesAreRejected(t *testing.T) {
 	for _, c := range []struct{ values, says string }{
 		{`{imge: {}}`, "imge"},
 		{`{image: {repositry: x}}`, "repositry"},
@@ -34,7 +34,7 @@ func TestRefused(t *testing.T) {
 		{`{test: {broker: Main}}`, "broker"},
 	} {
 		t.Run(c.values, func(t *testing.T) {
-			_, err := helm(t, c.values, "template", "felix", folder, "--namespace", "fx")
+			_, err := helm(t, c.values, "template", "felix", chartDir, "--namespace", "fx")
 			if err == nil || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("got %v, want a refusal that names %s", err, c.says)
 			}

@@ -13,7 +13,7 @@ import (
 
 // nodeAliases gives brokers node ids that differ from their pod names, without changing their addresses. It has no
 // effect until an alias is set.
-type mask struct {
+type nodeAliases struct {
 	*fleettest.World
 	after func(call string) // called after each admin request that changes something
 	mu    sync.Mutex
@@ -21,7 +21,7 @@ type mask struct {
 }
 
 // setAlias sets the node id of the broker in a pod.
-func (m *mask) call(pod, node string) {
+func (m *nodeAliases) setAlias(pod, node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.names == nil {
@@ -30,7 +30,7 @@ func (m *mask) call(pod, node string) {
 	m.names[pod] = node
 }
 
-func (m *mask) node(pod string) string {
+func (m *nodeAliases) node(pod string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if node, masked := m.names[pod]; masked {
@@ -39,7 +39,7 @@ func (m *mask) node(pod string) string {
 	return pod
 }
 
-func (m *mask) pod(node string) string {
+func (m *nodeAliases) pod(node string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for pod, each := range m.names {
@@ -51,23 +51,23 @@ func (m *mask) pod(node string) string {
 }
 
 // Dial returns a cluster client that applies the aliases.
-func (m *mask) Dial(ctx context.Context, target fleet.Target) (fleet.Cluster, error) {
+func (m *nodeAliases) Dial(ctx context.Context, target fleet.Target) (fleet.Cluster, error) {
 	c, err := m.World.Dial(ctx, target)
 	if err != nil {
 		return nil, err
 	}
-	return &masked{Cluster: c, cacheAPI: m.Sim(target.Broker), mask: m}, nil
+	return &aliasedCluster{Cluster: c, cacheAPI: m.Sim(target.Broker), mask: m}, nil
 }
 
 type cacheAPI = fleet.Caches
 
-type masked struct {
+type aliasedCluster struct {
 	fleet.Cluster
 	cacheAPI
-	mask *mask
+	mask *nodeAliases
 }
 
-func (c *masked) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
+func (c *aliasedCluster) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
 	st, err := c.Cluster.ClusterStatus(ctx)
 	st.Asked, st.Leader = c.mask.node(st.Asked), c.mask.node(st.Leader)
 	for i := range st.Brokers {
@@ -89,37 +89,37 @@ func (c *masked) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 	return st, err
 }
 
-func (c *masked) DrainBroker(ctx context.Context, node, request string) error {
+func (c *aliasedCluster) DrainBroker(ctx context.Context, node, request string) error {
 	defer c.mask.after("DrainBroker")
 	return c.Cluster.DrainBroker(ctx, c.mask.pod(node), request)
 }
 
-func (c *masked) UndrainBroker(ctx context.Context, node, request string) error {
+func (c *aliasedCluster) UndrainBroker(ctx context.Context, node, request string) error {
 	defer c.mask.after("UndrainBroker")
 	return c.Cluster.UndrainBroker(ctx, c.mask.pod(node), request)
 }
 
-func (c *masked) RemoveBroker(ctx context.Context, node string, force bool, request string) error {
+func (c *aliasedCluster) RemoveBroker(ctx context.Context, node string, force bool, request string) error {
 	defer c.mask.after("RemoveBroker")
 	return c.Cluster.RemoveBroker(ctx, c.mask.pod(node), force, request)
 }
 
-func (c *masked) MoveReplica(ctx context.Context, group uint32, from, to, request string) error {
+func (c *aliasedCluster) MoveReplica(ctx context.Context, group uint32, from, to, request string) error {
 	defer c.mask.after("MoveReplica")
 	return c.Cluster.MoveReplica(ctx, group, c.mask.pod(from), c.mask.pod(to), request)
 }
 
-func (c *masked) TransferLeader(ctx context.Context, group uint32, to, request string) error {
+func (c *aliasedCluster) TransferLeader(ctx context.Context, group uint32, to, request string) error {
 	defer c.mask.after("TransferLeader")
 	return c.Cluster.TransferLeader(ctx, group, c.mask.pod(to), request)
 }
 
-func (c *masked) BalanceLeaders(ctx context.Context, request string) error {
+func (c *aliasedCluster) BalanceLeaders(ctx context.Context, request string) error {
 	defer c.mask.after("BalanceLeaders")
 	return c.Cluster.BalanceLeaders(ctx, request)
 }
 
-func (c *masked) SetCluster(ctx context.Context, change admin.ClusterChange, request string) error {
+func (c *aliasedCluster) SetCluster(ctx context.Context, change admin.ClusterChange, request string) error {
 	defer c.mask.after("SetCluster")
 	return c.Cluster.SetCluster(ctx, change, request)
 }

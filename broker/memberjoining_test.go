@@ -13,7 +13,7 @@ import (
 )
 
 // A broker that waits for its cluster is live but not ready, and responds to cluster status requests.
-func TestWaitingForTheClusterCanBeAsked(t *testing.T) {
+func TestJoiningBrokerReportsClusterStatus(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -30,7 +30,7 @@ import (
 )
 
 // kubeCluster is the Kubernetes cluster under test.
-type kubernetesWorld struct {
+type kubeCluster struct {
 	client.WithWatch
 	kube kubernetes.Interface
 	// namespaces lists those that the tests created, for cleanup.
@@ -40,7 +40,7 @@ type kubernetesWorld struct {
 // owner is the tests' field manager.
 const owner = client.FieldOwner("felix-e2e")
 
-func connect(kubeconfig string) (*kubernetesWorld, error) {
+func connect(kubeconfig string) (*kubeCluster, error) {
 	config, err := clientcmd.BuildConfigFromFlags("", kubeconfig)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func connect(kubeconfig string) (*kubernetesWorld, error) {
 		return nil, err
 	}
 	_, err = kube.Discovery().ServerVersion()
-	return &kubernetesWorld{WithWatch: c, kube: kube}, err
+	return &kubeCluster{WithWatch: c, kube: kube}, err
 }
 
 // eventually retries check until it succeeds, and fails with its last error after the timeout.
@@ -67,7 +67,7 @@ func eventually(t *testing.T, within time.Duration, what string, check func(ctx 
 	t.Helper()
 	took, err := until(within, check)
 	if err != nil {
-		world.keepEverything(title(t))
+		kube.saveDiagnostics(title(t))
 		t.Fatalf("%s: not within %s: %v", what, within, err)
 	}
 	return took
@@ -75,7 +75,7 @@ func eventually(t *testing.T, within time.Duration, what string, check func(ctx 
 
 func until(within time.Duration, check func(ctx context.Context) error) (time.Duration, error) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(begun, within)
+	ctx, cancel := context.WithTimeout(suiteCtx, within)
 	defer cancel()
 	err := testkit.Poll(ctx, 200*time.Millisecond, check)
 	return time.Since(began), err
@@ -89,21 +89,21 @@ func always(t *testing.T, span time.Duration, what string, check func(ctx contex
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if err := check(begun); err != nil {
-			world.keepEverything(title(t))
+		if err := check(suiteCtx); err != nil {
+			kube.saveDiagnostics(title(t))
 			t.Fatalf("%s: %v", what, err)
 		}
 		select {
 		case <-tick.C:
 		case <-end.C:
 			return
-		case <-begun.Done():
+		case <-suiteCtx.Done():
 			t.Fatal("the tests were told to end")
 		}
 	}
 }
 
-func (w *kubernetesWorld) makeNamespace(ctx context.Context, name string) error {
+func (w *kubeCluster) createNamespace(ctx context.Context, name string) error {
 	ns := &corev1.Namespace{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
 		// Every pod must satisfy the strictest Pod Security level.
@@ -114,7 +114,7 @@ func (w *kubernetesWorld) makeNamespace(ctx context.Context, name string) error 
 }
 
 // clearNamespace deletes a namespace left by an earlier run.
-func (w *kubernetesWorld) clearNamespace(ctx context.Context, name string) error {
+func (w *kubeCluster) clearNamespace(ctx context.Context, name string) error {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	if err := w.Delete(ctx, ns); err != nil {
 		return client.IgnoreNotFound(err)
@@ -124,7 +124,7 @@ func (w *kubernetesWorld) clearNamespace(ctx context.Context, name string) error
 }
 
 // apply creates or updates an object with server-side apply.
-func (w *kubernetesWorld) apply(ctx context.Context, object client.Object) error {
+func (w *kubeCluster) apply(ctx context.Context, object client.Object) error {
 	gvk, err := w.GroupVersionKindFor(object)
 	if err != nil {
 		return err
@@ -147,19 +147,19 @@ func (w *kubernetesWorld) apply(ctx context.Context, object client.Object) error
 }
 
 // patch applies a merge patch, as `kubectl patch` does.
-func (w *kubernetesWorld) patch(t *testing.T, object client.Object, change string) {
+func (w *kubeCluster) patch(t *testing.T, object client.Object, change string) {
 	t.Helper()
-	if err := w.Patch(begun, object, client.RawPatch("application/merge-patch+json", []byte(change)), owner); err != nil {
+	if err := w.Patch(suiteCtx, object, client.RawPatch("application/merge-patch+json", []byte(change)), owner); err != nil {
 		t.Fatalf("patching %s: %v", object.GetName(), err)
 	}
 }
 
-func (w *kubernetesWorld) get(ctx context.Context, namespace, name string, object client.Object) error {
+func (w *kubeCluster) get(ctx context.Context, namespace, name string, object client.Object) error {
 	return w.Get(ctx, client.ObjectKey{Namespace: namespace, Name: name}, object)
 }
 
 // pods returns a broker's pods by name.
-func (w *kubernetesWorld) pods(ctx context.Context, namespace, instance string) (map[string]corev1.Pod, error) {
+func (w *kubeCluster) pods(ctx context.Context, namespace, instance string) (map[string]corev1.Pod, error) {
 	var list corev1.PodList
 	err := w.List(ctx, &list, client.InNamespace(namespace),
 		client.MatchingLabels{"app.kubernetes.io/instance": instance, "app.kubernetes.io/component": "broker"})
@@ -183,7 +183,7 @@ func mountNodePaths(pod *corev1.Pod, paths ...string) {
 }
 
 // diagnosticKinds lists the kinds that saveDiagnostics saves.
-var kept = []schema.GroupVersionKind{
+var diagnosticKinds = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
 	{Version: "v1", Kind: "Pod"},
@@ -196,18 +196,18 @@ var kept = []schema.GroupVersionKind{
 }
 
 // saveDiagnostics writes the cluster's state and the logs of the tests' pods to the artifacts directory.
-func (w *kubernetesWorld) keepEverything(name string) {
+func (w *kubeCluster) saveDiagnostics(name string) {
 	if env.artifacts == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(begun), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(suiteCtx), 30*time.Second)
 	defer cancel()
 	dir := filepath.Join(env.artifacts, name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		fmt.Fprintln(os.Stderr, "nothing is kept of the failure:", err)
 		return
 	}
-	for _, gvk := range kept {
+	for _, gvk := range diagnosticKinds {
 		list := &unstructured.UnstructuredList{}
 		list.SetGroupVersionKind(gvk)
 		if err := w.List(ctx, list); err != nil {
@@ -243,7 +243,7 @@ func (w *kubernetesWorld) keepEverything(name string) {
 	fmt.Fprintln(os.Stderr, "what there was at the failure is in", dir)
 }
 
-func (w *kubernetesWorld) log(ctx context.Context, namespace, pod string, previous bool) ([]byte, error) {
+func (w *kubeCluster) log(ctx context.Context, namespace, pod string, previous bool) ([]byte, error) {
 	stream, err := w.kube.CoreV1().Pods(namespace).GetLogs(pod, &corev1.PodLogOptions{Previous: previous}).Stream(ctx)
 	if err != nil {
 		return nil, err
@@ -253,19 +253,19 @@ func (w *kubernetesWorld) log(ctx context.Context, namespace, pod string, previo
 }
 
 // deleteTestNamespaces deletes the tests' namespaces and waits until they are gone.
-func removeOurs(ctx context.Context) error {
+func deleteTestNamespaces(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for _, name := range world.namespaces {
+	for _, name := range kube.namespaces {
 		ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}}
-		if err := client.IgnoreNotFound(world.Delete(ctx, ns)); err != nil {
+		if err := client.IgnoreNotFound(kube.Delete(ctx, ns)); err != nil {
 			return err
 		}
 	}
 	_, err := until(4*time.Minute, func(ctx context.Context) error {
 		var left []string
-		for _, name := range world.namespaces {
-			if err := world.get(ctx, "", name, &corev1.Namespace{}); client.IgnoreNotFound(err) != nil || err == nil {
+		for _, name := range kube.namespaces {
+			if err := kube.get(ctx, "", name, &corev1.Namespace{}); client.IgnoreNotFound(err) != nil || err == nil {
 				left = append(left, name)
 			}
 		}

@@ -17,14 +17,14 @@ import (
 )
 
 // createMany creates n streams named s0, s1, ... in a database.
-func (b *brokerOf) createMany(d *database, n int) {
+func (b *testBroker) createMany(d *database, n int) {
 	b.t.Helper()
 	for i := range n {
 		b.createNamed(fmt.Sprint("s", i), admin.Database{DSNFile: d.file})
 	}
 }
 
-func (b *brokerOf) createNamed(name string, db admin.Database) {
+func (b *testBroker) createNamed(name string, db admin.Database) {
 	b.t.Helper()
 	_, _, err := b.Admin().CreateStream(bounded(b.t), admin.StreamSpec{Name: nameOf(name), Durability: "Postgres", Database: db}, rand.Text())
 	if err != nil {
@@ -44,7 +44,7 @@ func connections(t testing.TB, c rower, name string) (n int) {
 
 // A transaction locks more streams than the broker has connections. Publishes to those streams are rejected in bounded
 // time, publishes to others succeed, and every stream can be read.
-func TestTransactionHoldsManyStreams(t *testing.T) {
+func TestTransactionLocksManyStreams(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, func(c *broker.Config) {
 		c.Postgres.Connections = 4                               // publishes share one connection, for a second each
@@ -53,7 +53,7 @@ func TestTransactionHoldsManyStreams(t *testing.T) {
 	const held = 6
 	b.createMany(d, held)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	c := d.connect()
 	tx := begin(t, c)
@@ -73,12 +73,12 @@ func TestTransactionHoldsManyStreams(t *testing.T) {
 	}
 	began := time.Now()
 	appendTo(t, d.connect(), "a") // delivered although all publishes are blocked
-	wants(t, sub, 0, "a")
+	expectRecords(t, sub, 0, "a")
 	testkit.TimeLimit(t, "reading", time.Since(began), 15*time.Second)
 	if at, err := b.publish("b"); err != nil || at != 1 {
 		t.Fatal(at, err)
 	}
-	wants(t, sub, 1, "b")
+	expectRecords(t, sub, 1, "b")
 	if n := connections(t, c, d.name); n > 4+1 {
 		t.Errorf("%d connections", n)
 	}
@@ -101,7 +101,7 @@ func TestManyStreams(t *testing.T) {
 	}
 	before := runtime.NumGoroutine()
 	b.createMany(d, n)
-	b.listening()
+	b.awaitListening()
 	c := d.connect()
 	if each := float64(runtime.NumGoroutine()-before) / float64(n); each > 3 {
 		t.Errorf("%.1f goroutines for each of %d streams", each, n)
@@ -124,7 +124,7 @@ func TestManyStreams(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			wants(t, sub, 0, "a")
+			expectRecords(t, sub, 0, "a")
 			_ = sub.Close()
 		}
 	}
@@ -137,7 +137,7 @@ func TestStreamsInOppositeOrder(t *testing.T) {
 	b := startBroker(t)
 	b.createMany(d, 1)
 	b.create(d)
-	b.listening()
+	b.awaitListening()
 	sub := b.subscribe(client.Earliest())
 	results := make(chan error, 2)
 	start := make([]pgx.Tx, 2)
@@ -165,7 +165,7 @@ func TestStreamsInOppositeOrder(t *testing.T) {
 	if len(states) != 1 || states[0] != "40P01" {
 		t.Errorf("got %v", states)
 	}
-	wants(t, sub, 0, "x")
+	expectRecords(t, sub, 0, "x")
 	var next string
 	if err := d.connect().QueryRow(bounded(t), "SELECT string_agg(e.next_offset::text, ',') FROM felix.streams s, felix.ends(s.id) e").Scan(&next); err != nil || next != "1,1" {
 		t.Error(next, err)
@@ -173,7 +173,7 @@ func TestStreamsInOppositeOrder(t *testing.T) {
 }
 
 // A prepared transaction locks its stream even after its session has ended. Publishes are rejected until it commits.
-func TestPreparedTransactionHoldsTheStream(t *testing.T) {
+func TestPreparedTransactionLocksStream(t *testing.T) {
 	d := newDatabase(t)
 	b := startBroker(t, polls(200e6), func(c *broker.Config) { c.Postgres.StatementTimeout = broker.Duration(300 * time.Millisecond) })
 	b.create(d)
@@ -198,10 +198,10 @@ func TestPreparedTransactionHoldsTheStream(t *testing.T) {
 		}
 		return strings.Contains(err.Error(), " lock")
 	})
-	silent(t, sub)
+	expectNoRecords(t, sub)
 	exec(t, c, "COMMIT PREPARED '"+d.name+"'")
-	if at := b.published("b"); at != 1 {
+	if at := b.publishWithRetry("b"); at != 1 {
 		t.Errorf("offset %d", at)
 	}
-	wants(t, sub, 0, "a", "b")
+	expectRecords(t, sub, 0, "a", "b")
 }

@@ -72,7 +72,7 @@ func TestRelayNoticesAnotherIncarnation(t *testing.T) {
 }
 
 // Lagging subscribers wait for a history slot, and all receive every record.
-func TestRelayBoundsReadersOfHistory(t *testing.T) {
+func TestRelayLimitsHistorySubscribers(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -115,7 +115,7 @@ func TestRelayBoundsReadersOfHistory(t *testing.T) {
 }
 
 // A history subscriber that leaves while waiting for the upstream releases its slot immediately.
-func TestRelayReadersOfHistoryLeave(t *testing.T) {
+func TestClosedSubscriberReleasesRelayHistorySlot(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, core := startCore(t)
@@ -146,7 +146,7 @@ func TestRelayReadersOfHistoryLeave(t *testing.T) {
 }
 
 // A relay grants no more than its own token permits, and picks up a new token without a restart.
-func TestRelayMayNot(t *testing.T) {
+func TestRelayIsLimitedByItsOwnToken(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		ctx, c, _ := startCore(t)

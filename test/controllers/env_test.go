@@ -32,17 +32,17 @@ import (
 )
 
 // waitTimeout limits each wait. It allows for a busy host.
-const patience = 90 * time.Second
+const waitTimeout = 90 * time.Second
 
 // testEnv is a namespace with a simulated cluster and an operator.
-type lab struct {
+type testEnv struct {
 	*testing.T
 	namespace string
 	client    client.WithWatch
 	world     *fleettest.World
-	mask      *mask
+	mask      *nodeAliases
 	pods      *podsim.Sim
-	writes    *writes
+	writes    *writeRecorder
 	clock     *clock
 	frozen    atomic.Bool // brokers make no progress on moves
 
@@ -53,11 +53,11 @@ type lab struct {
 func background() context.Context { return context.Background() }
 
 // newTestEnv returns an environment with a running operator.
-func newLab(t *testing.T) *lab {
+func newTestEnv(t *testing.T) *testEnv {
 	t.Helper()
 	t.Parallel()
-	l := &lab{T: t, world: fleettest.NewWorld(), writes: &writes{}, clock: &clock{}}
-	l.mask = &mask{World: l.world, after: l.writes.after}
+	l := &testEnv{T: t, world: fleettest.NewWorld(), writes: &writeRecorder{}, clock: &clock{}}
+	l.mask = &nodeAliases{World: l.world, after: l.writes.after}
 	scheme, err := operator.Scheme()
 	l.must(err)
 	l.client, err = client.NewWithWatch(rest.CopyConfig(apiServer), client.Options{Scheme: scheme})
@@ -65,14 +65,14 @@ func newLab(t *testing.T) *lab {
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{GenerateName: "lab-"}}
 	l.must(l.client.Create(t.Context(), namespace))
 	l.namespace = namespace.Name
-	l.pods = podsim.New(l.client, l.namespace, &processes{lab: l, volumes: map[string]string{}})
+	l.pods = podsim.New(l.client, l.namespace, &processes{testEnv: l, volumes: map[string]string{}})
 	l.background("simulated cluster", l.pods.Run)
 	l.startOperator()
 	return l
 }
 
 // background runs a function until stop is called or the test ends.
-func (l *lab) background(what string, run func(context.Context) error) (stop func()) {
+func (l *testEnv) background(what string, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(background())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -92,7 +92,7 @@ func (l *lab) background(what string, run func(context.Context) error) (stop fun
 }
 
 // startOperator starts a new instance of the operator.
-func (l *lab) startOperator() {
+func (l *testEnv) startOperator() {
 	l.Helper()
 	scheme, err := operator.Scheme()
 	l.must(err)
@@ -113,7 +113,7 @@ func (l *lab) startOperator() {
 	l.stopOperator = l.background("operator", mgr.Start)
 }
 
-func (l *lab) must(err error) {
+func (l *testEnv) must(err error) {
 	l.Helper()
 	if err != nil {
 		l.Fatal(err)
@@ -121,13 +121,13 @@ func (l *lab) must(err error) {
 }
 
 // eventually waits until check returns nil.
-func (l *lab) eventually(what string, check func() error) {
+func (l *testEnv) eventually(what string, check func() error) {
 	l.Helper()
 	testkit.Retry(l, what, 50*time.Millisecond, func(context.Context) error { return check() })
 }
 
 // always verifies that a condition stays true for the given duration.
-func (l *lab) always(what string, during time.Duration, is func() error) {
+func (l *testEnv) always(what string, during time.Duration, is func() error) {
 	l.Helper()
 	for end := time.Now().Add(during); time.Now().Before(end); {
 		if err := is(); err != nil {
@@ -142,7 +142,7 @@ func (l *lab) always(what string, during time.Duration, is func() error) {
 }
 
 // newBroker returns a FelixBroker with three replicas and persistent volumes.
-func (l *lab) newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
+func (l *testEnv) newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	class := growing
 	b := &v1alpha1.FelixBroker{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: "fx"},
@@ -158,7 +158,7 @@ func (l *lab) newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBr
 }
 
 // create creates a FelixBroker and configures its simulated brokers to bootstrap accordingly.
-func (l *lab) create(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
+func (l *testEnv) create(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	l.Helper()
 	l.brokers(b).Configure(int(b.ReplicationFactor()), int(b.Groups()), int(b.Voters()))
 	l.must(l.client.Create(l.Context(), b))
@@ -166,12 +166,12 @@ func (l *lab) create(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 }
 
 // brokers returns the simulated brokers of a FelixBroker.
-func (l *lab) brokers(b *v1alpha1.FelixBroker) *fleettest.Sim {
+func (l *testEnv) brokers(b *v1alpha1.FelixBroker) *fleettest.Sim {
 	return l.world.Sim(types.NamespacedName{Namespace: b.Namespace, Name: b.Name})
 }
 
 // freeze suspends or resumes the brokers' moves.
-func (l *lab) freeze(b *v1alpha1.FelixBroker, frozen bool) {
+func (l *testEnv) freeze(b *v1alpha1.FelixBroker, frozen bool) {
 	l.frozen.Store(frozen)
 	speed := 64
 	if frozen {
@@ -181,7 +181,7 @@ func (l *lab) freeze(b *v1alpha1.FelixBroker, frozen bool) {
 }
 
 // read returns the current state of a FelixBroker.
-func (l *lab) read(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
+func (l *testEnv) read(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 	l.Helper()
 	var is v1alpha1.FelixBroker
 	l.must(l.client.Get(l.Context(), client.ObjectKeyFromObject(b), &is))
@@ -189,7 +189,7 @@ func (l *lab) read(b *v1alpha1.FelixBroker) *v1alpha1.FelixBroker {
 }
 
 // edit updates a FelixBroker, retrying on conflicts.
-func (l *lab) edit(b *v1alpha1.FelixBroker, change func(*v1alpha1.FelixBroker)) {
+func (l *testEnv) edit(b *v1alpha1.FelixBroker, change func(*v1alpha1.FelixBroker)) {
 	l.Helper()
 	l.eventually("edit "+b.Name, func() error {
 		is := l.read(b)
@@ -218,7 +218,7 @@ func want(conditions []metav1.Condition, text string) error {
 }
 
 // until waits for conditions that reflect the latest generation.
-func (l *lab) until(b *v1alpha1.FelixBroker, conditions ...string) {
+func (l *testEnv) until(b *v1alpha1.FelixBroker, conditions ...string) {
 	l.Helper()
 	l.eventually(strings.Join(conditions, ", "), func() error {
 		is := l.read(b)
@@ -235,7 +235,7 @@ func (l *lab) until(b *v1alpha1.FelixBroker, conditions ...string) {
 }
 
 // settled waits until a FelixBroker has converged.
-func (l *lab) settled(b *v1alpha1.FelixBroker) {
+func (l *testEnv) settled(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.until(b, "Ready=True", "Healthy=True", "Progressing=False/Complete")
 }

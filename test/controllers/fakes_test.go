@@ -17,7 +17,7 @@ import (
 
 // processes runs the simulated brokers in the simulated pods.
 type processes struct {
-	*lab
+	*testEnv
 	mu      sync.Mutex
 	volumes map[string]string // each pod's most recent volume
 }
@@ -74,7 +74,7 @@ func (p *processes) Ready(pod string) bool {
 }
 
 // writeRecorder records the operator's writes to the API server and injects faults.
-type writes struct {
+type writeRecorder struct {
 	mu    sync.Mutex
 	calls []string
 	down  bool              // all requests fail
@@ -84,7 +84,7 @@ type writes struct {
 var errDown = errors.New("the API server cannot be reached")
 
 // transport records the mutating requests that pass through it.
-func (w *writes) transport(next http.RoundTripper) http.RoundTripper {
+func (w *writeRecorder) transport(next http.RoundTripper) http.RoundTripper {
 	return roundTrip(func(r *http.Request) (*http.Response, error) {
 		w.mu.Lock()
 		down := w.down
@@ -104,7 +104,7 @@ func (w *writes) transport(next http.RoundTripper) http.RoundTripper {
 }
 
 // after is called after each change to the API server or a broker.
-func (w *writes) after(call string) {
+func (w *writeRecorder) after(call string) {
 	w.mu.Lock()
 	crash := w.crash
 	w.mu.Unlock()
@@ -114,14 +114,14 @@ func (w *writes) after(call string) {
 }
 
 // setCrashHook sets the function that is called after each change. It may be nil.
-func (w *writes) crashing(crash func(call string)) {
+func (w *writeRecorder) setCrashHook(crash func(call string)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.crash = crash
 }
 
 // setDown makes all requests fail or succeed again.
-func (w *writes) cut(down bool) {
+func (w *writeRecorder) setDown(down bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.down = down
@@ -132,7 +132,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 // take returns the writes since the previous call.
-func (w *writes) take() []string {
+func (w *writeRecorder) take() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	calls := w.calls

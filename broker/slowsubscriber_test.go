@@ -12,7 +12,7 @@ import (
 )
 
 // A stalled subscription is identified in the list and the metrics, and in one log line when it is ended.
-func TestWhoIsSlow(t *testing.T) {
+func TestSlowSubscriberIsIdentified(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		queue   func(*admin.StreamSpec)
@@ -44,7 +44,7 @@ func TestWhoIsSlow(t *testing.T) {
 			}
 			var l []admin.Subscription
 			testkit.Eventually(t, "one is blocked and the other has everything", func() bool {
-				l = n.readers("s")
+				l = n.subscriptions("s")
 				return len(l) == 2 && l[0].State == "blocked" && l[1].State == "waiting"
 			})
 			slow := l[0]
@@ -66,7 +66,7 @@ func TestWhoIsSlow(t *testing.T) {
 
 			c.end(n, bad)
 			testkit.Eventually(t, "it is over", func() bool { return n.since(`felix_subscriptions_ended_total{reason="`+c.reason+`"}`) == 1 })
-			testkit.Eventually(t, "it is not listed any more", func() bool { return len(n.readers("s")) == 1 })
+			testkit.Eventually(t, "it is not listed any more", func() bool { return len(n.subscriptions("s")) == 1 })
 			testkit.Eventually(t, "its end is logged", func() bool { return len(n.log.with("WARN subscription ended")) > 0 })
 			warnings := n.log.with("WARN", "subscription")
 			lines := n.log.with("WARN subscription ended", c.text, "subscription="+strconv.FormatUint(slow.ID, 10), "stream=dev/default/s",
@@ -82,14 +82,14 @@ func TestWhoIsSlow(t *testing.T) {
 }
 
 // A subscription that reads history reports lag, which falls to zero.
-func TestLagOfAReaderOfHistory(t *testing.T) {
+func TestLagOfHistorySubscriber(t *testing.T) {
 	n := startNode(t)
 	n.create("s", queue(0, "CatchUp"))
 	p := n.dial()
 	n.publish(p, "s", 100)
 	s := n.subscribe(n.dial(), "s", client.Earliest())
 	testkit.Eventually(t, "it does not go on by itself", func() bool { return n.stateOf("s") == "blocked" })
-	before := n.readers("s")[0]
+	before := n.subscriptions("s")[0]
 	// Lag in history is not counted in entries or bytes.
 	if before.LagRecords < 80 || before.LagEntries+before.LagBytes != 0 {
 		t.Errorf("lag %d records, %d batches, %d bytes", before.LagRecords, before.LagEntries, before.LagBytes)
@@ -100,13 +100,13 @@ func TestLagOfAReaderOfHistory(t *testing.T) {
 		}
 	}
 	testkit.Eventually(t, "it has everything", func() bool {
-		l := n.readers("s")[0]
+		l := n.subscriptions("s")[0]
 		return l.State == "waiting" && l.LagRecords+l.LagEntries+l.LagBytes+l.Dropped == 0 && l.Delivered == 100
 	})
 	// CatchUp has no queue limit, but the lag is still counted.
 	n.publish(p, "s", 40)
 	testkit.Eventually(t, "it stalls again", func() bool {
-		l := n.readers("s")[0]
+		l := n.subscriptions("s")[0]
 		return l.LagRecords > 0 && l.LagEntries == l.LagRecords && l.LagBytes > l.LagRecords*4<<10
 	})
 }

@@ -11,10 +11,10 @@ import (
 )
 
 // quietPeriod is how long there must be no writes. It spans twenty reconciles at intervals of 250 ms.
-const quiet = 5 * time.Second
+const quietPeriod = 5 * time.Second
 
 // expectConverged waits for the writes to stop, and fails if another occurs within quietPeriod.
-func (l *lab) hush(b *v1alpha1.FelixBroker) {
+func (l *testEnv) expectConverged(b *v1alpha1.FelixBroker) {
 	l.Helper()
 	l.settled(b)
 	brokers := l.brokers(b)
@@ -27,39 +27,39 @@ func (l *lab) hush(b *v1alpha1.FelixBroker) {
 		}
 		return nil
 	})
-	l.still(brokers.ResetCounts)
+	l.expectNoWrites(brokers.ResetCounts)
 	if n := brokers.Counts(); n.Writes > 0 || n.Reads == 0 {
 		l.Errorf("brokers were asked %d times, and told to change something %d times: %v", n.Reads, n.Writes, n.Calls)
 	}
 }
 
 // expectNoWrites waits for the writes to stop, calls begins, and fails if another occurs within quietPeriod.
-func (l *lab) still(begins func()) {
+func (l *testEnv) expectNoWrites(begins func()) {
 	l.Helper()
 	// The last status update may still be pending, because stream status is cached for three seconds.
-	l.eventually("nothing is written", func() error { return l.silent(quiet) })
+	l.eventually("nothing is written", func() error { return l.checkNoWrites(quietPeriod) })
 	begins()
-	if err := l.silent(quiet); err != nil {
+	if err := l.checkNoWrites(quietPeriod); err != nil {
 		l.Error(err)
 	}
 }
 
 // checkNoWrites waits for the given duration and returns an error that lists any writes.
-func (l *lab) silent(during time.Duration) error {
+func (l *testEnv) checkNoWrites(during time.Duration) error {
 	l.writes.take()
 	select {
 	case <-l.Context().Done():
 	case <-time.After(during):
 	}
 	if calls := l.writes.take(); len(calls) > 0 {
-		return &noise{calls: calls}
+		return &unexpectedWrites{calls: calls}
 	}
 	return nil
 }
 
-type noise struct{ calls []string }
+type unexpectedWrites struct{ calls []string }
 
-func (n *noise) Error() string {
+func (n *unexpectedWrites) Error() string {
 	text := "written:"
 	for _, c := range n.calls {
 		text += "\n\t" + c
@@ -68,7 +68,7 @@ func (n *noise) Error() string {
 }
 
 func TestConvergedBrokerCausesNoWrites(t *testing.T) {
-	l := newLab(t)
+	l := newTestEnv(t)
 	b := l.create(l.newBroker())
-	l.hush(b)
+	l.expectConverged(b)
 }

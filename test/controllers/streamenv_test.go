@@ -15,7 +15,7 @@ import (
 )
 
 // newStream returns a FelixStream that refers to the FelixBroker of newBroker.
-func (l *lab) newStream(name string, change ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
+func (l *testEnv) newStream(name string, change ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{
 		ObjectMeta: metav1.ObjectMeta{Namespace: l.namespace, Name: name},
 		Spec: v1alpha1.FelixStreamSpec{
@@ -30,15 +30,15 @@ func (l *lab) newStream(name string, change ...func(*v1alpha1.FelixStream)) *v1a
 }
 
 // withDeletePolicy makes deleting the object delete the stream.
-func deletes(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
+func withDeletePolicy(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
 
-func (l *lab) createStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
+func (l *testEnv) createStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
 	l.Helper()
 	l.must(l.client.Create(l.Context(), s))
 	return s
 }
 
-func (l *lab) readStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
+func (l *testEnv) readStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
 	l.Helper()
 	var is v1alpha1.FelixStream
 	l.must(l.client.Get(l.Context(), client.ObjectKeyFromObject(s), &is))
@@ -46,7 +46,7 @@ func (l *lab) readStream(s *v1alpha1.FelixStream) *v1alpha1.FelixStream {
 }
 
 // editStream updates a FelixStream, retrying on conflicts.
-func (l *lab) editStream(s *v1alpha1.FelixStream, change func(*v1alpha1.FelixStream)) {
+func (l *testEnv) editStream(s *v1alpha1.FelixStream, change func(*v1alpha1.FelixStream)) {
 	l.Helper()
 	l.eventually("edit "+s.Name, func() error {
 		is := l.readStream(s)
@@ -60,7 +60,7 @@ func (l *lab) editStream(s *v1alpha1.FelixStream, change func(*v1alpha1.FelixStr
 }
 
 // streamUntil waits for conditions that reflect the latest generation.
-func (l *lab) streamUntil(s *v1alpha1.FelixStream, conditions ...string) {
+func (l *testEnv) streamUntil(s *v1alpha1.FelixStream, conditions ...string) {
 	l.Helper()
 	l.eventually(s.Name+": "+strings.Join(conditions, ", "), func() error {
 		is := l.readStream(s)
@@ -77,25 +77,25 @@ func (l *lab) streamUntil(s *v1alpha1.FelixStream, conditions ...string) {
 }
 
 // served waits until a stream matches its FelixStream.
-func (l *lab) served(s *v1alpha1.FelixStream) {
+func (l *testEnv) served(s *v1alpha1.FelixStream) {
 	l.Helper()
 	l.streamUntil(s, "Ready=True", "InSync=True", "ConfigApplied=True", "Placed=True", "Supported=True")
 }
 
 // storedStream returns the stream from the simulated brokers.
-func (l *lab) made(s *v1alpha1.FelixStream) (admin.Stream, bool) {
+func (l *testEnv) storedStream(s *v1alpha1.FelixStream) (admin.Stream, bool) {
 	n := s.WireName()
 	return l.brokers(l.newBroker()).Made(admin.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream})
 }
 
 // deleteAndWait deletes an object and waits until it is gone.
-func (l *lab) removed(o client.Object) {
+func (l *testEnv) deleteAndWait(o client.Object) {
 	l.Helper()
 	l.must(client.IgnoreNotFound(l.client.Delete(l.Context(), o)))
 	l.gone(o)
 }
 
-func (l *lab) gone(o client.Object) {
+func (l *testEnv) gone(o client.Object) {
 	l.Helper()
 	l.eventually(o.GetName()+" is gone", func() error {
 		err := l.client.Get(l.Context(), client.ObjectKeyFromObject(o), o)

@@ -156,7 +156,7 @@ func stateOf(err error) string {
 }
 
 // testBroker is a broker in development mode.
-type brokerOf struct {
+type testBroker struct {
 	*broker.Broker
 
 	t      testing.TB
@@ -165,9 +165,9 @@ type brokerOf struct {
 	client *client.Client
 }
 
-func startBroker(t testing.TB, change ...func(*broker.Config)) *brokerOf {
+func startBroker(t testing.TB, change ...func(*broker.Config)) *testBroker {
 	t.Helper()
-	b := &brokerOf{t: t, dir: t.TempDir()}
+	b := &testBroker{t: t, dir: t.TempDir()}
 	b.cfg = broker.Config{
 		DataDir: b.dir, Dev: true, Listen: "127.0.0.1:0", Admin: broker.Admin{Listen: "127.0.0.1:0"},
 		Streams: broker.StreamDefaults{PollInterval: broker.Duration(never)},
@@ -187,9 +187,9 @@ func polls(every time.Duration) func(*broker.Config) {
 	return func(c *broker.Config) { c.Streams.PollInterval = broker.Duration(every) }
 }
 
-func deaf(c *broker.Config) { c.Postgres.NoListen = true }
+func withoutListen(c *broker.Config) { c.Postgres.NoListen = true }
 
-func (b *brokerOf) start() {
+func (b *testBroker) start() {
 	b.t.Helper()
 	b.cfg.Registry = prometheus.NewRegistry()
 	var err error
@@ -224,7 +224,7 @@ func dial(t testing.TB, addr, token, ca string) *client.Client {
 	return c
 }
 
-func (b *brokerOf) stop() {
+func (b *testBroker) stop() {
 	if b.Broker == nil {
 		return
 	}
@@ -237,7 +237,7 @@ func (b *brokerOf) stop() {
 	b.Broker = nil
 }
 
-func (b *brokerOf) restart() {
+func (b *testBroker) restart() {
 	b.t.Helper()
 	b.stop()
 	b.start()
@@ -245,15 +245,15 @@ func (b *brokerOf) restart() {
 
 // create creates the stream orders in a database and waits until it is available, because CreateStream waits only
 // briefly.
-func (b *brokerOf) create(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
+func (b *testBroker) create(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
 	b.t.Helper()
 	st := b.declare(d, change...)
-	b.problem("")
+	b.awaitProblem("")
 	return st
 }
 
 // declare creates the stream orders without waiting, so the database need not be ready.
-func (b *brokerOf) declare(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
+func (b *testBroker) declare(d *database, change ...func(*admin.StreamSpec)) admin.Stream {
 	b.t.Helper()
 	spec := admin.StreamSpec{Name: nameOf(orders), Durability: "Postgres", Database: admin.Database{DSNFile: d.file}}
 	for _, f := range change {
@@ -268,13 +268,13 @@ func (b *brokerOf) declare(d *database, change ...func(*admin.StreamSpec)) admin
 
 // awaitFirstPoll waits for the poll that the tailer makes when the stream opens. Afterwards, a broker without LISTEN or
 // polling learns of no external change.
-func (b *brokerOf) looked() {
+func (b *testBroker) awaitFirstPoll() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "the tailer's first look", func() bool { return b.count("felix_postgres_reads_total") > 0 })
 }
 
 // retain changes the retention of the stream orders.
-func (b *brokerOf) retain(r admin.Retention) {
+func (b *testBroker) retain(r admin.Retention) {
 	b.t.Helper()
 	if _, err := b.Admin().UpdateStream(bounded(b.t), nameOf(orders), admin.StreamChange{Retention: &r}); err != nil {
 		b.t.Fatal(err)
@@ -286,7 +286,7 @@ func nameOf(stream string) admin.Name {
 }
 
 // shard returns the status of a stream's only shard.
-func (b *brokerOf) shard(stream string) admin.Shard {
+func (b *testBroker) shard(stream string) admin.Shard {
 	b.t.Helper()
 	st, err := b.Admin().Stream(bounded(b.t), nameOf(stream))
 	if err != nil {
@@ -296,7 +296,7 @@ func (b *brokerOf) shard(stream string) admin.Shard {
 }
 
 // awaitProblem waits until the stream's problem contains want or, if want is empty, until it has none.
-func (b *brokerOf) problem(want string) {
+func (b *testBroker) awaitProblem(want string) {
 	b.t.Helper()
 	testkit.Eventually(b.t, "problem "+want, func() bool {
 		s := b.shard(orders)
@@ -305,7 +305,7 @@ func (b *brokerOf) problem(want string) {
 }
 
 // count returns the sum of all series of a counter or gauge.
-func (b *brokerOf) count(name string) (n float64) {
+func (b *testBroker) count(name string) (n float64) {
 	b.t.Helper()
 	all, err := b.cfg.Registry.Gather()
 	if err != nil {
@@ -322,12 +322,12 @@ func (b *brokerOf) count(name string) (n float64) {
 }
 
 // awaitListening waits until the broker's LISTEN connection is up.
-func (b *brokerOf) listening() {
+func (b *testBroker) awaitListening() {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a listener", func() bool { return b.count("felix_postgres_listeners") == 1 })
 }
 
-func (b *brokerOf) subscribe(from client.Start) *client.Subscription {
+func (b *testBroker) subscribe(from client.Start) *client.Subscription {
 	b.t.Helper()
 	return subscribe(b.t, b.client, from)
 }
@@ -343,7 +343,7 @@ func subscribe(t testing.TB, c *client.Client, from client.Start) *client.Subscr
 }
 
 // expectRecords receives consecutive records, starting at offset.
-func wants(t testing.TB, sub *client.Subscription, offset uint64, payloads ...string) {
+func expectRecords(t testing.TB, sub *client.Subscription, offset uint64, payloads ...string) {
 	t.Helper()
 	for _, want := range payloads {
 		e, err := sub.Next(bounded(t))
@@ -358,7 +358,7 @@ func wants(t testing.TB, sub *client.Subscription, offset uint64, payloads ...st
 }
 
 // expectNoRecords verifies that a subscription receives nothing for a short time.
-func silent(t testing.TB, sub *client.Subscription) {
+func expectNoRecords(t testing.TB, sub *client.Subscription) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
@@ -367,14 +367,14 @@ func silent(t testing.TB, sub *client.Subscription) {
 	}
 }
 
-func (b *brokerOf) publish(payload string) (uint64, error) {
+func (b *testBroker) publish(payload string) (uint64, error) {
 	r, err := b.client.Publish(bounded(b.t), ordersStream, client.Message{Payload: []byte(payload)})
 	return r.Offset, err
 }
 
 // publishWithRetry publishes until it succeeds. A publish rejected for a statement timeout writes nothing, so retrying
 // is safe.
-func (b *brokerOf) published(payload string) (offset uint64) {
+func (b *testBroker) publishWithRetry(payload string) (offset uint64) {
 	b.t.Helper()
 	testkit.Eventually(b.t, "a publish", func() bool {
 		var err error
@@ -388,7 +388,7 @@ func (b *brokerOf) published(payload string) (offset uint64) {
 }
 
 // readinessMessage returns the message of the databases check. The broker must be ready regardless.
-func (b *brokerOf) note() string {
+func (b *testBroker) readinessMessage() string {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(bounded(b.t), http.MethodGet, "http://"+b.AdminAddr().String()+"/readyz", nil)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 // A broker with many subscriptions is killed. All resume at other brokers within a minute, but not at the same moment, and
 // an existing publisher continues. FELIX_CHAOS_CLIENTS is the number of clients (200, with 500 subscriptions).
-func TestAllComeBackAtOnce(t *testing.T) {
+func TestMassReconnectAfterLeaderKill(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {
 		clients := 200
@@ -84,7 +84,7 @@ func TestAllComeBackAtOnce(t *testing.T) {
 		killed.Store(&now)
 		leader.killMember()
 		var waits []time.Duration
-		for back.Load() < int64(subscriptions) && time.Since(now) < patience {
+		for back.Load() < int64(subscriptions) && time.Since(now) < waitTimeout {
 			begin := time.Now()
 			pending, err := p.Publish(ctx, client.Message{Payload: fmt.Append(nil, len(waits))})
 			if err == nil {

@@ -18,7 +18,7 @@ import (
 )
 
 // workload runs publishers and subscribers through any faults in a cluster, and records their history.
-type crowd struct {
+type workload struct {
 	t   *testing.T
 	c   *cluster
 	rec *history.Recorder
@@ -32,7 +32,7 @@ type crowd struct {
 	mu sync.Mutex
 	// mu guards the following fields.
 	shards  map[history.Shard]bool
-	acks    []*count
+	acks    []*ackCounter
 	readers []*history.Reading
 	trims   map[string]bool // streams whose retention may remove unread records
 	// gaveUp counts the failed publishes of idempotent publishers.
@@ -40,18 +40,18 @@ type crowd struct {
 }
 
 // ackCounter counts one publisher's acknowledgements.
-type count struct {
+type ackCounter struct {
 	over sync.WaitGroup // waits for the publisher
 	mu   sync.Mutex
 	n    int
 }
 
-func (c *count) add() { c.mu.Lock(); c.n++; c.mu.Unlock() }
+func (c *ackCounter) add() { c.mu.Lock(); c.n++; c.mu.Unlock() }
 
-func (c *count) get() int { c.mu.Lock(); defer c.mu.Unlock(); return c.n }
+func (c *ackCounter) get() int { c.mu.Lock(); defer c.mu.Unlock(); return c.n }
 
-func newCrowd(c *cluster) *crowd {
-	w := &crowd{t: c.t, c: c, rec: history.NewRecorder(), quit: make(chan struct{}), shards: map[history.Shard]bool{}, trims: map[string]bool{}}
+func newWorkload(c *cluster) *workload {
+	w := &workload{t: c.t, c: c, rec: history.NewRecorder(), quit: make(chan struct{}), shards: map[history.Shard]bool{}, trims: map[string]bool{}}
 	w.ctx, w.fail = context.WithCancelCause(c.t.Context())
 	return w
 }
@@ -72,7 +72,7 @@ type flow struct {
 }
 
 // publish starts a publisher.
-func (w *crowd) publish(f flow, rng *rand.Rand) {
+func (w *workload) publish(f flow, rng *rand.Rand) {
 	w.t.Helper()
 	shards := max(f.shards, 1)
 	pub, err := w.c.dial(f.via).NewPublisher(streamOf(f.stream), f.how)
@@ -88,7 +88,7 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 		w.shards[at] = true
 		w.mu.Unlock()
 	}
-	acks := &count{}
+	acks := &ackCounter{}
 	w.mu.Lock()
 	w.acks = append(w.acks, acks)
 	w.mu.Unlock()
@@ -105,7 +105,7 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 				return
 			default:
 			}
-			var under []underWay
+			var under []inflight
 			for range f.burst {
 				m := client.Message{}
 				shard := uint32(0)
@@ -116,23 +116,23 @@ func (w *crowd) publish(f flow, rng *rand.Rand) {
 				numbers[shard]++
 				id := history.ID{Source: sources[shard], Number: numbers[shard]}
 				m.Payload = id.Payload(history.Head + rng.IntN(max(f.size, 600)))
-				u := underWay{note: w.rec.Publish(id)}
+				u := inflight{note: w.rec.Publish(id)}
 				if u.pending, err = pub.Publish(w.ctx, m); err != nil {
-					w.told(u, client.Receipt{}, err, &f, acks)
+					w.recordOutcome(u, client.Receipt{}, err, &f, acks)
 					continue
 				}
 				under = append(under, u)
 			}
 			for _, u := range under {
 				r, err := u.pending.Wait(w.ctx)
-				w.told(u, r, err, &f, acks)
+				w.recordOutcome(u, r, err, &f, acks)
 			}
 		}
 	})
 }
 
 // recordOutcome records the result of a publish.
-func (w *crowd) told(u underWay, r client.Receipt, err error, f *flow, acks *count) {
+func (w *workload) recordOutcome(u inflight, r client.Receipt, err error, f *flow, acks *ackCounter) {
 	switch {
 	case w.ctx.Err() != nil:
 	case err == nil:
@@ -154,14 +154,14 @@ func (w *crowd) told(u underWay, r client.Receipt, err error, f *flow, acks *cou
 }
 
 // follow subscribes to a shard from its start until the test ends.
-func (w *crowd) follow(stream string, shard uint32, via member) *history.Reading {
+func (w *workload) follow(stream string, shard uint32, via member) *history.Reading {
 	w.t.Helper()
 	return w.read(w.ctx, history.Reader{Name: fmt.Sprintf("through %s", via.node()), Shard: history.Shard{Stream: stream, Number: shard}, Via: via.node()},
 		w.c.dial(via), client.Earliest())
 }
 
 // latest subscribes at the latest offset until stop is called.
-func (w *crowd) latest(stream string, shard uint32, via member) (reading *history.Reading, stop func()) {
+func (w *workload) latest(stream string, shard uint32, via member) (reading *history.Reading, stop func()) {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(w.ctx)
 	reading = w.read(ctx, history.Reader{Name: fmt.Sprintf("latest through %s", via.node()), Shard: history.Shard{Stream: stream, Number: shard}, Via: via.node(), Latest: true},
@@ -170,7 +170,7 @@ func (w *crowd) latest(stream string, shard uint32, via member) (reading *histor
 }
 
 // read subscribes and records the deliveries until ctx ends.
-func (w *crowd) read(ctx context.Context, r history.Reader, cl *client.Client, from client.Start) *history.Reading {
+func (w *workload) read(ctx context.Context, r history.Reader, cl *client.Client, from client.Start) *history.Reading {
 	w.t.Helper()
 	w.mu.Lock()
 	r.Lossy = w.trims[r.Shard.Stream]
@@ -178,7 +178,7 @@ func (w *crowd) read(ctx context.Context, r history.Reader, cl *client.Client, f
 	w.mu.Unlock()
 	r.Call = w.rec.Now()
 	sub, err := w.c.attach(ctx, cl, r.Shard.Stream, client.SubscribeConfig{
-		Start: from, Shard: r.Shard.Number, ResumeTimeout: patience, SkipLost: r.Lossy,
+		Start: from, Shard: r.Shard.Number, ResumeTimeout: waitTimeout, SkipLost: r.Lossy,
 	})
 	if err != nil {
 		w.t.Fatalf("subscribe to %s through %s: %v", r.Shard, r.Via, err)
@@ -220,7 +220,7 @@ func deliver(reading *history.Reading, e *client.Event) error {
 }
 
 // check fails the test if the workload has already failed.
-func (w *crowd) check() {
+func (w *workload) check() {
 	w.t.Helper()
 	if w.ctx.Err() != nil {
 		w.t.Fatal(context.Cause(w.ctx))
