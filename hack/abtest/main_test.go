@@ -66,7 +66,7 @@ func TestParseReportsEveryProblem(t *testing.T) {
 	}
 }
 
-// script writes an executable that stands for a benchmark.
+// script writes an executable that simulates a benchmark.
 func script(t *testing.T, name, body string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
@@ -109,8 +109,8 @@ func TestRunFails(t *testing.T) {
 	}
 }
 
-// TestTimeoutKillsTheGroup: a benchmark that hangs is ended with the broker that it started, which would
-// otherwise hold the pipe and burn a core under the next run.
+// A benchmark that times out is killed with the broker that it started, which would otherwise keep the pipe open and
+// disturb the next run.
 func TestTimeoutKillsTheGroup(t *testing.T) {
 	hangs := script(t, "hangs", `sleep 600 & wait`)
 	s, err := newSide("A", hangs, nil)

@@ -108,7 +108,7 @@ func TestWithoutSpread(t *testing.T) {
 	}
 }
 
-// TestPaired: a common drift hides a 10 % difference from Welch's test, and not from the paired one.
+// A common drift hides a 10% difference from Welch's test, but not from the paired test.
 func TestPaired(t *testing.T) {
 	drift := []float64{100, 140, 90, 200, 60, 170, 110, 130}
 	noise := []float64{1.01, 0.99, 1.00, 1.02, 0.98, 1.01, 0.99, 1.00}

@@ -10,10 +10,11 @@ import (
 
 const module = "felix.dev/felix"
 
-// level is a package's layer. A package may import only Felix packages that are strictly
-// lower, so two on one level know nothing of each other. A folder below one that is listed belongs to it.
+// layers assigns each package a layer. A package may import only Felix packages in strictly lower layers. A
+// subdirectory belongs to the layer of its listed parent.
 //
-// Every package of api/, broker/, client/, cmd/ and controllers/ must be found here: a new one is placed on purpose.
+// Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that each new one is assigned
+// deliberately.
 var level = map[string]int{
 	"broker/wire":    0,
 	"broker/vfs":     0,
@@ -50,7 +51,7 @@ var level = map[string]int{
 	"broker/catalog": 2,
 	"broker/auth":    2,
 	"broker/peer":    2,
-	"client":         2, // a relay reads and publishes with it
+	"client":         2, // relays use it to reach their upstream
 
 	"internal/shardstate": 1,
 
@@ -96,7 +97,7 @@ var level = map[string]int{
 
 	"cmd/felix": 12,
 
-	// The operator knows brokers as anybody does who has their certificates: by their admin API.
+	// The operator reaches brokers only through their admin API.
 	"api/v1alpha1": 0,
 
 	"controllers/autoscale": 6,
@@ -122,7 +123,7 @@ var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
 // leafPackages depend on no layer, so every layer may import them.
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
-// only narrows a package further than its level does: it may import only these Felix packages.
+// allowedPackages restricts a package further than its layer does, to the listed Felix packages.
 var only = map[string][]string{
 	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
@@ -130,8 +131,8 @@ var only = map[string][]string{
 	"broker/udp":          {},
 	"broker/bufpool":      {},
 	"broker/metrics":      {},
-	// The command line speaks to a broker through the assembly, the admin client and the Go client, like
-	// anyone. It reads logs and makes keys offline.
+	// The felix command uses brokers only through package broker, the admin client and the Go client. It also reads
+	// logs and generates keys offline.
 	"cmd/felix":        {"broker", "broker/admin", "broker/auth", "broker/catalog", "broker/pglog", "broker/peer/pki", "broker/seglog", "broker/udp", "broker/vfs", "broker/wire", "client", "internal/freeport", "internal/logpage", "internal/shardstate", "internal/statelog", "internal/inventory", "broker/wal", "internal/buildinfo", "internal/transport"},
 	"broker/placement": {"broker/catalog"},
 
@@ -146,19 +147,18 @@ var only = map[string][]string{
 	"controllers/felixstream": reconciler,
 	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, reconciler...),
 	"cmd/felix-operator":      {"controllers"},
-	// The plugin knows what things are called, and speaks to brokers like anyone. It embeds felix pub and sub.
+	// The plugin uses the operator's object names and the public clients. It embeds felix pub and sub.
 	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "internal/buildinfo"},
 }
 
-// reconciler is what a controller is made of.
+// controllerImports lists the packages that a controller may import.
 var reconciler = []string{
 	"api/v1alpha1", "broker/admin", "controllers/autoscale", "controllers/desired", "controllers/fleet", "controllers/pki",
 	"controllers/plan", "controllers/status", "internal/clusterid",
 }
 
-// outside lists, for packages that must stay light, the modules beyond the standard library that they may
-// import; a package that is not listed may import any. Most stay free of QUIC and of Prometheus, so that they
-// can be tested without a network.
+// allowedModules lists the external modules that a package may import. An unlisted package may import any. Most listed
+// packages exclude QUIC and Prometheus, so that they can be tested without a network.
 var outside = map[string][]string{
 	"api/v1alpha1":         {"k8s.io/api", "k8s.io/apimachinery"},
 	"broker/wire":          {},
@@ -171,7 +171,7 @@ var outside = map[string][]string{
 	"broker/peer/pki":      {},
 	"broker/peer/faultnet": {},
 	"broker/auth":          {"github.com/golang-jwt/jwt/v5", "golang.org/x/sync"},
-	// Not the typed clients: they link every kind of Kubernetes.
+	// The typed clients are excluded, because they link every Kubernetes API type.
 	"broker/kubeauth": {
 		"golang.org/x/sync", "k8s.io/api/authentication/v1", "k8s.io/api/authorization/v1", "k8s.io/apimachinery", "k8s.io/client-go/rest",
 	},
@@ -180,7 +180,7 @@ var outside = map[string][]string{
 	"broker/quorum":    {"github.com/hashicorp/go-hclog", "github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt"},
 }
 
-// testOnly must not be imported by anything but tests and cmd/felix's own demonstrations of faults.
+// testOnly lists the packages that product code must not import.
 var testOnly = []string{
 	"testing",
 	"github.com/google/go-cmp/cmp",
@@ -194,15 +194,15 @@ var testOnly = []string{
 	module + "/cmd/kubectl-felix/internal/kube/kubetest",
 }
 
-// pkg is what `go list -json` says of a package, as far as the rules need it.
+// pkg contains the fields of `go list -json` that the rules need.
 type pkg struct {
 	ImportPath string
 	Standard   bool
 	Imports    []string
 }
 
-// brokenArrows lists every import of the given packages that the layers forbid. standard tells the packages
-// of the standard library.
+// layerViolations returns every import of the given packages that the layers forbid. standard is the set of standard
+// library packages.
 func brokenArrows(packages []pkg, standard map[string]bool) []string {
 	var broken []string
 	for _, p := range packages {
@@ -225,14 +225,14 @@ func brokenArrows(packages []pkg, standard map[string]bool) []string {
 	return broken
 }
 
-// held reports whether the layers apply to a package. Those under test/ and hack/ may import what they like.
+// isLayered reports whether the layers apply to a package. Packages under test/ and hack/ may import anything.
 func held(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
 }
 
-// homeOf is the deepest listed folder that holds path. The two assemblies are only themselves: a folder beside
-// broker/server or controllers/plan is not part of one.
+// layerKey returns the deepest entry of layers that contains path. The entries "broker" and "controllers" match only
+// themselves, not their subdirectories.
 func homeOf(path string) (string, bool) {
 	homes := slices.SortedFunc(maps.Keys(level), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	for _, home := range homes {
@@ -243,7 +243,7 @@ func homeOf(path string) (string, bool) {
 	return "", false
 }
 
-// forbidden says why a package of home must not import the given one, or nothing when it may.
+// forbidden returns why a package under the entry fromKey must not import another package, or "" if it may.
 func forbidden(home, imported string, standard map[string]bool) string {
 	for _, t := range testOnly {
 		if imported == t || strings.HasPrefix(imported, t+"/") {

@@ -104,8 +104,7 @@ func TestBrokenArrows(t *testing.T) {
 	}
 }
 
-// TestLevels: the tables name folders of each other, so a folder that moves cannot leave a rule that binds
-// nothing.
+// Every directory that the tables mention has a layer, so that a move cannot leave an ineffective rule behind.
 func TestLevels(t *testing.T) {
 	exists := map[string]bool{}
 	for _, p := range list(t, "./...") {

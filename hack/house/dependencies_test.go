@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// row finds the module of a line of the table in docs/internals/dependencies.md.
+// row matches the module in a table row of docs/internals/dependencies.md.
 var row = regexp.MustCompile("(?m)^\\| `([^` ]+)`")
 
-// TestDependencies: every direct requirement has a line in docs/internals/dependencies.md, and every line a requirement.
+// docs/internals/dependencies.md lists exactly the direct requirements.
 func TestDependencies(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root(t), "docs", "internals", "dependencies.md"))
 	if err != nil {
@@ -38,7 +38,7 @@ func TestDependencies(t *testing.T) {
 			t.Fatalf("%s: %v", file, err)
 		}
 		for _, r := range mod.Require {
-			// What a tool belongs to counts as direct: it is what such a module is for.
+			// The module of a tool counts as a direct requirement.
 			tool := slices.ContainsFunc(mod.Tool, func(t struct{ Path string }) bool { return within(t.Path, r.Path) })
 			if r.Indirect && !tool {
 				continue
@@ -54,7 +54,7 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
-// within tells whether a package path lies in a module.
+// within reports whether a package path is in a module.
 func within(path, module string) bool {
 	return path == module || len(path) > len(module) && path[:len(module)] == module && path[len(module)] == '/'
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// tracked is every file that git knows or would add, relative to the top folder.
+// tracked returns every file that git tracks or would add, relative to the repository root.
 func tracked(t *testing.T) []string {
 	t.Helper()
 	out := command(t, "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })
 }
 
-// read returns a file of the repository, or nothing when it was deleted and git does not know yet.
+// read returns a file of the repository, or nil if it is deleted but still in git's index.
 func read(t *testing.T, path string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root(t), path))
@@ -70,9 +70,9 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-// TestOnlyHere: a committed file that names a folder of one machine works on that machine only.
+// No file may contain a path or host that is specific to one environment.
 func TestOnlyHere(t *testing.T) {
-	// Spelled in two parts, or this file would break its own rule.
+	// The strings are split, so that this file passes its own check.
 	forbidden := []string{"/work" + "/main", "/work" + "/shared", "/tmp" + "/felix/", "proxy." + "golang.org", "pypi." + "org", "registry.npmjs" + ".org"}
 	for _, path := range tracked(t) {
 		text := read(t, path)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestLocks: every mutex of the product has a line in docs/internals/locks.md, and every line a mutex.
+// docs/internals/locks.md lists exactly the mutexes of the product.
 func TestLocks(t *testing.T) {
 	documented := map[string]bool{}
 	for _, name := range listedLocks(read(t, "docs/internals/locks.md")) {

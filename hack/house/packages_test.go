@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestPackagesSayWhatTheyAre: every package has a doc.go with a package comment.
+// Every package has a doc.go with a package comment.
 func TestPackagesSayWhatTheyAre(t *testing.T) {
 	for _, p := range list(t, "./...") {
 		if len(p.GoFiles) == 0 {
@@ -32,8 +32,7 @@ func TestPackagesSayWhatTheyAre(t *testing.T) {
 	}
 }
 
-// TestGoroutinesAreCounted: a package of the product that starts goroutines has tests that look for leaked
-// ones.
+// Every product package that starts goroutines tests for leaks.
 func TestGoroutinesAreCounted(t *testing.T) {
 	for _, p := range list(t, "./broker/...", "./client/...", "./controllers/...") {
 		if !startsGoroutines(t, p) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// root is the repository's top folder.
+// root returns the repository's root directory.
 func root(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.Abs("../..")
@@ -22,15 +22,15 @@ func root(t *testing.T) string {
 	return dir
 }
 
-// watch reads every folder of the repository. `go test` repeats a result from its cache as long as what the
-// test itself has read is the same, and it does not see what a child process reads.
+// watch reads every directory of the repository to invalidate the test cache. `go test` tracks only the files that the
+// test itself reads, not those that child processes read.
 func watch(t *testing.T) {
 	t.Helper()
 	err := filepath.WalkDir(root(t), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && strings.HasPrefix(d.Name(), ".git") {
 			return fs.SkipDir
 		}
-		if errors.Is(err, fs.ErrNotExist) { // another test's temporary folder
+		if errors.Is(err, fs.ErrNotExist) { // another test's temporary directory
 			return nil
 		}
 		return err
@@ -40,7 +40,7 @@ func watch(t *testing.T) {
 	}
 }
 
-// command runs a program in the top folder and returns what it printed.
+// command runs a program in the repository root and returns its output.
 func command(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
 	watch(t)
@@ -55,14 +55,14 @@ func command(t *testing.T, name string, args ...string) []byte {
 	return out
 }
 
-// listed is what `go list` knows of a package: more than the arrows need.
+// listed contains the fields of `go list -json` that the tests need, which are more than pkg has.
 type listed struct {
 	pkg
 	Dir                                string
 	GoFiles, TestGoFiles, XTestGoFiles []string
 }
 
-// list reads the packages that match the patterns.
+// list returns the packages that match the patterns.
 func list(t *testing.T, args ...string) []listed {
 	t.Helper()
 	fields := "-json=ImportPath,Standard,Imports,Dir,GoFiles,TestGoFiles,XTestGoFiles"

@@ -9,8 +9,7 @@ import (
 
 func testPlan() *plan { return newPlan(settings{duration: time.Second, dir: "d", idle: 10, many: 20}) }
 
-// TestPlanIsWhole: a cell names a group, and commands of that group; nothing is run
-// that no cell needs.
+// Every cell refers to an existing group and its commands, and every command is used by a cell.
 func TestPlanIsWhole(t *testing.T) {
 	p := testPlan()
 	commands := map[[2]string]bool{}
@@ -50,7 +49,7 @@ func TestPlanPassesItsSettings(t *testing.T) {
 	for _, g := range testPlan().groups {
 		for _, c := range g.commands {
 			switch {
-			case c.args[0] == "demo": // it keeps its data where it wants, and removes it
+			case c.args[0] == "demo": // the demo manages its own temporary directory
 			case c.tool == felix && !slices.Contains(c.args, "--json"):
 				t.Errorf("%s: no --json", g.name)
 			case c.tool == felix && !slices.Contains(c.args, "--dir"), c.tool == peers && !slices.Contains(c.args, "--dir"):

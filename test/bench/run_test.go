@@ -15,8 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMain makes the test program stand in for the tools: it prints what it is told
-// to.
+// TestMain lets the test binary simulate the tools by printing the requested output.
 func TestMain(m *testing.M) {
 	if line, ok := os.LookupEnv("BENCH_TEST_PRINT"); ok {
 		fmt.Println(line)
