@@ -108,7 +108,7 @@ linters:
             - { pkg: "felix.dev/felix/broker/vfs/faultfs", desc: "it is for tests" }
             - { pkg: "felix.dev/felix/broker/peer/faultnet", desc: "it is for tests" }
 
-        # The package layers, from the bottom up. hack/house/arrows.go enforces them in `make test`; change it first.
+        # The package layers, from the bottom up. hack/house/layers.go enforces them in `make test`; change it first.
         wire:
           list-mode: strict
           files: ["**/broker/wire/*.go", "!$test"]

@@ -8,7 +8,7 @@ import (
 
 // File length limits, in lines. A source file longer than reviewLimit needs a justification in review.
 const (
-	worthALook   = 600
+	reviewLimit  = 600
 	sourceLimit  = 1000
 	testLimit    = 1500
 	generatedTag = "// Code generated "
@@ -32,7 +32,7 @@ func tooLong(files []file) (failed, listed []string) {
 		case f.generated:
 		case f.lines > limit:
 			failed = append(failed, fmt.Sprintf("%s has %d lines, the limit is %d", f.path, f.lines, limit))
-		case f.lines > worthALook && limit == sourceLimit:
+		case f.lines > reviewLimit && limit == sourceLimit:
 			listed = append(listed, fmt.Sprintf("%s has %d lines", f.path, f.lines))
 		}
 	}

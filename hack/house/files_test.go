@@ -45,7 +45,7 @@ func TestFileLength(t *testing.T) {
 	}
 	failed, listed := tooLong(files)
 	for _, f := range listed {
-		t.Logf("%s: more than %d needs a reason in review", f, worthALook)
+		t.Logf("%s: more than %d needs a reason in review", f, reviewLimit)
 	}
 	for _, f := range failed {
 		t.Error(f)
@@ -71,7 +71,7 @@ func TestTooLong(t *testing.T) {
 }
 
 // No file may contain a path or host that is specific to one environment.
-func TestOnlyHere(t *testing.T) {
+func TestNoHostSpecificPaths(t *testing.T) {
 	// The strings are split, so that this file passes its own check.
 	forbidden := []string{"/work" + "/main", "/work" + "/shared", "/tmp" + "/felix/", "proxy." + "golang.org", "pypi." + "org", "registry.npmjs" + ".org"}
 	for _, path := range tracked(t) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Every package has a doc.go with a package comment.
-func TestPackagesSayWhatTheyAre(t *testing.T) {
+func TestPackagesHaveDocComments(t *testing.T) {
 	for _, p := range list(t, "./...") {
 		if len(p.GoFiles) == 0 {
 			continue
@@ -33,7 +33,7 @@ func TestPackagesSayWhatTheyAre(t *testing.T) {
 }
 
 // Every product package that starts goroutines tests for leaks.
-func TestGoroutinesAreCounted(t *testing.T) {
+func TestPackagesCheckGoroutineLeaks(t *testing.T) {
 	for _, p := range list(t, "./broker/...", "./client/...", "./controllers/...") {
 		if !startsGoroutines(t, p) {
 			continue

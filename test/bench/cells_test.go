@@ -10,7 +10,7 @@ import (
 func testPlan() *plan { return newPlan(settings{duration: time.Second, dir: "d", idle: 10, many: 20}) }
 
 // Every cell refers to an existing group and its commands, and every command is used by a cell.
-func TestPlanIsWhole(t *testing.T) {
+func TestPlanIsConsistent(t *testing.T) {
 	p := testPlan()
 	commands := map[[2]string]bool{}
 	for _, g := range p.groups {

@@ -39,7 +39,7 @@ func self(t *testing.T) string {
 	return exe
 }
 
-func TestRoundsTurnAround(t *testing.T) {
+func TestRoundsAlternateOrder(t *testing.T) {
 	t.Setenv("BENCH_TEST_PRINT", "quiclimit frames/s=5")
 	var raw bytes.Buffer
 	r := &runner{paths: map[tool]string{quiclimit: self(t)}, timeout: time.Minute, raw: &raw, log: io.Discard}
@@ -78,7 +78,7 @@ func TestRoundsTurnAround(t *testing.T) {
 	}
 }
 
-func TestTableOfTheProductAlone(t *testing.T) {
+func TestTableWithoutReferences(t *testing.T) {
 	t.Setenv("BENCH_TEST_PRINT", `{"scenario":"idle","version":"v9","idle":{"broker_rss_bytes_per_subscription":5120}}`)
 	rawName := filepath.Join(t.TempDir(), "raw.jsonl")
 	var out strings.Builder
@@ -96,7 +96,7 @@ func TestTableOfTheProductAlone(t *testing.T) {
 	}
 }
 
-func TestRunRefuses(t *testing.T) {
+func TestRunRejectsInvalidArguments(t *testing.T) {
 	for _, args := range [][]string{{"-only", "("}, {"-nonsense"}, {"-only", "no such group"}} {
 		if err := run(t.Context(), args, io.Discard, io.Discard); err == nil {
 			t.Errorf("%q was taken", args)
@@ -104,7 +104,7 @@ func TestRunRefuses(t *testing.T) {
 	}
 }
 
-func TestRunStopsWhenTold(t *testing.T) {
+func TestRunStopsOnCancel(t *testing.T) {
 	t.Setenv("BENCH_TEST_PRINT", "quiclimit frames/s=5")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

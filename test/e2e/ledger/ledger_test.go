@@ -70,7 +70,7 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-func TestPauseIsOfThePublisherThatWaitsLongest(t *testing.T) {
+func TestPauseIsTheLongestOfAnyPublisher(t *testing.T) {
 	r := play(4, []uint64{0, 1, 2, 3}, nil) // acknowledged at 0, 1, 4 and 9 seconds
 	want := report.Pause{Longest: 5 * time.Second, Began: time.Unix(4, 0)}
 	if diff := cmp.Diff(want, r.PublishPause); diff != "" {
@@ -78,7 +78,7 @@ func TestPauseIsOfThePublisherThatWaitsLongest(t *testing.T) {
 	}
 }
 
-func TestAnotherOffset(t *testing.T) {
+func TestMisplacedRecord(t *testing.T) {
 	l := New("run", 1)
 	payload := make([]byte, HeaderSize)
 	l.Acked(0, l.Next(0, payload), 7, time.Now())
@@ -89,7 +89,7 @@ func TestAnotherOffset(t *testing.T) {
 	}
 }
 
-func TestOfAnotherRun(t *testing.T) {
+func TestRecordOfAnotherRunIsIgnored(t *testing.T) {
 	payload := make([]byte, HeaderSize)
 	New("one", 1).Next(0, payload)
 	if l := New("other", 1); l.Read(payload, 0, 0) {

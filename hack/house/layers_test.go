@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestArrows verifies that packages import only from lower layers.
-func TestArrows(t *testing.T) {
+// TestLayers verifies that packages import only from lower layers.
+func TestLayers(t *testing.T) {
 	standard := map[string]bool{}
 	var packages []pkg
 	for _, p := range list(t, "-deps", "./...") {
@@ -18,12 +18,12 @@ func TestArrows(t *testing.T) {
 		}
 		packages = append(packages, p.pkg)
 	}
-	for _, broken := range brokenArrows(packages, standard) {
+	for _, broken := range layerViolations(packages, standard) {
 		t.Error(broken)
 	}
 }
 
-func TestBrokenArrows(t *testing.T) {
+func TestLayerViolations(t *testing.T) {
 	standard := map[string]bool{"io": true, "testing": true, "net/http": true}
 	for _, c := range []struct {
 		name, from string
@@ -63,7 +63,7 @@ func TestBrokenArrows(t *testing.T) {
 		},
 		{
 			name: "client into the broker", from: "client", imports: []string{module + "/broker/vfs"},
-			want: []string{"client imports broker/vfs: client may import only the Felix packages [" + strings.Join(only["client"], " ") + "]"},
+			want: []string{"client imports broker/vfs: client may import only the Felix packages [" + strings.Join(allowedPackages["client"], " ") + "]"},
 		},
 		{
 			name: "wire with a module", from: "broker/wire", imports: []string{"golang.org/x/sys/unix"},
@@ -84,11 +84,11 @@ func TestBrokenArrows(t *testing.T) {
 		},
 		{
 			name: "a controller without a place", from: "controllers/misc", imports: []string{"io"},
-			want: []string{"controllers/misc: has no layer: assign one in hack/house/arrows.go"},
+			want: []string{"controllers/misc: has no layer: assign one in hack/house/layers.go"},
 		},
 		{
 			name: "no place", from: "broker/misc", imports: []string{"io"},
-			want: []string{"broker/misc: has no layer: assign one in hack/house/arrows.go"},
+			want: []string{"broker/misc: has no layer: assign one in hack/house/layers.go"},
 		},
 		{
 			name: "towards no place", from: "cmd/felix", imports: []string{module + "/hack/house"},
@@ -96,7 +96,7 @@ func TestBrokenArrows(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := brokenArrows([]pkg{{ImportPath: module + "/" + c.from, Imports: c.imports}}, standard)
+			got := layerViolations([]pkg{{ImportPath: module + "/" + c.from, Imports: c.imports}}, standard)
 			if diff := cmp.Diff(got, c.want); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
@@ -105,25 +105,25 @@ func TestBrokenArrows(t *testing.T) {
 }
 
 // Every directory that the tables mention has a layer, so that a move cannot leave an ineffective rule behind.
-func TestLevels(t *testing.T) {
+func TestLayerTablesAreConsistent(t *testing.T) {
 	exists := map[string]bool{}
 	for _, p := range list(t, "./...") {
 		exists[strings.TrimPrefix(p.ImportPath, module+"/")] = true
 	}
-	for home := range level {
+	for home := range layers {
 		if !exists[home] {
 			t.Errorf("level names %s, which is no package", home)
 		}
 	}
-	for home, targets := range only {
+	for home, targets := range allowedPackages {
 		for _, name := range append([]string{home}, targets...) {
-			if _, ok := level[name]; !ok {
+			if _, ok := layers[name]; !ok {
 				t.Errorf("only[%s] names %s, which has no level", home, name)
 			}
 		}
 	}
-	for home := range outside {
-		if _, ok := level[home]; !ok {
+	for home := range allowedModules {
+		if _, ok := layers[home]; !ok {
 			t.Errorf("outside names %s, which has no level", home)
 		}
 	}

@@ -15,7 +15,7 @@ const module = "felix.dev/felix"
 //
 // Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that each new one is assigned
 // deliberately.
-var level = map[string]int{
+var layers = map[string]int{
 	"broker/wire":    0,
 	"broker/vfs":     0,
 	"broker/udp":     0,
@@ -124,7 +124,7 @@ var protocols = []string{"broker/internal/httpapi", "broker/internal/native"}
 var leafPackages = []string{"internal/flagparse", "internal/iolock", "internal/parse", "internal/reload", "internal/usertext", "internal/yamlfile"}
 
 // allowedPackages restricts a package further than its layer does, to the listed Felix packages.
-var only = map[string][]string{
+var allowedPackages = map[string][]string{
 	"client":              {"internal/framezip", "broker/wire", "broker/wire/frameio", "broker/udp", "internal/freeport", "internal/multiplex", "internal/transport"},
 	"broker/wire/frameio": {"broker/wire"},
 	"broker/vfs/faultfs":  {"broker/vfs"},
@@ -142,24 +142,24 @@ var only = map[string][]string{
 	"controllers/fleet":       {"api/v1alpha1", "broker/admin"},
 	"controllers/pki":         {"api/v1alpha1", "broker/admin"},
 	"controllers/plan":        {"api/v1alpha1", "broker/admin"},
-	"controllers/status":      reconciler,
-	"controllers/felixbroker": reconciler,
-	"controllers/felixstream": reconciler,
-	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, reconciler...),
+	"controllers/status":      controllerImports,
+	"controllers/felixbroker": controllerImports,
+	"controllers/felixstream": controllerImports,
+	"controllers":             append([]string{"controllers/felixbroker", "controllers/felixstream"}, controllerImports...),
 	"cmd/felix-operator":      {"controllers"},
 	// The plugin uses the operator's object names and the public clients. It embeds felix pub and sub.
 	"cmd/kubectl-felix": {"api/v1alpha1", "broker/admin", "broker/wire", "client", "cmd/felix", "controllers/desired", "internal/buildinfo"},
 }
 
 // controllerImports lists the packages that a controller may import.
-var reconciler = []string{
+var controllerImports = []string{
 	"api/v1alpha1", "broker/admin", "controllers/autoscale", "controllers/desired", "controllers/fleet", "controllers/pki",
 	"controllers/plan", "controllers/status", "internal/clusterid",
 }
 
 // allowedModules lists the external modules that a package may import. An unlisted package may import any. Most listed
 // packages exclude QUIC and Prometheus, so that they can be tested without a network.
-var outside = map[string][]string{
+var allowedModules = map[string][]string{
 	"api/v1alpha1":         {"k8s.io/api", "k8s.io/apimachinery"},
 	"broker/wire":          {},
 	"broker/wire/frameio":  {},
@@ -203,80 +203,80 @@ type pkg struct {
 
 // layerViolations returns every import of the given packages that the layers forbid. standard is the set of standard
 // library packages.
-func brokenArrows(packages []pkg, standard map[string]bool) []string {
-	var broken []string
+func layerViolations(packages []pkg, standard map[string]bool) []string {
+	var violations []string
 	for _, p := range packages {
-		from, ours := strings.CutPrefix(p.ImportPath, module+"/")
-		if !ours || !held(from) {
+		from, inModule := strings.CutPrefix(p.ImportPath, module+"/")
+		if !inModule || !isLayered(from) {
 			continue
 		}
-		home, placed := homeOf(from)
-		if !placed {
-			broken = append(broken, from+": has no layer: assign one in hack/house/arrows.go")
+		fromKey, hasLayer := layerKey(from)
+		if !hasLayer {
+			violations = append(violations, from+": has no layer: assign one in hack/house/layers.go")
 			continue
 		}
 		for _, imported := range p.Imports {
-			if why := forbidden(home, imported, standard); why != "" {
-				broken = append(broken, fmt.Sprintf("%s imports %s: %s", from, strings.TrimPrefix(imported, module+"/"), why))
+			if reason := forbidden(fromKey, imported, standard); reason != "" {
+				violations = append(violations, fmt.Sprintf("%s imports %s: %s", from, strings.TrimPrefix(imported, module+"/"), reason))
 			}
 		}
 	}
-	slices.Sort(broken)
-	return broken
+	slices.Sort(violations)
+	return violations
 }
 
 // isLayered reports whether the layers apply to a package. Packages under test/ and hack/ may import anything.
-func held(path string) bool {
+func isLayered(path string) bool {
 	first, _, _ := strings.Cut(path, "/")
 	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
 }
 
 // layerKey returns the deepest entry of layers that contains path. The entries "broker" and "controllers" match only
 // themselves, not their subdirectories.
-func homeOf(path string) (string, bool) {
-	homes := slices.SortedFunc(maps.Keys(level), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
-	for _, home := range homes {
-		if path == home || home != "broker" && home != "controllers" && strings.HasPrefix(path, home+"/") {
-			return home, true
+func layerKey(path string) (string, bool) {
+	keys := slices.SortedFunc(maps.Keys(layers), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	for _, key := range keys {
+		if path == key || key != "broker" && key != "controllers" && strings.HasPrefix(path, key+"/") {
+			return key, true
 		}
 	}
 	return "", false
 }
 
 // forbidden returns why a package under the entry fromKey must not import another package, or "" if it may.
-func forbidden(home, imported string, standard map[string]bool) string {
+func forbidden(fromKey, imported string, standard map[string]bool) string {
 	for _, t := range testOnly {
 		if imported == t || strings.HasPrefix(imported, t+"/") {
 			return "it is for tests"
 		}
 	}
-	target, ours := strings.CutPrefix(imported, module+"/")
-	if !ours {
-		allowed, narrow := outside[home]
-		if standard[imported] || !narrow || slices.ContainsFunc(allowed, func(m string) bool {
+	target, inModule := strings.CutPrefix(imported, module+"/")
+	if !inModule {
+		allowed, restricted := allowedModules[fromKey]
+		if standard[imported] || !restricted || slices.ContainsFunc(allowed, func(m string) bool {
 			return imported == m || strings.HasPrefix(imported, m+"/")
 		}) {
 			return ""
 		}
-		return fmt.Sprintf("%s may import only the external modules %v", home, allowed)
+		return fmt.Sprintf("%s may import only the external modules %v", fromKey, allowed)
 	}
 	if slices.Contains(leafPackages, target) {
 		return ""
 	}
-	targetHome, placed := homeOf(target)
-	switch allowed, narrow := only[home]; {
-	case !placed:
+	targetKey, hasLayer := layerKey(target)
+	switch allowed, restricted := allowedPackages[fromKey]; {
+	case !hasLayer:
 		return "it has no layer"
-	case targetHome == home:
+	case targetKey == fromKey:
 		return ""
-	case slices.Contains(protocols, home) && slices.Contains(protocols, targetHome):
+	case slices.Contains(protocols, fromKey) && slices.Contains(protocols, targetKey):
 		return "protocols share code only through broker/internal/service"
-	case targetHome == "broker/admin" && (home == "broker/server" || slices.Contains(protocols, home)):
+	case targetKey == "broker/admin" && (fromKey == "broker/server" || slices.Contains(protocols, fromKey)):
 		return "the client listeners do not depend on the admin API"
-	case level[targetHome] >= level[home]:
-		return fmt.Sprintf("%s is not in a layer below %s", targetHome, home)
-	case narrow && !slices.Contains(allowed, targetHome):
-		return fmt.Sprintf("%s may import only the Felix packages %v", home, allowed)
+	case layers[targetKey] >= layers[fromKey]:
+		return fmt.Sprintf("%s is not in a layer below %s", targetKey, fromKey)
+	case restricted && !slices.Contains(allowed, targetKey):
+		return fmt.Sprintf("%s may import only the Felix packages %v", fromKey, allowed)
 	}
 	return ""
 }
