@@ -28,9 +28,9 @@ from harness import Cluster, broker  # noqa: E402
 
 # Cases by the broker that they run against.
 FOLDERS = {"broker": ["cases"], "cluster": ["cases", "cases_cluster"]}
-# A client may speak to any broker of a cluster, and its frames are looked at on the way to one. And once felix-client 0.6.2
-# was told who leads a stream, a record that is refused for its size may leave it waiting for ever, even when all brokers are
-# gone: seen in two of three runs of the whole suite, never alone.
+# A cluster client may use any broker, but framelog proxies only one. Also, once felix-client 0.6.2 has learned a
+# stream's leader, a record rejected for its size can hang it, even after all brokers have stopped. That happened in two
+# of three runs of the whole suite, and never in isolation.
 NOT_ON_A_CLUSTER = ("test_seen", "test_too_large")
 # These cases spend seconds in the client's timeouts and retries. They use the shared broker in the background.
 IDLE = ("Connect.test_a_process_that_dies", "Connect.test_second_address", "Unknown.test_subscribe")
@@ -59,7 +59,7 @@ def abort(status: int) -> None:
 
 
 def watch(seconds):
-    """Ends a run that hangs, with the stacks of all threads and without leaving a broker behind."""
+    """Ends a hung run, printing the stacks of all threads and stopping every broker."""
 
     def over():
         print(f"\nconformance: not finished after {seconds} s; what each thread does:", file=sys.stderr, flush=True)
@@ -120,7 +120,7 @@ def suite(on, patterns):
 
 
 def each(tests):
-    """The cases of a suite of suites."""
+    """Yields the cases of nested suites."""
     for test in tests:
         if isinstance(test, unittest.TestSuite):
             yield from each(test)

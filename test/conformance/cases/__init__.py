@@ -1,1 +1,1 @@
-"""What a published client must be able to do with our broker. One file a subject."""
+"""Behaviour that the broker must provide to a published client, with one file per subject."""

@@ -23,21 +23,21 @@ class Connect(BrokerCase):
         self.expect(self.subscribe(client, stream, "earliest"), 0, [b"hello"])
 
     def test_without_alpn(self):
-        """The default of the client: no protocol is offered."""
+        """By default the client offers no ALPN protocol."""
         self.publishes_and_reads(self.client())
 
     def test_with_alpn(self):
         self.publishes_and_reads(self.client(offer_alpn=True))
 
     def test_second_address(self):
-        """The first address is dead: nobody listens there."""
+        """Nothing listens on the first address."""
         dead = free_address()
         client = self.client(addrs=[dead, self.broker.context["addr"]])
         self.assertIn(self.broker.context["addr"], client.endpoints())
         self.publishes_and_reads(client)
 
     def test_certificate_is_checked(self):
-        """Without the CA file the operating system's store decides, which does not know the broker."""
+        """Without a CA file the client uses the system roots, which do not trust the broker."""
         with self.refused(felix.ConnectionError, within=30):
             self.client(ca_file=None)
 
@@ -46,14 +46,14 @@ class Connect(BrokerCase):
             self.client(server_name="elsewhere.example")
 
     def test_many_clients(self):
-        """Each opens some forty streams and authenticates each of them."""
+        """Each client opens and authenticates about forty streams."""
         stream = self.stream()
         clients = [self.client() for _ in range(12)]
         offsets = [self.publish(c, stream, b"x") for c in clients]
         self.assertEqual(offsets, list(range(12)))
 
     def test_not_a_felix_client(self):
-        """Garbage on the port harms nobody."""
+        """Garbage sent to the port does not affect clients."""
         host, port = self.broker.context["addr"].rsplit(":", 1)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
             for size in (1, 20, 1200):
@@ -79,7 +79,7 @@ class Connect(BrokerCase):
         asyncio.run(asyncio.wait_for(run(), 60))
 
     def other_process(self, script, *args, env=None):
-        """Runs a script that has a client `c` and its options `o`."""
+        """Runs a script in another process, with a client `c` and its options `o`."""
         options = json.dumps({"addr": self.broker.context["addr"], **self.broker.connect_options()})
         begin = "import felix, json, os, sys, time\no = json.loads(sys.argv[1])\nc = felix.Client(o.pop('addr'), **o)\n"
         command = [sys.executable, "-c", begin + script, options, *args]
@@ -122,7 +122,7 @@ class Connect(BrokerCase):
                 stop.set()
 
     def test_a_process_that_dies(self):
-        """A client that goes without a word holds nothing up, and its subscription is freed."""
+        """A client that exits without closing blocks nothing, and its subscription is freed."""
         stream = self.stream()
         self.publish(self.client(), stream, b"x")
         done = self.other_process(

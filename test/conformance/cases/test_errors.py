@@ -1,4 +1,4 @@
-"""Refusals: each is a typed error, and the client goes on."""
+"""Every rejection is a typed error, and the client remains usable."""
 
 import felix
 
@@ -7,7 +7,7 @@ from harness import NAMESPACE, UNKNOWN, BrokerCase, numbered, wait_until
 
 class Tokens(BrokerCase):
     def mint(self, **permissions):
-        """A token that may do the named actions on the given streams of the default namespace."""
+        """Returns a token that permits the named actions on the given streams of the default namespace."""
         args = ["token", "mint", "--key", self.broker.signing_key, "--tenant", self.tenant, "--subject", "conformance"]
         for action, stream in permissions.items():
             args += [f"--{action}", stream]
@@ -28,7 +28,7 @@ class Tokens(BrokerCase):
                     self.client(token=token, **({"tenant_id": "other"} if name == "other tenant" else {}))
 
     def test_refused_token_is_renewed(self):
-        """A token provider is asked again when the broker refuses the token that the client holds."""
+        """The client calls its token provider again when the broker rejects the current token."""
         asked = []
 
         def provide():
@@ -41,7 +41,7 @@ class Tokens(BrokerCase):
         self.assertTrue(asked)
 
     def test_forbidden(self):
-        """A token without the permission, on a stream that is there."""
+        """The stream exists, but the token lacks the permission."""
         open_, closed = self.stream(), self.stream()
         owner = self.client()
         self.publish(owner, closed, b"secret")
@@ -69,7 +69,7 @@ class Tokens(BrokerCase):
         self.expect(subscription, 0, [b"x"])
 
     def test_another_identity_on_the_same_connection(self):
-        """Each stream of a connection has the permissions of its own token."""
+        """Each QUIC stream of a connection has the permissions of its own token."""
         stream = self.stream()
         owner = self.client()
         guest = owner.with_identity(self.tenant, self.mint(subscribe=stream))
@@ -85,7 +85,7 @@ class Tokens(BrokerCase):
         client = self.client()
         with self.refused(felix.AuthError, "forbidden"):
             client.publish("other", NAMESPACE, "x", b"x")
-        with self.refused(felix.FelixError):  # the client refuses this one itself
+        with self.refused(felix.FelixError):  # rejected by the client itself
             client.subscribe("other", NAMESPACE, "x")
 
 
@@ -98,11 +98,11 @@ class Unknown(BrokerCase):
             self.publish(client, UNKNOWN, b"x", key=b"k")
         with self.refused(felix.NotFoundError, "not_found"):
             client.publish(self.tenant, "no-such-namespace", stream, b"x")
-        self.assertIsNone(self.publish(client, UNKNOWN, b"x", ack="none"))  # dropped: nobody is told
+        self.assertIsNone(self.publish(client, UNKNOWN, b"x", ack="none"))  # dropped without an error
         self.assertEqual(self.publish(client, stream, b"x"), 0)
 
     def test_subscribe(self):
-        """The client asks five times before it gives up: the stream may be about to be made."""
+        """The client tries five times before it fails, because the stream may be about to be created."""
         client = self.client()
         for start in ("latest", "earliest", 5):
             with self.refused(felix.NotFoundError, "not_found"):
@@ -138,7 +138,7 @@ class Cursors(BrokerCase):
         self.expect(self.subscribe(client, stream, 2), 2, numbered(3)[2:])
 
     def test_too_old_after_retention(self):
-        """What retention took is told with the offset that is available; earliest is never an error."""
+        """An offset that retention removed fails with the oldest available offset. Starting at earliest never fails."""
         client = self.client()
         stream = self.stream(durability="Memory", tail_bytes=64 << 10, retention={"max_bytes": 64 << 10})
         first = self.publish(client, stream, b"first")
@@ -155,8 +155,7 @@ class Cursors(BrokerCase):
         self.assertEqual(event.offset, oldest)
 
     def test_B17_too_old_after_recreation(self):
-        """An offset of a stream that was deleted means nothing in the new one of that name: it is refused, never
-        misread."""
+        """An offset of a deleted stream is rejected by a new stream with the same name."""
         client, stream = self.client(), self.stream()
         for p in numbered(5):
             self.publish(client, stream, p)

@@ -50,7 +50,7 @@ class Publish(BrokerCase):
         self.expect(self.subscribe(client, stream, first + 60), first + 60, payloads[60:])
 
     def test_concurrent_publishers(self):
-        """Eight clients at once: every ack names the record's own offset, and each client's order is kept."""
+        """With eight concurrent clients, every ack has its record's offset and each client's order is preserved."""
         stream = self.stream()
         by_offset, lock, errors = {}, threading.Lock(), []
 
@@ -80,7 +80,7 @@ class Publish(BrokerCase):
             self.assertEqual(mine, list(range(150)))
 
     def test_one_client_many_threads(self):
-        """Hundreds of publishes of one client under way at once."""
+        """One client has hundreds of publishes in flight."""
         client, stream = self.client(), self.stream()
         by_offset = self.publish_all(client, stream, numbered(3000), workers=64)
         self.assertEqual(sorted(by_offset), list(range(3000)))

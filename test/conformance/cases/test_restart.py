@@ -1,4 +1,4 @@
-"""A broker that comes back."""
+"""Broker restarts."""
 
 import threading
 import time
@@ -7,7 +7,7 @@ import felix
 
 from harness import NAMESPACE, BrokerCase, numbered, wait_until
 
-# More than the client takes to notice a dead connection by itself (6 s), and to try again.
+# Longer than the client needs to detect a dead connection (6 s) and retry.
 NOTICE = 40.0
 
 
@@ -21,7 +21,7 @@ class Restart(BrokerCase):
         self.assertEqual(self.broker.terminate(), 0, self.broker.log_tail())
 
     def everything_is_there(self, end):
-        """Ends the broker by end(); a new client then finds all that was acked, and resumes behind it."""
+        """After end() stops the broker, a new client finds every acked record and resumes after them."""
         stream = self.stream()
         by_offset = self.publish_all(self.client(), stream, numbered(1000))
         end()
@@ -39,7 +39,7 @@ class Restart(BrokerCase):
         self.everything_is_there(self.terminate)
 
     def subscription_goes_on(self, end):
-        """A subscription that was live before goes on after it, with no gap and no repeat."""
+        """A live subscription resumes after the restart without gaps or duplicates."""
         stream, quiet = self.stream(), self.stream()
         client = self.client()
         before, after = numbered(300), numbered(300, first=300)
@@ -47,7 +47,7 @@ class Restart(BrokerCase):
         nothing_yet = self.subscribe(client, quiet, "latest")
         for p in before:
             self.publish(client, stream, p)
-        self.expect(subscription, 0, before[:250])  # the rest waits in the client
+        self.expect(subscription, 0, before[:250])  # the rest stays buffered in the client
         end()
         self.broker.start()
         fresh = self.client()
@@ -64,7 +64,7 @@ class Restart(BrokerCase):
         self.subscription_goes_on(self.terminate)
 
     def test_publisher_goes_on(self):
-        """The same client publishes again once the broker is back; what failed in between failed with a type."""
+        """The same client publishes again after the restart, and failures in between have typed errors."""
         client, stream = self.client(), self.stream()
         self.publish(client, stream, b"before")
         self.broker.kill()
@@ -83,8 +83,7 @@ class Restart(BrokerCase):
         self.assertEqual((bytes(events[0].payload), bytes(events[-1].payload)), (b"before", b"after"))
 
     def under_load(self, end):
-        """What was acked before the broker ended is there afterwards, at the offset that the ack named; a reader
-        sees every offset once."""
+        """Every acked record survives at its acked offset, and a subscriber receives every offset once."""
         stream = self.stream()
         acked, twice, lock = {}, [], threading.Lock()
         stop, published = threading.Event(), threading.Event()
@@ -134,7 +133,7 @@ class Restart(BrokerCase):
         deadline = time.monotonic() + NOTICE
         for t in threads:
             if t is reading:
-                published.set()  # no ack comes any more
+                published.set()  # no more acks will arrive
             t.join(max(0.0, deadline - time.monotonic()))
         self.assertFalse(any(t.is_alive() for t in threads), "a publisher or the reader does not come to an end")
 

@@ -1,7 +1,6 @@
-"""What the client really sends: the facts that docs/reference/wire-protocol.md records and the broker relies on.
+"""The client's behaviour on the wire, which docs/reference/wire-protocol.md records and the broker relies on.
 
-The client talks through framelog here. A new version that does something else fails a case, and the document wants
-another look.
+The client connects through framelog. If a new version fails a case, review that document.
 """
 
 import json
@@ -16,7 +15,7 @@ from harness import NAMESPACE, BrokerCase, wait_until
 class Seen(BrokerCase):
     def setUp(self):
         super().setUp()
-        # What the broker shows to its clients, it shows to the logger's.
+        # The frame logger presents the broker's own certificate.
         ca = self.broker.context["ca_file"]
         key = find_key(self.broker.data, ca)
         self.lines = []
@@ -34,7 +33,7 @@ class Seen(BrokerCase):
         self.through = first[0]
 
     def grep(self, pattern):
-        """The first group, or all of them, of each line of the log that matches."""
+        """Returns the group, or groups, of each matching log line."""
         self.lines += self.log.readlines()
         return [found.group(1) if found.re.groups == 1 else found.groups() for found in (re.search(pattern, line) for line in self.lines) if found]
 
@@ -57,7 +56,7 @@ class Seen(BrokerCase):
             f"first publish {published[0]}: {published[1]} ... ",
             end="",
         )
-        # Offsets and holes on events; code, detail and offset on acks: without them no resume and no typed error.
+        # Resuming and typed errors need offsets and skips on events, and code, detail and offset on acks.
         self.assertEqual(flags & 0x1E3F, 0x1E3F)
         # Error codes, shard_moved, unsupported, subscription_lagged.
         self.assertEqual(low & 0x00203800, 0x00203800)
@@ -68,7 +67,7 @@ class Seen(BrokerCase):
         self.assertEqual(published[0], "0x0009")
         self.assertEqual(bytes.fromhex(published[1]), want[: len(bytes.fromhex(published[1]))])
 
-        # The client ends its side of the control stream, and the subscription lives on.
+        # The subscription survives when the client closes its side of the control stream.
         subscribe = self.grep(r'(b\d+) > \{"type":"subscribe",')[0]
         wait_until(lambda: self.grep(rf"({subscribe}) > FIN"), "the client's FIN after subscribe")
         self.publish(client, stream, b"again")
@@ -81,7 +80,7 @@ class Seen(BrokerCase):
 
 
 def find_key(data, cert):
-    """The private key beside the broker's certificate, which may have been copied elsewhere for clients."""
+    """Returns the private key of the broker's certificate, which may have been copied elsewhere for clients."""
     with open(cert, encoding="ascii") as f:
         text = f.read()
     for folder, _, names in os.walk(data):

@@ -62,7 +62,7 @@ class Shards(BrokerCase):
         self.assertEqual(ends, [len(want[n]) for n in range(4)])
 
     def sharded(self, client, stream, count, start, resume=None):
-        """Payloads by shard, each in the order of its offsets."""
+        """Returns the payloads of each shard in offset order."""
         got = {n: [] for n in range(4)}
         with client.subscribe_sharded(self.tenant, NAMESPACE, stream, start=start, resume=resume) as merged:
             self.assertEqual(merged.shards, 4)
@@ -115,7 +115,7 @@ class Shards(BrokerCase):
         self.assertEqual(sorted(s["shard"] for s in self.broker.subscriptions(NAMESPACE, stream)), [0, 1, 2, 3])
         merged.close()
 
-        def gone():  # the client looks at it only when events come
+        def gone():  # the client notices only when events arrive
             for key in KEYS:
                 self.publish(client, stream, b"x", key=key, ack="none")
             return not self.broker.subscriptions(NAMESPACE, stream)

@@ -7,8 +7,7 @@ import felix
 from harness import BrokerCase
 
 MIB = 1 << 20
-# The largest record that fits every frame the broker may have to send it in: 16 MiB of payload, less what stands
-# in front of a record in the largest of them.
+# The largest record that fits in every frame type: 16 MiB of payload minus the largest header that precedes a record.
 LARGEST = 16 * MIB - 24
 
 
@@ -32,7 +31,7 @@ class Sizes(BrokerCase):
         self.there_and_back(15 * MIB)
 
     def test_too_large(self):
-        """Refused with an error, at once or by the client itself; nothing is stored and the client goes on."""
+        """The broker or the client rejects the record immediately. Nothing is stored, and the client remains usable."""
         client, stream = self.client(), self.stream()
         for size in (LARGEST + 1, 17 * MIB):
             with self.subTest(size=size):

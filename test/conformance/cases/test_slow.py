@@ -1,4 +1,4 @@
-"""A reader that stalls harms nobody but itself."""
+"""A stalled subscriber does not affect others."""
 
 import json
 import os
@@ -26,8 +26,8 @@ s.next_event(timeout=60)
 
 class Stalled(BrokerCase):
     def test_one_of_two_subscriptions_of_a_client(self):
-        """The application does not read one of them: the other gets everything at once, and the one that waited
-        gets everything afterwards."""
+        """While the application ignores one subscription, the other receives every record. The first then catches
+        up."""
         client, stream = self.client(), self.stream()
         stalled = self.subscribe(client, stream, "latest")
         healthy = self.subscribe(client, stream, "latest")
@@ -42,10 +42,10 @@ class Stalled(BrokerCase):
         self.expect(stalled, 0, payloads, timeout=60)
 
     def freeze(self, stream, count):
-        """A reader in another process that is stopped as soon as it has subscribed; also its subscription's id."""
+        """Returns a subscriber process that is suspended after subscribing, and its subscription's id."""
         options = json.dumps({"addr": self.broker.context["addr"], **self.broker.connect_options()})
         before = {s["id"] for s in self.broker.subscriptions(NAMESPACE, stream)}
-        # By its own setting its connection would be over after 6 s of silence, and a busy machine takes longer to fill the queue.
+        # The default idle timeout of 6 s is shorter than a busy host needs to fill the queue.
         env = {**os.environ, "FELIX_MAX_IDLE_TIMEOUT_MS": "30000"}
         process = subprocess.Popen(
             [sys.executable, "-c", READER, options, stream, str(count)],
@@ -62,12 +62,12 @@ class Stalled(BrokerCase):
         os.kill(process.pid, signal.SIGCONT)
 
     def everything(self, process):
-        """The reader has read all, in order, each record once."""
+        """Asserts that the subscriber received every record once and in order."""
         self.assertEqual(process.stdout.readline().strip(), "all", process.poll() and process.stderr.read())
 
     def others_are_not_harmed(self, **settings):
-        """One process takes nothing any more once its socket is full; another reader gets everything meanwhile. The
-        frozen one is woken up later and misses nothing."""
+        """While one process is suspended with a full socket, another subscriber receives every record. The suspended
+        one misses nothing after it continues."""
         client, stream = self.client(), self.stream(**settings)
         healthy = self.subscribe(client, stream, "latest")
         count = 3000
@@ -83,25 +83,25 @@ class Stalled(BrokerCase):
         self.everything(frozen)
 
     def test_frozen_process(self):
-        """Its lag stays within the queue of the stream."""
+        """The lag stays within the stream's queue limit."""
         self.others_are_not_harmed()
 
     def test_frozen_process_drop_new(self):
-        """Its lag passes the bound: it is told where it ended (subscription_lagged) and resumes from the log."""
+        """The lag exceeds the limit, so the subscriber receives subscription_lagged and resumes from the log."""
         before = self.lagged()
         self.others_are_not_harmed(queue={"entries": 100, "on_full": "DropNew"})
         self.assertGreater(self.lagged(), before, "the broker did not end the subscription")
 
     def lagged(self):
-        """How many subscriptions the broker has ended because they were too far behind."""
+        """Returns the number of subscriptions that the broker has ended for lagging."""
         return sum(value for labels, value in self.broker.metric("felix_subscriptions_ended_total") if 'reason="lagged"' in labels)
 
     def test_frozen_process_catch_up(self):
-        """Its lag passes the bound, and it goes on from the log."""
+        """The lag exceeds the limit, and the subscription continues from the log."""
         self.others_are_not_harmed(queue={"entries": 100, "on_full": "CatchUp"})
 
     def test_frozen_process_block(self):
-        """Its lag reaches the bound: the publisher waits for it, and goes on when it does."""
+        """The lag reaches the limit, so the publisher blocks until the subscriber continues."""
         client, stream = self.client(), self.stream(queue={"entries": 100, "on_full": "Block"})
         count = 600
         frozen, _ = self.freeze(stream, count)

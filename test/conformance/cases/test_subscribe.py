@@ -1,4 +1,4 @@
-"""Subscribing, and where it starts."""
+"""Subscribing and start positions."""
 
 import felix
 
@@ -46,14 +46,14 @@ class Start(BrokerCase):
         self.expect(subscription, 7, self.old[7:] + self.new)
 
     def test_offset_at_the_end(self):
-        """The readable end is a valid offset: live from here."""
+        """The committed mark is a valid start offset, from which the subscription is live."""
         subscription = self.subscribe(self.me, self.name, 20)
         self.expect_nothing(subscription)
         self.publish_new()
         self.expect(subscription, 20, self.new)
 
     def test_offset_in_the_middle_of_a_batch(self):
-        """Records that were stored as one batch can be entered at each of them."""
+        """A subscription can start at any record of a stored batch."""
         payloads = numbered(64, first=20)
         for p in payloads:
             self.publish(self.me, self.name, p, ack="none")
@@ -89,9 +89,9 @@ class Many(BrokerCase):
 
 class End(BrokerCase):
     def test_unsubscribe(self):
-        """There is no message for it: the client stops reading the event stream, and the broker must notice at once.
+        """There is no unsubscribe message. The client stops the event stream, and the broker must notice immediately.
 
-        This client does so only when it would have to hand over the next events (up to two frames of them).
+        This client stops the stream only when the next events arrive (up to two frames of them).
         """
         client, stream = self.client(), self.stream()
         kept = self.subscribe(client, stream, "latest")
@@ -110,7 +110,7 @@ class End(BrokerCase):
         self.expect(kept, 0, published)
 
     def test_stream_deleted(self):
-        """What was there is still delivered, and then the subscription is over: it is not resumed."""
+        """The remaining records are delivered, and then the subscription ends without resuming."""
         client, stream = self.client(), self.stream()
         payloads = numbered(10)
         for p in payloads:

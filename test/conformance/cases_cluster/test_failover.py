@@ -1,4 +1,4 @@
-"""The broker that leads a stream is killed in the middle of it."""
+"""A stream's leader is killed while the stream is in use."""
 
 import threading
 import time
@@ -7,7 +7,7 @@ import felix
 
 from harness import NAMESPACE, BrokerCase, numbered, wait_until
 
-# More than the client takes to notice a dead connection by itself (6 s), and to try again.
+# Longer than the client needs to detect a dead connection (6 s) and retry.
 NOTICE = 40.0
 
 
@@ -21,7 +21,7 @@ class Failover(BrokerCase):
         return leader
 
     def connect(self, first):
-        """A client that comes in through one broker and knows of the others."""
+        """Returns a client that connects to one broker and knows the others."""
         addrs = [m.addr for m in self.broker.members]
         return self.client(addrs=addrs[first:] + addrs[:first])
 
@@ -29,8 +29,8 @@ class Failover(BrokerCase):
         return self.broker.describe(NAMESPACE, stream)["shards"][0]["next_offset"]
 
     def test_leader_killed_under_load(self):
-        """Publishers that ask for at least once go on by themselves, and so do subscriptions; what was acked is there,
-        at its offset, and nothing comes twice or out of order."""
+        """At-least-once publishers and subscriptions fail over automatically. Every acked record is at its offset, and
+        no offset is delivered twice or out of order."""
         stream = self.stream()
         lock = threading.Lock()
         acked, twice, failed = {}, [], []
@@ -83,7 +83,7 @@ class Failover(BrokerCase):
         deadline = time.monotonic() + NOTICE
         for t in threads:
             if t not in publishers:
-                published.set()  # no ack comes any more
+                published.set()  # no more acks will arrive
             t.join(max(0.0, deadline - time.monotonic()))
         self.assertFalse(
             any(t.is_alive() for t in threads),
@@ -92,7 +92,7 @@ class Failover(BrokerCase):
         self.assertEqual(reader_failed, [])
         self.assertEqual(twice, [], "offsets that two acks named")
 
-        # Offsets may leave a hole where a generation begins, and a record that was sent again may be there twice.
+        # Offsets may skip a generation-start record, and a retried record may be stored twice.
         for number, got in enumerate(seen):
             offsets = [o for o, _ in got]
             self.assertEqual(offsets, sorted(set(offsets)), f"reader {number} got something twice or out of order")
@@ -101,7 +101,7 @@ class Failover(BrokerCase):
         self.assertEqual(seen[0], seen[1][: len(seen[0])] if len(seen[0]) <= len(seen[1]) else seen[0], "two readers, two views")
 
     def test_subscription_goes_on(self):
-        """A reader that only waits gets what is published after the leader's death, through any broker."""
+        """An idle subscriber receives the records published through any broker after the failover."""
         stream = self.stream()
         subscriptions = [self.subscribe(self.connect(n), stream, "latest") for n in range(3)]
         client = self.connect(0)
@@ -117,7 +117,7 @@ class Failover(BrokerCase):
             self.assert_whole([event], 100)
 
     def test_plain_publish_never_repeats(self):
-        """Without at least once a publish may fail around the death, and what it wrote is there once or not at all."""
+        """Without at-least-once, a publish may fail during the failover, and its record is stored at most once."""
         stream = self.stream()
         client = self.connect(0)
         acked, unknown = {}, []

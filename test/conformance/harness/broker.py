@@ -41,25 +41,25 @@ def launch(command: list[str], log_file: str) -> subprocess.Popen:
 
 
 class BrokerError(Exception):
-    """The broker, or the command line, did not do what was asked."""
+    """The broker or the felix command failed."""
 
 
 def clean_environment():
-    """A broker that runs for the suite must not be told where another one is."""
+    """Returns an environment without settings that could point the suite at another broker."""
     return {k: v for k, v in os.environ.items() if not k.startswith("FELIX_")}
 
 
 class Broker:
-    """`felix serve --dev` on free loopback ports, with a data directory of its own.
+    """`felix serve --dev` on free loopback ports, with its own data directory.
 
-    A restart keeps ports and data. Processes are ended by their pid, at the latest when Python ends.
+    A restart preserves the ports and data. Processes are killed by pid, at the latest when Python exits.
     """
 
     binary = os.environ.get("FELIX_BIN", "")
     durability = "Durable"
-    # holes is how many offsets may be skipped where a record is the first after another broker began to lead.
+    # holes is the number of offsets that may be skipped before the first record of a new leader.
     holes = 0
-    # shared is set, before it starts, for one that cases share: none of them ends it.
+    # shared is set before the start if several cases use the broker, in which case none may stop it.
     shared = False
 
     def __init__(self, *flags):
@@ -81,7 +81,7 @@ class Broker:
     def __exit__(self, *_):
         self.kill()
 
-    # Life and death
+    # Lifecycle
 
     def start(self):
         assert self.process is None
@@ -106,7 +106,7 @@ class Broker:
             return False
 
     def kill(self):
-        """kill -9."""
+        """Sends SIGKILL."""
         if self.process is not None:
             self.process.kill()
             self._reap()
@@ -120,7 +120,7 @@ class Broker:
         self.start()
 
     def terminate(self, timeout=20):
-        """SIGTERM; returns the exit status."""
+        """Sends SIGTERM and returns the exit status."""
         self.process.send_signal(signal.SIGTERM)
         self.process.wait(timeout)
         return self._reap()
@@ -152,7 +152,7 @@ class Broker:
         return felix.Client(addrs or self.context["addr"], **self.connect_options(**changes))
 
     def cli(self, *args, timeout=30):
-        """Runs `felix ARGS` for this broker and returns what it printed."""
+        """Runs `felix ARGS` against this broker and returns its output."""
         env = {**clean_environment(), "FELIX_CONTEXT": self.context_file}
         done = subprocess.run(
             [self.binary, *args], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, env=env, check=False
@@ -161,7 +161,7 @@ class Broker:
             raise BrokerError(f"felix {' '.join(args)}: status {done.returncode}: {done.stderr}")
         return done.stdout
 
-    # The admin
+    # Admin API
 
     def admin(self, method, path, body=None, at=None):
         request = urllib.request.Request(
@@ -182,7 +182,7 @@ class Broker:
         return self.admin("POST", "/v1/streams", {"spec": spec})
 
     def place(self, namespace, stream, **settings):
-        """Makes a stream where a case wants it, and returns its name."""
+        """Creates a stream with the placement that the cases need, and returns its name."""
         self.create(namespace, stream, **settings)
         return stream
 
@@ -197,7 +197,7 @@ class Broker:
         return found.get("subscriptions") or []
 
     def metric(self, name, at=None):
-        """The samples of a metric, as labels and value."""
+        """Returns the labels and value of each sample of a metric."""
         with urllib.request.urlopen(f"http://{at or self.context['admin']}/metrics", timeout=20) as answer:
             lines = answer.read().decode().splitlines()
         found = [line[len(name) :].rpartition(" ") for line in lines if line.startswith((name + "{", name + " "))]

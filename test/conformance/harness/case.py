@@ -51,12 +51,12 @@ class BrokerCase(unittest.TestCase):
     # Streams
 
     def stream(self, **settings):
-        """Makes a stream and returns its name."""
+        """Creates a stream and returns its name."""
         name = f"{type(self).__name__.lower()}-{self._testMethodName.replace('_', '-')}-{next(self._numbers)}"[-100:].lstrip("-")
         return self.broker.place(NAMESPACE, name, **settings)
 
     def client(self, **changes):
-        """A client. It has no close that closes: its connection goes when nobody holds it any more."""
+        """Returns a client. Its connection closes only when the last reference is dropped."""
         return self.broker.client(**changes)
 
     def subscribe(self, client, stream, start=None):
@@ -68,7 +68,7 @@ class BrokerCase(unittest.TestCase):
         return client.publish(self.tenant, NAMESPACE, stream, payload, **options)
 
     def publish_all(self, client, stream, payloads, workers=16, **options):
-        """Publishes with acks, many at a time; returns payload by offset. Order among them is any."""
+        """Publishes concurrently with acks, in any order, and returns the payloads by offset."""
         with ThreadPoolExecutor(workers) as pool:
             offsets = list(pool.map(lambda p: self.publish(client, stream, p, **options), payloads))
         found = dict(zip(offsets, payloads))
@@ -78,7 +78,7 @@ class BrokerCase(unittest.TestCase):
     # Expectations
 
     def take(self, subscription, count, timeout=20.0):
-        """The next events, exactly so many."""
+        """Returns exactly the given number of events."""
         events = []
         deadline = time.monotonic() + timeout
         while len(events) < count:
@@ -92,7 +92,7 @@ class BrokerCase(unittest.TestCase):
         return events
 
     def take_to(self, subscription, offset, timeout=20.0):
-        """The next events up to that offset."""
+        """Returns the events up to the given offset."""
         deadline = time.monotonic() + timeout
         events = self.take(subscription, 1, timeout)
         while events[-1].offset < offset:
@@ -100,13 +100,13 @@ class BrokerCase(unittest.TestCase):
         return events
 
     def expect(self, subscription, first, payloads, timeout=20.0):
-        """The next events are these payloads at offsets from first on."""
+        """Asserts that the next events have these payloads, at offsets starting at first."""
         events = self.take(subscription, len(payloads), timeout)
         self.assert_whole(events, first, payloads)
         return events
 
     def assert_whole(self, events, first, payloads=None):
-        """Offsets from first on, without a hole but for those that a cluster has, and tells."""
+        """Asserts that offsets are consecutive from first, except for the skips that a cluster reports."""
         want = first
         for i, event in enumerate(events):
             skipped = event.skipped_before if self.broker.holes else 0
@@ -134,5 +134,5 @@ class BrokerCase(unittest.TestCase):
 
 
 def numbered(count, first=0, size=0):
-    """Payloads that say which they are, padded to a size."""
+    """Returns numbered payloads, padded to a size."""
     return [(b"%08d" % i).ljust(size, b".") for i in range(first, first + count)]

@@ -1,4 +1,4 @@
-"""Three broker processes that are one cluster, which cases use as if it were one broker."""
+"""A cluster of three broker processes, which cases use like a single broker."""
 
 import os
 import signal
@@ -11,17 +11,16 @@ from .ports import reserve
 from .wait import wait_until
 
 BROKERS = 3
-# In a cluster that cases share nobody dies, and a broker that the machine holds up for a moment must not lose its groups: an
-# election takes records that were sent without acks, and leaves holes. The first elections take four times as long as this.
+# No broker of a shared cluster is killed, and a brief stall on a busy host must not cause an election, which would lose
+# unacked records and skip offsets. The first elections take four times this timeout.
 PATIENCE = "5s"
 
 
 class Cluster(Broker):
-    """What `felix dev-cluster` would run, one process for each broker so that each can be killed.
+    """The cluster of `felix dev-cluster`, with one process per broker so that each can be killed.
 
-    Clients come in through one broker, `entry`. A stream is kept by a majority unless a case says otherwise, and one of
-    a single shard is led by another broker than that. To kill, to end and to start is to do it to all; the brokers
-    themselves are in `members`.
+    Clients connect to one broker, `entry`. Streams are Quorum by default, and a stream with one shard is led by another
+    broker. kill, terminate and start apply to all brokers; `members` lists them individually.
     """
 
     durability = "Quorum"
@@ -65,7 +64,7 @@ class Cluster(Broker):
                 member.configure("cluster", "heartbeat", PATIENCE)
 
     def wait_ready(self, timeout=120):
-        """Every broker is ready and every group has its replicas."""
+        """Waits until every broker is ready and every group has its replicas."""
         wait_until(
             lambda: all(m.ready() for m in self.members), lambda: f"the brokers are ready; their logs end:\n{self.log_tail()}", timeout
         )
@@ -87,9 +86,10 @@ class Cluster(Broker):
         )
 
     def _spread(self, to: str = "") -> None:
-        """Every group is led by the broker that should lead it: at first one broker leads all. By themselves they take a while.
+        """Transfers each group to its preferred leader. One broker initially leads all, and automatic balancing is
+        slow.
 
-        They may be at it just now, or elect somebody: then a transfer is refused for the moment.
+        A transfer is temporarily rejected during balancing or an election.
         """
         refusals = []
 
@@ -117,17 +117,17 @@ class Cluster(Broker):
             member.kill()
 
     def terminate(self, timeout=20):
-        """SIGTERM to all at once; returns the worst exit status."""
+        """Sends SIGTERM to all brokers and returns the worst exit status."""
         with ThreadPoolExecutor(BROKERS) as pool:
             return max(pool.map(lambda m: m.terminate(timeout), self.members), key=abs)
 
     def log_tail(self, lines=30):
         return "".join(f"{m.name}:\n{m.log_tail(lines)}" for m in self.members)
 
-    # The admin: a case asks for what the cluster knows, whichever broker knows it
+    # Admin API: requests go to whichever broker has the information
 
     def leader(self, namespace, stream, shard=0):
-        """The broker that leads a shard, or owns it."""
+        """Returns the broker that leads or owns a shard."""
 
         def found():
             place = self._describe(self.entry, namespace, stream)["shards"][shard]
@@ -144,7 +144,7 @@ class Cluster(Broker):
         return super().create(namespace, stream, **settings)
 
     def place(self, namespace, stream, **settings):
-        """A replicated stream of one shard is led by another broker than the entry. Its group follows from its name."""
+        """Creates a stream and returns its name, chosen so that a Quorum stream of one shard is not led by `entry`."""
         for i in range(30):
             name = f"{stream}-{i}"
             self.create(namespace, name, **settings)
@@ -152,12 +152,12 @@ class Cluster(Broker):
             if anywhere or self.leader(namespace, name) is not self.entry:
                 return name
             self.delete(namespace, name)
-            if i % 5 == 4:  # elections may have left everything to one broker
+            if i % 5 == 4:  # elections may have made one broker lead every group
                 self._spread()
         raise BrokerError(f"broker {self.entry.name} leads every group")
 
     def describe(self, namespace, stream):
-        """As its leaders, or owners, see each shard: a follower may not know yet what was committed last."""
+        """Describes each shard as its leader or owner sees it, because a follower may lag behind the last commit."""
         whole = self._describe(self.entry, namespace, stream)
         for i, shard in enumerate(whole["shards"]):
             name = shard.get("leader") or shard.get("owner")
@@ -177,7 +177,7 @@ class Cluster(Broker):
 
 
 class Member:
-    """One broker of a cluster: a process, or none."""
+    """One broker of a cluster, running or stopped."""
 
     def __init__(self, name, cluster_dir, addr, admin):
         self.name, self.addr, self.admin = name, addr, admin
@@ -191,7 +191,7 @@ class Member:
         self.process = launch(command, self.log)
 
     def configure(self, section, name, value):
-        """Adds a setting to a section of the broker's file, which has it not yet."""
+        """Adds a new setting to a section of the broker's configuration file."""
         path = os.path.join(self.dir, "broker.yaml")
         with open(path, encoding="utf-8") as f:
             before, head, after = f.read().partition(f"\n{section}:\n")
@@ -209,13 +209,13 @@ class Member:
             return False
 
     def kill(self):
-        """kill -9."""
+        """Sends SIGKILL."""
         if self.process is not None:
             self.process.kill()
             self._reap()
 
     def terminate(self, timeout=20):
-        """SIGTERM; returns the exit status."""
+        """Sends SIGTERM and returns the exit status."""
         self.process.send_signal(signal.SIGTERM)
         self.process.wait(timeout)
         return self._reap()
