@@ -154,7 +154,7 @@ class Cursors(BrokerCase):
         event = self.take(self.subscribe(client, stream, "earliest"), 1)[0]
         self.assertEqual(event.offset, oldest)
 
-    def test_B17_too_old_after_recreation(self):
+    def test_too_old_after_recreation(self):
         """An offset of a deleted stream is rejected by a new stream with the same name."""
         client, stream = self.client(), self.stream()
         for p in numbered(5):

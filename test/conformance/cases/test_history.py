@@ -9,7 +9,7 @@ CLIENT_WINDOW = 64 << 20
 
 
 class History(BrokerCase):
-    def test_B22_replay_beyond_the_clients_queues(self):
+    def test_replay_beyond_the_clients_queues(self):
         """A slow subscriber replays 5,000 records while new ones arrive. Records below the live offset are never
         dropped, and the client rereads from the log any later ones that it drops."""
         client, stream = self.client(), self.stream()
@@ -24,7 +24,7 @@ class History(BrokerCase):
         self.assertEqual([(e.offset, bytes(e.payload)) for e in events], sorted(by_offset.items()))
         self.expect(subscription, 5000, [b"live %d" % part for part in range(10)])
 
-    def test_B72_history_beyond_the_stream_window(self):
+    def test_history_beyond_the_stream_window(self):
         """The client reads no event before the subscribe response, so a broker that sent history first would deadlock
         on flow control."""
         client, stream = self.client(), self.stream()

@@ -20,7 +20,7 @@ class Restart(BrokerCase):
     def terminate(self):
         self.assertEqual(self.broker.terminate(), 0, self.broker.log_tail())
 
-    def everything_is_there(self, end):
+    def acked_records_survive(self, end):
         """After end() stops the broker, a new client finds every acked record and resumes after them."""
         stream = self.stream()
         by_offset = self.publish_all(self.client(), stream, numbered(1000))
@@ -33,12 +33,12 @@ class Restart(BrokerCase):
         self.expect(resumed, 600, [by_offset[i] for i in range(600, 1000)] + [b"after"])
 
     def test_records_survive_kill(self):
-        self.everything_is_there(self.kill)
+        self.acked_records_survive(self.kill)
 
     def test_records_survive_sigterm(self):
-        self.everything_is_there(self.terminate)
+        self.acked_records_survive(self.terminate)
 
-    def subscription_goes_on(self, end):
+    def subscription_resumes(self, end):
         """A live subscription resumes after the restart without gaps or duplicates."""
         stream, quiet = self.stream(), self.stream()
         client = self.client()
@@ -57,13 +57,13 @@ class Restart(BrokerCase):
         self.expect(subscription, 250, before[250:] + after, timeout=NOTICE)
         self.expect(nothing_yet, 0, [b"first"], timeout=NOTICE)
 
-    def test_subscription_goes_on_after_kill(self):
-        self.subscription_goes_on(self.kill)
+    def test_subscription_resumes_after_kill(self):
+        self.subscription_resumes(self.kill)
 
-    def test_subscription_goes_on_after_sigterm(self):
-        self.subscription_goes_on(self.terminate)
+    def test_subscription_resumes_after_sigterm(self):
+        self.subscription_resumes(self.terminate)
 
-    def test_publisher_goes_on(self):
+    def test_publisher_recovers(self):
         """The same client publishes again after the restart, and failures in between have typed errors."""
         client, stream = self.client(), self.stream()
         self.publish(client, stream, b"before")

@@ -65,7 +65,7 @@ class Stalled(BrokerCase):
         """Asserts that the subscriber received every record once and in order."""
         self.assertEqual(process.stdout.readline().strip(), "all", process.poll() and process.stderr.read())
 
-    def others_are_not_harmed(self, **settings):
+    def others_are_unaffected(self, **settings):
         """While one process is suspended with a full socket, another subscriber receives every record. The suspended
         one misses nothing after it continues."""
         client, stream = self.client(), self.stream(**settings)
@@ -84,12 +84,12 @@ class Stalled(BrokerCase):
 
     def test_frozen_process(self):
         """The lag stays within the stream's queue limit."""
-        self.others_are_not_harmed()
+        self.others_are_unaffected()
 
     def test_frozen_process_drop_new(self):
         """The lag exceeds the limit, so the subscriber receives subscription_lagged and resumes from the log."""
         before = self.lagged()
-        self.others_are_not_harmed(queue={"entries": 100, "on_full": "DropNew"})
+        self.others_are_unaffected(queue={"entries": 100, "on_full": "DropNew"})
         self.assertGreater(self.lagged(), before, "the broker did not end the subscription")
 
     def lagged(self):
@@ -98,7 +98,7 @@ class Stalled(BrokerCase):
 
     def test_frozen_process_catch_up(self):
         """The lag exceeds the limit, and the subscription continues from the log."""
-        self.others_are_not_harmed(queue={"entries": 100, "on_full": "CatchUp"})
+        self.others_are_unaffected(queue={"entries": 100, "on_full": "CatchUp"})
 
     def test_frozen_process_block(self):
         """The lag reaches the limit, so the publisher blocks until the subscriber continues."""

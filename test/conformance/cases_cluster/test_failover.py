@@ -100,7 +100,7 @@ class Failover(BrokerCase):
             self.assertEqual({o: stored.get(o) for o in acked}, acked, f"reader {number} missed what was acked")
         self.assertEqual(seen[0], seen[1][: len(seen[0])] if len(seen[0]) <= len(seen[1]) else seen[0], "two readers, two views")
 
-    def test_subscription_goes_on(self):
+    def test_subscription_resumes(self):
         """An idle subscriber receives the records published through any broker after the failover."""
         stream = self.stream()
         subscriptions = [self.subscribe(self.connect(n), stream, "latest") for n in range(3)]
