@@ -107,7 +107,10 @@ func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]D
 	}
 	deliveries := make([]Delivery, 0, min(int(request.MaxRecords), wire.MaxGroupBatch, len(response.Packed)/64))
 	add := func(r wire.GroupRecord) {
-		d := Delivery{Shard: ref.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore, Incarnation: response.Incarnation}
+		d := Delivery{
+			Shard: ref.Shard, Offset: r.Offset, Payload: r.Payload, Attempts: r.Attempts, Skipped: r.SkippedBefore,
+			Incarnation: response.Incarnation,
+		}
 		if o.Metadata {
 			d.Metadata = NewMetadata(wire.Attributes{
 				TimeMicros: r.TimestampMicros, Publisher: []byte(r.Publisher), Keyed: r.Keyed, Key: r.Key, Headers: r.Headers,

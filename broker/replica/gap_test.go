@@ -21,15 +21,15 @@ func TestCatchingUpAfterTrimIntoGap(t *testing.T) {
 		testkit.Must(t, err)
 		_, err = a.shard(key).Trim(t.Context(), stream.Trim{Before: 5, Unconditional: true})
 		testkit.Must(t, err)
-		a.must(key, "retained")
+		a.mustPublish(key, "retained")
 		a.snapshot()
 		testkit.Must(t, f.install(a))
 		if got := f.shard(key).Oldest(); got != end {
 			t.Errorf("the follower's oldest offset is %d, want %d", got, end)
 		}
 		f.pause(false)
-		b.lead(2).must(key, "last")
-		b.same(key)
+		b.lead(2).mustPublish(key, "last")
+		b.checkReplicasEqual(key)
 	})
 }
 

@@ -110,7 +110,8 @@ func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, e
 		plan = append(plan, s)
 	}
 	if len(lost) > 0 {
-		return nil, fmt.Errorf("some streams have shards that were lost with a broker's volume; delete and restore them, or add %s", strings.Join(lost, " "))
+		return nil, fmt.Errorf("some streams have shards that were lost with a broker's volume; delete and restore them, or add %s",
+			strings.Join(lost, " "))
 	}
 	return plan, nil
 }
