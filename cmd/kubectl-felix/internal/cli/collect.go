@@ -80,16 +80,7 @@ func (c *collector) yaml(name string, value any) error {
 // objects adds the FelixBroker and its streams, caches, pods and PVCs.
 func (c *collector) objects(snapshot *show.Snapshot) error {
 	b := c.b.DeepCopy()
-	show.RedactMeta(&b.ObjectMeta)
-	if t := b.Spec.PodTemplate; t != nil && t.Spec != nil {
-		var spec corev1.PodSpec
-		if json.Unmarshal(t.Spec.Raw, &spec) == nil { // an unparsable patch is redacted only as text
-			show.RedactPodSpec(&spec)
-			if raw, err := json.Marshal(spec); err == nil {
-				t.Spec.Raw = raw
-			}
-		}
-	}
+	show.RedactBroker(b)
 	err := c.yaml("felixbroker.yaml", b)
 	for i := range snapshot.Streams {
 		s := snapshot.Streams[i].DeepCopy()
@@ -129,7 +120,7 @@ func (c *collector) configuration(ctx context.Context) error {
 	return all
 }
 
-// events adds the events of the FelixBroker, of objects named after it, and of FelixStreams.
+// events adds the events of the FelixBroker, of objects named after it, and of FelixStreams and FelixCaches.
 func (c *collector) events(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
@@ -140,10 +131,11 @@ func (c *collector) events(ctx context.Context) error {
 	slices.SortFunc(all, func(x, y corev1.Event) int { return eventTime(&x).Compare(eventTime(&y).Time) })
 	for i := range all {
 		e := &all[i]
-		if o := e.InvolvedObject.Name; o != c.b.Name && !strings.Contains(o, c.b.Name+"-") && e.InvolvedObject.Kind != v1alpha1.StreamKind {
+		o := &e.InvolvedObject
+		if o.Name != c.b.Name && !strings.Contains(o.Name, c.b.Name+"-") && o.Kind != v1alpha1.StreamKind && o.Kind != v1alpha1.CacheKind {
 			continue
 		}
-		fmt.Fprintf(&b, "%s %s %s %s/%s: %s\n", eventTime(e).UTC().Format("2006-01-02T15:04:05Z"), e.Type, e.Reason, e.InvolvedObject.Kind, e.InvolvedObject.Name, e.Message)
+		fmt.Fprintf(&b, "%s %s %s %s/%s: %s\n", eventTime(e).UTC().Format("2006-01-02T15:04:05Z"), e.Type, e.Reason, o.Kind, o.Name, e.Message)
 	}
 	return c.add("events.txt", b.String())
 }

@@ -12,6 +12,11 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"felix.dev/felix/api/v1alpha1"
 )
 
 const token = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJ4In0.c2lnbmF0dXJl"
@@ -53,6 +58,58 @@ func TestReport(t *testing.T) {
 	r := w.run("report", "--to", w.file("less.tar.gz"))
 	if r.status != 0 || !strings.Contains(r.stderr, "not collected: events: missing permission to list events in namespace shop") {
 		t.Errorf("report with less: %+v", r)
+	}
+}
+
+// reportText returns the concatenated files of a support bundle.
+func (w *world) reportText(t *testing.T) string {
+	t.Helper()
+	file := w.file("report.tar.gz")
+	w.ok("report", "--to", file)
+	return strings.Join(slices.Collect(maps.Values(untar(t, file))), "\n")
+}
+
+func TestReportRedactsEveryPodTemplate(t *testing.T) {
+	const container = `{"containers":[{"name":"felix",
+		"env":[{"name":"AWS_SECRET_ACCESS_KEY","value":"leak-env-ID"},{"name":"REGION","value":"kept-ID"}],
+		"args":["--token","leak-flag-ID"],
+		"startupProbe":{"httpGet":{"port":80,"httpHeaders":[{"name":"X-Api-Key","value":"leak-probe-ID"}]}},
+		"lifecycle":{"preStop":{"exec":{"command":["stop","--password","leak-hook-ID"]}}}}]}`
+	const unparsable = `{"priority":"high","containers":[{"env":[{"name":"PASSWORD","value":"leak-unparsable-ID"}]}]}`
+	annotations := func(id string) map[string]string {
+		return map[string]string{"example.com/credentials": "leak-annotation-" + id, corev1.LastAppliedConfigAnnotation: "leak-applied-" + id}
+	}
+	for _, patch := range []string{container, unparsable} {
+		spec := func(id string) *runtime.RawExtension {
+			return &runtime.RawExtension{Raw: []byte(strings.ReplaceAll(patch, "ID", id))}
+		}
+		w, b := newWorld(t), broker()
+		b.Annotations = annotations("object")
+		b.Spec.PodTemplate = &v1alpha1.PodTemplate{Annotations: annotations("broker"), Spec: spec("broker")}
+		b.Spec.Backup = &v1alpha1.Backup{PodTemplate: &v1alpha1.JobPodTemplate{Annotations: annotations("backup"), Spec: spec("backup")}}
+		b.Spec.Restore = &v1alpha1.Restore{PodTemplate: &v1alpha1.JobPodTemplate{Annotations: annotations("restore"), Spec: spec("restore")}}
+		b.Spec.Listeners = []v1alpha1.Listener{{Name: "outside", Annotations: annotations("listener")}}
+		w.put(b)
+		text := w.reportText(t)
+		for line := range strings.Lines(text) {
+			if strings.Contains(line, "leak-") {
+				t.Errorf("the bundle contains a secret: %s", strings.TrimSpace(line))
+			}
+		}
+		if n := strings.Count(text, "kept-"); patch == container && n != 3 {
+			t.Errorf("the bundle contains %d harmless variables, want 3", n)
+		}
+	}
+}
+
+func TestReportIncludesCacheEvents(t *testing.T) {
+	w := newWorld(t)
+	w.put(&corev1.Event{
+		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Event"}, ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "e"},
+		InvolvedObject: corev1.ObjectReference{Kind: v1alpha1.CacheKind, Name: "sessions"}, Message: "created",
+	})
+	if !strings.Contains(w.reportText(t), "FelixCache/sessions: created") {
+		t.Error("the bundle lacks the event")
 	}
 }
 

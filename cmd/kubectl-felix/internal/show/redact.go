@@ -1,12 +1,16 @@
 package show
 
 import (
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"felix.dev/felix/api/v1alpha1"
 )
 
 // Redacted replaces each removed secret.
@@ -52,29 +56,99 @@ func RedactText(text string) string {
 // RedactMeta removes managed fields from an object's metadata and redacts its annotations.
 func RedactMeta(m *metav1.ObjectMeta) {
 	m.ManagedFields = nil
-	for k, v := range m.Annotations {
+	redactAnnotations(m.Annotations)
+}
+
+func redactAnnotations(all map[string]string) {
+	for k, v := range all {
 		// The last-applied annotation is an unredacted copy of the object.
 		if k == corev1.LastAppliedConfigAnnotation || secretName.MatchString(k) {
-			m.Annotations[k] = Redacted
+			all[k] = Redacted
 			continue
 		}
-		m.Annotations[k] = RedactText(v)
+		all[k] = RedactText(v)
 	}
 }
 
-// RedactPodSpec redacts the variables and flags that have secret-like names, and recognizable secrets in other variables.
+// RedactBroker redacts a FelixBroker's metadata, its listeners' annotations and all its pod templates.
+func RedactBroker(b *v1alpha1.FelixBroker) {
+	RedactMeta(&b.ObjectMeta)
+	for i := range b.Spec.Listeners {
+		redactAnnotations(b.Spec.Listeners[i].Annotations)
+	}
+	if t := b.Spec.PodTemplate; t != nil {
+		redactTemplate(t.Annotations, t.Spec)
+	}
+	if j := b.Spec.Backup; j != nil && j.PodTemplate != nil {
+		redactTemplate(j.PodTemplate.Annotations, j.PodTemplate.Spec)
+	}
+	if j := b.Spec.Restore; j != nil && j.PodTemplate != nil {
+		redactTemplate(j.PodTemplate.Annotations, j.PodTemplate.Spec)
+	}
+}
+
+// redactTemplate redacts a pod template. It removes a patch that is not a valid pod spec, because the secrets in such a
+// patch cannot be located.
+func redactTemplate(annotations map[string]string, patch *runtime.RawExtension) {
+	redactAnnotations(annotations)
+	if patch == nil {
+		return
+	}
+	var spec corev1.PodSpec
+	err := json.Unmarshal(patch.Raw, &spec)
+	if err == nil {
+		RedactPodSpec(&spec)
+		patch.Raw, err = json.Marshal(spec)
+	}
+	if err != nil {
+		patch.Raw = []byte(`"` + Redacted + `: not a valid pod spec"`)
+	}
+}
+
+// RedactPodSpec redacts the variables, flags and HTTP headers that have secret-like names, and recognizable secrets in
+// other variables.
 func RedactPodSpec(s *corev1.PodSpec) {
 	for _, containers := range [][]corev1.Container{s.InitContainers, s.Containers} {
 		for i := range containers {
-			redactEnv(containers[i].Env)
-			redactFlags(containers[i].Command)
-			redactFlags(containers[i].Args)
+			redactContainer(&containers[i])
 		}
 	}
 	for i := range s.EphemeralContainers {
-		redactEnv(s.EphemeralContainers[i].Env)
-		redactFlags(s.EphemeralContainers[i].Command)
-		redactFlags(s.EphemeralContainers[i].Args)
+		redactContainer((*corev1.Container)(&s.EphemeralContainers[i].EphemeralContainerCommon))
+	}
+}
+
+func redactContainer(c *corev1.Container) {
+	redactEnv(c.Env)
+	redactFlags(c.Command)
+	redactFlags(c.Args)
+	for _, p := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
+		if p != nil {
+			redactHandler(p.Exec, p.HTTPGet)
+		}
+	}
+	if c.Lifecycle == nil {
+		return
+	}
+	for _, h := range []*corev1.LifecycleHandler{c.Lifecycle.PostStart, c.Lifecycle.PreStop} {
+		if h != nil {
+			redactHandler(h.Exec, h.HTTPGet)
+		}
+	}
+}
+
+// redactHandler redacts the action of a probe or lifecycle hook.
+func redactHandler(exec *corev1.ExecAction, get *corev1.HTTPGetAction) {
+	if exec != nil {
+		redactFlags(exec.Command)
+	}
+	if get == nil {
+		return
+	}
+	for i := range get.HTTPHeaders {
+		if h := &get.HTTPHeaders[i]; namesSecret(h.Name) {
+			h.Value = Redacted
+		}
 	}
 }
 
