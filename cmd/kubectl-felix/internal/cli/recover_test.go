@@ -137,6 +137,31 @@ func TestRecreate(t *testing.T) {
 	}
 }
 
+// FelixCaches block the deletion of a FelixBroker as FelixStreams do, even if the user cannot list them.
+func TestRecreateWithOnlyCaches(t *testing.T) {
+	for _, c := range []struct{ deny, loss string }{
+		{"", "all entries of cache sessions (Durable, last reported size 1Ki)"},
+		{"list felixcaches", "all caches and their entries"},
+	} {
+		w := newWorld(t)
+		for _, name := range []string{"orders", "images"} {
+			s := stream(name)
+			s.Spec.BrokerRef.Name = "other"
+			w.put(s)
+		}
+		w.put(sessions())
+		w.lost(false, []int32{1, 2}, nil)
+		w.Deny(c.deny, "delete felixbrokers") // stop the command after the patch
+		r := w.run("recover", "felix", "--recreate", "--confirm", "lose all records of 0 streams of shop/felix", "--save", w.file("saved.yaml"))
+		if !strings.Contains(r.stderr, c.loss) {
+			t.Errorf("want the loss %q: %+v", c.loss, r)
+		}
+		if got := w.broker().Spec.DeletionPolicy; got != v1alpha1.BrokerDelete {
+			t.Errorf("deletionPolicy is %q", got)
+		}
+	}
+}
+
 // Who may not ask the brokers does not get to re-create them.
 func TestRecreateUnseen(t *testing.T) {
 	w := newWorld(t)

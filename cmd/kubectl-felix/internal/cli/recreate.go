@@ -21,6 +21,11 @@ import (
 // user can finish manually after an interruption.
 func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
+	var err error
+	if s.Caches, err = api.Caches(ctx, b.Name); err != nil { // an older installation lacks the CRD or the permission
+		s.CachesUnknown = true
+		fmt.Fprintf(a.env.Stderr, "cannot list the FelixCaches: %s\n", oneLine(err))
+	}
 	r, err := decide.PlanRecreate(s)
 	if err != nil {
 		return err
@@ -52,7 +57,7 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 		return partiallyDone(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
 			b.Name, b.Namespace, labels.SelectorFromSet(desired.Selector(b)), file)
 	}
-	fmt.Fprintf(a.env.Stdout, "%s/%s was recreated. Once it is ready, the operator recreates its streams empty, except those with driftPolicy Report\n", b.Namespace, b.Name)
+	fmt.Fprintf(a.env.Stdout, "%s/%s was recreated. Once it is ready, the operator recreates its streams and caches empty, except those with driftPolicy Report\n", b.Namespace, b.Name)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"felix.dev/felix/api/v1alpha1"
@@ -15,7 +16,7 @@ import (
 type Recreate struct {
 	Loss
 	Object *v1alpha1.FelixBroker // the FelixBroker to create
-	// Unprotect reports that spec.deletionPolicy must be Delete, because FelixStreams would block the deletion.
+	// Unprotect reports that spec.deletionPolicy must be Delete, because FelixStreams or FelixCaches would block the deletion.
 	Unprotect bool
 	// Discard reports that storage.whenDeleted must be Delete, because terminating PVCs would block the deletion.
 	Discard bool
@@ -34,19 +35,10 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	case !b.HasStorage():
 		return Recreate{}, refuse(d.Options[0], "%s/%s has no volumes", b.Namespace, b.Name)
 	}
-	r := Recreate{Object: freshManifest(b), Unprotect: len(s.Streams) > 0 && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
+	inUse := len(s.Streams) > 0 || len(s.Caches) > 0 || s.CachesUnknown
+	r := Recreate{Object: freshManifest(b), Unprotect: inUse && b.Spec.DeletionPolicy != v1alpha1.BrokerDelete}
 	r.Discard = len(Terminating(s.Claims)) > 0
-	for i := range s.Streams {
-		if s.Streams[i].InDatabase() {
-			continue // its records survive in the database
-		}
-		bytes := ""
-		if n := s.Streams[i].Status.Bytes; n != nil {
-			bytes = ", last reported size " + n.String()
-		}
-		r.Losses = append(r.Losses, fmt.Sprintf("all records of stream %s (%s%s)", s.Streams[i].Name, s.Streams[i].Spec.Durability, bytes))
-	}
-	r.Losses = append(r.Losses, "all streams not managed by a FelixStream, and their records")
+	r.Losses = dataLosses(s)
 	for i := range s.Claims {
 		r.Losses = append(r.Losses, "PVC "+s.Claims[i].Name+" and its volume, unless the volume's reclaim policy is Retain")
 	}
@@ -56,6 +48,31 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 	}
 	r.Phrase = fmt.Sprintf("lose all records of %d streams of %s/%s", len(s.Streams), b.Namespace, b.Name)
 	return r, nil
+}
+
+// dataLosses lists the streams and caches whose contents are lost with the cluster.
+func dataLosses(s *Snapshot) (losses []string) {
+	for i := range s.Streams {
+		if st := &s.Streams[i]; !st.InDatabase() { // records in a database survive
+			losses = append(losses, fmt.Sprintf("all records of stream %s (%s%s)", st.Name, st.Spec.Durability, reportedSize(st.Status.Bytes)))
+		}
+	}
+	losses = append(losses, "all streams not managed by a FelixStream, and their records")
+	if s.CachesUnknown {
+		return append(losses, "all caches and their entries")
+	}
+	for i := range s.Caches {
+		c := &s.Caches[i]
+		losses = append(losses, fmt.Sprintf("all entries of cache %s (%s%s)", c.Name, c.Spec.Durability, reportedSize(c.Status.LogBytes)))
+	}
+	return append(losses, "all caches not managed by a FelixCache, and their entries")
+}
+
+func reportedSize(n *resource.Quantity) string {
+	if n == nil {
+		return ""
+	}
+	return ", last reported size " + n.String()
 }
 
 // reportedReady reports whether the operator considers b Ready, as an independent check of the diagnosis.

@@ -22,6 +22,9 @@ type Snapshot struct {
 	Queried bool
 	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
 	Owned map[string][]string
+	// Caches is read only for PlanRecreate. CachesUnknown reports that the FelixCaches could not be listed.
+	Caches        []v1alpha1.FelixCache
+	CachesUnknown bool
 }
 
 // Availability is the state of a broker and its volume.
