@@ -218,6 +218,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	f.gotResponse = true
+	throttled := f.inflight >= maxForwards && f.next < len(f.queue) // the writer waits for this response
 	var err error
 	switch {
 	case a.refused != nil && a.refused.Reason.Kind == wire.RefusedNotLeader:
@@ -243,7 +244,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	if !awaitsResend {
 		b.Done(a.offset, err)
 	}
-	if leaving || awaitsResend {
+	if leaving || awaitsResend || throttled {
 		signal(f.wake)
 	}
 	return nil

@@ -149,3 +149,26 @@ func TestForwarderCloses(t *testing.T) {
 		t.Errorf("got %v and %v", f.errs[0], f.errs[1])
 	}
 }
+
+// An acknowledgement wakes the writer only if a queued batch was waiting for the limit on batches in flight.
+func TestForwarderResumesAfterFullWindow(t *testing.T) {
+	w := newForwarder(t, &Client{})
+	w.running = true // the test acts as the writer
+	var f forwarded
+	f.send(w, 0, maxForwards+1, false)
+	<-w.wake
+	for id, want := range []int{1, 0} {
+		for len(w.encodeQueued(nil, true)) > 0 {
+			continue
+		}
+		if err := w.handleResponse(publishResponse{id: uint64(id + 1)}, ""); err != nil {
+			t.Fatal(err)
+		}
+		if got := len(w.wake); got != want {
+			t.Fatalf("acknowledgement %d: got %d wake-ups, want %d", id+1, got, want)
+		}
+		if want > 0 {
+			<-w.wake
+		}
+	}
+}
