@@ -3,6 +3,7 @@ package eventstream
 import (
 	"context"
 	"sync"
+	"time"
 
 	"felix.dev/felix/client/internal/framebuf"
 	"felix.dev/felix/internal/transport"
@@ -21,7 +22,8 @@ func (e *Stream) Cancel() { e.Receiver.CancelRead(0) }
 // concurrent use.
 type Matcher struct {
 	mu sync.Mutex
-	// pending is guarded by mu. An entry is removed when both sides have arrived or the stream's wait ends.
+	// pending is guarded by mu. An entry is removed when both sides have arrived, when the stream's wait ends, or
+	// abandonedTTL after the request's wait ends.
 	pending map[uint64]*rendezvous
 }
 
@@ -32,6 +34,10 @@ type rendezvous struct {
 	// abandoned is set if the request stopped waiting, so that a late stream is rejected. Guarded by Matcher.mu.
 	abandoned bool
 }
+
+// abandonedTTL is how long Offer rejects the stream of an abandoned request immediately. A later stream is rejected when
+// its own wait ends.
+const abandonedTTL = time.Minute
 
 // NewMatcher returns an empty Matcher.
 func NewMatcher() *Matcher { return &Matcher{pending: map[uint64]*rendezvous{}} }
@@ -95,12 +101,22 @@ func (m *Matcher) Await(ctx context.Context, id uint64) (*Stream, error) {
 		case e = <-t.stream: // the stream arrived as ctx ended
 		default:
 			t.abandoned = true
+			time.AfterFunc(abandonedTTL, func() { m.forget(id, t) })
 			return nil, context.Cause(ctx)
 		}
 	}
 	close(t.taken)
 	delete(m.pending, id)
 	return e, nil
+}
+
+// forget removes an abandoned entry, unless its stream has already removed it.
+func (m *Matcher) forget(id uint64, t *rendezvous) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.pending[id] == t {
+		delete(m.pending, id)
+	}
 }
 
 // Len returns the number of unmatched streams and requests.

@@ -99,3 +99,29 @@ func TestMatcherSecondStream(t *testing.T) {
 		}
 	})
 }
+
+func TestMatcherForgetsAbandonedRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewMatcher()
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		for id := range uint64(2) {
+			if _, err := m.Await(cancelled, id); err == nil {
+				t.Fatal("Await succeeded without a stream")
+			}
+		}
+		start := time.Now()
+		if m.Offer(t.Context(), 0, &Stream{}) || time.Since(start) > 0 {
+			t.Error("a late stream was not rejected immediately")
+		}
+		time.Sleep(time.Hour)
+		if n := m.Len(); n != 0 {
+			t.Errorf("%d entries remain after an hour", n)
+		}
+		ctx, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		if m.Offer(ctx, 1, &Stream{}) || m.Len() != 0 {
+			t.Error("a stream for a forgotten request was accepted or left an entry")
+		}
+	})
+}
