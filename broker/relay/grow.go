@@ -34,6 +34,9 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 		if sh.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
 			sh.forwarder.OnShardsChanged(s.shardsChanged)
 			sh.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: sh, History: sh, Paced: true})
+			if err != nil {
+				sh.forwarder.Close()
+			}
 		}
 		if err != nil {
 			discardShards(added)

@@ -148,7 +148,7 @@ func spread(counts map[string]int) int {
 }
 
 // streams creates the streams. For a single stream, it also points the clients at the broker that --through selects.
-func (c *cluster) streams(ctx context.Context, p *params) ([]client.Stream, error) {
+func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, err error) {
 	streams, err := c.access.streams(ctx, p)
 	if err != nil || len(streams) != 1 {
 		return streams, err
