@@ -83,7 +83,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration
 	}
 	if s.kind != stepReport {
 		r.lastStep = time.Now()
-		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "why", s.reason)
+		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "reason", s.reason)
 	}
 	return 0
 }

@@ -108,7 +108,7 @@ func (s *Stream) retire(reason stream.EndReason, cause string) {
 		s.growMu.Lock()
 		close(s.retired)
 		s.growMu.Unlock()
-		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("why", cause))
+		r.cfg.Log.Info("stopped relaying stream", slog.String("stream", s.Name.String()), slog.String("reason", cause))
 		r.remove(s)
 		r.cfg.Gone(s)
 		r.cfg.Metrics.Relay.Streams.Dec()

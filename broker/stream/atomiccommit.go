@@ -104,7 +104,7 @@ type StateValue struct {
 // StateGet is a linearizable read of the shard's state map.
 func (s *Shard) StateGet(ctx context.Context, key string) (v StateValue, _ error) {
 	if !s.hasHistory() {
-		return v, notDurableError()
+		return v, noHistoryError()
 	}
 	view, err := s.ReadState(ctx)
 	if err != nil {

@@ -104,7 +104,7 @@ func (w *conditionalWrite) checkOffset(tx *shardstate.Tx) error {
 // writeIf executes a conditional write and returns the offset that its machine reports.
 func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w conditionalWrite) (uint64, error) {
 	if !s.hasHistory() {
-		return 0, notDurableError()
+		return 0, noHistoryError()
 	}
 	result, err := s.Execute(ctx, shardstate.Command{Machine: machine, Appends: true, Data: w.encode()})
 	offset, _ := result.(uint64)

@@ -185,6 +185,11 @@ func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	s.mark.Store(mark)
 }
 
+// noHistoryError rejects an operation that every stream with stored records supports.
+func noHistoryError() *Error {
+	return invalidRequest(ReasonNotDurable, "the operation requires a Durable, Quorum or Postgres stream")
+}
+
 func notDurableError() *Error {
 	return invalidRequest(ReasonNotDurable, "the operation requires a Durable or Quorum stream")
 }

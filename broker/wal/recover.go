@@ -83,7 +83,7 @@ func (l *Log) summarizeRecovery(rec *Recovery) {
 	slices.Sort(rec.Journals)
 	slices.Sort(rec.Entries)
 	if rec.Cut != nil {
-		l.log.Warn("write-ahead log: truncated torn tail", "file", rec.Cut.File, "pos", rec.Cut.Pos, "bytes", rec.Cut.Bytes, "reason", rec.Cut.Reason)
+		l.log.Warn("write-ahead log: ignoring torn tail", "file", rec.Cut.File, "pos", rec.Cut.Pos, "bytes", rec.Cut.Bytes, "reason", rec.Cut.Reason)
 	}
 	if rec.ReadOnly != nil {
 		l.log.Error("write-ahead log opened read-only", "dir", l.cfg.Dir, "err", rec.ReadOnly)

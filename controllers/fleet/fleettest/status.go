@@ -16,9 +16,9 @@ var fixedTime = time.Date(2026, 11, 30, 0, 0, 0, 0, time.UTC)
 func (s *Sim) problem() string {
 	switch {
 	case s.id == "":
-		return "this broker belongs to no cluster yet"
+		return "this broker has not joined the cluster yet"
 	case len(s.groups[0].members) > 0 && s.groups[0].leader == "":
-		return "nobody leads the metadata group"
+		return "the metadata group has no leader"
 	default:
 		return ""
 	}
@@ -55,14 +55,14 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	}
 	if !b.up {
 		out.Trouble = "connection refused"
-		out.Because = append(out.Because, "it does not answer")
+		out.Because = append(out.Because, "it is unreachable")
 	}
 	for _, g := range s.groups {
 		m := g.member(b.node)
 		if m == nil {
 			if slices.Contains(g.target, b.node) {
 				out.InSync = false
-				out.Because = append(out.Because, fmt.Sprintf("group %d: it is to get a replica", g.id))
+				out.Because = append(out.Because, fmt.Sprintf("group %d: its replica is not created yet", g.id))
 			}
 			continue
 		}
@@ -75,11 +75,11 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 		}
 		if !m.caughtUp || !m.voter {
 			out.InSync = false
-			out.Because = append(out.Because, fmt.Sprintf("group %d: it is behind", g.id))
+			out.Because = append(out.Because, fmt.Sprintf("group %d: its replica is lagging", g.id))
 		}
 		if !s.survives(g, b.node) {
 			out.CanStop = false
-			out.Because = append(out.Because, fmt.Sprintf("group %d: it would lose its majority", g.id))
+			out.Because = append(out.Because, fmt.Sprintf("group %d: stopping it would leave no majority", g.id))
 		}
 	}
 	for _, x := range s.streams {
@@ -116,7 +116,7 @@ func (s *Sim) groupStatus(g *group) admin.ClusterGroup {
 		}
 		out.Members = append(out.Members, status)
 		if !slices.Contains(g.target, m.node) {
-			out.Next = "wait until the others have everything, then remove " + m.node
+			out.Next = "wait until the drain completes, then remove " + m.node
 		}
 	}
 	for _, node := range g.target {

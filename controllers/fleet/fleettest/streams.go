@@ -76,7 +76,7 @@ func (s *Sim) create(spec admin.StreamSpec) (admin.Stream, bool, error) {
 		if x.spec == spec {
 			return s.streamStatus(x), false, nil
 		}
-		return admin.Stream{}, false, &admin.Error{Code: admin.CodeAlreadyExists, Retry: admin.RetryFatal, Message: "it is there with other settings"}
+		return admin.Stream{}, false, &admin.Error{Code: admin.CodeAlreadyExists, Retry: admin.RetryFatal, Message: "the stream exists with different settings"}
 	}
 	s.lastID++
 	x := &stream{spec: spec, incarnation: fmt.Sprintf("incarnation-%d", s.lastID)}
@@ -160,7 +160,7 @@ func setIfPresent[T any](to, from *T) {
 // checkCondition returns a conflict error unless x satisfies only.
 func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
-		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "it is another stream than was meant"}
+		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different ID or owner"}
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (s *Sim) streamStatus(x *stream) admin.Stream {
 		if x.spec.Durability == durabilityPostgres {
 			// PostgreSQL shards have no owner, because every broker serves them.
 			if cause := s.faults.databaseError; cause != "" {
-				shard.Error, shard.Detail = "its database cannot be used", cause
+				shard.Error, shard.Detail = "the database is unavailable", cause
 			}
 		} else if owner := x.owners[i]; owner != "" {
 			shard.Owner = owner
@@ -214,7 +214,7 @@ func (s *Sim) streamStatus(x *stream) admin.Stream {
 			if s.isUp(owner) {
 				shard.InSync = []string{owner}
 			} else {
-				shard.Error = "broker " + owner + ", which has it, does not answer"
+				shard.Error = "its owner, broker " + owner + ", is unreachable"
 			}
 		} else {
 			g := s.groupOf(x, i)
@@ -226,7 +226,7 @@ func (s *Sim) streamStatus(x *stream) admin.Stream {
 				}
 			}
 			if g.leader == "" {
-				shard.Error = fmt.Sprintf("nobody leads group %d", g.id)
+				shard.Error = fmt.Sprintf("group %d has no leader", g.id)
 			}
 		}
 		out.Shards = append(out.Shards, shard)
