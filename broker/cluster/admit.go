@@ -104,7 +104,12 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinResponse, err
 	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
-// checkReplaceable returns an error if the registered instance of a node id is still running.
+// replaceAfterExchanges is the number of exchange intervals for which a broker must be unreachable before an instance at
+// another address replaces it.
+const replaceAfterExchanges = 6
+
+// checkReplaceable returns an error if the registered instance of a node id may still be running. A replacement abandons
+// its Durable shards, so one failed request is not enough.
 func (c *Cluster) checkReplaceable(ctx context.Context, registered, joining catalog.Broker) error {
 	if registered.NodeID == c.cfg.Self.Node {
 		return takenError(registered, joining)
@@ -113,7 +118,12 @@ func (c *Cluster) checkReplaceable(ctx context.Context, registered, joining cata
 	if err == nil && a.Node == registered.NodeID && a.Instance == registered.Instance {
 		return takenError(registered, joining)
 	}
-	return nil // the address is unreachable or belongs to another instance
+	wait := replaceAfterExchanges * c.cfg.Timings.Exchange
+	if err != nil && joining.Peer != registered.Peer && c.peers.seenOrNew(serverOf(registered), wait) {
+		return retryableError(CodeBusy, "broker %s is registered at %s with a different data directory, and is replaced once it has been unreachable for %v",
+			registered.NodeID, registered.Peer, wait)
+	}
+	return nil
 }
 
 func takenError(registered, joining catalog.Broker) error {

@@ -84,6 +84,39 @@ func TestDuplicateNodeIDIsRejected(t *testing.T) {
 	})
 }
 
+// A replacement abandons the Durable shards of the registered broker, so a short outage must not allow one.
+func TestBrieflyUnreachableBrokerIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		w := newTestCluster(t)
+		all := w.bootstrap(3)
+		original := all[2]
+		original.stop()
+		startTwin := func(within time.Duration) error {
+			twin := &testBroker{w: w, node: original.node, instance: newInstance(), disk: w.newDisk(), numericAddr: true}
+			addr := w.names[original.name()]
+			testkit.Must(t, twin.open(withJoin(all[0])))
+			defer twin.stop()
+			w.mu.Lock()
+			w.names[original.name()] = addr
+			w.mu.Unlock()
+			ctx, cancel := context.WithTimeout(t.Context(), within)
+			defer cancel()
+			return twin.cluster.Start(ctx)
+		}
+		if err := startTwin(time.Second); err == nil {
+			t.Fatal("a broker that was down for a second has been replaced")
+		}
+		original.mustStart()
+		w.converged(all...)
+
+		original.stop()
+		if err := startTwin(waitTimeout); err != nil {
+			t.Errorf("a broker that stays down is not replaced: %v", err)
+		}
+	})
+}
+
 func TestDrainAndRemove(t *testing.T) {
 	t.Parallel()
 	testkit.Simulate(t, func(t *testing.T) {

@@ -30,6 +30,8 @@ type lastReport struct {
 	report  report
 	at      time.Time // when the report arrived; zero if none has
 	failure string    // error of the last exchange, if it failed after the report arrived
+	// previousAt is when the last report of an earlier instance with this node id arrived.
+	previousAt time.Time
 }
 
 // peerPoller is the goroutine that polls one broker.
@@ -168,7 +170,11 @@ func (n *peerMonitor) recordReport(r *report) {
 	n.mu.Lock()
 	before := n.reports[r.Node]
 	if before.at.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
-		n.reports[r.Node] = lastReport{report: *r, at: time.Now()}
+		last := lastReport{report: *r, at: time.Now(), previousAt: before.previousAt}
+		if r.Instance != before.report.Instance {
+			last.previousAt = before.at
+		}
+		n.reports[r.Node] = last
 		n.updateAnyFull()
 	}
 	n.mu.Unlock()
@@ -221,7 +227,11 @@ func (n *peerMonitor) seenOrNew(s quorum.Server, d time.Duration) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	last := n.reports[s.Node].at
+	w := n.reports[s.Node]
+	last := w.at
+	if w.report.Instance != s.Instance {
+		last = w.previousAt
+	}
 	if a := n.pollers[s.Node]; a == nil || a.started.After(last) {
 		if a == nil {
 			return true
