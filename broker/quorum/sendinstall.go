@@ -68,7 +68,9 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 			if err == nil {
 				response.RPCHeader = header(l.name)
 				*resp = response
-				t.progress.recordMatch(id, args.Term, args.LastLogIndex)
+				if response.Success {
+					t.progress.recordMatch(id, args.Term, args.LastLogIndex)
+				}
 			}
 			return err
 		case <-alive:
