@@ -75,6 +75,13 @@ func (l *link) markWritten(batch []*entry) {
 	}
 }
 
+// expireBy schedules a check for expired entries no later than deadline. The caller holds mu.
+func (l *link) expireBy(deadline time.Time) {
+	if l.nextExpiry.IsZero() || deadline.Before(l.nextExpiry) {
+		l.nextExpiry = deadline
+	}
+}
+
 // expire fails the entries whose deadlines have passed.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
@@ -87,9 +94,7 @@ func (l *link) expire(now time.Time) {
 	for id, e := range l.sent {
 		switch {
 		case now.Before(e.deadline) || id > l.written: // the writer has its own deadline
-			if l.nextExpiry.IsZero() || e.deadline.Before(l.nextExpiry) {
-				l.nextExpiry = e.deadline
-			}
+			l.expireBy(e.deadline)
 		default:
 			expired = append(expired, e)
 		}
@@ -103,6 +108,7 @@ func (l *link) expire(now time.Time) {
 	for _, e := range l.queued {
 		if now.Before(e.deadline) {
 			keep = append(keep, e)
+			l.expireBy(e.deadline)
 			continue
 		}
 		unsent = append(unsent, e)

@@ -91,9 +91,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 	if n == 0 {
 		l.busySince = l.f.now()
 	}
-	if l.nextExpiry.IsZero() || e.deadline.Before(l.nextExpiry) {
-		l.nextExpiry = e.deadline
-	}
+	l.expireBy(e.deadline)
 	e.round, e.owner, e.hasEarly = round, p.dest.owner, false
 	l.queued = append(l.queued, e)
 	l.bytes += e.size()

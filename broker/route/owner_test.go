@@ -258,3 +258,14 @@ func TestEarlyResponse(t *testing.T) {
 		newCall(t, "third").publish(p).ok()
 	})
 }
+
+// A publish that is still queued when an earlier deadline passes must be checked again at its own deadline.
+func TestQueuedPublishKeepsItsDeadline(t *testing.T) {
+	now := time.Now()
+	queued := &entry{deadline: now.Add(time.Second)}
+	l := &link{queued: []*entry{queued}, nextExpiry: now}
+	l.expire(now)
+	if !l.nextExpiry.Equal(queued.deadline) {
+		t.Errorf("the next check is at %v, want %v", l.nextExpiry, queued.deadline)
+	}
+}
