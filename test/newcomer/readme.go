@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The paths that a block can be marked for.
+// The paths, or sequences of blocks, that a marker can name.
 const (
 	Laptop  = "laptop"
 	Cluster = "cluster"
@@ -22,11 +22,11 @@ const Image = "registry.example.com/felix:1.0"
 
 // Block is a marked block of a page.
 type Block struct {
-	Line int    // of its first line
-	Text string // what is between the fences
-	// File is where the text belongs, if it is no command.
+	Line int    // line number of the block's first line
+	Text string // text between the fences
+	// File is the file to which Text is written. It is empty if Text contains commands.
 	File string
-	// Stays is set if the commands end by Ctrl-C only.
+	// Server is set if the commands run until Ctrl-C.
 	Stays bool
 }
 
@@ -35,7 +35,7 @@ var (
 	fence = "```"
 )
 
-// Path reads the blocks of a path from a Markdown file, in their order.
+// ReadPath returns the blocks of the named path from a Markdown file, in order.
 func Path(file, name string) ([]Block, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -51,12 +51,12 @@ func Path(file, name string) ([]Block, error) {
 	return all[name], nil
 }
 
-// parse finds the blocks of all paths. A mark that says nothing that is known, or has no block, is an error: a typing
-// error must not take a command out of the test.
+// parse returns the blocks of each path. A marker that is malformed or has no block is an error, so that a typo cannot
+// remove a command from the test.
 func parse(text string) (map[string][]Block, error) {
 	paths := map[string][]Block{}
-	var marked []string // the last mark's parts, until its block begins
-	var open *Block     // the marked block that is being read
+	var marked []string // submatches of the last marker, until its block begins
+	var open *Block     // the marked block being read
 	var path string
 	inside := false
 	for i, line := range strings.Split(text, "\n") {
@@ -93,7 +93,7 @@ func parse(text string) (map[string][]Block, error) {
 	return paths, nil
 }
 
-// Commands are the lines of a block without their comments.
+// Commands returns the block's non-empty lines, with shell comments removed.
 func (b Block) Commands() []string {
 	var commands []string
 	for line := range strings.Lines(b.Text) {
@@ -105,7 +105,7 @@ func (b Block) Commands() []string {
 	return commands
 }
 
-// Without leaves out the line of a command that is run elsewhere. It is an error if there is none.
+// OmitCommand returns a copy of blocks without the lines that run command. It fails if there is no such line.
 func Without(blocks []Block, command string) ([]Block, error) {
 	var rest []Block
 	found := false
@@ -127,7 +127,7 @@ func Without(blocks []Block, command string) ([]Block, error) {
 	return rest, nil
 }
 
-// Shown checks each block's output against its regular expressions.
+// CheckOutput checks each block's output against its regular expressions.
 func Shown(blocks []Block, printed []string, want [][]string) error {
 	if len(printed) != len(want) {
 		return fmt.Errorf("the path has %d blocks, and this test knows of %d", len(printed), len(want))

@@ -15,7 +15,7 @@ import (
 const (
 	root   = "../.."
 	readme = "README.md"
-	// tested is run by .ci/run itself; run here as well, it would run its own test.
+	// omittedCommand has its own step in .ci/run, so TestLaptop does not repeat it.
 	tested = "make test"
 )
 
@@ -57,7 +57,7 @@ func TestOmittedCommandRunsInCI(t *testing.T) {
 	}
 }
 
-// TestImage: the cluster's path names the reader's image once, and the brokers' sample has what the reader replaces.
+// The cluster path must contain the placeholder image once, and the FelixBroker sample the image that users replace.
 func TestImage(t *testing.T) {
 	n := 0
 	for _, b := range path(t, ClusterPage, Cluster) {

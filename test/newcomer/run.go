@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// Shell is where a path is run.
+// Shell is the environment in which blocks run.
 type Shell struct {
-	Dir string   // the checkout
-	Env []string // what the terminals begin with
+	Dir string   // working directory: the root of the checkout
+	Env []string // initial environment of each terminal
 	// Ready reports whether a server's output shows that it has started.
 	Ready func(printed string) bool
 }
@@ -57,10 +57,10 @@ func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 	return finish(nil)
 }
 
-// border parts the output of one block from that of the next.
+// outputSeparator separates the output of consecutive blocks.
 const border = "\x1e"
 
-// terminal runs blocks in one bash, in which what one sets the next one has.
+// runScript runs blocks in one bash process, so that they share variables, and returns the output of each.
 func (s Shell) terminal(ctx context.Context, blocks []Block) ([]string, error) {
 	var script strings.Builder
 	for i, b := range blocks {
@@ -88,7 +88,8 @@ func (s Shell) terminal(ctx context.Context, blocks []Block) ([]string, error) {
 	return printed, err
 }
 
-// bash is one that ends at the first command that fails, has nothing to read, and is a process group.
+// bashCommand returns a command that runs script in its own process group, with empty input, and exits at the first
+// failure.
 func (s Shell) bash(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = s.Dir, s.Env
@@ -98,7 +99,7 @@ func (s Shell) bash(ctx context.Context, script string) *exec.Cmd {
 	return cmd
 }
 
-// terminal that stays open.
+// terminal is a running server block.
 type terminal struct {
 	block Block
 	cmd   *exec.Cmd
@@ -106,7 +107,7 @@ type terminal struct {
 	ended chan error
 }
 
-// stay opens a terminal, and returns when what it prints lets the reader go on.
+// startServer runs b in a new terminal and waits until s.Ready accepts its output.
 func (s Shell) stay(ctx context.Context, b Block) (*terminal, error) {
 	t := &terminal{block: b, cmd: s.bash(ctx, b.Text), out: &watched{changed: make(chan struct{}, 1)}, ended: make(chan error, 1)}
 	t.cmd.Stdout, t.cmd.Stderr = t.out, t.out
@@ -141,7 +142,7 @@ func (t *terminal) stop() error {
 	}
 	late := time.AfterFunc(stopTimeout, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })
 	defer late.Stop()
-	// bash itself dies of the signal when the command that it waits for has ended.
+	// bash itself is terminated by SIGINT once its foreground command has exited, which counts as a clean exit.
 	err := <-t.ended
 	var exit *exec.ExitError
 	if status, ok := syscall.WaitStatus(0), false; errors.As(err, &exit) {
@@ -155,7 +156,7 @@ func (t *terminal) stop() error {
 	return nil
 }
 
-// watched is a buffer that tells when it has grown.
+// notifyingBuffer is a concurrency-safe buffer that signals changed on every write.
 type watched struct {
 	mu      sync.Mutex
 	text    bytes.Buffer

@@ -13,11 +13,11 @@ func shell(t *testing.T) Shell {
 	return Shell{Dir: t.TempDir(), Env: os.Environ(), Ready: func(out string) bool { return strings.Contains(out, "here") }}
 }
 
-// What a block sets the next one has, unless a terminal that stays is between them; that one is ended, and waited for.
+// Blocks share variables unless a server block separates them. Run stops the server and waits for it to exit.
 func TestRun(t *testing.T) {
 	s := shell(t)
 	got, err := s.Run(t.Context(), []Block{
-		{Text: "x=1; cat\n"}, // nothing to read
+		{Text: "x=1; cat\n"}, // standard input is empty
 		{Text: "echo $x\n"},
 		{Text: "trap 'echo ended >end; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true},
 		{Text: "package a\n", File: "a/a.go"},
@@ -39,7 +39,7 @@ func TestRunStopsServerBeforeStartingNext(t *testing.T) {
 	}
 }
 
-// A command that fails ends the path, also in the middle of a pipe, and is named.
+// A failed command, even inside a pipeline, stops the run, and the error identifies its block.
 func TestRunFails(t *testing.T) {
 	for name, blocks := range map[string][]Block{
 		"command": {{Text: "true\n", Line: 3}, {Text: "false\necho not reached >no\n", Line: 7}, {Text: "echo not reached >no\n"}},
