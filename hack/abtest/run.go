@@ -31,7 +31,7 @@ func newSide(name, command string, shared []string) (side, error) {
 func (s side) measure(ctx context.Context, timeout time.Duration, metrics []metric, errOut io.Writer) ([]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...) //nolint:gosec // running what the caller names is the purpose
+	cmd := exec.CommandContext(ctx, s.argv[0], s.argv[1:]...) //nolint:gosec // this tool exists to run the user's commands
 	// The command may start a broker, so it runs in its own process group and a timeout kills the whole group.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -16,7 +16,7 @@ func (s sample) mean() float64 {
 	return sum / float64(len(s))
 }
 
-// stddev is the sample standard deviation (n-1).
+// stddev returns the sample standard deviation, with Bessel's correction.
 func (s sample) stddev() float64 {
 	m := s.mean()
 	var sum float64
@@ -41,7 +41,7 @@ func (s sample) median() float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// welch is the result of Welch's t-test: unequal variances, two-sided.
+// welchResult is the result of a two-sided Welch's t-test, which allows unequal variances.
 type welch struct {
 	t, df, p float64
 }
@@ -58,8 +58,8 @@ func welchTest(a, b sample) welch {
 	return welch{t: t, df: df, p: pValue(t, df)}
 }
 
-// paired is the result of a paired t-test on the log ratios b/a of adjacent runs: the ratio, its confidence interval,
-// and the standard deviation of one pair's log ratio.
+// pairedResult is the result of a paired t-test on the log ratios b/a of adjacent runs. low and high are the confidence
+// interval of ratio, and spread is the standard deviation of the log ratios.
 type paired struct {
 	ratio, low, high float64
 	p, spread        float64
@@ -99,7 +99,7 @@ func runsNeeded(cv float64, arms int) int {
 	return max(2, int(math.Ceil(float64(arms)*root*root)))
 }
 
-// tExact and pExact handle samples with zero variance, for which a t-test would divide by zero.
+// zeroVarianceT and zeroVarianceP return t and p for samples with zero variance, where a t-test would divide by zero.
 func tExact(diff float64) float64 {
 	if diff == 0 {
 		return 0

@@ -2,7 +2,7 @@ package main
 
 import "math"
 
-// pValue is the two-sided probability of a |t| at least this large under Student's t-distribution.
+// pValue returns the two-sided p-value of t under Student's t-distribution with df degrees of freedom.
 func pValue(t, df float64) float64 {
 	if math.IsNaN(t) || math.IsNaN(df) {
 		return 1
@@ -10,7 +10,7 @@ func pValue(t, df float64) float64 {
 	return betaInc(df/2, 0.5, df/(df+t*t))
 }
 
-// tQuantile is the t below which a share p >= 0.5 of the distribution lies, found by bisection.
+// tQuantile returns the p-quantile of Student's t-distribution by bisection. p must be at least 0.5.
 func tQuantile(p, df float64) float64 {
 	low, high := 0.0, 1e6
 	for range 200 {

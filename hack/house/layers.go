@@ -51,7 +51,7 @@ var layers = map[string]int{
 	"broker/catalog": 2,
 	"broker/auth":    2,
 	"broker/peer":    2,
-	"client":         2, // relays use it to reach their upstream
+	"client":         2, // relays use the client to reach their upstream
 
 	"internal/shardstate": 1,
 

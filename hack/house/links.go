@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// manualPath matches a file of the manual named by its path from the repository root, as comments, messages and
-// chart values do. A path that continues another one, such as a URL, does not match.
+// manualPath matches a documentation path relative to the repository root, as used in comments, messages and chart
+// values. It does not match the tail of a longer path or URL.
 var manualPath = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./)(docs/[\w/-]+\.(?:md|yaml)\b(?:#[\w-]+)?)`)
 
 // linkTargets indexes the files, directories and headings that a link may point to.

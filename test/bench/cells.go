@@ -24,7 +24,7 @@ type command struct {
 	singleProc bool // also run the load generator with GOMAXPROCS=1
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
-	// derive, if set, adds figures that are computed from the reported ones.
+	// derive, if set, adds metrics that are computed from the reported ones.
 	derive func(metrics)
 }
 
@@ -44,7 +44,7 @@ type value struct {
 	inverse bool
 }
 
-// relation is the comparison between a cell's result and its limit.
+// relation is the comparison between a cell's result and its threshold.
 type relation uint8
 
 const (
@@ -54,8 +54,8 @@ const (
 	reportOnly
 )
 
-// cell defines a row of the table. The limit applies to the ratio of product to reference, or to the product's value if
-// there is no reference.
+// cell defines a row of the table. limit is the threshold for the ratio of product (Felix) to reference, or for the
+// product's value if there is no reference.
 type cell struct {
 	group     string
 	name      string
@@ -75,7 +75,7 @@ const (
 	js   = "JetStream+TLS"
 	jsaw = "JetStream+TLS sync_always"
 	jsr3 = "JetStream+TLS R3 sync_always"
-	// forwarded is Felix reached through a follower.
+	// felixViaFollower names the run in which Felix is reached through a follower.
 	forwarded = "felix, forwarded"
 )
 
@@ -147,7 +147,8 @@ func size(n int) string {
 
 var caseSets []func(settings, *plan)
 
-// addCases adds a file's cases to the plan. The result allows a call at package level.
+// addCases registers a function that adds cases to the plan. It returns a value so that it can be called in a
+// package-level variable declaration.
 func addCases(add func(settings, *plan)) bool {
 	caseSets = append(caseSets, add)
 	return true

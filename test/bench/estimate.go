@@ -9,7 +9,7 @@ const (
 	relaysKey   = "relays_per_million"
 )
 
-// estimateRelays extrapolates a paced fan-out linearly to a million subscribers.
+// estimateRelays adds to m the number of relays needed for a million subscribers, by linear extrapolation.
 func (w workload) estimateRelays(m metrics) {
 	cores := m[efficiency.key] * float64(w.rate) // CPU seconds per million deliveries, times millions per second
 	memory := m[residentSet.key] / float64(w.subscribers) * 1e6

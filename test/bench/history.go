@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// openRaw opens the file that runs are appended to. It returns the file's runs if keep is set, and empties it otherwise.
+// openRaw opens the -raw results file for appending. If keep is set, it returns the stored runs. Otherwise it truncates
+// the file.
 func openRaw(name string, keep bool) (*os.File, []result, error) {
 	flags := os.O_RDWR | os.O_CREATE | os.O_APPEND
 	if !keep {
@@ -32,7 +33,7 @@ func openRaw(name string, keep bool) (*os.File, []result, error) {
 	}
 }
 
-// current drops each group's runs that precede its last fresh start.
+// dropSuperseded returns the results without those that precede their group's last Fresh result.
 func current(all []result) []result {
 	var kept []result
 	for _, r := range all {
@@ -44,7 +45,7 @@ func current(all []result) []result {
 	return kept
 }
 
-// roundsDone returns the number of rounds of each group.
+// roundsDone returns the number of completed rounds of each group.
 func roundsDone(results []result) map[string]int {
 	done := map[string]int{}
 	for _, r := range results {

@@ -23,7 +23,7 @@ var alias = map[string]string{
 	"send_cpu_s/Mframe": "broker_cpu_s_per_mdeliveries",
 }
 
-// parseLine reads the last line of a reference program.
+// parseLine parses the name=value pairs on the last line of a reference program's output.
 func parseLine(out []byte) (metrics, error) {
 	lines := bytes.Split(bytes.TrimSpace(out), []byte("\n"))
 	m := metrics{}

@@ -22,7 +22,7 @@ var _ = addCases(func(s settings, p *plan) {
 		target{measure: measure{"server CPU", "s", "broker_cpu_s", false, atMost}})
 
 	const failover, kills = compared + "failover", 5
-	s.duration = 4 * time.Second // for a second of steady traffic before each kill
+	s.duration = 4 * time.Second // allows a second of steady traffic before each kill
 	p.groups = append(p.groups, group{name: failover, once: true, commands: s.overEachTransport("failover", "--kills", strconv.Itoa(kills))})
 	for i, t := range transports {
 		p.judge(failover, fmt.Sprintf("leader kill to next record at felix sub: median of %d, %s", kills, t), "ms",

@@ -34,7 +34,7 @@ type runner struct {
 	timeout time.Duration
 	raw     io.Writer // receives a JSON line for each run
 	log     io.Writer
-	done    map[string]int // earlier rounds of each group, which the new ones continue
+	done    map[string]int // number of earlier rounds of each group; new rounds are numbered from there
 }
 
 // usable returns the commands of g whose tools are available.
@@ -79,7 +79,7 @@ func (r *runner) rounds(ctx context.Context, groups []group, n int) ([]result, e
 	return all, nil
 }
 
-// run runs a command once.
+// run executes c once and parses its output. A failure is stored in the result's Error field.
 func (r *runner) run(ctx context.Context, c command) result {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 
 const centrifuge = "centrifuge"
 
-// Server-Sent Events. One load generator drives both servers.
+// These cases measure Server-Sent Events. The same load generator drives Felix and centrifuge.
 var _ = addCases(func(s settings, p *plan) {
 	ours := func(load ...string) command {
 		return s.peer(prod, slices.Concat(load, []string{"--felix", s.binary})...)

@@ -40,9 +40,9 @@ func median(v []float64) float64 {
 // row is a cell with its results.
 type row struct {
 	cell
-	product, reference float64 // medians
-	judged             float64 // the ratio, or the product's value
-	low, high          float64 // range of judged over the individual rounds
+	product, reference float64 // medians over the rounds
+	judged             float64 // the value compared with the threshold: the ratio, or product if there is no reference
+	low, high          float64 // range of outcome over the individual rounds
 	rounds             int
 	verdict            string
 	missing            bool // the cell could not be measured on this host

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// compared is the prefix of the groups of `make bench-compare`.
+	// comparePrefix starts the name of every group that `make bench-compare` runs.
 	compared = "compare: "
 	// connectionsConfig is relative to the repository's root.
 	connectionsConfig = "test/bench/connections.yaml"
@@ -38,7 +38,7 @@ var (
 	medianLatency = measure{"median latency", "us", "p50_from_send_us", false, atMost}
 )
 
-// factors has a value for each of transports.
+// factors has one value per entry of transports.
 type factors = [len(transports)]float64
 
 // target is the factor by which Felix should be better than the peer. A factor of 0 only reports the ratio.
@@ -90,7 +90,8 @@ func (p *plan) againstNATS(s settings, w workload, targets ...target) {
 	p.group(name, slices.Insert(commands, 1, s.peer(nats, append([]string{"fanout"}, load...)...))...)
 }
 
-// versus adds a row for each target and transport. The group has the commands of overEachTransport and one named peer.
+// versus adds a row for each target and transport. The group must contain the commands from overEachTransport and a
+// command with the name given by peer.
 func (p *plan) versus(group, label, peer string, targets ...target) {
 	for _, want := range targets {
 		for i, t := range transports {

@@ -1,2 +1,2 @@
-// Package ports gives tests in other modules the port reservation that Felix's own tests take from internal/testkit.
+// Package ports exposes the port reservation of internal/testkit to tests in other modules.
 package ports

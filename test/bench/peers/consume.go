@@ -52,13 +52,13 @@ func (d *deployment) createConsumer(ctx context.Context) (jetstream.Consumer, er
 	return js.Consumer(ctx, streamName, cfg.Durable)
 }
 
-// drainConsumer returns when the server reports that all records are acknowledged. It prefetches as many as Felix's client.
+// drainConsumer consumes until the server reports all records as acknowledged. Its prefetch matches Felix's client.
 func drainConsumer(ctx context.Context, consumer jetstream.Consumer, records int) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	received, all := 0, make(chan struct{})
 	running, err := consumer.Consume(func(m jetstream.Msg) {
-		_ = m.Ack() // a failure keeps the acknowledgement floor low
+		_ = m.Ack() // a failed ack stalls the acknowledgement floor, which is checked below
 		if received++; received == records {
 			close(all)
 		}

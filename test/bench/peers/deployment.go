@@ -15,8 +15,8 @@ import (
 type deployment struct {
 	processes []*process
 	tls       *tls.Config
-	addr      string // where new connections go
-	dir       string // empty without JetStream
+	addr      string // address for new connections
+	dir       string // data directory; empty without JetStream
 }
 
 // startServer starts core NATS.
@@ -79,7 +79,7 @@ func (d *deployment) connect(more ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(d.addr, append([]nats.Option{nats.Secure(d.tls), nats.Timeout(timeout), nats.NoReconnect()}, more...)...)
 }
 
-// usage returns the sum over all servers.
+// usage returns the total CPU time and RSS of all servers.
 func (d *deployment) usage() (usage, error) { return d.ask(request{}) }
 
 func (d *deployment) ask(r request) (sum usage, _ error) {

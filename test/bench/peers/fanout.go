@@ -28,7 +28,7 @@ var _ = register("fanout", func(f *flag.FlagSet) scenario {
 
 type subscriber struct {
 	received  atomic.Int64
-	latencies []time.Duration // of a paced load
+	latencies []time.Duration // recorded only if the load is rate-limited
 }
 
 // load is a publisher and its subscribers, each with its own connection.

@@ -33,7 +33,8 @@ type scenario func(context.Context, options) (metrics, error)
 
 var scenarios = map[string]func(*flag.FlagSet) scenario{}
 
-// register adds a subcommand. setup declares its flags. The result allows a call at package level.
+// register adds a subcommand whose flags setup declares. It returns a value so that it can be called in a package-level
+// variable declaration.
 func register(name string, setup func(*flag.FlagSet) scenario) bool {
 	scenarios[name] = setup
 	return true

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// measure sends r to the servers, runs work, which returns the number of operations, and reports their rate and cost.
+// measure sends r to the servers, runs work, and returns the throughput and server cost. work returns its operation
+// count.
 func (d *deployment) measure(r request, work func() (int, error)) (metrics, error) {
 	before, err := d.ask(r)
 	if err != nil {
@@ -27,7 +28,7 @@ func (d *deployment) measure(r request, work func() (int, error)) (metrics, erro
 	}, err
 }
 
-// closedLoop has each worker repeat op during the warm-up and the measurement.
+// closedLoop calls op repeatedly on each worker. It returns the throughput and latency after the warm-up.
 func closedLoop(o options, d *deployment, workers int, op func(worker int) error) (metrics, error) {
 	var latencies []time.Duration
 	phase := func(duration time.Duration) (int, error) {

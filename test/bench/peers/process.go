@@ -8,14 +8,14 @@ import (
 	"os/exec"
 )
 
-// process is a child that runs serve.
+// process is a child process that runs a NATS server through serve.
 type process struct {
 	cmd *exec.Cmd
 	in  io.Writer
 	out *json.Decoder
 }
 
-// startProcess does not wait for the server. The response to the first request shows that it is ready.
+// startProcess starts a server process. The server is ready once it has responded to the first request.
 func startProcess(cfg serverConfig) (*process, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -48,6 +48,6 @@ func (p *process) ask(r request) (u usage, err error) {
 }
 
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have exited
-	_ = p.cmd.Wait()         // reports the kill
+	_ = p.cmd.Process.Kill() // the process may already have exited
+	_ = p.cmd.Wait()         // the error only reports the kill
 }

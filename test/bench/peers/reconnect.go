@@ -21,7 +21,7 @@ var _ = register("reconnect", func(f *flag.FlagSet) scenario {
 		defer func() { err = errors.Join(err, srv.stop()) }()
 		l := &load{options: o, fanout: int(*fanout)}
 		resubscribed := make(chan error, l.fanout)
-		// Like Felix's client, these resume TLS sessions and do not wait for the default of 2 s.
+		// Like Felix's client, the subscribers resume TLS sessions and retry sooner than the NATS default of 2 s.
 		err = l.subscribe(srv, func(c *nats.Options) error {
 			c.AllowReconnect, c.MaxReconnect, c.ReconnectWait, c.ReconnectJitterTLS = true, -1, 100*time.Millisecond, time.Second
 			c.TLSConfig = c.TLSConfig.Clone()

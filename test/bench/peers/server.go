@@ -34,7 +34,8 @@ type usage struct {
 	At  time.Time
 }
 
-// serve reads a serverConfig, and then prints its usage for each request until the input ends.
+// serve runs a NATS server with the serverConfig read from standard input. It then prints its resource usage for each
+// request until the input ends.
 func serve() error {
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	var cfg serverConfig
@@ -79,7 +80,7 @@ func (c serverConfig) start() (*server.Server, error) {
 	o := &server.Options{
 		ServerName: localAddr(c.Port), Host: "127.0.0.1", Port: c.Port, NoLog: true, NoSigs: true,
 		TLSConfig: conf, TLSTimeout: timeout.Seconds(),
-		DisableShortFirstPing: true, // a cost of connecting, which would fall into the measurement
+		DisableShortFirstPing: true, // the early ping is a connection cost that would distort the measurement
 
 		JetStream: c.StoreDir != "", StoreDir: c.StoreDir, SyncAlways: c.SyncAlways,
 	}

@@ -19,7 +19,7 @@ const (
 	sseMarker = "~"
 	// sseBatch is the number of records in a saturating publish. Two batches are in flight.
 	sseBatch = 64
-	// stallBytes is several times what the socket buffers of a subscriber that does not read hold.
+	// stallBytes is several times the socket buffer capacity of a stalled subscriber.
 	stallBytes = 1 << 20
 	sseDialers = 8
 )
@@ -144,7 +144,7 @@ func (l *sseLoad) measure(ctx context.Context) (metrics, error) {
 	}, errors.Join(err, beforeErr, afterErr)
 }
 
-// measureStall compares the rate beside n stalled subscribers with the mean of the rates before and after.
+// measureStall compares the delivery rate while n subscribers are stalled with the mean of the rates before and after.
 func (l *sseLoad) measureStall(ctx context.Context, n int) (metrics, error) {
 	before, err := l.measure(ctx)
 	if err != nil {

@@ -25,14 +25,15 @@ const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
 // sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
 type sseServer struct {
 	dir, addr, token string
-	records, events  string // paths
+	records, events  string // URL paths for publishing and subscribing
 	tls              *tls.Config
 	client           *http.Client
 	cmd              *exec.Cmd
-	writeDelay       time.Duration // of centrifuge
+	writeDelay       time.Duration // applies only to centrifuge
 }
 
-// start runs centrifuge if felix, the path of the binary, is empty. The caller must call stop, even after an error.
+// start runs the binary at the path felix, or centrifuge if felix is empty. The caller must call stop even after an
+// error.
 func (s *sseServer) start(ctx context.Context, parent, felix string) (err error) {
 	if s.dir, err = os.MkdirTemp(parent, "sse"); err != nil {
 		return err
@@ -110,10 +111,10 @@ func (s *sseServer) run(ctx context.Context, program string, args ...string) err
 
 func (s *sseServer) stop() {
 	if s.cmd != nil {
-		_ = s.cmd.Process.Kill() // it may have exited
-		_ = s.cmd.Wait()         // reports the kill
+		_ = s.cmd.Process.Kill() // the process may already have exited
+		_ = s.cmd.Wait()         // the error only reports the kill
 	}
-	_ = os.RemoveAll(s.dir) // temporary
+	_ = os.RemoveAll(s.dir) // best-effort cleanup of a temporary directory
 }
 
 func (s *sseServer) dial(ctx context.Context) (net.Conn, error) {

@@ -19,7 +19,7 @@ import (
 // for concurrent use.
 type Cache struct {
 	clock, puts           atomic.Int64
-	acknowledged, watched sync.Map // the version of each value
+	acknowledged, watched sync.Map // map each written value to its version
 
 	mu      sync.Mutex
 	ops     []porcupine.Operation
@@ -35,7 +35,7 @@ func cacheNumber(value []byte) int64 {
 func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPause time.Duration, readOnly bool) {
 	seen := map[string]client.CacheEntry{}
 	for key := 0; ctx.Err() == nil; time.Sleep(time.Duration(rng.Int64N(int64(maxPause)))) {
-		if rng.IntN(4) == 0 { // rarely enough for conditions to hold
+		if rng.IntN(4) == 0 { // change keys rarely, so that conditional writes often succeed
 			// The keys shift over time, because the check is exponential in a key's unknown outcomes.
 			key = int(h.puts.Load()/25) + rng.IntN(8)
 		}
@@ -46,7 +46,7 @@ func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPa
 		call := h.clock.Add(1)
 		err := h.execute(ctx, c, &op, call, seen)
 		op.applied, op.unknown = err == nil, errors.Is(err, client.ErrOutcomeUnknown)
-		// Any other error promises that nothing was written, which the check verifies by omission.
+		// Any other error guarantees that nothing was written. Omitting the operation makes the check verify that.
 		if op.applied || op.unknown || errors.As(err, new(*client.CacheConflictError)) {
 			h.record(op, call)
 		}

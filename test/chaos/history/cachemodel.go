@@ -20,8 +20,8 @@ const (
 	counterAdd
 )
 
-// cacheOp is an operation and its outcome. Each put writes a unique positive number, which stands
-// for its version in conditions. 0 is an absent key.
+// cacheOp is an operation and its outcome. Each put writes a unique positive number, which the model also uses as the
+// version for conditional writes. The value 0 means that the key is absent.
 type cacheOp struct {
 	kind          cacheOpKind
 	key           string

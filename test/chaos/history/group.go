@@ -47,7 +47,7 @@ func (g *Group) Acks() int {
 	return g.acks
 }
 
-// Delivered records a delivery by a poll that was sent when Acks returned sent.
+// Delivered records a delivery. sent is the value of Acks at the time the poll request was sent.
 func (g *Group) Delivered(id string, attempt uint32, sent int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -16,8 +16,8 @@ const maxLinear = 1500
 type input struct {
 	kind   opKind
 	offset uint64
-	// after is the offset that follows the preceding record. Offsets from after up to offset are control records.
-	// Knowing it prunes every order that contradicts the log.
+	// prevEnd is the offset after the preceding record, so the offsets in [prevEnd, offset) are control records. It
+	// lets the search prune every order that contradicts the log.
 	after uint64
 }
 
@@ -89,7 +89,7 @@ func operations(h History) map[Shard][]porcupine.Operation {
 	return all
 }
 
-// withAppends drops the reads whose append is not in ops, and sets input.after for the remaining operations.
+// withAppends drops the reads whose append is not in ops, and sets prevEnd for the remaining operations.
 func withAppends(ops []porcupine.Operation) []porcupine.Operation {
 	var appended []uint64
 	for _, o := range ops {

@@ -16,11 +16,11 @@ type ID struct {
 // String describes the record.
 func (i ID) String() string { return fmt.Sprintf("record %d of source %d", i.Number, i.Source) }
 
-// Head is the size of the smallest payload.
+// Head is the size of the header that encodes a payload's ID, and therefore the minimum payload size.
 const Head = 12
 
-// pattern fills a payload after its head. It is 256 bytes longer than the largest record, because the starting position
-// varies.
+// fillPattern supplies the payload bytes after the header. It is 256 bytes longer than the largest record, because each
+// record starts at a different position in it.
 var pattern = func() []byte {
 	b := make([]byte, 1<<20+256)
 	for i := range b {

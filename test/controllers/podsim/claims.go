@@ -87,7 +87,7 @@ func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.Persist
 		Spec: corev1.PersistentVolumeSpec{
 			Capacity:    corev1.ResourceList{corev1.ResourceStorage: claim.Spec.Resources.Requests[corev1.ResourceStorage]},
 			AccessModes: claim.Spec.AccessModes,
-			// As for a provisioned volume. The default is Retain.
+			// Dynamically provisioned volumes use Delete, whereas the API default is Retain.
 			PersistentVolumeReclaimPolicy: corev1.PersistentVolumeReclaimDelete,
 			PersistentVolumeSource: corev1.PersistentVolumeSource{
 				HostPath: &corev1.HostPathVolumeSource{Path: "/nowhere"},

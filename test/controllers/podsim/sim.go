@@ -34,7 +34,7 @@ type Sim struct {
 	brokers   Brokers
 	wake      chan struct{}
 
-	mu      sync.Mutex // guards the following fields; never held during a call
+	mu      sync.Mutex // guards the following fields; never held during an API request
 	running map[string]process
 	faults  faults
 }

@@ -55,7 +55,7 @@ func New(run string, publishers int) *Ledger {
 	return l
 }
 
-// runHash returns the value that starts every record of a run.
+// runHash returns the hash of a run's name, which is the first header field of its records.
 func runHash(run string) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(run))

@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/test/e2e/report"
 )
 
-// crowd runs many subscribers of a stream's first shard over several connections. Another load client, identified by
-// --run, publishes the records.
+// subscriberPool runs many subscribers of a stream's first shard over several connections. Another load client,
+// identified by --run, publishes the records.
 type crowd struct {
 	settings
 	progress
@@ -52,7 +52,7 @@ func (c *crowd) report() report.Report {
 	return out
 }
 
-// work receives records until the crowd is stopped. If one subscriber fails, all of them stop.
+// execute receives records until the pool is stopped. If one subscriber fails, all of them stop.
 func (c *crowd) work(ctx context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -78,8 +78,7 @@ func (c *crowd) work(ctx context.Context) {
 // errStopped is the cancellation cause of a normal stop.
 var errStopped = errors.New("told to stop")
 
-// runConnection runs one client with every c.connections-th subscriber, starting at first. It passes their errors to
-// fail.
+// runConnection runs subscribers first, first+c.connections, and so on, on one client. It passes their errors to fail.
 func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) {
 	cl, err := c.dial(ctx)
 	if err != nil {

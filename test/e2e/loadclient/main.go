@@ -44,7 +44,7 @@ type settings struct {
 	timeout           time.Duration
 }
 
-// workload is a run or a crowd.
+// workload is implemented by run and subscriberPool.
 type workload interface {
 	work(ctx context.Context)
 	stop()

@@ -25,7 +25,7 @@ type run struct {
 	// progress.mu guards the following fields.
 	audited   uint64
 	auditLost uint64
-	auditBad  [2]uint64 // repeated, misplaced
+	auditBad  [2]uint64 // duplicate and misplaced records found by the audit
 }
 
 func newRun(s settings, log *slog.Logger) *run {
@@ -44,7 +44,7 @@ func (r *run) report() report.Report {
 	return out
 }
 
-// work executes the run and stores its result.
+// execute performs the run and stores its result.
 func (r *run) work(ctx context.Context) { r.finish(r.execute(ctx)) }
 
 func (r *run) execute(ctx context.Context) error {

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// lifetime allows for a build with cold caches.
+	// maxLifetime limits how long a process may run. It allows for a build with cold caches.
 	lifetime = 20 * time.Minute
-	// exitTimeout is how long Wait waits.
+	// exitTimeout limits how long Wait waits for a process to exit.
 	exitTimeout = 2 * time.Minute
-	// logTail is how much of a process's standard error a failed test prints.
+	// logTailBytes is the number of trailing bytes of standard error that a failed test prints.
 	logTail = 3000
 )
 
@@ -134,7 +134,7 @@ func (p *Process) Wait(t testing.TB) error {
 	return p.err
 }
 
-// buffer can be read while a process writes to it.
+// syncBuffer is an output buffer that can be read while a process writes to it.
 type buffer struct {
 	mu   sync.Mutex
 	text strings.Builder
