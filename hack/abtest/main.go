@@ -42,7 +42,7 @@ type options struct {
 	a, b    side
 }
 
-func parse(args []string, errOut io.Writer) (options, error) {
+func parseFlags(args []string, errOut io.Writer) (options, error) {
 	flags := flag.NewFlagSet("abtest", flag.ContinueOnError)
 	flags.SetOutput(errOut)
 	var (
@@ -93,7 +93,7 @@ func parse(args []string, errOut io.Writer) (options, error) {
 }
 
 func run(ctx context.Context, args []string, out, errOut io.Writer) error {
-	o, err := parse(args, errOut)
+	o, err := parseFlags(args, errOut)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) error {
 		return err
 	}
 	for i, m := range o.metrics {
-		report(out, m.name, a[i], b[i], o.alpha)
+		printReport(out, m.name, a[i], b[i], o.alpha)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func TestInterleaveStops(t *testing.T) {
 
 func TestParseReportsEveryProblem(t *testing.T) {
 	var errOut bytes.Buffer
-	_, err := parse([]string{"-n", "1", "-alpha", "2", "-metric", "(", "-a", "x"}, &errOut)
+	_, err := parseFlags([]string{"-n", "1", "-alpha", "2", "-metric", "(", "-a", "x"}, &errOut)
 	if _, ok := errors.AsType[*usageError](err); !ok {
 		t.Fatalf("error %v, want a usage error", err)
 	}

@@ -5,14 +5,14 @@ import (
 	"io"
 )
 
-// report prints the statistics and the verdict for the two samples of one metric.
-func report(w io.Writer, name string, a, b sample, alpha float64) {
+// printReport prints the statistics and the verdict for the two samples of one metric.
+func printReport(w io.Writer, name string, a, b sample, alpha float64) {
 	fmt.Fprintf(w, "%s\n", name)
 	fmt.Fprintf(w, "  A       median %.5g  mean %.5g  cv %.2f%%\n", a.median(), a.mean(), 100*a.cv())
 	fmt.Fprintf(w, "  B       median %.5g  mean %.5g  cv %.2f%%\n", b.median(), b.mean(), 100*b.cv())
 
 	wt := welchTest(a, b)
-	fmt.Fprintf(w, "  welch   %s  t=%.2f  df=%.1f  p=%.4f\n", ratio(a, b), wt.t, wt.df, wt.p)
+	fmt.Fprintf(w, "  welch   %s  t=%.2f  df=%.1f  p=%.4f\n", formatRatio(a, b), wt.t, wt.df, wt.p)
 
 	pt, ok := pairedTest(a, b, alpha)
 	if !ok {
@@ -25,7 +25,7 @@ func report(w io.Writer, name string, a, b sample, alpha float64) {
 		verdict(pt.p, alpha), runsNeeded(pt.spread, 1), runsNeeded((a.cv()+b.cv())/2, 2))
 }
 
-func ratio(a, b sample) string {
+func formatRatio(a, b sample) string {
 	if a.mean() == 0 {
 		return fmt.Sprintf("B-A=%.4g", b.mean())
 	}

@@ -42,35 +42,35 @@ func (s sample) median() float64 {
 }
 
 // welchResult is the result of a two-sided Welch's t-test, which allows unequal variances.
-type welch struct {
+type welchResult struct {
 	t, df, p float64
 }
 
-func welchTest(a, b sample) welch {
+func welchTest(a, b sample) welchResult {
 	na, nb := float64(len(a)), float64(len(b))
 	va, vb := a.stddev()*a.stddev()/na, b.stddev()*b.stddev()/nb
 	diff := b.mean() - a.mean()
 	if va+vb == 0 {
-		return welch{t: tExact(diff), df: na + nb - 2, p: pExact(diff)}
+		return welchResult{t: zeroVarianceT(diff), df: na + nb - 2, p: zeroVarianceP(diff)}
 	}
 	t := diff / math.Sqrt(va+vb)
 	df := (va + vb) * (va + vb) / (va*va/(na-1) + vb*vb/(nb-1))
-	return welch{t: t, df: df, p: pValue(t, df)}
+	return welchResult{t: t, df: df, p: pValue(t, df)}
 }
 
 // pairedResult is the result of a paired t-test on the log ratios b/a of adjacent runs. low and high are the confidence
 // interval of ratio, and spread is the standard deviation of the log ratios.
-type paired struct {
+type pairedResult struct {
 	ratio, low, high float64
 	p, spread        float64
 }
 
 // pairedTest returns false if a value is not positive, such as a drop count of 0, because it has no logarithm.
-func pairedTest(a, b sample, alpha float64) (paired, bool) {
+func pairedTest(a, b sample, alpha float64) (pairedResult, bool) {
 	logs := make(sample, len(a))
 	for i := range a {
 		if a[i] <= 0 || b[i] <= 0 {
-			return paired{}, false
+			return pairedResult{}, false
 		}
 		logs[i] = math.Log(b[i] / a[i])
 	}
@@ -78,11 +78,11 @@ func pairedTest(a, b sample, alpha float64) (paired, bool) {
 	mean, sd := logs.mean(), logs.stddev()
 	if sd == 0 {
 		r := math.Exp(mean)
-		return paired{ratio: r, low: r, high: r, p: pExact(mean)}, true
+		return pairedResult{ratio: r, low: r, high: r, p: zeroVarianceP(mean)}, true
 	}
 	se := sd / math.Sqrt(n)
 	half := tQuantile(1-alpha/2, n-1) * se
-	return paired{
+	return pairedResult{
 		ratio:  math.Exp(mean),
 		low:    math.Exp(mean - half),
 		high:   math.Exp(mean + half),
@@ -100,14 +100,14 @@ func runsNeeded(cv float64, arms int) int {
 }
 
 // zeroVarianceT and zeroVarianceP return t and p for samples with zero variance, where a t-test would divide by zero.
-func tExact(diff float64) float64 {
+func zeroVarianceT(diff float64) float64 {
 	if diff == 0 {
 		return 0
 	}
 	return math.Inf(int(math.Copysign(1, diff)))
 }
 
-func pExact(diff float64) float64 {
+func zeroVarianceP(diff float64) float64 {
 	if diff == 0 {
 		return 1
 	}

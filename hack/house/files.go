@@ -14,15 +14,15 @@ const (
 	generatedTag = "// Code generated "
 )
 
-// file is a Go file of the repository.
-type file struct {
+// goFile is a Go file of the repository.
+type goFile struct {
 	path      string
 	lines     int
 	generated bool
 }
 
-// tooLong returns the files that exceed their limit, and the source files that only exceed reviewLimit.
-func tooLong(files []file) (failed, listed []string) {
+// checkFileLengths returns the files that exceed their limit, and the source files that only exceed reviewLimit.
+func checkFileLengths(files []goFile) (failed, listed []string) {
 	for _, f := range files {
 		limit := sourceLimit
 		if strings.HasSuffix(f.path, "_test.go") {

@@ -30,20 +30,20 @@ func read(t *testing.T, path string) []byte {
 }
 
 func TestFileLength(t *testing.T) {
-	var files []file
+	var files []goFile
 	for _, path := range tracked(t) {
 		if filepath.Ext(path) != ".go" {
 			continue
 		}
 		text := read(t, path)
 		header, _, _ := strings.Cut("\n"+string(text), "\npackage ") // a build constraint may precede the tag
-		files = append(files, file{
+		files = append(files, goFile{
 			path:      path,
 			lines:     bytes.Count(text, []byte("\n")),
 			generated: strings.Contains(header, "\n"+generatedTag),
 		})
 	}
-	failed, listed := tooLong(files)
+	failed, listed := checkFileLengths(files)
 	for _, f := range listed {
 		t.Logf("%s: more than %d needs a reason in review", f, reviewLimit)
 	}
@@ -53,7 +53,7 @@ func TestFileLength(t *testing.T) {
 }
 
 func TestTooLong(t *testing.T) {
-	failed, listed := tooLong([]file{
+	failed, listed := checkFileLengths([]goFile{
 		{path: "short.go", lines: 600},
 		{path: "long.go", lines: 601},
 		{path: "longest.go", lines: 1000},

@@ -180,8 +180,8 @@ var allowedModules = map[string][]string{
 	"broker/quorum":    {"github.com/hashicorp/go-hclog", "github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2", "go.etcd.io/bbolt"},
 }
 
-// testOnly lists the packages that product code must not import.
-var testOnly = []string{
+// testOnlyPackages lists the packages that product code must not import.
+var testOnlyPackages = []string{
 	"testing",
 	"github.com/google/go-cmp/cmp",
 	"go.uber.org/goleak",
@@ -216,7 +216,7 @@ func layerViolations(packages []pkg, standard map[string]bool) []string {
 			continue
 		}
 		for _, imported := range p.Imports {
-			if reason := forbidden(fromKey, imported, standard); reason != "" {
+			if reason := importViolation(fromKey, imported, standard); reason != "" {
 				violations = append(violations, fmt.Sprintf("%s imports %s: %s", from, strings.TrimPrefix(imported, module+"/"), reason))
 			}
 		}
@@ -243,9 +243,9 @@ func layerKey(path string) (string, bool) {
 	return "", false
 }
 
-// forbidden returns why a package under the entry fromKey must not import another package, or "" if it may.
-func forbidden(fromKey, imported string, standard map[string]bool) string {
-	for _, t := range testOnly {
+// importViolation returns why a package under the entry fromKey must not import another package, or "" if it may.
+func importViolation(fromKey, imported string, standard map[string]bool) string {
+	for _, t := range testOnlyPackages {
 		if imported == t || strings.HasPrefix(imported, t+"/") {
 			return "it is for tests"
 		}

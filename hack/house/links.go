@@ -34,7 +34,7 @@ func brokenLinks(files map[string][]byte) []string {
 	var broken []string
 	for name, source := range files {
 		check := func(base, link string) {
-			if problem := targets.problem(base, link); problem != "" {
+			if problem := targets.checkLink(base, link); problem != "" {
 				broken = append(broken, fmt.Sprintf("%s: %s: %s", name, link, problem))
 			}
 		}
@@ -54,8 +54,8 @@ func brokenLinks(files map[string][]byte) []string {
 	return slices.Compact(broken)
 }
 
-// problem returns why a link in the file base is broken, or "" if it resolves.
-func (t linkTargets) problem(base, link string) string {
+// checkLink returns why a link in the file base is broken, or "" if it resolves.
+func (t linkTargets) checkLink(base, link string) string {
 	u, err := url.Parse(link)
 	if err != nil {
 		return "invalid URL"

@@ -18,9 +18,9 @@ func listedLocks(text []byte) []string {
 	return names
 }
 
-// locksOf returns the mutexes that a file declares, as package.Type.field. A mutex in an anonymous struct includes the
+// declaredLocks returns the mutexes that a file declares, as package.Type.field. A mutex in an anonymous struct includes the
 // name of the enclosing field. An embedded mutex is named after its type.
-func locksOf(f *ast.File, path string) []string {
+func declaredLocks(f *ast.File, path string) []string {
 	var names []string
 	for _, d := range f.Decls {
 		decl, ok := d.(*ast.GenDecl)
@@ -30,10 +30,10 @@ func locksOf(f *ast.File, path string) []string {
 		for _, s := range decl.Specs {
 			switch s := s.(type) {
 			case *ast.TypeSpec:
-				names = append(names, locksIn(s.Type, path+"."+s.Name.Name)...)
+				names = append(names, locksInType(s.Type, path+"."+s.Name.Name)...)
 			case *ast.ValueSpec:
 				for _, n := range s.Names {
-					names = append(names, locksIn(s.Type, path+"."+n.Name)...)
+					names = append(names, locksInType(s.Type, path+"."+n.Name)...)
 				}
 			}
 		}
@@ -41,10 +41,10 @@ func locksOf(f *ast.File, path string) []string {
 	return names
 }
 
-func locksIn(t ast.Expr, name string) []string {
+func locksInType(t ast.Expr, name string) []string {
 	switch t := t.(type) {
 	case *ast.StarExpr:
-		return locksIn(t.X, name)
+		return locksInType(t.X, name)
 	case *ast.SelectorExpr:
 		if pkg, ok := t.X.(*ast.Ident); ok && (pkg.Name == "sync" || pkg.Name == "iolock") && slices.Contains([]string{"Mutex", "RWMutex"}, t.Sel.Name) {
 			return []string{name}
@@ -53,10 +53,10 @@ func locksIn(t ast.Expr, name string) []string {
 		var names []string
 		for _, f := range t.Fields.List {
 			for _, n := range f.Names {
-				names = append(names, locksIn(f.Type, name+"."+n.Name)...)
+				names = append(names, locksInType(f.Type, name+"."+n.Name)...)
 			}
 			if sel, ok := f.Type.(*ast.SelectorExpr); ok && len(f.Names) == 0 {
-				names = append(names, locksIn(sel, name+"."+sel.Sel.Name)...)
+				names = append(names, locksInType(sel, name+"."+sel.Sel.Name)...)
 			}
 		}
 		return names

@@ -28,7 +28,7 @@ func TestLocks(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, name := range locksOf(f, filepath.ToSlash(folder)) {
+			for _, name := range declaredLocks(f, filepath.ToSlash(folder)) {
 				if !documented[name] {
 					t.Errorf("docs/internals/locks.md has no line for %s: what it guards, and where it stands in the order", name)
 				}
@@ -66,7 +66,7 @@ type free struct{ once sync.Once }
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := locksOf(f, "broker/x")
+	got := declaredLocks(f, "broker/x")
 	want := []string{"broker/x.global", "broker/x.plain.mu", "broker/x.nested.subs.mu", "broker/x.nested.Mutex", "broker/x.nested.other"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("locks (-want +got)\n%s", diff)

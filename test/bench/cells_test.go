@@ -7,7 +7,9 @@ import (
 	"time"
 )
 
-func testPlan() *plan { return newPlan(settings{duration: time.Second, dir: "d", idle: 10, many: 20}) }
+func testPlan() *plan {
+	return newPlan(settings{duration: time.Second, dir: "d", idleSubscribers: 10, manySubscribers: 20})
+}
 
 // Every cell refers to an existing group and its commands, and every command is used by a cell.
 func TestPlanIsConsistent(t *testing.T) {
@@ -22,7 +24,7 @@ func TestPlanIsConsistent(t *testing.T) {
 			commands[key] = false
 		}
 	}
-	use := func(c cell, v value) {
+	use := func(c cell, v metricRef) {
 		key := [2]string{c.group, v.command}
 		if _, ok := commands[key]; !ok {
 			t.Errorf("cell %q needs %v, which is not run", c.name, key)
@@ -60,7 +62,7 @@ func TestPlanPassesItsSettings(t *testing.T) {
 }
 
 func TestOnly(t *testing.T) {
-	p := testPlan().only(regexp.MustCompile("^ping"))
+	p := testPlan().filter(regexp.MustCompile("^ping"))
 	if len(p.groups) != 1 || len(p.cells) != 2 {
 		t.Errorf("%d groups, %d cells", len(p.groups), len(p.cells))
 	}

@@ -34,7 +34,7 @@ func openRaw(name string, keep bool) (*os.File, []result, error) {
 }
 
 // dropSuperseded returns the results without those that precede their group's last Fresh result.
-func current(all []result) []result {
+func dropSuperseded(all []result) []result {
 	var kept []result
 	for _, r := range all {
 		if r.Fresh {

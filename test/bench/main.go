@@ -34,8 +34,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	n := f.Int("n", 5, "number of rounds")
 	f.DurationVar(&s.duration, "duration", time.Second, "publishing time of a run")
 	f.StringVar(&s.dir, "dir", "", "data directory for Felix and the reference programs (default: the temporary directory)")
-	f.IntVar(&s.idle, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest fan-out and the reconnect case")
-	f.IntVar(&s.many, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced fan-out")
+	f.IntVar(&s.idleSubscribers, "idle", 10000, "number of subscriptions in the idle case, and of connections in the largest fan-out and the reconnect case")
+	f.IntVar(&s.manySubscribers, "many", 1000, "number of subscriptions in the case where 10% stall, and of connections in the paced fan-out")
 	f.IntVar(&s.streams, "streams", 10000, "number of streams in the many-streams cases, which are compared with a tenth as many")
 	only := f.String("only", "", "run only groups whose name matches this regular expression")
 	list := f.Bool("list", false, "print the commands without running them")
@@ -63,9 +63,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	all := newPlan(s)
 	if *compare {
-		all = all.only(regexp.MustCompile("^" + compared))
+		all = all.filter(regexp.MustCompile("^" + comparePrefix))
 	}
-	p := all.only(filter)
+	p := all.filter(filter)
 	if p.groups = slices.DeleteFunc(p.groups, func(g group) bool { return skipped.MatchString(g.name) }); len(p.groups) == 0 {
 		return errors.New("no group matches; -list prints their names")
 	}
@@ -87,10 +87,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		r.raw = file
 	}
 	if *extend {
-		r.done = roundsDone(current(earlier))
+		r.earlierRounds = roundsDone(dropSuperseded(earlier))
 	}
-	results, err := r.rounds(ctx, p.groups, *n)
-	if results = current(append(earlier, results...)); len(results) == 0 {
+	results, err := r.runRounds(ctx, p.groups, *n)
+	if results = dropSuperseded(append(earlier, results...)); len(results) == 0 {
 		return errors.Join(err, errors.New("nothing was run"))
 	}
 	h := header{date: time.Now().Format(time.DateOnly), version: versionOf(results), host: describeHost(ctx), duration: s.duration.String()}
@@ -98,7 +98,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	done := roundsDone(results)
 	for _, c := range all.cells {
 		if n := done[c.group]; n > 0 {
-			row := judge(c, results)
+			row := evaluateCell(c, results)
 			row.rounds, h.rounds = n, max(h.rounds, n)
 			rows = append(rows, row)
 		}
@@ -115,8 +115,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return err
 }
 
-// only returns a plan with the groups that match filter, and their cells.
-func (p *plan) only(filter *regexp.Regexp) *plan {
+// filter returns a plan with the groups that match filter, and their cells.
+func (p *plan) filter(filter *regexp.Regexp) *plan {
 	out := &plan{}
 	for _, g := range p.groups {
 		if filter.MatchString(g.name) {

@@ -13,11 +13,11 @@ import (
 // metrics are a run's results, under the keys of Felix's report regardless of the tool.
 type metrics map[string]float64
 
-// pair matches a name=value pair in the output of a reference program.
-var pair = regexp.MustCompile(`(\S+?)=([-+0-9.eE]+)(?:\s|$)`)
+// pairPattern matches a name=value pair in the output of a reference program.
+var pairPattern = regexp.MustCompile(`(\S+?)=([-+0-9.eE]+)(?:\s|$)`)
 
-// alias maps the metric names of reference programs to Felix's.
-var alias = map[string]string{
+// metricAliases maps the metric names of reference programs to Felix's.
+var metricAliases = map[string]string{
 	"frames/s":          "msgs_per_s",
 	"MB/s":              "mb_per_s",
 	"send_cpu_s/Mframe": "broker_cpu_s_per_mdeliveries",
@@ -27,13 +27,13 @@ var alias = map[string]string{
 func parseLine(out []byte) (metrics, error) {
 	lines := bytes.Split(bytes.TrimSpace(out), []byte("\n"))
 	m := metrics{}
-	for _, kv := range pair.FindAllSubmatch(lines[len(lines)-1], -1) {
+	for _, kv := range pairPattern.FindAllSubmatch(lines[len(lines)-1], -1) {
 		f, err := strconv.ParseFloat(string(kv[2]), 64)
 		if err != nil {
 			continue // matches the pattern but is not a number
 		}
 		name := string(kv[1])
-		if a, ok := alias[name]; ok {
+		if a, ok := metricAliases[name]; ok {
 			name = a
 		}
 		m[name] = f

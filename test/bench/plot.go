@@ -10,9 +10,9 @@ import (
 // advantage returns the factor by which Felix is better than the reference.
 func (r *row) advantage() float64 {
 	if r.relation == atMost {
-		return 1 / r.judged
+		return 1 / r.outcome
 	}
-	return r.judged
+	return r.outcome
 }
 
 // plot returns an SVG bar chart of the rows that have a ratio with a known direction.

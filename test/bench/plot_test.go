@@ -14,9 +14,9 @@ func TestPlotShowsBetterAsLonger(t *testing.T) {
 		Text []string `xml:"text"`
 	}
 	testkit.Must(t, xml.Unmarshal(plot([]row{
-		{cell: cell{name: "rate <tcp>", relation: atLeast}, product: 4, reference: 1, judged: 4, verdict: "met"},
-		{cell: cell{name: "latency", relation: atMost}, product: 2, reference: 1, judged: 2, verdict: "missed"},
-		{cell: cell{name: "no reference"}, product: 1, judged: 1, verdict: "met"},
+		{cell: cell{name: "rate <tcp>", relation: atLeast}, product: 4, reference: 1, outcome: 4, verdict: "met"},
+		{cell: cell{name: "latency", relation: atMost}, product: 2, reference: 1, outcome: 2, verdict: "missed"},
+		{cell: cell{name: "no reference"}, product: 1, outcome: 1, verdict: "met"},
 		{cell: cell{name: "skipped"}, verdict: "not run"},
 	}), &svg))
 	if diff := cmp.Diff([]string{"rate <tcp>", "4.00×", "latency", "0.50×"}, svg.Text[1:]); diff != "" {

@@ -7,10 +7,10 @@ var _ = addCases(func(s settings, p *plan) {
 	for _, c := range []struct {
 		durability, peer, replicas string
 		want                       factors
-	}{{"durable", jsaw, "1", factors{14, 14}}, {"quorum", jsr3, "3", factors{3, 2.5}}} {
-		name := compared + c.durability + " publish"
+	}{{"durable", jetStreamSync, "1", factors{14, 14}}, {"quorum", jetStreamR3, "3", factors{3, 2.5}}} {
+		name := comparePrefix + c.durability + " publish"
 		commands := s.overEachTransport(slices.Concat(load, []string{"--durability", c.durability})...)
-		p.group(name, slices.Insert(commands, 1, s.peer(c.peer, slices.Concat(load, []string{"--replicas", c.replicas})...))...)
-		p.versus(name, c.durability+", 64 publishers x 256 B", c.peer, target{throughput, c.want})
+		p.addGroup(name, slices.Insert(commands, 1, s.peerCommand(c.peer, slices.Concat(load, []string{"--replicas", c.replicas})...))...)
+		p.addPeerCells(name, c.durability+", 64 publishers x 256 B", c.peer, target{throughput, c.want})
 	}
 })

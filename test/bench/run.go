@@ -30,15 +30,15 @@ type result struct {
 }
 
 type runner struct {
-	paths   map[tool]string // a tool without a path is skipped
-	timeout time.Duration
-	raw     io.Writer // receives a JSON line for each run
-	log     io.Writer
-	done    map[string]int // number of earlier rounds of each group; new rounds are numbered from there
+	paths         map[tool]string // a tool without a path is skipped
+	timeout       time.Duration
+	raw           io.Writer // receives a JSON line for each run
+	log           io.Writer
+	earlierRounds map[string]int // number of earlier rounds of each group; new rounds are numbered from there
 }
 
-// usable returns the commands of g whose tools are available.
-func (r *runner) usable(g group) []command {
+// runnableCommands returns the commands of g whose tools are available.
+func (r *runner) runnableCommands(g group) []command {
 	var cs []command
 	for _, c := range g.commands {
 		if r.paths[c.tool] != "" {
@@ -48,16 +48,16 @@ func (r *runner) usable(g group) []command {
 	return cs
 }
 
-// rounds runs every group n times. The order within a group reverses between rounds.
-func (r *runner) rounds(ctx context.Context, groups []group, n int) ([]result, error) {
+// runRounds runs every group n times. The order within a group reverses between rounds.
+func (r *runner) runRounds(ctx context.Context, groups []group, n int) ([]result, error) {
 	var all []result
 	for round := range n {
 		for _, g := range groups {
-			number := r.done[g.name] + round
-			if g.once && number > 0 {
+			number := r.earlierRounds[g.name] + round
+			if g.firstRoundOnly && number > 0 {
 				continue
 			}
-			cs := r.usable(g)
+			cs := r.runnableCommands(g)
 			for i := range cs {
 				c := cs[i]
 				if number%2 == 1 {

@@ -46,9 +46,9 @@ func TestRoundsAlternateOrder(t *testing.T) {
 	groups := []group{
 		{name: "g", commands: []command{{name: "a", tool: quiclimit}, {name: "b", tool: quiclimit}, {name: "x", tool: peers}}},
 		{name: "h", commands: []command{{name: "c", tool: quiclimit, args: []string{"fail"}}}},
-		{name: "once", commands: []command{{name: "d", tool: quiclimit}}, once: true},
+		{name: "once", commands: []command{{name: "d", tool: quiclimit}}, firstRoundOnly: true},
 	}
-	results, err := r.rounds(t.Context(), groups, 2)
+	results, err := r.runRounds(t.Context(), groups, 2)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestRunStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := &runner{paths: map[tool]string{quiclimit: self(t)}, timeout: time.Minute, raw: io.Discard, log: io.Discard}
-	results, err := r.rounds(ctx, []group{{name: "g", commands: []command{{name: "a", tool: quiclimit}}}}, 3)
+	results, err := r.runRounds(ctx, []group{{name: "g", commands: []command{{name: "a", tool: quiclimit}}}}, 3)
 	if err == nil || len(results) != 0 {
 		t.Errorf("%d results, %v", len(results), err)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // samples returns the value of v in each round of a group, and the errors of the runs that did not produce it.
-func samples(results []result, group string, v value) (all []float64, failed []string) {
+func samples(results []result, group string, v metricRef) (all []float64, failed []string) {
 	for _, r := range results {
 		if r.Group != group || r.Command != v.command {
 			continue
@@ -41,7 +41,7 @@ func median(v []float64) float64 {
 type row struct {
 	cell
 	product, reference float64 // medians over the rounds
-	judged             float64 // the value compared with the threshold: the ratio, or product if there is no reference
+	outcome            float64 // the value compared with the threshold: the ratio, or product if there is no reference
 	low, high          float64 // range of outcome over the individual rounds
 	rounds             int
 	verdict            string
@@ -49,7 +49,7 @@ type row struct {
 	failed             bool // a Felix run failed, or the result is outside its threshold
 }
 
-func judge(c cell, results []result) row {
+func evaluateCell(c cell, results []result) row {
 	r := row{cell: c}
 	product, failed := samples(results, c.group, c.product)
 	if len(failed) > 0 {
@@ -61,7 +61,7 @@ func judge(c cell, results []result) row {
 		return r
 	}
 	r.product = median(product)
-	r.judged, r.low, r.high = r.product, slices.Min(product), slices.Max(product)
+	r.outcome, r.low, r.high = r.product, slices.Min(product), slices.Max(product)
 	if c.reference != nil {
 		reference, failed := samples(results, c.group, *c.reference)
 		if len(reference) == 0 {
@@ -72,20 +72,20 @@ func judge(c cell, results []result) row {
 			return r
 		}
 		r.reference = median(reference)
-		r.judged = r.product / r.reference
-		r.low, r.high = spread(product, reference)
+		r.outcome = r.product / r.reference
+		r.low, r.high = ratioRange(product, reference)
 	}
 	if r.verdict = "met"; c.relation == reportOnly {
 		r.verdict = "told"
 	}
-	if c.relation == atLeast && r.judged < c.limit || c.relation == atMost && r.judged > c.limit {
+	if c.relation == atLeast && r.outcome < c.limit || c.relation == atMost && r.outcome > c.limit {
 		r.verdict, r.failed = "missed", true
 	}
 	return r
 }
 
-// spread returns the lowest and highest per-round ratio of a to b, over the rounds that both have.
-func spread(a, b []float64) (low, high float64) {
+// ratioRange returns the lowest and highest per-round ratio of a to b, over the rounds that both have.
+func ratioRange(a, b []float64) (low, high float64) {
 	low, high = math.Inf(1), math.Inf(-1)
 	for i := range min(len(a), len(b)) {
 		low, high = min(low, a[i]/b[i]), max(high, a[i]/b[i])
@@ -120,9 +120,9 @@ func (r *row) productText() string {
 	if !r.measured() {
 		return "–"
 	}
-	s := quantity(r.product, r.unit)
+	s := formatQuantity(r.product, r.unit)
 	if r.cell.reference == nil {
-		s += fmt.Sprintf(" [%s … %s]", quantity(r.low, r.unit), quantity(r.high, r.unit))
+		s += fmt.Sprintf(" [%s … %s]", formatQuantity(r.low, r.unit), formatQuantity(r.high, r.unit))
 	}
 	return s
 }
@@ -134,14 +134,14 @@ func (r *row) referenceText() string {
 	case !r.measured():
 		return r.cell.reference.command
 	}
-	return r.cell.reference.command + ": " + quantity(r.reference, r.unit)
+	return r.cell.reference.command + ": " + formatQuantity(r.reference, r.unit)
 }
 
 func (r *row) ratioText() string {
 	if r.cell.reference == nil || !r.measured() {
 		return "–"
 	}
-	return fmt.Sprintf("%s [%s … %s]", quantity(r.judged, ""), quantity(r.low, ""), quantity(r.high, ""))
+	return fmt.Sprintf("%s [%s … %s]", formatQuantity(r.outcome, ""), formatQuantity(r.low, ""), formatQuantity(r.high, ""))
 }
 
 // noteText explains why a row has no figures, or fewer runs than the table's header states.
@@ -175,13 +175,13 @@ func (r *row) thresholdText() string {
 		sign = "≤"
 	}
 	if r.cell.reference == nil {
-		return sign + " " + quantity(r.limit, r.unit)
+		return sign + " " + formatQuantity(r.limit, r.unit)
 	}
 	return fmt.Sprintf("%s %.3g×", sign, r.limit)
 }
 
-// quantity formats v with about three significant digits and a readable unit.
-func quantity(v float64, unit string) string {
+// formatQuantity formats v with about three significant digits and a readable unit.
+func formatQuantity(v float64, unit string) string {
 	switch unit {
 	case "bytes":
 		if math.Abs(v) < 1<<20 {

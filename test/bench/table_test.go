@@ -19,15 +19,15 @@ func TestJudge(t *testing.T) {
 	const key = "msgs_per_s"
 	compare := func(r relation, limit float64) cell {
 		p := &plan{}
-		p.compare("g", "cell", "1/s", rate(prod), rate(nats), r, limit)
+		p.addRatioCell("g", "cell", "1/s", rate(felixName), rate(nats), r, limit)
 		return p.cells[0]
 	}
 	alone := func(r relation, limit float64) cell {
 		p := &plan{}
-		p.judge("g", "cell", "1/s", rate(prod), r, limit)
+		p.addThresholdCell("g", "cell", "1/s", rate(felixName), r, limit)
 		return p.cells[0]
 	}
-	product := runs("g", prod, key, 90, 100, 500)
+	product := runs("g", felixName, key, 90, 100, 500)
 	reference := runs("g", nats, key, 50, 10, 60)
 	for _, c := range []struct {
 		name    string
@@ -46,20 +46,20 @@ func TestJudge(t *testing.T) {
 		{name: "no reference", cell: compare(atLeast, 1), results: product, judged: 100, verdict: "no reference", missing: true},
 		{
 			name: "reference fails", cell: compare(atLeast, 1),
-			results: append(runs("g", prod, key, 1), result{Group: "g", Command: nats, Error: "exit status 1"}),
+			results: append(runs("g", felixName, key, 1), result{Group: "g", Command: nats, Error: "exit status 1"}),
 			judged:  1, verdict: "reference failed: exit status 1", missing: true,
 		},
 		{
 			name: "product fails once", cell: compare(atLeast, 1),
-			results: append(product, result{Group: "g", Command: prod, Error: "3 records are unaccounted for", Metrics: metrics{key: 9}}),
+			results: append(product, result{Group: "g", Command: felixName, Error: "3 records are unaccounted for", Metrics: metrics{key: 9}}),
 			verdict: "FAILED: 3 records are unaccounted for", failed: true,
 		},
-		{name: "key missing", cell: alone(atLeast, 1), results: runs("g", prod, "other", 1), verdict: "FAILED: no msgs_per_s", failed: true},
-		{name: "other group", cell: alone(atLeast, 1), results: runs("h", prod, key, 1), verdict: "not run", missing: true},
+		{name: "key missing", cell: alone(atLeast, 1), results: runs("g", felixName, "other", 1), verdict: "FAILED: no msgs_per_s", failed: true},
+		{name: "other group", cell: alone(atLeast, 1), results: runs("h", felixName, key, 1), verdict: "not run", missing: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := judge(c.cell, c.results)
-			got := []any{r.judged, r.verdict, r.missing, r.failed}
+			r := evaluateCell(c.cell, c.results)
+			got := []any{r.outcome, r.verdict, r.missing, r.failed}
 			if diff := cmp.Diff(got, []any{c.judged, c.verdict, c.missing, c.failed}); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
@@ -68,7 +68,7 @@ func TestJudge(t *testing.T) {
 }
 
 func TestInverse(t *testing.T) {
-	got, failed := samples(runs("g", prod, "broker_cpu_s_per_mdeliveries", 2, 0), "g", perCPU(prod))
+	got, failed := samples(runs("g", felixName, "broker_cpu_s_per_mdeliveries", 2, 0), "g", perCPU(felixName))
 	if diff := cmp.Diff(got, []float64{5e5}); diff != "" || len(failed) != 1 {
 		t.Errorf("failed %q (-got +want)\n%s", failed, diff)
 	}
@@ -76,20 +76,20 @@ func TestInverse(t *testing.T) {
 
 func TestWriteTable(t *testing.T) {
 	p := &plan{}
-	p.compare("g", "fan-out", "1/s", rate(prod), rate(ring), atLeast, 0.75)
-	p.judge("g", "memory", "bytes", value{command: prod, key: "rss"}, atMost, 64<<20)
-	p.compare("h", "ping", "us", rate(prod), rate(nats), atMost, 1.25)
-	p.report("g", "all", "1/s", rate(prod), nil)
+	p.addRatioCell("g", "fan-out", "1/s", rate(felixName), rate(quicRing), atLeast, 0.75)
+	p.addThresholdCell("g", "memory", "bytes", metricRef{command: felixName, key: "rss"}, atMost, 64<<20)
+	p.addRatioCell("h", "ping", "us", rate(felixName), rate(nats), atMost, 1.25)
+	p.addReportCell("g", "all", "1/s", rate(felixName), nil)
 	results := []result{
-		{Group: "g", Command: prod, Metrics: metrics{"msgs_per_s": 40000, "rss": 2 << 20}},
-		{Group: "g", Command: prod, Metrics: metrics{"msgs_per_s": 44000, "rss": 4 << 20}},
-		{Group: "g", Command: ring, Metrics: metrics{"msgs_per_s": 50000}},
-		{Group: "g", Command: ring, Metrics: metrics{"msgs_per_s": 40000}},
-		{Group: "h", Command: prod, Metrics: metrics{"msgs_per_s": 300}},
+		{Group: "g", Command: felixName, Metrics: metrics{"msgs_per_s": 40000, "rss": 2 << 20}},
+		{Group: "g", Command: felixName, Metrics: metrics{"msgs_per_s": 44000, "rss": 4 << 20}},
+		{Group: "g", Command: quicRing, Metrics: metrics{"msgs_per_s": 50000}},
+		{Group: "g", Command: quicRing, Metrics: metrics{"msgs_per_s": 40000}},
+		{Group: "h", Command: felixName, Metrics: metrics{"msgs_per_s": 300}},
 	}
 	var rows []row
 	for _, c := range p.cells {
-		rows = append(rows, judge(c, results))
+		rows = append(rows, evaluateCell(c, results))
 	}
 	var out strings.Builder
 	writeTable(&out, header{date: "2026-11-30", version: "v1", host: "2 CPUs", rounds: 2, duration: "1s"}, rows)
@@ -109,14 +109,14 @@ func TestWriteTable(t *testing.T) {
 
 func TestCheckThresholds(t *testing.T) {
 	p := &plan{}
-	p.compare("g", "within", "1/s", rate(prod), rate(nats), atLeast, 0.5)
-	p.compare("g", "ratio", "1/s", rate(prod), rate(nats), atLeast, 0.75)
-	p.judge("g", "absolute", "1/s", rate(prod), atMost, 10)
-	p.judge("g", "memory", "bytes", value{command: prod, key: "rss"}, atMost, 1)
-	results := append(runs("g", prod, "msgs_per_s", 50), runs("g", nats, "msgs_per_s", 100)...)
+	p.addRatioCell("g", "within", "1/s", rate(felixName), rate(nats), atLeast, 0.5)
+	p.addRatioCell("g", "ratio", "1/s", rate(felixName), rate(nats), atLeast, 0.75)
+	p.addThresholdCell("g", "absolute", "1/s", rate(felixName), atMost, 10)
+	p.addThresholdCell("g", "memory", "bytes", metricRef{command: felixName, key: "rss"}, atMost, 1)
+	results := append(runs("g", felixName, "msgs_per_s", 50), runs("g", nats, "msgs_per_s", 100)...)
 	var rows []row
 	for _, c := range p.cells {
-		rows = append(rows, judge(c, results))
+		rows = append(rows, evaluateCell(c, results))
 	}
 	want := "ratio: expected ≥ 0.75×\nabsolute: expected ≤ 10/s\nmemory: FAILED: no rss"
 	if err := checkThresholds(rows); err == nil || err.Error() != want {
@@ -139,7 +139,7 @@ func TestQuantity(t *testing.T) {
 		{273.4, "us", "273 µs"},
 		{0, "records", "0 records"},
 	} {
-		if got := quantity(c.v, c.unit); got != c.want {
+		if got := formatQuantity(c.v, c.unit); got != c.want {
 			t.Errorf("quantity(%v, %q) = %q, want %q", c.v, c.unit, got, c.want)
 		}
 	}

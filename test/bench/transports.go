@@ -11,7 +11,7 @@ import (
 
 const (
 	// comparePrefix starts the name of every group that `make bench-compare` runs.
-	compared = "compare: "
+	comparePrefix = "compare: "
 	// connectionsConfig is relative to the repository's root.
 	connectionsConfig = "test/bench/connections.yaml"
 	// A paced fan-out needs several records, and time for both servers to settle after the handshakes.
@@ -24,18 +24,18 @@ var transports = [...]string{"tcp", "quic"}
 // workload is a fan-out with one connection per subscriber. A rate of 0 saturates the subscribers.
 type workload struct{ size, subscribers, rate int }
 
-// measure is a figure that both Felix and the peer report.
-type measure struct {
+// metricSpec is a figure that both Felix and the peer report.
+type metricSpec struct {
 	name, unit, key string
 	inverse         bool
 	relation        relation
 }
 
 var (
-	efficiency    = measure{"deliveries per CPU second", "1/s", "broker_cpu_s_per_mdeliveries", true, atLeast}
-	throughput    = measure{"throughput", "1/s", "msgs_per_s", false, atLeast}
-	residentSet   = measure{"server RSS", "bytes", "broker_rss_bytes", false, atMost}
-	medianLatency = measure{"median latency", "us", "p50_from_send_us", false, atMost}
+	efficiency    = metricSpec{"deliveries per CPU second", "1/s", "broker_cpu_s_per_mdeliveries", true, atLeast}
+	throughput    = metricSpec{"throughput", "1/s", "msgs_per_s", false, atLeast}
+	residentSet   = metricSpec{"server RSS", "bytes", "broker_rss_bytes", false, atMost}
+	medianLatency = metricSpec{"median latency", "us", "p50_from_send_us", false, atMost}
 )
 
 // factors has one value per entry of transports.
@@ -43,29 +43,29 @@ type factors = [len(transports)]float64
 
 // target is the factor by which Felix should be better than the peer. A factor of 0 only reports the ratio.
 type target struct {
-	measure
+	metricSpec
 	factors factors
 }
 
 // transportCases adds the cases of `make bench-compare`.
 func (s settings) transportCases(p *plan) {
 	memory := target{residentSet, [...]float64{1.3, 0.8}}
-	p.againstNATS(s, workload{256, 100, 0}, target{efficiency, [...]float64{6, 2.5}})
-	p.againstNATS(s, workload{4 << 10, 100, 0}, target{efficiency, [...]float64{2, 0.8}})
-	p.againstNATS(s, workload{64 << 10, 10, 0}, target{efficiency, [...]float64{1.2, 0.45}})
-	p.againstNATS(s, workload{256, s.many, 10}, target{efficiency, [...]float64{1.2, 0.7}}, memory)
-	p.againstNATS(s, workload{256, s.idle, 1}, target{measure: efficiency}, memory)
-	p.againstNATS(s, workload{256, 1, 500}, target{medianLatency, [...]float64{1, 0.7}})
+	p.addNATSFanout(s, workload{256, 100, 0}, target{efficiency, [...]float64{6, 2.5}})
+	p.addNATSFanout(s, workload{4 << 10, 100, 0}, target{efficiency, [...]float64{2, 0.8}})
+	p.addNATSFanout(s, workload{64 << 10, 10, 0}, target{efficiency, [...]float64{1.2, 0.45}})
+	p.addNATSFanout(s, workload{256, s.manySubscribers, 10}, target{efficiency, [...]float64{1.2, 0.7}}, memory)
+	p.addNATSFanout(s, workload{256, s.idleSubscribers, 1}, target{metricSpec: efficiency}, memory)
+	p.addNATSFanout(s, workload{256, 1, 500}, target{medianLatency, [...]float64{1, 0.7}})
 
-	const name = compared + "half stalled"
-	p.group(name, s.overEachTransport("slow", "--fanout", "100", "--stalled", "50", "--conns", "1")...)
+	const name = comparePrefix + "half stalled"
+	p.addGroup(name, s.overEachTransport("slow", "--fanout", "100", "--stalled", "50", "--conns", "1")...)
 	for _, t := range transports {
-		p.judge(name, "50 of 100 subscriptions stalled on one connection: share of rate kept, "+t, "",
-			value{command: t, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
+		p.addThresholdCell(name, "50 of 100 subscriptions stalled on one connection: share of rate kept, "+t, "",
+			metricRef{command: t, key: "slow.healthy_rate_kept"}, atLeast, 0.9)
 	}
 }
 
-func (p *plan) againstNATS(s settings, w workload, targets ...target) {
+func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 	scenario, label := "fanout", fmt.Sprintf("%d B x %d", w.size, w.subscribers)
 	if w.rate > 0 {
 		scenario, label = "latency", fmt.Sprintf("%s at %d/s", label, w.rate)
@@ -78,41 +78,41 @@ func (p *plan) againstNATS(s settings, w workload, targets ...target) {
 	window := min(4<<20, 200<<20/max(w.subscribers, 1))
 	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
 	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)
-	name := compared + "fan-out " + label
-	p.versus(name, label, nats, targets...)
+	name := comparePrefix + "fan-out " + label
+	p.addPeerCells(name, label, nats, targets...)
 	if w.rate > 0 && w.subscribers > 1 {
 		for i, t := range transports {
 			commands[i].derive = w.estimateRelays
-			p.report(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
-				value{command: t, key: relaysKey}, nil)
+			p.addReportCell(name, fmt.Sprintf("estimate: relays (4 cores, 8 GiB, half used) for 1M subscribers at %d/s, %s", w.rate, t), "",
+				metricRef{command: t, key: relaysKey}, nil)
 		}
 	}
-	p.group(name, slices.Insert(commands, 1, s.peer(nats, append([]string{"fanout"}, load...)...))...)
+	p.addGroup(name, slices.Insert(commands, 1, s.peerCommand(nats, append([]string{"fanout"}, load...)...))...)
 }
 
-// versus adds a row for each target and transport. The group must contain the commands from overEachTransport and a
+// addPeerCells adds a row for each target and transport. The group must contain the commands from overEachTransport and a
 // command with the name given by peer.
-func (p *plan) versus(group, label, peer string, targets ...target) {
+func (p *plan) addPeerCells(group, label, peer string, targets ...target) {
 	for _, want := range targets {
 		for i, t := range transports {
 			limit := cmp.Or(want.factors[i], math.SmallestNonzeroFloat32)
 			if want.relation == atMost {
 				limit = 1 / limit
 			}
-			p.compare(group, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
-				value{t, want.key, want.inverse}, value{peer, want.key, want.inverse}, want.relation, limit)
+			p.addRatioCell(group, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
+				metricRef{t, want.key, want.inverse}, metricRef{peer, want.key, want.inverse}, want.relation, limit)
 		}
 	}
 }
 
-func (s settings) timing() []string {
+func (s settings) timingFlags() []string {
 	return []string{"--duration", s.duration.String(), "--warmup", cmp.Or(s.warmup, s.duration/4).String()}
 }
 
 func (s settings) overEachTransport(args ...string) []command {
 	var commands []command
 	for _, t := range transports {
-		c := s.felix(slices.Concat(args, s.timing(), []string{"--transport", t})...)
+		c := s.felixCommand(slices.Concat(args, s.timingFlags(), []string{"--transport", t})...)
 		c.name = t
 		commands = append(commands, c)
 	}

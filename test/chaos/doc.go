@@ -1,7 +1,7 @@
 // Package chaos kills, pauses, partitions and administers brokers under load, and injects disk and clock faults. It then
 // checks the stored records against the publishers' acknowledgements and the subscribers' deliveries.
 //
-// The tests need the build tag chaos: run `make test-chaos`. These variables control them:
+// The tests need the build tag chaos: run `make test-chaos`. These variables control them (defaults in parentheses):
 //
 //	FELIX_SEED                 the seed of all random choices (1)
 //	CHAOS_FOR                  the real time that the three random-fault tests share for further seeds (0)

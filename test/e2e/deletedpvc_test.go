@@ -115,7 +115,7 @@ func (b *broker) awaitReason(t *testing.T, condition, reason string) {
 // followManual runs the marked commands of a page for the broker, in its namespace.
 func (b *broker) followManual(t *testing.T, page string) {
 	t.Helper()
-	blocks, err := newcomer.Path(page, newcomer.Cluster)
+	blocks, err := newcomer.ReadPath(page, newcomer.Cluster)
 	testkit.Must(t, err)
 	blocks[0].Text = strings.Replace(blocks[0].Text, "name=felix\n", "name="+b.name+"\n", 1)
 

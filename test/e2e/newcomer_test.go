@@ -33,7 +33,7 @@ func TestNewcomer(t *testing.T) {
 	mustHave(t, env.helm, "E2E_HELM")
 	mustHave(t, os.Getenv("E2E_PLUGIN"), "E2E_PLUGIN")
 	const root = "../.."
-	blocks, err := newcomer.Path(filepath.Join(root, newcomer.ClusterPage), newcomer.Cluster)
+	blocks, err := newcomer.ReadPath(filepath.Join(root, newcomer.ClusterPage), newcomer.Cluster)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestNewcomer(t *testing.T) {
 		},
 		{`"orders" deleted`, `"felix" deleted`, `"data-felix-2" deleted`, `release "felix" uninstalled`, `"felix-system" deleted`},
 	}
-	if err := newcomer.Shown(blocks, printed, want); err != nil {
+	if err := newcomer.CheckOutput(blocks, printed, want); err != nil {
 		t.Error(err)
 	}
 	left, err := kube.kube.CoreV1().PersistentVolumeClaims(newcomerNamespace).List(suiteCtx, metav1.ListOptions{})

@@ -63,7 +63,7 @@ func TestLaptop(t *testing.T) {
 	}
 	s := Shell{Dir: clone, Env: cleanEnv(), Ready: func(out string) bool { return strings.Contains(out, " is serving.") }}
 	for _, page := range pages(t) {
-		if expectedOutput[page] == nil && !strings.Contains(read(t, page), "<!-- test: "+Laptop) {
+		if expectedOutput[page] == nil && !strings.Contains(readFile(t, page), "<!-- test: "+Laptop) {
 			continue
 		}
 		t.Run(filepath.Base(page), func(t *testing.T) { runPage(ctx, t, s, page) })
@@ -80,9 +80,9 @@ func runPage(ctx context.Context, t *testing.T, s Shell, page string) {
 	if err := os.RemoveAll(filepath.Join(s.Dir, "data")); err != nil {
 		t.Fatal(err)
 	}
-	blocks, err := Path(filepath.Join(s.Dir, page), Laptop)
+	blocks, err := ReadPath(filepath.Join(s.Dir, page), Laptop)
 	if err == nil && page == readme {
-		blocks, err = Without(blocks, tested)
+		blocks, err = OmitCommand(blocks, omittedCommand)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func runPage(ctx context.Context, t *testing.T, s Shell, page string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Shown(blocks, printed, expectedOutput[page]); err != nil {
+	if err := CheckOutput(blocks, printed, expectedOutput[page]); err != nil {
 		t.Error(err)
 	}
 }

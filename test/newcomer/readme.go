@@ -27,16 +27,16 @@ type Block struct {
 	// File is the file to which Text is written. It is empty if Text contains commands.
 	File string
 	// Server is set if the commands run until Ctrl-C.
-	Stays bool
+	Server bool
 }
 
 var (
-	mark  = regexp.MustCompile(`^<!-- test: ([a-z]+)(, until Ctrl-C)?(?:, file ([a-z_./]+))? -->$`)
-	fence = "```"
+	markerPattern = regexp.MustCompile(`^<!-- test: ([a-z]+)(, until Ctrl-C)?(?:, file ([a-z_./]+))? -->$`)
+	fence         = "```"
 )
 
 // ReadPath returns the blocks of the named path from a Markdown file, in order.
-func Path(file, name string) ([]Block, error) {
+func ReadPath(file, name string) ([]Block, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
@@ -55,39 +55,39 @@ func Path(file, name string) ([]Block, error) {
 // remove a command from the test.
 func parse(text string) (map[string][]Block, error) {
 	paths := map[string][]Block{}
-	var marked []string // submatches of the last marker, until its block begins
-	var open *Block     // the marked block being read
+	var marker []string // submatches of the last marker, until its block begins
+	var current *Block  // the marked block being read
 	var path string
 	inside := false
 	for i, line := range strings.Split(text, "\n") {
 		fenced := strings.HasPrefix(line, fence)
 		switch {
 		case inside && fenced:
-			if inside = false; open != nil {
-				paths[path] = append(paths[path], *open)
-				open = nil
+			if inside = false; current != nil {
+				paths[path] = append(paths[path], *current)
+				current = nil
 			}
-		case inside && open != nil:
-			open.Text += line + "\n"
+		case inside && current != nil:
+			current.Text += line + "\n"
 		case inside:
 		case fenced:
-			if inside = true; marked != nil {
-				path = marked[1]
-				open = &Block{Line: i + 2, Stays: marked[2] != "", File: marked[3]}
-				marked = nil
+			if inside = true; marker != nil {
+				path = marker[1]
+				current = &Block{Line: i + 2, Server: marker[2] != "", File: marker[3]}
+				marker = nil
 			}
-		case marked != nil:
+		case marker != nil:
 			return nil, fmt.Errorf("%d: a block was to follow the mark in the line above", i+1)
 		case strings.HasPrefix(line, "<!-- test:"):
-			if marked = mark.FindStringSubmatch(line); marked == nil {
+			if marker = markerPattern.FindStringSubmatch(line); marker == nil {
 				return nil, fmt.Errorf("%d: %q is no mark", i+1, line)
 			}
-			if marked[1] != Laptop && marked[1] != Cluster {
-				return nil, fmt.Errorf("%d: there is no path %q", i+1, marked[1])
+			if marker[1] != Laptop && marker[1] != Cluster {
+				return nil, fmt.Errorf("%d: there is no path %q", i+1, marker[1])
 			}
 		}
 	}
-	if inside || marked != nil {
+	if inside || marker != nil {
 		return nil, fmt.Errorf("%d: the last block has no end", strings.Count(text, "\n"))
 	}
 	return paths, nil
@@ -106,7 +106,7 @@ func (b Block) Commands() []string {
 }
 
 // OmitCommand returns a copy of blocks without the lines that run command. It fails if there is no such line.
-func Without(blocks []Block, command string) ([]Block, error) {
+func OmitCommand(blocks []Block, command string) ([]Block, error) {
 	var rest []Block
 	found := false
 	for _, b := range blocks {
@@ -128,7 +128,7 @@ func Without(blocks []Block, command string) ([]Block, error) {
 }
 
 // CheckOutput checks each block's output against its regular expressions.
-func Shown(blocks []Block, printed []string, want [][]string) error {
+func CheckOutput(blocks []Block, printed []string, want [][]string) error {
 	if len(printed) != len(want) {
 		return fmt.Errorf("the path has %d blocks, and this test knows of %d", len(printed), len(want))
 	}

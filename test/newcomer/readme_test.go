@@ -16,10 +16,10 @@ const (
 	root   = "../.."
 	readme = "README.md"
 	// omittedCommand has its own step in .ci/run, so TestLaptop does not repeat it.
-	tested = "make test"
+	omittedCommand = "make test"
 )
 
-func read(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
@@ -38,9 +38,9 @@ func pages(t *testing.T) []string {
 	return append([]string{readme}, start...)
 }
 
-func path(t *testing.T, page, name string) []Block {
+func pathBlocks(t *testing.T, page, name string) []Block {
 	t.Helper()
-	blocks, err := Path(filepath.Join(root, page), name)
+	blocks, err := ReadPath(filepath.Join(root, page), name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,24 +49,24 @@ func path(t *testing.T, page, name string) []Block {
 
 // The one README command that TestLaptop omits must be a CI step.
 func TestOmittedCommandRunsInCI(t *testing.T) {
-	if _, err := Without(path(t, readme, Laptop), tested); err != nil {
+	if _, err := OmitCommand(pathBlocks(t, readme, Laptop), omittedCommand); err != nil {
 		t.Error(err)
 	}
-	if step := regexp.MustCompile(`(?m)^step [a-z]+ [0-9]+ ` + tested + `$`); !step.MatchString(read(t, ".ci/run")) {
-		t.Errorf(".ci/run has no step that runs %q", tested)
+	if step := regexp.MustCompile(`(?m)^step [a-z]+ [0-9]+ ` + omittedCommand + `$`); !step.MatchString(readFile(t, ".ci/run")) {
+		t.Errorf(".ci/run has no step that runs %q", omittedCommand)
 	}
 }
 
 // The cluster path must contain the placeholder image once, and the FelixBroker sample the image that users replace.
 func TestImage(t *testing.T) {
 	n := 0
-	for _, b := range path(t, ClusterPage, Cluster) {
+	for _, b := range pathBlocks(t, ClusterPage, Cluster) {
 		n += strings.Count(b.Text, Image)
 	}
 	if n != 1 {
 		t.Errorf("the cluster's path names %s %d times, want once", Image, n)
 	}
-	if sample := read(t, "config/samples/felixbroker.yaml"); strings.Count(sample, "image: felix:latest\n") != 1 {
+	if sample := readFile(t, "config/samples/felixbroker.yaml"); strings.Count(sample, "image: felix:latest\n") != 1 {
 		t.Errorf("config/samples/felixbroker.yaml:\n%s", sample)
 	}
 }
@@ -75,7 +75,7 @@ func TestImage(t *testing.T) {
 func TestReadmeMatchesKubernetesQuickStart(t *testing.T) {
 	commands := func(page string) []string {
 		var all []string
-		for _, b := range path(t, page, Cluster) {
+		for _, b := range pathBlocks(t, page, Cluster) {
 			all = append(all, b.Commands()...)
 		}
 		return all
@@ -89,9 +89,9 @@ func TestReadmeMatchesKubernetesQuickStart(t *testing.T) {
 
 // Every make target that a page mentions must appear in `make help`, as a target or as a binary of `make build`.
 func TestTargets(t *testing.T) {
-	makefile := read(t, "Makefile")
+	makefile := readFile(t, "Makefile")
 	for _, page := range pages(t) {
-		for _, m := range regexp.MustCompile("(?m)(?:`|^)make ([a-z0-9/-]+)").FindAllStringSubmatch(read(t, page), -1) {
+		for _, m := range regexp.MustCompile("(?m)(?:`|^)make ([a-z0-9/-]+)").FindAllStringSubmatch(readFile(t, page), -1) {
 			if !regexp.MustCompile(`(?m)^(` + m[1] + `:|build:.* ` + m[1] + ` ).*## `).MatchString(makefile) {
 				t.Errorf("%s mentions `make %s`, which the Makefile does not document", page, m[1])
 			}
@@ -108,7 +108,7 @@ func TestParse(t *testing.T) {
 	}, "\n")
 	got, err := parse(text)
 	want := map[string][]Block{
-		Laptop:  {{Line: 7, Text: "serve\n", Stays: true}, {Line: 17, Text: "package b\n", File: "a/b.go"}},
+		Laptop:  {{Line: 7, Text: "serve\n", Server: true}, {Line: 17, Text: "package b\n", File: "a/b.go"}},
 		Cluster: {{Line: 11, Text: "one # comment\n\ntwo\n"}},
 	}
 	if diff := cmp.Diff(got, want); err != nil || diff != "" {
@@ -117,11 +117,11 @@ func TestParse(t *testing.T) {
 	if diff := cmp.Diff(want[Cluster][0].Commands(), []string{"one", "two"}); diff != "" {
 		t.Error(diff)
 	}
-	less, err := Without(want[Cluster], "one")
+	less, err := OmitCommand(want[Cluster], "one")
 	if err != nil || less[0].Text != "\ntwo\n" || want[Cluster][0].Text == less[0].Text {
 		t.Errorf("without a line: %+v, %v", less, err)
 	}
-	if _, err := Without(want[Cluster], "three"); err == nil {
+	if _, err := OmitCommand(want[Cluster], "three"); err == nil {
 		t.Error("a line that is not there can be left out")
 	}
 	for _, wrong := range []string{

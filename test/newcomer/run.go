@@ -32,12 +32,12 @@ func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 	var server *terminal
 	finish := func(err error) ([]string, error) { return printed, errors.Join(err, server.stop()) }
 	for len(blocks) > 0 {
-		if b := blocks[0]; b.Stays {
+		if b := blocks[0]; b.Server {
 			err := server.stop()
 			if err != nil {
 				return printed, err
 			}
-			server, err = s.stay(ctx, b)
+			server, err = s.startServer(ctx, b)
 			if err != nil {
 				return finish(err)
 			}
@@ -45,10 +45,10 @@ func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 			continue
 		}
 		n := 1
-		for n < len(blocks) && !blocks[n].Stays {
+		for n < len(blocks) && !blocks[n].Server {
 			n++
 		}
-		out, err := s.terminal(ctx, blocks[:n])
+		out, err := s.runScript(ctx, blocks[:n])
 		printed, blocks = append(printed, out...), blocks[n:]
 		if err != nil {
 			return finish(err)
@@ -58,10 +58,10 @@ func (s Shell) Run(ctx context.Context, blocks []Block) ([]string, error) {
 }
 
 // outputSeparator separates the output of consecutive blocks.
-const border = "\x1e"
+const outputSeparator = "\x1e"
 
 // runScript runs blocks in one bash process, so that they share variables, and returns the output of each.
-func (s Shell) terminal(ctx context.Context, blocks []Block) ([]string, error) {
+func (s Shell) runScript(ctx context.Context, blocks []Block) ([]string, error) {
 	var script strings.Builder
 	for i, b := range blocks {
 		if i > 0 {
@@ -76,11 +76,11 @@ func (s Shell) terminal(ctx context.Context, blocks []Block) ([]string, error) {
 			return nil, err
 		}
 	}
-	cmd := s.bash(ctx, script.String())
+	cmd := s.bashCommand(ctx, script.String())
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Run()
-	printed := strings.Split(out.String(), border)
+	printed := strings.Split(out.String(), outputSeparator)
 	if err != nil {
 		last := blocks[len(printed)-1]
 		err = fmt.Errorf("the block at line %d: %w\n%s%s", last.Line, err, last.Text, printed[len(printed)-1])
@@ -90,7 +90,7 @@ func (s Shell) terminal(ctx context.Context, blocks []Block) ([]string, error) {
 
 // bashCommand returns a command that runs script in its own process group, with empty input, and exits at the first
 // failure.
-func (s Shell) bash(ctx context.Context, script string) *exec.Cmd {
+func (s Shell) bashCommand(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
 	cmd.Dir, cmd.Env = s.Dir, s.Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -101,31 +101,31 @@ func (s Shell) bash(ctx context.Context, script string) *exec.Cmd {
 
 // terminal is a running server block.
 type terminal struct {
-	block Block
-	cmd   *exec.Cmd
-	out   *watched
-	ended chan error
+	block  Block
+	cmd    *exec.Cmd
+	out    *notifyingBuffer
+	exited chan error
 }
 
 // startServer runs b in a new terminal and waits until s.Ready accepts its output.
-func (s Shell) stay(ctx context.Context, b Block) (*terminal, error) {
-	t := &terminal{block: b, cmd: s.bash(ctx, b.Text), out: &watched{changed: make(chan struct{}, 1)}, ended: make(chan error, 1)}
+func (s Shell) startServer(ctx context.Context, b Block) (*terminal, error) {
+	t := &terminal{block: b, cmd: s.bashCommand(ctx, b.Text), out: &notifyingBuffer{changed: make(chan struct{}, 1)}, exited: make(chan error, 1)}
 	t.cmd.Stdout, t.cmd.Stderr = t.out, t.out
 	if err := t.cmd.Start(); err != nil {
 		return nil, err
 	}
-	go func() { t.ended <- t.cmd.Wait() }()
+	go func() { t.exited <- t.cmd.Wait() }()
 	for !s.Ready(t.out.String()) {
 		select {
 		case <-t.out.changed:
-		case err := <-t.ended:
-			return nil, t.early(err)
+		case err := <-t.exited:
+			return nil, t.earlyExitError(err)
 		}
 	}
 	return t, nil
 }
 
-func (t *terminal) early(err error) error {
+func (t *terminal) earlyExitError(err error) error {
 	if err == nil {
 		err = errors.New("exit status 0")
 	}
@@ -138,12 +138,12 @@ func (t *terminal) stop() error {
 		return nil
 	}
 	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // already exited
-		return t.early(<-t.ended)
+		return t.earlyExitError(<-t.exited)
 	}
-	late := time.AfterFunc(stopTimeout, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })
-	defer late.Stop()
+	killTimer := time.AfterFunc(stopTimeout, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })
+	defer killTimer.Stop()
 	// bash itself is terminated by SIGINT once its foreground command has exited, which counts as a clean exit.
-	err := <-t.ended
+	err := <-t.exited
 	var exit *exec.ExitError
 	if status, ok := syscall.WaitStatus(0), false; errors.As(err, &exit) {
 		if status, ok = exit.Sys().(syscall.WaitStatus); ok && status.Signaled() && status.Signal() == syscall.SIGINT {
@@ -157,13 +157,13 @@ func (t *terminal) stop() error {
 }
 
 // notifyingBuffer is a concurrency-safe buffer that signals changed on every write.
-type watched struct {
+type notifyingBuffer struct {
 	mu      sync.Mutex
 	text    bytes.Buffer
 	changed chan struct{}
 }
 
-func (w *watched) Write(p []byte) (int, error) {
+func (w *notifyingBuffer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {
@@ -173,7 +173,7 @@ func (w *watched) Write(p []byte) (int, error) {
 	return w.text.Write(p)
 }
 
-func (w *watched) String() string {
+func (w *notifyingBuffer) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text.String()

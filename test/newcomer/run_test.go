@@ -9,17 +9,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func shell(t *testing.T) Shell {
+func newTestShell(t *testing.T) Shell {
 	return Shell{Dir: t.TempDir(), Env: os.Environ(), Ready: func(out string) bool { return strings.Contains(out, "here") }}
 }
 
 // Blocks share variables unless a server block separates them. Run stops the server and waits for it to exit.
 func TestRun(t *testing.T) {
-	s := shell(t)
+	s := newTestShell(t)
 	got, err := s.Run(t.Context(), []Block{
 		{Text: "x=1; cat\n"}, // standard input is empty
 		{Text: "echo $x\n"},
-		{Text: "trap 'echo ended >end; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true},
+		{Text: "trap 'echo ended >end; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Server: true},
 		{Text: "package a\n", File: "a/a.go"},
 		{Text: "echo \"${x-unset}\"; cat a/a.go\n"},
 	})
@@ -33,8 +33,8 @@ func TestRun(t *testing.T) {
 
 // Two servers of one page may use the same port.
 func TestRunStopsServerBeforeStartingNext(t *testing.T) {
-	server := Block{Text: "mkdir port\ntrap 'rmdir port; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true}
-	if _, err := shell(t).Run(t.Context(), []Block{server, server, {Text: "test -d port\n"}}); err != nil {
+	server := Block{Text: "mkdir port\ntrap 'rmdir port; exit 0' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Server: true}
+	if _, err := newTestShell(t).Run(t.Context(), []Block{server, server, {Text: "test -d port\n"}}); err != nil {
 		t.Error(err)
 	}
 }
@@ -45,12 +45,12 @@ func TestRunFails(t *testing.T) {
 		"command": {{Text: "true\n", Line: 3}, {Text: "false\necho not reached >no\n", Line: 7}, {Text: "echo not reached >no\n"}},
 		"pipe":    {{Text: "false | cat\necho not reached >no\n", Line: 7}},
 		"unset":   {{Text: "echo $nobody\n", Line: 7}},
-		"ended":   {{Text: "true\n", Stays: true, Line: 7}, {Text: "echo not reached >no\n"}},
-		"early":   {{Text: "echo $$ >pid; echo here\n", Stays: true, Line: 7}, {Text: "while kill -0 $(cat pid) 2>/dev/null; do sleep 0.1 || :; done\n"}},
-		"bad end": {{Text: "trap 'exit 3' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Stays: true, Line: 7}},
+		"ended":   {{Text: "true\n", Server: true, Line: 7}, {Text: "echo not reached >no\n"}},
+		"early":   {{Text: "echo $$ >pid; echo here\n", Server: true, Line: 7}, {Text: "while kill -0 $(cat pid) 2>/dev/null; do sleep 0.1 || :; done\n"}},
+		"bad end": {{Text: "trap 'exit 3' INT\necho here\nwhile :; do sleep 0.1 || :; done\n", Server: true, Line: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := shell(t)
+			s := newTestShell(t)
 			if got, err := s.Run(t.Context(), blocks); err == nil || !strings.Contains(err.Error(), "line 7") {
 				t.Errorf("%q, %v", got, err)
 			}

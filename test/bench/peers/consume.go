@@ -19,9 +19,9 @@ var _ = register("consume", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, srv.stop()) }()
-		records, err := srv.fill(ctx, o, *volume)
+		records, err := srv.fillStream(ctx, o, *volume)
 		if err == nil && o.noSync {
-			_, err = srv.ask(request{Restart: true, SyncAlways: true})
+			_, err = srv.sendRequest(request{Restart: true, SyncAlways: true})
 		}
 		if err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ var _ = register("consume", func(f *flag.FlagSet) scenario {
 
 // createConsumer creates a consumer with Felix's limit on unacknowledged records, and connects to its leader.
 func (d *deployment) createConsumer(ctx context.Context) (jetstream.Consumer, error) {
-	js, err := d.jetStream()
+	js, err := d.connectJetStream()
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (d *deployment) createConsumer(ctx context.Context) (jetstream.Consumer, er
 		return consumer, err
 	}
 	d.addr = consumer.CachedInfo().Cluster.Leader
-	if js, err = d.jetStream(); err != nil {
+	if js, err = d.connectJetStream(); err != nil {
 		return nil, err
 	}
 	return js.Consumer(ctx, streamName, cfg.Durable)

@@ -80,11 +80,11 @@ func (d *deployment) connect(more ...nats.Option) (*nats.Conn, error) {
 }
 
 // usage returns the total CPU time and RSS of all servers.
-func (d *deployment) usage() (usage, error) { return d.ask(request{}) }
+func (d *deployment) usage() (usage, error) { return d.sendRequest(request{}) }
 
-func (d *deployment) ask(r request) (sum usage, _ error) {
+func (d *deployment) sendRequest(r request) (sum usage, _ error) {
 	for _, p := range d.processes {
-		u, err := p.ask(r)
+		u, err := p.sendRequest(r)
 		if err != nil {
 			return sum, err
 		}

@@ -7,5 +7,5 @@
 //	peers sse --fanout 1000 [--felix bin/felix]        # Server-Sent Events from centrifuge or Felix
 //
 // It prints one line of name=value pairs, named as in Felix's report, and fails unless every record is accounted for.
-// It is a separate module, so that Felix does not depend on them. To add a scenario, add a file that calls register.
+// It is a separate module, so that Felix does not depend on NATS or centrifuge. Scenarios are added with register.
 package main

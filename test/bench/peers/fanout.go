@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	stampLen      = 8
+	timestampLen  = 8
 	parallelDials = 16
 )
 
 var _ = register("fanout", func(f *flag.FlagSet) scenario {
-	l := &load{epoch: time.Now()}
+	l := &fanoutLoad{epoch: time.Now()}
 	f.IntVar(&l.fanout, "fanout", 10, "number of subscribers")
 	f.IntVar(&l.rate, "rate", 0, "records per second; 0 follows the slowest subscriber")
 	f.IntVar(&l.window, "window", 4<<20, "maximum bytes published but not yet delivered, with --rate 0")
-	f.BoolVar(&l.stored, "jetstream", false, "deliver from a JetStream stream to ordered consumers")
+	f.BoolVar(&l.useJetStream, "jetstream", false, "deliver from a JetStream stream to ordered consumers")
 	return l.measure
 })
 
@@ -31,11 +31,11 @@ type subscriber struct {
 	latencies []time.Duration // recorded only if the load is rate-limited
 }
 
-// load is a publisher and its subscribers, each with its own connection.
-type load struct {
+// fanoutLoad is a publisher and its subscribers, each with its own connection.
+type fanoutLoad struct {
 	options
 	fanout, rate, window int
-	stored               bool
+	useJetStream         bool
 
 	epoch       time.Time
 	publisher   *nats.Conn
@@ -43,12 +43,12 @@ type load struct {
 	sent        int64
 }
 
-func (l *load) measure(ctx context.Context, o options) (_ metrics, err error) {
-	if l.options = o; l.size < stampLen || l.fanout < 1 || l.rate < 0 {
-		return nil, fmt.Errorf("--size must be at least %d, --fanout positive, and --rate not negative", stampLen)
+func (l *fanoutLoad) measure(ctx context.Context, o options) (_ metrics, err error) {
+	if l.options = o; l.size < timestampLen || l.fanout < 1 || l.rate < 0 {
+		return nil, fmt.Errorf("--size must be at least %d, --fanout positive, and --rate not negative", timestampLen)
 	}
 	start := startServer
-	if l.stored {
+	if l.useJetStream {
 		start = func() (*deployment, error) { return startJetStream(ctx, o) }
 	}
 	srv, err := start()
@@ -56,7 +56,7 @@ func (l *load) measure(ctx context.Context, o options) (_ metrics, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, srv.stop()) }()
-	if l.stored {
+	if l.useJetStream {
 		if _, _, err := srv.createStream(ctx); err != nil {
 			return nil, err
 		}
@@ -85,7 +85,7 @@ func (l *load) measure(ctx context.Context, o options) (_ metrics, err error) {
 	return m, err
 }
 
-func (l *load) subscribe(srv *deployment, more ...nats.Option) error {
+func (l *fanoutLoad) subscribe(srv *deployment, more ...nats.Option) error {
 	l.subscribers = make([]*subscriber, l.fanout)
 	return inParallel(parallelDials, func(worker int) error {
 		for i := worker; i < l.fanout; i += parallelDials {
@@ -102,14 +102,14 @@ func (l *load) subscribe(srv *deployment, more ...nats.Option) error {
 	})
 }
 
-func (l *load) attach(s *subscriber, conn *nats.Conn) error {
+func (l *fanoutLoad) attach(s *subscriber, conn *nats.Conn) error {
 	receive := func(m *nats.Msg) {
 		if l.rate > 0 {
 			s.latencies = append(s.latencies, time.Since(l.epoch)-time.Duration(binary.BigEndian.Uint64(m.Data)))
 		}
 		s.received.Add(1)
 	}
-	if !l.stored {
+	if !l.useJetStream {
 		_, err := conn.Subscribe(subject, receive)
 		return errors.Join(err, conn.Flush())
 	}
@@ -121,7 +121,7 @@ func (l *load) attach(s *subscriber, conn *nats.Conn) error {
 }
 
 // run publishes for d, waits for all deliveries and returns the number of records published.
-func (l *load) run(d time.Duration) (records int, err error) {
+func (l *fanoutLoad) run(d time.Duration) (records int, err error) {
 	payload := l.payload()
 	step := int64(max(16, l.window/l.size) / 4)
 	for start := time.Now(); time.Since(start) < d; {
@@ -134,16 +134,16 @@ func (l *load) run(d time.Duration) (records int, err error) {
 		if l.rate > 0 {
 			time.Sleep(min(d, time.Duration(records)*time.Second/time.Duration(l.rate)) - time.Since(start))
 		} else if l.sent%step == 0 {
-			if err := l.await(l.sent - 3*step); err != nil {
+			if err := l.awaitDeliveries(l.sent - 3*step); err != nil {
 				return 0, err
 			}
 		}
 	}
-	return records, l.await(l.sent)
+	return records, l.awaitDeliveries(l.sent)
 }
 
-// await blocks until every subscriber has received n records.
-func (l *load) await(n int64) error {
+// awaitDeliveries blocks until every subscriber has received n records.
+func (l *fanoutLoad) awaitDeliveries(n int64) error {
 	deadline := time.Now().Add(timeout)
 	for i, s := range l.subscribers {
 		for s.received.Load() < n {

@@ -32,7 +32,7 @@ func startJetStream(ctx context.Context, o options) (*deployment, error) {
 }
 
 func (d *deployment) awaitPlacement(ctx context.Context) error {
-	js, err := d.jetStream()
+	js, err := d.connectJetStream()
 	if err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func (d *deployment) awaitPlacement(ctx context.Context) error {
 	return fmt.Errorf("wait for JetStream: %w", err)
 }
 
-// jetStream opens a new connection.
-func (d *deployment) jetStream() (jetstream.JetStream, error) {
+// connectJetStream opens a new connection.
+func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
 	conn, err := d.connect()
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (d *deployment) jetStream() (jetstream.JetStream, error) {
 // createStream creates a stream for subject on all servers. The returned connection and all later ones go to the
 // stream's leader, as Felix's do.
 func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jetstream.Stream, error) {
-	first, err := d.jetStream()
+	first, err := d.connectJetStream()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -73,7 +73,7 @@ func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jet
 	if len(d.processes) > 1 {
 		d.addr = stream.CachedInfo().Cluster.Leader
 	}
-	js, err := d.jetStream()
+	js, err := d.connectJetStream()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -56,7 +56,7 @@ func kvScenario(history uint8, run func(context.Context, *bucket) (metrics, erro
 }
 
 func (b *bucket) create(ctx context.Context, history uint8) error {
-	js, err := b.d.jetStream()
+	js, err := b.d.connectJetStream()
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (b *bucket) create(ctx context.Context, history uint8) error {
 }
 
 func (b *bucket) connect(ctx context.Context) (jetstream.KeyValue, error) {
-	js, err := b.d.jetStream()
+	js, err := b.d.connectJetStream()
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 // measure sends r to the servers, runs work, and returns the throughput and server cost. work returns its operation
 // count.
 func (d *deployment) measure(r request, work func() (int, error)) (metrics, error) {
-	before, err := d.ask(r)
+	before, err := d.sendRequest(r)
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func startProcess(cfg serverConfig) (*process, error) {
 	return p, p.cmd.Start()
 }
 
-func (p *process) ask(r request) (u usage, err error) {
+func (p *process) sendRequest(r request) (u usage, err error) {
 	if err = json.NewEncoder(p.in).Encode(r); err == nil {
 		err = p.out.Decode(&u)
 	}

@@ -19,7 +19,7 @@ var _ = register("reconnect", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, srv.stop()) }()
-		l := &load{options: o, fanout: int(*fanout)}
+		l := &fanoutLoad{options: o, fanout: int(*fanout)}
 		resubscribed := make(chan error, l.fanout)
 		// Like Felix's client, the subscribers resume TLS sessions and retry sooner than the NATS default of 2 s.
 		err = l.subscribe(srv, func(c *nats.Options) error {
@@ -47,7 +47,7 @@ var _ = register("reconnect", func(f *flag.FlagSet) scenario {
 			if err != nil {
 				return 0, err
 			}
-			return l.fanout, errors.Join(conn.Publish(subject, o.payload()), l.await(1))
+			return l.fanout, errors.Join(conn.Publish(subject, o.payload()), l.awaitDeliveries(1))
 		})
 	}
 })

@@ -20,22 +20,22 @@ var _ = register("replay", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, srv.stop()) }()
-		records, err := srv.fill(ctx, o, *volume)
+		records, err := srv.fillStream(ctx, o, *volume)
 		if err != nil {
 			return nil, err
 		}
-		l := &load{options: o, fanout: 1, stored: true}
+		l := &fanoutLoad{options: o, fanout: 1, useJetStream: true}
 		return srv.measure(request{Restart: true}, func() (int, error) {
 			if err := l.subscribe(srv); err != nil {
 				return 0, err
 			}
-			return records, l.await(int64(records))
+			return records, l.awaitDeliveries(int64(records))
 		})
 	}
 })
 
-// fill creates the stream, publishes volume bytes and returns the number of records.
-func (d *deployment) fill(ctx context.Context, o options, volume int) (int, error) {
+// fillStream creates the stream, publishes volume bytes and returns the number of records.
+func (d *deployment) fillStream(ctx context.Context, o options, volume int) (int, error) {
 	js, _, err := d.createStream(ctx)
 	if err != nil {
 		return 0, err

@@ -43,7 +43,7 @@ var _ = register("sse", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		for i, conn := range conns {
-			readers.Go(func() { l.count(conn, &l.received[i]) })
+			readers.Go(func() { l.countDeliveries(conn, &l.received[i]) })
 		}
 		if err := l.publishFor(ctx, o.warmup); err != nil {
 			return nil, err
@@ -57,11 +57,11 @@ var _ = register("sse", func(f *flag.FlagSet) scenario {
 
 type sseLoad struct {
 	options
-	server    sseServer
-	rate      int
-	published int64
-	received  []atomic.Int64
-	lost      atomic.Bool
+	server       sseServer
+	rate         int
+	published    int64
+	received     []atomic.Int64
+	disconnected atomic.Bool
 }
 
 // connect returns connections that have received their first event, with which both servers confirm a subscription.
@@ -73,7 +73,7 @@ func (l *sseLoad) connect(ctx context.Context, n int) ([]net.Conn, error) {
 			if conns[i], err = s.dial(ctx); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(conns[i], "GET %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n", s.events, s.addr, s.token)
+			_, err = fmt.Fprintf(conns[i], "GET %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n\r\n", s.subscribePath, s.addr, s.token)
 			for have := 0; err == nil && !bytes.Contains(head[:have], []byte("data: ")); {
 				var read int
 				read, err = conns[i].Read(head[have:])
@@ -86,8 +86,8 @@ func (l *sseLoad) connect(ctx context.Context, n int) ([]net.Conn, error) {
 	})
 }
 
-func (l *sseLoad) count(conn net.Conn, received *atomic.Int64) {
-	defer l.lost.Store(true)
+func (l *sseLoad) countDeliveries(conn net.Conn, received *atomic.Int64) {
+	defer l.disconnected.Store(true)
 	buf := make([]byte, 8<<10)
 	for {
 		n, err := conn.Read(buf)
@@ -97,14 +97,14 @@ func (l *sseLoad) count(conn net.Conn, received *atomic.Int64) {
 	}
 }
 
-// await waits until every subscriber has n records.
-func (l *sseLoad) await(n int64) error {
+// awaitDeliveries waits until every subscriber has n records.
+func (l *sseLoad) awaitDeliveries(n int64) error {
 	for i := range l.received {
 		r := &l.received[i]
-		if err := pollUntil("deliveries", func() bool { return r.Load() >= n || l.lost.Load() }); err != nil {
+		if err := pollUntil("deliveries", func() bool { return r.Load() >= n || l.disconnected.Load() }); err != nil {
 			return err
 		}
-		if l.lost.Load() || r.Load() > l.published {
+		if l.disconnected.Load() || r.Load() > l.published {
 			return errors.New("a subscriber was disconnected or received a duplicate")
 		}
 	}
@@ -120,16 +120,16 @@ func (l *sseLoad) publishFor(ctx context.Context, d time.Duration) error {
 	record := `"` + strings.Repeat("x", max(l.size-3, 0)) + sseMarker + "\"\n" // centrifuge requires JSON
 	body := slices.Repeat([]byte(record), batch)
 	for i, start := 1, time.Now(); i == 1 || time.Since(start) < d; i++ {
-		if err := l.server.post(ctx, "https://"+l.server.addr+l.server.records, "application/x-ndjson", body); err != nil {
+		if err := l.server.post(ctx, "https://"+l.server.addr+l.server.publishPath, "application/x-ndjson", body); err != nil {
 			return err
 		}
 		if l.published += int64(batch); l.rate > 0 {
 			time.Sleep(time.Until(start.Add(time.Duration(i) * time.Second / time.Duration(l.rate))))
-		} else if err := l.await(l.published - sseBatch); err != nil {
+		} else if err := l.awaitDeliveries(l.published - sseBatch); err != nil {
 			return err
 		}
 	}
-	return l.await(l.published)
+	return l.awaitDeliveries(l.published)
 }
 
 func (l *sseLoad) measure(ctx context.Context) (metrics, error) {
@@ -166,10 +166,10 @@ func (l *sseLoad) measureStall(ctx context.Context, n int) (metrics, error) {
 	return during, errors.Join(duringErr, err)
 }
 
-func pollUntil(what string, done func() bool) error {
+func pollUntil(description string, done func() bool) error {
 	for deadline := time.Now().Add(timeout); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("timed out waiting for %s", what)
+			return fmt.Errorf("timed out waiting for %s", description)
 		}
 	}
 	return nil

@@ -24,12 +24,12 @@ const sseCertFile, sseKeyFile = "tls.crt", "tls.key"
 
 // sseServer is a Felix or centrifuge process that serves one stream over HTTP/1.1 and TLS.
 type sseServer struct {
-	dir, addr, token string
-	records, events  string // URL paths for publishing and subscribing
-	tls              *tls.Config
-	client           *http.Client
-	cmd              *exec.Cmd
-	writeDelay       time.Duration // applies only to centrifuge
+	dir, addr, token           string
+	publishPath, subscribePath string // URL paths for publishing and subscribing
+	tls                        *tls.Config
+	client                     *http.Client
+	cmd                        *exec.Cmd
+	writeDelay                 time.Duration // applies only to centrifuge
 }
 
 // start runs the binary at the path felix, or centrifuge if felix is empty. The caller must call stop even after an
@@ -61,7 +61,7 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	if err != nil {
 		return err
 	}
-	s.records, s.events = "/records", "/events?cf_connect="+url.QueryEscape(`{"id":1,"connect":{}}`)
+	s.publishPath, s.subscribePath = "/records", "/events?cf_connect="+url.QueryEscape(`{"id":1,"connect":{}}`)
 	return s.run(ctx, self, centrifugeCommand, "--addr", s.addr, "--write-delay", s.writeDelay.String())
 }
 
@@ -77,7 +77,7 @@ func (s *sseServer) startFelix(ctx context.Context, felix, admin string) error {
 		}
 		s.token = strings.TrimSpace(string(out))
 	}
-	s.records, s.events = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
+	s.publishPath, s.subscribePath = "/v1/streams/b/default/s/records", "/v1/streams/b/default/s/events"
 	err = s.run(ctx, felix, "serve", "--config", "felix.yaml", "--data", "", "--keys", "b=b.jwks", "--log-level", "error",
 		"--tls-cert", sseCertFile, "--tls-key", sseKeyFile, "--listen", "127.0.0.1:0", "--admin", admin, "--http", s.addr)
 	if err != nil {

@@ -26,7 +26,7 @@ type Cache struct {
 	unknown int
 }
 
-func cacheNumber(value []byte) int64 {
+func parseCacheValue(value []byte) int64 {
 	n, _ := strconv.ParseInt(string(value), 10, 64) // an absent key is 0
 	return n
 }
@@ -56,7 +56,7 @@ func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPa
 func (h *Cache) record(op cacheOp, call int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ops = append(h.ops, op.between(call, h.clock.Add(1)))
+	h.ops = append(h.ops, op.toOperation(call, h.clock.Add(1)))
 	if op.unknown {
 		h.unknown++
 	}
@@ -64,14 +64,14 @@ func (h *Cache) record(op cacheOp, call int64) {
 
 func (h *Cache) execute(ctx context.Context, c *client.Cache, op *cacheOp, id int64, seen map[string]client.CacheEntry) (err error) {
 	last, entry := seen[op.key], client.CacheEntry{Value: fmt.Append(nil, id)}
-	op.expect = cacheNumber(last.Value)
+	op.expect = parseCacheValue(last.Value)
 	switch op.kind {
 	case cacheGet:
 		seen[op.key], _, err = c.Get(ctx, op.key)
-		op.got = cacheNumber(seen[op.key].Value)
+		op.got = parseCacheValue(seen[op.key].Value)
 	case cacheDelete:
 		entry.Value, _, err = c.Delete(ctx, op.key)
-		op.got = cacheNumber(entry.Value)
+		op.got = parseCacheValue(entry.Value)
 	case cacheDeleteIf:
 		err = c.DeleteIfVersion(ctx, op.key, last.Version)
 	case counterGet:
@@ -102,7 +102,7 @@ func (h *Cache) execute(ctx context.Context, c *client.Cache, op *cacheOp, id in
 func (h *Cache) Watch(ctx context.Context, c *client.Cache) error {
 	err := c.Watch(ctx, client.WatchConfig{From: map[uint32]uint64{0: 0}, ResumeTimeout: time.Hour}, func(e client.CacheEvent) error {
 		if e.Kind == client.CachePut {
-			if _, repeated := h.watched.LoadOrStore(cacheNumber(e.Value), e.Version); repeated {
+			if _, repeated := h.watched.LoadOrStore(parseCacheValue(e.Value), e.Version); repeated {
 				return fmt.Errorf("value %s was delivered twice", e.Value)
 			}
 		}

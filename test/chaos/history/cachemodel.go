@@ -68,7 +68,7 @@ func (op cacheOp) step(have int64) (legal bool, next int64) {
 	}
 }
 
-func (op cacheOp) between(call, done int64) porcupine.Operation {
+func (op cacheOp) toOperation(call, done int64) porcupine.Operation {
 	if op.unknown {
 		done = math.MaxInt64
 	}

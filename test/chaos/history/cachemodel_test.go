@@ -15,7 +15,7 @@ func TestCacheModelRejectsAnomalies(t *testing.T) {
 	} {
 		var history []porcupine.Operation
 		for i, op := range ops {
-			history = append(history, op.between(int64(2*i), int64(2*i+1)))
+			history = append(history, op.toOperation(int64(2*i), int64(2*i+1)))
 		}
 		if porcupine.CheckOperations(cacheModel, history) || !porcupine.CheckOperations(cacheModel, history[:len(ops)-1]) {
 			t.Errorf("%s: exactly the last operation should be illegal", name)

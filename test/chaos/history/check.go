@@ -9,18 +9,18 @@ import (
 
 // Check runs all checks on h and returns the violations.
 func Check(h History) []Violation {
-	f := &findings{}
+	f := &violationList{}
 	for _, b := range splitByShard(h, f) {
 		b.check(f)
 	}
 	checkReaders(h, f)
 	checkRealTime(h, f)
-	checkLinear(h, f, linearTimeout)
+	checkLinearizability(h, f, linearizabilityTimeout)
 	return f.list
 }
 
-// linearTimeout limits the search for a linearization of one shard.
-const linearTimeout = time.Minute
+// linearizabilityTimeout limits the search for a linearization of one shard.
+const linearizabilityTimeout = time.Minute
 
 // observation is the offset at which a publisher, subscriber or final read saw a record.
 type observation struct {
@@ -42,7 +42,7 @@ type shardHistory struct {
 }
 
 // splitByShard groups a history by shard. It reports publishes from unknown sources as violations.
-func splitByShard(h History, f *findings) []*shardHistory {
+func splitByShard(h History, f *violationList) []*shardHistory {
 	all := map[Shard]*shardHistory{}
 	of := func(s Shard) *shardHistory {
 		b := all[s]
@@ -95,7 +95,7 @@ func splitByShard(h History, f *findings) []*shardHistory {
 }
 
 // observe notes that observer saw the record id at offset.
-func (b *shardHistory) observe(f *findings, offset uint64, id ID, observer string) {
+func (b *shardHistory) observe(f *violationList, offset uint64, id ID, observer string) {
 	before, taken := b.recordAt[offset]
 	switch {
 	case !taken:
@@ -107,7 +107,7 @@ func (b *shardHistory) observe(f *findings, offset uint64, id ID, observer strin
 	}
 }
 
-func (b *shardHistory) check(f *findings) {
+func (b *shardHistory) check(f *violationList) {
 	b.checkRecords(f)
 	b.checkOrder(f)
 	for _, final := range b.finals {
@@ -116,7 +116,7 @@ func (b *shardHistory) check(f *findings) {
 }
 
 // checkRecords verifies that each observed record was published, was not rejected and has one offset.
-func (b *shardHistory) checkRecords(f *findings) {
+func (b *shardHistory) checkRecords(f *violationList) {
 	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
 		id := b.recordAt[o]
 		p, published := b.publishes[id]
@@ -138,7 +138,7 @@ func (b *shardHistory) checkRecords(f *findings) {
 }
 
 // checkOrder verifies that each source's records are stored in publish order.
-func (b *shardHistory) checkOrder(f *findings) {
+func (b *shardHistory) checkOrder(f *violationList) {
 	last := map[uint32]ID{}
 	for _, o := range slices.Sorted(maps.Keys(b.recordAt)) {
 		id := b.recordAt[o]
@@ -153,7 +153,7 @@ func (b *shardHistory) checkOrder(f *findings) {
 }
 
 // checkFinal verifies that a final log contains every acknowledged or delivered record that it should retain.
-func (b *shardHistory) checkFinal(f *findings, final Final) {
+func (b *shardHistory) checkFinal(f *violationList, final Final) {
 	if final.Forgets {
 		return
 	}

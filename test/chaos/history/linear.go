@@ -9,16 +9,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// maxLinear limits the operations per shard in the linearizability check, whose memory use is quadratic.
-const maxLinear = 1500
+// maxLinearizabilityOps limits the operations per shard in the linearizability check, whose memory use is quadratic.
+const maxLinearizabilityOps = 1500
 
-// input is an operation on a shard, together with the offset that it returned.
-type input struct {
+// logOp is an operation on a shard, together with the offset that it returned.
+type logOp struct {
 	kind   opKind
 	offset uint64
 	// prevEnd is the offset after the preceding record, so the offsets in [prevEnd, offset) are control records. It
 	// lets the search prune every order that contradicts the log.
-	after uint64
+	prevEnd uint64
 }
 
 type opKind uint8
@@ -34,29 +34,29 @@ var logModel = porcupine.Model{
 	Init: func() any { return uint64(0) },
 	Step: func(state, in, _ any) (bool, any) {
 		next, _ := state.(uint64)
-		op, _ := in.(input)
+		op, _ := in.(logOp)
 		switch op.kind {
 		case opAppend:
-			return op.after <= next && next <= op.offset, op.offset + 1
+			return op.prevEnd <= next && next <= op.offset, op.offset + 1
 		case opRead:
 			return op.offset < next, next
 		case opEnd:
-			return op.after <= next && next <= op.offset, op.offset
+			return op.prevEnd <= next && next <= op.offset, op.offset
 		}
 		return false, next
 	},
 	DescribeOperation: func(in, _ any) string {
-		op, _ := in.(input)
+		op, _ := in.(logOp)
 		return fmt.Sprintf("%s %d", [...]string{"append", "read", "end"}[op.kind], op.offset)
 	},
 }
 
-// checkLinear checks the last maxLinear operations of each shard for linearizability. A subset of a linearizable
+// checkLinearizability checks the last maxLinearizabilityOps operations of each shard. A subset of a linearizable
 // history is linearizable, provided that it includes the append for each of its reads.
-func checkLinear(h History, f *findings, timeout time.Duration) {
+func checkLinearizability(h History, f *violationList, timeout time.Duration) {
 	for shard, ops := range operations(h) {
 		slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
-		ops = ops[max(0, len(ops)-maxLinear):]
+		ops = ops[max(0, len(ops)-maxLinearizabilityOps):]
 		ops = withAppends(ops)
 		switch porcupine.CheckOperationsTimeout(logModel, ops, timeout) {
 		case porcupine.Illegal:
@@ -74,16 +74,16 @@ func operations(h History) map[Shard][]porcupine.Operation {
 	for shard, list := range intervals(h) {
 		for _, i := range list {
 			kind := opAppend
-			if i.reader {
+			if i.isSubscribe {
 				kind = opEnd
 			}
-			all[shard] = append(all[shard], porcupine.Operation{Input: input{kind: kind, offset: i.offset()}, Call: i.call, Return: i.done})
+			all[shard] = append(all[shard], porcupine.Operation{Input: logOp{kind: kind, offset: i.offset()}, Call: i.call, Return: i.done})
 		}
 	}
 	for n := range h.Readers {
 		r := &h.Readers[n]
 		for _, d := range r.Deliveries {
-			all[r.Shard] = append(all[r.Shard], porcupine.Operation{ClientId: n, Input: input{kind: opRead, offset: d.Offset}, Call: d.At, Return: d.At})
+			all[r.Shard] = append(all[r.Shard], porcupine.Operation{ClientId: n, Input: logOp{kind: opRead, offset: d.Offset}, Call: d.At, Return: d.At})
 		}
 	}
 	return all
@@ -93,20 +93,20 @@ func operations(h History) map[Shard][]porcupine.Operation {
 func withAppends(ops []porcupine.Operation) []porcupine.Operation {
 	var appended []uint64
 	for _, o := range ops {
-		if in, _ := o.Input.(input); in.kind == opAppend {
+		if in, _ := o.Input.(logOp); in.kind == opAppend {
 			appended = append(appended, in.offset)
 		}
 	}
 	slices.Sort(appended)
 	ops = slices.DeleteFunc(ops, func(o porcupine.Operation) bool {
-		in, _ := o.Input.(input)
+		in, _ := o.Input.(logOp)
 		_, ok := slices.BinarySearch(appended, in.offset)
 		return in.kind == opRead && !ok
 	})
 	for i := range ops {
-		in, _ := ops[i].Input.(input)
+		in, _ := ops[i].Input.(logOp)
 		if at, _ := slices.BinarySearch(appended, in.offset); at > 0 {
-			in.after = appended[at-1] + 1
+			in.prevEnd = appended[at-1] + 1
 			ops[i].Input = in
 		}
 	}

@@ -2,7 +2,7 @@ package history
 
 // checkReaders verifies that each subscriber received offsets in order, without unreported gaps, and never before their
 // publish began.
-func checkReaders(h History, f *findings) {
+func checkReaders(h History, f *violationList) {
 	calls := map[ID]int64{}
 	for _, p := range h.Publishes {
 		calls[p.ID] = p.Call

@@ -8,17 +8,17 @@ import (
 // interval is an operation with a position in a log, which lasted from call to done.
 type interval struct {
 	// position is 2*offset+1 for a record, and 2*offset for a subscription that starts at that record.
-	position   uint64
-	call, done int64
-	name       string
-	reader     bool
+	position    uint64
+	call, done  int64
+	name        string
+	isSubscribe bool
 }
 
 func (i interval) offset() uint64 { return i.position / 2 }
 
 // checkRealTime reports operations that completed before another began, yet follow it in the log. An append completes
 // at its acknowledgement or its first delivery, whichever is earlier.
-func checkRealTime(h History, f *findings) {
+func checkRealTime(h History, f *violationList) {
 	for shard, ops := range intervals(h) {
 		// Scan backwards, tracking the earliest completion among the operations later in the log.
 		slices.SortFunc(ops, func(a, b interval) int { return cmp.Compare(b.position, a.position) })
@@ -48,7 +48,7 @@ type shardOffset struct {
 
 // intervals returns each shard's appends and subscriptions at the latest offset.
 func intervals(h History) map[Shard][]interval {
-	seen := firstSeen(h)
+	seen := firstDeliveryTimes(h)
 	offsets := observedOffsets(h)
 	all := map[Shard][]interval{}
 	for _, p := range h.Publishes {
@@ -71,14 +71,14 @@ func intervals(h History) map[Shard][]interval {
 	}
 	for i := range h.Readers {
 		if r := &h.Readers[i]; r.Latest {
-			all[r.Shard] = append(all[r.Shard], interval{position: 2 * r.Start, call: r.Call, done: r.Return, name: "reader " + r.Name, reader: true})
+			all[r.Shard] = append(all[r.Shard], interval{position: 2 * r.Start, call: r.Call, done: r.Return, name: "reader " + r.Name, isSubscribe: true})
 		}
 	}
 	return all
 }
 
-// firstSeen returns the time of each offset's first delivery.
-func firstSeen(h History) map[shardOffset]int64 {
+// firstDeliveryTimes returns the time of each offset's first delivery.
+func firstDeliveryTimes(h History) map[shardOffset]int64 {
 	seen := map[shardOffset]int64{}
 	for i := range h.Readers {
 		r := &h.Readers[i]

@@ -21,7 +21,7 @@ const Head = 12
 
 // fillPattern supplies the payload bytes after the header. It is 256 bytes longer than the largest record, because each
 // record starts at a different position in it.
-var pattern = func() []byte {
+var fillPattern = func() []byte {
 	b := make([]byte, 1<<20+256)
 	for i := range b {
 		b[i] = byte(i) ^ byte(i>>8)
@@ -31,10 +31,10 @@ var pattern = func() []byte {
 
 // Payload returns the record's unique payload. size is clamped to between Head bytes and 1 MiB.
 func (i ID) Payload(size int) []byte {
-	b := make([]byte, min(max(size, Head), len(pattern)-256))
+	b := make([]byte, min(max(size, Head), len(fillPattern)-256))
 	binary.BigEndian.PutUint32(b, i.Source)
 	binary.BigEndian.PutUint64(b[4:], i.Number)
-	copy(b[Head:], pattern[i.Number%256:])
+	copy(b[Head:], fillPattern[i.Number%256:])
 	return b
 }
 
@@ -44,7 +44,7 @@ func Parse(b []byte) (ID, error) {
 		return ID{}, fmt.Errorf("a record of %d bytes is none of ours", len(b))
 	}
 	i := ID{binary.BigEndian.Uint32(b), binary.BigEndian.Uint64(b[4:])}
-	if rest := b[Head:]; i.Number == 0 || len(rest) > len(pattern)-256 || !bytes.Equal(rest, pattern[i.Number%256:][:len(rest)]) {
+	if rest := b[Head:]; i.Number == 0 || len(rest) > len(fillPattern)-256 || !bytes.Equal(rest, fillPattern[i.Number%256:][:len(rest)]) {
 		return i, fmt.Errorf("%s is damaged", i)
 	}
 	return i, nil

@@ -16,11 +16,11 @@ type Recorder struct {
 
 	mu sync.Mutex
 	// mu guards the following fields.
-	sources   map[uint32]Source
-	next      uint32
-	publishes []Publish
-	readers   []*Reading
-	finals    []Final
+	sources    map[uint32]Source
+	lastSource uint32
+	publishes  []Publish
+	readers    []*Reading
+	finals     []Final
 }
 
 // NewRecorder returns a Recorder with an empty history.
@@ -42,9 +42,9 @@ func (r *Recorder) Now() int64 {
 func (r *Recorder) Source(s Source) uint32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.next++
-	r.sources[r.next] = s
-	return r.next
+	r.lastSource++
+	r.sources[r.lastSource] = s
+	return r.lastSource
 }
 
 // Published is the handle of a publish in flight.
@@ -63,15 +63,15 @@ func (r *Recorder) Publish(id ID) Published {
 }
 
 // Acked records that the publish was acknowledged at offset.
-func (p Published) Acked(offset uint64) { p.settle(Acked, offset) }
+func (p Published) Acked(offset uint64) { p.recordOutcome(Acked, offset) }
 
 // Refused records that the publish was rejected.
-func (p Published) Refused() { p.settle(Refused, 0) }
+func (p Published) Refused() { p.recordOutcome(Refused, 0) }
 
 // Unknown records that the outcome of the publish is unknown.
-func (p Published) Unknown() { p.settle(Unknown, 0) }
+func (p Published) Unknown() { p.recordOutcome(Unknown, 0) }
 
-func (p Published) settle(o Outcome, offset uint64) {
+func (p Published) recordOutcome(o Outcome, offset uint64) {
 	now := p.r.Now()
 	p.r.mu.Lock()
 	defer p.r.mu.Unlock()

@@ -36,10 +36,10 @@ func (v Violation) String() string { return fmt.Sprintf("%s: %s: %s", v.Shard, v
 // maxViolations limits the report, because one fault can cause many violations.
 const maxViolations = 64
 
-// findings collects violations.
-type findings struct{ list []Violation }
+// violationList collects violations.
+type violationList struct{ list []Violation }
 
-func (f *findings) add(k Kind, s Shard, format string, args ...any) {
+func (f *violationList) add(k Kind, s Shard, format string, args ...any) {
 	if len(f.list) < maxViolations {
 		f.list = append(f.list, Violation{k, s, fmt.Sprintf(format, args...)})
 	}

@@ -29,11 +29,11 @@ type sink interface {
 
 func (c *connection) acceptBidi(ctx context.Context) {
 	for {
-		down, err := c.down.AcceptStream(ctx)
+		down, err := c.downstream.AcceptStream(ctx)
 		if err != nil {
 			return
 		}
-		up, err := c.up.OpenStreamSync(ctx)
+		up, err := c.upstream.OpenStreamSync(ctx)
 		if err != nil {
 			return
 		}
@@ -73,16 +73,16 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 	stop := context.AfterFunc(out.Context(), func() {
 		var stopped *quic.StreamError
 		if errors.As(context.Cause(out.Context()), &stopped) && stopped.Remote {
-			c.print.line("c%d %s %s stopped by the reader, code %d", c.id, name, dir, stopped.ErrorCode)
+			c.printer.printf("c%d %s %s stopped by the reader, code %d", c.id, name, dir, stopped.ErrorCode)
 			in.CancelRead(stopped.ErrorCode)
 		}
 	})
 	defer stop()
-	frames := &frameScanner{emit: func(text string) { c.print.line("c%d %s %s %s", c.id, name, dir, text) }, show: c.print.show}
+	frames := &frameScanner{emit: func(text string) { c.printer.printf("c%d %s %s %s", c.id, name, dir, text) }, maxPayloadBytes: c.printer.maxPayloadBytes}
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := in.Read(buf)
-		frames.feed(buf[:n])
+		frames.scan(buf[:n])
 		if n > 0 {
 			if _, werr := out.Write(buf[:n]); werr != nil {
 				return // the AfterFunc above logs the cause
@@ -93,10 +93,10 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 		case err == nil:
 			continue
 		case errors.Is(err, io.EOF):
-			c.print.line("c%d %s %s FIN%s", c.id, name, dir, frames.remainder())
+			c.printer.printf("c%d %s %s FIN%s", c.id, name, dir, frames.describePartialFrame())
 			_ = out.Close() // the peer may have disconnected
 		case errors.As(err, &reset) && reset.Remote:
-			c.print.line("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.remainder())
+			c.printer.printf("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.describePartialFrame())
 			out.CancelWrite(reset.ErrorCode)
 		}
 		return

@@ -14,14 +14,14 @@ import (
 
 // printer writes timestamped lines. It is safe for concurrent use.
 type printer struct {
-	start time.Time
-	show  int // number of bytes to print of a binary payload
+	start           time.Time
+	maxPayloadBytes int // number of bytes to print of a binary payload
 
 	mu  sync.Mutex
 	out io.Writer
 }
 
-func (p *printer) line(format string, args ...any) {
+func (p *printer) printf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -32,21 +32,21 @@ func streamName(kind string, id quic.StreamID) string { return fmt.Sprintf("%s%d
 
 // frameScanner splits one direction of a stream into frames. It buffers only the bytes that it prints.
 type frameScanner struct {
-	emit func(string)
-	show int
+	emit            func(string)
+	maxPayloadBytes int
 
-	header  []byte
-	current wire.Header
-	payload []byte // the leading bytes of the current payload
-	missing int    // payload bytes not yet received
-	lost    bool   // the frame boundaries are no longer known
+	header         []byte
+	current        wire.Header
+	payload        []byte // the leading bytes of the current payload
+	remainingBytes int    // payload bytes not yet received
+	desynchronized bool   // the frame boundaries are no longer known
 }
 
-// maxMessage is the number of bytes to print of a JSON message.
-const maxMessage = 4 << 10
+// maxJSONBytes is the number of bytes to print of a JSON message.
+const maxJSONBytes = 4 << 10
 
-func (f *frameScanner) feed(b []byte) {
-	for len(b) > 0 && !f.lost {
+func (f *frameScanner) scan(b []byte) {
+	for len(b) > 0 && !f.desynchronized {
 		if len(f.header) < wire.HeaderLen {
 			n := min(wire.HeaderLen-len(f.header), len(b))
 			f.header, b = append(f.header, b[:n]...), b[n:]
@@ -56,37 +56,37 @@ func (f *frameScanner) feed(b []byte) {
 			h, err := wire.ParseHeader(f.header)
 			if err != nil {
 				f.emit(fmt.Sprintf("not a frame that we know: %v: % x", err, f.header))
-				if f.lost = h == (wire.Header{}); f.lost {
+				if f.desynchronized = h == (wire.Header{}); f.desynchronized {
 					return
 				}
 			}
-			f.current, f.missing = h, int(h.Length)
+			f.current, f.remainingBytes = h, int(h.Length)
 		}
-		n := min(f.missing, len(b))
-		keep := min(n, max(0, f.limit()-len(f.payload)))
+		n := min(f.remainingBytes, len(b))
+		keep := min(n, max(0, f.printLimit()-len(f.payload)))
 		f.payload = append(f.payload, b[:keep]...)
-		f.missing -= n
+		f.remainingBytes -= n
 		b = b[n:]
-		if f.missing == 0 {
-			f.emit(f.text())
+		if f.remainingBytes == 0 {
+			f.emit(f.formatFrame())
 			f.header, f.payload = f.header[:0], f.payload[:0]
 		}
 	}
 }
 
-func (f *frameScanner) limit() int {
+func (f *frameScanner) printLimit() int {
 	if f.current.Flags == 0 {
-		return maxMessage
+		return maxJSONBytes
 	}
-	return f.show
+	return f.maxPayloadBytes
 }
 
-var secret = regexp.MustCompile(`"token":"[^"]*"`)
+var tokenPattern = regexp.MustCompile(`"token":"[^"]*"`)
 
-func (f *frameScanner) text() string {
+func (f *frameScanner) formatFrame() string {
 	h := f.current
 	if h.Flags == 0 {
-		return fmt.Sprintf("%s (%d bytes)", secret.ReplaceAll(f.payload, []byte(`"token":"(hidden)"`)), h.Length)
+		return fmt.Sprintf("%s (%d bytes)", tokenPattern.ReplaceAll(f.payload, []byte(`"token":"(hidden)"`)), h.Length)
 	}
 	kind, err := h.Kind()
 	if err != nil {
@@ -95,13 +95,13 @@ func (f *frameScanner) text() string {
 	return fmt.Sprintf("%s, flags %#04x, %d bytes: % x", kind, uint16(h.Flags), h.Length, f.payload)
 }
 
-// remainder describes the incomplete frame at the end of the stream, or returns "" if there is none.
-func (f *frameScanner) remainder() string {
+// describePartialFrame describes the incomplete frame at the end of the stream, or returns "" if there is none.
+func (f *frameScanner) describePartialFrame() string {
 	switch {
-	case len(f.header) == 0 || f.lost:
+	case len(f.header) == 0 || f.desynchronized:
 		return ""
 	case len(f.header) < wire.HeaderLen:
 		return fmt.Sprintf(" inside a header, after % x", f.header)
 	}
-	return fmt.Sprintf(" inside a frame with flags %#04x, %d bytes missing", uint16(f.current.Flags), f.missing)
+	return fmt.Sprintf(" inside a frame with flags %#04x, %d bytes missing", uint16(f.current.Flags), f.remainingBytes)
 }

@@ -31,16 +31,16 @@ func TestFrameScanner(t *testing.T) {
 
 	for _, step := range []int{1, 2, 11, 12, 13, 50, whole, len(in)} {
 		var got []string
-		f := &frameScanner{emit: func(s string) { got = append(got, s) }, show: 8}
+		f := &frameScanner{emit: func(s string) { got = append(got, s) }, maxPayloadBytes: 8}
 		for rest := in; len(rest) > 0; {
 			n := min(step, len(rest))
-			f.feed(rest[:n])
+			f.scan(rest[:n])
 			rest = rest[n:]
 		}
 		if diff := cmp.Diff(got, want); diff != "" {
 			t.Errorf("in steps of %d (-got +want)\n%s", step, diff)
 		}
-		if got, want := f.remainder(), " inside a frame with flags 0x0004, 5 bytes missing"; got != want {
+		if got, want := f.describePartialFrame(), " inside a frame with flags 0x0004, 5 bytes missing"; got != want {
 			t.Errorf("in steps of %d: rest is %q, want %q", step, got, want)
 		}
 	}
@@ -48,13 +48,13 @@ func TestFrameScanner(t *testing.T) {
 
 func TestFrameScannerLosesTheBoundary(t *testing.T) {
 	var got []string
-	f := &frameScanner{emit: func(s string) { got = append(got, s) }, show: 8}
-	f.feed([]byte("GET / HTTP/1.1\r\nHost: x\r\n"))
-	f.feed([]byte("more"))
+	f := &frameScanner{emit: func(s string) { got = append(got, s) }, maxPayloadBytes: 8}
+	f.scan([]byte("GET / HTTP/1.1\r\nHost: x\r\n"))
+	f.scan([]byte("more"))
 	if len(got) != 1 || !strings.Contains(got[0], "not a frame") {
 		t.Errorf("got %q, want one line that says that this is no frame", got)
 	}
-	if rest := f.remainder(); rest != "" {
+	if rest := f.describePartialFrame(); rest != "" {
 		t.Errorf("rest is %q, want nothing", rest)
 	}
 }

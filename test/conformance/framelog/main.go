@@ -59,8 +59,8 @@ func run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = listener.Close() }() // the process is exiting
-	p := &printer{out: os.Stdout, start: time.Now(), show: *show}
-	p.line("listening on %s for %s", listener.Addr(), *to)
+	p := &printer{out: os.Stdout, start: time.Now(), maxPayloadBytes: *show}
+	p.printf("listening on %s for %s", listener.Addr(), *to)
 
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -73,7 +73,7 @@ func run(ctx context.Context) error {
 			return err
 		}
 		all.Go(func() {
-			c := &connection{id: id, down: down, print: p}
+			c := &connection{id: id, downstream: down, printer: p}
 			if err := c.serve(ctx, *to, roots); err != nil {
 				slog.Error("connection", slog.Int("id", id), slog.Any("error", err))
 			}
@@ -108,10 +108,10 @@ func quicConfig() *quic.Config {
 
 // connection pairs a client's connection with the proxy's connection to the broker.
 type connection struct {
-	id    int
-	down  *quic.Conn // to the client
-	up    *quic.Conn // to the broker
-	print *printer
+	id         int
+	downstream *quic.Conn // to the client
+	upstream   *quic.Conn // to the broker
+	printer    *printer
 
 	copies  sync.WaitGroup
 	streams struct {
@@ -121,40 +121,40 @@ type connection struct {
 }
 
 func (c *connection) serve(ctx context.Context, to string, roots *x509.CertPool) error {
-	state := c.down.ConnectionState().TLS
-	c.print.line("c%d client %s, ALPN %q, server name %q", c.id, c.down.RemoteAddr(), state.NegotiatedProtocol, state.ServerName)
+	state := c.downstream.ConnectionState().TLS
+	c.printer.printf("c%d client %s, ALPN %q, server name %q", c.id, c.downstream.RemoteAddr(), state.NegotiatedProtocol, state.ServerName)
 	cfg := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: state.ServerName}
 	if state.NegotiatedProtocol != "" {
 		cfg.NextProtos = []string{state.NegotiatedProtocol}
 	}
 	var err error
-	if c.up, err = quic.DialAddr(ctx, to, cfg, quicConfig()); err != nil {
-		return errors.Join(err, c.down.CloseWithError(0, "framelog: no broker"))
+	if c.upstream, err = quic.DialAddr(ctx, to, cfg, quicConfig()); err != nil {
+		return errors.Join(err, c.downstream.CloseWithError(0, "framelog: no broker"))
 	}
 	var accepting sync.WaitGroup
 	accepting.Go(func() { c.acceptBidi(ctx) })
-	accepting.Go(func() { c.acceptUni(ctx, c.down, c.up, toBroker) })
-	accepting.Go(func() { c.acceptUni(ctx, c.up, c.down, toClient) })
+	accepting.Go(func() { c.acceptUni(ctx, c.downstream, c.upstream, toBroker) })
+	accepting.Go(func() { c.acceptUni(ctx, c.upstream, c.downstream, toClient) })
 
 	select {
-	case <-c.down.Context().Done():
-		c.closeOther("client", c.down, c.up)
-	case <-c.up.Context().Done():
-		c.closeOther("broker", c.up, c.down)
+	case <-c.downstream.Context().Done():
+		c.propagateClose("client", c.downstream, c.upstream)
+	case <-c.upstream.Context().Done():
+		c.propagateClose("broker", c.upstream, c.downstream)
 	case <-ctx.Done():
-		_ = c.down.CloseWithError(0, "framelog stops") // the proxy is exiting
-		_ = c.up.CloseWithError(0, "framelog stops")
+		_ = c.downstream.CloseWithError(0, "framelog stops") // the proxy is exiting
+		_ = c.upstream.CloseWithError(0, "framelog stops")
 	}
 	accepting.Wait()
 	c.copies.Wait()
 	s := &c.streams
-	c.print.line("c%d over: the client opened %d bidirectional and %d unidirectional streams, the broker %d event streams", c.id, s.bidi, s.uni, s.events)
+	c.printer.printf("c%d over: the client opened %d bidirectional and %d unidirectional streams, the broker %d event streams", c.id, s.bidi, s.uni, s.events)
 	return nil
 }
 
-func (c *connection) closeOther(side string, closed, other *quic.Conn) {
+func (c *connection) propagateClose(side string, closed, other *quic.Conn) {
 	cause := context.Cause(closed.Context())
-	c.print.line("c%d closed by the %s: %v", c.id, side, cause)
+	c.printer.printf("c%d closed by the %s: %v", c.id, side, cause)
 	if app, ok := errors.AsType[*quic.ApplicationError](cause); ok {
 		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // it may already be closed
 		return

@@ -27,17 +27,17 @@ func (s *Sim) syncClaims(ctx context.Context) error {
 		claim := &all.Items[i]
 		switch want := claim.Spec.Resources.Requests[corev1.ResourceStorage]; {
 		case claim.DeletionTimestamp != nil:
-			problems = append(problems, s.release(ctx, claim))
+			problems = append(problems, s.releaseClaim(ctx, claim))
 		case injected.noBinding[claim.Name]:
 		case claim.Status.Phase != corev1.ClaimBound, want.Cmp(claim.Status.Capacity[corev1.ResourceStorage]) > 0:
-			problems = append(problems, s.bind(ctx, claim))
+			problems = append(problems, s.bindClaim(ctx, claim))
 		}
 	}
 	return errors.Join(problems...)
 }
 
-// bind gives a PVC a volume of the requested size.
-func (s *Sim) bind(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+// bindClaim gives a PVC a volume of the requested size.
+func (s *Sim) bindClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	if claim.Spec.VolumeName == "" {
 		if err := s.client.Create(ctx, volumeFor(claim, "")); err != nil && !apierrors.IsAlreadyExists(err) {
 			return err
@@ -53,7 +53,7 @@ func (s *Sim) bind(ctx context.Context, claim *corev1.PersistentVolumeClaim) err
 	return s.client.Status().Update(ctx, claim)
 }
 
-func (s *Sim) release(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
+func (s *Sim) releaseClaim(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	i := slices.Index(claim.Finalizers, pvcProtection)
 	if i < 0 {
 		return nil
@@ -75,7 +75,7 @@ func (s *Sim) release(ctx context.Context, claim *corev1.PersistentVolumeClaim) 
 	if err := s.client.Update(ctx, claim); client.IgnoreNotFound(err) != nil {
 		return err
 	}
-	return s.dropVolume(ctx, volumeName(claim))
+	return s.deleteVolume(ctx, volumeName(claim))
 }
 
 func volumeName(claim *corev1.PersistentVolumeClaim) string { return "pv-" + string(claim.UID) }
@@ -102,8 +102,8 @@ func volumeFor(claim *corev1.PersistentVolumeClaim, host string) *corev1.Persist
 	return volume
 }
 
-// dropVolume deletes a volume and removes its finalizers.
-func (s *Sim) dropVolume(ctx context.Context, name string) error {
+// deleteVolume deletes a volume and removes its finalizers.
+func (s *Sim) deleteVolume(ctx context.Context, name string) error {
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	if err := s.client.Delete(ctx, volume); err != nil {
 		return client.IgnoreNotFound(err)
@@ -118,7 +118,7 @@ func (s *Sim) Strand(ctx context.Context, name, host string) error {
 	if err := s.client.Get(ctx, client.ObjectKey{Namespace: s.namespace, Name: name}, &claim); err != nil {
 		return err
 	}
-	if err := s.dropVolume(ctx, volumeName(&claim)); err != nil {
+	if err := s.deleteVolume(ctx, volumeName(&claim)); err != nil {
 		return err
 	}
 	return s.client.Create(ctx, volumeFor(&claim, host))

@@ -15,18 +15,18 @@ func newFaults() faults {
 }
 
 // HoldTerminating keeps a deleted pod Terminating while hold is set.
-func (s *Sim) HoldTerminating(pod string, hold bool) { s.set(s.faults.stuck, pod, hold) }
+func (s *Sim) HoldTerminating(pod string, hold bool) { s.setFault(s.faults.stuck, pod, hold) }
 
 // HoldPending keeps an unscheduled pod Pending while hold is set.
-func (s *Sim) HoldPending(pod string, hold bool) { s.set(s.faults.pending, pod, hold) }
+func (s *Sim) HoldPending(pod string, hold bool) { s.setFault(s.faults.pending, pod, hold) }
 
 // HoldClaim keeps a new PVC unbound while hold is set.
-func (s *Sim) HoldClaim(claim string, hold bool) { s.set(s.faults.noBinding, claim, hold) }
+func (s *Sim) HoldClaim(claim string, hold bool) { s.setFault(s.faults.noBinding, claim, hold) }
 
 // BreakImage prevents pods that use image from starting while broken is set.
-func (s *Sim) BreakImage(image string, broken bool) { s.set(s.faults.badImages, image, broken) }
+func (s *Sim) BreakImage(image string, broken bool) { s.setFault(s.faults.badImages, image, broken) }
 
-func (s *Sim) set(m map[string]bool, key string, on bool) {
+func (s *Sim) setFault(m map[string]bool, key string, on bool) {
 	s.mu.Lock()
 	if on {
 		m[key] = true

@@ -15,8 +15,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// kinds lists every kind that a test namespace can contain, with owners before their dependents.
-var kinds = []schema.GroupVersionKind{
+// namespacedKinds lists every kind that a test namespace can contain, with owners before their dependents.
+var namespacedKinds = []schema.GroupVersionKind{
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixStream"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixCache"},
 	{Group: "felix.dev", Version: "v1alpha1", Kind: "FelixBroker"},
@@ -32,8 +32,8 @@ var kinds = []schema.GroupVersionKind{
 	{Group: "monitoring.coreos.com", Version: "v1", Kind: "PodMonitor"},
 }
 
-// collect deletes pods whose owners are gone, and completes the orphaning deletion of StatefulSets.
-func (s *Sim) collect(ctx context.Context) error {
+// collectPods deletes pods whose owners are gone, and completes the orphaning deletion of StatefulSets.
+func (s *Sim) collectPods(ctx context.Context) error {
 	var sets appsv1.StatefulSetList
 	if err := s.client.List(ctx, &sets, client.InNamespace(s.namespace)); err != nil {
 		return err
@@ -42,15 +42,15 @@ func (s *Sim) collect(ctx context.Context) error {
 	for i := range sets.Items {
 		set := &sets.Items[i]
 		if set.DeletionTimestamp != nil && slices.Contains(set.Finalizers, metav1.FinalizerOrphanDependents) {
-			problems = append(problems, s.orphan(ctx, set))
+			problems = append(problems, s.orphanPods(ctx, set))
 		}
 	}
 	problems = append(problems, s.collectKind(ctx, schema.GroupVersionKind{Version: "v1", Kind: "Pod"}))
 	return errors.Join(problems...)
 }
 
-// orphan removes a StatefulSet's owner references from its pods, and then its orphan finalizer.
-func (s *Sim) orphan(ctx context.Context, set *appsv1.StatefulSet) error {
+// orphanPods removes a StatefulSet's owner references from its pods, and then its orphan finalizer.
+func (s *Sim) orphanPods(ctx context.Context, set *appsv1.StatefulSet) error {
 	pods, err := s.podsOf(ctx, set)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (s *Sim) orphan(ctx context.Context, set *appsv1.StatefulSet) error {
 // Collect runs one pass of garbage collection over the namespace.
 func (s *Sim) Collect(ctx context.Context) error {
 	var problems []error
-	for _, kind := range kinds {
+	for _, kind := range namespacedKinds {
 		problems = append(problems, s.collectKind(ctx, kind))
 	}
 	return errors.Join(problems...)
@@ -87,7 +87,7 @@ func (s *Sim) collectKind(ctx context.Context, kind schema.GroupVersionKind) err
 		}
 		left := 0
 		for _, owner := range object.OwnerReferences {
-			exists, err := s.exists(ctx, owner)
+			exists, err := s.ownerExists(ctx, owner)
 			if err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ func (s *Sim) collectKind(ctx context.Context, kind schema.GroupVersionKind) err
 	return nil
 }
 
-func (s *Sim) exists(ctx context.Context, owner metav1.OwnerReference) (bool, error) {
+func (s *Sim) ownerExists(ctx context.Context, owner metav1.OwnerReference) (bool, error) {
 	var object metav1.PartialObjectMetadata
 	object.SetGroupVersionKind(schema.FromAPIVersionAndKind(owner.APIVersion, owner.Kind))
 	err := s.client.Get(ctx, types.NamespacedName{Namespace: s.namespace, Name: owner.Name}, &object)
@@ -131,7 +131,7 @@ func (s *Sim) list(ctx context.Context, kind schema.GroupVersionKind) ([]metav1.
 // are none. It reports whether the namespace is finalized.
 func (s *Sim) Empty(ctx context.Context) (bool, error) {
 	left := 0
-	for _, kind := range kinds {
+	for _, kind := range namespacedKinds {
 		objects, err := s.list(ctx, kind)
 		if err != nil {
 			return false, err

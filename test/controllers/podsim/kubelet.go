@@ -29,13 +29,13 @@ func (s *Sim) syncPods(ctx context.Context) error {
 		case pod.Spec.NodeName == "":
 			problems = append(problems, s.schedule(ctx, pod, injected))
 		default:
-			problems = append(problems, s.run(ctx, pod, injected))
+			problems = append(problems, s.runPod(ctx, pod, injected))
 		}
 	}
 	// A force-deleted pod disappears without terminating, so stop its process here.
 	for _, name := range s.runningNames() {
 		if !exists[name] {
-			s.stop(name)
+			s.stopProcess(name)
 		}
 	}
 	return errors.Join(problems...)
@@ -44,7 +44,7 @@ func (s *Sim) syncPods(ctx context.Context) error {
 // schedule binds a pod to its own node once its PVCs are bound.
 func (s *Sim) schedule(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	if injected.pending[pod.Name] {
-		return s.setStatus(ctx, pod, corev1.PodPending, corev1.PodCondition{
+		return s.setPodStatus(ctx, pod, corev1.PodPending, corev1.PodCondition{
 			Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
 			Message: "no node has what this pod needs",
 		}, nil)
@@ -69,14 +69,14 @@ func (s *Sim) schedule(ctx context.Context, pod *corev1.Pod, injected faults) er
 	})
 }
 
-// run starts a pod's process if necessary and writes its readiness to the pod's status.
-func (s *Sim) run(ctx context.Context, pod *corev1.Pod, injected faults) error {
+// runPod starts a pod's process if necessary and writes its readiness to the pod's status.
+func (s *Sim) runPod(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	image := ""
 	if len(pod.Spec.Containers) > 0 {
 		image = pod.Spec.Containers[0].Image
 	}
 	if injected.badImages[image] {
-		return s.setStatus(ctx, pod, corev1.PodPending, notReady("ContainersNotReady"), []corev1.ContainerStatus{{
+		return s.setPodStatus(ctx, pod, corev1.PodPending, notReadyCondition("ContainersNotReady"), []corev1.ContainerStatus{{
 			Name: pod.Spec.Containers[0].Name, Image: image,
 			State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: "there is no such image"}},
 		}})
@@ -85,7 +85,7 @@ func (s *Sim) run(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	old, running := s.running[pod.Name]
 	s.mu.Unlock()
 	if running && old.uid != string(pod.UID) {
-		s.stop(pod.Name)
+		s.stopProcess(pod.Name)
 		running = false
 	}
 	if !running {
@@ -99,11 +99,11 @@ func (s *Sim) run(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	s.mu.Lock()
 	s.running[pod.Name] = process{uid: string(pod.UID), ready: isReady}
 	s.mu.Unlock()
-	condition := notReady("ContainersNotReady")
+	condition := notReadyCondition("ContainersNotReady")
 	if isReady {
 		condition = corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionTrue}
 	}
-	return s.setStatus(ctx, pod, corev1.PodRunning, condition, []corev1.ContainerStatus{{
+	return s.setPodStatus(ctx, pod, corev1.PodRunning, condition, []corev1.ContainerStatus{{
 		Name: pod.Spec.Containers[0].Name, Image: image, Ready: isReady, Started: new(true),
 		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: pod.CreationTimestamp}},
 	}})
@@ -127,15 +127,15 @@ func (s *Sim) volumeOf(ctx context.Context, pod *corev1.Pod) (string, error) {
 
 // terminate stops the process of a deleted pod and removes the pod.
 func (s *Sim) terminate(ctx context.Context, pod *corev1.Pod, injected faults) error {
-	s.stop(pod.Name)
+	s.stopProcess(pod.Name)
 	if injected.stuck[pod.Name] {
-		return s.setStatus(ctx, pod, corev1.PodRunning, notReady("Stuck"), nil)
+		return s.setPodStatus(ctx, pod, corev1.PodRunning, notReadyCondition("Stuck"), nil)
 	}
 	err := s.client.Delete(ctx, pod, client.GracePeriodSeconds(0), client.Preconditions{UID: &pod.UID})
 	return client.IgnoreNotFound(err)
 }
 
-func (s *Sim) stop(pod string) {
+func (s *Sim) stopProcess(pod string) {
 	s.mu.Lock()
 	_, running := s.running[pod]
 	delete(s.running, pod)
@@ -155,8 +155,8 @@ func (s *Sim) runningNames() []string {
 	return names
 }
 
-// setStatus updates a pod's status if its phase or condition has changed.
-func (s *Sim) setStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, condition corev1.PodCondition, containers []corev1.ContainerStatus) error {
+// setPodStatus updates a pod's status if its phase or condition has changed.
+func (s *Sim) setPodStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPhase, condition corev1.PodCondition, containers []corev1.ContainerStatus) error {
 	i := slices.IndexFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == condition.Type })
 	same := i >= 0 && pod.Status.Conditions[i].Status == condition.Status && pod.Status.Conditions[i].Reason == condition.Reason
 	if same && pod.Status.Phase == phase {
@@ -183,12 +183,12 @@ func (s *Sim) setStatus(ctx context.Context, pod *corev1.Pod, phase corev1.PodPh
 	return s.client.Status().Update(ctx, pod)
 }
 
-func notReady(reason string) corev1.PodCondition {
+func notReadyCondition(reason string) corev1.PodCondition {
 	return corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse, Reason: reason}
 }
 
-// ready reports whether the pod's Ready condition is true.
-func ready(pod *corev1.Pod) bool {
+// isPodReady reports whether the pod's Ready condition is true.
+func isPodReady(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
 	})

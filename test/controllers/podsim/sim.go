@@ -120,7 +120,7 @@ func (s *Sim) watch(ctx context.Context, list client.ObjectList) {
 // step runs each simulated controller once.
 func (s *Sim) step(ctx context.Context) error {
 	return errors.Join(
-		s.collect(ctx),
+		s.collectPods(ctx),
 		s.syncStatefulSets(ctx),
 		s.syncClaims(ctx),
 		s.syncPods(ctx),

@@ -27,13 +27,13 @@ func (s *Sim) syncStatefulSets(ctx context.Context) error {
 	var problems []error
 	for i := range sets.Items {
 		if set := &sets.Items[i]; set.DeletionTimestamp == nil {
-			problems = append(problems, s.populate(ctx, set))
+			problems = append(problems, s.syncStatefulSet(ctx, set))
 		}
 	}
 	return errors.Join(problems...)
 }
 
-func (s *Sim) populate(ctx context.Context, set *appsv1.StatefulSet) error {
+func (s *Sim) syncStatefulSet(ctx context.Context, set *appsv1.StatefulSet) error {
 	pods, err := s.podsOf(ctx, set)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *Sim) populate(ctx context.Context, set *appsv1.StatefulSet) error {
 		}
 		exists[n] = true
 		if metav1.GetControllerOf(pod) == nil {
-			pod.OwnerReferences = append(pod.OwnerReferences, ownedBy(set))
+			pod.OwnerReferences = append(pod.OwnerReferences, controllerRef(set))
 			if err := s.client.Update(ctx, pod); err != nil {
 				return err
 			}
@@ -96,7 +96,7 @@ func newPod(set *appsv1.StatefulSet, n int) *corev1.Pod {
 	name := set.Name + "-" + strconv.Itoa(n)
 	pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
 	pod.Name, pod.Namespace = name, set.Namespace
-	pod.OwnerReferences = []metav1.OwnerReference{ownedBy(set)}
+	pod.OwnerReferences = []metav1.OwnerReference{controllerRef(set)}
 	if pod.Labels == nil {
 		pod.Labels = map[string]string{}
 	}
@@ -142,12 +142,12 @@ func (s *Sim) syncStatuses(ctx context.Context) error {
 	}
 	var problems []error
 	for i := range sets.Items {
-		problems = append(problems, s.status(ctx, &sets.Items[i]))
+		problems = append(problems, s.updateSetStatus(ctx, &sets.Items[i]))
 	}
 	return errors.Join(problems...)
 }
 
-func (s *Sim) status(ctx context.Context, set *appsv1.StatefulSet) error {
+func (s *Sim) updateSetStatus(ctx context.Context, set *appsv1.StatefulSet) error {
 	pods, err := s.podsOf(ctx, set)
 	if err != nil {
 		return err
@@ -161,7 +161,7 @@ func (s *Sim) status(ctx context.Context, set *appsv1.StatefulSet) error {
 	status.Replicas, status.ReadyReplicas, status.AvailableReplicas, status.UpdatedReplicas, status.CurrentReplicas = 0, 0, 0, 0, 0
 	for i := range pods {
 		status.Replicas++
-		if ready(&pods[i]) {
+		if isPodReady(&pods[i]) {
 			status.ReadyReplicas++
 			status.AvailableReplicas++
 		}
@@ -192,6 +192,6 @@ func ordinal(set, pod string) (int, error) {
 	return strconv.Atoi(rest)
 }
 
-func ownedBy(set *appsv1.StatefulSet) metav1.OwnerReference {
+func controllerRef(set *appsv1.StatefulSet) metav1.OwnerReference {
 	return *metav1.NewControllerRef(set, appsv1.SchemeGroupVersion.WithKind("StatefulSet"))
 }

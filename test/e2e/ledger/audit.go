@@ -22,7 +22,7 @@ func (a *Audit) Take(payload []byte, offset uint64) {
 	l := a.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	account, number, ok := l.find(payload)
+	account, number, ok := l.lookupRecord(payload)
 	if !ok {
 		return
 	}

@@ -23,26 +23,26 @@ type Ledger struct {
 	pause      report.Pause
 	gaps       uint64
 	received   uint64
-	repeated   uint64
-	disordered uint64
+	duplicates uint64
+	reordered  uint64
 	misplaced  uint64
 }
 
 // publisherState tracks one publisher. Its slices are indexed by record number.
 type publisherState struct {
-	state   []state
-	offset  []uint64 // the offset plus 1, or 0 if unknown
-	lastAck time.Time
-	newest  int // the highest record number received, or -1
-	unknown uint64
-	refused uint64
-	acked   uint64
+	state           []recordFlags
+	offset          []uint64 // the offset plus 1, or 0 if unknown
+	lastAck         time.Time
+	highestReceived int // the highest record number received, or -1
+	unknown         uint64
+	rejected        uint64
+	acked           uint64
 }
 
-type state uint8
+type recordFlags uint8
 
 const (
-	acked state = 1 << iota
+	acked recordFlags = 1 << iota
 	seen
 )
 
@@ -50,7 +50,7 @@ const (
 func New(run string, publishers int) *Ledger {
 	l := &Ledger{run: runHash(run), publishers: make([]publisherState, publishers)}
 	for i := range l.publishers {
-		l.publishers[i].newest = -1
+		l.publishers[i].highestReceived = -1
 	}
 	return l
 }
@@ -118,7 +118,7 @@ func (l *Ledger) Failed(publisher int, unknown bool) {
 	if unknown {
 		l.publishers[publisher].unknown++
 	} else {
-		l.publishers[publisher].refused++
+		l.publishers[publisher].rejected++
 	}
 }
 
@@ -127,25 +127,25 @@ func (l *Ledger) Read(payload []byte, offset, gap uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gaps += gap
-	a, number, ok := l.find(payload)
+	a, number, ok := l.lookupRecord(payload)
 	if !ok {
 		return false
 	}
 	l.received++
 	switch {
 	case a.state[number]&seen != 0:
-		l.repeated++
-	case int(number) < a.newest:
-		l.disordered++
+		l.duplicates++
+	case int(number) < a.highestReceived:
+		l.reordered++
 	}
-	a.newest = max(a.newest, int(number))
+	a.highestReceived = max(a.highestReceived, int(number))
 	a.state[number] |= seen
 	l.checkOffset(a, number, offset)
 	return true
 }
 
-// find returns the publisher and number of a record. The caller must hold l.mu.
-func (l *Ledger) find(payload []byte) (a *publisherState, number uint64, ok bool) {
+// lookupRecord returns the publisher and number of a record. The caller must hold l.mu.
+func (l *Ledger) lookupRecord(payload []byte) (a *publisherState, number uint64, ok bool) {
 	if len(payload) < HeaderSize || binary.BigEndian.Uint64(payload) != l.run {
 		return nil, 0, false
 	}
@@ -161,10 +161,10 @@ func (l *Ledger) find(payload []byte) (a *publisherState, number uint64, ok bool
 func (l *Ledger) Complete() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lost() == 0
+	return l.countLost() == 0
 }
 
-func (l *Ledger) lost() (n uint64) {
+func (l *Ledger) countLost() (n uint64) {
 	for _, a := range l.publishers {
 		for _, s := range a.state {
 			if s&(acked|seen) == acked {
@@ -185,8 +185,8 @@ func (l *Ledger) Fill(r *report.Report) {
 		r.Published += uint64(len(a.state))
 		r.Acked += a.acked
 		r.Unknown += a.unknown
-		r.Refused += a.refused
+		r.Refused += a.rejected
 	}
-	r.Received, r.Repeated, r.Disordered, r.Misplaced, r.Gaps = l.received, l.repeated, l.disordered, l.misplaced, l.gaps
-	r.Lost = l.lost()
+	r.Received, r.Repeated, r.Disordered, r.Misplaced, r.Gaps = l.received, l.duplicates, l.reordered, l.misplaced, l.gaps
+	r.Lost = l.countLost()
 }

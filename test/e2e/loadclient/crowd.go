@@ -17,24 +17,24 @@ import (
 
 // subscriberPool runs many subscribers of a stream's first shard over several connections. Another load client,
 // identified by --run, publishes the records.
-type crowd struct {
+type subscriberPool struct {
 	settings
 	progress
 	log       *slog.Logger
 	followers []*ledger.Follower
-	open      atomic.Int64
+	openCount atomic.Int64
 }
 
-func newCrowd(s settings, log *slog.Logger) *crowd {
-	c := &crowd{settings: s, log: log, progress: progress{stopping: make(chan struct{})}}
-	for range s.crowd {
+func newSubscriberPool(s settings, log *slog.Logger) *subscriberPool {
+	c := &subscriberPool{settings: s, log: log, progress: progress{stopping: make(chan struct{})}}
+	for range s.poolSize {
 		c.followers = append(c.followers, ledger.Follow(s.runID, s.publishers))
 	}
 	return c
 }
 
-func (c *crowd) report() report.Report {
-	out := report.Report{Run: c.runID, Crowd: &report.Crowd{Subscriptions: int(c.open.Load())}}
+func (c *subscriberPool) report() report.Report {
+	out := report.Report{Run: c.runID, Crowd: &report.Crowd{Subscriptions: int(c.openCount.Load())}}
 	for i, f := range c.followers {
 		counts := f.Followed()
 		out.Received += counts.Received
@@ -48,12 +48,12 @@ func (c *crowd) report() report.Report {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fill(&out)
+	c.fillReport(&out)
 	return out
 }
 
 // execute receives records until the pool is stopped. If one subscriber fails, all of them stop.
-func (c *crowd) work(ctx context.Context) {
+func (c *subscriberPool) execute(ctx context.Context) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var groups sync.WaitGroup
@@ -79,7 +79,7 @@ func (c *crowd) work(ctx context.Context) {
 var errStopped = errors.New("told to stop")
 
 // runConnection runs subscribers first, first+c.connections, and so on, on one client. It passes their errors to fail.
-func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) {
+func (c *subscriberPool) runConnection(ctx context.Context, first int, fail func(error)) {
 	cl, err := c.dial(ctx)
 	if err != nil {
 		fail(err)
@@ -89,7 +89,7 @@ func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) 
 	namespace, name, _ := strings.Cut(c.stream, "/")
 	var readers sync.WaitGroup
 	defer readers.Wait()
-	for i := first; i < c.crowd; i += c.connections {
+	for i := first; i < c.poolSize; i += c.connections {
 		sub, err := cl.Subscribe(ctx, client.Stream{Namespace: namespace, Name: name}, client.SubscribeConfig{
 			Start: client.Latest(), ResumeTimeout: c.timeout,
 			OnLagged:  func(_, position uint64) { c.warn("reader %d lagged at %d", i, position) },
@@ -100,9 +100,9 @@ func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) 
 			fail(fmt.Errorf("reader %d: %w", i, err))
 			return
 		}
-		c.open.Add(1)
+		c.openCount.Add(1)
 		readers.Go(func() {
-			defer c.open.Add(-1)
+			defer c.openCount.Add(-1)
 			if err := c.read(ctx, sub, i); err != nil {
 				fail(err)
 			}
@@ -111,7 +111,7 @@ func (c *crowd) runConnection(ctx context.Context, first int, fail func(error)) 
 }
 
 // dial retries until a broker accepts the connection.
-func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
+func (c *subscriberPool) dial(ctx context.Context) (*client.Client, error) {
 	var cl *client.Client
 	err := c.retry(ctx, c.timeout, func(ctx context.Context) (final bool, err error) {
 		cl, err = client.Dial(ctx, c.config(c.log))
@@ -121,7 +121,7 @@ func (c *crowd) dial(ctx context.Context) (*client.Client, error) {
 }
 
 // read receives records until ctx ends. It returns an error if the subscription ends earlier.
-func (c *crowd) read(ctx context.Context, sub *client.Subscription, id int) error {
+func (c *subscriberPool) read(ctx context.Context, sub *client.Subscription, id int) error {
 	defer func() { _ = sub.Close() }()
 	var last time.Time
 	for {

@@ -37,21 +37,21 @@ type settings struct {
 	publishers        int
 	rate              int
 	size              int
-	once              int
+	recordLimit       int
 	readOnly          bool
-	crowd             int
+	poolSize          int
 	connections       int
 	timeout           time.Duration
 }
 
 // workload is implemented by run and subscriberPool.
 type workload interface {
-	work(ctx context.Context)
+	execute(ctx context.Context)
 	stop()
 	report() report.Report
 }
 
-func parse(args []string) (settings, error) {
+func parseFlags(args []string) (settings, error) {
 	var s settings
 	var first string
 	flags := pflag.NewFlagSet("loadclient", pflag.ContinueOnError)
@@ -66,9 +66,9 @@ func parse(args []string) (settings, error) {
 	flags.IntVar(&s.publishers, "publishers", 4, "publishers, each with a key of its own")
 	flags.IntVar(&s.rate, "rate", 50, "records a second of each publisher")
 	flags.IntVar(&s.size, "size", 128, "bytes of a record")
-	flags.IntVar(&s.once, "once", 0, "end after so many acknowledged records, and print the report")
+	flags.IntVar(&s.recordLimit, "once", 0, "end after so many acknowledged records, and print the report")
 	flags.BoolVar(&s.readOnly, "read-only", false, "only read; with --once 1, report whether that is allowed")
-	flags.IntVar(&s.crowd, "crowd", 0, "only read, with so many subscriptions, what the publishers of another client's --run publish")
+	flags.IntVar(&s.poolSize, "crowd", 0, "only read, with so many subscriptions, what the publishers of another client's --run publish")
 	flags.IntVar(&s.connections, "connections", 1, "connections of a crowd, at least")
 	flags.DurationVar(&s.timeout, "patience", 2*time.Minute, "how long to wait for the first answer, and for what is due at the end")
 	if err := flags.Parse(args); err != nil {
@@ -84,18 +84,18 @@ func parse(args []string) (settings, error) {
 }
 
 func realMain(ctx context.Context, args []string) int {
-	s, err := parse(args)
+	s, err := parseFlags(args)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "loadclient:", err)
 		return 2
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	var w workload = newRun(s, log)
-	if s.crowd > 0 {
-		w = newCrowd(s, log)
+	if s.poolSize > 0 {
+		w = newSubscriberPool(s, log)
 	}
-	if s.once > 0 {
-		w.work(ctx)
+	if s.recordLimit > 0 {
+		w.execute(ctx)
 		return printReport(w)
 	}
 	return serve(ctx, s.listen, w, log)
@@ -126,7 +126,7 @@ func serve(ctx context.Context, listen string, load workload, log *slog.Logger) 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		load.work(ctx)
+		load.execute(ctx)
 	}()
 	go func() {
 		<-ctx.Done()

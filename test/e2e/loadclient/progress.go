@@ -23,11 +23,11 @@ type progress struct {
 
 	mu sync.Mutex
 	// mu guards the following fields.
-	done      bool
-	failed    error
-	resumed   uint64
-	readPause report.Pause
-	warnings  []string
+	done        bool
+	err         error
+	resumeCount uint64
+	readPause   report.Pause
+	warnings    []string
 }
 
 func (n *progress) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
@@ -36,19 +36,19 @@ func (n *progress) stop() { n.stopOnce.Do(func() { close(n.stopping) }) }
 func (n *progress) finish(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.failed, n.done = err, true
+	n.err, n.done = err, true
 }
 
-// fill copies the progress into a report. The caller must hold n.mu.
-func (n *progress) fill(out *report.Report) {
-	out.Done, out.Resumed, out.ReadPause = n.done, n.resumed, n.readPause
+// fillReport copies the progress into a report. The caller must hold n.mu.
+func (n *progress) fillReport(out *report.Report) {
+	out.Done, out.Resumed, out.ReadPause = n.done, n.resumeCount, n.readPause
 	out.Trouble = append(out.Trouble, n.warnings...)
-	if n.failed == nil {
+	if n.err == nil {
 		return
 	}
-	out.Failed = n.failed.Error()
+	out.Failed = n.err.Error()
 	var refusal *client.Error
-	if errors.As(n.failed, &refusal) && (refusal.Code == wire.CodeForbidden || refusal.Code == wire.CodeUnauthenticated) {
+	if errors.As(n.err, &refusal) && (refusal.Code == wire.CodeForbidden || refusal.Code == wire.CodeUnauthenticated) {
 		out.Refusal = strings.ToLower(refusal.Code.String())
 	}
 }
@@ -101,5 +101,5 @@ func (n *progress) recordResume(id int, resumed client.Resumed) {
 	n.warn("reader %d went on at %d after %s at %s", id, resumed.Position, resumed.Down.Round(time.Millisecond), resumed.Broker)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.resumed++
+	n.resumeCount++
 }

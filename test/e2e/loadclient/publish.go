@@ -30,7 +30,7 @@ func (r *run) publish(ctx context.Context, c *client.Client, stream client.Strea
 	var publishers sync.WaitGroup
 	errs := make([]error, r.publishers)
 	for i := range r.publishers {
-		publishers.Go(func() { errs[i] = r.publisher(ctx, c, stream, i) })
+		publishers.Go(func() { errs[i] = r.runPublisher(ctx, c, stream, i) })
 	}
 	publishers.Wait()
 	if err := context.Cause(ctx); err != nil {
@@ -39,13 +39,13 @@ func (r *run) publish(ctx context.Context, c *client.Client, stream client.Strea
 	return errors.Join(errs...)
 }
 
-// publisher publishes at the run's rate and collects the acknowledgements.
-func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Stream, id int) error {
+// runPublisher publishes at the run's rate and collects the acknowledgements.
+func (r *run) runPublisher(ctx context.Context, c *client.Client, stream client.Stream, id int) error {
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxInflight: maxInflight, MaxInflightBytes: maxInflight * r.size})
 	if err != nil {
 		return err
 	}
-	unacked := make(chan inflight, maxInflight)
+	unacked := make(chan pendingPublish, maxInflight)
 	var taking sync.WaitGroup
 	var refused error
 	taking.Go(func() { refused = r.collectAcks(ctx, id, unacked) })
@@ -58,19 +58,19 @@ func (r *run) publisher(ctx context.Context, c *client.Client, stream client.Str
 	return errors.Join(err, refused)
 }
 
-// inflight is a publish that awaits its acknowledgement.
-type inflight struct {
+// pendingPublish is a publish that awaits its acknowledgement.
+type pendingPublish struct {
 	number  uint64
 	pending *client.Pending
 }
 
-func (r *run) send(ctx context.Context, pub *client.Publisher, id int, unacked chan<- inflight) error {
+func (r *run) send(ctx context.Context, pub *client.Publisher, id int, unacked chan<- pendingPublish) error {
 	pace := time.NewTicker(time.Second / time.Duration(r.rate))
 	defer pace.Stop()
 	payload := make([]byte, max(r.size, ledger.HeaderSize))
 	key := fmt.Appendf(nil, "publisher-%d", id)
 	r.ledger.Began(id, time.Now())
-	for n := 0; r.once == 0 || n < r.once; n++ {
+	for n := 0; r.recordLimit == 0 || n < r.recordLimit; n++ {
 		select {
 		case <-pace.C:
 		case <-r.stopping:
@@ -84,14 +84,14 @@ func (r *run) send(ctx context.Context, pub *client.Publisher, id int, unacked c
 			r.ledger.Failed(id, errors.Is(err, client.ErrOutcomeUnknown))
 			return fmt.Errorf("publisher %d: %w", id, err)
 		}
-		unacked <- inflight{number, pending}
+		unacked <- pendingPublish{number, pending}
 	}
 	return nil
 }
 
 // collectAcks records the outcome of each publish. It returns an error only if no publish was acknowledged, because the
 // test otherwise needs the results of the remaining records.
-func (r *run) collectAcks(ctx context.Context, id int, unacked <-chan inflight) error {
+func (r *run) collectAcks(ctx context.Context, id int, unacked <-chan pendingPublish) error {
 	var acked bool
 	var first error
 	for s := range unacked {

@@ -11,12 +11,12 @@ import (
 
 // subscriber receives one shard, starting at the offset that was latest when the run began.
 type subscriber struct {
-	run    *run
-	client *client.Client
-	stream client.Stream
-	shard  uint32
-	sub    *client.Subscription
-	from   uint64
+	run         *run
+	client      *client.Client
+	stream      client.Stream
+	shard       uint32
+	sub         *client.Subscription
+	startOffset uint64
 }
 
 func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Stream, shards uint32) ([]*subscriber, error) {
@@ -31,7 +31,7 @@ func (r *run) subscribe(ctx context.Context, c *client.Client, stream client.Str
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", shard, err)
 		}
-		rd.sub, rd.from = sub, sub.StartOffset()
+		rd.sub, rd.startOffset = sub, sub.StartOffset()
 		readers = append(readers, rd)
 	}
 	return readers, nil
@@ -68,11 +68,11 @@ func (r *run) audit(ctx context.Context, readers []*subscriber) error {
 	audit := r.ledger.Audit()
 	for _, rd := range readers {
 		end := rd.sub.Position()
-		if end == rd.from {
+		if end == rd.startOffset {
 			continue
 		}
 		sub, err := rd.client.Subscribe(ctx, rd.stream, client.SubscribeConfig{
-			Start: client.At(rd.from), Shard: rd.shard, ResumeTimeout: r.timeout,
+			Start: client.At(rd.startOffset), Shard: rd.shard, ResumeTimeout: r.timeout,
 		})
 		if err != nil {
 			return fmt.Errorf("reading shard %d again: %w", rd.shard, err)
@@ -91,6 +91,6 @@ func (r *run) audit(ctx context.Context, readers []*subscriber) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.audited, r.auditLost = audit.Read, audit.Lost()
-	r.auditBad = [2]uint64{audit.Repeated, audit.Misplaced}
+	r.auditFaults = [2]uint64{audit.Repeated, audit.Misplaced}
 	return nil
 }

@@ -23,9 +23,9 @@ type run struct {
 	ledger *ledger.Ledger
 
 	// progress.mu guards the following fields.
-	audited   uint64
-	auditLost uint64
-	auditBad  [2]uint64 // duplicate and misplaced records found by the audit
+	audited     uint64
+	auditLost   uint64
+	auditFaults [2]uint64 // duplicate and misplaced records found by the audit
 }
 
 func newRun(s settings, log *slog.Logger) *run {
@@ -37,17 +37,17 @@ func (r *run) report() report.Report {
 	r.ledger.Fill(&out)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.fill(&out)
+	r.fillReport(&out)
 	out.Audited, out.AuditLost = r.audited, r.auditLost
-	out.Repeated += r.auditBad[0]
-	out.Misplaced += r.auditBad[1]
+	out.Repeated += r.auditFaults[0]
+	out.Misplaced += r.auditFaults[1]
 	return out
 }
 
 // execute performs the run and stores its result.
-func (r *run) work(ctx context.Context) { r.finish(r.execute(ctx)) }
+func (r *run) execute(ctx context.Context) { r.finish(r.publishAndAudit(ctx)) }
 
-func (r *run) execute(ctx context.Context) error {
+func (r *run) publishAndAudit(ctx context.Context) error {
 	namespace, name, _ := strings.Cut(r.stream, "/")
 	stream := client.Stream{Namespace: namespace, Name: name}
 	c, shards, err := r.connect(ctx, stream)
@@ -89,7 +89,7 @@ func (r *run) connect(ctx context.Context, stream client.Stream) (*client.Client
 	err := r.retry(ctx, r.timeout, func(ctx context.Context) (final bool, err error) {
 		c, shards, err = r.tryConnect(ctx, stream)
 		var refusal *client.Error
-		return r.once > 0 && errors.As(err, &refusal) && refusal.Code == wire.CodeForbidden, err
+		return r.recordLimit > 0 && errors.As(err, &refusal) && refusal.Code == wire.CodeForbidden, err
 	})
 	return c, shards, err
 }

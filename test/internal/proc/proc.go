@@ -16,11 +16,11 @@ import (
 
 const (
 	// maxLifetime limits how long a process may run. It allows for a build with cold caches.
-	lifetime = 20 * time.Minute
+	maxLifetime = 20 * time.Minute
 	// exitTimeout limits how long Wait waits for a process to exit.
 	exitTimeout = 2 * time.Minute
 	// logTailBytes is the number of trailing bytes of standard error that a failed test prints.
-	logTail = 3000
+	logTailBytes = 3000
 )
 
 // toolSettings are the only FELIX_* variables that are inherited. They configure hack/tool.sh.
@@ -46,7 +46,7 @@ func (r Runner) command(ctx context.Context, program string, args []string) *exe
 
 // Try runs a program and returns its standard output. An error includes the standard error.
 func (r Runner) Try(ctx context.Context, program string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, lifetime)
+	ctx, cancel := context.WithTimeout(ctx, maxLifetime)
 	defer cancel()
 	cmd := r.command(ctx, program, args)
 	var stderr bytes.Buffer
@@ -71,7 +71,7 @@ func (r Runner) Run(t testing.TB, program string, args ...string) string {
 // Process is a program running in the background.
 type Process struct {
 	cmd            *exec.Cmd
-	stdout, stderr buffer
+	stdout, stderr syncBuffer
 	done           chan struct{}
 	err            error // valid once done is closed
 }
@@ -79,7 +79,7 @@ type Process struct {
 // Start runs a program in the background. If the test fails, the end of its standard error is logged.
 func (r Runner) Start(t testing.TB, program string, args ...string) *Process {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), lifetime)
+	ctx, cancel := context.WithTimeout(t.Context(), maxLifetime)
 	t.Cleanup(cancel)
 	p := &Process{cmd: r.command(ctx, program, args), done: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, &p.stderr
@@ -93,7 +93,7 @@ func (r Runner) Start(t testing.TB, program string, args ...string) *Process {
 	t.Cleanup(func() {
 		<-p.done
 		if log := p.stderr.String(); t.Failed() && log != "" {
-			t.Logf("%s:\n%s", p.cmd, log[max(0, len(log)-logTail):])
+			t.Logf("%s:\n%s", p.cmd, log[max(0, len(log)-logTailBytes):])
 		}
 	})
 	return p
@@ -135,18 +135,18 @@ func (p *Process) Wait(t testing.TB) error {
 }
 
 // syncBuffer is an output buffer that can be read while a process writes to it.
-type buffer struct {
+type syncBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (b *buffer) Write(p []byte) (int, error) {
+func (b *syncBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.Write(p)
 }
 
-func (b *buffer) String() string {
+func (b *syncBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()
