@@ -26,7 +26,7 @@ func TestAConfigIsChecked(t *testing.T) {
 	}
 }
 
-// TestTheCacheHoldsWhatIsMade: what the operator makes carries the labels by which the cache finds it.
+// Every object that the operator creates has the labels that the cache selects.
 func TestTheCacheHoldsWhatIsMade(t *testing.T) {
 	b := &v1alpha1.FelixBroker{}
 	b.Namespace, b.Name = "ns", "fx"
@@ -49,7 +49,7 @@ func TestTheCacheHoldsWhatIsMade(t *testing.T) {
 	}
 }
 
-// TestNoOtherSecretIsKept: of the Secrets of people, those with the label are in memory, and in the operator's namespaces.
+// A user's Secret is cached only if it has the label and is in one of the operator's namespaces.
 func TestNoOtherSecretIsKept(t *testing.T) {
 	options := postgresSecretCacheOptions([]string{"ns"})
 	if _, only := options.DefaultNamespaces["ns"]; !only || len(options.DefaultNamespaces) != 1 || len(options.ByObject) != 1 {

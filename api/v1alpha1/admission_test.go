@@ -17,15 +17,15 @@ import (
 
 const bases = "../../config/crd/bases"
 
-// example is a spec, or a change of one, that admission takes or refuses.
+// example is a spec, or an update to one, that admission accepts or rejects.
 type example struct {
 	name string
-	from string // the spec before; empty: it is a new object
+	from string // the previous spec; empty for a new object
 	to   string
-	want string // part of the refusal; empty: it is taken
+	want string // a substring of the error; empty if the spec is accepted
 }
 
-// judge runs examples, and returns the messages of refusals that they wanted.
+// checkExamples validates examples and returns the expected rejection messages.
 func judge(t *testing.T, a *crdtest.Admission, header string, examples []example) map[string]bool {
 	t.Helper()
 	seen := map[string]bool{}
@@ -62,7 +62,7 @@ func indent(text string) string {
 	return "  " + strings.ReplaceAll(strings.Trim(text, "\n"), "\n", "\n  ") + "\n"
 }
 
-// messages are those of all rules of a schema.
+// collectMessages adds the message of every rule in a schema to into.
 func messages(s *schema.Structural, into map[string]bool) {
 	if s == nil {
 		return
@@ -79,7 +79,7 @@ func messages(s *schema.Structural, into map[string]bool) {
 	}
 }
 
-// checkAllRefused fails for rules of the kind that no example was refused by.
+// checkAllRefused fails for each rule of the kind that rejected no example.
 func checkAllRefused(t *testing.T, a *crdtest.Admission, seen map[string]bool) {
 	t.Helper()
 	all := map[string]bool{}
@@ -91,7 +91,7 @@ func checkAllRefused(t *testing.T, a *crdtest.Admission, seen map[string]bool) {
 	}
 }
 
-// TestCRDs holds what the API server would say of the generated definitions themselves, and their size.
+// TestCRDs validates the generated CRDs as the API server would, and checks their size.
 func TestCRDs(t *testing.T) {
 	for _, plural := range []string{"felixbrokers", "felixstreams"} {
 		t.Run(plural, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestCRDs(t *testing.T) {
 			if errs := crdvalidation.ValidateCustomResourceDefinition(t.Context(), a.CRD); len(errs) > 0 {
 				t.Error(errs.ToAggregate())
 			}
-			// `kubectl apply` keeps the whole object in an annotation, which has an end.
+			// `kubectl apply` stores the whole object in an annotation, whose size is limited.
 			text, err := os.ReadFile(filepath.Join(bases, "felix.dev_"+plural+".yaml"))
 			if err != nil {
 				t.Fatal(err)
@@ -107,7 +107,7 @@ func TestCRDs(t *testing.T) {
 			if len(text) > 200_000 {
 				t.Errorf("%d bytes; 200000 is what every way to apply it takes", len(text))
 			}
-			// A rule without a message shows people an expression.
+			// A rule without a message would show users its CEL expression.
 			all := map[string]bool{}
 			messages(a.Structural, all)
 			if all[""] {

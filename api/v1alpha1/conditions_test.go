@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// TestConditions: every constant of conditions.go is listed, is written as the API wants it, and means one thing.
+// Every constant in conditions.go is listed, follows the API naming conventions and is unique.
 func TestConditions(t *testing.T) {
 	types := slices.Concat(v1alpha1.BrokerConditions(), v1alpha1.StreamConditions())
 	slices.Sort(types)
@@ -52,7 +52,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// constants are those of a file, by name.
+// constants returns a file's constants by name.
 func constants(t *testing.T, name string) map[string]string {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)

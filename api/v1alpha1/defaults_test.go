@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
-// TestDefaults holds the defaults in Go to those of the schema, which are the ones that count.
+// TestDefaults checks the Go defaults against the schema's, which are authoritative.
 func TestDefaults(t *testing.T) {
 	brokers, streams := crdtest.Load(t, "felixbrokers"), crdtest.Load(t, "felixstreams")
 	for _, spec := range []string{
@@ -39,7 +39,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// compareDefaults reads a manifest twice: with the defaults of the schema, and with those in Go.
+// compareDefaults checks that the schema's defaults and the Go defaults produce the same object from a manifest.
 func compareDefaults(t *testing.T, a *crdtest.Admission, text string, blank func() (any, func())) {
 	t.Helper()
 	want, _ := blank()

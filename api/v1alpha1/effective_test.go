@@ -48,7 +48,7 @@ func TestKeyOr(t *testing.T) {
 	}
 }
 
-// TestBytes: what is more than can be counted is the most that can be, not what is left of it.
+// A quantity that is too large saturates instead of overflowing.
 func TestBytes(t *testing.T) {
 	for text, want := range map[string]int64{
 		"0": 0, "1m": 1, "1Ki": 1 << 10, "9223372036854775807": math.MaxInt64, "8Ei": math.MaxInt64,

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
-// TestAdmittedIsReadable: what the API server takes can be read in Go, whatever its author has in mind. One object that
-// cannot be would keep the operator from listing any, in any namespace.
+// Every object that the API server admits must decode in Go. A single undecodable object would prevent the operator
+// from listing that kind in any namespace.
 func TestAdmittedIsReadable(t *testing.T) {
 	for _, kind := range []struct {
 		name, plural, spec string
@@ -75,7 +75,7 @@ historyBytes: 1Mi
 	}
 }
 
-// hostile are values that some part of some decoder stumbles over.
+// hostile contains values that are likely to break a decoder.
 var hostile = []any{
 	int64(-1), int64(0), int64(math.MaxInt32) + 1, int64(math.MaxUint32) + 1, int64(math.MaxInt64), 0.5, 1e300,
 	"", "0", "1e1.5", "1e99999999999999999999", "1e-99999999999999999999", "1e40", "1e-40", "1E", "9999999999999999999999999999", "-1", "+1", ".5", "5.", "1n",
@@ -86,7 +86,8 @@ var hostile = []any{
 	nil,
 }
 
-// parts calls do for each part of an object, with a way to have it be another one; it is what it was when do has returned.
+// forEachField calls do for each field of an object, with a function that replaces its value. The value is restored
+// when do returns.
 func parts(s *schema.Structural, value any, path string, do func(path string, set func(any))) {
 	switch v := value.(type) {
 	case map[string]any:

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/testkit/crdtest"
 )
 
-// TestSamples: what people begin with is admitted.
+// The sample manifests pass admission.
 func TestSamples(t *testing.T) {
 	kinds := map[any]*crdtest.Admission{v1alpha1.BrokerKind: crdtest.Load(t, "felixbrokers"), v1alpha1.StreamKind: crdtest.Load(t, "felixstreams"), v1alpha1.CacheKind: crdtest.Load(t, "felixcaches")}
 	files, err := filepath.Glob("../../config/samples/felix*.yaml")

@@ -19,10 +19,10 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-// fakeAPI is an API server that knows ConfigMaps, and FelixStreams after so many questions.
+// fakeAPI is an API server that serves ConfigMaps, and serves FelixStreams only after a number of requests.
 type fakeAPI struct {
 	mu      sync.Mutex
-	unknown int // times that the kind is not known yet
+	unknown int // remaining requests for which the kind is unknown
 	answers []metav1.Status
 	applied []string
 }
@@ -94,7 +94,7 @@ func TestApply(t *testing.T) {
 		unknown int
 		answers []metav1.Status
 		settle  time.Duration
-		want    string // in the error; empty: both objects are applied
+		want    string // a substring of the error; empty if both objects are applied
 	}{
 		{name: "at once"},
 		{name: "as the kind is there", unknown: 3},

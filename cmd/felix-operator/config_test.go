@@ -13,7 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// TestDeployment: the process takes the arguments that config/manager gives it, and answers where it is asked.
+// The operator accepts the arguments in config/manager and listens on the ports that the Deployment uses.
 func TestDeployment(t *testing.T) {
 	var deployment appsv1.Deployment
 	readConfig(t, "manager/deployment.yaml", func(text string) error { return yaml.UnmarshalStrict([]byte(text), &deployment) })
@@ -37,7 +37,8 @@ func TestDeployment(t *testing.T) {
 	}
 }
 
-// TestRoles: nobody gets a wildcard, brokers ask two questions, and the operator may give away that role alone.
+// No role has a wildcard. The brokers' role allows only two kinds of review, and is the only role that the operator can
+// bind.
 func TestRoles(t *testing.T) {
 	roles := map[string]rbacv1.ClusterRole{}
 	readConfig(t, "rbac/role.yaml", func(text string) error {
@@ -75,7 +76,7 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestRightsThatOutliveANamespace: a RoleBinding goes with its namespace, before what the operator's finalizer keeps there.
+// Deleting a namespace removes its RoleBindings before the objects that have the operator's finalizer.
 func TestRightsThatOutliveANamespace(t *testing.T) {
 	missing := map[string]bool{"felixbrokers patch": true, "felixstreams patch": true, "namespaces get": true, "clusterrolebindings delete": true}
 	readConfig(t, "rbac/role.yaml", func(text string) error {
@@ -97,7 +98,7 @@ func TestRightsThatOutliveANamespace(t *testing.T) {
 	}
 }
 
-// readConfig hands the documents of a file of config/ over, one after the other.
+// readConfig calls each for every document in a file under config/.
 func readConfig(t *testing.T, name string, each func(text string) error) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../config", name))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The operator's own namespace is what its pod says, and nobody's if it is in none.
+// The operator reads its namespace from its pod. Outside a pod, the namespace is empty.
 func TestNamespaceOfPod(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "namespace")
 	if got, err := namespaceOfPod(file); got != "" || err != nil {

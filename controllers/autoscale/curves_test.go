@@ -8,14 +8,14 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// wave is a load around a mean that it leaves by a share of it.
+// wave returns a load that oscillates around mean by the fraction share.
 func wave(mean, share float64, period time.Duration) loadFunc {
 	return func(since time.Duration) float64 {
 		return mean * (1 + share*math.Sin(2*math.Pi*since.Seconds()/period.Seconds()))
 	}
 }
 
-// step is a load that is high for a while.
+// step returns a load that is high between from and to, and otherwise low.
 func step(low, high float64, from, to time.Duration) loadFunc {
 	return func(since time.Duration) float64 {
 		if since >= from && since < to {
@@ -60,8 +60,7 @@ func TestAStep(t *testing.T) {
 	}
 }
 
-// A wave of thirty per cent with a period of a minute, for an hour: at most one step down, whatever share of its
-// target a broker has on average.
+// An hour of 30% oscillation with a one-minute period causes at most one scale-down, at any average utilization.
 func TestAWaveMovesNothing(t *testing.T) {
 	for _, n := range []int32{3, 5, 8, 10} {
 		for _, load := range []float64{0.6, 0.7, 0.9, 0.99, 1.01, 1.2} {
@@ -87,7 +86,7 @@ func TestASpikeMovesNothing(t *testing.T) {
 	}
 }
 
-// Figures are missing for half an hour: the number never falls, and the condition says so.
+// While metrics are missing for 30 minutes, the replica count never falls and the condition reports the cause.
 func TestDeadMetrics(t *testing.T) {
 	w := newTestEnv(6, step(550e6, 100e6, 40*time.Minute, 10*time.Hour))
 	w.dead = func(since time.Duration) bool { return since > 45*time.Minute && since <= 75*time.Minute }
@@ -111,7 +110,7 @@ func TestDeadMetrics(t *testing.T) {
 	}
 }
 
-// With MaxReplicas there are more and more of them instead.
+// With MaxReplicas, missing metrics cause repeated scale-ups instead.
 func TestDeadMetricsWithMaxReplicas(t *testing.T) {
 	w := newTestEnv(3, constant(250e6))
 	w.rules.MissingMax = true
@@ -169,7 +168,7 @@ func TestAtTheLimit(t *testing.T) {
 	}
 }
 
-// An operator that restarts has forgotten everything, and has patience again.
+// A restarted operator has lost its history, so it waits again before scaling down.
 func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
 	w := newTestEnv(6, constant(120e6))
 	for range 20 {
@@ -179,7 +178,7 @@ func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
 	if w.target != 6 {
 		t.Errorf("%d brokers although the window was never full", w.target)
 	}
-	// A window that is shorter than the cooldown does not help.
+	// A window shorter than the cooldown does not bypass the cooldown.
 	w.rules.Down.Window = time.Minute
 	for range 20 {
 		w.run(10 * time.Minute)

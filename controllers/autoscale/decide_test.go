@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// Whatever brokers say, or do not: the number stays within its bounds, goes by one step at a time, never down while
-// something is under way or the load is not known, and a message stays the same as long as nothing is decided.
+// For any metrics, the replica count stays within its limits and changes one step at a time. It never falls while an
+// operation is in progress or the load is unknown. The message changes only with a decision.
 func TestRandomLoads(t *testing.T) {
 	for seed := range testkit.Cases[uint64](3, 16) {
 		rng := rand.New(rand.NewPCG(seed, 41))
@@ -67,7 +67,7 @@ func TestRandomLoads(t *testing.T) {
 	}
 }
 
-// ready are n brokers that have each said twice that they have the given load.
+// ready returns n brokers that have each reported the given load twice.
 func ready(n int, per load, rules Rules) (Input, func(time.Duration) Decision) {
 	begun := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	in := Input{Now: begun, Rules: rules, Current: int32(n)}
@@ -97,7 +97,7 @@ func ready(n int, per load, rules Rules) (Input, func(time.Duration) Decision) {
 func TestEachMetric(t *testing.T) {
 	for metric, c := range map[string]struct {
 		target float64
-		per    load // of each of three brokers: half more than the target
+		per    load // for each of three brokers, 50% above the target
 	}{
 		Ingress:     {100, load{ingress: 150}},
 		Egress:      {100, load{egress: 150}},
@@ -140,7 +140,7 @@ func TestCPUWithoutARequestCannotBeKnown(t *testing.T) {
 	}
 }
 
-// One broker of many that says nothing holds the number, and is named.
+// One broker without metrics keeps the replica count unchanged, and the message names it.
 func TestOneThatSaysNothing(t *testing.T) {
 	in, pass := ready(4, load{}, egressRules())
 	pass(time.Minute)

@@ -14,9 +14,9 @@ type testEnv struct {
 	begun time.Time
 	rules Rules
 
-	target  int32    // what is worked to
+	target  int32    // the target replica count
 	brokers []*pod   // by ordinal
-	load    loadFunc // of all together, in bytes per second
+	load    loadFunc // total for all brokers, in bytes per second
 	dead    func(time.Duration) bool
 	busy    func(time.Duration) string
 
@@ -24,8 +24,8 @@ type testEnv struct {
 	recommended int32
 	last        Decision
 	ups, downs  int
-	replicas    []float64 // one each minute
-	wanted      []float64 // what the load would take, one each minute
+	replicas    []float64 // one sample per minute
+	wanted      []float64 // the replicas that the load requires, one sample per minute
 }
 
 type loadFunc func(since time.Duration) float64
@@ -33,11 +33,11 @@ type loadFunc func(since time.Duration) float64
 type pod struct {
 	made     time.Time
 	egress   float64
-	leaving  time.Time // drained by then; zero: it stays
+	leaving  time.Time // when the drain completes; zero if the pod is not draining
 	reported time.Time
 }
 
-// How long brokers take to start and to give away what they hold, and how often they say something and are asked.
+// Simulated start and drain times, and reporting and polling intervals.
 const (
 	startTakes = 30 * time.Second
 	drainTakes = 2 * time.Minute
@@ -65,7 +65,7 @@ func newTestEnv(target int32, load loadFunc) *testEnv {
 	return w
 }
 
-// run lets time pass.
+// run advances the simulation by d.
 func (w *testEnv) run(d time.Duration) {
 	for end := w.now.Add(d); w.now.Before(end); {
 		w.step()
@@ -121,7 +121,7 @@ func (w *testEnv) step() {
 	}
 }
 
-// scale has pods come at once, and go one by one when they are drained.
+// scale adds pods immediately, and removes them one at a time once they are drained.
 func (w *testEnv) scale() {
 	for len(w.brokers) < int(w.target) {
 		w.brokers = append(w.brokers, &pod{made: w.now})

@@ -33,7 +33,7 @@ var plots = map[string]func() string{
 	},
 }
 
-// plot runs a simulation and draws how many brokers there were, and how many the load alone would have taken.
+// plot runs a simulation and draws the actual replica count and the count that the load requires.
 func plot(w *testEnv, d time.Duration, caption string) string {
 	w.run(d)
 	text := asciigraph.PlotMany([][]float64{w.wanted, w.replicas},

@@ -36,7 +36,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// A broker whose clock is hours off is as fresh as any.
+// A sample from a broker whose clock is hours off still counts as fresh.
 func TestClocksAreNotCompared(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	var r reading

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// read has a broker read the configuration, and adds what pods add by their arguments.
+// loadConfig parses the configuration as a broker does, and adds the settings that pods pass as arguments.
 func read(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
 	t.Helper()
 	cm, _, err := ConfigMap(b, f)
@@ -40,7 +40,7 @@ func read(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
 	return c
 }
 
-// Whatever admission lets through, brokers must start with.
+// Brokers must start with every spec that passes admission.
 func TestBrokersTakeTheConfiguration(t *testing.T) {
 	huge := *resource.NewQuantity(math.MaxInt64, resource.BinarySI)
 	cases := map[string]func(*v1alpha1.FelixBroker){
@@ -114,7 +114,7 @@ func TestConfigurationSaysWhatTheSpecSays(t *testing.T) {
 	}
 }
 
-// A batch has to fit what the wire has for it.
+// A batch must fit in a wire frame.
 func TestBatchBytesFitAFrame(t *testing.T) {
 	if maxBatchBytes != wire.MaxRecordsBytes {
 		t.Errorf("maxBatchBytes is %d, and a frame takes %d", maxBatchBytes, wire.MaxRecordsBytes)
@@ -125,7 +125,7 @@ func TestBatchBytesFitAFrame(t *testing.T) {
 	}
 }
 
-// A cluster that exists is never founded again, unless its brokers keep nothing.
+// An existing cluster is never bootstrapped again, unless its brokers have no storage.
 func TestFounder(t *testing.T) {
 	memory := func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
 	for name, c := range map[string]struct {
@@ -146,7 +146,7 @@ func TestFounder(t *testing.T) {
 	}
 }
 
-// The hash is what restarts brokers: scaling, founding and what the planner changes at run time must not.
+// A new hash restarts the brokers, so scaling, bootstrapping and the planner's runtime changes must not affect it.
 func TestConfigHash(t *testing.T) {
 	hash := func(b *v1alpha1.FelixBroker, f Facts) string {
 		_, h, err := ConfigMap(b, f)

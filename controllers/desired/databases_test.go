@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// inDatabase is a FelixStream that is kept in a database.
+// postgresStream returns a FelixStream that is stored in PostgreSQL.
 func inDatabase(tenant, secret, key string) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
 	s.Spec.Durability, s.Spec.Tenant = v1alpha1.DurabilityPostgres, tenant
@@ -99,7 +99,7 @@ func TestCopiesFollowAndStayWhileTheyAreNeeded(t *testing.T) {
 	}
 }
 
-// A broker finds its file where the kubelet makes it of the copy.
+// Brokers read the connection string from the path at which the kubelet mounts its copy.
 func TestBrokersLookWhereCopiesAre(t *testing.T) {
 	b := broker()
 	c := read(t, b, facts())
@@ -109,7 +109,7 @@ func TestBrokersLookWhereCopiesAre(t *testing.T) {
 	pod := basePod(b, "h").Spec
 	mounted := false
 	for _, m := range pod.Containers[0].VolumeMounts {
-		mounted = mounted || m.Name == volumeDSN && m.MountPath == dsnDir && m.ReadOnly && m.SubPath == "" // with one nothing is renewed
+		mounted = mounted || m.Name == volumeDSN && m.MountPath == dsnDir && m.ReadOnly && m.SubPath == "" // a subPath mount is never updated
 	}
 	for _, v := range pod.Volumes {
 		if v.Name == volumeDSN && (v.Secret.SecretName != DSNSecretName(b) || v.Secret.Optional == nil || !*v.Secret.Optional || v.Secret.Items != nil) {

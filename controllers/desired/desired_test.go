@@ -22,7 +22,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// broker is a FelixBroker as the API server hands it out, changed by the given functions.
+// broker returns a FelixBroker as the API server would, with the given changes applied.
 func broker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{
 		ObjectMeta: metav1.ObjectMeta{Name: "events", Namespace: "shop", UID: types.UID("11111111-2222-3333-4444-555555555555")},
@@ -38,7 +38,7 @@ func broker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return b
 }
 
-// facts are those of a cluster that was formed and is in sync.
+// facts returns the Facts of a cluster that is bootstrapped and in sync.
 func facts(change ...func(*Facts)) Facts {
 	f := Facts{
 		ClusterID: "c1", Replicas: 3, InSync: true, OperatorNamespace: "felix-system",
@@ -62,7 +62,7 @@ func podTemplateOf(labels, annotations map[string]string, spec string) *v1alpha1
 	return t
 }
 
-// objects are those of Objects, which must not err.
+// objects calls Objects and fails the test on an error.
 func objects(t *testing.T, b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem) {
 	t.Helper()
 	out, problems, err := Objects(b, f)
@@ -72,7 +72,7 @@ func objects(t *testing.T, b *v1alpha1.FelixBroker, f Facts) ([]client.Object, [
 	return out, problems
 }
 
-// find is the object of a kind and name, or nil.
+// find returns the object with type T and the given name, or nil.
 func find[T client.Object](objects []client.Object, name string) (found T) {
 	for _, o := range objects {
 		if typed, ok := o.(T); ok && o.GetName() == name {
@@ -117,7 +117,7 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-// external is a broker with everything that can be seen from outside.
+// externalBroker returns a FelixBroker with every external access setting.
 func externalBroker() *v1alpha1.FelixBroker {
 	return broker(func(b *v1alpha1.FelixBroker) {
 		b.Spec.Listeners = []v1alpha1.Listener{
@@ -131,7 +131,7 @@ func externalBroker() *v1alpha1.FelixBroker {
 	})
 }
 
-// everything is a broker with all fields that change objects.
+// fullBroker returns a FelixBroker with every field that affects the generated objects.
 func everything() *v1alpha1.FelixBroker {
 	return broker(func(b *v1alpha1.FelixBroker) {
 		s := &b.Spec
@@ -193,7 +193,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// What is exposed has one protocol, and it is UDP, while everything else stays inside.
+// External Services use only UDP, and all other ports stay internal.
 func TestServicesNeverMixProtocols(t *testing.T) {
 	for name, b := range map[string]*v1alpha1.FelixBroker{"defaults": broker(), "external": externalBroker(), "everything": everything()} {
 		out, _ := objects(t, b, facts())
@@ -243,7 +243,7 @@ func TestObjectsBelongToTheBroker(t *testing.T) {
 	}
 }
 
-// The spec is the user's and the facts are the reconciler's: nobody may find them changed.
+// Objects must not modify the spec or the facts, which belong to its caller.
 func TestObjectsChangeNothingThatTheyAreGiven(t *testing.T) {
 	for name, b := range map[string]*v1alpha1.FelixBroker{"external": externalBroker(), "everything": everything()} {
 		f := facts(func(f *Facts) { f.CertificateKind, f.ClaimSize = true, new(resource.MustParse("1Gi")) })

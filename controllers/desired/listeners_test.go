@@ -130,7 +130,7 @@ func TestServicesOfListeners(t *testing.T) {
 	}
 }
 
-// Annotations with marks are for the Services of the pods, the others for all.
+// Annotations with placeholders apply only to the per-pod Services. The others apply to all Services.
 func TestAnnotationsOfListeners(t *testing.T) {
 	services, _ := ListenerServices(externalBroker(), facts())
 	want := map[string]map[string]string{
@@ -150,7 +150,7 @@ func TestAnnotationsOfListeners(t *testing.T) {
 	}
 }
 
-// What is told to clients inside is a pod's name, never that of a Service.
+// Brokers advertise a pod's name to in-cluster clients, never a Service's.
 func TestServerNames(t *testing.T) {
 	b := externalBroker()
 	b.Spec.Listeners = append(b.Spec.Listeners,

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// with is the pod that a patch makes, and the fields that are refused.
+// patchedPod returns the pod template that a patch produces, and the rejected fields.
 func with(t *testing.T, p *v1alpha1.PodTemplate, change ...func(*v1alpha1.FelixBroker)) (corev1.PodTemplateSpec, []string) {
 	t.Helper()
 	b := broker(append(change, func(b *v1alpha1.FelixBroker) { b.Spec.PodTemplate = p })...)
@@ -120,7 +120,7 @@ func TestPodTemplateCannotBreakTheBroker(t *testing.T) {
 			if diff := cmp.Diff(c.want, refused); diff != "" {
 				t.Errorf("refused (-want +got):\n%s", diff)
 			}
-			// Only the order may differ: what was put back comes last.
+			// Only the order may differ, because restored entries are appended.
 			sorted := cmp.Options{
 				cmpopts.SortSlices(func(x, y corev1.Volume) bool { return x.Name < y.Name }),
 				cmpopts.SortSlices(func(x, y corev1.VolumeMount) bool { return x.Name < y.Name }),
@@ -133,7 +133,7 @@ func TestPodTemplateCannotBreakTheBroker(t *testing.T) {
 	}
 }
 
-// A refusal of one thing must not take another along.
+// Rejecting one field must not discard the rest of the patch.
 func TestPodTemplateHonoursTheRest(t *testing.T) {
 	template, refused := with(t, podTemplateOf(map[string]string{LabelName: "x", "team": "shop"}, nil, `
 priorityClassName: high
@@ -146,7 +146,7 @@ containers: [{name: felix, args: [], ports: [{containerPort: 1, protocol: TCP}],
 	}
 }
 
-// Without storage the data volume is the operator's too.
+// The data volume is protected even without storage.
 func TestMemoryOnlyDataVolume(t *testing.T) {
 	memory := func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
 	template, refused := with(t, podTemplateOf(nil, nil, `volumes: [{name: data, emptyDir: null, hostPath: {path: /}}]`), memory)
@@ -160,7 +160,7 @@ func TestMemoryOnlyDataVolume(t *testing.T) {
 	}
 }
 
-// A patch is somebody's input: whatever it is, it makes a pod with a broker in it.
+// Any patch must produce a pod that has a broker container.
 func FuzzPodTemplate(f *testing.F) {
 	for _, s := range []string{
 		`{}`, `{"containers":[{"name":"felix","$patch":"delete"}]}`, `{"$patch":"replace"}`, `{"volumes":{"a":1}}`,

@@ -12,7 +12,7 @@ import (
 	felix "felix.dev/felix/broker"
 )
 
-// relays are in front of the FelixBroker "core" of their namespace.
+// relays returns a relay pool whose upstream is the FelixBroker "core" in the same namespace.
 func relays(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return broker(append([]func(*v1alpha1.FelixBroker){func(b *v1alpha1.FelixBroker) {
 		b.Name = "edge"
@@ -22,7 +22,7 @@ func relays(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 
 func relayFacts() Facts { return facts(func(f *Facts) { f.ClusterID, f.UpstreamPort = "", 5443 }) }
 
-// elsewhere has relays be in front of brokers at an address.
+// externalUpstream points the relays at an upstream address.
 func elsewhere(b *v1alpha1.FelixBroker) {
 	b.Spec.Storage, b.Spec.Upstream = nil, &v1alpha1.Upstream{
 		Address: "felix.example.com:5000", CABundle: "-----BEGIN CERTIFICATE-----", TokenSecretRef: &v1alpha1.SecretKeyReference{Name: "away", Key: "jwt"},
@@ -70,7 +70,7 @@ func TestRelaysTakeTheirConfiguration(t *testing.T) {
 	}
 }
 
-// Relays have no volumes, no peers and nothing that scaling them would restart.
+// Relays have no volumes and no peers, and scaling does not restart them.
 func TestRelaysHaveNothingToKeep(t *testing.T) {
 	few, _ := objects(t, relays(), relayFacts())
 	f := relayFacts()
@@ -109,7 +109,7 @@ func TestRelaysOfWhatIsNotThereHaveNoObjects(t *testing.T) {
 	}
 }
 
-// The token upstream is for the core and nobody else; one that is replaced, and another authority, restart nobody.
+// The upstream token is valid only for the upstream cluster. Replacing the token or the CA restarts no pod.
 func TestTheTokenOfRelays(t *testing.T) {
 	set := func(b *v1alpha1.FelixBroker, f Facts) *appsv1.StatefulSet {
 		out, _ := objects(t, b, f)

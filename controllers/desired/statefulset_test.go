@@ -24,8 +24,8 @@ func templateHash(t *testing.T, b *v1alpha1.FelixBroker, f Facts) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// Another operator must not restart brokers that nobody has changed. When these numbers have to change, every
-// FelixBroker's pods are replaced by the upgrade: say so in the changelog.
+// An operator upgrade must not restart unchanged brokers. If these hashes change, the upgrade replaces the pods of
+// every FelixBroker, which the changelog must mention.
 func TestPodTemplateStaysTheSame(t *testing.T) {
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker
@@ -40,7 +40,7 @@ func TestPodTemplateStaysTheSame(t *testing.T) {
 	}
 }
 
-// What is no business of a running broker must not restart it.
+// A setting that does not affect a running broker must not restart it.
 func TestPodTemplateDependsOnNothingElse(t *testing.T) {
 	was := templateHash(t, broker(), facts())
 	for name, c := range map[string]struct {
@@ -70,7 +70,7 @@ func TestPodTemplateDependsOnNothingElse(t *testing.T) {
 	}
 }
 
-// A claim template cannot be changed, so the old size stays in it until the StatefulSet is made again.
+// A PVC template is immutable, so it keeps the old size until the StatefulSet is recreated.
 func TestClaimTemplateKeepsItsSize(t *testing.T) {
 	b := broker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.Size = resource.MustParse("20Gi") })
 	for name, c := range map[string]struct {
@@ -99,7 +99,7 @@ func TestPodsAreRestricted(t *testing.T) {
 	}
 }
 
-// The kubelet must wait for longer than a broker may take.
+// The termination grace period must exceed the broker's shutdown timeout.
 func TestGracePeriodIsLongerThanTheShutdown(t *testing.T) {
 	grace := *basePod(broker(), "h").Spec.TerminationGracePeriodSeconds
 	if float64(grace) < shutdownTimeout.Seconds()+15 || grace > 300 {

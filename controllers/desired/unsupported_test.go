@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// What is not done is said.
+// Unsupported settings are reported.
 func TestUnsupportedIsSaid(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.FelixBroker)
@@ -79,7 +79,7 @@ func TestOptionalObjects(t *testing.T) {
 	}
 }
 
-// A node may be emptied only while nothing is missing.
+// A node can be drained only while the cluster is fully in sync.
 func TestDisruptionBudget(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas int32

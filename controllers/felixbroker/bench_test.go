@@ -31,7 +31,7 @@ import (
 	"felix.dev/felix/controllers/fleet/fleettest"
 )
 
-// bench is a Reconciler with an API server in memory and simulated brokers. Nothing makes pods but the test.
+// fixture is a Reconciler with an in-memory API server and simulated brokers. Only the test creates pods.
 type bench struct {
 	*testing.T
 	api      client.Client
@@ -63,7 +63,7 @@ func newBench(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *
 	}
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "ns"}}
 	api := fake.NewClientBuilder().WithScheme(scheme).WithReturnManagedFields().WithInterceptorFuncs(hooks).
-		// The converters of the real kinds do not fit each other in the fake; without them lists are of one piece.
+		// The fake client cannot combine the real type converters. The deduced converter treats lists as atomic.
 		WithTypeConverters(managedfields.NewDeducedTypeConverter()).
 		WithStatusSubresource(&v1alpha1.FelixBroker{}, &appsv1.StatefulSet{}, &corev1.Pod{}).
 		WithIndex(&corev1.Event{}, "reason", func(o client.Object) []string {
@@ -87,7 +87,7 @@ func newBench(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *
 	return b
 }
 
-// newBroker is a FelixBroker as an API server has it.
+// newBroker returns a FelixBroker as the API server would store it.
 func newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx", UID: "fx-uid", Generation: 1},
@@ -102,7 +102,7 @@ func newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return b
 }
 
-// pass is one look at the FelixBroker.
+// reconcile reconciles the FelixBroker once.
 func (b *bench) pass() ctrl.Result {
 	b.Helper()
 	result, err := b.r.Reconcile(b.Context(), ctrl.Request{NamespacedName: b.key})
@@ -121,7 +121,7 @@ func (b *bench) broker() *v1alpha1.FelixBroker {
 	return &is
 }
 
-// condition fails unless a condition is as it should be.
+// wantCondition fails unless a condition has the given status and reason.
 func (b *bench) condition(kind, status, reason string) {
 	b.Helper()
 	c := meta.FindStatusCondition(b.broker().Status.Conditions, kind)
@@ -139,7 +139,7 @@ func (b *bench) set() *appsv1.StatefulSet {
 	return &set
 }
 
-// populate has the StatefulSet have its pods and claims, and brokers run in them.
+// populate creates the StatefulSet's pods and PVCs, and starts their brokers.
 func (b *bench) populate() {
 	b.Helper()
 	set := b.set()
@@ -197,7 +197,7 @@ func (b *bench) claim(n int32) {
 	}
 }
 
-// ready brings a FelixBroker to where nothing more is to be done.
+// ready reconciles until the FelixBroker has converged.
 func (b *bench) ready() {
 	b.Helper()
 	b.pass()
@@ -209,7 +209,7 @@ func (b *bench) ready() {
 	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonComplete)
 }
 
-// writes counts what is written through hooks.
+// writes counts API writes through interceptor hooks.
 type writes struct{ n int }
 
 func (w *writes) hooks() interceptor.Funcs {

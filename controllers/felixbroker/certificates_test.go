@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// TestAnAuthorityThatIsNotKeptIsNotTold: somebody else's Secret is where the keys would be. Nothing is signed then that
-// anybody sees, and nothing is written again and again.
+// If a foreign Secret has the name of the CA's Secret, the operator publishes no certificate and does not write
+// repeatedly.
 func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
 	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-ca"}, Data: map[string][]byte{"a": []byte("b")}}
 	w := &writes{}
@@ -38,7 +38,7 @@ func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
 	}
 }
 
-// TestCertificatesOfAPausedBrokerAreNotMissing: nobody has looked, which is no reason to say that there are none.
+// The certificates of a paused FelixBroker are not read, so they must not be reported as missing.
 func TestCertificatesOfAPausedBrokerAreNotMissing(t *testing.T) {
 	b := newBench(t, (&writes{}).hooks(), newBroker())
 	b.ready()
@@ -54,7 +54,7 @@ func TestCertificatesOfAPausedBrokerAreNotMissing(t *testing.T) {
 	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpired)
 }
 
-// TestCertificatesAreToldOfOnce: one event for each thing that has become of them, however many they are.
+// Each kind of certificate change produces one event, regardless of the number of certificates.
 func TestCertificatesAreToldOfOnce(t *testing.T) {
 	b := newBench(t, (&writes{}).hooks(), newBroker())
 	b.ready()

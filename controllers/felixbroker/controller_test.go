@@ -46,7 +46,7 @@ func TestWhoIsQueued(t *testing.T) {
 	}
 }
 
-// mapper knows kinds, or fails.
+// mapper is a fake REST mapper that can be set to fail.
 type mapper struct {
 	meta.RESTMapper
 	asked int
@@ -70,7 +70,7 @@ func TestKindsAreAskedForOnceInAWhile(t *testing.T) {
 	if !k.has(podMonitorKind, now) {
 		t.Error("it is there by now")
 	}
-	// What cannot be found out is as it was.
+	// A failed lookup keeps the previous result.
 	m.err = errors.New("the API server is away")
 	if !k.has(podMonitorKind, now.Add(2*kindCacheTTL)) || k.has(certificateKind, now) {
 		t.Error("an error is taken for an answer")

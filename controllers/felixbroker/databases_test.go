@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// storedStream is a FelixStream that is kept in the database of a Secret.
+// postgresStream returns a FelixStream that is stored in the database that a Secret names.
 func storedStream(name, secret string) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: name}}
 	s.Spec.BrokerRef.Name, s.Spec.Durability = "fx", v1alpha1.DurabilityPostgres
@@ -32,7 +32,7 @@ func uri(namespace, name, value, label string) *corev1.Secret {
 	}
 }
 
-// copies are what the brokers' Secret has; nil: there is none.
+// copies returns the contents of the brokers' Secret, or nil if it does not exist.
 func (b *bench) copies() map[string]string {
 	b.Helper()
 	var secret corev1.Secret
@@ -72,7 +72,7 @@ func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
 	b.wantCopies("no stream is in a database", nil)
 	b.do(b.api.Create(t.Context(), storedStream("orders", "shop")))
 	b.wantCopies("no Secret", nil)
-	// A Secret of that name elsewhere is not the stream's to use, nor is one without the label.
+	// The stream cannot use a Secret in another namespace, or one without the label.
 	b.do(b.api.Create(t.Context(), uri("other", "shop", "postgres://other", "true")))
 	b.do(b.api.Create(t.Context(), uri("ns", "shop", "postgres://1", "no")))
 	b.wantCopies("a Secret of another namespace, and one that nobody lets streams use", nil)
@@ -107,7 +107,7 @@ func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
 	}
 }
 
-// A copy goes when neither a FelixStream nor a stream of the brokers needs it, and not before.
+// A copy is deleted only when no FelixStream and no stream in the cluster uses it.
 func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(), storedStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
 	b.ready()
@@ -136,7 +136,7 @@ func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
 	b.wantCopies("nobody needs it", map[string]string{})
 }
 
-// A copy that the cache has not heard of is not lost.
+// A copy that is missing from a stale cache is preserved.
 func TestACopyThatTheCacheDoesNotHaveIsKept(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(), storedStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
 	b.ready()
@@ -173,7 +173,7 @@ func TestASecretQueuesTheBrokersOfItsStreams(t *testing.T) {
 	}
 }
 
-// lagging is a cache that has not heard of the brokers' connection strings.
+// staleClient is a cache that does not yet contain the brokers' connection strings.
 type lagging struct{ client.Client }
 
 func (l lagging) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {

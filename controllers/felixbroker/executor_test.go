@@ -52,7 +52,7 @@ func TestActionsOnBrokers(t *testing.T) {
 			t.Errorf("%s was not called", call)
 		}
 	}
-	// What fails ends it.
+	// A failed action stops the remaining ones.
 	refused := &admin.Error{Code: admin.CodeRefused, Message: "not now"}
 	sim.Refuse("DrainBroker", refused)
 	sim.ResetCounts()

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// behind has the cache of the operator be one that get and list say.
+// interceptCache passes the operator's cached reads through hooks.
 func (b *bench) behind(hooks interceptor.Funcs) {
 	b.Helper()
 	api, ok := b.api.(client.WithWatch)
@@ -25,7 +25,7 @@ func (b *bench) behind(hooks interceptor.Funcs) {
 	b.r.cfg.Client = interceptor.NewClient(api, hooks)
 }
 
-// TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker: a FelixBroker goes only if the API server knows of no stream.
+// A FelixBroker is deleted only if the API server, not just the cache, has no FelixStream for it.
 func TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker(t *testing.T) {
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "s"}}
 	stream.Spec.BrokerRef.Name = "fx"
@@ -46,8 +46,7 @@ func TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker(t *testing.T) {
 	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 }
 
-// TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne: claims are deleted for the FelixBroker that goes, not for one
-// that has taken its name since.
+// Finalizing a stale FelixBroker must not delete the PVCs of a new one with the same name.
 func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
@@ -71,8 +70,7 @@ func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
 	}
 }
 
-// TestAProtectedBrokerIsNotTakenApart: whoever deletes in the foreground has the garbage collector begin with what is
-// owned, which a FelixBroker that may not go still needs.
+// Foreground deletion removes the owned objects first, but a protected FelixBroker still needs them.
 func TestAProtectedBrokerIsNotTakenApart(t *testing.T) {
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "s"}}
 	stream.Spec.BrokerRef.Name = "fx"
@@ -93,8 +91,8 @@ func TestAProtectedBrokerIsNotTakenApart(t *testing.T) {
 	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 }
 
-// TestANamespaceTakesTheRightsWithIt: where the operator works by a RoleBinding, that goes with the namespace, before the
-// FelixBroker that waits for the operator. What is left to it are the rights in the cluster as a whole.
+// Deleting a namespace removes the operator's RoleBinding before the FelixBroker is finalized. Only the operator's
+// cluster-wide permissions remain.
 func TestANamespaceTakesTheRightsWithIt(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }))
 	b.ready()

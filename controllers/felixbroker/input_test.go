@@ -17,7 +17,7 @@ import (
 
 type brokerObject = v1alpha1.FelixBroker
 
-// on is a volume that can be reached from one machine only.
+// localVolume returns a volume that is accessible from one node only.
 func on(host string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: "pv"},
@@ -113,7 +113,7 @@ func TestOrdinals(t *testing.T) {
 	}
 }
 
-// TestWhatCannotBeDecidedIsNotGone: that the API server does not say something about volumes makes nobody unready.
+// A failure to read storage information must not mark the FelixBroker as not ready.
 func TestWhatCannotBeDecidedIsNotGone(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 		if _, ok := o.(*storagev1.StorageClass); ok {

@@ -12,9 +12,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// TestAnEarlierBrokersPodsAreNotThisOnes: a FelixBroker that is made again under its name finds what is still being
-// cleared away. Its cluster must not become the new one's, which would then never be founded when the claims have gone,
-// and its pods are not restarted.
+// A FelixBroker that is recreated with the same name can see the previous one's objects. It must not restart those pods
+// or adopt that cluster, or it would never bootstrap after the PVCs are deleted.
 func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker())
 	b.ready()
@@ -53,7 +52,7 @@ func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
 	}
 }
 
-// TestAStatefulSetOfSomebodyElseIsLeftAlone: whatever it looks like, it is not scaled, made again or applied to.
+// A StatefulSet that the operator does not own is never scaled, recreated or updated.
 func TestAStatefulSetOfSomebodyElseIsLeftAlone(t *testing.T) {
 	foreign := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx"}, Spec: appsv1.StatefulSetSpec{
 		Replicas: new(int32(2_000_000_000)), Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "mine"}},
@@ -69,8 +68,7 @@ func TestAStatefulSetOfSomebodyElseIsLeftAlone(t *testing.T) {
 	}
 }
 
-// TestNumbersThatSomebodyMadeUp: pods and numbers that this operator never gave anybody count for nothing, and for no
-// memory.
+// Out-of-range ordinals and replica counts are ignored, and cause no large allocation.
 func TestNumbersThatSomebodyMadeUp(t *testing.T) {
 	for name, want := range map[string]int32{
 		"fx-0": 0, "fx-98": 98, "fx-99": -1, "fx-2147483647": -1, "fx-01": -1, "fx-+1": -1, "fx--1": -1, "fx-": -1, "fx": -1, "fx-1-0": -1,

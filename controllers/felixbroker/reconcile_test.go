@@ -64,7 +64,7 @@ func TestSomebodyElsesObjectStays(t *testing.T) {
 	if len(is.OwnerReferences) > 0 || is.Labels["app"] != "mine" {
 		t.Errorf("it was taken: %+v", is.ObjectMeta)
 	}
-	// The rest is made all the same.
+	// The other objects are still created.
 	b.set()
 }
 

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// relays are in front of the FelixBroker "core".
+// relays turns a FelixBroker into a relay pool for the FelixBroker "core".
 func relays(b *v1alpha1.FelixBroker) {
 	b.Spec.Storage = nil
 	b.Spec.Upstream = &v1alpha1.Upstream{BrokerRef: &v1alpha1.BrokerReference{Name: "core"}}
@@ -46,7 +46,7 @@ func TestAPoolOfRelays(t *testing.T) {
 	if err := b.api.Get(t.Context(), b.key, &budget); err != nil || budget.Spec.MaxUnavailable.IntVal != 1 {
 		t.Errorf("budget %+v: %v", budget.Spec, err)
 	}
-	// Nothing more is written, nor asked of relays but how they are.
+	// A converged pool causes no writes, and relays receive only status requests.
 	w.n = 0
 	b.world.Sim(b.key).ResetCounts()
 	for range 5 {
@@ -100,7 +100,7 @@ func TestRelaysFollowTheirLoad(t *testing.T) {
 	b.brokers(5)
 	b.loaded(4*time.Minute, 100)
 	b.brokers(3)
-	// Those that nobody can ask are not fewer.
+	// Relays that report no metrics are not scaled down.
 	b.loaded(2*time.Minute, 440)
 	b.world.Sim(b.key).SetUnreachable(true)
 	b.loaded(2*time.Minute, 0)
@@ -145,7 +145,7 @@ func TestRelaysOfWhatIsNotThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.ready()
-	// It goes again: what there is stays.
+	// Deleting the upstream leaves the existing objects in place.
 	if err := b.api.Delete(t.Context(), coreBroker()); err != nil {
 		t.Fatal(err)
 	}

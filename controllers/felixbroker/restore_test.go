@@ -17,7 +17,7 @@ func withRestore(b *v1alpha1.FelixBroker) {
 	b.Spec.Restore = &v1alpha1.Restore{Source: v1alpha1.BackupLocation{URL: "s3://bucket/fx"}}
 }
 
-// recreated deletes the FelixBroker. It returns a bench with its PVCs and a new FelixBroker of the same name.
+// recreated deletes the FelixBroker. It returns a fixture with its PVCs and a new FelixBroker of the same name.
 func (b *bench) recreated(change func(*v1alpha1.FelixBroker)) *bench {
 	b.Helper()
 	testkit.Must(b, b.api.Delete(b.Context(), b.broker()))

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// scales has brokers be scaled by their connections, a hundred each, with short windows.
+// autoscaled enables autoscaling with a target of 100 connections per broker and short windows.
 func scales(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
 	span := func(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
 	return func(b *v1alpha1.FelixBroker) {
@@ -30,7 +30,8 @@ func scales(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
 	}
 }
 
-// loaded lets time pass in which brokers have so many connections together; fewer than none: they say nothing.
+// runWithLoad advances time by d with the given total number of connections. If it is negative, brokers report no
+// metrics.
 func (b *bench) loaded(d time.Duration, connections int) {
 	b.Helper()
 	for end := b.clock.Now().Add(d); b.clock.Now().Before(end); {
@@ -48,7 +49,7 @@ func (b *bench) loaded(d time.Duration, connections int) {
 	}
 }
 
-// follow has there be as many pods as the StatefulSet says.
+// syncPods matches the number of pods to the StatefulSet's replicas.
 func (b *bench) follow() {
 	b.Helper()
 	set := b.set()
@@ -74,7 +75,7 @@ func (b *bench) follow() {
 	}
 }
 
-// told says whether an event has told of something, and forgets all events.
+// takeEvent reports whether an event with the reason was recorded, and discards all events.
 func (b *bench) told(reason string) bool {
 	found := false
 	for {
@@ -111,7 +112,7 @@ func TestBrokersFollowTheirLoad(t *testing.T) {
 		t.Error("nobody was told that there are more")
 	}
 
-	// Nobody says anything: there are not fewer.
+	// Missing metrics cause no scale-down.
 	b.loaded(3*time.Minute, -1)
 	b.brokers(5)
 	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)
@@ -135,7 +136,7 @@ func TestAnOperatorThatDiesGoesOnWithTheNumber(t *testing.T) {
 	b.r.scalers, b.r.memory = newStateCache[scalerState](), newStateCache[plan.Memory]()
 	b.loaded(20*time.Second, 0)
 	b.brokers(5)
-	// The status is lost too: what there is stays until the load is known for a window.
+	// If the status is lost too, the replica count is unchanged until the load is known for a full window.
 	b.r.scalers = newStateCache[scalerState]()
 	is := b.broker()
 	is.Status.TargetReplicas, is.Status.RecommendedReplicas = 0, nil
@@ -167,7 +168,7 @@ func TestARecommendationIsAllThatThereIs(t *testing.T) {
 	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonOff)
 }
 
-// As many are woken as there were.
+// Waking restores the replica count from before hibernation.
 func TestHibernationKeepsTheNumber(t *testing.T) {
 	b := newBench(t, interceptor.Funcs{}, newBroker(scales(v1alpha1.AutoscalingInternal)))
 	b.ready()

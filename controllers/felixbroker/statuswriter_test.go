@@ -74,7 +74,7 @@ func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
 			}
 		})
 	}
-	// What comes about at once for one reason is one event.
+	// Conditions that change together for the same reason produce one event.
 	broker.Status.Conditions = append(is("Healthy", "True", "AsExpected"), is("QuorumHealthy", "True", "AsExpected")...)
 	b.r.recordConditionEvents(broker, append(is("Healthy", "False", "BrokerJoining"), is("QuorumHealthy", "False", "AtQuorumEdge")...))
 	if text := <-b.recorder.Events; len(b.recorder.Events) > 0 || !strings.Contains(text, "Healthy: m; QuorumHealthy: m") {

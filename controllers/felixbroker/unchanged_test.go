@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// object reads YAML, with what a manager owns of it.
+// object parses YAML and records the fields that a manager owns.
 func object(t *testing.T, manager, owned, text string) *unstructured.Unstructured {
 	t.Helper()
 	var fields map[string]any

@@ -13,13 +13,13 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// stored has a FelixStream be kept in the database of Secret shop.
+// inPostgres stores a FelixStream in the database that the Secret "shop" names.
 func stored(s *v1alpha1.FelixStream) {
 	s.Spec.Durability = v1alpha1.DurabilityPostgres
 	s.Spec.Postgres = &v1alpha1.Postgres{SecretRef: v1alpha1.SecretKeyReference{Name: "shop"}}
 }
 
-// secret is one, with the label or without, that has one value.
+// secret returns a Secret with one value and the given labels.
 func secret(name, key, value string, labels map[string]string) *corev1.Secret {
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: name, Labels: labels}, Data: map[string][]byte{key: []byte(value)},
@@ -31,7 +31,7 @@ var (
 	kept    = func(value string) *corev1.Secret { return secret("metrics-dsn", "team.shop_uri", value, nil) }
 )
 
-// put changes a Secret.
+// put updates a Secret.
 func (w *testEnv) put(s *corev1.Secret) {
 	w.t.Helper()
 	if err := w.client.Update(w.t.Context(), s); err != nil {
@@ -103,7 +103,7 @@ func TestTroubleWithADatabaseIsSaid(t *testing.T) {
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 
-	// Another password, which the brokers have not got yet.
+	// The password changes, and the brokers have not received it yet.
 	w.put(secret("shop", "uri", "postgres://2", granted))
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonApplying)
@@ -112,7 +112,7 @@ func TestTroubleWithADatabaseIsSaid(t *testing.T) {
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonApplied)
 
-	// The Secret is gone: the stream goes on with what it said.
+	// After the Secret is deleted, the stream keeps using its last value.
 	w.remove(secret("shop", "", "", nil))
 	sim.ResetCounts()
 	w.pass("orders")

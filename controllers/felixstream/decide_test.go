@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// told is what of a decision a test looks at.
+// decisionSummary is the part of a decision that the tests compare.
 type told struct {
 	call      call
 	finalizer bool
@@ -81,7 +81,7 @@ func TestDecide(t *testing.T) {
 		{name: "it was changed by hand, which is reported", stream: edits{applied, report}, actual: []func(*admin.Stream){bounded}, want: told{settings: v1alpha1.ReasonDrifted}},
 		{name: "it has too many shards", actual: []func(*admin.Stream){sharded}, want: told{settings: v1alpha1.ReasonInvalid}},
 		{name: "it has too many shards and too few bytes", actual: []func(*admin.Stream){sharded, bounded}, want: told{call: callUpdate, settings: v1alpha1.ReasonInvalid, event: "StreamChanged"}},
-		// Whose it is.
+		// Ownership.
 		{name: "it was there before", actual: []func(*admin.Stream){nobodys}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},
 		{name: "it was there before, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){nobodys}, want: told{call: callUpdate, event: "StreamAdopted"}},
 		{name: "it is another's", actual: []func(*admin.Stream){another}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},

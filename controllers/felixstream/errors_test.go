@@ -38,7 +38,7 @@ func TestClassifyError(t *testing.T) {
 	}
 }
 
-// Errors of connections have ports in them that are others each time.
+// Connection errors contain ephemeral ports, which must not change the message.
 func TestMessagesStayTheSameAsLongAsTheProblemDoes(t *testing.T) {
 	var messages []string
 	for _, port := range []string{"40001", "40002"} {

@@ -34,10 +34,10 @@ type testEnv struct {
 
 	mu     sync.Mutex
 	writes int
-	broken error // what the API server answers to writes
+	broken error // the error that the API server returns for writes
 }
 
-// recorder keeps the reasons of events.
+// recorder records the reasons of events.
 type recorder struct {
 	mu      sync.Mutex
 	reasons []string
@@ -55,7 +55,7 @@ func (r *recorder) all() string {
 	return strings.Join(r.reasons, " ")
 }
 
-// newTestEnv has the objects, and a cluster of three brokers unless there is none to be.
+// newTestEnv returns an environment whose API server contains the objects.
 func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 	t.Helper()
 	// Only the API groups in use: the fake client rebuilds a REST mapper from the scheme on every write.
@@ -95,7 +95,7 @@ func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 	return w
 }
 
-// wrote counts a write and says whether it fails.
+// recordWrite counts a write and returns the injected error, if any.
 func (w *testEnv) wrote() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,7 +109,7 @@ func (w *testEnv) breakWrites(err error) {
 	w.broken = err
 }
 
-// count returns the writes to the API server since the last time.
+// count returns the number of API writes since the last call.
 func (w *testEnv) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,7 +118,7 @@ func (w *testEnv) count() int {
 	return n
 }
 
-// restart has another operator take over, which remembers nothing.
+// restart replaces the operator with one that has no in-memory state.
 func (w *testEnv) restart() {
 	w.t.Helper()
 	r, err := New(Config{Client: w.client, Dialer: w.world, Recorder: w.heard, Clock: w.clock})
@@ -135,7 +135,7 @@ func (w *testEnv) create(o client.Object) {
 	}
 }
 
-// brokers has brokers answer, and the operator have a certificate for them.
+// brokers starts n brokers and gives the operator a certificate for them.
 func (w *testEnv) brokers(n int) *fleettest.Sim {
 	w.t.Helper()
 	id, err := fleettest.Identity()
@@ -156,7 +156,7 @@ func (w *testEnv) brokers(n int) *fleettest.Sim {
 	return sim
 }
 
-// pass has the controller look at a FelixStream, after some time, and returns when it wants to look again.
+// reconcile advances the clock, reconciles a FelixStream and returns the requeue delay.
 func (w *testEnv) pass(name string) time.Duration {
 	w.t.Helper()
 	after, err := w.try(name)
@@ -181,13 +181,13 @@ func (w *testEnv) stream(name string) *v1alpha1.FelixStream {
 	return s
 }
 
-// gone says whether there is no such FelixStream.
+// isDeleted reports whether the FelixStream no longer exists.
 func (w *testEnv) gone(name string) bool {
 	err := w.client.Get(w.t.Context(), types.NamespacedName{Namespace: "team", Name: name}, &v1alpha1.FelixStream{})
 	return client.IgnoreNotFound(err) == nil && err != nil
 }
 
-// edit changes a spec as a person does, which makes another generation.
+// edit updates a FelixStream's spec and increments its generation.
 func (w *testEnv) edit(name string, edit func(*v1alpha1.FelixStream)) {
 	w.t.Helper()
 	s := w.stream(name)
@@ -198,7 +198,7 @@ func (w *testEnv) edit(name string, edit func(*v1alpha1.FelixStream)) {
 	}
 }
 
-// editBroker changes a FelixBroker as a person does.
+// editBroker updates the FelixBroker as a user would.
 func (w *testEnv) editBroker(edit func(*v1alpha1.FelixBroker)) {
 	w.t.Helper()
 	b := &v1alpha1.FelixBroker{}

@@ -15,13 +15,13 @@ import (
 
 var metrics = types.NamespacedName{Namespace: "team", Name: "metrics"}
 
-// teller is a cluster that counts how often it is asked.
+// countingLister is a fake cluster that counts list requests.
 type teller struct {
 	mu      sync.Mutex
 	asked   int
 	streams []admin.Stream
 	err     error
-	meets   func() // while it is asked
+	meets   func() // called during a request
 }
 
 func (s *teller) ask(context.Context) ([]admin.Stream, error) {
@@ -91,7 +91,7 @@ func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
 	p := newListCache(clocktesting.NewFakeClock(noon))
 	orders := has(newStream())
 	from := &teller{}
-	from.meets = func() { p.recordChange(metrics, orders) } // it is made after the cluster has said that it is not there
+	from.meets = func() { p.recordChange(metrics, orders) } // the stream is created after the cluster has computed its response
 	for range 2 {
 		if _, err := p.get(t.Context(), metrics, orders.Spec.Name, from.ask); err != nil {
 			t.Fatal(err)
@@ -102,7 +102,7 @@ func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
 	}
 }
 
-// No storm.
+// An unresponsive cluster must not block every worker.
 func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
 	p := newListCache(clock)
@@ -122,7 +122,7 @@ func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() { _, _ = p.get(t.Context(), metrics, name, from.ask) })
 	<-reached
-	if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil { // this one would hang if it waited
+	if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil { // this call would hang if it waited
 		t.Error("no error")
 	}
 	close(goOn)

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Whatever the order in which they are seen.
+// The result does not depend on the order of the FelixStreams.
 func TestTheOldestHasTheName(t *testing.T) {
 	old, young := newStream(called("old", time.Hour)), newStream(called("young", time.Minute))
 	twin := newStream(called("twin", time.Hour))

@@ -12,7 +12,7 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// newBroker is a FelixBroker with volumes.
+// newBroker returns a FelixBroker with storage.
 func newBroker(edits ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "metrics", UID: "b"}}
 	b.Spec.Image, b.Spec.Storage = "felix", &v1alpha1.Storage{}
@@ -23,7 +23,7 @@ func newBroker(edits ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return b
 }
 
-// newStream is the FelixStream "orders" of it, with a UID that is its name.
+// newStream returns the FelixStream "orders", whose UID equals its name.
 func newStream(edits ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "team", Name: "orders", UID: "orders", Generation: 1, CreationTimestamp: metav1.NewTime(noon),
@@ -37,7 +37,7 @@ func newStream(edits ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
 	return s
 }
 
-// called gives a FelixStream another name, but not on the wire.
+// withObjectName renames a FelixStream without changing its wire name.
 func called(name string, age time.Duration) func(*v1alpha1.FelixStream) {
 	return func(s *v1alpha1.FelixStream) {
 		s.Spec.StreamName = s.WireName().Stream
@@ -54,7 +54,7 @@ func deleted(policy v1alpha1.StreamDeletionPolicy, ago time.Duration) func(*v1al
 	}
 }
 
-// has is the stream that a cluster has for a FelixStream.
+// clusterStream returns the stream that a cluster would report for a FelixStream.
 func has(s *v1alpha1.FelixStream, edits ...func(*admin.Stream)) *admin.Stream {
 	out := &admin.Stream{Spec: desiredSpec(s), Incarnation: "i"}
 	for _, edit := range edits {

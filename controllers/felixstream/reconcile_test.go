@@ -26,7 +26,7 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 	s := w.stream("orders")
 	for _, kind := range v1alpha1.StreamConditions() {
 		if kind == v1alpha1.ConditionDatabaseReachable {
-			continue // it is in none
+			continue // the stream is not in a database
 		}
 		w.wantReason("orders", kind, map[string]string{
 			v1alpha1.ConditionReady: v1alpha1.ReasonServing, v1alpha1.ConditionInSync: v1alpha1.ReasonAsExpected,
@@ -91,7 +91,7 @@ func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
 	if k := w.stream("orders").Status.Shards[0]; k.LastSeq == 0 || k.Bytes == 0 {
 		t.Errorf("got %+v", k)
 	}
-	// What is more than numbers is written at once, with them.
+	// Any change other than a counter is written immediately, together with the counters.
 	sim.Stop(w.stream("orders").Status.Shards[0].Leader)
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionInSync, v1alpha1.ReasonUnderReplicated)
@@ -156,7 +156,7 @@ func TestAdoption(t *testing.T) {
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 }
 
-// The stream outlives the object, and an object made again has it back with its records.
+// A retained stream outlives its FelixStream, and a recreated FelixStream regains it with its records.
 func TestARetainedStreamComesBack(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
@@ -191,7 +191,7 @@ func TestTwoForOneStream(t *testing.T) {
 		if made, _ := sim.Made(orders); made.Spec.Owner.Name != "older" {
 			t.Errorf("got %+v", made.Spec.Owner)
 		}
-		// The one that has nothing takes nothing with it.
+		// Deleting the FelixStream that does not own the stream leaves the stream intact.
 		w.remove(w.stream("orders"))
 		w.pass("orders")
 		if _, ok := sim.Made(orders); !ok || !w.gone("orders") {
@@ -241,7 +241,7 @@ func TestADeletionWaitsForBrokersForAWhile(t *testing.T) {
 	w.pass("orders")
 	sim.SetUnreachable(true)
 	w.remove(w.stream("orders"))
-	// The API server's clock is not the test's.
+	// The API server does not use the test's clock.
 	w.clock.SetTime(w.stream("orders").DeletionTimestamp.Time)
 	if after := w.pass("orders"); after > 10*time.Second {
 		t.Errorf("a namespace that goes waits %s", after)
@@ -264,7 +264,7 @@ func TestAStreamWaitsForItsBroker(t *testing.T) {
 	w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonBrokerNotFound)
 	w.clock.Step(10 * time.Minute)
-	w.create(newBroker()) // which queues it
+	w.create(newBroker()) // this enqueues the FelixStream
 	after := w.pass("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonBrokerNotReady)
 	if after > 15*time.Second {
@@ -303,7 +303,7 @@ func TestWhatBrokersRefuseIsSaid(t *testing.T) {
 	}
 }
 
-// The operator dies between any two steps: what it did is found, and done no second time.
+// If the operator crashes between two steps, it detects the completed step and does not repeat it.
 func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
@@ -324,7 +324,7 @@ func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 }
 
-// A stream that is to go with its object is not made before the object says so.
+// A stream that is deleted with its FelixStream is created only after the finalizer is added.
 func TestTheFinalizerComesFirst(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream(goes))
 	sim := w.brokers(3)

@@ -20,7 +20,7 @@ func full(s *v1alpha1.FelixStream) {
 	s.Spec.SubscriberQueue = &v1alpha1.StreamQueue{Capacity: new(int32(100)), MaxBytes: new(resource.MustParse("1Mi")), OnFull: v1alpha1.QueueBlock}
 }
 
-// keeping is a stream that refuses what it has no room for.
+// rejectNew configures a stream that rejects publishes when it is full.
 func keeping(s *v1alpha1.FelixStream) {
 	full(s)
 	s.Spec.Retention.OnFull = v1alpha1.RetentionRejectNew
@@ -43,7 +43,7 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		}
 		back := admin.SpecOf(read.Normalized())
 		back.Owner = want.Owner
-		// What comes back is not taken for a change.
+		// The normalized spec must not be reported as drift.
 		if change, words := diffSpec(want, back); len(words) > 0 || immutableDiff(want, back) != "" {
 			t.Errorf("%s: difference %+v %q", name, change, words)
 		}

@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// pipes is a listener without a network, so that the time of a test is its own.
+// pipes is an in-memory listener, which lets a test use simulated time.
 type pipes struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -40,8 +40,8 @@ func (p *pipes) Accept() (net.Conn, error) {
 func (p *pipes) Close() error   { p.once.Do(func() { close(p.done) }); return nil }
 func (p *pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
-// silence is FelixBrokers of one pod each: those called good-N answer, but for good-0-mute-N, which take requests and no more;
-// all others take connections and say nothing.
+// unresponsiveEnv simulates single-pod FelixBrokers. Pods named good-N respond, except for good-0-mute-N, which reads
+// requests but never responds. All other pods accept connections and send nothing.
 type silence struct {
 	t     *testing.T
 	ca    *authority
@@ -60,9 +60,9 @@ func newSilence(t *testing.T, cfg Config) *silence {
 	s.id = s.ca.operator()
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Host, "good-0-mute") {
-			_, _ = io.Copy(io.Discard, r.Body) // a server that has not read it does not hear that the other end has gone
+			_, _ = io.Copy(io.Discard, r.Body) // the server detects a disconnect only after reading the body
 			<-r.Context().Done()
-			panic(http.ErrAbortHandler) // to return would be an answer
+			panic(http.ErrAbortHandler) // returning would send a response
 		}
 		_ = json.NewEncoder(w).Encode(admin.ClusterStatus{Cluster: "c"})
 	})}
@@ -76,7 +76,7 @@ func newSilence(t *testing.T, cfg Config) *silence {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		// The pipes first: two ends that say goodbye at the same time wait for each other, and one of them holds a lock.
+		// Close the pipes first. If both ends send a TLS close at once, they block each other while one holds a lock.
 		s.mu.Lock()
 		for _, c := range s.held {
 			_ = c.Close()
@@ -117,8 +117,8 @@ func (s *silence) cluster(name string, pods ...string) Cluster {
 	return c
 }
 
-// Any number of FelixBrokers with silent brokers, of which some were never heard, leaves workers for those that answer:
-// they are looked at nearly as often as if they were alone.
+// Unresponsive clusters, including those that never responded, must not occupy all workers. Healthy clusters are polled
+// almost as often as without them.
 func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, silent, poll = 8, 60, 5 * time.Second
@@ -145,7 +145,7 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 		refused := 0
 		var all sync.WaitGroup
 		for range workers {
-			all.Go(func() { // as a controller works its queue off
+			all.Go(func() { // process the queue as a controller would
 				for {
 					var name string
 					select {
@@ -173,7 +173,7 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 			})
 		}
 		all.Wait()
-		// Waiting six seconds for each of them would be a minute and more.
+		// Waiting six seconds for each cluster would take more than a minute.
 		if len(last) != 2 || longest > 3*poll || settled > poll+2*time.Second || refused > 0 {
 			t.Errorf("%d of 2 were looked at, every %v at the longest and %v later on, %d times in vain", len(last), longest, settled, refused)
 		}
@@ -181,7 +181,7 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 		for pod, n := range s.dials {
 			if strings.HasPrefix(pod, "silent-") {
 				asked++
-				if n > 25 { // the first times, and then once a minute
+				if n > 25 { // the initial attempts, then one per minute
 					t.Errorf("%s was connected to %d times in ten minutes", pod, n)
 				}
 			}
@@ -189,12 +189,12 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 		if asked != silent {
 			t.Errorf("%d of %d silent ones were asked", asked, silent)
 		}
-		time.Sleep(2 * poll) // for what is to be looked at again
+		time.Sleep(2 * poll) // let the pending requeues fire
 	})
 }
 
-// Brokers that were silent are asked at once when their pods are others, or one has become ready; who is quick is not kept
-// waiting by those that are not.
+// Unresponsive brokers are retried immediately when their pods change or one becomes ready. They do not delay
+// responsive brokers.
 func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilence(t, Config{Slow: 1})
@@ -216,7 +216,7 @@ func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 		if took := tell("good-0", true, "silent-0", "good-0-1"); took != 0 {
 			t.Errorf("who has answered is asked first, and it took %v", took)
 		}
-		// Somebody is waited for, and nobody else for longer than a moment.
+		// While one worker waits for a slow cluster, the others are not delayed.
 		var one sync.WaitGroup
 		one.Go(func() { tell("slow", false, "silent-1") })
 		time.Sleep(2 * fastTimeout)
@@ -233,8 +233,8 @@ func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 	})
 }
 
-// However many are silent, a call takes the time of a call at most, and those that were not asked then come first the next
-// time.
+// A call never exceeds its timeout, however many brokers are unresponsive. The next call tries the skipped brokers
+// first.
 func TestSilentBrokersTakeTheTimeOfACallAtMostAndComeLastThen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilence(t, Config{AttemptTimeout: 3 * time.Second, ChangeTimeout: 4 * time.Second})
@@ -252,7 +252,7 @@ func TestSilentBrokersTakeTheTimeOfACallAtMostAndComeLastThen(t *testing.T) {
 	})
 }
 
-// Changes take their time, and are made to few at a time, however quick their brokers are.
+// Mutations can be slow, so their concurrency is limited even for responsive brokers.
 func TestFewAreChangedAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilence(t, Config{Slow: 1})

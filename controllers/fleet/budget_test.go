@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// manyStreams are what a cluster says of n streams.
+// manyStreams returns a list response with n streams.
 func manyStreams(n int) admin.StreamList {
 	var list admin.StreamList
 	for i := range n {
@@ -29,7 +29,7 @@ func manyStreams(n int) admin.StreamList {
 	return list
 }
 
-// costOf is what an answer costs.
+// costOf returns the budget that a response consumes.
 func costOf(t *testing.T, answer any) int64 {
 	t.Helper()
 	data, err := json.Marshal(answer)
@@ -49,7 +49,7 @@ func TestWhatAnswersCost(t *testing.T) {
 	if cost := costOf(t, status); cost > unsharedResponseCost {
 		t.Errorf("the status of 10 brokers and 64 groups costs %d, and is free up to %d", cost, unsharedResponseCost)
 	}
-	// What is small to send and large to keep costs what it takes to keep.
+	// A response that is small on the wire but large in memory is charged for its memory.
 	const n = 1000
 	small := `{"streams":[` + strings.Repeat("{},", n) + `{}]}`
 	if cost := (&countingBody{}).count([]byte(small)); cost < n*entryCost {
@@ -61,7 +61,7 @@ func TestWhatAnswersCost(t *testing.T) {
 	}
 }
 
-// An answer is given up when it is larger than it may be, in all its pages, and gives back what it took.
+// A response is abandoned when its pages together exceed the limit, and its budget is released.
 func TestHostileAnswersAreGivenUp(t *testing.T) {
 	streams, err := json.Marshal(manyStreams(1000).Streams)
 	if err != nil {
@@ -90,7 +90,7 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var pages atomic.Int64
 			pod := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				_ = hostile(w, int(pages.Add(1))) // who reads has gone
+				_ = hostile(w, int(pages.Add(1))) // fails once the client has disconnected
 			}))
 			defer pod.Close()
 			var freeBytes atomic.Int64
@@ -112,7 +112,7 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 	}
 }
 
-// When all have taken what there is, small answers are still read, and large ones another time.
+// When the budget is exhausted, small responses are still read and large ones must be retried.
 func TestSmallAnswersAreReadBesideLargeOnes(t *testing.T) {
 	w := newTestCluster(t)
 	f := w.fleet()

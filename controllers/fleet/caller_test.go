@@ -15,7 +15,7 @@ func TestAskGoesOnToWhoAnswers(t *testing.T) {
 	refused := &admin.Error{Code: admin.CodeRefused, Message: "no", Retry: admin.RetryFatal}
 	for _, tc := range []struct {
 		name    string
-		answers []any // nil: the pod is not there
+		answers []any // nil if the pod does not exist
 		want    []string
 		next    []string
 		code    admin.Code
@@ -52,7 +52,7 @@ func TestAskGoesOnToWhoAnswers(t *testing.T) {
 	}
 }
 
-// answerOf is what a pod says: an error, or success.
+// answerOf returns a pod's response, which is an error or a success.
 func answerOf(v any) any {
 	if e, ok := v.(*admin.Error); ok {
 		return e
@@ -69,7 +69,7 @@ func TestClusterStatusIsTheOneOfABrokerInTouch(t *testing.T) {
 	if err != nil || st.Asked != "metrics-1" {
 		t.Errorf("got %+v, %v", st, err)
 	}
-	// That a majority is lost is told, not taken for silence.
+	// Quorum loss is reported as such, not as unreachable brokers.
 	w.answer("metrics-1", admin.ClusterStatus{Cluster: "c", Asked: "metrics-1", Problem: "nobody leads"})
 	st, err = c.ClusterStatus(t.Context())
 	if err != nil || st.Problem == "" {

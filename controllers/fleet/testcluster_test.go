@@ -24,7 +24,7 @@ type testCluster struct {
 	ca      *authority
 	mu      sync.Mutex
 	pods    map[string]*httptest.Server
-	answers map[string]any // pod: an answer, or an *admin.Error
+	answers map[string]any // by pod: a response or an *admin.Error
 	asked   []string
 }
 
@@ -33,7 +33,7 @@ func newTestCluster(t *testing.T) *testCluster {
 	return &testCluster{t: t, ca: newAuthority(t, "first"), pods: map[string]*httptest.Server{}, answers: map[string]any{}}
 }
 
-// start has a pod answer.
+// start starts a pod that returns the given response.
 func (w *testCluster) start(pod string, answer any) {
 	w.t.Helper()
 	w.startWith(pod, answer, w.ca, "*.metrics-brokers.team.svc")
@@ -70,7 +70,7 @@ func (w *testCluster) answer(pod string, answer any) {
 	w.answers[pod] = answer
 }
 
-// order returns who was asked since the last time.
+// order returns the pods that received requests since the last call.
 func (w *testCluster) order() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// report is what a broker says that has taken the files of an output over.
+// report returns the status of a broker that has loaded the given certificates.
 func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 	trusts := func(d Data) []string {
 		certs, err := parseCertificates(d[KeyBundle])
@@ -42,9 +42,9 @@ func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 
 type fatal interface{ Fatal(args ...any) }
 
-// Brokers that take files over in any order, and clients within the time that they are given, never meet a
-// certificate that they do not trust; and a rotation ends. Whenever the operator's own writes are cut off between the CA
-// and the leaves, it goes on.
+// During a rotation, no broker or client sees an untrusted certificate, provided that clients reload within the grace
+// period. Brokers may reload in any order. The rotation completes even if the operator crashes between writing the CA
+// and the leaves.
 func TestRotation(t *testing.T) { rapid.Check(t, rotation) }
 
 func rotation(t *rapid.T) {
@@ -65,7 +65,7 @@ func rotation(t *rapid.T) {
 	out, _ := Step(in)
 	in.CA, in.Leaves = out.CA, out.Leaves
 
-	// What the three brokers and a client have of it.
+	// The files that the three brokers and a client have loaded.
 	files := []map[string]Data{in.Leaves, in.Leaves, in.Leaves}
 	client, clientSince := out.Bundle, in.Now
 	offered := out.Bundle
@@ -107,7 +107,8 @@ func rotation(t *rapid.T) {
 	}
 }
 
-// meetAll has everybody speak with everybody, as far as they have not met with these files.
+// verifyAllPairs verifies the certificates between every pair of peers, skipping combinations that were already
+// checked.
 func meetAll(t *rapid.T, met map[string]bool, files []map[string]Data, client []byte, operator map[string]Data, now time.Time) {
 	accept := func(who string, leaf Data, bundle []byte) {
 		pair := string(leaf[KeyCert]) + string(bundle)
@@ -178,7 +179,7 @@ func TestRotationWaits(t *testing.T) {
 	}
 }
 
-// The Secret with the CA is deleted: who trusts the old CA is not left alone.
+// If the CA Secret is deleted, peers that trust the old CA keep working.
 func TestCALost(t *testing.T) {
 	for name, data := range map[string]func(Data) Data{
 		"gone":        func(Data) Data { return nil },
@@ -217,7 +218,7 @@ func TestCALost(t *testing.T) {
 	}
 }
 
-// An expired CA is changed at once: waiting would be for ever.
+// An expired CA is replaced immediately, because a gradual rotation could never complete.
 func TestCAExpired(t *testing.T) {
 	in := input()
 	before := step(t, &in)
@@ -230,8 +231,8 @@ func TestCAExpired(t *testing.T) {
 	verify(t, out.Leaves[NameServer], out.Bundle, x509.ExtKeyUsageServerAuth, "felix.shop.svc", in.Now)
 }
 
-// A CA that was made while the clock was ahead is not waited for until it begins, in whatever state that is: nobody
-// trusts it, and no broker can be asked.
+// A CA that was created while the clock was ahead is replaced in any rotation phase, without waiting for it to become
+// valid. No peer trusts it, so no broker is reachable.
 func TestCAOfAClockThatWasAhead(t *testing.T) {
 	for name, ahead := range map[string]time.Duration{"the first CA": 0, "one that followed": 11 * 365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
@@ -242,7 +243,7 @@ func TestCAOfAClockThatWasAhead(t *testing.T) {
 			if ahead > 0 {
 				in.Now = now
 				step(t, &in)
-				in.Now = now.Add(ahead) // and once more, when the one before has ended
+				in.Now = now.Add(ahead) // again, after the previous CA has expired
 				step(t, &in)
 			}
 			in.Now, in.Brokers = now, nil
@@ -260,7 +261,7 @@ func TestCAOfAClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// A Secret that somebody has taken parts out of is like one that is lost.
+// An incomplete CA Secret is treated as lost.
 func TestCAWithoutItsPhase(t *testing.T) {
 	in := input()
 	step(t, &in)

@@ -21,7 +21,7 @@ func input() Input {
 	}
 }
 
-// step takes a step, and checks that a second one changes nothing.
+// step runs one step and checks that a second step changes nothing.
 func step(t *testing.T, in *Input) Output {
 	t.Helper()
 	out, err := Step(*in)
@@ -33,7 +33,7 @@ func step(t *testing.T, in *Input) Output {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again.Events = out.Events // events are of what was done
+	again.Events = out.Events // only the first step has events
 	again.Certificates, out.Certificates = nil, slices.Clone(out.Certificates)
 	compared := out
 	compared.Certificates = nil
@@ -43,7 +43,7 @@ func step(t *testing.T, in *Input) Output {
 	return out
 }
 
-// verify checks that a leaf is accepted by who trusts the given CAs.
+// verify checks that a leaf verifies against the given CAs.
 func verify(t *testing.T, leaf Data, bundle []byte, usage x509.ExtKeyUsage, name string, now time.Time) {
 	t.Helper()
 	roots := x509.NewCertPool()
@@ -57,7 +57,7 @@ func verify(t *testing.T, leaf Data, bundle []byte, usage x509.ExtKeyUsage, name
 	}
 }
 
-// serials are the serial numbers of a step's certificates, by name.
+// serials returns the serial numbers of a step's certificates, by name.
 func serials(out Output) map[string]string {
 	m := make(map[string]string)
 	for _, c := range out.Certificates {
@@ -159,7 +159,7 @@ func TestLeafIsReplaced(t *testing.T) {
 	}
 }
 
-// What else is in a leaf's Secret is somebody else's.
+// Other keys in a leaf's Secret are preserved.
 func TestOtherKeysStay(t *testing.T) {
 	in := input()
 	in.Leaves = map[string]Data{NamePeer: {"note": []byte("mine")}}
@@ -168,7 +168,7 @@ func TestOtherKeysStay(t *testing.T) {
 	}
 }
 
-// A leaf never outlives its CA, and the next CA comes in time by itself.
+// A leaf never outlives its CA, and the CA is rotated automatically before it expires.
 func TestCAEnds(t *testing.T) {
 	in := input()
 	in.Duration, in.RenewBefore = 3*365*24*time.Hour, 365*24*time.Hour

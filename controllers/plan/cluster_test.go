@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// simCluster is a model of what brokers agree on: who is a member, and who holds which group.
+// simCluster models the cluster's metadata: its members and the replicas of each group.
 type simCluster struct {
 	now      time.Time
 	id       string
@@ -17,7 +17,7 @@ type simCluster struct {
 	voters   int
 	brokers  map[string]*simBroker // members
 	groups   []*simGroup           // the first is the metadata group
-	lopsided bool                  // leaders stay where they are
+	lopsided bool                  // leaders are not rebalanced
 }
 
 type simProcess struct {
@@ -64,7 +64,7 @@ func (c *simCluster) isUp(m *simMember) bool {
 	return b != nil && b.up && b.instance == m.instance
 }
 
-// majority says that enough voters are up, and one of them has everything.
+// hasQuorum reports whether a majority of voters is up and one of them is caught up.
 func (c *simCluster) majority(g *simGroup) bool {
 	voters, up := 0, 0
 	for _, m := range g.members {
@@ -78,7 +78,7 @@ func (c *simCluster) majority(g *simGroup) bool {
 	return voters > 0 && up >= voters/2+1
 }
 
-// step lets a tick pass, with the brokers that run.
+// step advances one tick with the given running brokers.
 func (c *simCluster) step(now time.Time, running map[string]simProcess) {
 	c.now = now
 	if c.id == "" {
@@ -104,7 +104,7 @@ func (c *simCluster) step(now time.Time, running map[string]simProcess) {
 	}
 }
 
-// found makes the cluster when at least as many run as are to hold groups.
+// bootstrap creates the cluster once enough brokers are running to host the groups.
 func (c *simCluster) found(running map[string]simProcess) {
 	if c.rf == 0 || len(running) < max(c.rf, c.voters) {
 		return
@@ -125,7 +125,7 @@ func (c *simCluster) found(running map[string]simProcess) {
 	}
 }
 
-// lead chooses a leader, if there is a majority, and has members catch up.
+// elect chooses a leader if there is a quorum, and lets members catch up.
 func (c *simCluster) lead(g *simGroup) {
 	if !c.majority(g) {
 		g.leader = ""
@@ -147,14 +147,14 @@ func (c *simCluster) lead(g *simGroup) {
 	for _, m := range g.members {
 		switch {
 		case !c.isUp(m):
-			m.behind = 2 // it misses what is written meanwhile
+			m.behind = 2 // it misses the writes while it is down
 		case g.leader != "" && m.behind > 0:
 			m.behind--
 		}
 	}
 }
 
-// admit lets a broker in, or takes it for another one that has its node id.
+// admit adds a broker, or replaces the member that has its node ID.
 func (c *simCluster) admit(node string, p simProcess) {
 	b := c.brokers[node]
 	if b != nil && b.instance == p.instance {
@@ -163,7 +163,7 @@ func (c *simCluster) admit(node string, p simProcess) {
 	c.brokers[node] = &simBroker{node: node, instance: p.instance, ordinal: p.ordinal, up: true, joined: c.now}
 }
 
-// place decides who is to hold what: as little as possible changes.
+// place assigns replicas to brokers with as few moves as possible.
 func (c *simCluster) place() {
 	var nodes []string
 	for _, b := range c.brokers {
@@ -204,7 +204,7 @@ func (c *simCluster) place() {
 	}
 }
 
-// change makes one change to the members of a group.
+// changeMembers applies one membership change to a group.
 func (c *simCluster) change(g *simGroup) {
 	if g.leader == "" {
 		return
@@ -215,7 +215,7 @@ func (c *simCluster) change(g *simGroup) {
 		case m == nil && b.up:
 			g.members = append(g.members, &simMember{node: node, instance: b.instance, behind: 2})
 			return
-		case m != nil && m.instance != b.instance && b.up: // its disk is another one: it begins anew, as a learner
+		case m != nil && m.instance != b.instance && b.up: // it has a new disk, so it rejoins as a learner
 			m.instance, m.voter, m.behind = b.instance, false, 2
 			return
 		case m != nil && !m.voter && c.isUp(m) && m.behind == 0:
@@ -242,7 +242,7 @@ func (c *simCluster) change(g *simGroup) {
 	}
 }
 
-// caughtUp says that a broker has all that it is to hold.
+// caughtUp reports whether all of a broker's assigned replicas are caught up.
 func (c *simCluster) caughtUp(node string) bool {
 	for _, g := range c.groups {
 		m := c.member(g, node)
@@ -253,7 +253,7 @@ func (c *simCluster) caughtUp(node string) bool {
 	return true
 }
 
-// status is what a broker would say; nil: none is up.
+// status returns the status that a broker would report, or nil if no broker is up.
 func (c *simCluster) status() *admin.ClusterStatus {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(c.brokers)), func(b *simBroker) bool { return b.up }) {
 		return nil
@@ -302,7 +302,7 @@ func (c *simCluster) brokerStatus(b *simBroker) admin.ClusterBroker {
 	return out
 }
 
-// survives says that a group has a majority without a node.
+// survives reports whether a group has a quorum without node.
 func (c *simCluster) survives(g *simGroup, node string) bool {
 	voters, others := 0, 0
 	for _, m := range g.members {
@@ -317,7 +317,7 @@ func (c *simCluster) survives(g *simGroup, node string) bool {
 	return others >= voters/2+1
 }
 
-// holds says that a node has something in a group.
+// hasReplica reports whether node is a member of any group.
 func (c *simCluster) holds(node string) bool {
 	return slices.ContainsFunc(c.groups, func(g *simGroup) bool { return c.member(g, node) != nil || slices.Contains(g.target, node) })
 }

@@ -11,7 +11,7 @@ import (
 
 const simName = "felix"
 
-// testEnv is a model of a StatefulSet, its controller, kubelets and the brokers in the pods. Time goes in ticks.
+// testEnv models a StatefulSet, its controller, the kubelets and the brokers. Time advances in ticks.
 type testEnv struct {
 	now       time.Time
 	set       *simSet
@@ -21,7 +21,7 @@ type testEnv struct {
 	memory    bool       // brokers keep everything in memory
 	cluster   *simCluster
 	uids      int
-	// node is the broker that the pod of an ordinal runs.
+	// node returns the node ID of the broker in the pod with an ordinal.
 	node func(ordinal int32) string
 }
 
@@ -31,7 +31,7 @@ type simSet struct {
 	replicas  int32
 	template  int
 	claimSize resource.Quantity
-	fresh     int // ticks until its controller has seen it
+	fresh     int // ticks until its controller has observed it
 }
 
 type simPod struct {
@@ -42,14 +42,14 @@ type simPod struct {
 	since    time.Time
 	starts   int // ticks until it runs
 	stuck    bool
-	stops    int // ticks until it is gone, once it terminates
+	stops    int // ticks until a terminating pod is deleted
 	going    time.Time
-	instance string // of its memory, without a claim
+	instance string // identifies the in-memory data of a pod without a PVC
 }
 
 type simClaim struct {
 	uid       string
-	instance  string // of the data directory in it
+	instance  string // identifies the data directory
 	requested resource.Quantity
 	capacity  resource.Quantity
 	lost      string
@@ -58,7 +58,7 @@ type simClaim struct {
 
 const tick = 5 * time.Second
 
-// newTestEnv has no StatefulSet yet.
+// newTestEnv returns an environment without a StatefulSet.
 func newTestEnv(memory bool, node func(int32) string) *testEnv {
 	return &testEnv{
 		now: time.Date(2026, 11, 30, 21, 0, 0, 0, time.UTC), pods: make(map[int32]*simPod), claims: make(map[int32]*simClaim),
@@ -73,7 +73,7 @@ func (w *testEnv) uid() string {
 	return fmt.Sprint("u", w.uids)
 }
 
-// step lets a tick pass.
+// step advances one tick.
 func (w *testEnv) step() {
 	w.now = w.now.Add(tick)
 	w.controller()
@@ -87,13 +87,13 @@ func (w *testEnv) step() {
 	for ordinal, p := range w.pods {
 		b := w.cluster.brokers[w.node(ordinal)]
 		runs := w.runs(ordinal) && b != nil && b.instance == w.instance(ordinal) && b.up && w.cluster.caughtUp(b.node)
-		if runs != p.ready && (runs || !w.runs(ordinal)) { // readiness is once in sync, as long as it runs
+		if runs != p.ready && (runs || !w.runs(ordinal)) { // a pod becomes ready once in sync, and stays ready while it runs
 			p.ready, p.since = runs, w.now
 		}
 	}
 }
 
-// controller is the StatefulSet's.
+// controller simulates the StatefulSet controller.
 func (w *testEnv) controller() {
 	if w.set == nil {
 		return
@@ -105,7 +105,7 @@ func (w *testEnv) controller() {
 		}
 	}
 	for ordinal := range w.set.replicas {
-		if w.claims[ordinal] == nil && !w.memory { // also of a pod that is there
+		if w.claims[ordinal] == nil && !w.memory { // even if the pod already exists
 			w.claims[ordinal] = &simClaim{uid: w.uid(), requested: w.set.claimSize}
 		}
 		if w.pods[ordinal] != nil {
@@ -148,7 +148,7 @@ func (w *testEnv) terminate(ordinal int32) {
 	}
 }
 
-// instance is the data directory that a pod has.
+// instance returns the ID of a pod's data directory.
 func (w *testEnv) instance(ordinal int32) string {
 	if p := w.pods[ordinal]; w.memory && p != nil {
 		return p.instance
@@ -159,14 +159,14 @@ func (w *testEnv) instance(ordinal int32) string {
 	return ""
 }
 
-// runs says that a pod's broker answers.
+// runs reports whether a pod's broker responds.
 func (w *testEnv) runs(ordinal int32) bool {
 	p := w.pods[ordinal]
 	lost := w.claims[ordinal] != nil && w.claims[ordinal].lost != ""
 	return p != nil && p.going.IsZero() && p.starts == 0 && !p.stuck && !lost && w.instance(ordinal) != "" && !w.templates[p.template].hangs
 }
 
-// running are the brokers that run: their nodes' instances and peers.
+// running returns the instance and peer address of each running broker, by node ID.
 func (w *testEnv) running() map[string]simProcess {
 	m := make(map[string]simProcess)
 	for ordinal := range w.pods {
@@ -177,7 +177,7 @@ func (w *testEnv) running() map[string]simProcess {
 	return m
 }
 
-// observe is what the operator sees.
+// observe returns the state that the operator would observe.
 func (w *testEnv) observe(memory Memory) Observed {
 	o := Observed{Now: w.now, Name: simName, Cluster: w.cluster.status(), ClusterID: w.cluster.id, Memory: memory}
 	if w.memory {

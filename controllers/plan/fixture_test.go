@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// settled is an operator of n brokers that all are in sync.
+// settled returns an operator with n brokers that are all in sync.
 func settled(t *testing.T, n int32, change ...func(*Desired)) *simOperator {
 	t.Helper()
 	d := Desired{
@@ -33,7 +33,7 @@ func settled(t *testing.T, n int32, change ...func(*Desired)) *simOperator {
 	return s
 }
 
-// spread has groups led by brokers in turn, and the metadata group by the given one.
+// spread assigns group leaders round-robin, and the metadata leader to the given broker.
 func spread(s *simOperator, metadata string) {
 	for i, g := range s.w.cluster.groups {
 		g.leader = g.target[i%len(g.target)]
@@ -41,7 +41,7 @@ func spread(s *simOperator, metadata string) {
 	s.w.cluster.groups[0].leader = metadata
 }
 
-// observed is what is seen now, changed.
+// observed returns the current observed state with change applied.
 func observed(s *simOperator, change func(*Observed)) Observed {
 	o := s.w.observe(Memory{})
 	if change != nil {
@@ -55,7 +55,7 @@ func brokerOf(o *Observed, node string) *admin.ClusterBroker {
 	return &o.Cluster.Brokers[i]
 }
 
-// down has a broker not answer, in everything that is said of it.
+// down marks a broker as unreachable throughout the observed state.
 func down(o *Observed, node string) {
 	b := brokerOf(o, node)
 	b.Up, b.InSync, b.Trouble = false, false, "no route to host"
@@ -72,7 +72,7 @@ func down(o *Observed, node string) {
 	}
 }
 
-// unready has a pod not be ready for a time.
+// unready marks a pod as not ready for the given duration.
 func unready(o *Observed, ordinal int, since time.Duration, stuck string) {
 	p := &o.Pods[ordinal]
 	p.Ready, p.Since, p.Stuck = false, o.Now.Add(-since), stuck
@@ -86,8 +86,8 @@ func texts(actions []Action) []string {
 	return out
 }
 
-// check compares a plan's actions, and its first wait, as "Reason" or "Reason!" if it is stopped, and that its message
-// holds all of the words. An action that ends in "…" is only compared up to there.
+// check compares a plan's actions and first wait. wait is "Reason", or "Reason!" if the plan is stopped, and the wait's
+// message must contain all words. An action that ends in "…" is compared as a prefix.
 func check(t *testing.T, p Plan, actions []string, wait string, words ...string) {
 	t.Helper()
 	done := texts(p.Actions)
@@ -116,7 +116,7 @@ func check(t *testing.T, p Plan, actions []string, wait string, words ...string)
 	}
 }
 
-// waitAbout is the first wait about a condition.
+// waitAbout returns the first wait for a condition.
 func waitAbout(p Plan, condition string) Wait {
 	for _, w := range p.Waits {
 		if w.Condition == condition {

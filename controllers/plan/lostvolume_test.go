@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// A claim whose volume is gone is replaced once, and only if every quorum survives without that broker.
+// A PVC whose volume is lost is replaced once, and only if every group keeps its quorum without that broker.
 func TestRestore(t *testing.T) {
 	lost := func(o *Observed, ordinal int) {
 		o.Claims[ordinal].Lost = "its volume is on node n1, which is no more"
@@ -80,7 +80,7 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// stoppedAs adds to a reason what check adds.
+// stoppedAs appends "!" to reason if the wait is stopped, as check expects.
 func stoppedAs(w Wait, reason string) string {
 	if w.Stopped {
 		return reason + "!"

@@ -14,10 +14,10 @@ type simOperator struct {
 	want   Desired
 	memory Memory
 	log    []string
-	// down are pods that it has stopped and that are not back, by ordinal.
+	// down contains the ordinals of pods that the operator stopped and that have not returned.
 	down   map[int32]bool
 	broken []string
-	steps  []string // replicas, one after the other
+	steps  []string // the sequence of replica counts
 }
 
 func newSimOperator(w *testEnv, d Desired) *simOperator {
@@ -28,7 +28,7 @@ func (s *simOperator) wrong(format string, args ...any) {
 	s.broken = append(s.broken, fmt.Sprintf(format, args...))
 }
 
-// pass decides and does at most the given number of actions; more are cut off, as by a crash.
+// reconcile plans and executes up to the given number of actions. It drops the rest to simulate a crash.
 func (s *simOperator) pass(most int) Plan {
 	for ordinal := range s.down {
 		if p := s.w.pods[ordinal]; p != nil && p.going.IsZero() && p.ready || s.w.set != nil && ordinal >= s.w.set.replicas {
@@ -108,7 +108,7 @@ func (s *simOperator) act(a Action) {
 	}
 }
 
-// setReplicas also makes a StatefulSet.
+// setReplicas also creates a missing StatefulSet.
 func (s *simOperator) setReplicas(a SetReplicas) {
 	w := s.w
 	s.steps = append(s.steps, fmt.Sprint(a.To))
@@ -150,7 +150,7 @@ func (s *simOperator) deletePod(a DeletePod) {
 	ordinal := ordinalOf(a.Pod)
 	p := w.pods[ordinal]
 	if p == nil || p.uid != a.UID || !p.going.IsZero() {
-		return // gone already, or going
+		return // already deleted or terminating
 	}
 	node := w.node(ordinal)
 	if b := c.brokers[node]; b != nil && b.up {
@@ -190,10 +190,10 @@ func (s *simOperator) deleteClaim(a DeleteClaim) {
 	if p := w.pods[ordinal]; p != nil && claim.lost == "" {
 		s.wrong("%v: its pod has a machine, and keeps it", a)
 	}
-	delete(w.claims, ordinal) // a pod without a machine does not keep it
+	delete(w.claims, ordinal) // an unscheduled pod does not protect its PVC
 }
 
-// settle passes until there is nothing to do, or nothing goes on.
+// settle reconciles until the plan is empty or stops progressing.
 func (s *simOperator) settle(passes int) (Plan, bool) {
 	var p Plan
 	for range passes {

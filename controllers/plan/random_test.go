@@ -12,9 +12,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Whatever is wanted, one wish after the other, whatever pods, claims and people do meanwhile, and wherever the operator
-// dies between two actions: it never does what must not be done, and it gets there in the end. Node ids have nothing to do
-// with ordinals.
+// The operator never violates a safety invariant and eventually converges, for any sequence of spec changes, faults,
+// user actions and operator crashes. Node IDs are unrelated to ordinals.
 func TestNothingIsMadeWorse(t *testing.T) { rapid.Check(t, nothingIsMadeWorse) }
 
 func nothingIsMadeWorse(t *rapid.T) {
@@ -22,7 +21,7 @@ func nothingIsMadeWorse(t *rapid.T) {
 	w := newTestEnv(rapid.Bool().Draw(t, "in memory"), func(ordinal int32) string { return fmt.Sprintf("%s-%d", simName, permuted[ordinal]) })
 	fewest := int32(1)
 	if w.memory {
-		fewest = 3 // what only one broker has in memory is lost when that restarts, whoever does it
+		fewest = 3 // unreplicated in-memory data is lost in any restart
 	}
 	rf := rapid.SampledFrom([]int32{fewest, 3}).Draw(t, "replication factor")
 	d := Desired{
@@ -68,7 +67,7 @@ func nothingIsMadeWorse(t *rapid.T) {
 	converged(t, s)
 }
 
-// settle is for as long as it takes when nothing else happens.
+// settle reconciles without further faults until the cluster converges.
 func settle(t *rapid.T, s *simOperator) {
 	p, ok := s.settle(600)
 	if len(s.broken) > 0 {
@@ -172,7 +171,7 @@ func change(s *simOperator, to template) {
 	}
 }
 
-// inSync says that nothing is the matter: a fault now is the only one.
+// inSync reports whether the cluster is healthy, so that a new fault would be the only one.
 func inSync(s *simOperator) bool {
 	w := s.w
 	return w.set != nil && len(w.pods) == int(w.set.replicas) &&

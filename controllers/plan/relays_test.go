@@ -14,7 +14,7 @@ import (
 
 var poolNow = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// pool is what there is of a pool of relays: n pods of the newest template, all of them ready.
+// pool returns the observed state of a relay pool with n ready, up-to-date pods.
 func pool(n int32, change ...func(*Observed)) Observed {
 	o := Observed{Now: poolNow, Name: "edge", StatefulSet: &StatefulSet{Replicas: n, UpdateRevision: "r2", Synced: true}}
 	for i := range n {
@@ -106,7 +106,7 @@ func TestNextRelays(t *testing.T) {
 	}
 }
 
-// Whatever happens to the pods: never two relays away by our hand, and in the end what was wanted.
+// For any pod faults, the operator never stops two relays at once, and the pool converges.
 func TestRelaysEndAsWanted(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 5))
@@ -152,7 +152,7 @@ func TestRelaysEndAsWanted(t *testing.T) {
 	}
 }
 
-// played are the pods after the StatefulSet's controller and the kubelets have done something.
+// stepPods returns the pods after one random step of the StatefulSet controller and the kubelets.
 func played(o Observed, rng *rand.Rand) []Pod {
 	var out []Pod
 	there := map[int32]bool{}

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// deletions are the pods of a log that were deleted, in order.
+// deletions returns the pods that the operator deleted, in order.
 func deletions(s *simOperator) []string {
 	var pods []string
 	for _, line := range s.log {
@@ -225,7 +225,7 @@ func TestRoll(t *testing.T) {
 	}
 }
 
-// Going back needs nobody to wait for the pod that does not work.
+// A rollback does not wait for the failing pod.
 func TestRollBack(t *testing.T) {
 	for name, bad := range map[string]template{"crashing": {bad: true}, "hanging": {hangs: true}} {
 		t.Run(name, func(t *testing.T) {
@@ -248,7 +248,7 @@ func TestRollBack(t *testing.T) {
 	}
 }
 
-// Nothing ever worked: all pods are replaced at once, since they need each other to start.
+// If no pod ever worked, all are replaced at once, because they need each other to start.
 func TestRollDead(t *testing.T) {
 	d := settled(t, 3).want
 	w := newTestEnv(false, plainNode)
@@ -267,7 +267,7 @@ func TestRollDead(t *testing.T) {
 	}
 }
 
-// Brokers in memory: a pod that does not work is left, as long as what it holds is the last copy of something.
+// Without storage, a failing pod is not replaced while it has the last copy of any data.
 func TestRollDeadInMemory(t *testing.T) {
 	s := settled(t, 3, func(d *Desired) { d.StorageSize = nil })
 	o := observed(s, func(o *Observed) {
@@ -289,7 +289,7 @@ func TestRollDeadInMemory(t *testing.T) {
 	}
 }
 
-// A single broker is restarted although no group survives that, and also when it does not say how it is.
+// A single broker is restarted although every group loses quorum, even if it reports no status.
 func TestRollLone(t *testing.T) {
 	one := func(d *Desired) { d.ReplicationFactor, d.Voters = 1, 1 }
 	s := settled(t, 1, one)
@@ -304,12 +304,12 @@ func TestRollLone(t *testing.T) {
 	check(t, Next(starting, s.want), nil, v1alpha1.ReasonWaitingForSync)
 	s.want.Update = v1alpha1.UpdateSupervised
 	check(t, Next(observed(s, func(o *Observed) { o.StatefulSet.UpdateRevision = "r7" }), s.want), nil, "Supervised!")
-	// What would go with it is not risked.
+	// The pod is not restarted if that would destroy its volume.
 	s.want.Update = v1alpha1.UpdateOrdered
 	going := observed(s, func(o *Observed) { o.StatefulSet.UpdateRevision, o.Claims[0].Terminating = "r7", true })
 	check(t, Next(going, s.want), nil, "ClaimTerminating!", "data-felix-0")
 
-	// Three brokers, and each has groups of its own: each is away while it restarts, one after the other.
+	// Three brokers with unreplicated groups restart one at a time, although each restart interrupts its groups.
 	s = settled(t, 3, one)
 	change(s, template{})
 	done(t, s, 100)
@@ -318,7 +318,7 @@ func TestRollLone(t *testing.T) {
 	}
 }
 
-// Leaderships that cannot be handed over hold up nothing for long.
+// A failed leadership transfer delays a rollout only briefly.
 func TestHandOver(t *testing.T) {
 	s := settled(t, 3)
 	spread(s, "felix-2")
@@ -343,7 +343,7 @@ func TestHandOver(t *testing.T) {
 	if p = Next(o, s.want); len(p.Actions) != 1 || !strings.HasPrefix(p.Actions[0].String(), "delete pod "+a.Pod) {
 		t.Errorf("after 30 s: %v", texts(p.Actions))
 	}
-	// Who is restarted already gets them first.
+	// Brokers that have already restarted are preferred as leaders.
 	o.Memory = Memory{}
 	for i := range o.Cluster.Groups {
 		o.Cluster.Groups[i].Leader = "felix-2"

@@ -197,7 +197,7 @@ func TestForcedRecoveryIsRejectedWhileAnotherPVCIsTerminating(t *testing.T) {
 	if why := RecoveryRejection(o, s.want, request); !strings.Contains(why, "data-felix-1") {
 		t.Errorf("rejection %q", why)
 	}
-	o.Pods[1].Terminating = o.Now // the user has given that volume up
+	o.Pods[1].Terminating = o.Now // the user has abandoned that volume
 	if why := RecoveryRejection(o, s.want, request); why != "" {
 		t.Errorf("rejection %q", why)
 	}

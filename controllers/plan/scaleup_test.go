@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// One step at a time, each after the broker is drained, whatever it calls itself.
+// Brokers are removed one at a time, each after it is drained, regardless of their node IDs.
 func TestScaleDown(t *testing.T) {
 	s := settled(t, 6)
 	s.w.node = plainNode
@@ -32,7 +32,7 @@ func TestScaleDown(t *testing.T) {
 			at += 1 + i
 		}
 	}
-	// What comes back has nothing of the old.
+	// Brokers that are added again start without the old data.
 	s.want.Replicas = 5
 	done(t, s, 100)
 }
@@ -44,7 +44,7 @@ func TestScaleDownKeepsClaims(t *testing.T) {
 	if len(s.w.claims) != 5 {
 		t.Fatalf("%d claims are left", len(s.w.claims))
 	}
-	// Claims that stayed when they were to stay do so also when others are to go.
+	// PVCs that were retained earlier are not deleted when the policy changes to Delete.
 	s.want.DeleteScaled = true
 	check(t, s.pass(100), nil, "")
 	s.want.Replicas = 5
@@ -56,7 +56,7 @@ func TestScaleDownKeepsClaims(t *testing.T) {
 	}
 }
 
-// Raising the number takes a drain back, at any moment of it.
+// Raising the replica count cancels a drain at any stage.
 func TestScaleDownIsCancelled(t *testing.T) {
 	for passes := range 20 {
 		s := settled(t, 5)
@@ -118,7 +118,7 @@ func TestScaleDownWaits(t *testing.T) {
 			empty(o)
 			brokerOf(o, "felix-1").InSync = false
 		}, nil, nil, v1alpha1.ReasonWaitingForSync, []string{"felix-1"}},
-		// "scale-down never under a roll"
+		// A scale-down waits for a rollout.
 		{"pods are of an old template", func(o *Observed) { o.StatefulSet.UpdateRevision = "r1" }, nil, []string{"delete pod…"}, v1alpha1.ReasonRolling, nil},
 		{"it is empty, and pods are of an old template", func(o *Observed) {
 			empty(o)
@@ -134,7 +134,7 @@ func TestScaleDownWaits(t *testing.T) {
 			o.Cluster.Brokers = o.Cluster.Brokers[:3]
 			unready(o, 3, time.Minute, "")
 		}, nil, nil, v1alpha1.ReasonWaitingForSync, nil},
-		// Its claim is not marked: what is in it was never given away, and may be of another cluster.
+		// Its PVC is not marked as drained, because its data was never migrated and may belong to another cluster.
 		{"the last one has never joined", func(o *Observed) {
 			o.Cluster.Brokers = o.Cluster.Brokers[:3]
 			unready(o, 3, time.Hour, "")
@@ -185,7 +185,7 @@ func replaced(nodes []string, old, fresh string) []string {
 	return nodes
 }
 
-// Pods that are not there are no reason to have fewer, and fewer replicas than brokers are undone.
+// Missing pods do not lower the replica count, and a count below the number of brokers is reverted.
 func TestScaleUp(t *testing.T) {
 	s := settled(t, 3)
 	if p := Next(observed(s, func(o *Observed) { o.Pods = o.Pods[:1] }), s.want); p.Replicas != 3 || len(p.Actions) > 0 {
@@ -198,13 +198,13 @@ func TestScaleUp(t *testing.T) {
 	}
 
 	s = settled(t, 5)
-	s.want.Replicas = 3 // and somebody has set the StatefulSet to 3 himself
+	s.want.Replicas = 3 // a user has also scaled the StatefulSet to 3 directly
 	p = Next(observed(s, func(o *Observed) { o.StatefulSet.Replicas, o.Pods = 3, o.Pods[:3] }), s.want)
 	check(t, p, []string{"set replicas from 3 to 5: broker felix-4 has no pod but still has replicas…"}, v1alpha1.ReasonScalingUp)
 	s.w.set.replicas = 3
 	done(t, s, 200)
 
-	// A roll that is stuck does not keep more brokers from coming.
+	// A stuck rollout does not block a scale-up.
 	s = settled(t, 3)
 	s.want.Replicas = 4
 	p = Next(observed(s, func(o *Observed) {
@@ -214,7 +214,7 @@ func TestScaleUp(t *testing.T) {
 	check(t, p, []string{"set replicas from 3 to 4"}, v1alpha1.ReasonScalingUp)
 }
 
-// A StatefulSet that is not there is made for the pods that are.
+// A missing StatefulSet is recreated for the existing pods.
 func TestCreate(t *testing.T) {
 	s := settled(t, 5)
 	s.want.Replicas = 3
@@ -231,7 +231,7 @@ func TestCreate(t *testing.T) {
 	check(t, Next(Observed{Name: "felix"}, Desired{Replicas: 3}), []string{"set replicas from 0 to 3"}, v1alpha1.ReasonCreating)
 }
 
-// A drain that somebody else has begun of a broker that is to stay is taken back, also when nobody may leave.
+// An externally started drain of a broker that must remain is cancelled, even while scale-downs are blocked.
 func TestUndrain(t *testing.T) {
 	s := settled(t, 4)
 	drained := func(o *Observed) { brokerOf(o, "felix-3").Draining = true }

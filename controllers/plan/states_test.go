@@ -41,7 +41,7 @@ func TestHibernate(t *testing.T) {
 	}
 }
 
-// Whoever leads, and whether anybody does, they stop.
+// Hibernation proceeds whichever broker leads, and even without a leader.
 func TestHibernateAnyway(t *testing.T) {
 	s := settled(t, 3)
 	s.want.State = v1alpha1.StateHibernated
@@ -109,12 +109,12 @@ func TestQuorum(t *testing.T) {
 		})
 	}
 	s := settled(t, 3)
-	s.want.ReplicationFactor = 5 // admission would not let it: there are 3
+	s.want.ReplicationFactor = 5 // admission would reject this with 3 brokers
 	p := Next(observed(s, nil), s.want)
 	check(t, p, nil, v1alpha1.ReasonInsufficientBrokers, "require 5")
 }
 
-// Leaders that have piled up are levelled; when that is not to be had nobody is asked again and again.
+// Unevenly spread leaders are rebalanced. If that fails, the operator does not retry continuously.
 func TestBalance(t *testing.T) {
 	s := settled(t, 3)
 	piled := func(s *simOperator) {
@@ -130,14 +130,14 @@ func TestBalance(t *testing.T) {
 		t.Errorf("group 1 is led by %s", led)
 	}
 	piled(s)
-	check(t, s.pass(100), nil, "") // not again at once
+	check(t, s.pass(100), nil, "") // no immediate retry
 	s.w.now = s.w.now.Add(balanceInterval)
 	check(t, s.pass(100), []string{"balance leaders"}, "")
 	s.w.now = s.w.now.Add(balanceInterval)
-	check(t, s.pass(100), nil, "") // it did what could be done
+	check(t, s.pass(100), nil, "") // no further improvement is possible
 }
 
-// Nothing is done, and nothing is waited for, when all is well; and messages do not change as time goes by.
+// A healthy cluster produces no actions and no waits, and messages do not change over time.
 func TestQuiet(t *testing.T) {
 	s := settled(t, 3)
 	for range 100 {

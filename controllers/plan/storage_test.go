@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Claims grow, the StatefulSet is made again, and no pod is touched, also when the operator dies in between. What
-// somebody has made larger by hand stays so.
+// PVCs are expanded and the StatefulSet is recreated without restarting a pod, even if the operator crashes in between.
+// A manually expanded PVC keeps its size.
 func TestStorageGrows(t *testing.T) {
 	s := settled(t, 3)
 	before := make(map[int32]string)
@@ -19,7 +19,7 @@ func TestStorageGrows(t *testing.T) {
 		before[ordinal] = p.uid
 	}
 	s.want.StorageSize = new(resource.MustParse("3Gi"))
-	s.w.claims[1].requested = resource.MustParse("5Gi") // somebody has grown it by hand
+	s.w.claims[1].requested = resource.MustParse("5Gi") // a user has expanded it manually
 	for range 30 {
 		s.pass(1)
 		s.w.step()

@@ -21,7 +21,7 @@ import (
 
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// broker is a FelixBroker that has formed a cluster, changed by the given functions.
+// broker returns a bootstrapped FelixBroker with the given changes applied.
 func broker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{
 		ObjectMeta: metav1.ObjectMeta{Name: "events", Namespace: "shop", Generation: 7},
@@ -45,7 +45,7 @@ func relays(b *v1alpha1.FelixBroker) {
 
 var nodes3 = []string{"node-a", "node-b", "node-c"}
 
-// seen is a cluster of three on which nothing happens; its nodes are not called as their pods are.
+// observation returns an idle three-broker cluster whose node IDs differ from the pod names.
 func seen(change ...func(*Observation)) Observation {
 	o := Observation{
 		Now:         now,
@@ -79,7 +79,7 @@ func seen(change ...func(*Observation)) Observation {
 	return o
 }
 
-// without has a broker and its pod be gone.
+// without removes a broker and its pod.
 func without(node string) func(*Observation) {
 	return func(o *Observation) {
 		for i := range o.Cluster.Brokers {
@@ -113,7 +113,7 @@ func each(o *Observation, do func(*admin.ClusterGroup, *admin.ClusterMember)) {
 	}
 }
 
-// silent has nobody answer, with that many pods ready.
+// unreachable simulates that no broker responds, with the given number of ready pods.
 func silent(readyPods int) func(*Observation) {
 	return func(o *Observation) {
 		o.Cluster, o.Trouble = nil, "no broker of shop/events answers"
@@ -183,11 +183,11 @@ func TestBrokerConditions(t *testing.T) {
 	cases := map[string]struct {
 		broker *b
 		seen   Observation
-		want   map[string]said // what differs from calm
+		want   map[string]said // the differences from a healthy cluster
 	}{
 		"calm": {broker(), seen(), nil},
 
-		// Being founded, and not being there.
+		// Bootstrapping and absent clusters.
 		"nothing yet": {broker(isNew), Observation{Now: now}, map[string]said{
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			storage: {isFalse, "ClaimPending"}, certs: {isFalse, "SecretMissing"}, udp: {isUnknown, "Unknown"},
@@ -266,7 +266,7 @@ func TestBrokerConditions(t *testing.T) {
 			}
 		}), map[string]said{quorum: {isFalse, "NotReplicated"}}},
 
-		// What is under way.
+		// Operations in progress.
 		"rolling": {broker(), seen(waits(progressing, "Rolling", false)), map[string]said{progressing: {isTrue, "Rolling"}}},
 		"does not come back": {broker(), seen(waits(progressing, "BrokerNotRecovering", true), waits(progressing, "Rolling", false)), map[string]said{
 			progressing: {isFalse, "BrokerNotRecovering"},
@@ -307,7 +307,7 @@ func TestBrokerConditions(t *testing.T) {
 			f.Certificates = []admin.Certificate{{Name: "server", Problem: "no PEM", NotAfter: now.AddDate(1, 0, 0)}}
 		})), map[string]said{certs: {isFalse, "Invalid"}}},
 
-		// What is asked for in vain.
+		// Settings that cannot be satisfied.
 		"racks": {broker(), seen(func(o *o) {
 			o.Problems = []desired.Problem{{Condition: supported, Field: "spec.rackTopologyKey", Reason: "NotSupported", Message: "no"}}
 		}), map[string]said{supported: {isFalse, "NotSupported"}}},
@@ -392,7 +392,7 @@ func TestBrokerStatus(t *testing.T) {
 	}
 }
 
-// On a cluster on which nothing happens, the status is the same at each pass, and so is never written.
+// An idle cluster has the same status in every reconcile, so the status is not rewritten.
 func TestStatusIsQuiet(t *testing.T) {
 	for name, o := range map[string]Observation{
 		"calm": seen(), "broken": seen(without("node-c"), without("node-b")), "silent": seen(silent(2)),
@@ -415,7 +415,7 @@ func TestStatusIsQuiet(t *testing.T) {
 	}
 }
 
-// A condition's time is that of its status.
+// A condition's transition time changes only with its status.
 func TestTransitionTimes(t *testing.T) {
 	b := broker()
 	b.Status = Broker(b, seen())
@@ -447,7 +447,7 @@ func TestTransitionTimes(t *testing.T) {
 	}
 }
 
-// Conditions of others stay.
+// Conditions set by other controllers are preserved.
 func TestForeignConditionsStay(t *testing.T) {
 	b := broker()
 	b.Status.Conditions = []metav1.Condition{{Type: "Backup", Status: isTrue, Reason: "Done"}}

@@ -58,7 +58,7 @@ func TestPhases(t *testing.T) {
 	}
 }
 
-// As long as nobody can be asked, what was heard last stays.
+// While no broker responds, the last reported state is kept.
 func TestBrokersStayAsTheyWereHeard(t *testing.T) {
 	b := broker()
 	b.Status = Broker(b, seen())

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// Messages hold nothing that changes by itself, and are not too long.
+// Messages have a length limit and contain no ephemeral ports.
 func TestClip(t *testing.T) {
 	for in, want := range map[string]string{
 		"short": "short",

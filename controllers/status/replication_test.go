@@ -9,7 +9,7 @@ import (
 )
 
 func TestReplication(t *testing.T) {
-	// members are written one letter each: v a voter that is well, l one that lags, d one that is down, n one that learns.
+	// members has one letter per member: v (healthy voter), l (lagging), d (down) or n (learner).
 	group := func(n uint32, leader, members string) admin.ClusterGroup {
 		g := admin.ClusterGroup{Group: n, Leader: leader}
 		for _, m := range members {
@@ -45,7 +45,7 @@ func TestReplication(t *testing.T) {
 	}
 }
 
-// The metadata group has as many members as there are to be voters, and is named.
+// The metadata group is checked against the desired number of voters, and messages name it.
 func TestMetadataGroup(t *testing.T) {
 	c := &admin.ClusterStatus{Replicas: 1, Voters: 3, Groups: []admin.ClusterGroup{{Leader: "a", Members: []admin.ClusterMember{{Voter: true, Up: true, CaughtUp: true}}}}}
 	if got := replicationOf(c).underReplicated; len(got) != 1 {

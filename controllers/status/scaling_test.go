@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/controllers/autoscale"
 )
 
-// pooled has what is seen be a pool of relays.
+// relayPool turns the observation into that of a relay pool.
 func pooled(o *Observation) {
 	o.Cluster.Cluster, o.Cluster.Leader, o.Cluster.Groups = "", "", nil
 	for i := range o.Cluster.Brokers {
@@ -66,7 +66,7 @@ func TestScaling(t *testing.T) {
 	}
 }
 
-// Relays have phases by their pods, and no role in a vote.
+// A relay's phase comes from its pod, and a relay has no voting role.
 func TestRelaysInTheStatus(t *testing.T) {
 	s := Broker(broker(isNew, relays), seen(pooled))
 	if len(s.Brokers) != 3 || s.ClusterID != "" || s.MetadataLeader != "" {

@@ -21,7 +21,7 @@ func aStream() *v1alpha1.FelixStream {
 	return s
 }
 
-// quorum is a stream of n shards, all well.
+// quorum returns a healthy Quorum stream with n shards.
 func quorum(n int, edits ...func(*admin.Stream)) *admin.Stream {
 	s := &admin.Stream{Incarnation: "i"}
 	for i := range n {
@@ -163,7 +163,7 @@ func TestTheStatusOfAStream(t *testing.T) {
 	if got.StreamID != "i" || got.WireName != "team/default/orders" || got.ReplicationFactor != 3 || got.ObservedGeneration != 7 || got.Applied != "h" {
 		t.Errorf("got %+v", got)
 	}
-	// What is not known now stays as it was said last.
+	// Values that are currently unknown keep their last reported value.
 	s.Status = got
 	silent := Stream(s, StreamObservation{Now: streamNow, Stopped: &StreamProblem{Reason: v1alpha1.ReasonBrokerNotReady}})
 	if silent.StreamID != "i" || len(silent.Shards) != v1alpha1.MaxShardStatuses || silent.Applied != "h" {

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// stored is a stream in a database; nobody owns it and nobody leads it.
+// postgresStream returns a Postgres stream, which has no owner and no leader.
 func stored(k admin.Shard) *admin.Stream {
 	return &admin.Stream{Incarnation: "i", Spec: admin.StreamSpec{Durability: "Postgres"}, Shards: []admin.Shard{k}}
 }
@@ -56,7 +56,7 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 			if !slices.Contains(v1alpha1.Reasons(), c.Reason) {
 				t.Errorf("%s: reason %s", tc.name, c.Reason)
 			}
-			// Neither since when, which each broker says otherwise, nor our end of a connection.
+			// The message omits the start time, which differs between brokers, and the local port.
 			if strings.Contains(c.Message, "12:00") || strings.Contains(c.Message, "40123") {
 				t.Errorf("%s: %s: %q", tc.name, c.Type, c.Message)
 			}
@@ -70,7 +70,7 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 	}
 }
 
-// A password that does not work is rotated in: brokers go on with the one before, and it is said.
+// If a rotated password does not work, brokers keep using the previous one and the condition reports it.
 func TestWhatBrokersNoteOfADatabaseIsSaid(t *testing.T) {
 	s := aStream()
 	s.Spec.Durability = v1alpha1.DurabilityPostgres

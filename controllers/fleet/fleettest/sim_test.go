@@ -14,7 +14,7 @@ import (
 
 var metrics = types.NamespacedName{Namespace: "team", Name: "metrics"}
 
-// started is a cluster of n brokers that have settled.
+// started returns a converged cluster of n brokers.
 func started(t *testing.T, n int) *Sim {
 	t.Helper()
 	s := NewWorld().Sim(metrics)
@@ -26,7 +26,7 @@ func started(t *testing.T, n int) *Sim {
 	return s
 }
 
-// settle steps until all is in sync and n brokers are members.
+// settle steps until the cluster is in sync and has n members.
 func settle(t *testing.T, s *Sim, n int) {
 	t.Helper()
 	for range 500 {
@@ -110,7 +110,7 @@ func TestDrainTakesStepsAndRemoveWaitsForIt(t *testing.T) {
 	}
 	s.SetSpeed(64)
 	settle(t, s, 4)
-	// One that comes again after it was removed is a new member, and gets its share.
+	// A removed broker that returns joins as a new member and receives replicas.
 	s.Start("metrics-4")
 	settle(t, s, 5)
 	if b := brokerOf(t, s, "metrics-4"); b.Replicas == 0 || b.Draining {
@@ -148,7 +148,7 @@ func TestALostMajorityIsToldAndForgetsNothing(t *testing.T) {
 	if err := s.DrainBroker(t.Context(), "metrics-2", "r"); !errors.Is(err, &admin.Error{Code: admin.CodeNoLeader}) {
 		t.Errorf("got %v", err)
 	}
-	// With their data lost, their votes are: those that come back are not those that voted.
+	// Brokers that return without their data no longer count as voters.
 	s.Wipe("metrics-0")
 	s.Wipe("metrics-1")
 	s.Start("metrics-0")

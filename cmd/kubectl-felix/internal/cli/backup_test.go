@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// configureBackup sets spec.backup and has every Job end with result.
+// configureBackup sets spec.backup and completes every Job with result.
 func (w *world) configureBackup(result batchv1.JobConditionType) {
 	b := broker()
 	b.Spec.Backup = &v1alpha1.Backup{Schedule: "@daily", Destination: v1alpha1.BackupLocation{URL: "s3://bucket"}}

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// kubelet has pods run, and end with a status.
+// kubelet returns a hook that runs pods and terminates them with an exit status.
 func kubelet(status int32) func(*corev1.Pod) {
 	return func(p *corev1.Pod) {
 		p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "felix", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: status}}}}

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// An operator that does not run leaves a status that was true once.
+// A stopped operator leaves a stale status.
 func TestTheOperatorDoesNotRun(t *testing.T) {
 	w := newWorld(t)
 	w.put(pod(broker(), 1, false), pod(broker(), 2, false))
@@ -25,7 +25,7 @@ func TestTheOperatorDoesNotRun(t *testing.T) {
 		t.Errorf("status:\n%s", out)
 	}
 	b := broker()
-	b.Generation = 5 // what is changed is of a generation that nobody observes
+	b.Generation = 5 // the operator never observes this generation
 	w.put(b)
 	out := w.ok("status")
 	if !strings.Contains(out, "the status does not reflect the latest spec; the operator is lagging or not running") {
@@ -44,12 +44,12 @@ func TestTheOperatorDoesNotRun(t *testing.T) {
 	}
 }
 
-// An API server that is away for a moment does not end the waiting, and one that is not there is named once.
+// A brief API server outage does not end a wait, and an unreachable API server is reported once.
 func TestTheAPIServerIsAway(t *testing.T) {
 	w := working(t, nil)
 	var gets atomic.Int32
 	w.Intercept = func(rw http.ResponseWriter, _ *http.Request, permission, _ string) bool {
-		if permission != "get felixbrokers" || gets.Add(1) != 3 { // choosing, the operator's note, the first look at the restart
+		if permission != "get felixbrokers" || gets.Add(1) != 3 { // the gets are: selecting the broker, the operator's acknowledgement, the first poll of the restart
 			return false
 		}
 		kubetest.Fail(rw, http.StatusInternalServerError, "InternalError", "etcdserver: leader changed")
@@ -80,7 +80,7 @@ func TestTheAPIServerIsAway(t *testing.T) {
 	w.fails("kubectl felix: list felixbrokers: Get ", "status")
 }
 
-// A machine that is gone does not hold up what the others know.
+// An unresponsive broker does not delay the status that the others report.
 func TestABrokerSaysNothing(t *testing.T) {
 	w := newWorld(t)
 	w.Brokers.Hang("felix-0")
@@ -125,7 +125,7 @@ func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
 	})
 }
 
-// A relay that does not answer does not hide the others.
+// An unresponsive relay does not hide the others.
 func TestARelaySaysNothing(t *testing.T) {
 	w := newWorld(t)
 	b := broker()
@@ -142,7 +142,7 @@ func TestARelaySaysNothing(t *testing.T) {
 	}
 }
 
-// A broker whose pod waits for a machine is not passed over in silence.
+// A broker whose pod is unscheduled is reported, not omitted.
 func TestTopOfAPodThatWaits(t *testing.T) {
 	w := newWorld(t)
 	w.put(pod(broker(), 2, false))
@@ -154,7 +154,7 @@ func TestTopOfAPodThatWaits(t *testing.T) {
 	w.fails("no broker pod is running: felix-0: Pending: no node has its volume; felix-1: ", "top", "--once")
 }
 
-// What keeps a client's pod from running is said while it is waited for, and what ended it.
+// The command reports why a client pod is pending, and why it terminated.
 func TestWhatKeepsAClientsPod(t *testing.T) {
 	w := newWorld(t)
 	var looks atomic.Int32
@@ -193,7 +193,7 @@ func TestCompletion(t *testing.T) {
 	if out := w.ok("completion", "kubectl"); !strings.Contains(out, `exec kubectl felix __complete "$@"`) {
 		t.Errorf("for kubectl: %s", out)
 	}
-	w.Deny("list pods") // the status names them
+	w.Deny("list pods") // the status lists the pods
 	if out := w.ok("__complete", "logs", "--pod", ""); !strings.Contains(out, "felix-2\n") {
 		t.Errorf("pods: %s", out)
 	}

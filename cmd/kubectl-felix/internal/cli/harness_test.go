@@ -31,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// world is a namespace with a FelixBroker of three brokers, and a kubeconfig for it.
+// testEnv is a namespace with a three-broker FelixBroker, and a kubeconfig for it.
 type world struct {
 	*kubetest.Server
 	t     *testing.T
@@ -39,7 +39,7 @@ type world struct {
 	named int
 }
 
-// suffix numbers the pods that commands make.
+// suffix returns a unique suffix for a pod that a command creates.
 func (w *world) suffix() string {
 	w.named++
 	return strconv.Itoa(w.named)
@@ -97,7 +97,7 @@ func (w *world) put(objects ...any) {
 	}
 }
 
-// result is what a command line came to.
+// result is the outcome of a command.
 type result struct {
 	status         int
 	stdout, stderr string
@@ -110,7 +110,7 @@ func (w *world) runWith(stdin string, args ...string) result {
 	return w.runAs(stdin, defaultObserveTimeout, args...)
 }
 
-// runNoticing runs a command line that gives the operator less time.
+// runWithOperatorTimeout runs a command with a shorter wait for the operator.
 func (w *world) runNoticing(notice time.Duration, args ...string) result {
 	w.t.Helper()
 	return w.runAs("", notice, args...)
@@ -129,7 +129,7 @@ func (w *world) runAs(stdin string, notice time.Duration, args ...string) result
 	return result{status, out.String(), errs.String()}
 }
 
-// ok runs a command line that has to work, and returns its output.
+// ok runs a command that must succeed, and returns its output.
 func (w *world) ok(args ...string) string {
 	w.t.Helper()
 	r := w.run(args...)
@@ -139,7 +139,7 @@ func (w *world) ok(args ...string) string {
 	return r.stdout
 }
 
-// fails runs a command line that has to fail, with a text in its error.
+// fails runs a command that must fail with an error that contains text.
 func (w *world) fails(text string, args ...string) result {
 	w.t.Helper()
 	r := w.run(args...)

@@ -19,12 +19,12 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// running has pods run until they are deleted.
+// running keeps pods running until they are deleted.
 func running(p *corev1.Pod) {
 	p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "felix", State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 }
 
-// begun is a command that runs.
+// runningCommand is a command that runs in the background.
 type begun struct {
 	stop   context.CancelCauseFunc
 	stderr *bytes.Buffer
@@ -46,7 +46,7 @@ func (w *world) begin(stdin io.Reader, stdout io.Writer, args ...string) *begun 
 	return b
 }
 
-// ends waits for the command's end.
+// wait waits for the command to exit and returns its status.
 func (b *begun) ends(t *testing.T) int {
 	t.Helper()
 	select {
@@ -65,7 +65,7 @@ func (w *world) deleted(pod string) {
 	}
 }
 
-// Ctrl-C, a terminal that is closed, and a reader that has enough (| head) end sub, and the pod goes.
+// Ctrl-C, a closed terminal and a closed pipe (| head) each end sub and delete its pod.
 func TestSubIsInterrupted(t *testing.T) {
 	for name, gone := range map[string]bool{"by a signal": false, "by its reader": true} {
 		t.Run(name, func(t *testing.T) {
@@ -103,14 +103,14 @@ type writer func([]byte) (int, error)
 
 func (w writer) Write(b []byte) (int, error) { return w(b) }
 
-// What pub has not sent is not sent, and the pod goes.
+// An interrupted pub discards unsent input and deletes its pod.
 func TestPubIsInterrupted(t *testing.T) {
 	w := newWorld(t)
 	w.OnPod = running
 	in, typed := io.Pipe()
 	defer in.Close()
 	b := w.begin(in, io.Discard, "pub", "--via=pod", "orders")
-	if _, err := io.WriteString(typed, "half a record"); err != nil { // it reads, then
+	if _, err := io.WriteString(typed, "half a record"); err != nil { // returns once the command is reading
 		t.Fatal(err)
 	}
 	b.stop(nil)
@@ -121,7 +121,7 @@ func TestPubIsInterrupted(t *testing.T) {
 	w.deleted("felix-pub-1")
 }
 
-// A pod is deleted also if the command was interrupted before it was known that there is one, or if the answer was lost.
+// The pod is deleted even if the command is interrupted before the create response arrives, or the response is lost.
 func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 	w := newWorld(t)
 	w.OnPod = running
@@ -146,7 +146,7 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 		}
 		p := pod(broker(), 0, true)
 		p.Name = "felix-sub-2"
-		w.put(p) // made, and nobody hears of it
+		w.put(p) // the pod is created, but the response is lost
 		kubetest.Fail(rw, http.StatusGatewayTimeout, "Timeout", "the answer was lost")
 		return true
 	}
@@ -154,7 +154,7 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 	w.deleted("felix-sub-2")
 }
 
-// Who is asked to type what is lost may as well press Ctrl-C.
+// Ctrl-C interrupts the confirmation prompt.
 func TestTheConfirmationIsInterrupted(t *testing.T) {
 	w := newWorld(t)
 	w.lost(true, []int32{2}, nil)
@@ -176,7 +176,7 @@ type reader func([]byte) (int, error)
 
 func (r reader) Read(b []byte) (int, error) { return r(b) }
 
-// Whoever interrupts what goes on by itself, or is half done, is told so.
+// An interrupted command reports that its operation continues or is incomplete.
 func TestHalfDone(t *testing.T) {
 	w := newWorld(t)
 	w.Brokers.KeepDraining()

@@ -39,8 +39,8 @@ func documented(t *testing.T, verb string) (needs, more []string) {
 	return nil, nil
 }
 
-// Each verb asks for what docs/reference/kubectl.md says and for nothing else; without one of what it needs it fails and names it, and
-// without one of the others it does not fail.
+// Each command uses only the permissions in docs/reference/kubectl.md. Without a required permission it fails and names
+// the permission. Without an optional one it succeeds.
 func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 	status, statusMore := documented(t, "status")
 	recovers, _ := documented(t, "recover")
@@ -106,7 +106,7 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 					t.Errorf("without %q it does not name it: %+v", p, r)
 				}
 			}
-			if c.row == "restart" || c.row == "drain" { // what is more there is for flags that were given
+			if c.row == "restart" || c.row == "drain" { // their optional permissions are required by the flags passed here
 				return
 			}
 			for _, p := range more {
@@ -118,7 +118,7 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 	}
 }
 
-// working makes a world in which a verb has all that it wants.
+// newWorkingEnv returns an environment in which a command succeeds.
 func working(t *testing.T, prep func(*world)) *world {
 	t.Helper()
 	w := newWorld(t)
@@ -134,7 +134,7 @@ func working(t *testing.T, prep func(*world)) *world {
 	return w
 }
 
-// writing adds where a verb that writes a file is to write it.
+// withOutputFile adds the output file flag to a command that writes a file.
 func (w *world) writing(args []string) []string {
 	switch {
 	case args[0] == "report":

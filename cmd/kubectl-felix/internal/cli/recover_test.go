@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// lost has brokers be away, with their volumes or without.
+// loseBrokers marks brokers as down. Those in away keep their volumes, and those in gone lose them.
 func (w *world) lost(governed bool, away []int32, gone []int32) {
 	w.t.Helper()
 	b, c := broker(), cluster()
@@ -89,7 +89,7 @@ func TestGiveUp(t *testing.T) {
 	if got, want := w.Changed(), []string{"delete persistentvolumeclaims/data-felix-2", "delete pods/felix-2"}; !slices.Equal(got, want) {
 		t.Errorf("changed %v, want %v", got, want)
 	}
-	w.lost(true, []int32{1}, nil) // and felix-2 is no more
+	w.lost(true, []int32{1}, nil) // felix-2 is permanently lost
 	c := cluster()
 	for g := range c.Groups {
 		c.Groups[g].Members[1].Up, c.Groups[g].Members[2].Up = false, false
@@ -107,7 +107,7 @@ func TestRecreate(t *testing.T) {
 	w.lost(true, []int32{2}, nil)
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.lost(false, nil, []int32{1, 2})
-	w.Brokers.SetUnreachable(true) // felix-0 is ready, and nobody answers: nobody knows
+	w.Brokers.SetUnreachable(true) // felix-0 is ready but no broker responds, so the quorum state is unknown
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.Brokers.SetUnreachable(false)
 	w.fails("not confirmed, nothing was changed", "recover", "--recreate")
@@ -162,7 +162,7 @@ func TestRecreateWithOnlyCaches(t *testing.T) {
 	}
 }
 
-// Who may not ask the brokers does not get to re-create them.
+// A user who cannot query the brokers cannot recreate them.
 func TestRecreateUnseen(t *testing.T) {
 	w := newWorld(t)
 	w.lost(false, nil, []int32{0, 1, 2})

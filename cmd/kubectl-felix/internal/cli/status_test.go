@@ -27,7 +27,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// With nothing but get on the FelixBroker there is a status, and it says what is missing for more.
+// With only get on the FelixBroker, status succeeds and lists the missing permissions.
 func TestStatusWithOnePermission(t *testing.T) {
 	w := newWorld(t)
 	w.Deny("list felixbrokers", "list pods", "list persistentvolumeclaims", "list felixstreams", "get secrets", "get configmaps", "create pods/portforward")
@@ -69,7 +69,7 @@ func TestStatusWithoutBrokers(t *testing.T) {
 	w.fails("there are several FelixBrokers in namespace shop: felix, other; specify one by name", "status")
 }
 
-// Who asks as a ServiceAccount needs no Secret, and is told by the brokers what it lacks.
+// A ServiceAccount needs no Secret, and the brokers report the permissions that it lacks.
 func TestStatusAsAServiceAccount(t *testing.T) {
 	w := newWorld(t)
 	w.Deny("get secrets")
@@ -82,13 +82,13 @@ func TestStatusAsAServiceAccount(t *testing.T) {
 	}
 }
 
-// relays makes a pool of relays of a FelixBroker.
+// relays turns a FelixBroker into a relay pool.
 func relays(b *v1alpha1.FelixBroker) {
 	b.Spec.Upstream, b.Spec.Storage = &v1alpha1.Upstream{}, nil
 	b.Status.ClusterID, b.Status.MetadataLeader, b.Status.Brokers = "", "", b.Status.Brokers[:1]
 }
 
-// Relays have no cluster: each says of itself how it is.
+// Relays form no cluster, so each reports its own status.
 func TestStatusOfRelays(t *testing.T) {
 	w := newWorld(t)
 	b := broker()

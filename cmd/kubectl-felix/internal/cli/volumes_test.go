@@ -87,7 +87,7 @@ func TestRecoverReportsUnreadableShards(t *testing.T) {
 	}
 }
 
-// The operator holds back the deletion of a FelixBroker that is meant to retain a terminating PVC.
+// The operator blocks the deletion of a FelixBroker that must retain a terminating PVC.
 func TestRecreateReleasesTerminatingPVCs(t *testing.T) {
 	w := newWorld(t)
 	w.lost(false, []int32{1, 2}, nil)

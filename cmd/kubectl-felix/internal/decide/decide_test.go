@@ -16,13 +16,14 @@ func fb() *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "felix", Generation: 2}}
 	b.Spec.Storage = &v1alpha1.Storage{}
 	b.Status.ClusterID, b.Status.ObservedGeneration = "c", 2
-	for _, n := range []string{"felix-0", "felix-1", "felix-2"} { // nodes are not called after their pods: nothing may rely on that
+	for _, n := range []string{"felix-0", "felix-1", "felix-2"} { // node IDs differ from pod names, so that no code can rely on a match
 		b.Status.Brokers = append(b.Status.Brokers, v1alpha1.BrokerStatus{Name: n, NodeID: "node-of-" + n, Role: v1alpha1.RoleVoter})
 	}
 	return b
 }
 
-// standing makes a scene: for each broker u (up), a (away), g (gone); a leader if governed.
+// newSnapshot builds a snapshot from one letter per broker: u (up), a (down) or g (volume lost). The cluster has a
+// leader if governed is set.
 func standing(brokers string, governed bool) *Snapshot {
 	s := &Snapshot{Broker: fb(), Queried: true, Cluster: &admin.ClusterStatus{}}
 	if governed {
@@ -212,7 +213,7 @@ func TestRestarted(t *testing.T) {
 	if _, done, err := Restarted(b, pods, asked); !done || err != nil {
 		t.Errorf("all are: %v, %v", done, err)
 	}
-	pods[2].Annotations = nil // the status is of before
+	pods[2].Annotations = nil // the status is stale
 	if text, done, err := Restarted(b, pods, asked); done || err != nil || text != "2 of 3 brokers are restarted and ready" {
 		t.Errorf("two are: %q, %v, %v", text, done, err)
 	}

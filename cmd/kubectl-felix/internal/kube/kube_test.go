@@ -77,7 +77,7 @@ func TestWhatIsNotThere(t *testing.T) {
 	}
 }
 
-// A pod in which nobody listens is told apart from a way that is not open.
+// A closed port in the pod is distinguished from a failure to open the tunnel.
 func TestNobodyListens(t *testing.T) {
 	s, api, ctx := connected(t)
 	s.Brokers.SetUnreachable(true)

@@ -61,7 +61,7 @@ func TestLoads(t *testing.T) {
 	want := Load{
 		Brokers: []BrokerLoad{
 			{Pod: "a", RecordsIn: 100, Clients: 2, Subscribers: 3, NotLive: 2},
-			{Pod: "b", Clients: 2, Subscribers: 3, NotLive: 2}, // restarted: its counter began anew
+			{Pod: "b", Clients: 2, Subscribers: 3, NotLive: 2}, // restarted, so its counter was reset
 			{Pod: "c", Clients: 2, Subscribers: 3, NotLive: 2}, // seen for the first time
 		},
 		Streams: []StreamLoad{{Stream: "s", Records: 20, Subscribers: 6}},
@@ -89,7 +89,7 @@ func TestSecretsAreTakenOut(t *testing.T) {
 	for _, text := range []string{
 		"token " + token, "Authorization: Bearer s3cr3ts3cr3t", "postgres://app:s3cr3ts3cr3t@db:5432/felix?sslmode=require",
 		"-----BEGIN EC PRIVATE KEY-----\ns3cr3ts3cr3t\n-----END EC PRIVATE KEY-----", "-----BEGIN PRIVATE KEY-----\ns3cr3ts3cr3t",
-		`{"password": "s3cr3ts3cr3t"}`, "password=s3cr3ts3cr3t", "client_secret s", // the last one holds none
+		`{"password": "s3cr3ts3cr3t"}`, "password=s3cr3ts3cr3t", "client_secret s", // the last one contains no secret
 		"DB_PASSWORD=s3cr3t", "AWS_SECRET_ACCESS_KEY: s3cr3t", `{"apiKey":"s3cr3t"}`, `password: "s3cr3t and s3cr3t"`, "passwd='s3 s3cr3t'", "pw=1 password=abs3cr3t",
 		"authorization: Basic czNjcjN0s3cr3t", `"Authorization":"Digest s3cr3t"`, "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tCs3cr3t",
 	} {
