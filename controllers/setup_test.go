@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-func TestAConfigIsChecked(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	if err := (Config{}).Validate(); err != nil {
 		t.Errorf("the zero value: %v", err)
 	}
@@ -27,7 +27,7 @@ func TestAConfigIsChecked(t *testing.T) {
 }
 
 // Every object that the operator creates has the labels that the cache selects.
-func TestTheCacheHoldsWhatIsMade(t *testing.T) {
+func TestCacheSelectsCreatedObjects(t *testing.T) {
 	b := &v1alpha1.FelixBroker{}
 	b.Namespace, b.Name = "ns", "fx"
 	options := ManagerCache([]string{"ns"})
@@ -50,7 +50,7 @@ func TestTheCacheHoldsWhatIsMade(t *testing.T) {
 }
 
 // A user's Secret is cached only if it has the label and is in one of the operator's namespaces.
-func TestNoOtherSecretIsKept(t *testing.T) {
+func TestOnlyLabelledSecretsAreCached(t *testing.T) {
 	options := postgresSecretCacheOptions([]string{"ns"})
 	if _, only := options.DefaultNamespaces["ns"]; !only || len(options.DefaultNamespaces) != 1 || len(options.ByObject) != 1 {
 		t.Errorf("kept: %+v", options)
@@ -70,7 +70,7 @@ func TestNoOtherSecretIsKept(t *testing.T) {
 	}
 }
 
-func TestTheSchemeKnowsOurKinds(t *testing.T) {
+func TestSchemeRegistersFelixKinds(t *testing.T) {
 	scheme, err := Scheme()
 	if err != nil {
 		t.Fatal(err)

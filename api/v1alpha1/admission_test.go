@@ -26,7 +26,7 @@ type example struct {
 }
 
 // checkExamples validates examples and returns the expected rejection messages.
-func judge(t *testing.T, a *crdtest.Admission, header string, examples []example) map[string]bool {
+func checkExamples(t *testing.T, a *crdtest.Admission, header string, examples []example) map[string]bool {
 	t.Helper()
 	seen := map[string]bool{}
 	for _, e := range examples {
@@ -63,7 +63,7 @@ func indent(text string) string {
 }
 
 // collectMessages adds the message of every rule in a schema to into.
-func messages(s *schema.Structural, into map[string]bool) {
+func collectMessages(s *schema.Structural, into map[string]bool) {
 	if s == nil {
 		return
 	}
@@ -71,11 +71,11 @@ func messages(s *schema.Structural, into map[string]bool) {
 		into[rule.Message] = true
 	}
 	for _, p := range s.Properties {
-		messages(&p, into)
+		collectMessages(&p, into)
 	}
-	messages(s.Items, into)
+	collectMessages(s.Items, into)
 	if s.AdditionalProperties != nil {
-		messages(s.AdditionalProperties.Structural, into)
+		collectMessages(s.AdditionalProperties.Structural, into)
 	}
 }
 
@@ -83,7 +83,7 @@ func messages(s *schema.Structural, into map[string]bool) {
 func checkAllRefused(t *testing.T, a *crdtest.Admission, seen map[string]bool) {
 	t.Helper()
 	all := map[string]bool{}
-	messages(a.Structural, all)
+	collectMessages(a.Structural, all)
 	for _, message := range slices.Sorted(maps.Keys(all)) {
 		if !seen[message] {
 			t.Errorf("no example is refused by the rule %q", message)
@@ -109,7 +109,7 @@ func TestCRDs(t *testing.T) {
 			}
 			// A rule without a message would show users its CEL expression.
 			all := map[string]bool{}
-			messages(a.Structural, all)
+			collectMessages(a.Structural, all)
 			if all[""] {
 				t.Error("a rule has no message")
 			}

@@ -18,8 +18,8 @@ spec:
 // TestBrokerAdmission has an accepted and a refused example of each rule.
 func TestBrokerAdmission(t *testing.T) {
 	a := crdtest.Load(t, "felixbrokers")
-	seen := judge(t, a, brokerHeader, brokerExamples())
-	for message := range judge(t, a, `
+	seen := checkExamples(t, a, brokerHeader, brokerExamples())
+	for message := range checkExamples(t, a, `
 apiVersion: felix.dev/v1alpha1
 kind: FelixBroker
 metadata: {name: a-name-that-would-not-fit-into-a-host-name, namespace: shop}
@@ -29,7 +29,7 @@ spec:
 	}
 	for _, name := range []string{"1st", "a.b"} {
 		header := strings.Replace(brokerHeader, "name: felix", "name: "+name, 1)
-		maps.Copy(seen, judge(t, a, header, []example{{name: "name " + name, to: "image: felix", want: "must start with a letter"}}))
+		maps.Copy(seen, checkExamples(t, a, header, []example{{name: "name " + name, to: "image: felix", want: "must start with a letter"}}))
 		// An existing object must stay updatable, or its finalizer could not be removed.
 		if errs := a.Errors(t.Context(), a.Read(t, header+"  image: new"), a.Read(t, header+"  image: old")); len(errs) > 0 {
 			t.Errorf("update of %s: %v", name, errs)

@@ -15,7 +15,7 @@ import (
 
 // Every object that the API server admits must decode in Go. A single undecodable object would prevent the operator
 // from listing that kind in any namespace.
-func TestAdmittedIsReadable(t *testing.T) {
+func TestAdmittedObjectsDecode(t *testing.T) {
 	for _, kind := range []struct {
 		name, plural, spec string
 		blank              func() any
@@ -58,7 +58,7 @@ historyBytes: 1Mi
 				t.Fatal(errs.ToAggregate())
 			}
 			spec := a.Structural.Properties["spec"]
-			parts(&spec, whole["spec"], "spec", func(path string, set func(any)) {
+			forEachField(&spec, whole["spec"], "spec", func(path string, set func(any)) {
 				for _, value := range hostile {
 					set(value)
 					bytes, err := json.Marshal(whole)
@@ -88,7 +88,7 @@ var hostile = []any{
 
 // forEachField calls do for each field of an object, with a function that replaces its value. The value is restored
 // when do returns.
-func parts(s *schema.Structural, value any, path string, do func(path string, set func(any))) {
+func forEachField(s *schema.Structural, value any, path string, do func(path string, set func(any))) {
 	switch v := value.(type) {
 	case map[string]any:
 		for name, part := range v {
@@ -97,9 +97,9 @@ func parts(s *schema.Structural, value any, path string, do func(path string, se
 			p, known := s.Properties[name]
 			switch {
 			case known:
-				parts(&p, part, path+"."+name, do)
+				forEachField(&p, part, path+"."+name, do)
 			case s.AdditionalProperties != nil && s.AdditionalProperties.Structural != nil:
-				parts(s.AdditionalProperties.Structural, part, path+"."+name, do)
+				forEachField(s.AdditionalProperties.Structural, part, path+"."+name, do)
 			}
 		}
 	case []any:
@@ -107,7 +107,7 @@ func parts(s *schema.Structural, value any, path string, do func(path string, se
 			do(fmt.Sprintf("%s[%d]", path, i), func(other any) { v[i] = other })
 			v[i] = part
 			if s.Items != nil {
-				parts(s.Items, part, fmt.Sprintf("%s[%d]", path, i), do)
+				forEachField(s.Items, part, fmt.Sprintf("%s[%d]", path, i), do)
 			}
 		}
 	}

@@ -17,9 +17,9 @@ spec:
 // TestStreamAdmission has an accepted and a refused example of each rule.
 func TestStreamAdmission(t *testing.T) {
 	a := crdtest.Load(t, "felixstreams")
-	seen := judge(t, a, streamHeader, streamExamples())
+	seen := checkExamples(t, a, streamHeader, streamExamples())
 	long := strings.Replace(streamHeader, "orders", strings.Repeat("o", 129), 1)
-	for message := range judge(t, a, long, []example{
+	for message := range checkExamples(t, a, long, []example{
 		{name: "a long name", to: "brokerRef: {name: felix}", want: "set spec.streamName"},
 		{name: "a long name with a short one on the wire", to: "brokerRef: {name: felix}\nstreamName: o"},
 	}) {

@@ -77,7 +77,7 @@ func TestRoles(t *testing.T) {
 }
 
 // Deleting a namespace removes its RoleBindings before the objects that have the operator's finalizer.
-func TestRightsThatOutliveANamespace(t *testing.T) {
+func TestClusterRoleCoversNamespaceDeletion(t *testing.T) {
 	missing := map[string]bool{"felixbrokers patch": true, "felixstreams patch": true, "namespaces get": true, "clusterrolebindings delete": true}
 	readConfig(t, "rbac/role.yaml", func(text string) error {
 		var role rbacv1.ClusterRole

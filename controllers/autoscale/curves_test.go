@@ -25,7 +25,7 @@ func step(low, high float64, from, to time.Duration) loadFunc {
 	}
 }
 
-func TestALoadThatStays(t *testing.T) {
+func TestConstantLoadCausesNoScaling(t *testing.T) {
 	w := newTestEnv(4, constant(380e6))
 	w.run(3 * time.Hour)
 	if w.target != 4 || w.ups+w.downs != 0 {
@@ -36,7 +36,7 @@ func TestALoadThatStays(t *testing.T) {
 	}
 }
 
-func TestAStep(t *testing.T) {
+func TestStepLoad(t *testing.T) {
 	w := newTestEnv(2, step(150e6, 750e6, 10*time.Minute, 60*time.Minute))
 	w.run(10*time.Minute + 20*time.Second)
 	if w.target != 2 {
@@ -61,7 +61,7 @@ func TestAStep(t *testing.T) {
 }
 
 // An hour of 30% oscillation with a one-minute period causes at most one scale-down, at any average utilization.
-func TestAWaveMovesNothing(t *testing.T) {
+func TestOscillatingLoadDoesNotFlap(t *testing.T) {
 	for _, n := range []int32{3, 5, 8, 10} {
 		for _, load := range []float64{0.6, 0.7, 0.9, 0.99, 1.01, 1.2} {
 			w := newTestEnv(n, wave(load*float64(n)*perBroker, 0.3, time.Minute))
@@ -78,7 +78,7 @@ func TestAWaveMovesNothing(t *testing.T) {
 	}
 }
 
-func TestASpikeMovesNothing(t *testing.T) {
+func TestSpikeCausesNoScaling(t *testing.T) {
 	w := newTestEnv(3, step(250e6, 1100e6, 20*time.Minute, 20*time.Minute+50*time.Second))
 	w.run(2 * time.Hour)
 	if w.ups+w.downs != 0 {
@@ -87,7 +87,7 @@ func TestASpikeMovesNothing(t *testing.T) {
 }
 
 // While metrics are missing for 30 minutes, the replica count never falls and the condition reports the cause.
-func TestDeadMetrics(t *testing.T) {
+func TestMissingMetrics(t *testing.T) {
 	w := newTestEnv(6, step(550e6, 100e6, 40*time.Minute, 10*time.Hour))
 	w.dead = func(since time.Duration) bool { return since > 45*time.Minute && since <= 75*time.Minute }
 	w.run(46 * time.Minute)
@@ -111,7 +111,7 @@ func TestDeadMetrics(t *testing.T) {
 }
 
 // With MaxReplicas, missing metrics cause repeated scale-ups instead.
-func TestDeadMetricsWithMaxReplicas(t *testing.T) {
+func TestMissingMetricsWithMaxReplicas(t *testing.T) {
 	w := newTestEnv(3, constant(250e6))
 	w.rules.MissingMax = true
 	w.dead = func(since time.Duration) bool { return since > 10*time.Minute && since <= 40*time.Minute }
@@ -133,7 +133,7 @@ func TestDeadMetricsWithMaxReplicas(t *testing.T) {
 	}
 }
 
-func TestNeverFewerWhileSomethingIsUnderWay(t *testing.T) {
+func TestNoScaleDownDuringOperation(t *testing.T) {
 	w := newTestEnv(6, constant(120e6))
 	w.busy = func(since time.Duration) string {
 		if since < 3*time.Hour {
@@ -151,7 +151,7 @@ func TestNeverFewerWhileSomethingIsUnderWay(t *testing.T) {
 	}
 }
 
-func TestMoreBrokersDuringARoll(t *testing.T) {
+func TestScaleUpDuringRollout(t *testing.T) {
 	w := newTestEnv(3, constant(500e6))
 	w.busy = func(time.Duration) string { return "a roll is under way" }
 	w.run(10 * time.Minute)
@@ -160,7 +160,7 @@ func TestMoreBrokersDuringARoll(t *testing.T) {
 	}
 }
 
-func TestAtTheLimit(t *testing.T) {
+func TestReplicaLimit(t *testing.T) {
 	w := newTestEnv(12, constant(3000e6))
 	w.run(10 * time.Minute)
 	if w.target != 12 || w.last.Active || w.last.Reason != v1alpha1.ReasonAtLimit {
@@ -169,7 +169,7 @@ func TestAtTheLimit(t *testing.T) {
 }
 
 // A restarted operator has lost its history, so it waits again before scaling down.
-func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
+func TestOperatorRestartDelaysScaleDown(t *testing.T) {
 	w := newTestEnv(6, constant(120e6))
 	for range 20 {
 		w.run(25 * time.Minute)
@@ -189,7 +189,7 @@ func TestAnOperatorThatRestartsMakesNoneFewer(t *testing.T) {
 	}
 }
 
-func TestFewerIsTakenBackWhileABrokerDrains(t *testing.T) {
+func TestScaleDownIsCancelledDuringDrain(t *testing.T) {
 	load := 300e6
 	w := newTestEnv(5, func(time.Duration) float64 { return load })
 	for w.downs == 0 {

@@ -130,7 +130,7 @@ func TestEachMetric(t *testing.T) {
 	}
 }
 
-func TestCPUWithoutARequestCannotBeKnown(t *testing.T) {
+func TestCPUMetricRequiresRequest(t *testing.T) {
 	rules := egressRules()
 	rules.Metrics = append(rules.Metrics, Metric{Type: CPU, Target: 0.5})
 	_, pass := ready(3, load{}, rules)
@@ -141,7 +141,7 @@ func TestCPUWithoutARequestCannotBeKnown(t *testing.T) {
 }
 
 // One broker without metrics keeps the replica count unchanged, and the message names it.
-func TestOneThatSaysNothing(t *testing.T) {
+func TestBrokerWithoutMetricsPreventsScaling(t *testing.T) {
 	in, pass := ready(4, load{}, egressRules())
 	pass(time.Minute)
 	in.Memory = pass(time.Minute).Memory
@@ -160,7 +160,7 @@ func TestOneThatSaysNothing(t *testing.T) {
 	}
 }
 
-func TestBoundsCountAtOnce(t *testing.T) {
+func TestLimitsApplyImmediately(t *testing.T) {
 	for _, c := range []struct{ current, lowest, highest, want int32 }{{1, 3, 9, 3}, {12, 3, 9, 9}, {5, 3, 9, 5}} {
 		rules := egressRules()
 		rules.Min, rules.Max = c.lowest, c.highest
@@ -171,7 +171,7 @@ func TestBoundsCountAtOnce(t *testing.T) {
 	}
 }
 
-func TestACooldownIsSaid(t *testing.T) {
+func TestCooldownIsReported(t *testing.T) {
 	rules := egressRules()
 	rules.Down.Window = time.Minute
 	_, pass := ready(4, load{}, rules)

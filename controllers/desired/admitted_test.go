@@ -30,7 +30,7 @@ func TestBrokersAcceptEveryAdmittedSpec(t *testing.T) {
 				}
 				f := facts(func(f *Facts) { f.UpstreamPort = 5000 })
 				objects(t, b, f)
-				c := read(t, b, f)
+				c := loadConfig(t, b, f)
 				return c.Validate()
 			})
 		})

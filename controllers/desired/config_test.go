@@ -17,7 +17,7 @@ import (
 )
 
 // loadConfig parses the configuration as a broker does, and adds the settings that pods pass as arguments.
-func read(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
+func loadConfig(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
 	t.Helper()
 	cm, _, err := ConfigMap(b, f)
 	if err != nil {
@@ -41,7 +41,7 @@ func read(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
 }
 
 // Brokers must start with every spec that passes admission.
-func TestBrokersTakeTheConfiguration(t *testing.T) {
+func TestBrokersAcceptConfiguration(t *testing.T) {
 	huge := *resource.NewQuantity(math.MaxInt64, resource.BinarySI)
 	cases := map[string]func(*v1alpha1.FelixBroker){
 		"defaults": func(*v1alpha1.FelixBroker) {},
@@ -78,7 +78,7 @@ func TestBrokersTakeTheConfiguration(t *testing.T) {
 	for name, change := range cases {
 		for _, id := range []string{"", "c1"} {
 			t.Run(name+" "+id, func(t *testing.T) {
-				c := read(t, broker(change), facts(func(f *Facts) { f.ClusterID = id }))
+				c := loadConfig(t, broker(change), facts(func(f *Facts) { f.ClusterID = id }))
 				if err := c.Validate(); err != nil {
 					t.Errorf("a broker refuses its configuration: %v", err)
 				}
@@ -87,9 +87,9 @@ func TestBrokersTakeTheConfiguration(t *testing.T) {
 	}
 }
 
-func TestConfigurationSaysWhatTheSpecSays(t *testing.T) {
-	b := everything()
-	c := read(t, b, facts())
+func TestConfigurationMatchesSpec(t *testing.T) {
+	b := fullBroker()
+	c := loadConfig(t, b, facts())
 	type said struct {
 		Listen, Audience, ClientAuth, ClientCA, AdminCA, OnFull, Policy string
 		Entries, Lanes, Groups, Replicas, Voters                        int
@@ -126,7 +126,7 @@ func TestBatchBytesFitAFrame(t *testing.T) {
 }
 
 // An existing cluster is never bootstrapped again, unless its brokers have no storage.
-func TestFounder(t *testing.T) {
+func TestBootstrapBroker(t *testing.T) {
 	memory := func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker
@@ -138,7 +138,7 @@ func TestFounder(t *testing.T) {
 		"formed in memory": {broker(memory), "c1", "events-0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := read(t, c.broker, facts(func(f *Facts) { f.ClusterID = c.id })).Cluster.Founder
+			got := loadConfig(t, c.broker, facts(func(f *Facts) { f.ClusterID = c.id })).Cluster.Founder
 			if got != c.want {
 				t.Errorf("founder is %q, want %q", got, c.want)
 			}

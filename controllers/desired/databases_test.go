@@ -12,20 +12,20 @@ import (
 )
 
 // postgresStream returns a FelixStream that is stored in PostgreSQL.
-func inDatabase(tenant, secret, key string) *v1alpha1.FelixStream {
+func postgresStream(tenant, secret, key string) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
 	s.Spec.Durability, s.Spec.Tenant = v1alpha1.DurabilityPostgres, tenant
 	s.Spec.Postgres = &v1alpha1.Postgres{SecretRef: v1alpha1.SecretKeyReference{Name: secret, Key: key}}
 	return s
 }
 
-func TestEachConnectionStringHasAKeyOfItsOwn(t *testing.T) {
+func TestConnectionStringKeysAreUnique(t *testing.T) {
 	seen := map[string]string{}
 	for _, tenant := range []string{"", "a", "a.b", "a.", "a_b"} {
 		for _, secret := range []string{"a", "a.b", "b", "a-b"} {
 			for _, key := range []string{"", "a", "b_a", ".a", "a.b"} {
 				is := strings.Join([]string{tenant, secret, key}, " ")
-				got, err := DSNKey(inDatabase(tenant, secret, key))
+				got, err := DSNKey(postgresStream(tenant, secret, key))
 				if err != nil {
 					t.Errorf("%s: %v", is, err)
 				}
@@ -36,11 +36,11 @@ func TestEachConnectionStringHasAKeyOfItsOwn(t *testing.T) {
 			}
 		}
 	}
-	if got, _ := DSNKey(inDatabase("", "db", "")); got != "shop.db_uri" {
+	if got, _ := DSNKey(postgresStream("", "db", "")); got != "shop.db_uri" {
 		t.Errorf("got %s", got)
 	}
 	for name, s := range map[string]*v1alpha1.FelixStream{
-		"a folder": inDatabase("", "db", "../other"), "too long": inDatabase("", strings.Repeat("x", 250), "uri"),
+		"a folder": postgresStream("", "db", "../other"), "too long": postgresStream("", strings.Repeat("x", 250), "uri"),
 	} {
 		if got, err := DSNKey(s); err == nil {
 			t.Errorf("%s: %s", name, got)
@@ -71,7 +71,7 @@ func TestDSNOfASecret(t *testing.T) {
 		"with nothing":      {secret("true", map[string]string{"uri": " \n"}), v1alpha1.ReasonSecretInvalid},
 		"with far too much": {secret("true", map[string]string{"uri": strings.Repeat("x", maxDSN+1)}), v1alpha1.ReasonSecretInvalid},
 	} {
-		text, reason, message := DSN(inDatabase("", "db", ""), c.secret)
+		text, reason, message := DSN(postgresStream("", "db", ""), c.secret)
 		if reason != c.reason || (text == nil) != (reason != "") || (message == "") != (reason == "") {
 			t.Errorf("%s: %q %s %s", name, text, reason, message)
 		}
@@ -81,7 +81,7 @@ func TestDSNOfASecret(t *testing.T) {
 	}
 }
 
-func TestCopiesFollowAndStayWhileTheyAreNeeded(t *testing.T) {
+func TestDSNCopiesAreUpdatedAndKeptWhileUsed(t *testing.T) {
 	text := func(s string) []byte { return []byte(s) }
 	used := func(key string) bool { return key == "used" }
 	for name, c := range map[string]struct{ sources, held, want map[string][]byte }{
@@ -100,9 +100,9 @@ func TestCopiesFollowAndStayWhileTheyAreNeeded(t *testing.T) {
 }
 
 // Brokers read the connection string from the path at which the kubelet mounts its copy.
-func TestBrokersLookWhereCopiesAre(t *testing.T) {
+func TestDSNPathMatchesMount(t *testing.T) {
 	b := broker()
-	c := read(t, b, facts())
+	c := loadConfig(t, b, facts())
 	if c.Postgres.Dir != dsnDir || !c.Postgres.Flat {
 		t.Errorf("configuration %+v", c.Postgres)
 	}

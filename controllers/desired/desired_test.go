@@ -132,7 +132,7 @@ func externalBroker() *v1alpha1.FelixBroker {
 }
 
 // fullBroker returns a FelixBroker with every field that affects the generated objects.
-func everything() *v1alpha1.FelixBroker {
+func fullBroker() *v1alpha1.FelixBroker {
 	return broker(func(b *v1alpha1.FelixBroker) {
 		s := &b.Spec
 		s.Replicas, s.Voters = new(int32(5)), new(int32(5))
@@ -177,9 +177,9 @@ func TestGolden(t *testing.T) {
 			b.Spec.Quorum = &v1alpha1.Quorum{ReplicationFactor: new(int32(1))}
 		}), facts(func(f *Facts) { f.Replicas, f.OperatorNamespace = 1, "" })},
 		"relays":     {relays(), relayFacts()},
-		"elsewhere":  {broker(elsewhere), facts(func(f *Facts) { f.ClusterID = "" })},
+		"elsewhere":  {broker(externalUpstream), facts(func(f *Facts) { f.ClusterID = "" })},
 		"external":   {externalBroker(), facts()},
-		"everything": {everything(), facts(func(f *Facts) { f.Replicas, f.PodMonitorKind, f.CertificateKind = 5, true, true })},
+		"everything": {fullBroker(), facts(func(f *Facts) { f.Replicas, f.PodMonitorKind, f.CertificateKind = 5, true, true })},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -195,7 +195,7 @@ func TestGolden(t *testing.T) {
 
 // External Services use only UDP, and all other ports stay internal.
 func TestServicesNeverMixProtocols(t *testing.T) {
-	for name, b := range map[string]*v1alpha1.FelixBroker{"defaults": broker(), "external": externalBroker(), "everything": everything()} {
+	for name, b := range map[string]*v1alpha1.FelixBroker{"defaults": broker(), "external": externalBroker(), "everything": fullBroker()} {
 		out, _ := objects(t, b, facts())
 		for _, o := range out {
 			s, ok := o.(*corev1.Service)
@@ -215,7 +215,7 @@ func TestServicesNeverMixProtocols(t *testing.T) {
 }
 
 func TestObjectsBelongToTheBroker(t *testing.T) {
-	b := everything()
+	b := fullBroker()
 	out, _ := objects(t, b, facts(func(f *Facts) { f.PodMonitorKind, f.CertificateKind = true, true }))
 	names := map[string]bool{}
 	for _, o := range out {
@@ -244,8 +244,8 @@ func TestObjectsBelongToTheBroker(t *testing.T) {
 }
 
 // Objects must not modify the spec or the facts, which belong to its caller.
-func TestObjectsChangeNothingThatTheyAreGiven(t *testing.T) {
-	for name, b := range map[string]*v1alpha1.FelixBroker{"external": externalBroker(), "everything": everything()} {
+func TestObjectsDoesNotModifyInputs(t *testing.T) {
+	for name, b := range map[string]*v1alpha1.FelixBroker{"external": externalBroker(), "everything": fullBroker()} {
 		f := facts(func(f *Facts) { f.CertificateKind, f.ClaimSize = true, new(resource.MustParse("1Gi")) })
 		was, wasFacts := b.DeepCopy(), f
 		first, _ := objects(t, b, f)

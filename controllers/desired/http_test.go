@@ -15,10 +15,10 @@ import (
 )
 
 func TestHTTPListener(t *testing.T) {
-	for _, b := range []*v1alpha1.FelixBroker{broker(), broker(elsewhere)} {
+	for _, b := range []*v1alpha1.FelixBroker{broker(), broker(externalUpstream)} {
 		origins := []string{"https://app.example.com"}
 		b.Spec.HTTP = &v1alpha1.HTTPListener{Port: 6000, Plaintext: b.IsRelay(), AllowedOrigins: origins}
-		cfg := read(t, b, facts())
+		cfg := loadConfig(t, b, facts())
 		testkit.Must(t, cfg.Validate())
 		if diff := cmp.Diff(&felix.HTTP{Listen: ":6000", Plaintext: b.IsRelay(), AllowedOrigins: origins}, cfg.HTTP); diff != "" {
 			t.Error(diff)

@@ -48,7 +48,7 @@ func TestCRDAdmitsTheOIDCPermissionsThatBrokersAccept(t *testing.T) {
 			b.Spec.Auth.OIDC = []v1alpha1.OIDCIssuer{{
 				Tenant: "a", Issuer: "https://a.example", Audiences: []string{"a"}, Rules: []v1alpha1.OIDCRule{{Permissions: []string{permission}}},
 			}}
-			config := read(t, b, facts())
+			config := loadConfig(t, b, facts())
 			refusal, invalid := crd.Errors(t.Context(), object, nil).ToAggregate(), config.Validate()
 			if (refusal == nil) != (invalid == nil) {
 				t.Errorf("%s: the CRD reports %v, and the broker %v", permission, refusal, invalid)

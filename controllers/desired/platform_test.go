@@ -64,7 +64,7 @@ func TestPublicIssuerReceivesOnlyPublicNames(t *testing.T) {
 	if err != nil || !slices.Equal(got, names) {
 		t.Errorf("requested %v, %v", got, err)
 	}
-	dir := filepath.Dir(read(t, b, facts()).TLS.PublicCertFile)
+	dir := filepath.Dir(loadConfig(t, b, facts()).TLS.PublicCertFile)
 	if !slices.ContainsFunc(PodSpec(b).Containers[0].VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == dir }) {
 		t.Errorf("%s is not mounted", dir)
 	}

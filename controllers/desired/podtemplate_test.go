@@ -12,7 +12,7 @@ import (
 )
 
 // patchedPod returns the pod template that a patch produces, and the rejected fields.
-func with(t *testing.T, p *v1alpha1.PodTemplate, change ...func(*v1alpha1.FelixBroker)) (corev1.PodTemplateSpec, []string) {
+func patchedPod(t *testing.T, p *v1alpha1.PodTemplate, change ...func(*v1alpha1.FelixBroker)) (corev1.PodTemplateSpec, []string) {
 	t.Helper()
 	b := broker(append(change, func(b *v1alpha1.FelixBroker) { b.Spec.PodTemplate = p })...)
 	template, problems := podTemplate(b, "h")
@@ -27,7 +27,7 @@ func with(t *testing.T, p *v1alpha1.PodTemplate, change ...func(*v1alpha1.FelixB
 }
 
 func TestPodTemplateIsMerged(t *testing.T) {
-	template, refused := with(t, podTemplateOf(map[string]string{"team": "shop"}, map[string]string{"a": "b"}, `
+	template, refused := patchedPod(t, podTemplateOf(map[string]string{"team": "shop"}, map[string]string{"a": "b"}, `
 priorityClassName: high
 nodeSelector: {disk: ssd}
 terminationGracePeriodSeconds: 300
@@ -116,7 +116,7 @@ func TestPodTemplateCannotBreakTheBroker(t *testing.T) {
 		"empty":        {&v1alpha1.PodTemplate{Spec: &runtime.RawExtension{}}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			template, refused := with(t, c.patch)
+			template, refused := patchedPod(t, c.patch)
 			if diff := cmp.Diff(c.want, refused); diff != "" {
 				t.Errorf("refused (-want +got):\n%s", diff)
 			}
@@ -134,8 +134,8 @@ func TestPodTemplateCannotBreakTheBroker(t *testing.T) {
 }
 
 // Rejecting one field must not discard the rest of the patch.
-func TestPodTemplateHonoursTheRest(t *testing.T) {
-	template, refused := with(t, podTemplateOf(map[string]string{LabelName: "x", "team": "shop"}, nil, `
+func TestRejectedFieldKeepsRestOfPatch(t *testing.T) {
+	template, refused := patchedPod(t, podTemplateOf(map[string]string{LabelName: "x", "team": "shop"}, nil, `
 priorityClassName: high
 containers: [{name: felix, args: [], ports: [{containerPort: 1, protocol: TCP}], env: [{name: A, value: b}]}]`))
 	if len(refused) != 3 {
@@ -149,7 +149,7 @@ containers: [{name: felix, args: [], ports: [{containerPort: 1, protocol: TCP}],
 // The data volume is protected even without storage.
 func TestMemoryOnlyDataVolume(t *testing.T) {
 	memory := func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
-	template, refused := with(t, podTemplateOf(nil, nil, `volumes: [{name: data, emptyDir: null, hostPath: {path: /}}]`), memory)
+	template, refused := patchedPod(t, podTemplateOf(nil, nil, `volumes: [{name: data, emptyDir: null, hostPath: {path: /}}]`), memory)
 	if diff := cmp.Diff([]string{"spec.podTemplate.spec.volumes[data]"}, refused); diff != "" {
 		t.Errorf("refused (-want +got):\n%s", diff)
 	}

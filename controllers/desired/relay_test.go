@@ -23,13 +23,13 @@ func relays(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 func relayFacts() Facts { return facts(func(f *Facts) { f.ClusterID, f.UpstreamPort = "", 5443 }) }
 
 // externalUpstream points the relays at an upstream address.
-func elsewhere(b *v1alpha1.FelixBroker) {
+func externalUpstream(b *v1alpha1.FelixBroker) {
 	b.Spec.Storage, b.Spec.Upstream = nil, &v1alpha1.Upstream{
 		Address: "felix.example.com:5000", CABundle: "-----BEGIN CERTIFICATE-----", TokenSecretRef: &v1alpha1.SecretKeyReference{Name: "away", Key: "jwt"},
 	}
 }
 
-func TestRelaysTakeTheirConfiguration(t *testing.T) {
+func TestRelaysAcceptConfiguration(t *testing.T) {
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker
 		facts  Facts
@@ -39,7 +39,7 @@ func TestRelaysTakeTheirConfiguration(t *testing.T) {
 			Upstream: felix.Upstream{Addrs: []string{"core.shop.svc:5443"}, CAFile: "/etc/felix/upstream/ca.crt", TokenFile: "/etc/felix/upstream/token"},
 			PoolSRV:  "_quic._udp.edge-brokers.shop.svc",
 		}},
-		"of an address": {broker(elsewhere), facts(), felix.Relay{
+		"of an address": {broker(externalUpstream), facts(), felix.Relay{
 			Upstream: felix.Upstream{Addrs: []string{"felix.example.com:5000"}, CAFile: "/etc/felix/upstream/ca.crt", TokenFile: "/etc/felix/upstream/token"},
 			PoolSRV:  "_quic._udp.events-brokers.shop.svc",
 		}},
@@ -56,7 +56,7 @@ func TestRelaysTakeTheirConfiguration(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := read(t, c.broker, c.facts)
+			cfg := loadConfig(t, c.broker, c.facts)
 			if err := cfg.Validate(); err != nil {
 				t.Fatalf("a relay refuses its configuration: %v", err)
 			}
@@ -71,7 +71,7 @@ func TestRelaysTakeTheirConfiguration(t *testing.T) {
 }
 
 // Relays have no volumes and no peers, and scaling does not restart them.
-func TestRelaysHaveNothingToKeep(t *testing.T) {
+func TestRelaysAreStateless(t *testing.T) {
 	few, _ := objects(t, relays(), relayFacts())
 	f := relayFacts()
 	f.Replicas = 9
@@ -102,7 +102,7 @@ func TestRelaysHaveNothingToKeep(t *testing.T) {
 	}
 }
 
-func TestRelaysOfWhatIsNotThereHaveNoObjects(t *testing.T) {
+func TestRelaysWithoutUpstreamHaveNoObjects(t *testing.T) {
 	out, problems := objects(t, relays(), facts())
 	if len(out) != 0 || len(problems) != 0 {
 		t.Errorf("%d objects, problems %v", len(out), problems)
@@ -110,7 +110,7 @@ func TestRelaysOfWhatIsNotThereHaveNoObjects(t *testing.T) {
 }
 
 // The upstream token is valid only for the upstream cluster. Replacing the token or the CA restarts no pod.
-func TestTheTokenOfRelays(t *testing.T) {
+func TestRelayUpstreamToken(t *testing.T) {
 	set := func(b *v1alpha1.FelixBroker, f Facts) *appsv1.StatefulSet {
 		out, _ := objects(t, b, f)
 		return find[*appsv1.StatefulSet](out, b.Name)
@@ -128,7 +128,7 @@ func TestTheTokenOfRelays(t *testing.T) {
 	if token == nil || token.Audience != "felix.dev/shop/core" {
 		t.Errorf("the token of relays: %+v", token)
 	}
-	away := broker(elsewhere)
+	away := broker(externalUpstream)
 	secret := projected(set(away, facts())).Sources[0].Secret
 	if secret == nil || secret.Name != "away" || secret.Items[0] != (corev1.KeyToPath{Key: "jwt", Path: "token"}) {
 		t.Errorf("the token for elsewhere: %+v", secret)

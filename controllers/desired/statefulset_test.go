@@ -26,13 +26,13 @@ func templateHash(t *testing.T, b *v1alpha1.FelixBroker, f Facts) string {
 
 // An operator upgrade must not restart unchanged brokers. If these hashes change, the upgrade replaces the pods of
 // every FelixBroker, which the changelog must mention.
-func TestPodTemplateStaysTheSame(t *testing.T) {
+func TestPodTemplateHashIsStable(t *testing.T) {
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker
 		want   string
 	}{
 		"defaults":   {broker(), hashOfDefaults},
-		"everything": {everything(), hashOfEverything},
+		"everything": {fullBroker(), hashOfEverything},
 	} {
 		if got := templateHash(t, c.broker, facts()); got != c.want {
 			t.Errorf("%s: the pod template's hash is %s, and was %s: an upgrade of the operator would restart all brokers", name, got, c.want)
@@ -41,7 +41,7 @@ func TestPodTemplateStaysTheSame(t *testing.T) {
 }
 
 // A setting that does not affect a running broker must not restart it.
-func TestPodTemplateDependsOnNothingElse(t *testing.T) {
+func TestUnrelatedSettingsKeepPodTemplate(t *testing.T) {
 	was := templateHash(t, broker(), facts())
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker

@@ -25,7 +25,7 @@ tenantLimits:
 `), &b.Spec))
 	ca := string(testkit.NewCA(t, "issuer").PEM())
 	b.Spec.Auth.OIDC[0].CABundle = ca
-	c := read(t, b, facts())
+	c := loadConfig(t, b, facts())
 	testkit.Must(t, c.Validate())
 	issuers := []felix.OIDCIssuer{{
 		Tenant: "a", Issuer: "https://a", Audiences: []string{"x"}, JWKSURL: "https://a/k", CA: ca, SubjectClaim: "s", GroupsClaim: "g", PermissionsClaim: "p",

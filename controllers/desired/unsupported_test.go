@@ -13,7 +13,7 @@ import (
 )
 
 // Unsupported settings are reported.
-func TestUnsupportedIsSaid(t *testing.T) {
+func TestUnsupportedSettingsAreReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*v1alpha1.FelixBroker)
 		want   []string
@@ -28,10 +28,10 @@ func TestUnsupportedIsSaid(t *testing.T) {
 		"rack": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = "example.com/rack" }, nil},
 		"zone": {func(b *v1alpha1.FelixBroker) { b.Spec.RackTopologyKey = zoneLabel }, nil},
 		"relays that hold up publishers": {func(b *v1alpha1.FelixBroker) {
-			elsewhere(b)
+			externalUpstream(b)
 			b.Spec.Delivery.SubscriberQueue.OnFull = v1alpha1.QueueBlock
 		}, []string{"spec.delivery.subscriberQueue.onFull"}},
-		"relays": {elsewhere, nil},
+		"relays": {externalUpstream, nil},
 		"cert-manager is not there": {func(b *v1alpha1.FelixBroker) {
 			b.Spec.TLS = v1alpha1.TLS{Mode: v1alpha1.TLSCertManager, IssuerRef: &v1alpha1.IssuerReference{Name: "ca"}}
 		}, []string{"spec.tls.mode"}},
@@ -57,7 +57,7 @@ func TestUnsupportedIsSaid(t *testing.T) {
 }
 
 func TestOptionalObjects(t *testing.T) {
-	b := everything()
+	b := fullBroker()
 	with, _ := objects(t, b, facts(func(f *Facts) { f.PodMonitorKind, f.CertificateKind = true, true }))
 	if m := find[*unstructured.Unstructured](with, "events"); m == nil || m.GroupVersionKind() != PodMonitorKind {
 		t.Errorf("there is no PodMonitor: %v", m)

@@ -20,35 +20,35 @@ func withBackup(b *v1alpha1.FelixBroker) {
 	b.Spec.Backup = &v1alpha1.Backup{Schedule: "@daily", Destination: v1alpha1.BackupLocation{URL: "s3://bucket/fx"}}
 }
 
-func (b *bench) reconcileWith(change func(*v1alpha1.FelixBrokerSpec)) {
+func (b *fixture) reconcileWith(change func(*v1alpha1.FelixBrokerSpec)) {
 	b.Helper()
 	broker := b.broker()
 	change(&broker.Spec)
 	testkit.Must(b, b.api.Update(b.Context(), broker))
-	b.pass()
-	b.pass()
+	b.reconcile()
+	b.reconcile()
 }
 
-func (b *bench) hasObject(name string, into client.Object) bool {
+func (b *fixture) hasObject(name string, into client.Object) bool {
 	b.Helper()
 	err := b.api.Get(b.Context(), client.ObjectKey{Namespace: "ns", Name: name}, into)
 	testkit.Must(b, client.IgnoreNotFound(err))
 	return err == nil
 }
 
-func (b *bench) finishJob(name string, result batchv1.JobConditionType) {
+func (b *fixture) finishJob(name string, result batchv1.JobConditionType) {
 	b.Helper()
 	var job batchv1.Job
 	b.read(name, &job)
 	job.Status.CompletionTime = new(metav1.NewTime(b.clock.Now()))
 	job.Status.Conditions = []batchv1.JobCondition{{Type: result, Status: corev1.ConditionTrue, Message: "out of retries"}}
 	testkit.Must(b, b.api.Status().Update(b.Context(), &job))
-	b.pass()
-	b.pass()
+	b.reconcile()
+	b.reconcile()
 }
 
 // startBackup creates a Job as the CronJob controller does.
-func (b *bench) startBackup(name string) *batchv1.Job {
+func (b *fixture) startBackup(name string) *batchv1.Job {
 	b.Helper()
 	var cron batchv1.CronJob
 	b.read("fx-backup", &cron)
@@ -60,18 +60,18 @@ func (b *bench) startBackup(name string) *batchv1.Job {
 }
 
 func TestBackupStatusFollowsJobs(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(withBackup))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(withBackup))
 	b.ready()
 	var cron batchv1.CronJob
 	b.read("fx-backup", &cron)
 	start := func(name string) *batchv1.Job {
 		job := b.startBackup(name)
-		b.passAfter(5 * time.Minute) // the Job has no pod, so only polling finds it
+		b.reconcileAfter(5 * time.Minute) // the Job has no pod, so only polling finds it
 		return job
 	}
 	expect := func(success, stale bool, failure string) {
 		t.Helper()
-		b.pass()
+		b.reconcile()
 		s := b.broker().Status.Backup
 		if s.LastSuccessTime.IsZero() == success || s.Stale != stale || s.Error != failure {
 			t.Fatalf("status.backup = %+v", s)
@@ -104,14 +104,14 @@ func TestBackupStatusFollowsJobs(t *testing.T) {
 }
 
 func TestRestoreRunsOnceAndSuspendsBackups(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(withBackup, func(b *v1alpha1.FelixBroker) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(withBackup, func(b *v1alpha1.FelixBroker) {
 		b.Spec.Restore = &v1alpha1.Restore{Source: b.Spec.Backup.Destination}
 	}))
 	var job batchv1.Job
 	expect := func(phase v1alpha1.OperationPhase, hasJob bool) {
 		t.Helper()
 		for range 3 {
-			b.pass()
+			b.reconcile()
 		}
 		var cron batchv1.CronJob
 		b.read("fx-backup", &cron)
@@ -122,10 +122,10 @@ func TestRestoreRunsOnceAndSuspendsBackups(t *testing.T) {
 	expect(v1alpha1.OperationPending, false)
 	b.populate()
 	expect(v1alpha1.OperationRunning, true)
-	b.condition(v1alpha1.ConditionProgressing, "True", v1alpha1.ReasonRestoring)
+	b.wantCondition(v1alpha1.ConditionProgressing, "True", v1alpha1.ReasonRestoring)
 	b.finishJob(job.Name, batchv1.JobFailed)
 	expect(v1alpha1.OperationFailed, true)
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonFailed)
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonFailed)
 	b.reconcileWith(func(s *v1alpha1.FelixBrokerSpec) { s.Restore.Backup = "older" })
 	expect(v1alpha1.OperationRunning, true)
 	b.finishJob(job.Name, batchv1.JobComplete)
@@ -135,7 +135,7 @@ func TestRestoreRunsOnceAndSuspendsBackups(t *testing.T) {
 }
 
 func TestOnlyAnAcceptedRecoveryReachesTheBrokers(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	id := b.broker().Status.ClusterID
 	request := func(r v1alpha1.Recovery, phase v1alpha1.OperationPhase, message string) {
@@ -166,7 +166,7 @@ func TestOnlyAnAcceptedRecoveryReachesTheBrokers(t *testing.T) {
 	set := b.set()
 	set.Status.UpdateRevision, set.Status.ObservedGeneration = "r2", set.Generation
 	testkit.Must(t, b.api.Status().Update(t.Context(), set))
-	b.pass()
+	b.reconcile()
 	for _, pod := range []string{"fx-0", "fx-1", "fx-2"} {
 		if b.hasObject(pod, &corev1.Pod{}) || !b.hasObject("data-"+pod, &corev1.PersistentVolumeClaim{}) {
 			t.Errorf("%s was not restarted on its volume", pod)

@@ -12,7 +12,7 @@ import (
 
 func TestCADeletedDuringReconcileIsNotRestored(t *testing.T) {
 	deleteAfterRead := false
-	b := newBench(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	b := newFixture(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 		err := c.Get(ctx, key, o, opts...)
 		if _, secret := o.(*corev1.Secret); secret && key.Name == "fx-ca" && deleteAfterRead {
 			deleteAfterRead = false
@@ -24,8 +24,8 @@ func TestCADeletedDuringReconcileIsNotRestored(t *testing.T) {
 	var before, after corev1.Secret
 	b.read("fx-ca", &before)
 	deleteAfterRead = true
-	b.pass()
-	b.pass()
+	b.reconcile()
+	b.reconcile()
 	b.read("fx-ca", &after)
 	if cmp.Equal(before.Data, after.Data) {
 		t.Error("the deleted CA is back")

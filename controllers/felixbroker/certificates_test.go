@@ -16,23 +16,23 @@ import (
 
 // If a foreign Secret has the name of the CA's Secret, the operator publishes no certificate and does not write
 // repeatedly.
-func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
+func TestUnstoredCAIsNotPublished(t *testing.T) {
 	foreign := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-ca"}, Data: map[string][]byte{"a": []byte("b")}}
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker(), foreign)
+	b := newFixture(t, w.hooks(), newBroker(), foreign)
 	for range 4 {
-		b.pass()
+		b.reconcile()
 	}
 	w.n = 0
 	for range 4 {
 		b.clock.SetTime(b.clock.Now().Add(time.Minute))
-		b.pass()
+		b.reconcile()
 	}
 	if w.n > 0 {
 		t.Errorf("%d writes", w.n)
 	}
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
-	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonSecretMissing)
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
+	b.wantCondition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonSecretMissing)
 	if err := b.api.Get(t.Context(), types.NamespacedName{Namespace: "ns", Name: "fx-ca"}, &corev1.ConfigMap{}); !apierrors.IsNotFound(err) {
 		t.Errorf("clients are told to trust an authority: %v", err)
 	}
@@ -40,23 +40,23 @@ func TestAnAuthorityThatIsNotKeptIsNotTold(t *testing.T) {
 
 // The certificates of a paused FelixBroker are not read, so they must not be reported as missing.
 func TestCertificatesOfAPausedBrokerAreNotMissing(t *testing.T) {
-	b := newBench(t, (&writes{}).hooks(), newBroker())
+	b := newFixture(t, (&writes{}).hooks(), newBroker())
 	b.ready()
 	is := b.broker()
 	is.Spec.State = v1alpha1.StatePaused
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
-	b.condition(v1alpha1.ConditionCertificatesValid, "True", v1alpha1.ReasonAsExpected)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionCertificatesValid, "True", v1alpha1.ReasonAsExpected)
 	b.clock.SetTime(b.clock.Now().Add(20 * 365 * 24 * time.Hour))
-	b.pass()
-	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpired)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpired)
 }
 
 // Each kind of certificate change produces one event, regardless of the number of certificates.
-func TestCertificatesAreToldOfOnce(t *testing.T) {
-	b := newBench(t, (&writes{}).hooks(), newBroker())
+func TestCertificateEventsAreDeduplicated(t *testing.T) {
+	b := newFixture(t, (&writes{}).hooks(), newBroker())
 	b.ready()
 	told := map[string]int{}
 	for len(b.recorder.Events) > 0 {

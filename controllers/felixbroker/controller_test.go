@@ -16,11 +16,11 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-func TestAConfigIsChecked(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	if _, err := New(Config{PollInterval: -1, Workers: -1}); err == nil {
 		t.Error("nothing is wrong with it")
 	}
-	b := newBench(t, interceptor.Funcs{})
+	b := newFixture(t, interceptor.Funcs{})
 	cfg := b.r.cfg
 	cfg.Registry = prometheus.NewRegistry()
 	if _, err := New(cfg); err != nil {
@@ -31,7 +31,7 @@ func TestAConfigIsChecked(t *testing.T) {
 	}
 }
 
-func TestWhoIsQueued(t *testing.T) {
+func TestWatchesEnqueueBrokers(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Labels: map[string]string{desired.LabelInstance: "fx"}}}
 	if got := byInstance(t.Context(), pod); len(got) != 1 || got[0].String() != "ns/fx" {
 		t.Errorf("%v", got)
@@ -58,7 +58,7 @@ func (m *mapper) RESTMapping(schema.GroupKind, ...string) (*meta.RESTMapping, er
 	return &meta.RESTMapping{}, m.err
 }
 
-func TestKindsAreAskedForOnceInAWhile(t *testing.T) {
+func TestKindLookupsAreCached(t *testing.T) {
 	m := &mapper{err: &meta.NoKindMatchError{}}
 	k := newKindCache(m)
 	now := time.Now()

@@ -18,7 +18,7 @@ import (
 const overQuota = "is forbidden: exceeded quota: compute, requested: limits.memory=1Gi"
 
 // refuse records the event of a Kubernetes controller that cannot create an object's pod or Job.
-func (b *bench) refuse(kind, name string) {
+func (b *fixture) refuse(kind, name string) {
 	b.Helper()
 	testkit.Must(b, b.api.Create(b.Context(), &corev1.Event{
 		ObjectMeta:     metav1.ObjectMeta{Namespace: "ns", GenerateName: name},
@@ -27,14 +27,14 @@ func (b *bench) refuse(kind, name string) {
 	}))
 }
 
-func (b *bench) passAfter(d time.Duration) {
+func (b *fixture) reconcileAfter(d time.Duration) {
 	b.Helper()
 	b.clock.SetTime(b.clock.Now().Add(d))
-	b.pass()
+	b.reconcile()
 }
 
 func TestRefusedBrokerPodsAppearInStatus(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	expect := func(condition string, refused bool) {
 		t.Helper()
 		c := meta.FindStatusCondition(b.broker().Status.Conditions, condition)
@@ -42,54 +42,54 @@ func TestRefusedBrokerPodsAppearInStatus(t *testing.T) {
 			t.Errorf("%s is %+v; want the admission message: %t", condition, c, refused)
 		}
 	}
-	b.pass()
+	b.reconcile()
 	b.claim(0)
 	var claim corev1.PersistentVolumeClaim
 	b.read("data-fx-0", &claim)
 	claim.Status = corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimPending}
 	testkit.Must(t, b.api.Status().Update(t.Context(), &claim))
 	b.refuse("StatefulSet", "other")
-	b.passAfter(time.Minute)
+	b.reconcileAfter(time.Minute)
 	expect(v1alpha1.ConditionProgressing, false)
 
 	b.refuse("StatefulSet", "fx")
-	b.passAfter(time.Minute)
+	b.reconcileAfter(time.Minute)
 	expect(v1alpha1.ConditionProgressing, true)
 	expect(v1alpha1.ConditionStorageReady, true)
 
 	testkit.Must(t, b.api.Delete(t.Context(), &claim))
 	b.populate()
-	b.passAfter(time.Minute)
+	b.reconcileAfter(time.Minute)
 	expect(v1alpha1.ConditionProgressing, false)
 
 	// The event outlives the quota, and must not be blamed for a pod that is missing later.
 	testkit.Must(t, b.api.Delete(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-2"}}))
-	b.passAfter(time.Minute)
+	b.reconcileAfter(time.Minute)
 	expect(v1alpha1.ConditionProgressing, false)
 }
 
 func TestRefusedJobPodsAppearInStatus(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(withBackup, withRestore))
-	b.pass()
+	b := newFixture(t, interceptor.Funcs{}, newBroker(withBackup, withRestore))
+	b.reconcile()
 	b.populate()
-	b.pass()
-	b.pass()
+	b.reconcile()
+	b.reconcile()
 	b.refuse("Job", "fx-restore")
-	b.pass()
+	b.reconcile()
 	if s := b.broker().Status.Restore; !strings.Contains(s.Message, overQuota) {
 		t.Errorf("status.restore = %+v", s)
 	}
 	b.finishJob("fx-restore", batchv1.JobComplete)
 
 	b.refuse("CronJob", "fx-backup")
-	b.passAfter(27 * time.Hour)
-	b.passAfter(time.Hour)
+	b.reconcileAfter(27 * time.Hour)
+	b.reconcileAfter(time.Hour)
 	if s := b.broker().Status.Backup; !strings.HasPrefix(s.Error, "CronJob fx-backup: ") || !strings.Contains(s.Error, overQuota) {
 		t.Errorf("with a refused Job, status.backup = %+v", s)
 	}
 	b.startBackup("a")
 	b.refuse("Job", "a")
-	b.passAfter(time.Hour)
+	b.reconcileAfter(time.Hour)
 	if s := b.broker().Status.Backup; !strings.HasPrefix(s.Error, "Job a: ") || !strings.Contains(s.Error, overQuota) {
 		t.Errorf("with a refused pod, status.backup = %+v", s)
 	}

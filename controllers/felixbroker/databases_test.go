@@ -18,7 +18,7 @@ import (
 )
 
 // postgresStream returns a FelixStream that is stored in the database that a Secret names.
-func storedStream(name, secret string) *v1alpha1.FelixStream {
+func postgresStream(name, secret string) *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: name}}
 	s.Spec.BrokerRef.Name, s.Spec.Durability = "fx", v1alpha1.DurabilityPostgres
 	s.Spec.Postgres = &v1alpha1.Postgres{SecretRef: v1alpha1.SecretKeyReference{Name: secret}}
@@ -33,7 +33,7 @@ func uri(namespace, name, value, label string) *corev1.Secret {
 }
 
 // copies returns the contents of the brokers' Secret, or nil if it does not exist.
-func (b *bench) copies() map[string]string {
+func (b *fixture) copies() map[string]string {
 	b.Helper()
 	var secret corev1.Secret
 	err := b.api.Get(b.Context(), types.NamespacedName{Namespace: "ns", Name: "fx-dsn"}, &secret)
@@ -50,43 +50,43 @@ func (b *bench) copies() map[string]string {
 	return out
 }
 
-func (b *bench) wantCopies(what string, want map[string]string) {
+func (b *fixture) wantCopies(what string, want map[string]string) {
 	b.Helper()
-	b.pass()
+	b.reconcile()
 	if diff := cmp.Diff(want, b.copies()); diff != "" {
 		b.Errorf("%s (-want +got)\n%s", what, diff)
 	}
 }
 
-func (b *bench) do(err error) {
+func (b *fixture) must(err error) {
 	b.Helper()
 	if err != nil {
 		b.Fatal(err)
 	}
 }
 
-func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
+func TestConnectionStringsAreCopiedAndUpdated(t *testing.T) {
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker())
+	b := newFixture(t, w.hooks(), newBroker())
 	b.ready()
 	b.wantCopies("no stream is in a database", nil)
-	b.do(b.api.Create(t.Context(), storedStream("orders", "shop")))
+	b.must(b.api.Create(t.Context(), postgresStream("orders", "shop")))
 	b.wantCopies("no Secret", nil)
 	// The stream cannot use a Secret in another namespace, or one without the label.
-	b.do(b.api.Create(t.Context(), uri("other", "shop", "postgres://other", "true")))
-	b.do(b.api.Create(t.Context(), uri("ns", "shop", "postgres://1", "no")))
+	b.must(b.api.Create(t.Context(), uri("other", "shop", "postgres://other", "true")))
+	b.must(b.api.Create(t.Context(), uri("ns", "shop", "postgres://1", "no")))
 	b.wantCopies("a Secret of another namespace, and one that nobody lets streams use", nil)
-	b.do(b.api.Update(t.Context(), uri("ns", "shop", "postgres://1", "true")))
+	b.must(b.api.Update(t.Context(), uri("ns", "shop", "postgres://1", "true")))
 	b.wantCopies("a Secret", map[string]string{"ns.shop_uri": "postgres://1"})
 
-	second, third := storedStream("second", "shop"), storedStream("third", "stock")
+	second, third := postgresStream("second", "shop"), postgresStream("third", "stock")
 	third.Spec.Tenant = "acme"
-	b.do(b.api.Create(t.Context(), second))
-	b.do(b.api.Create(t.Context(), third))
-	b.do(b.api.Create(t.Context(), uri("ns", "stock", "postgres://s", "true")))
-	elsewhere := storedStream("elsewhere", "stock")
+	b.must(b.api.Create(t.Context(), second))
+	b.must(b.api.Create(t.Context(), third))
+	b.must(b.api.Create(t.Context(), uri("ns", "stock", "postgres://s", "true")))
+	elsewhere := postgresStream("elsewhere", "stock")
 	elsewhere.Spec.BrokerRef.Name = "another"
-	b.do(b.api.Create(t.Context(), elsewhere))
+	b.must(b.api.Create(t.Context(), elsewhere))
 	all := map[string]string{"ns.shop_uri": "postgres://1", "acme.stock_uri": "postgres://s"}
 	b.wantCopies("another Secret", all)
 
@@ -97,10 +97,10 @@ func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
 	if w.n > 0 {
 		t.Errorf("%d writes", w.n)
 	}
-	b.do(b.api.Update(t.Context(), uri("ns", "shop", "postgres://2", "true")))
+	b.must(b.api.Update(t.Context(), uri("ns", "shop", "postgres://2", "true")))
 	all["ns.shop_uri"] = "postgres://2"
 	b.wantCopies("another password", all)
-	b.do(b.api.Delete(t.Context(), uri("ns", "shop", "", "")))
+	b.must(b.api.Delete(t.Context(), uri("ns", "shop", "", "")))
 	b.wantCopies("the Secret is gone, and the streams go on", all)
 	if set := b.set(); set.Status.UpdateRevision != "r1" || set.Generation != 1 && set.Generation != 0 {
 		t.Errorf("the StatefulSet has changed: %+v", set.ObjectMeta)
@@ -108,8 +108,8 @@ func TestConnectionStringsAreCopiedAndFollow(t *testing.T) {
 }
 
 // A copy is deleted only when no FelixStream and no stream in the cluster uses it.
-func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(), storedStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
+func TestDSNCopyIsKeptWhileUsed(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), postgresStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
 	b.ready()
 	sim := b.world.Sim(b.key)
 	name := admin.Name{Tenant: "ns", Namespace: "default", Stream: "orders"}
@@ -118,7 +118,7 @@ func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
 	}
 	has := map[string]string{"ns.shop_uri": "postgres://1"}
 	b.wantCopies("in use", has)
-	b.do(b.api.Delete(t.Context(), storedStream("orders", "shop")))
+	b.must(b.api.Delete(t.Context(), postgresStream("orders", "shop")))
 	sim.ResetCounts()
 	for range 3 {
 		b.wantCopies("its stream outlives the object", has)
@@ -137,28 +137,28 @@ func TestACopyStaysAsLongAsItIsUsed(t *testing.T) {
 }
 
 // A copy that is missing from a stale cache is preserved.
-func TestACopyThatTheCacheDoesNotHaveIsKept(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(), storedStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
+func TestDSNCopySurvivesStaleCache(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), postgresStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"))
 	b.ready()
 	b.wantCopies("made", map[string]string{"ns.shop_uri": "postgres://1"})
-	b.r.cfg.Client = lagging{b.r.cfg.Client}
-	b.do(b.api.Delete(t.Context(), storedStream("orders", "shop")))
-	b.do(b.api.Create(t.Context(), storedStream("second", "stock")))
-	b.do(b.api.Create(t.Context(), uri("ns", "stock", "postgres://s", "true")))
+	b.r.cfg.Client = staleClient{b.r.cfg.Client}
+	b.must(b.api.Delete(t.Context(), postgresStream("orders", "shop")))
+	b.must(b.api.Create(t.Context(), postgresStream("second", "stock")))
+	b.must(b.api.Create(t.Context(), uri("ns", "stock", "postgres://s", "true")))
 	b.wantCopies("another stream", map[string]string{"ns.shop_uri": "postgres://1", "ns.stock_uri": "postgres://s"})
 }
 
-func TestSomebodyElsesSecretIsNotTakenForCopies(t *testing.T) {
+func TestForeignSecretIsNotUsedForDSNCopies(t *testing.T) {
 	foreign := uri("ns", "fx-dsn", "mine", "")
-	b := newBench(t, interceptor.Funcs{}, newBroker(), storedStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"), foreign)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), postgresStream("orders", "shop"), uri("ns", "shop", "postgres://1", "true"), foreign)
 	b.wantCopies("it is another's", map[string]string{"uri": "mine"})
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
 }
 
-func TestASecretQueuesTheBrokersOfItsStreams(t *testing.T) {
-	third := storedStream("third", "shop")
+func TestSecretEnqueuesBrokersOfItsStreams(t *testing.T) {
+	third := postgresStream("third", "shop")
 	third.Spec.BrokerRef.Name = "another"
-	b := newBench(t, interceptor.Funcs{}, storedStream("orders", "shop"), storedStream("second", "shop"), third, storedStream("fourth", "stock"))
+	b := newFixture(t, interceptor.Funcs{}, postgresStream("orders", "shop"), postgresStream("second", "shop"), third, postgresStream("fourth", "stock"))
 	if got := b.r.bySource(t.Context(), uri("ns", "shop", "", "")); len(got) != 2 {
 		t.Errorf("got %v", got)
 	}
@@ -174,9 +174,9 @@ func TestASecretQueuesTheBrokersOfItsStreams(t *testing.T) {
 }
 
 // staleClient is a cache that does not yet contain the brokers' connection strings.
-type lagging struct{ client.Client }
+type staleClient struct{ client.Client }
 
-func (l lagging) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+func (l staleClient) Get(ctx context.Context, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 	if _, ok := o.(*corev1.Secret); ok && key.Name == "fx-dsn" {
 		return apierrors.NewNotFound(corev1.Resource("secrets"), key.Name)
 	}
@@ -184,14 +184,14 @@ func (l lagging) Get(ctx context.Context, key client.ObjectKey, o client.Object,
 }
 
 func TestDatabaseCAIsCopied(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	secret := uri("ns", "shop", "postgres://1", "true")
 	secret.Data["ca.crt"] = []byte("PEM")
-	b.do(b.api.Create(t.Context(), secret))
-	b.do(b.api.Create(t.Context(), storedStream("orders", "shop")))
+	b.must(b.api.Create(t.Context(), secret))
+	b.must(b.api.Create(t.Context(), postgresStream("orders", "shop")))
 	want := map[string]string{"ns.shop_uri": "postgres://1", "ns.shop_uri.ca.crt": "PEM"}
 	b.wantCopies("a Secret with a CA", want)
-	b.do(b.api.Delete(t.Context(), secret))
+	b.must(b.api.Delete(t.Context(), secret))
 	b.wantCopies("after the Secret's deletion", want)
 }

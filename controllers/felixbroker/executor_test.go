@@ -16,7 +16,7 @@ import (
 )
 
 // executor returns an executor for the fixture's ready FelixBroker.
-func (b *bench) executor() *executor {
+func (b *fixture) executor() *executor {
 	b.Helper()
 	identity, err := b.r.operatorIdentity(b.Context(), b.broker())
 	if err != nil {
@@ -32,7 +32,7 @@ func (b *bench) executor() *executor {
 }
 
 func TestActionsOnBrokers(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.Replicas = new(int32(4)) }))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.Replicas = new(int32(4)) }))
 	b.ready()
 	sim := b.world.Sim(b.key)
 	h := b.executor()
@@ -71,7 +71,7 @@ func TestActionsOnBrokers(t *testing.T) {
 }
 
 func TestActionsOnObjects(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	h := b.executor()
 	err := h.executeAll(t.Context(), []plan.Action{

@@ -16,7 +16,7 @@ import (
 )
 
 // interceptCache passes the operator's cached reads through hooks.
-func (b *bench) behind(hooks interceptor.Funcs) {
+func (b *fixture) interceptCache(hooks interceptor.Funcs) {
 	b.Helper()
 	api, ok := b.api.(client.WithWatch)
 	if !ok {
@@ -26,15 +26,15 @@ func (b *bench) behind(hooks interceptor.Funcs) {
 }
 
 // A FelixBroker is deleted only if the API server, not just the cache, has no FelixStream for it.
-func TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker(t *testing.T) {
+func TestUncachedStreamBlocksDeletion(t *testing.T) {
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "s"}}
 	stream.Spec.BrokerRef.Name = "fx"
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }), stream)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }), stream)
 	b.ready()
 	if err := b.api.Delete(t.Context(), b.broker()); err != nil {
 		t.Fatal(err)
 	}
-	b.behind(interceptor.Funcs{
+	b.interceptCache(interceptor.Funcs{
 		List: func(ctx context.Context, c client.WithWatch, list client.ObjectList, opts ...client.ListOption) error {
 			if _, hidden := list.(*v1alpha1.FelixStreamList); hidden {
 				return nil
@@ -42,15 +42,15 @@ func TestAStreamThatTheCacheHasNotHeardOfProtectsItsBroker(t *testing.T) {
 			return c.List(ctx, list, opts...)
 		},
 	})
-	b.pass()
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 }
 
 // Finalizing a stale FelixBroker must not delete the PVCs of a new one with the same name.
-func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+func TestStaleBrokerDoesNotDeleteSuccessorPVCs(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
-	b.behind(interceptor.Funcs{
+	b.interceptCache(interceptor.Funcs{
 		Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, object client.Object, opts ...client.GetOption) error {
 			err := c.Get(ctx, key, object, opts...)
 			if old, ok := object.(*v1alpha1.FelixBroker); ok {
@@ -60,7 +60,7 @@ func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
 			return err
 		},
 	})
-	b.pass()
+	b.reconcile()
 	var claims corev1.PersistentVolumeClaimList
 	if err := b.api.List(t.Context(), &claims); err != nil || len(claims.Items) != 3 {
 		t.Errorf("%d claims are left: %v", len(claims.Items), err)
@@ -71,10 +71,10 @@ func TestAnEarlierBrokerInTheCacheTakesNothingOfTheNewOne(t *testing.T) {
 }
 
 // Foreground deletion removes the owned objects first, but a protected FelixBroker still needs them.
-func TestAProtectedBrokerIsNotTakenApart(t *testing.T) {
+func TestProtectedBrokerSurvivesForegroundDeletion(t *testing.T) {
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "s"}}
 	stream.Spec.BrokerRef.Name = "fx"
-	b := newBench(t, interceptor.Funcs{}, newBroker(), stream)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), stream)
 	b.ready()
 	is := b.broker()
 	is.Finalizers = append(is.Finalizers, metav1.FinalizerDeleteDependents)
@@ -84,17 +84,17 @@ func TestAProtectedBrokerIsNotTakenApart(t *testing.T) {
 	if err := b.api.Delete(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	if is = b.broker(); !slices.Equal(is.Finalizers, []string{Finalizer}) {
 		t.Errorf("finalizers %v", is.Finalizers)
 	}
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 }
 
 // Deleting a namespace removes the operator's RoleBinding before the FelixBroker is finalized. Only the operator's
 // cluster-wide permissions remain.
-func TestANamespaceTakesTheRightsWithIt(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }))
+func TestFinalizesAfterRoleBindingIsDeleted(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }))
 	b.ready()
 	if err := b.api.Delete(t.Context(), b.broker()); err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ func TestANamespaceTakesTheRightsWithIt(t *testing.T) {
 			return forbidden
 		},
 	})
-	b.pass()
+	b.reconcile()
 	if err := b.api.Get(t.Context(), b.key, &v1alpha1.FelixBroker{}); !apierrors.IsNotFound(err) {
 		t.Errorf("it is there: %v", err)
 	}

@@ -18,7 +18,7 @@ import (
 type brokerObject = v1alpha1.FelixBroker
 
 // localVolume returns a volume that is accessible from one node only.
-func on(host string) *corev1.PersistentVolume {
+func localVolume(host string) *corev1.PersistentVolume {
 	return &corev1.PersistentVolume{
 		ObjectMeta: metav1.ObjectMeta{Name: "pv"},
 		Spec: corev1.PersistentVolumeSpec{NodeAffinity: &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
@@ -34,7 +34,7 @@ func TestLostClaims(t *testing.T) {
 	unplaced := corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
 		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable,
 	}}}
-	either, named, zonal := on("n2"), on("n2"), on("n2")
+	either, named, zonal := localVolume("n2"), localVolume("n2"), localVolume("n2")
 	either.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Values = []string{"n2", "n3"}
 	zonal.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions[0].Key = corev1.LabelTopologyZone
 	named.Spec.NodeAffinity.Required.NodeSelectorTerms[0] = corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{
@@ -47,19 +47,19 @@ func TestLostClaims(t *testing.T) {
 		phase   corev1.PersistentVolumeClaimPhase
 		lost    bool
 	}{
-		{name: "its machine is gone", objects: []client.Object{node, on("n2")}, pod: unplaced, lost: true},
-		{name: "its machine is there", objects: []client.Object{node, on("n1")}, pod: unplaced},
+		{name: "its machine is gone", objects: []client.Object{node, localVolume("n2")}, pod: unplaced, lost: true},
+		{name: "its machine is there", objects: []client.Object{node, localVolume("n1")}, pod: unplaced},
 		{name: "it can be reached from anywhere", objects: []client.Object{node, &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "pv"}}}, pod: unplaced},
 		{name: "both of its nodes are deleted", objects: []client.Object{node, either}, pod: unplaced, lost: true},
 		{name: "the node selected by name is deleted", objects: []client.Object{node, named}, pod: unplaced, lost: true},
 		{name: "its zone has no nodes", objects: []client.Object{node, zonal}, pod: unplaced},
 		{name: "the volume is gone", objects: []client.Object{node}, pod: unplaced, lost: true},
-		{name: "the pod has a machine", objects: []client.Object{node, on("n2")}, pod: corev1.PodStatus{Phase: corev1.PodRunning}},
+		{name: "the pod has a machine", objects: []client.Object{node, localVolume("n2")}, pod: corev1.PodStatus{Phase: corev1.PodRunning}},
 		{name: "Kubernetes says so", phase: corev1.ClaimLost, lost: true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			b := newBench(t, interceptor.Funcs{}, tt.objects...)
+			b := newFixture(t, interceptor.Funcs{}, tt.objects...)
 			s := &snapshot{pods: []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "fx-0"}, Status: tt.pod}}}
 			claim := &corev1.PersistentVolumeClaim{
 				ObjectMeta: metav1.ObjectMeta{Name: "data-fx-0"}, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "pv"},
@@ -76,7 +76,7 @@ func TestLostClaims(t *testing.T) {
 func TestClaimsThatCanGrow(t *testing.T) {
 	grows := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "grows"}, AllowVolumeExpansion: new(true)}
 	fixed := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: "fixed"}}
-	b := newBench(t, interceptor.Funcs{}, grows, fixed)
+	b := newFixture(t, interceptor.Funcs{}, grows, fixed)
 	broker := newBroker(func(b *brokerObject) { b.Spec.Storage.Size = resource.MustParse("2Gi") })
 	for class, want := range map[string]bool{"grows": true, "fixed": false, "gone": false, "": false} {
 		claim := &corev1.PersistentVolumeClaim{
@@ -114,8 +114,8 @@ func TestOrdinals(t *testing.T) {
 }
 
 // A failure to read storage information must not mark the FelixBroker as not ready.
-func TestWhatCannotBeDecidedIsNotGone(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+func TestStorageReadErrorKeepsBrokerReady(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 		if _, ok := o.(*storagev1.StorageClass); ok {
 			return errors.New("etcd is away")
 		}
@@ -137,9 +137,9 @@ func TestWhatCannotBeDecidedIsNotGone(t *testing.T) {
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
-	b.condition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonFailed)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonFailed)
 	if is = b.broker(); is.Status.ReadyReplicas != 3 || len(is.Status.Brokers) != 3 {
 		t.Errorf("status %+v", is.Status)
 	}

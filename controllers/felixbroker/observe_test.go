@@ -14,8 +14,8 @@ import (
 
 // A FelixBroker that is recreated with the same name can see the previous one's objects. It must not restart those pods
 // or adopt that cluster, or it would never bootstrap after the PVCs are deleted.
-func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+func TestRecreatedBrokerIgnoresPreviousPods(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	set := b.set()
 	set.Status.UpdateRevision = "r2" // its pods were about to be replaced
@@ -37,9 +37,9 @@ func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
 	sim := b.world.Sim(b.key)
 	sim.ResetCounts()
 	for range 3 {
-		b.pass()
+		b.reconcile()
 	}
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
 	if id := b.broker().Status.ClusterID; id != "" {
 		t.Errorf("it has become cluster %s", id)
 	}
@@ -53,15 +53,15 @@ func TestAnEarlierBrokersPodsAreNotThisOnes(t *testing.T) {
 }
 
 // A StatefulSet that the operator does not own is never scaled, recreated or updated.
-func TestAStatefulSetOfSomebodyElseIsLeftAlone(t *testing.T) {
+func TestForeignStatefulSetIsNotModified(t *testing.T) {
 	foreign := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx"}, Spec: appsv1.StatefulSetSpec{
 		Replicas: new(int32(2_000_000_000)), Selector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "mine"}},
 	}}
-	b := newBench(t, interceptor.Funcs{}, newBroker(), foreign)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), foreign)
 	for range 3 {
-		b.pass()
+		b.reconcile()
 	}
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
 	is := b.set()
 	if *is.Spec.Replicas != 2_000_000_000 || len(is.Annotations) > 0 || len(is.OwnerReferences) > 0 {
 		t.Errorf("it was changed: %+v", is)
@@ -69,7 +69,7 @@ func TestAStatefulSetOfSomebodyElseIsLeftAlone(t *testing.T) {
 }
 
 // Out-of-range ordinals and replica counts are ignored, and cause no large allocation.
-func TestNumbersThatSomebodyMadeUp(t *testing.T) {
+func TestOutOfRangeOrdinalsAreIgnored(t *testing.T) {
 	for name, want := range map[string]int32{
 		"fx-0": 0, "fx-98": 98, "fx-99": -1, "fx-2147483647": -1, "fx-01": -1, "fx-+1": -1, "fx--1": -1, "fx-": -1, "fx": -1, "fx-1-0": -1,
 	} {
@@ -77,7 +77,7 @@ func TestNumbersThatSomebodyMadeUp(t *testing.T) {
 			t.Errorf("%s: %d, want %d", name, got, want)
 		}
 	}
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	set := b.set()
 	set.Annotations[ReplicasAnnotation] = "2147483647"
@@ -88,7 +88,7 @@ func TestNumbersThatSomebodyMadeUp(t *testing.T) {
 	if err := b.api.Create(t.Context(), stray); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	if is := b.set(); *is.Spec.Replicas != 3 || is.Annotations[ReplicasAnnotation] != "3" {
 		t.Errorf("replicas %d, annotations %v", *is.Spec.Replicas, is.Annotations)
 	}

@@ -17,13 +17,13 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-func (b *bench) read(name string, into client.Object) {
+func (b *fixture) read(name string, into client.Object) {
 	b.Helper()
 	testkit.Must(b, b.api.Get(b.Context(), client.ObjectKey{Namespace: "ns", Name: name}, into))
 }
 
 // stop stops a broker and marks its pod unready.
-func (b *bench) stop(name string) {
+func (b *fixture) stop(name string) {
 	b.Helper()
 	var pod corev1.Pod
 	b.read(name, &pod)
@@ -34,14 +34,14 @@ func (b *bench) stop(name string) {
 }
 
 func TestDisruptionBudgetIsUpdatedWhilePaused(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	is := b.broker()
 	is.Spec.State = v1alpha1.StatePaused
 	testkit.Must(t, b.api.Update(t.Context(), is))
 	check := func(ready int32, unready bool) {
 		t.Helper()
-		b.pass()
+		b.reconcile()
 		var budget policyv1.PodDisruptionBudget
 		b.read("fx", &budget)
 		if s := budget.Spec; s.MaxUnavailable.IntVal != ready || (s.UnhealthyPodEvictionPolicy != nil) != unready {
@@ -59,7 +59,7 @@ func TestNodeZonesArePublishedWithoutRestart(t *testing.T) {
 	node := func(name, rack string) *corev1.Node {
 		return &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"rack": rack}}}
 	}
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.RackTopologyKey = "rack" }), node("n1", "a"))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.RackTopologyKey = "rack" }), node("n1", "a"))
 	b.ready()
 	before := b.set().Spec.Template
 	testkit.Must(t, b.api.Create(t.Context(), node("n2", "b")))
@@ -67,7 +67,7 @@ func TestNodeZonesArePublishedWithoutRestart(t *testing.T) {
 	b.read("fx-1", &pod)
 	pod.Spec.NodeName = "n2"
 	testkit.Must(t, b.api.Update(t.Context(), &pod))
-	b.pass()
+	b.reconcile()
 	var config corev1.ConfigMap
 	b.read("fx-config", &config)
 	if got := config.Data["node-zones.json"]; got != `{"n1":"a","n2":"b"}` {
@@ -79,9 +79,9 @@ func TestNodeZonesArePublishedWithoutRestart(t *testing.T) {
 }
 
 func TestServerCertificateCoversClusterDomain(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.r.cfg.ClusterDomain = "corp.example"
-	b.pass()
+	b.reconcile()
 	var secret corev1.Secret
 	b.read("fx-server-tls", &secret)
 	pair, err := tls.X509KeyPair(secret.Data["tls.crt"], secret.Data["tls.key"])
@@ -92,8 +92,8 @@ func TestServerCertificateCoversClusterDomain(t *testing.T) {
 }
 
 // warnings reconciles and returns the new Warning events.
-func (b *bench) warnings() (all []string) {
-	b.pass()
+func (b *fixture) warnings() (all []string) {
+	b.reconcile()
 	for len(b.recorder.Events) > 0 {
 		if e := <-b.recorder.Events; strings.HasPrefix(e, corev1.EventTypeWarning) {
 			all = append(all, e)
@@ -104,7 +104,7 @@ func (b *bench) warnings() (all []string) {
 
 // A new cluster balances its leaders just after it first becomes healthy.
 func TestLeaderChangeCausesWarningsOnlyIfItLasts(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.CreationTimestamp = metav1.Now() }))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.CreationTimestamp = metav1.Now() }))
 	b.r.cfg.PollInterval = time.Millisecond
 	b.ready()
 	b.warnings()
@@ -122,8 +122,8 @@ func TestLeaderChangeCausesWarningsOnlyIfItLasts(t *testing.T) {
 	}
 	electing(true)
 	early := after(0) + after(10*time.Second)
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonLeaderless)
-	b.condition(v1alpha1.ConditionQuorumHealthy, "False", v1alpha1.ReasonAtQuorumEdge)
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonLeaderless)
+	b.wantCondition(v1alpha1.ConditionQuorumHealthy, "False", v1alpha1.ReasonAtQuorumEdge)
 	electing(false)
 	early += after(0) + after(time.Minute)
 	electing(true)
@@ -139,8 +139,8 @@ func TestLeaderChangeCausesWarningsOnlyIfItLasts(t *testing.T) {
 }
 
 func TestNoWarningsDuringBootstrap(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.CreationTimestamp = metav1.Now() }))
-	b.pass()
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.CreationTimestamp = metav1.Now() }))
+	b.reconcile()
 	set := b.set()
 	set.Status.UpdateRevision = "r1"
 	testkit.Must(t, b.api.Status().Update(t.Context(), set))
@@ -153,7 +153,7 @@ func TestNoWarningsDuringBootstrap(t *testing.T) {
 			b.world.Sim(b.key).Step()
 		}
 	}
-	b.condition(v1alpha1.ConditionHealthy, "True", v1alpha1.ReasonAsExpected)
+	b.wantCondition(v1alpha1.ConditionHealthy, "True", v1alpha1.ReasonAsExpected)
 	b.stop("fx-2")
 	if len(b.warnings()) == 0 {
 		t.Error("no warning for a broker that fails after bootstrap")
@@ -161,29 +161,29 @@ func TestNoWarningsDuringBootstrap(t *testing.T) {
 }
 
 func TestLostVolumeIsInStatus(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	var claim corev1.PersistentVolumeClaim
 	b.read("data-fx-1", &claim)
 	claim.Status.Phase = corev1.ClaimLost
 	testkit.Must(t, b.api.Status().Update(t.Context(), &claim))
-	b.pass()
+	b.reconcile()
 	if got := b.broker().Status.Brokers; got[0].VolumeLost != "" || !strings.Contains(got[1].VolumeLost, "pv-1") {
 		t.Errorf("brokers %+v", got)
 	}
 }
 
 func TestOnlyClientsTrustPublicIssuer(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.TLS.Public = &v1alpha1.PublicCertificate{SecretName: "acme"} }))
-	b.pass()
-	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonSecretMissing)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) { b.Spec.TLS.Public = &v1alpha1.PublicCertificate{SecretName: "acme"} }))
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonSecretMissing)
 	ca := testkit.NewCA(t, "public")
 	cert, key := testkit.EncodePEM(t, ca.Server("felix.example.com"))
 	testkit.Must(t, b.api.Create(t.Context(), &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "acme"}, Data: map[string][]byte{"tls.crt": append(cert, ca.PEM()...), "tls.key": key},
 	}))
-	b.pass()
-	b.condition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpiringSoon) // it is valid for an hour
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionCertificatesValid, "False", v1alpha1.ReasonExpiringSoon) // it is valid for an hour
 	var clients corev1.ConfigMap
 	var operator corev1.Secret
 	b.read("fx-ca", &clients)

@@ -42,14 +42,14 @@ func TestIdleBrokersMakeFewAPIRequests(t *testing.T) {
 		leaseRate = 0.5
 	)
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker(withBackup, func(b *v1alpha1.FelixBroker) {
+	b := newFixture(t, w.hooks(), newBroker(withBackup, func(b *v1alpha1.FelixBroker) {
 		b.Spec.Listeners = []v1alpha1.Listener{{Name: "quic", Port: 5000, Type: v1alpha1.ListenerNodePort}}
 	}))
 	b.ready()
 	live := countingReader{b.api, map[string]int{}}
 	b.r.cfg.Live, w.n = live, 0
 	for range period / b.r.cfg.PollInterval {
-		b.passAfter(b.r.cfg.PollInterval)
+		b.reconcileAfter(b.r.cfg.PollInterval)
 	}
 	requests := w.n
 	for _, n := range live.reads {
@@ -63,24 +63,24 @@ func TestIdleBrokersMakeFewAPIRequests(t *testing.T) {
 }
 
 func TestUnwatchedObjectsAreRepaired(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(withBackup))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(withBackup))
 	b.ready()
 	for _, object := range []client.Object{
 		&rbacv1.ClusterRoleBinding{ObjectMeta: metav1.ObjectMeta{Name: desired.ClusterRoleBindingName(b.broker())}},
 		&batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-backup"}},
 	} {
 		testkit.Must(t, b.api.Delete(t.Context(), object))
-		b.passAfter(5 * time.Minute)
+		b.reconcileAfter(5 * time.Minute)
 		testkit.Must(t, b.api.Get(t.Context(), client.ObjectKeyFromObject(object), object))
 	}
 }
 
 func TestBackupPodEndsIdlePolling(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(withBackup))
+	b := newFixture(t, interceptor.Funcs{}, newBroker(withBackup))
 	b.ready()
 	job := b.startBackup("a")
 	testkit.Must(t, b.api.Create(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "a-1", Labels: job.Spec.Template.Labels}}))
-	b.pass()
+	b.reconcile()
 	b.finishJob("a", batchv1.JobComplete)
 	if s := b.broker().Status.Backup; s.LastSuccessTime.IsZero() {
 		t.Errorf("status.backup = %+v", s)

@@ -15,15 +15,15 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-func TestABrokerBecomesReadyAndIsLeftAlone(t *testing.T) {
+func TestReadyBrokerCausesNoWrites(t *testing.T) {
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker())
+	b := newFixture(t, w.hooks(), newBroker())
 	b.ready()
 	w.n = 0
 	sim := b.world.Sim(b.key)
 	sim.ResetCounts()
 	for range 5 {
-		if again := b.pass(); again.RequeueAfter == 0 {
+		if again := b.reconcile(); again.RequeueAfter == 0 {
 			t.Error("brokers are not asked again")
 		}
 	}
@@ -36,27 +36,27 @@ func TestABrokerBecomesReadyAndIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAPausedBrokerIsNotTouched(t *testing.T) {
+func TestPausedBrokerIsNotModified(t *testing.T) {
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker())
+	b := newFixture(t, w.hooks(), newBroker())
 	b.ready()
 	is := b.broker()
 	is.Spec.State, is.Spec.Image = v1alpha1.StatePaused, "felix:2"
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
-	b.condition(v1alpha1.ConditionPaused, "True", v1alpha1.ReasonPaused)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionPaused, "True", v1alpha1.ReasonPaused)
 	if image := b.set().Spec.Template.Spec.Containers[0].Image; image != "felix:1" {
 		t.Errorf("image %s", image)
 	}
 }
 
-func TestSomebodyElsesObjectStays(t *testing.T) {
+func TestForeignObjectIsNotModified(t *testing.T) {
 	foreign := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-admin", Labels: map[string]string{"app": "mine"}}}
-	b := newBench(t, interceptor.Funcs{}, newBroker(), foreign)
-	b.pass()
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(), foreign)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonNameConflict)
 	var is corev1.Service
 	if err := b.api.Get(t.Context(), client.ObjectKeyFromObject(foreign), &is); err != nil {
 		t.Fatal(err)
@@ -68,20 +68,20 @@ func TestSomebodyElsesObjectStays(t *testing.T) {
 	b.set()
 }
 
-func TestADeletedBrokerLeavesNothingOfTheCluster(t *testing.T) {
+func TestDeletionRemovesClusterResources(t *testing.T) {
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "s"}}
 	stream.Spec.BrokerRef.Name = "fx"
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }), stream)
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete }), stream)
 	b.ready()
 	if err := b.api.Delete(t.Context(), b.broker()); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 	if err := b.api.Delete(t.Context(), stream); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	if err := b.api.Get(t.Context(), b.key, &v1alpha1.FelixBroker{}); !apierrors.IsNotFound(err) {
 		t.Errorf("it is there: %v", err)
 	}
@@ -93,41 +93,41 @@ func TestADeletedBrokerLeavesNothingOfTheCluster(t *testing.T) {
 	if err := b.api.List(t.Context(), &claims); err != nil || len(claims.Items) > 0 {
 		t.Errorf("%d claims are left: %v", len(claims.Items), err)
 	}
-	if again := b.pass(); again.RequeueAfter != 0 {
+	if again := b.reconcile(); again.RequeueAfter != 0 {
 		t.Error("what is gone is looked at again")
 	}
 }
 
-func TestAnotherNumberOfTheStatefulSetIsUndone(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+func TestManualStatefulSetScalingIsReverted(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	set := b.set()
 	set.Spec.Replicas = new(int32(1))
 	if err := b.api.Update(t.Context(), set); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	if n := *b.set().Spec.Replicas; n != 3 {
 		t.Errorf("replicas are %d", n)
 	}
 }
 
-func TestARollDeletesOnePod(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+func TestRolloutDeletesOnePod(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	is := b.broker()
 	is.Spec.Image = "felix:2"
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	set := b.set()
 	set.Status.UpdateRevision, set.Status.ObservedGeneration = "r2", set.Generation
 	if err := b.api.Status().Update(t.Context(), set); err != nil {
 		t.Fatal(err)
 	}
 	for range 4 {
-		b.pass()
+		b.reconcile()
 	}
 	var pods corev1.PodList
 	if err := b.api.List(t.Context(), &pods); err != nil || len(pods.Items) != 2 {

@@ -28,13 +28,13 @@ func coreBroker() *v1alpha1.FelixBroker {
 	})
 }
 
-func TestAPoolOfRelays(t *testing.T) {
+func TestRelayPool(t *testing.T) {
 	w := &writes{}
-	b := newBench(t, w.hooks(), newBroker(relays), coreBroker())
+	b := newFixture(t, w.hooks(), newBroker(relays), coreBroker())
 	b.ready()
-	b.condition(v1alpha1.ConditionSupported, "True", v1alpha1.ReasonAsExpected)
-	b.condition(v1alpha1.ConditionHealthy, "True", v1alpha1.ReasonAsExpected)
-	b.condition(v1alpha1.ConditionStorageReady, "True", v1alpha1.ReasonMemoryOnly)
+	b.wantCondition(v1alpha1.ConditionSupported, "True", v1alpha1.ReasonAsExpected)
+	b.wantCondition(v1alpha1.ConditionHealthy, "True", v1alpha1.ReasonAsExpected)
+	b.wantCondition(v1alpha1.ConditionStorageReady, "True", v1alpha1.ReasonMemoryOnly)
 	is := b.broker()
 	if is.Status.TargetReplicas != 3 || is.Status.ReadyReplicas != 3 || is.Status.Selector == "" || is.Status.ClusterID != "" {
 		t.Errorf("status %+v", is.Status)
@@ -50,15 +50,15 @@ func TestAPoolOfRelays(t *testing.T) {
 	w.n = 0
 	b.world.Sim(b.key).ResetCounts()
 	for range 5 {
-		b.pass()
+		b.reconcile()
 	}
 	if n := b.world.Sim(b.key).Counts(); w.n > 0 || n.Writes > 0 || n.Reads != 15 {
 		t.Errorf("%d writes to the API server; relays: %+v", w.n, n)
 	}
 }
 
-func TestRelaysComeAtOnceAndGoOneByOne(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
+func TestRelaysScaleUpTogetherAndDownOneAtATime(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
 	b.ready()
 	scale := func(n int32) {
 		is := b.broker()
@@ -66,24 +66,24 @@ func TestRelaysComeAtOnceAndGoOneByOne(t *testing.T) {
 		if err := b.api.Update(t.Context(), is); err != nil {
 			t.Fatal(err)
 		}
-		b.pass()
+		b.reconcile()
 	}
 	scale(7)
 	if n := *b.set().Spec.Replicas; n != 7 {
 		t.Errorf("%d relays, want 7", n)
 	}
-	b.follow()
+	b.syncPods()
 	scale(4)
 	if n := *b.set().Spec.Replicas; n != 6 {
 		t.Errorf("%d relays, want 6: they go one by one", n)
 	}
-	b.pass()
+	b.reconcile()
 	if n := *b.set().Spec.Replicas; n != 6 {
 		t.Errorf("%d relays although the first is not gone yet", n)
 	}
 	for range 4 {
-		b.follow()
-		b.pass()
+		b.syncPods()
+		b.reconcile()
 	}
 	if n := *b.set().Spec.Replicas; n != 4 {
 		t.Errorf("%d relays, want 4", n)
@@ -93,24 +93,24 @@ func TestRelaysComeAtOnceAndGoOneByOne(t *testing.T) {
 	}
 }
 
-func TestRelaysFollowTheirLoad(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(relays, scales(v1alpha1.AutoscalingInternal)), coreBroker())
+func TestRelaysAutoscale(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(relays, autoscaled(v1alpha1.AutoscalingInternal)), coreBroker())
 	b.ready()
-	b.loaded(2*time.Minute, 600)
-	b.brokers(5)
-	b.loaded(4*time.Minute, 100)
-	b.brokers(3)
+	b.runWithLoad(2*time.Minute, 600)
+	b.wantReplicas(5)
+	b.runWithLoad(4*time.Minute, 100)
+	b.wantReplicas(3)
 	// Relays that report no metrics are not scaled down.
-	b.loaded(2*time.Minute, 440)
+	b.runWithLoad(2*time.Minute, 440)
 	b.world.Sim(b.key).SetUnreachable(true)
-	b.loaded(2*time.Minute, 0)
-	b.brokers(5)
-	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)
-	b.condition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
+	b.runWithLoad(2*time.Minute, 0)
+	b.wantReplicas(5)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)
+	b.wantCondition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
 }
 
-func TestARollOfRelays(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
+func TestRelayRollout(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(relays), coreBroker())
 	b.ready()
 	set := b.set()
 	set.Status.UpdateRevision = "r2"
@@ -124,20 +124,20 @@ func TestARollOfRelays(t *testing.T) {
 		}
 		return len(pods.Items)
 	}
-	b.pass()
+	b.reconcile()
 	if n := left(); n != 2 {
 		t.Fatalf("%d pods are left, want 2", n)
 	}
-	b.pass()
+	b.reconcile()
 	if n := left(); n != 2 {
 		t.Errorf("%d pods are left although one is on its way", n)
 	}
 }
 
-func TestRelaysOfWhatIsNotThere(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(relays))
-	b.pass()
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonBrokerNotFound)
+func TestRelaysWithMissingUpstream(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(relays))
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonBrokerNotFound)
 	if err := b.api.Get(t.Context(), b.key, &appsv1.StatefulSet{}); !apierrors.IsNotFound(err) {
 		t.Errorf("there is a StatefulSet: %v", err)
 	}
@@ -154,8 +154,8 @@ func TestRelaysOfWhatIsNotThere(t *testing.T) {
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
-	b.condition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonBrokerNotFound)
+	b.reconcile()
+	b.wantCondition(v1alpha1.ConditionReady, "False", v1alpha1.ReasonBrokerNotFound)
 	if n := *b.set().Spec.Replicas; n != 3 {
 		t.Errorf("%d relays", n)
 	}

@@ -18,12 +18,12 @@ func withRestore(b *v1alpha1.FelixBroker) {
 }
 
 // recreated deletes the FelixBroker. It returns a fixture with its PVCs and a new FelixBroker of the same name.
-func (b *bench) recreated(change func(*v1alpha1.FelixBroker)) *bench {
+func (b *fixture) recreated(change func(*v1alpha1.FelixBroker)) *fixture {
 	b.Helper()
 	testkit.Must(b, b.api.Delete(b.Context(), b.broker()))
-	b.pass()
-	next := newBench(b.T, interceptor.Funcs{}, newBroker(withRestore, change, func(b *v1alpha1.FelixBroker) { b.UID = "second" }))
-	next.pass()
+	b.reconcile()
+	next := newFixture(b.T, interceptor.Funcs{}, newBroker(withRestore, change, func(b *v1alpha1.FelixBroker) { b.UID = "second" }))
+	next.reconcile()
 	next.populate()
 	var claims corev1.PersistentVolumeClaimList
 	testkit.Must(b, b.api.List(b.Context(), &claims))
@@ -38,27 +38,27 @@ func (b *bench) recreated(change func(*v1alpha1.FelixBroker)) *bench {
 
 func TestCompletedRestoreIsNotRepeatedOverRetainedVolumes(t *testing.T) {
 	same := func(*v1alpha1.FelixBroker) {}
-	complete := func(b *bench) { b.finishJob("fx-restore", batchv1.JobComplete) }
+	complete := func(b *fixture) { b.finishJob("fx-restore", batchv1.JobComplete) }
 	older := func(b *v1alpha1.FelixBroker) { b.Spec.Restore.Backup = "older" }
 	for name, c := range map[string]struct {
-		before   func(*bench)
+		before   func(*fixture)
 		manifest func(*v1alpha1.FelixBroker)
 		runs     bool
 	}{
 		"same manifest": {before: complete, manifest: same},
-		"manifest edited after the restore": {manifest: older, before: func(b *bench) {
+		"manifest edited after the restore": {manifest: older, before: func(b *fixture) {
 			complete(b)
 			b.reconcileWith(func(s *v1alpha1.FelixBrokerSpec) { s.Restore.Backup = "older" })
 		}},
-		"completion not observed before the deletion": {manifest: same, before: func(b *bench) {
+		"completion not observed before the deletion": {manifest: same, before: func(b *fixture) {
 			var job batchv1.Job
 			b.read("fx-restore", &job)
 			job.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue}}
 			testkit.Must(b, b.api.Status().Update(b.Context(), &job))
 		}},
-		"incomplete restore": {before: func(*bench) {}, manifest: same, runs: true},
+		"incomplete restore": {before: func(*fixture) {}, manifest: same, runs: true},
 		"another backup":     {before: complete, manifest: older, runs: true},
-		"annotations from another cluster's volumes": {manifest: same, runs: true, before: func(b *bench) {
+		"annotations from another cluster's volumes": {manifest: same, runs: true, before: func(b *fixture) {
 			complete(b)
 			broker := b.broker()
 			patch := client.MergeFrom(broker.DeepCopy())
@@ -67,15 +67,15 @@ func TestCompletedRestoreIsNotRepeatedOverRetainedVolumes(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t, interceptor.Funcs{}, newBroker(withRestore))
-			b.pass()
+			b := newFixture(t, interceptor.Funcs{}, newBroker(withRestore))
+			b.reconcile()
 			b.populate()
-			b.pass()
-			b.pass()
+			b.reconcile()
+			b.reconcile()
 			c.before(b)
 			b = b.recreated(c.manifest)
 			for range 3 {
-				b.pass()
+				b.reconcile()
 			}
 			broker := b.broker()
 			if runs := b.hasObject(desired.RestoreName(broker), &batchv1.Job{}); runs != c.runs || broker.Restoring() != c.runs {

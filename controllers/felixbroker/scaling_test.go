@@ -18,7 +18,7 @@ import (
 )
 
 // autoscaled enables autoscaling with a target of 100 connections per broker and short windows.
-func scales(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
+func autoscaled(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
 	span := func(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
 	return func(b *v1alpha1.FelixBroker) {
 		b.Spec.Autoscaling = &v1alpha1.Autoscaling{
@@ -32,7 +32,7 @@ func scales(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
 
 // runWithLoad advances time by d with the given total number of connections. If it is negative, brokers report no
 // metrics.
-func (b *bench) loaded(d time.Duration, connections int) {
+func (b *fixture) runWithLoad(d time.Duration, connections int) {
 	b.Helper()
 	for end := b.clock.Now().Add(d); b.clock.Now().Before(end); {
 		b.clock.SetTime(b.clock.Now().Add(10 * time.Second))
@@ -44,13 +44,13 @@ func (b *bench) loaded(d time.Duration, connections int) {
 				})
 			}
 		}
-		b.pass()
-		b.follow()
+		b.reconcile()
+		b.syncPods()
 	}
 }
 
 // syncPods matches the number of pods to the StatefulSet's replicas.
-func (b *bench) follow() {
+func (b *fixture) syncPods() {
 	b.Helper()
 	set := b.set()
 	var pods corev1.PodList
@@ -76,7 +76,7 @@ func (b *bench) follow() {
 }
 
 // takeEvent reports whether an event with the reason was recorded, and discards all events.
-func (b *bench) told(reason string) bool {
+func (b *fixture) takeEvent(reason string) bool {
 	found := false
 	for {
 		select {
@@ -88,7 +88,7 @@ func (b *bench) told(reason string) bool {
 	}
 }
 
-func (b *bench) brokers(want int32) {
+func (b *fixture) wantReplicas(want int32) {
 	b.Helper()
 	is := b.broker()
 	if is.Status.TargetReplicas != want || *b.set().Spec.Replicas != want || is.Replicas() != 3 {
@@ -97,30 +97,30 @@ func (b *bench) brokers(want int32) {
 	}
 }
 
-func TestBrokersFollowTheirLoad(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(scales(v1alpha1.AutoscalingInternal)))
+func TestBrokersAutoscale(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingInternal)))
 	b.ready()
-	b.loaded(time.Minute, 240)
-	b.brokers(3)
-	b.condition(v1alpha1.ConditionAutoscalingActive, "True", v1alpha1.ReasonAsExpected)
-	b.told("")
+	b.runWithLoad(time.Minute, 240)
+	b.wantReplicas(3)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "True", v1alpha1.ReasonAsExpected)
+	b.takeEvent("")
 
-	b.loaded(2*time.Minute, 600)
-	b.brokers(5)
-	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonAtLimit)
-	if !b.told(eventScaledUp) {
+	b.runWithLoad(2*time.Minute, 600)
+	b.wantReplicas(5)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonAtLimit)
+	if !b.takeEvent(eventScaledUp) {
 		t.Error("nobody was told that there are more")
 	}
 
 	// Missing metrics cause no scale-down.
-	b.loaded(3*time.Minute, -1)
-	b.brokers(5)
-	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)
-	b.told("")
+	b.runWithLoad(3*time.Minute, -1)
+	b.wantReplicas(5)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonMetricsMissing)
+	b.takeEvent("")
 
-	b.loaded(4*time.Minute, 100)
-	b.brokers(3)
-	if !b.told(eventScaledDown) {
+	b.runWithLoad(4*time.Minute, 100)
+	b.wantReplicas(3)
+	if !b.takeEvent(eventScaledDown) {
 		t.Error("nobody was told that there are fewer")
 	}
 	if n := len(b.world.Sim(b.key).Nodes()); n != 3 {
@@ -128,14 +128,14 @@ func TestBrokersFollowTheirLoad(t *testing.T) {
 	}
 }
 
-func TestAnOperatorThatDiesGoesOnWithTheNumber(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(scales(v1alpha1.AutoscalingInternal)))
+func TestReplicaCountSurvivesOperatorRestart(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingInternal)))
 	b.ready()
-	b.loaded(2*time.Minute, 600)
-	b.brokers(5)
+	b.runWithLoad(2*time.Minute, 600)
+	b.wantReplicas(5)
 	b.r.scalers, b.r.memory = newStateCache[scalerState](), newStateCache[plan.Memory]()
-	b.loaded(20*time.Second, 0)
-	b.brokers(5)
+	b.runWithLoad(20*time.Second, 0)
+	b.wantReplicas(5)
 	// If the status is lost too, the replica count is unchanged until the load is known for a full window.
 	b.r.scalers = newStateCache[scalerState]()
 	is := b.broker()
@@ -143,37 +143,37 @@ func TestAnOperatorThatDiesGoesOnWithTheNumber(t *testing.T) {
 	if err := b.api.Status().Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.loaded(20*time.Second, 0)
-	b.brokers(5)
+	b.runWithLoad(20*time.Second, 0)
+	b.wantReplicas(5)
 }
 
-func TestARecommendationIsAllThatThereIs(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(scales(v1alpha1.AutoscalingRecommend)))
+func TestRecommendationDoesNotScale(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingRecommend)))
 	b.ready()
-	b.loaded(90*time.Second, 440)
-	b.brokers(3)
+	b.runWithLoad(90*time.Second, 440)
+	b.wantReplicas(3)
 	if n := b.broker().Status.RecommendedReplicas; n == nil || *n != 5 {
 		t.Errorf("%v brokers recommended, want 5", n)
 	}
-	b.condition(v1alpha1.ConditionAutoscalingActive, "True", v1alpha1.ReasonScalingUp)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "True", v1alpha1.ReasonScalingUp)
 	is := b.broker()
 	is.Spec.Autoscaling = nil
 	if err := b.api.Update(t.Context(), is); err != nil {
 		t.Fatal(err)
 	}
-	b.pass()
+	b.reconcile()
 	if n := b.broker().Status.RecommendedReplicas; n != nil {
 		t.Errorf("%d brokers recommended by nobody", *n)
 	}
-	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonOff)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonOff)
 }
 
 // Waking restores the replica count from before hibernation.
-func TestHibernationKeepsTheNumber(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker(scales(v1alpha1.AutoscalingInternal)))
+func TestHibernationKeepsReplicaCount(t *testing.T) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(autoscaled(v1alpha1.AutoscalingInternal)))
 	b.ready()
-	b.loaded(2*time.Minute, 600)
-	b.brokers(5)
+	b.runWithLoad(2*time.Minute, 600)
+	b.wantReplicas(5)
 	state := func(s v1alpha1.State) {
 		is := b.broker()
 		is.Spec.State = s
@@ -182,12 +182,12 @@ func TestHibernationKeepsTheNumber(t *testing.T) {
 		}
 	}
 	state(v1alpha1.StateHibernated)
-	b.loaded(time.Minute, 0)
+	b.runWithLoad(time.Minute, 0)
 	if is := b.broker(); is.Status.TargetReplicas != 0 || *b.set().Spec.Replicas != 0 {
 		t.Fatalf("worked to %d brokers, and the StatefulSet has %d", is.Status.TargetReplicas, *b.set().Spec.Replicas)
 	}
-	b.condition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonHibernated)
+	b.wantCondition(v1alpha1.ConditionAutoscalingActive, "False", v1alpha1.ReasonHibernated)
 	state(v1alpha1.StateReconcile)
-	b.loaded(20*time.Second, 600)
-	b.brokers(5)
+	b.runWithLoad(20*time.Second, 600)
+	b.wantReplicas(5)
 }

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-func TestWhatWentWrongIsSaidApart(t *testing.T) {
+func TestConflictsAndFailuresAreReportedSeparately(t *testing.T) {
 	o := &outcome{}
 	o.addError(nil)
 	o.addError(errors.Join(
@@ -26,7 +26,7 @@ func TestWhatWentWrongIsSaidApart(t *testing.T) {
 	}
 }
 
-func TestACertificateThatIsNotThereIsSaid(t *testing.T) {
+func TestMissingCertificateIsReported(t *testing.T) {
 	for mode, want := range map[v1alpha1.TLSMode]string{
 		v1alpha1.TLSSecret: v1alpha1.ReasonSecretMissing, v1alpha1.TLSCertManager: v1alpha1.ReasonIssuerNotReady,
 	} {
@@ -39,7 +39,7 @@ func TestACertificateThatIsNotThereIsSaid(t *testing.T) {
 }
 
 func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{})
+	b := newFixture(t, interceptor.Funcs{})
 	broker := newBroker()
 	is := func(kind, status, reason string) []metav1.Condition {
 		return []metav1.Condition{{Type: kind, Status: metav1.ConditionStatus(status), Reason: reason, Message: "m"}}

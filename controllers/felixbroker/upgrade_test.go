@@ -10,7 +10,7 @@ import (
 )
 
 func TestOperatorFinalizesADayAfterTheRollout(t *testing.T) {
-	b := newBench(t, interceptor.Funcs{}, newBroker())
+	b := newFixture(t, interceptor.Funcs{}, newBroker())
 	b.ready()
 	if s := b.broker().Status.Format; s != nil {
 		t.Fatalf("brokers without finalization have status.format %+v", s)
@@ -20,7 +20,7 @@ func TestOperatorFinalizesADayAfterTheRollout(t *testing.T) {
 	expect := func(after time.Duration, finalized int) {
 		t.Helper()
 		b.clock.SetTime(b.clock.Now().Add(after))
-		b.pass()
+		b.reconcile()
 		if s := b.broker().Status.Format; sim.Peek().Format.Finalized != finalized || int(s.Finalized) != finalized || s.Supported != 7 {
 			t.Fatalf("the brokers report %+v and status.format is %+v, want version %d", sim.Peek().Format, s, finalized)
 		}
@@ -31,5 +31,5 @@ func TestOperatorFinalizesADayAfterTheRollout(t *testing.T) {
 	expect(2*time.Hour, 6)
 	b.reconcileWith(func(s *v1alpha1.FelixBrokerSpec) { s.UpdateStrategy.Finalize = "" })
 	expect(0, 7)
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonComplete)
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonComplete)
 }

@@ -18,11 +18,11 @@ import (
 	"felix.dev/felix/internal/testkit"
 )
 
-// singleBench returns a ready FelixBroker with one pod and one PVC.
-func singleBench(t *testing.T) *bench {
+// singleBrokerFixture returns a ready FelixBroker with one pod and one PVC.
+func singleBrokerFixture(t *testing.T) *fixture {
 	t.Helper()
 	one := new(int32(1))
-	b := newBench(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) {
+	b := newFixture(t, interceptor.Funcs{}, newBroker(func(b *brokerObject) {
 		b.Spec.Replicas, b.Spec.Voters, b.Spec.Quorum = one, one, &v1alpha1.Quorum{ReplicationFactor: one}
 	}))
 	b.world.Sim(b.key).Configure(1, 2, 1)
@@ -31,22 +31,22 @@ func singleBench(t *testing.T) *bench {
 }
 
 // terminateClaim deletes the PVC of fx-0, which a finalizer keeps as it would under a running pod.
-func (b *bench) terminateClaim() *corev1.PersistentVolumeClaim {
+func (b *fixture) terminateClaim() *corev1.PersistentVolumeClaim {
 	b.Helper()
 	claim := &corev1.PersistentVolumeClaim{}
 	b.read("data-fx-0", claim)
 	claim.Finalizers = []string{"kubernetes.io/pvc-protection"}
-	b.do(b.api.Update(b.Context(), claim))
-	b.do(b.api.Delete(b.Context(), claim))
+	b.must(b.api.Update(b.Context(), claim))
+	b.must(b.api.Delete(b.Context(), claim))
 	b.read("data-fx-0", claim)
 	return claim
 }
 
 // releaseClaim lets a terminating PVC disappear.
-func (b *bench) releaseClaim(claim *corev1.PersistentVolumeClaim) {
+func (b *fixture) releaseClaim(claim *corev1.PersistentVolumeClaim) {
 	b.Helper()
 	claim.Finalizers = nil
-	b.do(b.api.Update(b.Context(), claim))
+	b.must(b.api.Update(b.Context(), claim))
 }
 
 func retainedVolume() *corev1.PersistentVolume {
@@ -58,20 +58,20 @@ func retainedVolume() *corev1.PersistentVolume {
 
 func TestSingleBrokerHasBudgetOnlyWhileItsPVCIsTerminating(t *testing.T) {
 	for _, state := range []v1alpha1.State{v1alpha1.StateReconcile, v1alpha1.StatePaused} {
-		b := singleBench(t)
+		b := singleBrokerFixture(t)
 		claim := b.terminateClaim()
 		b.reconcileWith(func(s *v1alpha1.FelixBrokerSpec) { s.State = state })
 		var budget policyv1.PodDisruptionBudget
 		if !b.hasObject("fx", &budget) || budget.Spec.MaxUnavailable.IntValue() != 0 {
 			t.Errorf("%s: budget %+v", state, budget.Spec)
 		}
-		b.condition(v1alpha1.ConditionHealthy, "False", v1alpha1.ReasonClaimTerminating)
+		b.wantCondition(v1alpha1.ConditionHealthy, "False", v1alpha1.ReasonClaimTerminating)
 		if testutil.ToFloat64(b.r.metrics.claimDeleted) != 1 {
 			t.Errorf("%s: the alert's metric is not set", state)
 		}
 		b.releaseClaim(claim)
 		b.claim(0)
-		b.pass()
+		b.reconcile()
 		if b.hasObject("fx", &budget) || testutil.ToFloat64(b.r.metrics.claimDeleted) != 0 {
 			t.Errorf("%s: the budget or the alert remains", state)
 		}
@@ -80,7 +80,7 @@ func TestSingleBrokerHasBudgetOnlyWhileItsPVCIsTerminating(t *testing.T) {
 
 func TestPausedBrokerKeepsItsBudgetWhenAReadFails(t *testing.T) {
 	failing := false
-	b := newBench(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
+	b := newFixture(t, interceptor.Funcs{Get: func(ctx context.Context, c client.WithWatch, key client.ObjectKey, o client.Object, opts ...client.GetOption) error {
 		if _, volume := o.(*corev1.PersistentVolume); volume && failing {
 			return apierrors.NewServiceUnavailable("try again")
 		}
@@ -91,7 +91,7 @@ func TestPausedBrokerKeepsItsBudgetWhenAReadFails(t *testing.T) {
 	var stored v1alpha1.FelixBroker
 	b.read("fx", &stored)
 	stored.Status.Volumes = []v1alpha1.VolumeStatus{{Claim: "data-fx-7", Volume: "pv-7"}}
-	b.do(b.api.Status().Update(b.Context(), &stored))
+	b.must(b.api.Status().Update(b.Context(), &stored))
 	failing = true
 	var o outcome
 	b.r.reconcilePaused(b.Context(), &stored, &o)
@@ -101,22 +101,22 @@ func TestPausedBrokerKeepsItsBudgetWhenAReadFails(t *testing.T) {
 }
 
 func TestDeletionWaitsForTerminatingPVC(t *testing.T) {
-	for name, resolve := range map[string]func(*bench){
-		"volume retained": func(b *bench) { b.do(b.api.Create(b.Context(), retainedVolume())) },
-		"data given up": func(b *bench) {
+	for name, resolve := range map[string]func(*fixture){
+		"volume retained": func(b *fixture) { b.must(b.api.Create(b.Context(), retainedVolume())) },
+		"data given up": func(b *fixture) {
 			is := b.broker()
 			is.Spec.Storage.WhenDeleted = v1alpha1.ClaimDelete
-			b.do(b.api.Update(b.Context(), is))
+			b.must(b.api.Update(b.Context(), is))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := singleBench(t)
+			b := singleBrokerFixture(t)
 			b.terminateClaim()
-			b.do(b.api.Delete(t.Context(), b.broker()))
-			b.pass()
-			b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
+			b.must(b.api.Delete(t.Context(), b.broker()))
+			b.reconcile()
+			b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonDeleting)
 			resolve(b)
-			b.pass()
+			b.reconcile()
 			if b.hasObject("fx", &v1alpha1.FelixBroker{}) {
 				t.Error("the FelixBroker still exists")
 			}
@@ -125,9 +125,9 @@ func TestDeletionWaitsForTerminatingPVC(t *testing.T) {
 }
 
 func TestMissingPVCIsReportedDuringHibernation(t *testing.T) {
-	b := singleBench(t)
+	b := singleBrokerFixture(t)
 	claim := b.terminateClaim()
-	b.do(b.api.Create(t.Context(), retainedVolume()))
+	b.must(b.api.Create(t.Context(), retainedVolume()))
 	var readErr error
 	api, ok := b.api.(client.WithWatch)
 	if !ok {
@@ -152,25 +152,25 @@ func TestMissingPVCIsReportedDuringHibernation(t *testing.T) {
 	want(v1alpha1.StateHibernated, 1)
 	readErr = nil
 	want(v1alpha1.StateHibernated, 0)
-	b.do(b.api.Delete(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-0"}}))
+	b.must(b.api.Delete(t.Context(), &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "fx-0"}}))
 	b.releaseClaim(claim)
 
 	readErr = apierrors.NewServiceUnavailable("try again")
 	want(v1alpha1.StateReconcile, 0)
 	readErr = nil
 	want(v1alpha1.StateReconcile, 0)
-	b.condition(v1alpha1.ConditionStorageReady, "False", v1alpha1.ReasonClaimMissing)
+	b.wantCondition(v1alpha1.ConditionStorageReady, "False", v1alpha1.ReasonClaimMissing)
 	if got := b.broker().Status.Volumes; !slices.Equal(got, []v1alpha1.VolumeStatus{{Claim: "data-fx-0", Volume: "pv-0"}}) {
 		t.Errorf("volumes %v", got)
 	}
-	b.do(b.api.Delete(t.Context(), retainedVolume()))
+	b.must(b.api.Delete(t.Context(), retainedVolume()))
 	want(v1alpha1.StateHibernated, 0)
-	b.condition(v1alpha1.ConditionStorageReady, "False", v1alpha1.ReasonClaimLost)
+	b.wantCondition(v1alpha1.ConditionStorageReady, "False", v1alpha1.ReasonClaimLost)
 	want(v1alpha1.StateReconcile, 1)
 }
 
 func TestPVCsAreExcludedFromPruning(t *testing.T) {
-	b := singleBench(t)
+	b := singleBrokerFixture(t)
 	const syncOptions = "argocd.argoproj.io/sync-options"
 	for given, want := range map[string]string{
 		"":                              "Prune=false,Delete=false",
@@ -181,7 +181,7 @@ func TestPVCsAreExcludedFromPruning(t *testing.T) {
 		b.read("data-fx-0", &claim)
 		claim.Annotations = map[string]string{syncOptions: given}
 		testkit.Must(t, b.api.Update(t.Context(), &claim))
-		b.pass()
+		b.reconcile()
 		b.read("data-fx-0", &claim)
 		diff := cmp.Diff(map[string]string{
 			syncOptions: want, "argocd.argoproj.io/compare-options": "IgnoreExtraneous", "kustomize.toolkit.fluxcd.io/prune": "disabled",

@@ -14,7 +14,7 @@ import (
 )
 
 // inPostgres stores a FelixStream in the database that the Secret "shop" names.
-func stored(s *v1alpha1.FelixStream) {
+func inPostgres(s *v1alpha1.FelixStream) {
 	s.Spec.Durability = v1alpha1.DurabilityPostgres
 	s.Spec.Postgres = &v1alpha1.Postgres{SecretRef: v1alpha1.SecretKeyReference{Name: "shop"}}
 }
@@ -39,12 +39,12 @@ func (w *testEnv) put(s *corev1.Secret) {
 	}
 }
 
-func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T) {
-	w := newTestEnv(t, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }), newStream(stored))
+func TestPostgresStreamWaitsForConnectionString(t *testing.T) {
+	w := newTestEnv(t, newBroker(func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }), newStream(inPostgres))
 	sim := w.brokers(3)
 	none := func(what, reason string) {
 		t.Helper()
-		if after := w.pass("orders"); after != 5*time.Second {
+		if after := w.reconcile("orders"); after != 5*time.Second {
 			t.Errorf("%s: it is looked at again after %s", what, after)
 		}
 		w.wantReason("orders", v1alpha1.ConditionReady, reason)
@@ -65,7 +65,7 @@ func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T
 	w.put(secret("shop", "uri", "postgres://1", granted))
 	none("no copy", v1alpha1.ReasonApplying)
 	w.create(kept("postgres://1"))
-	w.pass("orders")
+	w.reconcile("orders")
 	made, ok := sim.Made(orders)
 	if want := (admin.Database{DSNFile: "shop_uri", Stream: "orders"}); !ok || made.Spec.Database != want || made.Spec.Durability != "Postgres" {
 		t.Fatalf("got %+v", made.Spec)
@@ -81,41 +81,41 @@ func TestAStreamInADatabaseIsMadeOnceBrokersHaveItsConnectionString(t *testing.T
 	w.count()
 	sim.ResetCounts()
 	for range 5 {
-		w.pass("orders")
+		w.reconcile("orders")
 	}
 	if n := sim.Counts(); w.count() > 0 || n.Writes > 0 {
 		t.Errorf("brokers: %+v", n)
 	}
 }
 
-func TestTroubleWithADatabaseIsSaid(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(stored), secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
+func TestDatabaseErrorsAreReported(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(inPostgres), secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	sim.SetDatabases("connection refused")
-	if after := w.pass("orders"); after != 5*time.Second {
+	if after := w.reconcile("orders"); after != 5*time.Second {
 		t.Errorf("looked at again after %s", after)
 	}
 	w.wantReason("orders", v1alpha1.ConditionDatabaseReachable, v1alpha1.ReasonDatabaseUnreachable)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonDatabaseUnreachable)
 	sim.SetDatabases("")
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 
 	// The password changes, and the brokers have not received it yet.
 	w.put(secret("shop", "uri", "postgres://2", granted))
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonApplying)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	w.put(kept("postgres://2"))
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonApplied)
 
 	// After the Secret is deleted, the stream keeps using its last value.
 	w.remove(secret("shop", "", "", nil))
 	sim.ResetCounts()
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonSecretNotFound)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	if _, ok := sim.Made(orders); !ok || sim.Counts().Writes > 0 {
@@ -126,37 +126,37 @@ func TestTroubleWithADatabaseIsSaid(t *testing.T) {
 	}
 }
 
-func TestAStreamOfAnotherDatabaseIsNotTaken(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(stored, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }),
+func TestStreamInAnotherDatabaseIsNotAdopted(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(inPostgres, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }),
 		secret("shop", "uri", "postgres://1", granted), kept("postgres://1"))
 	sim := w.brokers(3)
 	if _, err := sim.Make(admin.StreamSpec{Name: orders, Durability: "Postgres", Database: admin.Database{DSNFile: "other_uri"}}); err != nil {
 		t.Fatal(err)
 	}
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonAlreadyExists)
 	w.wantReason("orders", v1alpha1.ConditionDatabaseReachable, v1alpha1.ReasonAlreadyExists)
 }
 
-func TestAConnectionStringThatHasNoKeyIsRefused(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(stored, goes, func(s *v1alpha1.FelixStream) { s.Spec.Postgres.SecretRef.Key = "a/b" }))
+func TestInvalidSecretKeyIsRejected(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(inPostgres, withDeletePolicy, func(s *v1alpha1.FelixStream) { s.Spec.Postgres.SecretRef.Key = "a/b" }))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonInvalid)
 	if n := sim.Counts(); n.Reads > 0 || n.Writes > 0 {
 		t.Errorf("brokers were asked: %+v", n)
 	}
 	w.remove(w.stream("orders"))
-	w.pass("orders")
-	if !w.gone("orders") {
+	w.reconcile("orders")
+	if !w.isDeleted("orders") {
 		t.Error("it does not go")
 	}
 }
 
-func TestASecretQueuesThoseThatNameIt(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(stored), newStream(stored, called("second", 0), func(s *v1alpha1.FelixStream) {
+func TestSecretEnqueuesReferencingStreams(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(inPostgres), newStream(inPostgres, withObjectName("second", 0), func(s *v1alpha1.FelixStream) {
 		s.Spec.Postgres.SecretRef.Name = "other"
-	}), newStream(called("third", 0)))
+	}), newStream(withObjectName("third", 0)))
 	if got := namesOf(w.r.streamsUsingSecret(t.Context(), secret("shop", "", "", nil))); len(got) != 1 || got[0] != "orders" {
 		t.Errorf("got %v", got)
 	}

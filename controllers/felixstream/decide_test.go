@@ -13,7 +13,7 @@ import (
 )
 
 // decisionSummary is the part of a decision that the tests compare.
-type told struct {
+type decisionSummary struct {
 	call      call
 	finalizer bool
 	stopped   string // reason
@@ -22,8 +22,8 @@ type told struct {
 	waits     bool
 }
 
-func recordEvent(d decision) told {
-	out := told{call: d.call, finalizer: d.finalizer, waits: d.retry}
+func summarize(d decision) decisionSummary {
+	out := decisionSummary{call: d.call, finalizer: d.finalizer, waits: d.retry}
 	if d.stopped != nil {
 		out.stopped = d.stopped.Reason
 	}
@@ -63,48 +63,48 @@ func TestDecide(t *testing.T) {
 		absent bool // no stream
 		rival  func(*v1alpha1.FelixStream)
 		silent bool
-		want   told
+		want   decisionSummary
 	}{
-		{name: "it is not there", absent: true, want: told{call: callCreate, event: "StreamCreated"}},
+		{name: "it is not there", absent: true, want: decisionSummary{call: callCreate, event: "StreamCreated"}},
 		{
 			name: "it is not there, and is to go with the object", absent: true,
 			stream: edits{func(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }},
-			want:   told{call: callCreate, event: "StreamCreated", finalizer: true},
+			want:   decisionSummary{call: callCreate, event: "StreamCreated", finalizer: true},
 		},
-		{name: "it is gone", stream: edits{applied}, absent: true, want: told{call: callCreate, event: "StreamRecreated"}},
-		{name: "it is gone, which is reported", stream: edits{applied, report}, absent: true, want: told{stopped: v1alpha1.ReasonDrifted}},
-		{name: "it is as it should be", want: told{}},
+		{name: "it is gone", stream: edits{applied}, absent: true, want: decisionSummary{call: callCreate, event: "StreamRecreated"}},
+		{name: "it is gone, which is reported", stream: edits{applied, report}, absent: true, want: decisionSummary{stopped: v1alpha1.ReasonDrifted}},
+		{name: "it is as it should be", want: decisionSummary{}},
 		// A spec change must be applied or reported, never ignored.
-		{name: "the spec has changed", stream: edits{full}, actual: []func(*admin.Stream){unbounded}, want: told{call: callUpdate, event: "StreamChanged"}},
-		{name: "the spec has changed, and drift is reported", stream: edits{full, report}, actual: []func(*admin.Stream){unbounded}, want: told{call: callUpdate, event: "StreamChanged"}},
-		{name: "it was changed by hand", stream: edits{applied}, actual: []func(*admin.Stream){bounded}, want: told{call: callUpdate, event: "DriftCorrected"}},
-		{name: "it was changed by hand, which is reported", stream: edits{applied, report}, actual: []func(*admin.Stream){bounded}, want: told{settings: v1alpha1.ReasonDrifted}},
-		{name: "it has too many shards", actual: []func(*admin.Stream){sharded}, want: told{settings: v1alpha1.ReasonInvalid}},
-		{name: "it has too many shards and too few bytes", actual: []func(*admin.Stream){sharded, bounded}, want: told{call: callUpdate, settings: v1alpha1.ReasonInvalid, event: "StreamChanged"}},
+		{name: "the spec has changed", stream: edits{full}, actual: []func(*admin.Stream){unbounded}, want: decisionSummary{call: callUpdate, event: "StreamChanged"}},
+		{name: "the spec has changed, and drift is reported", stream: edits{full, report}, actual: []func(*admin.Stream){unbounded}, want: decisionSummary{call: callUpdate, event: "StreamChanged"}},
+		{name: "it was changed by hand", stream: edits{applied}, actual: []func(*admin.Stream){bounded}, want: decisionSummary{call: callUpdate, event: "DriftCorrected"}},
+		{name: "it was changed by hand, which is reported", stream: edits{applied, report}, actual: []func(*admin.Stream){bounded}, want: decisionSummary{settings: v1alpha1.ReasonDrifted}},
+		{name: "it has too many shards", actual: []func(*admin.Stream){sharded}, want: decisionSummary{settings: v1alpha1.ReasonInvalid}},
+		{name: "it has too many shards and too few bytes", actual: []func(*admin.Stream){sharded, bounded}, want: decisionSummary{call: callUpdate, settings: v1alpha1.ReasonInvalid, event: "StreamChanged"}},
 		// Ownership.
-		{name: "it was there before", actual: []func(*admin.Stream){nobodys}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},
-		{name: "it was there before, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){nobodys}, want: told{call: callUpdate, event: "StreamAdopted"}},
-		{name: "it is another's", actual: []func(*admin.Stream){another}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},
-		{name: "it is another's who is gone, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){another}, want: told{call: callUpdate, event: "StreamAdopted"}},
-		{name: "it was left by an object of this name", actual: []func(*admin.Stream){earlier}, want: told{call: callUpdate, event: "StreamAdopted"}},
-		{name: "it cannot be adopted", stream: edits{adopt, memory}, actual: []func(*admin.Stream){nobodys, func(s *admin.Stream) { s.Spec.Durability = "Quorum" }}, want: told{stopped: v1alpha1.ReasonAlreadyExists}},
-		{name: "it is adopted by one who asks too much", stream: edits{adopt, rejects}, actual: []func(*admin.Stream){nobodys}, want: told{stopped: v1alpha1.ReasonNotSupported}},
+		{name: "it was there before", actual: []func(*admin.Stream){nobodys}, want: decisionSummary{stopped: v1alpha1.ReasonAlreadyExists}},
+		{name: "it was there before, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){nobodys}, want: decisionSummary{call: callUpdate, event: "StreamAdopted"}},
+		{name: "it is another's", actual: []func(*admin.Stream){another}, want: decisionSummary{stopped: v1alpha1.ReasonAlreadyExists}},
+		{name: "it is another's who is gone, and is adopted", stream: edits{adopt}, actual: []func(*admin.Stream){another}, want: decisionSummary{call: callUpdate, event: "StreamAdopted"}},
+		{name: "it was left by an object of this name", actual: []func(*admin.Stream){earlier}, want: decisionSummary{call: callUpdate, event: "StreamAdopted"}},
+		{name: "it cannot be adopted", stream: edits{adopt, memory}, actual: []func(*admin.Stream){nobodys, func(s *admin.Stream) { s.Spec.Durability = "Quorum" }}, want: decisionSummary{stopped: v1alpha1.ReasonAlreadyExists}},
+		{name: "it is adopted by one who asks too much", stream: edits{adopt, rejects}, actual: []func(*admin.Stream){nobodys}, want: decisionSummary{stopped: v1alpha1.ReasonNotSupported}},
 		// Only the oldest FelixStream with a given stream name may manage the stream.
-		{name: "an older one has it", absent: true, rival: called("older", time.Hour), want: told{stopped: v1alpha1.ReasonNameConflict}},
-		{name: "an older one has it, and this one would adopt", stream: edits{adopt}, actual: []func(*admin.Stream){another}, rival: called("another", time.Hour), want: told{stopped: v1alpha1.ReasonNameConflict}},
-		{name: "a younger one wants it", absent: true, rival: called("younger", -time.Hour), want: told{call: callCreate, event: "StreamCreated"}},
+		{name: "an older one has it", absent: true, rival: withObjectName("older", time.Hour), want: decisionSummary{stopped: v1alpha1.ReasonNameConflict}},
+		{name: "an older one has it, and this one would adopt", stream: edits{adopt}, actual: []func(*admin.Stream){another}, rival: withObjectName("another", time.Hour), want: decisionSummary{stopped: v1alpha1.ReasonNameConflict}},
+		{name: "a younger one wants it", absent: true, rival: withObjectName("younger", -time.Hour), want: decisionSummary{call: callCreate, event: "StreamCreated"}},
 		// A missing or unavailable FelixBroker is reported in a condition.
-		{name: "no broker", none: true, want: told{stopped: v1alpha1.ReasonBrokerNotFound}},
-		{name: "the broker sleeps", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated }, want: told{stopped: v1alpha1.ReasonHibernated}},
-		{name: "the broker is paused", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StatePaused }, absent: true, want: told{call: callCreate, event: "StreamCreated"}},
-		{name: "nobody answers", silent: true, absent: true, want: told{stopped: v1alpha1.ReasonBrokerNotReady, waits: true}},
-		{name: "the broker goes", broker: func(b *v1alpha1.FelixBroker) { b.DeletionTimestamp = new(newStream().CreationTimestamp) }, absent: true, want: told{stopped: v1alpha1.ReasonBrokerNotReady}},
+		{name: "no broker", none: true, want: decisionSummary{stopped: v1alpha1.ReasonBrokerNotFound}},
+		{name: "the broker sleeps", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StateHibernated }, want: decisionSummary{stopped: v1alpha1.ReasonHibernated}},
+		{name: "the broker is paused", broker: func(b *v1alpha1.FelixBroker) { b.Spec.State = v1alpha1.StatePaused }, absent: true, want: decisionSummary{call: callCreate, event: "StreamCreated"}},
+		{name: "nobody answers", silent: true, absent: true, want: decisionSummary{stopped: v1alpha1.ReasonBrokerNotReady, waits: true}},
+		{name: "the broker goes", broker: func(b *v1alpha1.FelixBroker) { b.DeletionTimestamp = new(newStream().CreationTimestamp) }, absent: true, want: decisionSummary{stopped: v1alpha1.ReasonBrokerNotReady}},
 		// An unsupported setting must be reported, never ignored.
-		{name: "RejectNew in a database", stream: edits{rejects}, absent: true, want: told{stopped: v1alpha1.ReasonNotSupported}},
-		{name: "RejectNew of a stream in a database that is there", stream: edits{rejects}, want: told{settings: v1alpha1.ReasonNotSupported}},
-		{name: "relays", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Upstream = &v1alpha1.Upstream{} }, want: told{stopped: v1alpha1.ReasonNotSupported}},
-		{name: "no volumes", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }, absent: true, want: told{stopped: v1alpha1.ReasonNeedsStorage}},
-		{name: "in memory, no volumes", stream: edits{memory}, broker: func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }, absent: true, want: told{call: callCreate, event: "StreamCreated"}},
+		{name: "RejectNew in a database", stream: edits{rejects}, absent: true, want: decisionSummary{stopped: v1alpha1.ReasonNotSupported}},
+		{name: "RejectNew of a stream in a database that is there", stream: edits{rejects}, want: decisionSummary{settings: v1alpha1.ReasonNotSupported}},
+		{name: "relays", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Upstream = &v1alpha1.Upstream{} }, want: decisionSummary{stopped: v1alpha1.ReasonNotSupported}},
+		{name: "no volumes", broker: func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }, absent: true, want: decisionSummary{stopped: v1alpha1.ReasonNeedsStorage}},
+		{name: "in memory, no volumes", stream: edits{memory}, broker: func(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }, absent: true, want: decisionSummary{call: callCreate, event: "StreamCreated"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := &snapshot{now: noon, stream: newStream(tc.stream...), broker: newBroker()}
@@ -115,7 +115,7 @@ func TestDecide(t *testing.T) {
 				s.broker = nil
 			}
 			if !tc.absent {
-				s.actual = has(s.stream, tc.actual...)
+				s.actual = clusterStream(s.stream, tc.actual...)
 			}
 			s.contenders = append(s.contenders, *s.stream)
 			if tc.rival != nil {
@@ -124,24 +124,24 @@ func TestDecide(t *testing.T) {
 			if tc.silent {
 				s.brokerProblem = silent
 			}
-			if diff := cmp.Diff(tc.want, recordEvent(decide(s)), cmp.AllowUnexported(told{})); diff != "" {
+			if diff := cmp.Diff(tc.want, summarize(decide(s)), cmp.AllowUnexported(decisionSummary{})); diff != "" {
 				t.Errorf("(-want +got)\n%s", diff)
 			}
 		})
 	}
 }
 
-func TestWhatIsSentIsSentOnCondition(t *testing.T) {
+func TestStreamChangesAreConditional(t *testing.T) {
 	s := &snapshot{now: noon, stream: newStream(full, func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt }), broker: newBroker()}
 	s.contenders = []v1alpha1.FelixStream{*s.stream}
 	me := ownerOf(s.stream)
-	s.actual = has(s.stream, func(a *admin.Stream) { a.Spec.TailBytes = 1 })
+	s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.Spec.TailBytes = 1 })
 	got := decide(s).change
 	want := admin.StreamChange{TailBytes: new(int64(16 << 20)), If: admin.StreamCondition{Incarnation: "i", Owner: &me}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("a correction (-want +got)\n%s", diff)
 	}
-	s.actual = has(s.stream, ownedBy(admin.Owner{}))
+	s.actual = clusterStream(s.stream, ownedBy(admin.Owner{}))
 	got = decide(s).change
 	want = admin.StreamChange{Owner: &me, If: admin.StreamCondition{Incarnation: "i", Owner: &admin.Owner{}}}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -150,9 +150,9 @@ func TestWhatIsSentIsSentOnCondition(t *testing.T) {
 }
 
 // Only the oldest FelixStream with a given stream name may manage the stream.
-func TestAConflictNamesTheFirst(t *testing.T) {
+func TestConflictNamesOldestStream(t *testing.T) {
 	s := &snapshot{now: noon, stream: newStream(), broker: newBroker()}
-	s.contenders = []v1alpha1.FelixStream{*s.stream, *newStream(called("older", time.Hour)), *newStream(called("oldest", 2*time.Hour))}
+	s.contenders = []v1alpha1.FelixStream{*s.stream, *newStream(withObjectName("older", time.Hour)), *newStream(withObjectName("oldest", 2*time.Hour))}
 	if got := decide(s).stopped; !strings.Contains(got.Message, "FelixStream oldest ") || !strings.Contains(got.Message, "team/default/orders") {
 		t.Errorf("got %q", got.Message)
 	}
@@ -160,17 +160,17 @@ func TestAConflictNamesTheFirst(t *testing.T) {
 
 func TestStreamWaitsForRestore(t *testing.T) {
 	s := &snapshot{stream: newStream(), broker: newBroker()}
-	expect := func(want told) {
+	expect := func(want decisionSummary) {
 		t.Helper()
-		if got := recordEvent(decide(s)); got != want {
+		if got := summarize(decide(s)); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
 	s.broker.Spec.Restore = &v1alpha1.Restore{}
-	expect(told{stopped: v1alpha1.ReasonRestoring, waits: true})
+	expect(decisionSummary{stopped: v1alpha1.ReasonRestoring, waits: true})
 	s.broker.Status.Restore = &v1alpha1.OperationStatus{Phase: v1alpha1.OperationCompleted}
-	s.actual = has(s.stream, func(a *admin.Stream) { a.Spec.Owner.UID, a.Restore.Pending = "old", true })
-	expect(told{stopped: v1alpha1.ReasonRestoring, waits: true})
+	s.actual = clusterStream(s.stream, func(a *admin.Stream) { a.Spec.Owner.UID, a.Restore.Pending = "old", true })
+	expect(decisionSummary{stopped: v1alpha1.ReasonRestoring, waits: true})
 	s.actual.Restore.Pending = false
-	expect(told{call: callUpdate, event: "StreamAdopted"})
+	expect(decisionSummary{call: callUpdate, event: "StreamAdopted"})
 }

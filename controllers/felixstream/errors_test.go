@@ -39,7 +39,7 @@ func TestClassifyError(t *testing.T) {
 }
 
 // Connection errors contain ephemeral ports, which must not change the message.
-func TestMessagesStayTheSameAsLongAsTheProblemDoes(t *testing.T) {
+func TestErrorMessagesAreStable(t *testing.T) {
 	var messages []string
 	for _, port := range []string{"40001", "40002"} {
 		err := &fleet.UnreachableError{Broker: metrics, Attempts: []fleet.Attempt{{Pod: "metrics-0", Err: errors.New("read 10.0.0.1:" + port)}}}

@@ -75,13 +75,13 @@ func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 	}
 	build = build.WithInterceptorFuncs(interceptor.Funcs{
 		Patch: func(ctx context.Context, c client.WithWatch, o client.Object, p client.Patch, opts ...client.PatchOption) error {
-			if err := w.wrote(); err != nil {
+			if err := w.recordWrite(); err != nil {
 				return err
 			}
 			return c.Patch(ctx, o, p, opts...)
 		},
 		SubResourcePatch: func(ctx context.Context, c client.Client, sub string, o client.Object, p client.Patch, opts ...client.SubResourcePatchOption) error {
-			if err := w.wrote(); err != nil {
+			if err := w.recordWrite(); err != nil {
 				return err
 			}
 			return c.SubResource(sub).Patch(ctx, o, p, opts...)
@@ -96,7 +96,7 @@ func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 }
 
 // recordWrite counts a write and returns the injected error, if any.
-func (w *testEnv) wrote() error {
+func (w *testEnv) recordWrite() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.writes++
@@ -157,16 +157,16 @@ func (w *testEnv) brokers(n int) *fleettest.Sim {
 }
 
 // reconcile advances the clock, reconciles a FelixStream and returns the requeue delay.
-func (w *testEnv) pass(name string) time.Duration {
+func (w *testEnv) reconcile(name string) time.Duration {
 	w.t.Helper()
-	after, err := w.try(name)
+	after, err := w.tryReconcile(name)
 	if err != nil {
 		w.t.Fatalf("%s: %v", name, err)
 	}
 	return after
 }
 
-func (w *testEnv) try(name string) (time.Duration, error) {
+func (w *testEnv) tryReconcile(name string) (time.Duration, error) {
 	w.clock.Step(10 * time.Second)
 	got, err := w.r.Reconcile(w.t.Context(), ctrl.Request{NamespacedName: types.NamespacedName{Namespace: "team", Name: name}})
 	return got.RequeueAfter, err
@@ -182,7 +182,7 @@ func (w *testEnv) stream(name string) *v1alpha1.FelixStream {
 }
 
 // isDeleted reports whether the FelixStream no longer exists.
-func (w *testEnv) gone(name string) bool {
+func (w *testEnv) isDeleted(name string) bool {
 	err := w.client.Get(w.t.Context(), types.NamespacedName{Namespace: "team", Name: name}, &v1alpha1.FelixStream{})
 	return client.IgnoreNotFound(err) == nil && err != nil
 }

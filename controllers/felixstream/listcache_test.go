@@ -16,39 +16,39 @@ import (
 var metrics = types.NamespacedName{Namespace: "team", Name: "metrics"}
 
 // countingLister is a fake cluster that counts list requests.
-type teller struct {
-	mu      sync.Mutex
-	asked   int
-	streams []admin.Stream
-	err     error
-	meets   func() // called during a request
+type countingLister struct {
+	mu            sync.Mutex
+	asked         int
+	streams       []admin.Stream
+	err           error
+	duringRequest func() // called during a request
 }
 
-func (s *teller) ask(context.Context) ([]admin.Stream, error) {
+func (s *countingLister) list(context.Context) ([]admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked++
-	if s.meets != nil {
-		s.meets()
+	if s.duringRequest != nil {
+		s.duringRequest()
 	}
 	return s.streams, s.err
 }
 
-func (s *teller) count() int {
+func (s *countingLister) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.asked
 }
 
-func TestManyStreamsAskOnce(t *testing.T) {
+func TestStreamsShareOneListRequest(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
 	p := newListCache(clock)
-	orders, logs := has(newStream()), has(newStream(called("logs", 0)))
+	orders, logs := clusterStream(newStream()), clusterStream(newStream(withObjectName("logs", 0)))
 	logs.Spec.Stream = "logs"
-	from := &teller{streams: []admin.Stream{*orders, *logs}}
+	from := &countingLister{streams: []admin.Stream{*orders, *logs}}
 	look := func(name admin.Name) *admin.Stream {
 		t.Helper()
-		s, err := p.get(t.Context(), metrics, name, from.ask)
+		s, err := p.get(t.Context(), metrics, name, from.list)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,13 +87,13 @@ func TestManyStreamsAskOnce(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
+func TestStaleListIsNotCached(t *testing.T) {
 	p := newListCache(clocktesting.NewFakeClock(noon))
-	orders := has(newStream())
-	from := &teller{}
-	from.meets = func() { p.recordChange(metrics, orders) } // the stream is created after the cluster has computed its response
+	orders := clusterStream(newStream())
+	from := &countingLister{}
+	from.duringRequest = func() { p.recordChange(metrics, orders) } // the stream is created after the cluster has computed its response
 	for range 2 {
-		if _, err := p.get(t.Context(), metrics, orders.Spec.Name, from.ask); err != nil {
+		if _, err := p.get(t.Context(), metrics, orders.Spec.Name, from.list); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -103,13 +103,13 @@ func TestAnAnswerThatWasOvertakenIsUsedOnce(t *testing.T) {
 }
 
 // An unresponsive cluster must not block every worker.
-func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
+func TestUnresponsiveClusterDoesNotBlockAllWorkers(t *testing.T) {
 	clock := clocktesting.NewFakeClock(noon)
 	p := newListCache(clock)
 	name := desiredSpec(newStream()).Name
-	from := &teller{err: errors.New("no broker answers")}
+	from := &countingLister{err: errors.New("no broker answers")}
 	for range 10 {
-		if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil {
+		if _, err := p.get(t.Context(), metrics, name, from.list); err == nil {
 			t.Fatal("no error")
 		}
 	}
@@ -118,11 +118,11 @@ func TestASilentClusterIsNotWaitedForByEverybody(t *testing.T) {
 	}
 	clock.Step(errorTTL + time.Millisecond)
 	reached, goOn := make(chan struct{}), make(chan struct{})
-	from.meets = func() { close(reached); <-goOn }
+	from.duringRequest = func() { close(reached); <-goOn }
 	var wg sync.WaitGroup
-	wg.Go(func() { _, _ = p.get(t.Context(), metrics, name, from.ask) })
+	wg.Go(func() { _, _ = p.get(t.Context(), metrics, name, from.list) })
 	<-reached
-	if _, err := p.get(t.Context(), metrics, name, from.ask); err == nil { // this call would hang if it waited
+	if _, err := p.get(t.Context(), metrics, name, from.list); err == nil { // this call would hang if it waited
 		t.Error("no error")
 	}
 	close(goOn)

@@ -8,9 +8,9 @@ import (
 )
 
 // The result does not depend on the order of the FelixStreams.
-func TestTheOldestHasTheName(t *testing.T) {
-	old, young := newStream(called("old", time.Hour)), newStream(called("young", time.Minute))
-	twin := newStream(called("twin", time.Hour))
+func TestOldestStreamOwnsName(t *testing.T) {
+	old, young := newStream(withObjectName("old", time.Hour)), newStream(withObjectName("young", time.Minute))
+	twin := newStream(withObjectName("twin", time.Hour))
 	for _, tc := range []struct {
 		name    string
 		streams []*v1alpha1.FelixStream

@@ -38,7 +38,7 @@ func newStream(edits ...func(*v1alpha1.FelixStream)) *v1alpha1.FelixStream {
 }
 
 // withObjectName renames a FelixStream without changing its wire name.
-func called(name string, age time.Duration) func(*v1alpha1.FelixStream) {
+func withObjectName(name string, age time.Duration) func(*v1alpha1.FelixStream) {
 	return func(s *v1alpha1.FelixStream) {
 		s.Spec.StreamName = s.WireName().Stream
 		s.Name, s.UID = name, types.UID(name)
@@ -55,7 +55,7 @@ func deleted(policy v1alpha1.StreamDeletionPolicy, ago time.Duration) func(*v1al
 }
 
 // clusterStream returns the stream that a cluster would report for a FelixStream.
-func has(s *v1alpha1.FelixStream, edits ...func(*admin.Stream)) *admin.Stream {
+func clusterStream(s *v1alpha1.FelixStream, edits ...func(*admin.Stream)) *admin.Stream {
 	out := &admin.Stream{Spec: desiredSpec(s), Incarnation: "i"}
 	for _, edit := range edits {
 		edit(out)

@@ -13,12 +13,12 @@ import (
 
 var orders = admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
 
-func goes(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
+func withDeletePolicy(s *v1alpha1.FelixStream) { s.Spec.DeletionPolicy = v1alpha1.StreamDelete }
 
-func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(goes, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 3 }))
+func TestStreamLifecycle(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(withDeletePolicy, func(s *v1alpha1.FelixStream) { s.Spec.Shards = 3 }))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	made, ok := sim.Made(orders)
 	if !ok || made.Spec.Owner != ownerOf(w.stream("orders")) || len(made.Shards) != 3 {
 		t.Fatalf("got %+v", made)
@@ -39,7 +39,7 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 	}
 	// A spec change must be applied or reported, never ignored.
 	w.edit("orders", full)
-	w.pass("orders")
+	w.reconcile("orders")
 	if made, _ = sim.Made(orders); made.Spec.Shards != 4 || made.Spec.Retention.MaxBytes != 1<<30 {
 		t.Errorf("got %+v", made.Spec)
 	}
@@ -47,8 +47,8 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 		t.Errorf("got status %+v", s.Status)
 	}
 	w.remove(s)
-	w.pass("orders")
-	if _, ok := sim.Made(orders); ok || !w.gone("orders") {
+	w.reconcile("orders")
+	if _, ok := sim.Made(orders); ok || !w.isDeleted("orders") {
 		t.Error("it is still there")
 	}
 	if got, want := w.heard.all(), "StreamCreated StreamChanged StreamDeleted"; got != want {
@@ -57,17 +57,17 @@ func TestAStreamIsMadeChangedAndDeleted(t *testing.T) {
 }
 
 // Needless writes would trigger further reconciles and load the API server.
-func TestAConvergedStreamIsOnlyRead(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(full, goes))
+func TestConvergedStreamCausesNoWrites(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(full, withDeletePolicy))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.count()
 	sim.ResetCounts()
 	for i := range 10 {
 		if i == 5 {
 			w.restart()
 		}
-		if after := w.pass("orders"); after < 25*time.Second || after > 30*time.Second {
+		if after := w.reconcile("orders"); after < 25*time.Second || after > 30*time.Second {
 			t.Errorf("looks again after %s", after)
 		}
 	}
@@ -76,14 +76,14 @@ func TestAConvergedStreamIsOnlyRead(t *testing.T) {
 	}
 }
 
-func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
+func TestCounterUpdatesAreThrottled(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.count()
 	for range 40 { // 400 s
 		sim.Publish(orders, 0, 10, 1000)
-		w.pass("orders")
+		w.reconcile("orders")
 	}
 	if n := w.count(); n != 1 {
 		t.Errorf("wrote %d times", n)
@@ -93,7 +93,7 @@ func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
 	}
 	// Any change other than a counter is written immediately, together with the counters.
 	sim.Stop(w.stream("orders").Status.Shards[0].Leader)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionInSync, v1alpha1.ReasonUnderReplicated)
 	if n := w.count(); n != 1 {
 		t.Errorf("wrote %d times", n)
@@ -103,32 +103,32 @@ func TestNumbersAreBroughtUpToDateNowAndThen(t *testing.T) {
 func TestDrift(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream(full))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	other := admin.StreamChange{Retention: &admin.Retention{MaxBytes: 1}}
 	if err := sim.Change(orders, other); err != nil {
 		t.Fatal(err)
 	}
-	w.pass("orders")
+	w.reconcile("orders")
 	if made, _ := sim.Made(orders); made.Spec.Retention.MaxBytes != 1<<30 {
 		t.Errorf("it was not corrected: %+v", made.Spec)
 	}
 	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.DriftPolicy = v1alpha1.DriftReport })
-	w.pass("orders")
+	w.reconcile("orders")
 	if err := sim.Change(orders, other); err != nil {
 		t.Fatal(err)
 	}
 	sim.ResetCounts()
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonDrifted)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	if sim.Counts().Writes != 0 {
 		t.Error("it was corrected")
 	}
 	sim.Drop(orders)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonDrifted)
 	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.DriftPolicy = v1alpha1.DriftCorrect })
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	if got, want := w.heard.all(), "StreamCreated DriftCorrected StreamRecreated"; got != want {
 		t.Errorf("got events %q, want %q", got, want)
@@ -142,13 +142,13 @@ func TestAdoption(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonAlreadyExists)
 	if sim.Counts().Writes != 0 {
 		t.Error("it was changed")
 	}
 	w.edit("orders", func(s *v1alpha1.FelixStream) { s.Spec.AdoptionPolicy = v1alpha1.AdoptionAdopt })
-	w.pass("orders")
+	w.reconcile("orders")
 	got, _ := sim.Made(orders)
 	if got.Incarnation != made.Incarnation || got.Spec.Owner != ownerOf(w.stream("orders")) || got.Spec.Shards != 4 {
 		t.Errorf("got %+v", got)
@@ -157,19 +157,19 @@ func TestAdoption(t *testing.T) {
 }
 
 // A retained stream outlives its FelixStream, and a recreated FelixStream regains it with its records.
-func TestARetainedStreamComesBack(t *testing.T) {
+func TestRetainedStreamIsReadopted(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	sim.Publish(orders, 0, 10, 1000)
 	made, _ := sim.Made(orders)
 	if len(w.stream("orders").Finalizers) != 0 {
 		t.Error("it has a finalizer, and nothing to do at its end")
 	}
 	w.remove(w.stream("orders"))
-	w.pass("orders")
+	w.reconcile("orders")
 	w.create(newStream(func(s *v1alpha1.FelixStream) { s.UID = "again" }))
-	w.pass("orders")
+	w.reconcile("orders")
 	got, _ := sim.Made(orders)
 	if got.Incarnation != made.Incarnation || got.Spec.Owner.UID != "again" || w.stream("orders").Status.Shards[0].LastSeq != 9 {
 		t.Errorf("got %+v", got)
@@ -177,13 +177,13 @@ func TestARetainedStreamComesBack(t *testing.T) {
 }
 
 // Only the oldest FelixStream with a given stream name may manage the stream.
-func TestTwoForOneStream(t *testing.T) {
+func TestNameConflict(t *testing.T) {
 	for _, order := range [][]string{{"orders", "older"}, {"older", "orders"}} {
-		w := newTestEnv(t, newBroker(), newStream(goes), newStream(called("older", time.Hour)))
+		w := newTestEnv(t, newBroker(), newStream(withDeletePolicy), newStream(withObjectName("older", time.Hour)))
 		sim := w.brokers(3)
 		for range 2 {
 			for _, name := range order {
-				w.pass(name)
+				w.reconcile(name)
 			}
 		}
 		w.wantReason("older", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
@@ -193,15 +193,15 @@ func TestTwoForOneStream(t *testing.T) {
 		}
 		// Deleting the FelixStream that does not own the stream leaves the stream intact.
 		w.remove(w.stream("orders"))
-		w.pass("orders")
-		if _, ok := sim.Made(orders); !ok || !w.gone("orders") {
+		w.reconcile("orders")
+		if _, ok := sim.Made(orders); !ok || !w.isDeleted("orders") {
 			t.Error("it took the other's stream with it")
 		}
 	}
 }
 
 // Missing or unreachable brokers must not block the deletion of a FelixStream or its namespace.
-func TestAFinalizerHoldsNobodyWithoutACluster(t *testing.T) {
+func TestFinalizerDoesNotBlockWithoutCluster(t *testing.T) {
 	for name, happens := range map[string]func(*testEnv){
 		"no broker": func(w *testEnv) { w.remove(newBroker()) },
 		"the broker sleeps": func(w *testEnv) {
@@ -218,16 +218,16 @@ func TestAFinalizerHoldsNobodyWithoutACluster(t *testing.T) {
 				if name == "the broker goes, mute" {
 					b.Finalizers = []string{"felix.dev/broker"}
 				}
-			}), newStream(goes))
+			}), newStream(withDeletePolicy))
 			w.brokers(3)
-			w.pass("orders")
+			w.reconcile("orders")
 			if !controllerutil.ContainsFinalizer(w.stream("orders"), Finalizer) {
 				t.Fatal("it has no finalizer")
 			}
 			happens(w)
 			w.remove(w.stream("orders"))
-			w.pass("orders")
-			if !w.gone("orders") {
+			w.reconcile("orders")
+			if !w.isDeleted("orders") {
 				t.Error("it is still there")
 			}
 		})
@@ -235,67 +235,67 @@ func TestAFinalizerHoldsNobodyWithoutACluster(t *testing.T) {
 }
 
 // Deletion retries are limited, so that unreachable brokers cannot block it permanently.
-func TestADeletionWaitsForBrokersForAWhile(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(goes))
+func TestDeletionRetriesAreLimited(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(withDeletePolicy))
 	sim := w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	sim.SetUnreachable(true)
 	w.remove(w.stream("orders"))
 	// The API server does not use the test's clock.
 	w.clock.SetTime(w.stream("orders").DeletionTimestamp.Time)
-	if after := w.pass("orders"); after > 10*time.Second {
+	if after := w.reconcile("orders"); after > 10*time.Second {
 		t.Errorf("a namespace that goes waits %s", after)
 	}
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonDeleting)
 	w.clock.Step(2 * time.Minute)
-	if after := w.pass("orders"); after < time.Minute {
+	if after := w.reconcile("orders"); after < time.Minute {
 		t.Errorf("looks again after %s", after)
 	}
 	w.clock.Step(deletionTimeout)
-	w.pass("orders")
-	if !w.gone("orders") {
+	w.reconcile("orders")
+	if !w.isDeleted("orders") {
 		t.Error("it is still there")
 	}
 }
 
 // A FelixStream may be created before its FelixBroker.
-func TestAStreamWaitsForItsBroker(t *testing.T) {
+func TestStreamWaitsForItsBroker(t *testing.T) {
 	w := newTestEnv(t, newStream())
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonBrokerNotFound)
 	w.clock.Step(10 * time.Minute)
 	w.create(newBroker()) // this enqueues the FelixStream
-	after := w.pass("orders")
+	after := w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonBrokerNotReady)
 	if after > 15*time.Second {
 		t.Errorf("looks again after %s", after)
 	}
 	w.count()
 	for range 5 {
-		w.pass("orders")
+		w.reconcile("orders")
 	}
 	if w.count() != 0 {
 		t.Error("it says again and again that it waits")
 	}
 	w.brokers(3)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 }
 
-func TestWhatBrokersRefuseIsSaid(t *testing.T) {
+func TestBrokerRejectionsAreReported(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	sim.Refuse("CreateStream", &admin.Error{Code: admin.CodeLimitExceeded, Message: "there are 1000 streams", Retry: admin.RetryFatal})
-	if after := w.pass("orders"); after < 25*time.Second {
+	if after := w.reconcile("orders"); after < 25*time.Second {
 		t.Errorf("tries again after %s", after)
 	}
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonFailed)
 	sim.Refuse("CreateStream", nil)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	sim.Refuse("UpdateStream", &admin.Error{Code: admin.CodeInvalidRequest, Message: "retention", Retry: admin.RetryFatal})
 	w.edit("orders", full)
-	w.pass("orders")
+	w.reconcile("orders")
 	w.wantReason("orders", v1alpha1.ConditionConfigApplied, v1alpha1.ReasonInvalid)
 	w.wantReason("orders", v1alpha1.ConditionReady, v1alpha1.ReasonServing)
 	if s := w.stream("orders"); s.Status.Applied == specHash(desiredSpec(s)) {
@@ -304,11 +304,11 @@ func TestWhatBrokersRefuseIsSaid(t *testing.T) {
 }
 
 // If the operator crashes between two steps, it detects the completed step and does not repeat it.
-func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
+func TestCrashBetweenCreateAndStatusUpdate(t *testing.T) {
 	w := newTestEnv(t, newBroker(), newStream())
 	sim := w.brokers(3)
 	w.breakWrites(errors.New("the API server is away"))
-	if _, err := w.try("orders"); err == nil {
+	if _, err := w.tryReconcile("orders"); err == nil {
 		t.Fatal("no error")
 	}
 	made, ok := sim.Made(orders)
@@ -317,7 +317,7 @@ func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
 	}
 	w.breakWrites(nil)
 	w.restart()
-	w.pass("orders")
+	w.reconcile("orders")
 	if again, _ := sim.Made(orders); again.Incarnation != made.Incarnation || sim.Counts().Writes != 1 {
 		t.Errorf("made again: %+v", sim.Counts())
 	}
@@ -325,11 +325,11 @@ func TestACrashBetweenMakingAndSayingSo(t *testing.T) {
 }
 
 // A stream that is deleted with its FelixStream is created only after the finalizer is added.
-func TestTheFinalizerComesFirst(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(goes))
+func TestFinalizerIsAddedBeforeCreation(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(withDeletePolicy))
 	sim := w.brokers(3)
 	w.breakWrites(errors.New("the API server is away"))
-	if _, err := w.try("orders"); err == nil {
+	if _, err := w.tryReconcile("orders"); err == nil {
 		t.Fatal("no error")
 	}
 	if _, ok := sim.Made(orders); ok {

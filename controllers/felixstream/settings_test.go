@@ -21,17 +21,17 @@ func full(s *v1alpha1.FelixStream) {
 }
 
 // rejectNew configures a stream that rejects publishes when it is full.
-func keeping(s *v1alpha1.FelixStream) {
+func rejectNew(s *v1alpha1.FelixStream) {
 	full(s)
 	s.Spec.Retention.OnFull = v1alpha1.RetentionRejectNew
 }
 
-func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
+func TestDesiredSpecSurvivesNormalization(t *testing.T) {
 	for name, edit := range map[string]func(*v1alpha1.FelixStream){
-		"keeping": keeping, "keeping without a bound, from before that was refused": func(s *v1alpha1.FelixStream) {
+		"keeping": rejectNew, "keeping without a bound, from before that was refused": func(s *v1alpha1.FelixStream) {
 			s.Spec.Retention.OnFull = v1alpha1.RetentionRejectNew
 		},
-		"full": full, "defaults": func(*v1alpha1.FelixStream) {}, "in a database": stored,
+		"full": full, "defaults": func(*v1alpha1.FelixStream) {}, "in a database": inPostgres,
 	} {
 		want := desiredSpec(newStream(edit))
 		read, err := want.CatalogSpec()
@@ -58,12 +58,12 @@ func TestWantedIsWhatACatalogTakesAsItIs(t *testing.T) {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 	want.Retention.OnFull = "RejectNew"
-	if diff := cmp.Diff(want, desiredSpec(newStream(keeping))); diff != "" {
+	if diff := cmp.Diff(want, desiredSpec(newStream(rejectNew))); diff != "" {
 		t.Errorf("keeping (-want +got)\n%s", diff)
 	}
 }
 
-func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
+func TestDiffContainsOnlyChangedFields(t *testing.T) {
 	base := desiredSpec(newStream(full))
 	for _, tc := range []struct {
 		name  string
@@ -125,7 +125,7 @@ func TestDifferenceNamesAndChangesOnlyWhatDiffers(t *testing.T) {
 }
 
 // An unsupported setting must be reported, never ignored.
-func TestWhatIsNotSupportedIsNamed(t *testing.T) {
+func TestUnsupportedSettingsAreReported(t *testing.T) {
 	for want, edit := range map[string]func(*v1alpha1.FelixStream){
 		"": func(s *v1alpha1.FelixStream) { s.Spec.Retention.OnFull = v1alpha1.RetentionRejectNew },
 		"RejectNew on a PostgreSQL stream": func(s *v1alpha1.FelixStream) {

@@ -22,8 +22,8 @@ func namesOf(requests []reconcile.Request) []string {
 	return names
 }
 
-func TestWhoIsQueued(t *testing.T) {
-	w := newTestEnv(t, newBroker(), newStream(), newStream(called("rival", time.Hour)),
+func TestWatchesEnqueueStreams(t *testing.T) {
+	w := newTestEnv(t, newBroker(), newStream(), newStream(withObjectName("rival", time.Hour)),
 		newStream(func(s *v1alpha1.FelixStream) { s.Name, s.UID = "logs", "logs" }),
 		newStream(func(s *v1alpha1.FelixStream) { s.Name, s.UID, s.Spec.BrokerRef.Name = "else", "else", "another" }),
 	)
@@ -39,7 +39,7 @@ func TestWhoIsQueued(t *testing.T) {
 }
 
 // A status update must not enqueue every stream of a FelixBroker.
-func TestWhatDoesNotQueue(t *testing.T) {
+func TestStatusUpdatesDoNotEnqueue(t *testing.T) {
 	spec := predicate.GenerationChangedPredicate{}
 	before, after := newBroker(), newBroker()
 	after.Status.ReadyReplicas, after.ResourceVersion = 3, "2"
@@ -61,12 +61,12 @@ func TestWhatDoesNotQueue(t *testing.T) {
 	}
 }
 
-func TestIndexesAreOfStreams(t *testing.T) {
+func TestIndexesCoverOnlyStreams(t *testing.T) {
 	for field, of := range indexes() {
 		if got := of(newBroker()); got != nil {
 			t.Errorf("%s: got %v", field, got)
 		}
-		if got := of(newStream(stored)); len(got) != 1 {
+		if got := of(newStream(inPostgres)); len(got) != 1 {
 			t.Errorf("%s: got %v", field, got)
 		}
 	}
@@ -75,7 +75,7 @@ func TestIndexesAreOfStreams(t *testing.T) {
 	}
 }
 
-func TestConfigsThatCannotBeUsed(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	if _, err := New(Config{PollInterval: -1, RetryInterval: -1, NumbersInterval: -1, Workers: -1}); err == nil {
 		t.Error("a config without anything was taken")
 	}

@@ -42,7 +42,7 @@ func (p *pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
 // unresponsiveEnv simulates single-pod FelixBrokers. Pods named good-N respond, except for good-0-mute-N, which reads
 // requests but never responds. All other pods accept connections and send nothing.
-type silence struct {
+type unresponsiveEnv struct {
 	t     *testing.T
 	ca    *authority
 	id    Identity
@@ -54,9 +54,9 @@ type silence struct {
 	dials map[string]int // by pod
 }
 
-func newSilence(t *testing.T, cfg Config) *silence {
+func newUnresponsiveEnv(t *testing.T, cfg Config) *unresponsiveEnv {
 	t.Helper()
-	s := &silence{t: t, ca: newAuthority(t, "first"), good: &pipes{conns: make(chan net.Conn), done: make(chan struct{})}, dials: map[string]int{}}
+	s := &unresponsiveEnv{t: t, ca: newAuthority(t, "first"), good: &pipes{conns: make(chan net.Conn), done: make(chan struct{})}, dials: map[string]int{}}
 	s.id = s.ca.operator()
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.Host, "good-0-mute") {
@@ -90,7 +90,7 @@ func newSilence(t *testing.T, cfg Config) *silence {
 	return s
 }
 
-func (s *silence) dial(ctx context.Context, _, address string) (net.Conn, error) {
+func (s *unresponsiveEnv) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	here, there := net.Pipe()
 	s.mu.Lock()
 	s.dials[strings.SplitN(address, ".", 2)[0]]++
@@ -108,7 +108,7 @@ func (s *silence) dial(ctx context.Context, _, address string) (net.Conn, error)
 	}
 }
 
-func (s *silence) cluster(name string, pods ...string) Cluster {
+func (s *unresponsiveEnv) cluster(name string, pods ...string) Cluster {
 	s.t.Helper()
 	c, err := s.fleet.Dial(s.t.Context(), Target{Broker: types.NamespacedName{Namespace: "team", Name: name}, Pods: pods, Identity: s.id})
 	if err != nil {
@@ -119,10 +119,10 @@ func (s *silence) cluster(name string, pods ...string) Cluster {
 
 // Unresponsive clusters, including those that never responded, must not occupy all workers. Healthy clusters are polled
 // almost as often as without them.
-func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
+func TestUnresponsiveClustersDoNotStarveOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, silent, poll = 8, 60, 5 * time.Second
-		s := newSilence(t, Config{Slow: SlowOf(workers)})
+		s := newUnresponsiveEnv(t, Config{Slow: SlowOf(workers)})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		names := []string{"good-0", "good-1"}
@@ -195,9 +195,9 @@ func TestSilentBrokersLeaveTimeForOthers(t *testing.T) {
 
 // Unresponsive brokers are retried immediately when their pods change or one becomes ready. They do not delay
 // responsive brokers.
-func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
+func TestBackoffResetsWhenPodsChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilence(t, Config{Slow: 1})
+		s := newUnresponsiveEnv(t, Config{Slow: 1})
 		tell := func(name string, answered bool, pods ...string) time.Duration {
 			began := time.Now()
 			if _, err := s.cluster(name, pods...).ClusterStatus(t.Context()); answered != (err == nil) {
@@ -235,9 +235,9 @@ func TestSilenceIsOfThePodsThatWereAsked(t *testing.T) {
 
 // A call never exceeds its timeout, however many brokers are unresponsive. The next call tries the skipped brokers
 // first.
-func TestSilentBrokersTakeTheTimeOfACallAtMostAndComeLastThen(t *testing.T) {
+func TestUnresponsiveBrokersTimeOutAndAreTriedLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilence(t, Config{AttemptTimeout: 3 * time.Second, ChangeTimeout: 4 * time.Second})
+		s := newUnresponsiveEnv(t, Config{AttemptTimeout: 3 * time.Second, ChangeTimeout: 4 * time.Second})
 		c := s.cluster("good-0", "good-0-mute-0", "good-0-mute-1", "silent-0", "good-0-0")
 		began := time.Now()
 		if err := c.BalanceLeaders(t.Context(), "r"); !IsUnreachable(err) {
@@ -253,9 +253,9 @@ func TestSilentBrokersTakeTheTimeOfACallAtMostAndComeLastThen(t *testing.T) {
 }
 
 // Mutations can be slow, so their concurrency is limited even for responsive brokers.
-func TestFewAreChangedAtATime(t *testing.T) {
+func TestConcurrentMutationsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilence(t, Config{Slow: 1})
+		s := newUnresponsiveEnv(t, Config{Slow: 1})
 		var one sync.WaitGroup
 		one.Go(func() {
 			if err := s.cluster("slow", "silent-1").BalanceLeaders(t.Context(), "r"); !IsUnreachable(err) {

@@ -39,7 +39,7 @@ func costOf(t *testing.T, answer any) int64 {
 	return (&countingBody{}).count(data)
 }
 
-func TestWhatAnswersCost(t *testing.T) {
+func TestResponseCost(t *testing.T) {
 	cost := costOf(t, manyStreams(10000))
 	t.Logf("10,000 streams cost %d MiB", cost>>20)
 	if cost > maxResponseCost {
@@ -62,7 +62,7 @@ func TestWhatAnswersCost(t *testing.T) {
 }
 
 // A response is abandoned when its pages together exceed the limit, and its budget is released.
-func TestHostileAnswersAreGivenUp(t *testing.T) {
+func TestOversizedResponsesAreAbandoned(t *testing.T) {
 	streams, err := json.Marshal(manyStreams(1000).Streams)
 	if err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestHostileAnswersAreGivenUp(t *testing.T) {
 }
 
 // When the budget is exhausted, small responses are still read and large ones must be retried.
-func TestSmallAnswersAreReadBesideLargeOnes(t *testing.T) {
+func TestSmallResponsesBypassExhaustedBudget(t *testing.T) {
 	w := newTestCluster(t)
 	f := w.fleet()
 	f.freeBytes.Store(1000)

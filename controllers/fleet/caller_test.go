@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func TestAskGoesOnToWhoAnswers(t *testing.T) {
+func TestCallFailsOverToNextBroker(t *testing.T) {
 	draining := &admin.Error{Code: admin.CodeDraining, Message: "m", Retry: admin.RetryNow}
 	refused := &admin.Error{Code: admin.CodeRefused, Message: "no", Retry: admin.RetryFatal}
 	for _, tc := range []struct {
@@ -60,7 +60,7 @@ func answerOf(v any) any {
 	return nil
 }
 
-func TestClusterStatusIsTheOneOfABrokerInTouch(t *testing.T) {
+func TestClusterStatusPrefersBrokerWithLeader(t *testing.T) {
 	w := newTestCluster(t)
 	w.start("metrics-0", admin.ClusterStatus{Cluster: "c", Asked: "metrics-0", Problem: "nobody leads"})
 	w.start("metrics-1", admin.ClusterStatus{Cluster: "c", Asked: "metrics-1"})

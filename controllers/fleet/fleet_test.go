@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestBrokersAndOperatorProveWhoTheyAre(t *testing.T) {
+func TestMutualTLS(t *testing.T) {
 	w := newTestCluster(t)
 	other := newAuthority(t, "other")
 	w.start("metrics-0", nil)
@@ -41,7 +41,7 @@ func TestBrokersAndOperatorProveWhoTheyAre(t *testing.T) {
 }
 
 // The CA is rotated: trust both, sign with the new one, drop the old one.
-func TestARotatedCAIsTakenWithoutARestart(t *testing.T) {
+func TestCARotationNeedsNoRestart(t *testing.T) {
 	w := newTestCluster(t)
 	f := w.fleet()
 	w.start("metrics-0", nil)
@@ -67,7 +67,7 @@ func TestARotatedCAIsTakenWithoutARestart(t *testing.T) {
 	}
 }
 
-func TestConnectionsAreKeptAndLetGo(t *testing.T) {
+func TestConnectionsAreReusedAndClosed(t *testing.T) {
 	w := newTestCluster(t)
 	f := w.fleet()
 	id := w.ca.operator()
@@ -94,7 +94,7 @@ func TestConnectionsAreKeptAndLetGo(t *testing.T) {
 	}
 }
 
-func TestConfigsAndTargetsThatCannotBeUsed(t *testing.T) {
+func TestInvalidConfigsAndTargets(t *testing.T) {
 	if _, err := New(Config{AttemptTimeout: -time.Second, CallTimeout: -1}); err == nil {
 		t.Error("a config with negative times was taken")
 	}

@@ -93,7 +93,7 @@ func rotation(t *rapid.T) {
 		if len(phases) == 0 || phases[len(phases)-1] != out.Phase {
 			phases = append(phases, out.Phase)
 		}
-		meetAll(t, met, files, client, in.Leaves, in.Now)
+		verifyAllPairs(t, met, files, client, in.Leaves, in.Now)
 		if out.Phase == PhaseStable && i > 0 {
 			break
 		}
@@ -109,7 +109,7 @@ func rotation(t *rapid.T) {
 
 // verifyAllPairs verifies the certificates between every pair of peers, skipping combinations that were already
 // checked.
-func meetAll(t *rapid.T, met map[string]bool, files []map[string]Data, client []byte, operator map[string]Data, now time.Time) {
+func verifyAllPairs(t *rapid.T, met map[string]bool, files []map[string]Data, client []byte, operator map[string]Data, now time.Time) {
 	accept := func(who string, leaf Data, bundle []byte) {
 		pair := string(leaf[KeyCert]) + string(bundle)
 		if met[pair] {
@@ -233,7 +233,7 @@ func TestCAExpired(t *testing.T) {
 
 // A CA that was created while the clock was ahead is replaced in any rotation phase, without waiting for it to become
 // valid. No peer trusts it, so no broker is reachable.
-func TestCAOfAClockThatWasAhead(t *testing.T) {
+func TestNotYetValidCAIsReplaced(t *testing.T) {
 	for name, ahead := range map[string]time.Duration{"the first CA": 0, "one that followed": 11 * 365 * 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			in := input()
@@ -262,7 +262,7 @@ func TestCAOfAClockThatWasAhead(t *testing.T) {
 }
 
 // An incomplete CA Secret is treated as lost.
-func TestCAWithoutItsPhase(t *testing.T) {
+func TestIncompleteCASecretIsTreatedAsLost(t *testing.T) {
 	in := input()
 	step(t, &in)
 	in.Rotate = "now"

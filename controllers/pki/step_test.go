@@ -160,7 +160,7 @@ func TestLeafIsReplaced(t *testing.T) {
 }
 
 // Other keys in a leaf's Secret are preserved.
-func TestOtherKeysStay(t *testing.T) {
+func TestOtherSecretKeysArePreserved(t *testing.T) {
 	in := input()
 	in.Leaves = map[string]Data{NamePeer: {"note": []byte("mine")}}
 	if out := step(t, &in); string(out.Leaves[NamePeer]["note"]) != "mine" {
@@ -169,7 +169,7 @@ func TestOtherKeysStay(t *testing.T) {
 }
 
 // A leaf never outlives its CA, and the CA is rotated automatically before it expires.
-func TestCAEnds(t *testing.T) {
+func TestCARotatesBeforeExpiry(t *testing.T) {
 	in := input()
 	in.Duration, in.RenewBefore = 3*365*24*time.Hour, 365*24*time.Hour
 	out := step(t, &in)

@@ -65,7 +65,7 @@ func (c *simCluster) isUp(m *simMember) bool {
 }
 
 // hasQuorum reports whether a majority of voters is up and one of them is caught up.
-func (c *simCluster) majority(g *simGroup) bool {
+func (c *simCluster) hasQuorum(g *simGroup) bool {
 	voters, up := 0, 0
 	for _, m := range g.members {
 		if m.voter {
@@ -82,7 +82,7 @@ func (c *simCluster) majority(g *simGroup) bool {
 func (c *simCluster) step(now time.Time, running map[string]simProcess) {
 	c.now = now
 	if c.id == "" {
-		c.found(running)
+		c.bootstrap(running)
 		return
 	}
 	for _, b := range c.brokers {
@@ -90,9 +90,9 @@ func (c *simCluster) step(now time.Time, running map[string]simProcess) {
 		b.up = runs && p.instance == b.instance
 	}
 	for _, g := range c.groups {
-		c.lead(g)
+		c.elect(g)
 	}
-	if !c.majority(c.groups[0]) {
+	if !c.hasQuorum(c.groups[0]) {
 		return
 	}
 	for _, node := range slices.Sorted(maps.Keys(running)) {
@@ -100,12 +100,12 @@ func (c *simCluster) step(now time.Time, running map[string]simProcess) {
 	}
 	c.place()
 	for _, g := range c.groups {
-		c.change(g)
+		c.changeMembers(g)
 	}
 }
 
 // bootstrap creates the cluster once enough brokers are running to host the groups.
-func (c *simCluster) found(running map[string]simProcess) {
+func (c *simCluster) bootstrap(running map[string]simProcess) {
 	if c.rf == 0 || len(running) < max(c.rf, c.voters) {
 		return
 	}
@@ -121,13 +121,13 @@ func (c *simCluster) found(running map[string]simProcess) {
 		for _, node := range g.target {
 			g.members = append(g.members, &simMember{node: node, instance: c.brokers[node].instance, voter: true})
 		}
-		c.lead(g)
+		c.elect(g)
 	}
 }
 
 // elect chooses a leader if there is a quorum, and lets members catch up.
-func (c *simCluster) lead(g *simGroup) {
-	if !c.majority(g) {
+func (c *simCluster) elect(g *simGroup) {
+	if !c.hasQuorum(g) {
 		g.leader = ""
 		return
 	}
@@ -205,7 +205,7 @@ func (c *simCluster) place() {
 }
 
 // changeMembers applies one membership change to a group.
-func (c *simCluster) change(g *simGroup) {
+func (c *simCluster) changeMembers(g *simGroup) {
 	if g.leader == "" {
 		return
 	}
@@ -318,6 +318,6 @@ func (c *simCluster) survives(g *simGroup, node string) bool {
 }
 
 // hasReplica reports whether node is a member of any group.
-func (c *simCluster) holds(node string) bool {
+func (c *simCluster) hasReplica(node string) bool {
 	return slices.ContainsFunc(c.groups, func(g *simGroup) bool { return c.member(g, node) != nil || slices.Contains(g.target, node) })
 }

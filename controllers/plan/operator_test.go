@@ -24,12 +24,12 @@ func newSimOperator(w *testEnv, d Desired) *simOperator {
 	return &simOperator{w: w, want: d, down: make(map[int32]bool)}
 }
 
-func (s *simOperator) wrong(format string, args ...any) {
+func (s *simOperator) violation(format string, args ...any) {
 	s.broken = append(s.broken, fmt.Sprintf(format, args...))
 }
 
 // reconcile plans and executes up to the given number of actions. It drops the rest to simulate a crash.
-func (s *simOperator) pass(most int) Plan {
+func (s *simOperator) reconcile(most int) Plan {
 	for ordinal := range s.down {
 		if p := s.w.pods[ordinal]; p != nil && p.going.IsZero() && p.ready || s.w.set != nil && ordinal >= s.w.set.replicas {
 			delete(s.down, ordinal)
@@ -50,7 +50,7 @@ func (s *simOperator) pass(most int) Plan {
 	}
 	for _, w := range p.Waits {
 		if w.Condition == "" || w.Message == "" || !slices.Contains(v1alpha1.Reasons(), w.Reason) {
-			s.wrong("a wait without reason, message or condition: %+v", w)
+			s.violation("a wait without reason, message or condition: %+v", w)
 		}
 	}
 	return p
@@ -67,7 +67,7 @@ func (s *simOperator) act(a Action) {
 		for _, t := range a.Transfers {
 			g := c.groups[t.Group]
 			if m := c.member(g, t.To); m == nil || !m.voter || !c.isUp(m) || m.behind > 0 {
-				s.wrong("group %d was handed to %s, which cannot lead it", t.Group, t.To)
+				s.violation("group %d was handed to %s, which cannot lead it", t.Group, t.To)
 				continue
 			}
 			g.leader = t.To
@@ -78,8 +78,8 @@ func (s *simOperator) act(a Action) {
 		c.brokers[a.Node].draining = false
 	case RemoveBroker:
 		b := c.brokers[a.Node]
-		if c.holds(a.Node) || w.pods[b.ordinal] != nil || !b.draining {
-			s.wrong("%s was removed; holds something: %t", a.Node, c.holds(a.Node))
+		if c.hasReplica(a.Node) || w.pods[b.ordinal] != nil || !b.draining {
+			s.violation("%s was removed; holds something: %t", a.Node, c.hasReplica(a.Node))
 		}
 		delete(c.brokers, a.Node)
 	case SetQuorum:
@@ -104,7 +104,7 @@ func (s *simOperator) act(a Action) {
 	case RecreateStatefulSet:
 		w.set = nil
 	default:
-		s.wrong("nobody knows how to do %v", a)
+		s.violation("nobody knows how to do %v", a)
 	}
 }
 
@@ -119,28 +119,28 @@ func (s *simOperator) setReplicas(a SetReplicas) {
 		}
 		for ordinal, p := range w.pods {
 			if p.going.IsZero() && ordinal >= a.To {
-				s.wrong("the StatefulSet was made with %d replicas, and pod %d is there", a.To, ordinal)
+				s.violation("the StatefulSet was made with %d replicas, and pod %d is there", a.To, ordinal)
 			}
 		}
 	} else if a.From != w.set.replicas {
-		s.wrong("%v, and there were %d", a, w.set.replicas)
+		s.violation("%v, and there were %d", a, w.set.replicas)
 	}
 	if a.To < w.set.replicas && s.want.State != v1alpha1.StateHibernated {
 		leaves := w.node(a.To)
 		if a.To != w.set.replicas-1 {
-			s.wrong("%v: more than one step", a)
+			s.violation("%v: more than one step", a)
 		}
-		if b := w.cluster.brokers[leaves]; b != nil && (!b.draining || w.cluster.holds(leaves)) {
-			s.wrong("%v: %s is not drained", a, leaves)
+		if b := w.cluster.brokers[leaves]; b != nil && (!b.draining || w.cluster.hasReplica(leaves)) {
+			s.violation("%v: %s is not drained", a, leaves)
 		}
 		for ordinal, p := range w.pods {
 			if ordinal >= w.set.replicas && p != nil {
-				s.wrong("%v: pod %d is still there", a, ordinal)
+				s.violation("%v: pod %d is still there", a, ordinal)
 			}
 		}
 	}
 	if a.To == 0 && w.set.replicas > 1 {
-		s.wrong("%v: the leader was not stopped last", a)
+		s.violation("%v: the leader was not stopped last", a)
 	}
 	w.set.replicas, w.set.fresh = a.To, 1
 }
@@ -156,19 +156,19 @@ func (s *simOperator) deletePod(a DeletePod) {
 	if b := c.brokers[node]; b != nil && b.up {
 		for other := range s.down {
 			if other != ordinal {
-				s.wrong("%v: pod %d, which was stopped before, is not back", a, other)
+				s.violation("%v: pod %d, which was stopped before, is not back", a, other)
 			}
 		}
 		for _, g := range c.groups {
 			if m := c.member(g, node); m != nil && m.voter && len(g.target) > 1 && !c.survives(g, node) {
-				s.wrong("%v: group %d has no majority then", a, g.id)
+				s.violation("%v: group %d has no majority then", a, g.id)
 			}
 		}
 	}
 	newest := len(w.templates) - 1
 	for other, q := range w.pods {
 		if other != ordinal && p.template != newest && q.template == newest && q.stuck && q.going.IsZero() {
-			s.wrong("%v: the newest template does not work in pod %d", a, other)
+			s.violation("%v: the newest template does not work in pod %d", a, other)
 		}
 	}
 	s.down[ordinal] = true
@@ -184,11 +184,11 @@ func (s *simOperator) deleteClaim(a DeleteClaim) {
 	}
 	for _, g := range c.groups {
 		if m := c.member(g, w.node(ordinal)); m != nil && m.instance == claim.instance && !c.survives(g, m.node) {
-			s.wrong("%v: group %d is lost with it", a, g.id)
+			s.violation("%v: group %d is lost with it", a, g.id)
 		}
 	}
 	if p := w.pods[ordinal]; p != nil && claim.lost == "" {
-		s.wrong("%v: its pod has a machine, and keeps it", a)
+		s.violation("%v: its pod has a machine, and keeps it", a)
 	}
 	delete(w.claims, ordinal) // an unscheduled pod does not protect its PVC
 }
@@ -197,7 +197,7 @@ func (s *simOperator) deleteClaim(a DeleteClaim) {
 func (s *simOperator) settle(passes int) (Plan, bool) {
 	var p Plan
 	for range passes {
-		p = s.pass(100)
+		p = s.reconcile(100)
 		if len(p.Actions) == 0 && len(p.Waits) == 0 {
 			return p, true
 		}

@@ -14,9 +14,9 @@ import (
 
 // The operator never violates a safety invariant and eventually converges, for any sequence of spec changes, faults,
 // user actions and operator crashes. Node IDs are unrelated to ordinals.
-func TestNothingIsMadeWorse(t *testing.T) { rapid.Check(t, nothingIsMadeWorse) }
+func TestRandomFaultsAreSafeAndConverge(t *testing.T) { rapid.Check(t, checkSafetyAndConvergence) }
 
-func nothingIsMadeWorse(t *rapid.T) {
+func checkSafetyAndConvergence(t *rapid.T) {
 	permuted := rapid.Permutation([]int{0, 1, 2, 3, 4, 5, 6}).Draw(t, "node ids")
 	w := newTestEnv(rapid.Bool().Draw(t, "in memory"), func(ordinal int32) string { return fmt.Sprintf("%s-%d", simName, permuted[ordinal]) })
 	fewest := int32(1)
@@ -41,7 +41,7 @@ func nothingIsMadeWorse(t *rapid.T) {
 	}()
 	run := func(passes int) {
 		for range passes {
-			s.pass(rapid.SampledFrom([]int{0, 1, 1, 2, 100, 100, 100}).Draw(t, "actions"))
+			s.reconcile(rapid.SampledFrom([]int{0, 1, 1, 2, 100, 100, 100}).Draw(t, "actions"))
 			if len(s.broken) > 0 {
 				t.Fatalf("%v", s.broken)
 			}

@@ -107,7 +107,7 @@ func TestNextRelays(t *testing.T) {
 }
 
 // For any pod faults, the operator never stops two relays at once, and the pool converges.
-func TestRelaysEndAsWanted(t *testing.T) {
+func TestRelaysConverge(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		o := pool(1+rng.Int32N(6), oldPods(0))
@@ -138,7 +138,7 @@ func TestRelaysEndAsWanted(t *testing.T) {
 					o.Pods[slices.IndexFunc(o.Pods, func(p Pod) bool { return p.UID == a.UID })].Terminating = o.Now.Add(time.Minute)
 				}
 			}
-			o.Pods = played(o, rng)
+			o.Pods = stepPods(o, rng)
 		}
 		p := NextRelays(o, d)
 		if len(p.Actions) != 0 || o.StatefulSet.Replicas != d.Replicas || int32(len(o.Pods)) != d.Replicas {
@@ -153,7 +153,7 @@ func TestRelaysEndAsWanted(t *testing.T) {
 }
 
 // stepPods returns the pods after one random step of the StatefulSet controller and the kubelets.
-func played(o Observed, rng *rand.Rand) []Pod {
+func stepPods(o Observed, rng *rand.Rand) []Pod {
 	var out []Pod
 	there := map[int32]bool{}
 	for _, p := range o.Pods {

@@ -232,7 +232,7 @@ func TestRollBack(t *testing.T) {
 			s := settled(t, 3)
 			change(s, bad)
 			for range 20 {
-				s.pass(100)
+				s.reconcile(100)
 				s.w.step()
 			}
 			if got := deletions(s); len(got) != 1 {
@@ -249,17 +249,17 @@ func TestRollBack(t *testing.T) {
 }
 
 // If no pod ever worked, all are replaced at once, because they need each other to start.
-func TestRollDead(t *testing.T) {
+func TestRollReplacesAllFailedPods(t *testing.T) {
 	d := settled(t, 3).want
 	w := newTestEnv(false, plainNode)
 	w.templates = []template{{bad: true}}
 	w.cluster.rf, w.cluster.voters = 3, 3
 	s := newSimOperator(w, d)
 	for range 10 {
-		s.pass(100)
+		s.reconcile(100)
 		w.step()
 	}
-	check(t, s.pass(0), nil, "BrokerNotRecovering!", "felix-0")
+	check(t, s.reconcile(0), nil, "BrokerNotRecovering!", "felix-0")
 	change(s, template{})
 	done(t, s, 50)
 	if diff := cmp.Diff([]string{"felix-0", "felix-1", "felix-2"}, deletions(s)); diff != "" {
@@ -268,7 +268,7 @@ func TestRollDead(t *testing.T) {
 }
 
 // Without storage, a failing pod is not replaced while it has the last copy of any data.
-func TestRollDeadInMemory(t *testing.T) {
+func TestRollKeepsLastInMemoryCopy(t *testing.T) {
 	s := settled(t, 3, func(d *Desired) { d.StorageSize = nil })
 	o := observed(s, func(o *Observed) {
 		o.StatefulSet.UpdateRevision = "r1"
@@ -290,7 +290,7 @@ func TestRollDeadInMemory(t *testing.T) {
 }
 
 // A single broker is restarted although every group loses quorum, even if it reports no status.
-func TestRollLone(t *testing.T) {
+func TestRollSingleBroker(t *testing.T) {
 	one := func(d *Desired) { d.ReplicationFactor, d.Voters = 1, 1 }
 	s := settled(t, 1, one)
 	change(s, template{})
@@ -319,7 +319,7 @@ func TestRollLone(t *testing.T) {
 }
 
 // A failed leadership transfer delays a rollout only briefly.
-func TestHandOver(t *testing.T) {
+func TestLeadershipTransferDuringRoll(t *testing.T) {
 	s := settled(t, 3)
 	spread(s, "felix-2")
 	change(s, template{})

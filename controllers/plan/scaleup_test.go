@@ -46,7 +46,7 @@ func TestScaleDownKeepsClaims(t *testing.T) {
 	}
 	// PVCs that were retained earlier are not deleted when the policy changes to Delete.
 	s.want.DeleteScaled = true
-	check(t, s.pass(100), nil, "")
+	check(t, s.reconcile(100), nil, "")
 	s.want.Replicas = 5
 	done(t, s, 100)
 	s.want.Replicas = 4
@@ -62,7 +62,7 @@ func TestScaleDownIsCancelled(t *testing.T) {
 		s := settled(t, 5)
 		s.want.Replicas = 4
 		for range passes {
-			s.pass(100)
+			s.reconcile(100)
 			s.w.step()
 		}
 		s.want.Replicas = 5

@@ -14,7 +14,7 @@ func TestHibernate(t *testing.T) {
 	s.want.State = v1alpha1.StateHibernated
 	var order []string
 	for range 30 {
-		if p := s.pass(100); len(p.Actions) == 0 && len(p.Waits) == 0 {
+		if p := s.reconcile(100); len(p.Actions) == 0 && len(p.Waits) == 0 {
 			break
 		}
 		for ordinal, p := range s.w.pods {
@@ -30,7 +30,7 @@ func TestHibernate(t *testing.T) {
 	if len(order) != 5 || order[4] != "felix-0" || !strings.HasPrefix(s.log[0], "transfer leadership of 1 groups from broker felix-2") {
 		t.Errorf("stopped in the order %v, after %s", order, s.log[0])
 	}
-	if p := s.pass(100); len(p.Actions)+len(p.Waits) > 0 || p.Replicas != 0 {
+	if p := s.reconcile(100); len(p.Actions)+len(p.Waits) > 0 || p.Replicas != 0 {
 		t.Errorf("asleep: %+v", p)
 	}
 	s.want.State = v1alpha1.StateReconcile
@@ -42,7 +42,7 @@ func TestHibernate(t *testing.T) {
 }
 
 // Hibernation proceeds whichever broker leads, and even without a leader.
-func TestHibernateAnyway(t *testing.T) {
+func TestHibernateWithAnyLeader(t *testing.T) {
 	s := settled(t, 3)
 	s.want.State = v1alpha1.StateHibernated
 	for name, change := range map[string]func(*Observed){
@@ -125,23 +125,23 @@ func TestBalance(t *testing.T) {
 		s.w.cluster.groups[1].target = []string{"felix-2", "felix-1", "felix-0"}
 	}
 	piled(s)
-	check(t, s.pass(100), []string{"balance leaders"}, "")
+	check(t, s.reconcile(100), []string{"balance leaders"}, "")
 	if led := s.w.cluster.groups[1].leader; led != "felix-2" {
 		t.Errorf("group 1 is led by %s", led)
 	}
 	piled(s)
-	check(t, s.pass(100), nil, "") // no immediate retry
+	check(t, s.reconcile(100), nil, "") // no immediate retry
 	s.w.now = s.w.now.Add(balanceInterval)
-	check(t, s.pass(100), []string{"balance leaders"}, "")
+	check(t, s.reconcile(100), []string{"balance leaders"}, "")
 	s.w.now = s.w.now.Add(balanceInterval)
-	check(t, s.pass(100), nil, "") // no further improvement is possible
+	check(t, s.reconcile(100), nil, "") // no further improvement is possible
 }
 
 // A healthy cluster produces no actions and no waits, and messages do not change over time.
-func TestQuiet(t *testing.T) {
+func TestHealthyClusterHasEmptyPlan(t *testing.T) {
 	s := settled(t, 3)
 	for range 100 {
-		p := s.pass(100)
+		p := s.reconcile(100)
 		if len(p.Actions)+len(p.Waits) > 0 || p.Look != 0 || !p.InSync || p.Replicas != 3 {
 			t.Fatalf("%+v", p)
 		}

@@ -21,7 +21,7 @@ func TestStorageGrows(t *testing.T) {
 	s.want.StorageSize = new(resource.MustParse("3Gi"))
 	s.w.claims[1].requested = resource.MustParse("5Gi") // a user has expanded it manually
 	for range 30 {
-		s.pass(1)
+		s.reconcile(1)
 		s.w.step()
 	}
 	done(t, s, 50)

@@ -35,10 +35,10 @@ func broker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 	return b
 }
 
-func isNew(b *v1alpha1.FelixBroker)        { b.Status.ClusterID = "" }
-func hibernates(b *v1alpha1.FelixBroker)   { b.Spec.State = v1alpha1.StateHibernated }
-func pausedOne(b *v1alpha1.FelixBroker)    { b.Spec.State = v1alpha1.StatePaused }
-func keepsNothing(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
+func isNew(b *v1alpha1.FelixBroker)          { b.Status.ClusterID = "" }
+func hibernates(b *v1alpha1.FelixBroker)     { b.Spec.State = v1alpha1.StateHibernated }
+func withPaused(b *v1alpha1.FelixBroker)     { b.Spec.State = v1alpha1.StatePaused }
+func withoutStorage(b *v1alpha1.FelixBroker) { b.Spec.Storage = nil }
 func relays(b *v1alpha1.FelixBroker) {
 	b.Spec.Storage, b.Spec.Upstream = nil, &v1alpha1.Upstream{BrokerRef: &v1alpha1.BrokerReference{Name: "core"}}
 }
@@ -46,7 +46,7 @@ func relays(b *v1alpha1.FelixBroker) {
 var nodes3 = []string{"node-a", "node-b", "node-c"}
 
 // observation returns an idle three-broker cluster whose node IDs differ from the pod names.
-func seen(change ...func(*Observation)) Observation {
+func observation(change ...func(*Observation)) Observation {
 	o := Observation{
 		Now:         now,
 		StatefulSet: &plan.StatefulSet{Replicas: 3, UpdateRevision: "r2", Synced: true},
@@ -114,7 +114,7 @@ func each(o *Observation, do func(*admin.ClusterGroup, *admin.ClusterMember)) {
 }
 
 // unreachable simulates that no broker responds, with the given number of ready pods.
-func silent(readyPods int) func(*Observation) {
+func unreachable(readyPods int) func(*Observation) {
 	return func(o *Observation) {
 		o.Cluster, o.Trouble = nil, "no broker of shop/events answers"
 		for i := range o.Pods {
@@ -133,7 +133,7 @@ func facts(set func(*admin.BrokerFacts)) func(*Observation) {
 	return func(o *Observation) { set(o.Cluster.Brokers[0].Facts) }
 }
 
-type said struct {
+type wantCondition struct {
 	Status metav1.ConditionStatus
 	Reason string
 }
@@ -164,7 +164,7 @@ func TestBrokerConditions(t *testing.T) {
 		template    = v1alpha1.ConditionPodTemplateAccepted
 		supported   = v1alpha1.ConditionSupported
 	)
-	calm := map[string]said{
+	calm := map[string]wantCondition{
 		ready: {isTrue, "Serving"}, healthy: {isTrue, "AsExpected"}, quorum: {isTrue, "AsExpected"},
 		progressing: {isFalse, "Complete"}, scaleSafe: {isTrue, "AsExpected"}, storage: {isTrue, "AsExpected"},
 		certs: {isTrue, "AsExpected"}, autoscales: {isFalse, "Off"}, udp: {isTrue, "AsExpected"},
@@ -183,174 +183,174 @@ func TestBrokerConditions(t *testing.T) {
 	cases := map[string]struct {
 		broker *b
 		seen   Observation
-		want   map[string]said // the differences from a healthy cluster
+		want   map[string]wantCondition // the differences from a healthy cluster
 	}{
-		"calm": {broker(), seen(), nil},
+		"calm": {broker(), observation(), nil},
 
 		// Bootstrapping and absent clusters.
-		"nothing yet": {broker(isNew), Observation{Now: now}, map[string]said{
+		"nothing yet": {broker(isNew), Observation{Now: now}, map[string]wantCondition{
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			storage: {isFalse, "ClaimPending"}, certs: {isFalse, "SecretMissing"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"pods start": {broker(isNew), seen(silent(0), waits(progressing, "Creating", false)), map[string]said{
+		"pods start": {broker(isNew), observation(unreachable(0), waits(progressing, "Creating", false)), map[string]wantCondition{
 			ready: {isFalse, "Bootstrapping"}, healthy: {isFalse, "Bootstrapping"}, quorum: {isFalse, "Bootstrapping"},
 			progressing: {isTrue, "Creating"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"no broker is ready": {broker(), seen(silent(0)), map[string]said{
+		"no broker is ready": {broker(), observation(unreachable(0)), map[string]wantCondition{
 			ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"one is ready, none answers": {broker(), seen(silent(1)), map[string]said{
+		"one is ready, none answers": {broker(), observation(unreachable(1)), map[string]wantCondition{
 			ready: {isUnknown, "Unknown"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"all are ready, none answers": {broker(), seen(silent(3)), map[string]said{
+		"all are ready, none answers": {broker(), observation(unreachable(3)), map[string]wantCondition{
 			ready: {isUnknown, "Unknown"}, healthy: {isUnknown, "Unknown"}, quorum: {isUnknown, "Unknown"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"all pods are gone": {broker(), Observation{Now: now, StatefulSet: seen().StatefulSet, Certificates: seen().Certificates}, map[string]said{
+		"all pods are gone": {broker(), Observation{Now: now, StatefulSet: observation().StatefulSet, Certificates: observation().Certificates}, map[string]wantCondition{
 			ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "QuorumLost"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"another cluster answers": {broker(), seen(silent(3), func(o *o) { o.Foreign = "c2" }), map[string]said{
+		"another cluster answers": {broker(), observation(unreachable(3), func(o *o) { o.Foreign = "c2" }), map[string]wantCondition{
 			ready: {isFalse, "ForeignCluster"}, healthy: {isUnknown, "Unknown"}, quorum: {isUnknown, "Unknown"}, udp: {isUnknown, "Unknown"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"name is taken": {broker(), seen(func(o *o) { o.Conflict = "Service events belongs to somebody else" }), map[string]said{
+		"name is taken": {broker(), observation(func(o *o) { o.Conflict = "Service events belongs to somebody else" }), map[string]wantCondition{
 			ready: {isFalse, "NameConflict"}, progressing: {isFalse, "NameConflict"},
 		}},
 
 		// Replication.
-		"one broker is down": {broker(), seen(without("node-c")), map[string]said{
+		"one broker is down": {broker(), observation(without("node-c")), map[string]wantCondition{
 			healthy: {isFalse, "BrokerDown"}, quorum: {isFalse, "AtQuorumEdge"},
 		}},
-		"majority lost": {broker(), seen(without("node-b"), without("node-c"), func(o *o) { o.Cluster.Problem = "there is no leader" }), map[string]said{
+		"majority lost": {broker(), observation(without("node-b"), without("node-c"), func(o *o) { o.Cluster.Problem = "there is no leader" }), map[string]wantCondition{
 			ready: {isFalse, "QuorumLost"}, healthy: {isFalse, "QuorumLost"}, quorum: {isFalse, "QuorumLost"},
 		}},
-		"nobody leads a group": {broker(), seen(func(o *o) { o.Cluster.Groups[2].Leader = "" }), map[string]said{
+		"nobody leads a group": {broker(), observation(func(o *o) { o.Cluster.Groups[2].Leader = "" }), map[string]wantCondition{
 			ready: {isFalse, "Leaderless"}, healthy: {isFalse, "Leaderless"},
 		}},
-		"nothing can be changed": {broker(), seen(func(o *o) { o.Cluster.Problem = "asked too early" }), map[string]said{
+		"nothing can be changed": {broker(), observation(func(o *o) { o.Cluster.Problem = "asked too early" }), map[string]wantCondition{
 			ready: {isFalse, "Leaderless"},
 		}},
-		"a follower does not apply": {broker(), seen(func(o *o) {
+		"a follower does not apply": {broker(), observation(func(o *o) {
 			o.Cluster.Groups[1].Members[2].CaughtUp = false
-		}), map[string]said{healthy: {isFalse, "UnderReplicated"}, quorum: {isFalse, "AtQuorumEdge"}}},
-		"a follower is stuck": {broker(), seen(func(o *o) { o.Cluster.Groups[1].Members[2].State = "its log is damaged" }), map[string]said{
+		}), map[string]wantCondition{healthy: {isFalse, "UnderReplicated"}, quorum: {isFalse, "AtQuorumEdge"}}},
+		"a follower is stuck": {broker(), observation(func(o *o) { o.Cluster.Groups[1].Members[2].State = "its log is damaged" }), map[string]wantCondition{
 			healthy: {isFalse, "UnderReplicated"}, quorum: {isFalse, "AtQuorumEdge"},
 		}},
-		"a group has two members": {broker(), seen(func(o *o) { o.Cluster.Groups[1].Members = o.Cluster.Groups[1].Members[:2] }), map[string]said{
+		"a group has two members": {broker(), observation(func(o *o) { o.Cluster.Groups[1].Members = o.Cluster.Groups[1].Members[:2] }), map[string]wantCondition{
 			healthy: {isFalse, "UnderReplicated"}, quorum: {isFalse, "AtQuorumEdge"},
 		}},
-		"a broker lags":      {broker(), seen(func(o *o) { o.Cluster.Brokers[0].InSync = false }), map[string]said{healthy: {isFalse, "BrokerJoining"}}},
-		"a pod is not ready": {broker(), seen(func(o *o) { o.Pods[0].Ready = false }), map[string]said{healthy: {isFalse, "BrokerJoining"}}},
-		"a pod is missing":   {broker(), seen(func(o *o) { o.StatefulSet.Replicas = 4 }), map[string]said{healthy: {isFalse, "BrokerJoining"}}},
-		"a broker drains":    {broker(), seen(func(o *o) { o.Cluster.Brokers[0].Draining = true }), map[string]said{healthy: {isFalse, "Draining"}}},
-		"no pod is ready, brokers answer": {broker(), seen(func(o *o) {
+		"a broker lags":      {broker(), observation(func(o *o) { o.Cluster.Brokers[0].InSync = false }), map[string]wantCondition{healthy: {isFalse, "BrokerJoining"}}},
+		"a pod is not ready": {broker(), observation(func(o *o) { o.Pods[0].Ready = false }), map[string]wantCondition{healthy: {isFalse, "BrokerJoining"}}},
+		"a pod is missing":   {broker(), observation(func(o *o) { o.StatefulSet.Replicas = 4 }), map[string]wantCondition{healthy: {isFalse, "BrokerJoining"}}},
+		"a broker drains":    {broker(), observation(func(o *o) { o.Cluster.Brokers[0].Draining = true }), map[string]wantCondition{healthy: {isFalse, "Draining"}}},
+		"no pod is ready, brokers answer": {broker(), observation(func(o *o) {
 			for i := range o.Pods {
 				o.Pods[i].Ready = false
 			}
-		}), map[string]said{ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerJoining"}}},
-		"a disk is full": {broker(), seen(facts(func(f *admin.BrokerFacts) { f.Disk = admin.Disk{Full: true, Problem: "no space"} })), map[string]said{
+		}), map[string]wantCondition{ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerJoining"}}},
+		"a disk is full": {broker(), observation(facts(func(f *admin.BrokerFacts) { f.Disk = admin.Disk{Full: true, Problem: "no space"} })), map[string]wantCondition{
 			healthy: {isFalse, "DiskFull"},
 		}},
-		"a disk fails": {broker(), seen(facts(func(f *admin.BrokerFacts) { f.Disk.Problem = "input/output error" })), map[string]said{
+		"a disk fails": {broker(), observation(facts(func(f *admin.BrokerFacts) { f.Disk.Problem = "input/output error" })), map[string]wantCondition{
 			healthy: {isFalse, "BrokerDown"},
 		}},
-		"one replica is wanted": {broker(), seen(func(o *o) {
+		"one replica is wanted": {broker(), observation(func(o *o) {
 			o.Cluster.Replicas = 1
 			for _, g := range []int{1, 2} {
 				o.Cluster.Groups[g].Members = o.Cluster.Groups[g].Members[:1]
 			}
-		}), map[string]said{quorum: {isFalse, "NotReplicated"}}},
+		}), map[string]wantCondition{quorum: {isFalse, "NotReplicated"}}},
 
 		// Operations in progress.
-		"rolling": {broker(), seen(waits(progressing, "Rolling", false)), map[string]said{progressing: {isTrue, "Rolling"}}},
-		"does not come back": {broker(), seen(waits(progressing, "BrokerNotRecovering", true), waits(progressing, "Rolling", false)), map[string]said{
+		"rolling": {broker(), observation(waits(progressing, "Rolling", false)), map[string]wantCondition{progressing: {isTrue, "Rolling"}}},
+		"does not come back": {broker(), observation(waits(progressing, "BrokerNotRecovering", true), waits(progressing, "Rolling", false)), map[string]wantCondition{
 			progressing: {isFalse, "BrokerNotRecovering"},
 		}},
-		"a pod terminates": {broker(), seen(func(o *o) { o.Pods[0].Terminating = now }), map[string]said{progressing: {isTrue, "Terminating"}}},
-		"refused": {broker(), seen(func(o *o) { o.Failure = "StatefulSet events: invalid" }, waits(progressing, "Rolling", false)), map[string]said{
+		"a pod terminates": {broker(), observation(func(o *o) { o.Pods[0].Terminating = now }), map[string]wantCondition{progressing: {isTrue, "Terminating"}}},
+		"refused": {broker(), observation(func(o *o) { o.Failure = "StatefulSet events: invalid" }, waits(progressing, "Rolling", false)), map[string]wantCondition{
 			progressing: {isFalse, "Failed"},
 		}},
-		"too small":                      {broker(), seen(waits(scaleSafe, "InsufficientBrokers", true)), map[string]said{scaleSafe: {isFalse, "InsufficientBrokers"}}},
-		"too small to hold the replicas": {broker(func(b *b) { b.Spec.Replicas = new(int32(2)) }), seen(), map[string]said{scaleSafe: {isFalse, "InsufficientBrokers"}}},
-		"resizing":                       {broker(), seen(waits(storage, "Resizing", false)), map[string]said{storage: {isFalse, "Resizing"}}},
-		"in memory":                      {broker(keepsNothing), seen(), map[string]said{storage: {isTrue, "MemoryOnly"}}},
-		"waits are for all": {broker(), seen(waits(ready, "Deleting", true), waits(healthy, "Deleting", true), waits(quorum, "Deleting", true), waits(certs, "Deleting", true)), map[string]said{
+		"too small":                      {broker(), observation(waits(scaleSafe, "InsufficientBrokers", true)), map[string]wantCondition{scaleSafe: {isFalse, "InsufficientBrokers"}}},
+		"too small to hold the replicas": {broker(func(b *b) { b.Spec.Replicas = new(int32(2)) }), observation(), map[string]wantCondition{scaleSafe: {isFalse, "InsufficientBrokers"}}},
+		"resizing":                       {broker(), observation(waits(storage, "Resizing", false)), map[string]wantCondition{storage: {isFalse, "Resizing"}}},
+		"in memory":                      {broker(withoutStorage), observation(), map[string]wantCondition{storage: {isTrue, "MemoryOnly"}}},
+		"waits are for all": {broker(), observation(waits(ready, "Deleting", true), waits(healthy, "Deleting", true), waits(quorum, "Deleting", true), waits(certs, "Deleting", true)), map[string]wantCondition{
 			ready: {isFalse, "Deleting"}, healthy: {isFalse, "Deleting"}, quorum: {isFalse, "Deleting"}, certs: {isFalse, "Deleting"},
 		}},
-		"paused": {broker(pausedOne), seen(waits(progressing, "Rolling", false)), map[string]said{
+		"paused": {broker(withPaused), observation(waits(progressing, "Rolling", false)), map[string]wantCondition{
 			progressing: {isFalse, "Paused"}, isPaused: {isTrue, "Paused"},
 		}},
-		"hibernated": {broker(hibernates), Observation{Now: now, StatefulSet: &plan.StatefulSet{}, Certificates: seen().Certificates}, map[string]said{
+		"hibernated": {broker(hibernates), Observation{Now: now, StatefulSet: &plan.StatefulSet{}, Certificates: observation().Certificates}, map[string]wantCondition{
 			ready: {isFalse, "Hibernated"}, healthy: {isFalse, "Hibernated"}, quorum: {isFalse, "Hibernated"}, udp: {isFalse, "Hibernated"},
 			history: {isUnknown, "Unknown"},
 		}},
-		"about to hibernate": {broker(hibernates), seen(waits(progressing, "Hibernating", false)), map[string]said{
+		"about to hibernate": {broker(hibernates), observation(waits(progressing, "Hibernating", false)), map[string]wantCondition{
 			ready: {isFalse, "Hibernated"}, progressing: {isTrue, "Hibernating"},
 		}},
 
 		// Certificates.
-		"expired":               {broker(), seen(expire("server", now)), map[string]said{certs: {isFalse, "Expired"}}},
-		"late":                  {broker(), seen(expire("server", now.Add(359*time.Hour))), map[string]said{certs: {isFalse, "ExpiringSoon"}}},
-		"to be replaced":        {broker(), seen(expire("server", now.Add(361*time.Hour))), nil},
-		"not valid yet":         {broker(), seen(func(o *o) { o.Certificates[0].NotBefore = now.Add(time.Hour) }), map[string]said{certs: {isFalse, "Invalid"}}},
-		"another CA takes over": {broker(), seen(func(o *o) { o.Rotation = pki.PhaseTrustBoth }), map[string]said{certs: {isFalse, "RotatingCA"}}},
-		"no Secret":             {broker(), seen(func(o *o) { o.CertificateTrouble = &Trouble{"SecretMissing", "there is no Secret mine"} }), map[string]said{certs: {isFalse, "SecretMissing"}}},
-		"a broker uses an old one": {broker(), seen(facts(func(f *admin.BrokerFacts) {
+		"expired":               {broker(), observation(expire("server", now)), map[string]wantCondition{certs: {isFalse, "Expired"}}},
+		"late":                  {broker(), observation(expire("server", now.Add(359*time.Hour))), map[string]wantCondition{certs: {isFalse, "ExpiringSoon"}}},
+		"to be replaced":        {broker(), observation(expire("server", now.Add(361*time.Hour))), nil},
+		"not valid yet":         {broker(), observation(func(o *o) { o.Certificates[0].NotBefore = now.Add(time.Hour) }), map[string]wantCondition{certs: {isFalse, "Invalid"}}},
+		"another CA takes over": {broker(), observation(func(o *o) { o.Rotation = pki.PhaseTrustBoth }), map[string]wantCondition{certs: {isFalse, "RotatingCA"}}},
+		"no Secret":             {broker(), observation(func(o *o) { o.CertificateTrouble = &Trouble{"SecretMissing", "there is no Secret mine"} }), map[string]wantCondition{certs: {isFalse, "SecretMissing"}}},
+		"a broker uses an old one": {broker(), observation(facts(func(f *admin.BrokerFacts) {
 			f.Certificates = []admin.Certificate{{Name: "peer", NotAfter: now.Add(-time.Second)}}
-		})), map[string]said{certs: {isFalse, "Expired"}}},
-		"a broker cannot read one": {broker(), seen(facts(func(f *admin.BrokerFacts) {
+		})), map[string]wantCondition{certs: {isFalse, "Expired"}}},
+		"a broker cannot read one": {broker(), observation(facts(func(f *admin.BrokerFacts) {
 			f.Certificates = []admin.Certificate{{Name: "server", Problem: "no PEM", NotAfter: now.AddDate(1, 0, 0)}}
-		})), map[string]said{certs: {isFalse, "Invalid"}}},
+		})), map[string]wantCondition{certs: {isFalse, "Invalid"}}},
 
 		// Settings that cannot be satisfied.
-		"racks": {broker(), seen(func(o *o) {
+		"racks": {broker(), observation(func(o *o) {
 			o.Problems = []desired.Problem{{Condition: supported, Field: "spec.rackTopologyKey", Reason: "NotSupported", Message: "no"}}
-		}), map[string]said{supported: {isFalse, "NotSupported"}}},
-		"template": {broker(), seen(func(o *o) {
+		}), map[string]wantCondition{supported: {isFalse, "NotSupported"}}},
+		"template": {broker(), observation(func(o *o) {
 			o.Problems = []desired.Problem{{Condition: template, Field: "spec.podTemplate", Reason: "Refused", Message: "no"}}
-		}), map[string]said{template: {isFalse, "Refused"}}},
-		"small buffers": {broker(), seen(facts(func(f *admin.BrokerFacts) { f.UDP.Receive = 50 })), map[string]said{udp: {isFalse, "KernelLimit"}}},
-		"buffers are not known": {broker(), seen(func(o *o) {
+		}), map[string]wantCondition{template: {isFalse, "Refused"}}},
+		"small buffers": {broker(), observation(facts(func(f *admin.BrokerFacts) { f.UDP.Receive = 50 })), map[string]wantCondition{udp: {isFalse, "KernelLimit"}}},
+		"buffers are not known": {broker(), observation(func(o *o) {
 			for i := range o.Cluster.Brokers {
 				o.Cluster.Brokers[i].Facts = nil
 			}
-		}), map[string]said{udp: {isUnknown, "Unknown"}}},
-		"relays": {broker(isNew, relays), seen(pooled), map[string]said{storage: {isTrue, "MemoryOnly"}}},
-		"relays that nobody could ask": {broker(isNew, relays), seen(pooled, func(o *o) { o.Cluster = nil }), map[string]said{
+		}), map[string]wantCondition{udp: {isUnknown, "Unknown"}}},
+		"relays": {broker(isNew, relays), observation(relayPool), map[string]wantCondition{storage: {isTrue, "MemoryOnly"}}},
+		"relays that nobody could ask": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Cluster = nil }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, udp: {isUnknown, "Unknown"},
 		}},
-		"relays of which one is not ready": {broker(isNew, relays), seen(pooled, func(o *o) { o.Pods[1].Ready = false }), map[string]said{
+		"relays of which one is not ready": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Pods[1].Ready = false }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, healthy: {isFalse, "BrokerJoining"},
 		}},
-		"relays of which one cannot run": {broker(isNew, relays), seen(pooled, func(o *o) { o.Pods[1].Ready, o.Pods[1].Stuck = false, "x" }), map[string]said{
+		"relays of which one cannot run": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Pods[1].Ready, o.Pods[1].Stuck = false, "x" }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, healthy: {isFalse, "BrokerDown"},
 		}},
-		"relays that cannot reach upstream": {broker(isNew, relays), seen(pooled, func(o *o) { o.Cluster.Brokers[1].Because = []string{"upstream: no"} }), map[string]said{
+		"relays that cannot reach upstream": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Cluster.Brokers[1].Because = []string{"upstream: no"} }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, healthy: {isFalse, "UpstreamTrouble"},
 		}},
-		"relays of which one leaves": {broker(isNew, relays), seen(pooled, func(o *o) { o.Pods[2].Terminating = now.Add(time.Minute) }), map[string]said{
+		"relays of which one leaves": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Pods[2].Terminating = now.Add(time.Minute) }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, healthy: {isFalse, "Draining"}, progressing: {isTrue, "Terminating"},
 		}},
-		"no relay": {broker(isNew, relays), seen(pooled, func(o *o) { o.Cluster, o.Pods = nil, nil }), map[string]said{
+		"no relay": {broker(isNew, relays), observation(relayPool, func(o *o) { o.Cluster, o.Pods = nil, nil }), map[string]wantCondition{
 			storage: {isTrue, "MemoryOnly"}, ready: {isFalse, "NoBroker"}, healthy: {isFalse, "BrokerJoining"}, udp: {isUnknown, "Unknown"},
 		}},
-		"relays of nothing": {broker(isNew, relays), seen(pooled, func(o *o) {
+		"relays of nothing": {broker(isNew, relays), observation(relayPool, func(o *o) {
 			o.Waits = []plan.Wait{{Condition: ready, Reason: "BrokerNotFound", Message: "no", Stopped: true}}
-		}), map[string]said{storage: {isTrue, "MemoryOnly"}, ready: {isFalse, "BrokerNotFound"}}},
+		}), map[string]wantCondition{storage: {isTrue, "MemoryOnly"}, ready: {isFalse, "BrokerNotFound"}}},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			want := maps.Clone(calm)
 			maps.Copy(want, c.want)
-			got := map[string]said{}
+			got := map[string]wantCondition{}
 			var types []string
 			for _, k := range Conditions(c.broker, c.seen) {
-				got[k.Type] = said{k.Status, k.Reason}
+				got[k.Type] = wantCondition{k.Status, k.Reason}
 				types = append(types, k.Type)
 				if !slices.Contains(v1alpha1.Reasons(), k.Reason) {
 					t.Errorf("%s: reason %s is not one of the API's", k.Type, k.Reason)
@@ -370,7 +370,7 @@ func TestBrokerConditions(t *testing.T) {
 }
 
 func TestBrokerStatus(t *testing.T) {
-	got := Broker(broker(), seen(func(o *Observation) { o.Pods[1].Revision, o.Cluster.Brokers[2].Voter = "r1", false }))
+	got := Broker(broker(), observation(func(o *Observation) { o.Pods[1].Revision, o.Cluster.Brokers[2].Voter = "r1", false }))
 	want := v1alpha1.FelixBrokerStatus{
 		ObservedGeneration: 7, Replicas: 3, ReadyReplicas: 3, UpdatedReplicas: 2, TargetReplicas: 3,
 		Selector:  "app.kubernetes.io/component=broker,app.kubernetes.io/instance=events,app.kubernetes.io/name=felix",
@@ -393,9 +393,9 @@ func TestBrokerStatus(t *testing.T) {
 }
 
 // An idle cluster has the same status in every reconcile, so the status is not rewritten.
-func TestStatusIsQuiet(t *testing.T) {
+func TestIdleStatusIsStable(t *testing.T) {
 	for name, o := range map[string]Observation{
-		"calm": seen(), "broken": seen(without("node-c"), without("node-b")), "silent": seen(silent(2)),
+		"calm": observation(), "broken": observation(without("node-c"), without("node-b")), "silent": observation(unreachable(2)),
 	} {
 		b := broker()
 		b.Status = Broker(b, o)
@@ -418,12 +418,12 @@ func TestStatusIsQuiet(t *testing.T) {
 // A condition's transition time changes only with its status.
 func TestTransitionTimes(t *testing.T) {
 	b := broker()
-	b.Status = Broker(b, seen())
+	b.Status = Broker(b, observation())
 	at := func(condition string) time.Time {
 		return meta.FindStatusCondition(b.Status.Conditions, condition).LastTransitionTime.Time
 	}
 	later := func(minutes int, change ...func(*Observation)) {
-		o := seen(change...)
+		o := observation(change...)
 		o.Now = now.Add(time.Duration(minutes) * time.Minute)
 		b.Status = Broker(b, o)
 	}
@@ -448,27 +448,27 @@ func TestTransitionTimes(t *testing.T) {
 }
 
 // Conditions set by other controllers are preserved.
-func TestForeignConditionsStay(t *testing.T) {
+func TestForeignConditionsArePreserved(t *testing.T) {
 	b := broker()
 	b.Status.Conditions = []metav1.Condition{{Type: "Backup", Status: isTrue, Reason: "Done"}}
-	got := Conditions(b, seen())
+	got := Conditions(b, observation())
 	if meta.FindStatusCondition(got, "Backup") == nil || len(got) != len(v1alpha1.BrokerConditions())+1 {
 		t.Errorf("conditions are %+v, want ours and that of somebody else", got)
 	}
 }
 
-func TestClusterIDStays(t *testing.T) {
+func TestClusterIDIsPreserved(t *testing.T) {
 	other := func(o *Observation) { o.Cluster.Cluster = "c2" }
 	for name, c := range map[string]struct {
 		broker *v1alpha1.FelixBroker
 		seen   Observation
 		want   string
 	}{
-		"first":              {broker(isNew), seen(), "c1"},
-		"same":               {broker(), seen(), "c1"},
-		"nobody answers":     {broker(), seen(silent(0)), "c1"},
-		"another":            {broker(), seen(other), "c1"},
-		"another, in memory": {broker(keepsNothing), seen(other), "c2"},
+		"first":              {broker(isNew), observation(), "c1"},
+		"same":               {broker(), observation(), "c1"},
+		"nobody answers":     {broker(), observation(unreachable(0)), "c1"},
+		"another":            {broker(), observation(other), "c1"},
+		"another, in memory": {broker(withoutStorage), observation(other), "c2"},
 	} {
 		if got := Broker(c.broker, c.seen).ClusterID; got != c.want {
 			t.Errorf("%s: the cluster is %q, want %q", name, got, c.want)
@@ -485,7 +485,7 @@ func TestTargetReplicas(t *testing.T) {
 		"hibernated":       {broker(hibernates), 0},
 		"relays":           {broker(relays), 3},
 	} {
-		if got := Broker(c.broker, seen()).TargetReplicas; got != c.want {
+		if got := Broker(c.broker, observation()).TargetReplicas; got != c.want {
 			t.Errorf("%s: works to %d, want %d", name, got, c.want)
 		}
 	}

@@ -22,7 +22,7 @@ func TestHealthyNamesTheBrokerAndTheCause(t *testing.T) {
 			o.Cluster.Brokers[0].InSync, o.Cluster.Groups[1].Members[0].State = false, cause
 		}, v1alpha1.ReasonBrokerJoining},
 	} {
-		got := meta.FindStatusCondition(Conditions(broker(), seen(c.change)), v1alpha1.ConditionHealthy)
+		got := meta.FindStatusCondition(Conditions(broker(), observation(c.change)), v1alpha1.ConditionHealthy)
 		if got.Status != isFalse || got.Reason != c.reason || !strings.Contains(got.Message, "events-2") || !strings.Contains(got.Message, cause) {
 			t.Errorf("%s: %+v", name, got)
 		}
@@ -30,7 +30,7 @@ func TestHealthyNamesTheBrokerAndTheCause(t *testing.T) {
 }
 
 func TestBrokersAreReadyWhileHibernationIsBlocked(t *testing.T) {
-	o := seen(waits(v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimTerminating, true))
+	o := observation(waits(v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimTerminating, true))
 	if got := meta.FindStatusCondition(Conditions(broker(hibernates), o), v1alpha1.ConditionReady); got.Status != isTrue {
 		t.Errorf("%+v", got)
 	}

@@ -32,7 +32,7 @@ func TestListenerAddresses(t *testing.T) {
 		return s
 	}
 	const lb = corev1.ServiceTypeLoadBalancer
-	o := seen(func(o *Observation) {
+	o := observation(func(o *Observation) {
 		o.NodeAddresses = []string{"198.51.100.2", "198.51.100.1", "198.51.100.2"}
 		o.Services = []corev1.Service{
 			service("events", "quic", "", corev1.ServiceTypeClusterIP, 0),

@@ -10,7 +10,7 @@ import (
 )
 
 // relayPool turns the observation into that of a relay pool.
-func pooled(o *Observation) {
+func relayPool(o *Observation) {
 	o.Cluster.Cluster, o.Cluster.Leader, o.Cluster.Groups = "", "", nil
 	for i := range o.Cluster.Brokers {
 		m := &o.Cluster.Brokers[i]
@@ -18,7 +18,7 @@ func pooled(o *Observation) {
 	}
 }
 
-func scales(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
+func autoscaled(mode v1alpha1.AutoscalingMode) func(*v1alpha1.FelixBroker) {
 	return func(b *v1alpha1.FelixBroker) {
 		b.Spec.Autoscaling = &v1alpha1.Autoscaling{Mode: mode, MaxReplicas: 9}
 		b.Status.TargetReplicas, b.Status.RecommendedReplicas = 6, new(int32(7))
@@ -29,7 +29,7 @@ func TestScaling(t *testing.T) {
 	type told struct {
 		Target      int32
 		Recommended *int32
-		Active      said
+		Active      wantCondition
 	}
 	decided := func(o *Observation) {
 		o.Target = new(int32(6))
@@ -45,22 +45,22 @@ func TestScaling(t *testing.T) {
 		seen   func(*Observation)
 		want   told
 	}{
-		"off":         {broker(scales(v1alpha1.AutoscalingOff)), func(*Observation) {}, told{3, nil, said{isFalse, "Off"}}},
-		"recommended": {broker(scales(v1alpha1.AutoscalingRecommend)), func(o *Observation) { decided(o); o.Target = nil }, told{3, new(int32(4)), said{isTrue, "ScalingDown"}}},
-		"decided":     {broker(scales(v1alpha1.AutoscalingInternal)), decided, told{5, new(int32(4)), said{isTrue, "ScalingDown"}}},
-		"held":        {broker(scales(v1alpha1.AutoscalingInternal)), held, told{6, new(int32(7)), said{isFalse, "MetricsMissing"}}},
-		"undecided":   {broker(scales(v1alpha1.AutoscalingInternal)), undecided, told{6, new(int32(7)), said{isUnknown, "Unknown"}}},
-		"paused":      {broker(scales(v1alpha1.AutoscalingInternal), pausedOne), undecided, told{6, new(int32(7)), said{isFalse, "Paused"}}},
-		"hibernated":  {broker(scales(v1alpha1.AutoscalingInternal), hibernates), undecided, told{0, new(int32(6)), said{isFalse, "Hibernated"}}},
+		"off":         {broker(autoscaled(v1alpha1.AutoscalingOff)), func(*Observation) {}, told{3, nil, wantCondition{isFalse, "Off"}}},
+		"recommended": {broker(autoscaled(v1alpha1.AutoscalingRecommend)), func(o *Observation) { decided(o); o.Target = nil }, told{3, new(int32(4)), wantCondition{isTrue, "ScalingDown"}}},
+		"decided":     {broker(autoscaled(v1alpha1.AutoscalingInternal)), decided, told{5, new(int32(4)), wantCondition{isTrue, "ScalingDown"}}},
+		"held":        {broker(autoscaled(v1alpha1.AutoscalingInternal)), held, told{6, new(int32(7)), wantCondition{isFalse, "MetricsMissing"}}},
+		"undecided":   {broker(autoscaled(v1alpha1.AutoscalingInternal)), undecided, told{6, new(int32(7)), wantCondition{isUnknown, "Unknown"}}},
+		"paused":      {broker(autoscaled(v1alpha1.AutoscalingInternal), withPaused), undecided, told{6, new(int32(7)), wantCondition{isFalse, "Paused"}}},
+		"hibernated":  {broker(autoscaled(v1alpha1.AutoscalingInternal), hibernates), undecided, told{0, new(int32(6)), wantCondition{isFalse, "Hibernated"}}},
 	} {
-		s := Broker(c.broker, seen(c.seen))
+		s := Broker(c.broker, observation(c.seen))
 		got := told{Target: s.TargetReplicas, Recommended: s.RecommendedReplicas}
 		for _, k := range s.Conditions {
 			if k.Type == v1alpha1.ConditionAutoscalingActive {
-				got.Active = said{k.Status, k.Reason}
+				got.Active = wantCondition{k.Status, k.Reason}
 			}
 		}
-		if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(said{})); diff != "" {
+		if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(wantCondition{})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
@@ -68,7 +68,7 @@ func TestScaling(t *testing.T) {
 
 // A relay's phase comes from its pod, and a relay has no voting role.
 func TestRelaysInTheStatus(t *testing.T) {
-	s := Broker(broker(isNew, relays), seen(pooled))
+	s := Broker(broker(isNew, relays), observation(relayPool))
 	if len(s.Brokers) != 3 || s.ClusterID != "" || s.MetadataLeader != "" {
 		t.Fatalf("%+v", s)
 	}

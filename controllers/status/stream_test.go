@@ -15,7 +15,7 @@ import (
 
 var streamNow = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-func aStream() *v1alpha1.FelixStream {
+func newStream() *v1alpha1.FelixStream {
 	s := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "team", Name: "orders", Generation: 7}}
 	s.Default()
 	return s
@@ -109,7 +109,7 @@ func TestStreamConditions(t *testing.T) {
 	} {
 		tc.o.Now = streamNow
 		var got, types []string
-		for _, c := range StreamConditions(aStream(), tc.o) {
+		for _, c := range StreamConditions(newStream(), tc.o) {
 			got = append(got, string(c.Status)+"/"+c.Reason)
 			types = append(types, c.Type)
 			if c.ObservedGeneration != 7 || !slices.Contains(v1alpha1.Reasons(), c.Reason) {
@@ -127,8 +127,8 @@ func TestStreamConditions(t *testing.T) {
 }
 
 // An unchanged state must cause no writes.
-func TestTheTimeOfAConditionOfAStreamIsThatOfItsStatus(t *testing.T) {
-	s := aStream()
+func TestStreamTransitionTimes(t *testing.T) {
+	s := newStream()
 	o := StreamObservation{Now: streamNow, Actual: quorum(1), Replicas: 3}
 	s.Status = Stream(s, o)
 	o.Now = streamNow.Add(time.Hour)
@@ -145,8 +145,8 @@ func TestTheTimeOfAConditionOfAStreamIsThatOfItsStatus(t *testing.T) {
 	}
 }
 
-func TestTheStatusOfAStream(t *testing.T) {
-	s := aStream()
+func TestStreamStatus(t *testing.T) {
+	s := newStream()
 	got := Stream(s, StreamObservation{Now: streamNow, Actual: quorum(100), Replicas: 3, Applied: "h"})
 	if len(got.Shards) != v1alpha1.MaxShardStatuses || got.Bytes.Value() != 10000 {
 		t.Errorf("got %d shards of %s", len(got.Shards), got.Bytes)
@@ -172,7 +172,7 @@ func TestTheStatusOfAStream(t *testing.T) {
 }
 
 func TestSameButNumbers(t *testing.T) {
-	s := aStream()
+	s := newStream()
 	status := func(edit func(*admin.Shard)) *v1alpha1.FelixStreamStatus {
 		out := Stream(s, StreamObservation{Now: streamNow, Replicas: 3, Actual: quorum(2, func(a *admin.Stream) { edit(&a.Shards[1]) })})
 		return &out
@@ -188,9 +188,9 @@ func TestSameButNumbers(t *testing.T) {
 	}
 }
 
-func TestMessagesOfOthersFitIn(t *testing.T) {
+func TestLongMessagesAreClipped(t *testing.T) {
 	long := &StreamProblem{Reason: v1alpha1.ReasonFailed, Message: strings.Repeat("ß\n", 20000)}
-	for _, c := range StreamConditions(aStream(), StreamObservation{Now: streamNow, Stopped: long}) {
+	for _, c := range StreamConditions(newStream(), StreamObservation{Now: streamNow, Stopped: long}) {
 		if len(c.Message) > 32768 || strings.Contains(c.Message, "\n") {
 			t.Errorf("%s: a message of %d bytes", c.Type, len(c.Message))
 		}

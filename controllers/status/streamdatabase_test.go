@@ -12,11 +12,11 @@ import (
 )
 
 // postgresStream returns a Postgres stream, which has no owner and no leader.
-func stored(k admin.Shard) *admin.Stream {
+func postgresStream(k admin.Shard) *admin.Stream {
 	return &admin.Stream{Incarnation: "i", Spec: admin.StreamSpec{Durability: "Postgres"}, Shards: []admin.Shard{k}}
 }
 
-func TestConditionsOfAStreamInADatabase(t *testing.T) {
+func TestPostgresStreamConditions(t *testing.T) {
 	away := admin.Shard{Error: "its database cannot be used since 2026-11-30T12:00:00Z, ...", Detail: "read tcp 10.1.2.3:40123->10.0.0.7:5432: connection refused"}
 	for _, tc := range []struct {
 		name string
@@ -25,18 +25,18 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 	}{
 		{
 			"well",
-			StreamObservation{Actual: stored(admin.Shard{NextOffset: 3}), Replicas: 1},
+			StreamObservation{Actual: postgresStream(admin.Shard{NextOffset: 3}), Replicas: 1},
 			"True/Serving True/AsExpected True/Applied True/Placed True/AsExpected True/AsExpected",
 		},
 		{
 			"away",
-			StreamObservation{Actual: stored(away), Replicas: 1},
+			StreamObservation{Actual: postgresStream(away), Replicas: 1},
 			"False/DatabaseUnreachable True/AsExpected True/Applied True/Placed False/DatabaseUnreachable True/AsExpected",
 		},
 		{
 			"the Secret is gone",
 			StreamObservation{
-				Actual: stored(admin.Shard{}), Replicas: 1, Settings: &StreamProblem{Reason: v1alpha1.ReasonSecretNotFound, Message: "m"},
+				Actual: postgresStream(admin.Shard{}), Replicas: 1, Settings: &StreamProblem{Reason: v1alpha1.ReasonSecretNotFound, Message: "m"},
 			},
 			"True/Serving True/AsExpected False/SecretNotFound True/Placed True/AsExpected True/AsExpected",
 		},
@@ -47,7 +47,7 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 		},
 	} {
 		tc.o.Now = streamNow
-		s := aStream()
+		s := newStream()
 		s.Spec.Durability = v1alpha1.DurabilityPostgres
 		var got, types []string
 		for _, c := range StreamConditions(s, tc.o) {
@@ -71,21 +71,21 @@ func TestConditionsOfAStreamInADatabase(t *testing.T) {
 }
 
 // If a rotated password does not work, brokers keep using the previous one and the condition reports it.
-func TestWhatBrokersNoteOfADatabaseIsSaid(t *testing.T) {
-	s := aStream()
+func TestDatabaseNoteIsReported(t *testing.T) {
+	s := newStream()
 	s.Spec.Durability = v1alpha1.DurabilityPostgres
-	for _, c := range StreamConditions(s, StreamObservation{Now: streamNow, Actual: stored(admin.Shard{Note: "what the file says now cannot be used"})}) {
+	for _, c := range StreamConditions(s, StreamObservation{Now: streamNow, Actual: postgresStream(admin.Shard{Note: "what the file says now cannot be used"})}) {
 		if c.Type == v1alpha1.ConditionDatabaseReachable && (c.Status != "True" || c.Message != "what the file says now cannot be used") {
 			t.Errorf("got %+v", c)
 		}
 	}
 }
 
-func TestAStreamInADatabaseIsServedWithoutALeader(t *testing.T) {
-	s := aStream()
+func TestPostgresStreamNeedsNoLeader(t *testing.T) {
+	s := newStream()
 	s.Spec.Durability = v1alpha1.DurabilityPostgres
 	for errText, led := range map[string]int32{"": 1, "away": 0} {
-		got := Stream(s, StreamObservation{Now: streamNow, Actual: stored(admin.Shard{Error: errText}), Replicas: 1})
+		got := Stream(s, StreamObservation{Now: streamNow, Actual: postgresStream(admin.Shard{Error: errText}), Replicas: 1})
 		if got.ShardSummary.Led != led || got.ReplicationFactor != 0 {
 			t.Errorf("%q: got %+v", errText, got.ShardSummary)
 		}

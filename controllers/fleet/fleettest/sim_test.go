@@ -62,7 +62,7 @@ func brokerOf(t *testing.T, s *Sim, node string) admin.ClusterBroker {
 	return admin.ClusterBroker{}
 }
 
-func TestAClusterFormsAndLivesThroughARoll(t *testing.T) {
+func TestClusterBootstrapsAndSurvivesRollout(t *testing.T) {
 	s := started(t, 3)
 	id := s.ID()
 	for i := range 3 {
@@ -118,7 +118,7 @@ func TestDrainTakesStepsAndRemoveWaitsForIt(t *testing.T) {
 	}
 }
 
-func TestADrainWithNobodyToTakeOverIsStuck(t *testing.T) {
+func TestDrainWithoutTargetIsStuck(t *testing.T) {
 	s := started(t, 3)
 	if err := s.DrainBroker(t.Context(), "metrics-2", "r"); err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestADrainWithNobodyToTakeOverIsStuck(t *testing.T) {
 }
 
 // Quorum loss must be reported and never resolved by bootstrapping a new cluster.
-func TestALostMajorityIsToldAndForgetsNothing(t *testing.T) {
+func TestQuorumLossIsReportedAndKeepsState(t *testing.T) {
 	s := started(t, 3)
 	id := s.ID()
 	s.Stop("metrics-0")
@@ -162,7 +162,7 @@ func TestALostMajorityIsToldAndForgetsNothing(t *testing.T) {
 	}
 }
 
-func TestALostClusterIsFoundedAgainOnlyByWhoMay(t *testing.T) {
+func TestLostClusterBootstrapsOnlyIfAllowed(t *testing.T) {
 	s := started(t, 1)
 	old := s.ID()
 	s.Stop("metrics-0")
@@ -214,7 +214,7 @@ func TestInjectedFaults(t *testing.T) {
 	}
 }
 
-func TestLeadersGoWhereTheyAreSent(t *testing.T) {
+func TestLeadershipTransfer(t *testing.T) {
 	s := started(t, 3)
 	g := s.Peek().Groups[2]
 	to := g.Target[1]

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func TestStreamsAreMadeChangedAndRemovedByWhoOwnsThem(t *testing.T) {
+func TestStreamChangesRequireOwner(t *testing.T) {
 	s := started(t, 3)
 	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "orders"}
 	mine := admin.Owner{Namespace: "team", Name: "orders", UID: "1"}
@@ -42,7 +42,7 @@ func TestStreamsAreMadeChangedAndRemovedByWhoOwnsThem(t *testing.T) {
 	}
 }
 
-func TestShardsOfOneOwnerLeaveABrokerThatDrains(t *testing.T) {
+func TestDrainMovesUnreplicatedShards(t *testing.T) {
 	s := started(t, 3)
 	name := admin.Name{Tenant: "team", Namespace: "default", Stream: "logs"}
 	if _, err := s.Make(admin.StreamSpec{Name: name, Shards: 3}); err != nil {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-func TestAWorldIsDialedLikeAFleet(t *testing.T) {
+func TestWorldIsDialedLikeFleet(t *testing.T) {
 	w := NewWorld()
 	if _, err := w.Dial(t.Context(), fleet.Target{Broker: metrics, Pods: fleet.PodNames("metrics", 1)}); err == nil {
 		t.Error("a target without a certificate was taken")

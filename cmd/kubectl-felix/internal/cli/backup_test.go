@@ -11,7 +11,7 @@ import (
 )
 
 // configureBackup sets spec.backup and completes every Job with result.
-func (w *world) configureBackup(result batchv1.JobConditionType) {
+func (w *testEnv) configureBackup(result batchv1.JobConditionType) {
 	b := broker()
 	b.Spec.Backup = &v1alpha1.Backup{Schedule: "@daily", Destination: v1alpha1.BackupLocation{URL: "s3://bucket"}}
 	w.put(b, desired.BackupCronJob(b))
@@ -19,7 +19,7 @@ func (w *world) configureBackup(result batchv1.JobConditionType) {
 }
 
 func TestBackupReportsFailures(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.configureBackup(batchv1.JobFailed)
 	w.fails("the backup failed (BackoffLimitExceeded): Job felix-backup-", "backup")
 	w.ok("backup", "--no-wait")

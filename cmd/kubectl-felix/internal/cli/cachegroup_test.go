@@ -33,7 +33,7 @@ func groupOnDemo(verb string, args ...string) []string {
 }
 
 func TestSubPassesGroupAndTimeFlags(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.serveClients()
 	w.ok(onDemo("pub", "one", "two")...)
 	for _, c := range []struct {
@@ -51,7 +51,7 @@ func TestSubPassesGroupAndTimeFlags(t *testing.T) {
 }
 
 func TestGroupCommands(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.serveClients()
 	w.ok(onDemo("pub", "one", "two")...)
 	w.ok(groupOnDemo("create", "g", "--", "--from", "latest")...)
@@ -73,7 +73,7 @@ func TestGroupCommands(t *testing.T) {
 }
 
 func TestGroupList(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Brokers.SetGroups(admin.ConsumerGroupList{MissingShards: 1, Groups: []admin.ConsumerGroup{{
 		Name: admin.Name{Tenant: "shop", Namespace: "default", Stream: "orders"}, Group: "billing\x1b[2J", Lag: 7, InFlight: 2, DeadLetters: 1,
 	}}})
@@ -84,7 +84,7 @@ func TestGroupList(t *testing.T) {
 }
 
 func TestCacheCommands(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.serveClients()
 	w.put(sessions())
 	w.ok("cache", "put", "sessions", "a", "online", "--", "--ttl", "1h")
@@ -110,7 +110,7 @@ func TestCacheCommands(t *testing.T) {
 }
 
 func TestCachePodGetsLiteralKeyAndValueOnStdin(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.put(sessions())
 	w.OnPod = func(p *corev1.Pod) {
 		if c := p.Spec.Containers[0]; !c.Stdin || !slices.Equal(c.Args, []string{"cache", "put", "default/sessions", "$$(FELIX_ADDR)"}) {
@@ -125,7 +125,7 @@ func TestCachePodGetsLiteralKeyAndValueOnStdin(t *testing.T) {
 }
 
 func TestStatusAndStreamsShowCaches(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.put(sessions())
 	for _, command := range []string{"status", "streams"} {
 		if out := strings.Join(strings.Fields(w.ok(command)), " "); !strings.Contains(out, "sessions False Durable 2") || !strings.Contains(out, "NoLeader") {

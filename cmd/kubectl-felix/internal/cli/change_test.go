@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/decide"
 )
 
-func (w *world) broker() *v1alpha1.FelixBroker {
+func (w *testEnv) broker() *v1alpha1.FelixBroker {
 	w.t.Helper()
 	var b v1alpha1.FelixBroker
 	if !w.Object("felixbrokers", "felix", &b) {
@@ -19,7 +19,7 @@ func (w *world) broker() *v1alpha1.FelixBroker {
 }
 
 func TestStates(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	for _, step := range []struct {
 		verb, says string
 		state      v1alpha1.State
@@ -41,7 +41,7 @@ func TestStates(t *testing.T) {
 }
 
 func TestRestart(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	b := broker()
 	for n := range int32(3) {
 		p := pod(b, n, true)
@@ -58,7 +58,7 @@ func TestRestart(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("the operator would revert the drain of felix-2", "drain", "felix-2")
 	w.fails("felix-9 is not a broker of shop/felix", "drain", "felix-9")
 	out := w.ok("drain", "felix-2", "--pause")
@@ -77,7 +77,7 @@ func TestDrain(t *testing.T) {
 }
 
 func TestTransferLeader(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	if out := w.ok("transfer-leader", "0", "--to", "felix-2"); out != "group 0: leadership transferred from felix-1 to felix-2\n" {
 		t.Errorf("one group: %q", out)
 	}
@@ -94,7 +94,7 @@ func TestTransferLeader(t *testing.T) {
 }
 
 func TestHibernateWaitsForPods(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("hibernation did not finish within --timeout", "hibernate", "--wait", "--timeout", "100ms")
 	b := w.broker()
 	b.Status.Replicas = 0
@@ -105,7 +105,7 @@ func TestHibernateWaitsForPods(t *testing.T) {
 }
 
 func TestCommandsUseAutoscaledReplicaCount(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	b := broker()
 	b.Spec.Replicas, b.Spec.Autoscaling = new(int32(5)), &v1alpha1.Autoscaling{Mode: v1alpha1.AutoscalingInternal}
 	w.put(b)

@@ -20,7 +20,7 @@ func kubelet(status int32) func(*corev1.Pod) {
 }
 
 func TestSub(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	var made *corev1.Pod
 	w.OnPod = func(p *corev1.Pod) {
 		kubelet(0)(p)
@@ -49,7 +49,7 @@ func TestSub(t *testing.T) {
 }
 
 func TestPub(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.OnPod = kubelet(0)
 	w.SetLog("felix-pub-1", "published 2 records\n")
 	w.SetLog("felix-pub-2", "published 1 record\n")
@@ -71,8 +71,8 @@ func TestPub(t *testing.T) {
 	}
 }
 
-func TestAPodThatCannotStart(t *testing.T) {
-	w := newWorld(t)
+func TestClientPodFailsToStart(t *testing.T) {
+	w := newTestEnv(t)
 	w.OnPod = func(p *corev1.Pod) {
 		p.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: "no such image"}}}}
 	}
@@ -83,7 +83,7 @@ func TestAPodThatCannotStart(t *testing.T) {
 }
 
 func TestForbiddenNamesAccount(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.OnPod = func(p *corev1.Pod) {
 		kubelet(1)(p)
 		p.Status.ContainerStatuses[0].State.Terminated.Message = "felix: forbidden: stream.publish is not granted\n"
@@ -103,7 +103,7 @@ func TestClientPodUsesBrokerPlatformSettings(t *testing.T) {
 
 func TestPubKeepsEmptyLastRecord(t *testing.T) {
 	for last, want := range map[string]bool{"": true, "two": false} {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		w.OnPod = func(p *corev1.Pod) {
 			if args := p.Spec.Containers[0].Args; slices.Contains(args, "--exact") != want {
 				t.Errorf("last record %q: got arguments %q", last, args)

@@ -18,11 +18,11 @@ import (
 func TestConsoleForwardsToBrokers(t *testing.T) {
 	for _, account := range []string{"", "viewer"} {
 		t.Run("account="+account, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestEnv(t)
 			w.Brokers.Allow("viewer")
 			w.Brokers.Refuse("felix-0")
 			output, stdout := io.Pipe()
-			command := w.begin(nil, stdout, "console", "felix", "--no-browser", "--account", account)
+			command := w.start(nil, stdout, "console", "felix", "--no-browser", "--account", account)
 			link, err := bufio.NewReader(output).ReadString('\n')
 			if err != nil {
 				t.Fatal(err)
@@ -33,7 +33,7 @@ func TestConsoleForwardsToBrokers(t *testing.T) {
 				t.Errorf("streams: %v, %v", streams, err)
 			}
 			command.stop(nil)
-			if status := command.ends(t); status != 0 {
+			if status := command.wait(t); status != 0 {
 				t.Errorf("status %d: %s", status, command.stderr)
 			}
 			needs, _ := documented(t, "console")
@@ -49,7 +49,7 @@ func TestConsoleForwardsToBrokers(t *testing.T) {
 func TestConsoleReportsMissingPermissions(t *testing.T) {
 	needs, _ := documented(t, "console")
 	for _, permission := range needs {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		w.Deny(permission)
 		w.fails("missing permission to "+permission, "console", "felix", "--no-browser")
 	}

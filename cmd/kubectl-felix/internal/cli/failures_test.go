@@ -18,8 +18,8 @@ import (
 )
 
 // A stopped operator leaves a stale status.
-func TestTheOperatorDoesNotRun(t *testing.T) {
-	w := newWorld(t)
+func TestStoppedOperatorIsReported(t *testing.T) {
+	w := newTestEnv(t)
 	w.put(pod(broker(), 1, false), pod(broker(), 2, false))
 	if out := w.ok("status"); !strings.Contains(out, "3 of 3 brokers ready, version 1.2.0, in 3 zones\nwarning: 1 pod is ready, so the status is stale; the operator is lagging or not running") {
 		t.Errorf("status:\n%s", out)
@@ -32,21 +32,21 @@ func TestTheOperatorDoesNotRun(t *testing.T) {
 		t.Errorf("status:\n%s", out)
 	}
 	for _, args := range [][]string{{"pause"}, {"resume"}, {"restart"}, {"hibernate"}, {"wake"}} {
-		r := w.runNoticing(50*time.Millisecond, args...)
+		r := w.runWithOperatorTimeout(50*time.Millisecond, args...)
 		if r.status != 0 || !strings.Contains(r.stderr, "the operator did not observe the change within 50ms, so it is still pending. Check that the operator is running") {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
 	b.Status.ObservedGeneration = 5
 	w.put(b)
-	if r := w.runNoticing(time.Minute, "pause"); r.status != 0 || r.stderr != "" {
+	if r := w.runWithOperatorTimeout(time.Minute, "pause"); r.status != 0 || r.stderr != "" {
 		t.Errorf("pause: %+v", r)
 	}
 }
 
 // A brief API server outage does not end a wait, and an unreachable API server is reported once.
-func TestTheAPIServerIsAway(t *testing.T) {
-	w := working(t, nil)
+func TestAPIServerOutage(t *testing.T) {
+	w := newWorkingEnv(t, nil)
 	var gets atomic.Int32
 	w.Intercept = func(rw http.ResponseWriter, _ *http.Request, permission, _ string) bool {
 		if permission != "get felixbrokers" || gets.Add(1) != 3 { // the gets are: selecting the broker, the operator's acknowledgement, the first poll of the restart
@@ -81,8 +81,8 @@ func TestTheAPIServerIsAway(t *testing.T) {
 }
 
 // An unresponsive broker does not delay the status that the others report.
-func TestABrokerSaysNothing(t *testing.T) {
-	w := newWorld(t)
+func TestStatusWithUnresponsiveBroker(t *testing.T) {
+	w := newTestEnv(t)
 	w.Brokers.Hang("felix-0")
 	c := cluster()
 	c.Brokers[0].Up, c.Brokers[0].Trouble = false, "no answer"
@@ -126,8 +126,8 @@ func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
 }
 
 // An unresponsive relay does not hide the others.
-func TestARelaySaysNothing(t *testing.T) {
-	w := newWorld(t)
+func TestUnresponsiveRelayDoesNotHideOthers(t *testing.T) {
+	w := newTestEnv(t)
 	b := broker()
 	relays(b)
 	w.put(b)
@@ -143,8 +143,8 @@ func TestARelaySaysNothing(t *testing.T) {
 }
 
 // A broker whose pod is unscheduled is reported, not omitted.
-func TestTopOfAPodThatWaits(t *testing.T) {
-	w := newWorld(t)
+func TestTopReportsPendingPod(t *testing.T) {
+	w := newTestEnv(t)
 	w.put(pod(broker(), 2, false))
 	out := w.ok("top", "--once", "--interval", "100ms")
 	if !strings.Contains(out, "felix-1") || !strings.Contains(out, "felix-2: Pending: no node has its volume") {
@@ -155,8 +155,8 @@ func TestTopOfAPodThatWaits(t *testing.T) {
 }
 
 // The command reports why a client pod is pending, and why it terminated.
-func TestWhatKeepsAClientsPod(t *testing.T) {
-	w := newWorld(t)
+func TestClientPodProblemsAreReported(t *testing.T) {
+	w := newTestEnv(t)
 	var looks atomic.Int32
 	w.OnPod = func(p *corev1.Pod) {
 		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: "Unschedulable", Message: "0/3 nodes are available"}}
@@ -178,7 +178,7 @@ func TestWhatKeepsAClientsPod(t *testing.T) {
 }
 
 func TestCompletion(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	for _, c := range []struct{ args, want string }{
 		{"status|", "felix\n:4\n"},
 		{"sub|", "images\norders\n:4\n"},

@@ -7,14 +7,14 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func (w *world) awaitsFinalization() {
+func (w *testEnv) awaitsFinalization() {
 	c := cluster()
 	c.Format = &admin.FormatVersions{Finalized: 6, Supported: 7}
 	w.Brokers.Set(c, nil, nil)
 }
 
 func TestFinalize(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("runs a release without finalization", "finalize")
 	w.awaitsFinalization()
 	if out := w.ok("status"); !strings.Contains(out, "format version: 6 finalized, 7 supported") {

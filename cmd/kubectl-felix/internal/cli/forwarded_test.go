@@ -22,7 +22,7 @@ import (
 )
 
 // serveClients puts a development broker behind the pods' client port.
-func (w *world) serveClients() {
+func (w *testEnv) serveClients() {
 	t := w.t
 	t.Helper()
 	testkit.Must(t, pki.CreateCA(w.file("ca"), time.Now()))
@@ -55,7 +55,7 @@ func onDemo(verb string, args ...string) []string {
 }
 
 func TestPubAndSubThroughPortForward(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.serveClients()
 	w.ok(onDemo("pub", "one", "--", "--key", "k", "--idempotent")...)
 	if r := w.runWith("two\nthree\n", onDemo("pub")...); r.status != 0 || !strings.HasPrefix(r.stderr, "published 2 records") {
@@ -71,7 +71,7 @@ func TestPubAndSubThroughPortForward(t *testing.T) {
 	w.fails("invalid --via", onDemo("sub", "--via", "udp")...)
 
 	read, write := io.Pipe()
-	b := w.begin(strings.NewReader(""), write, onDemo("sub", "--from", "earliest")...)
+	b := w.start(strings.NewReader(""), write, onDemo("sub", "--from", "earliest")...)
 	_, err := read.Read(make([]byte, 1))
 	testkit.Must(t, err)
 	b.stop(errStdoutClosed)
@@ -95,7 +95,7 @@ func TestFallsBackToClientPod(t *testing.T) {
 		"connection flag":    {args: []string{"--", "--tenant=other"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := working(t, nil)
+			w := newWorkingEnv(t, nil)
 			if c.deny != "" || c.args != nil {
 				w.serveClients()
 				w.Deny(c.deny)

@@ -32,7 +32,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 // testEnv is a namespace with a three-broker FelixBroker, and a kubeconfig for it.
-type world struct {
+type testEnv struct {
 	*kubetest.Server
 	t     *testing.T
 	dir   string
@@ -40,19 +40,19 @@ type world struct {
 }
 
 // suffix returns a unique suffix for a pod that a command creates.
-func (w *world) suffix() string {
+func (w *testEnv) suffix() string {
 	w.named++
 	return strconv.Itoa(w.named)
 }
 
-func newWorld(t *testing.T) *world {
+func newTestEnv(t *testing.T) *testEnv {
 	t.Helper()
 	s, err := kubetest.New()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Close)
-	w := &world{Server: s, t: t, dir: t.TempDir()}
+	w := &testEnv{Server: s, t: t, dir: t.TempDir()}
 	config := fmt.Sprintf(`{"apiVersion":"v1","kind":"Config","current-context":"c","clusters":[{"name":"c","cluster":{"server":%q}}],`+
 		`"contexts":[{"name":"c","context":{"cluster":"c","user":"u","namespace":"shop"}}],"users":[{"name":"u","user":{}}]}`, s.URL())
 	if err := os.WriteFile(w.file("kubeconfig"), []byte(config), 0o600); err != nil {
@@ -86,9 +86,9 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func (w *world) file(name string) string { return filepath.Join(w.dir, name) }
+func (w *testEnv) file(name string) string { return filepath.Join(w.dir, name) }
 
-func (w *world) put(objects ...any) {
+func (w *testEnv) put(objects ...any) {
 	w.t.Helper()
 	for _, o := range objects {
 		if err := w.Put(o); err != nil {
@@ -103,20 +103,20 @@ type result struct {
 	stdout, stderr string
 }
 
-func (w *world) run(args ...string) result { return w.runWith("", args...) }
+func (w *testEnv) run(args ...string) result { return w.runWith("", args...) }
 
-func (w *world) runWith(stdin string, args ...string) result {
+func (w *testEnv) runWith(stdin string, args ...string) result {
 	w.t.Helper()
 	return w.runAs(stdin, defaultObserveTimeout, args...)
 }
 
 // runWithOperatorTimeout runs a command with a shorter wait for the operator.
-func (w *world) runNoticing(notice time.Duration, args ...string) result {
+func (w *testEnv) runWithOperatorTimeout(notice time.Duration, args ...string) result {
 	w.t.Helper()
 	return w.runAs("", notice, args...)
 }
 
-func (w *world) runAs(stdin string, notice time.Duration, args ...string) result {
+func (w *testEnv) runAs(stdin string, notice time.Duration, args ...string) result {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -130,7 +130,7 @@ func (w *world) runAs(stdin string, notice time.Duration, args ...string) result
 }
 
 // ok runs a command that must succeed, and returns its output.
-func (w *world) ok(args ...string) string {
+func (w *testEnv) ok(args ...string) string {
 	w.t.Helper()
 	r := w.run(args...)
 	if r.status != 0 {
@@ -140,7 +140,7 @@ func (w *world) ok(args ...string) string {
 }
 
 // fails runs a command that must fail with an error that contains text.
-func (w *world) fails(text string, args ...string) result {
+func (w *testEnv) fails(text string, args ...string) result {
 	w.t.Helper()
 	r := w.run(args...)
 	if r.status == 0 || !strings.Contains(r.stderr, text) {

@@ -25,15 +25,15 @@ func running(p *corev1.Pod) {
 }
 
 // runningCommand is a command that runs in the background.
-type begun struct {
+type runningCommand struct {
 	stop   context.CancelCauseFunc
 	stderr *bytes.Buffer
 	status chan int
 }
 
-func (w *world) begin(stdin io.Reader, stdout io.Writer, args ...string) *begun {
+func (w *testEnv) start(stdin io.Reader, stdout io.Writer, args ...string) *runningCommand {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	b := &begun{stop: cancel, stderr: &bytes.Buffer{}, status: make(chan int, 1)}
+	b := &runningCommand{stop: cancel, stderr: &bytes.Buffer{}, status: make(chan int, 1)}
 	env := Env{
 		Stdin: stdin, Stdout: stdout, Stderr: b.stderr, Getenv: func(string) string { return "" },
 		Now: func() time.Time { return now }, Suffix: w.suffix, Version: "test", ObserveTimeout: defaultObserveTimeout,
@@ -47,7 +47,7 @@ func (w *world) begin(stdin io.Reader, stdout io.Writer, args ...string) *begun 
 }
 
 // wait waits for the command to exit and returns its status.
-func (b *begun) ends(t *testing.T) int {
+func (b *runningCommand) wait(t *testing.T) int {
 	t.Helper()
 	select {
 	case status := <-b.status:
@@ -58,7 +58,7 @@ func (b *begun) ends(t *testing.T) int {
 	}
 }
 
-func (w *world) deleted(pod string) {
+func (w *testEnv) deleted(pod string) {
 	w.t.Helper()
 	if changed := w.Changed(); !slices.Contains(changed, "delete pods/"+pod) {
 		w.t.Errorf("pod %s is left: %v", pod, changed)
@@ -69,7 +69,7 @@ func (w *world) deleted(pod string) {
 func TestSubIsInterrupted(t *testing.T) {
 	for name, gone := range map[string]bool{"by a signal": false, "by its reader": true} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestEnv(t)
 			w.OnPod = running
 			reads := make(chan struct{}, 1)
 			w.Intercept = func(rw http.ResponseWriter, r *http.Request, permission, _ string) bool {
@@ -86,12 +86,12 @@ func TestSubIsInterrupted(t *testing.T) {
 			if gone {
 				out = &pipeWriter{w: writer(func([]byte) (int, error) { return 0, &os.PathError{Op: "write", Err: syscall.EPIPE} })}
 			}
-			b := w.begin(strings.NewReader(""), out, "sub", "--via=pod", "orders")
+			b := w.start(strings.NewReader(""), out, "sub", "--via=pod", "orders")
 			<-reads
 			if !gone {
 				b.stop(nil)
 			}
-			if status := b.ends(t); status != 0 || b.stderr.String() != "" {
+			if status := b.wait(t); status != 0 || b.stderr.String() != "" {
 				t.Errorf("status %d, %s", status, b.stderr)
 			}
 			w.deleted("felix-sub-1")
@@ -105,16 +105,16 @@ func (w writer) Write(b []byte) (int, error) { return w(b) }
 
 // An interrupted pub discards unsent input and deletes its pod.
 func TestPubIsInterrupted(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.OnPod = running
 	in, typed := io.Pipe()
 	defer in.Close()
-	b := w.begin(in, io.Discard, "pub", "--via=pod", "orders")
+	b := w.start(in, io.Discard, "pub", "--via=pod", "orders")
 	if _, err := io.WriteString(typed, "half a record"); err != nil { // returns once the command is reading
 		t.Fatal(err)
 	}
 	b.stop(nil)
-	if status := b.ends(t); status != 1 || !strings.Contains(b.stderr.String(), "interrupted") {
+	if status := b.wait(t); status != 1 || !strings.Contains(b.stderr.String(), "interrupted") {
 		t.Errorf("status %d, %s", status, b.stderr)
 	}
 	_ = typed.Close()
@@ -122,10 +122,10 @@ func TestPubIsInterrupted(t *testing.T) {
 }
 
 // The pod is deleted even if the command is interrupted before the create response arrives, or the response is lost.
-func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
-	w := newWorld(t)
+func TestInterruptedPodCreationDeletesPod(t *testing.T) {
+	w := newTestEnv(t)
 	w.OnPod = running
-	var b *begun
+	var b *runningCommand
 	started := make(chan struct{})
 	w.Intercept = func(_ http.ResponseWriter, _ *http.Request, permission, _ string) bool {
 		if permission == "create pods" {
@@ -134,9 +134,9 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 		}
 		return false
 	}
-	b = w.begin(strings.NewReader(""), io.Discard, "sub", "--via=pod", "orders")
+	b = w.start(strings.NewReader(""), io.Discard, "sub", "--via=pod", "orders")
 	close(started)
-	b.ends(t)
+	b.wait(t)
 	w.deleted("felix-sub-1")
 
 	w.put(&corev1.Pod{TypeMeta: pod(broker(), 0, true).TypeMeta, ObjectMeta: pod(broker(), 0, true).ObjectMeta})
@@ -155,18 +155,18 @@ func TestTheMakingOfAPodIsInterrupted(t *testing.T) {
 }
 
 // Ctrl-C interrupts the confirmation prompt.
-func TestTheConfirmationIsInterrupted(t *testing.T) {
-	w := newWorld(t)
-	w.lost(true, []int32{2}, nil)
+func TestConfirmationIsInterrupted(t *testing.T) {
+	w := newTestEnv(t)
+	w.loseBrokers(true, []int32{2}, nil)
 	in, typed := io.Pipe()
 	asked := make(chan struct{})
-	b := w.begin(reader(func(p []byte) (int, error) {
+	b := w.start(reader(func(p []byte) (int, error) {
 		close(asked)
 		return in.Read(p)
 	}), io.Discard, "recover", "--give-up", "felix-2")
 	<-asked
 	b.stop(nil)
-	if status := b.ends(t); status != 1 || !strings.Contains(b.stderr.String(), "interrupted") || len(w.Changed()) > 0 {
+	if status := b.wait(t); status != 1 || !strings.Contains(b.stderr.String(), "interrupted") || len(w.Changed()) > 0 {
 		t.Errorf("status %d, %s, changed %v", status, b.stderr, w.Changed())
 	}
 	_ = typed.Close()
@@ -177,20 +177,20 @@ type reader func([]byte) (int, error)
 func (r reader) Read(b []byte) (int, error) { return r(b) }
 
 // An interrupted command reports that its operation continues or is incomplete.
-func TestHalfDone(t *testing.T) {
-	w := newWorld(t)
+func TestInterruptReportsIncompleteOperation(t *testing.T) {
+	w := newTestEnv(t)
 	w.Brokers.KeepDraining()
 	out := &bytes.Buffer{}
-	b := w.begin(strings.NewReader(""), out, "drain", "felix-2", "--pause")
+	b := w.start(strings.NewReader(""), out, "drain", "felix-2", "--pause")
 	testkit.Eventually(w.t, "the command reaches the expected step", func() bool { return len(w.Brokers.Calls()) > 0 })
 	b.stop(nil)
-	if b.ends(t); !strings.Contains(b.stderr.String(), "interrupted\n  the drain ") ||
+	if b.wait(t); !strings.Contains(b.stderr.String(), "interrupted\n  the drain ") ||
 		!strings.Contains(b.stderr.String(), "continue in the background; to cancel it, run 'kubectl felix drain felix-2 --undo'") {
 		t.Errorf("drain: %s", b.stderr)
 	}
 
-	w = newWorld(t)
-	w.lost(false, nil, []int32{1, 2})
+	w = newTestEnv(t)
+	w.loseBrokers(false, nil, []int32{1, 2})
 	w.Intercept = func(rw http.ResponseWriter, _ *http.Request, permission, _ string) bool {
 		if permission == "delete persistentvolumeclaims" {
 			kubetest.Fail(rw, http.StatusConflict, "Conflict", "no")
@@ -205,7 +205,7 @@ func TestHalfDone(t *testing.T) {
 	}
 }
 
-func TestAPipeWithoutAReader(t *testing.T) {
+func TestBrokenPipeCancelsCommand(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	fails := errors.New("no room")
 	p := &pipeWriter{w: writer(func([]byte) (int, error) { return 0, fails }), stop: cancel}

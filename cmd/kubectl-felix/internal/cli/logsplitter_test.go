@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLastWords(t *testing.T) {
+func TestLogSplitterSeparatesFinalError(t *testing.T) {
 	for _, c := range []struct{ says, passed, held string }{
 		{"one|\ntw|o\n", "one\ntwo\n", ""},
 		{"one\nfelix: forbidden\n", "one\n", "felix: forbidden\n"},

@@ -41,52 +41,52 @@ func documented(t *testing.T, verb string) (needs, more []string) {
 
 // Each command uses only the permissions in docs/reference/kubectl.md. Without a required permission it fails and names
 // the permission. Without an optional one it succeeds.
-func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
+func TestCommandsUseDocumentedPermissions(t *testing.T) {
 	status, statusMore := documented(t, "status")
 	recovers, _ := documented(t, "recover")
 	for _, c := range []struct {
 		row  string
 		args []string
 		also []string // permissions that the row refers to
-		prep func(*world)
+		prep func(*testEnv)
 	}{
 		{row: "status", args: []string{"status", "felix"}},
 		{row: "streams", args: []string{"streams", "felix"}},
 		{row: "top", args: []string{"top", "felix", "--once", "--interval", "100ms"}},
 		{row: "logs", args: []string{"logs", "felix"}},
-		{row: "pub", args: onDemo("pub", "--via=port-forward", "x"), prep: (*world).serveClients},
-		{row: "sub", args: onDemo("sub", "--via=port-forward", "--to-end"), prep: (*world).serveClients},
+		{row: "pub", args: onDemo("pub", "--via=port-forward", "x"), prep: (*testEnv).serveClients},
+		{row: "sub", args: onDemo("sub", "--via=port-forward", "--to-end"), prep: (*testEnv).serveClients},
 		{row: "group list", args: []string{"group", "list", "felix"}},
-		{row: "group", args: groupOnDemo("create", "g"), prep: (*world).serveClients},
+		{row: "group", args: groupOnDemo("create", "g"), prep: (*testEnv).serveClients},
 		{row: "pub --via pod", args: []string{"pub", "--via=pod", "orders", "x"}},
 		{row: "sub --via pod", args: []string{"sub", "--via=pod", "orders"}},
 		{row: "restart", args: []string{"restart", "felix", "--wait"}},
 		{row: "drain", args: []string{"drain", "felix-2", "--pause"}},
 		{row: "transfer-leader", args: []string{"transfer-leader", "felix-0"}},
-		{row: "finalize", args: []string{"finalize"}, prep: (*world).awaitsFinalization},
+		{row: "finalize", args: []string{"finalize"}, prep: (*testEnv).awaitsFinalization},
 		{row: "pause", args: []string{"pause", "felix"}},
 		{row: "hibernate", args: []string{"hibernate", "felix"}},
 		{row: "recover", args: []string{"recover", "felix"}},
 		{
 			row: "recover --give-up", also: recovers, args: []string{"recover", "felix", "--give-up", "felix-2", "--confirm", "lose the volume of felix-2"},
-			prep: func(w *world) { w.lost(true, []int32{2}, nil) },
+			prep: func(w *testEnv) { w.loseBrokers(true, []int32{2}, nil) },
 		},
 		{
 			row: "recover --recreate", also: recovers, args: []string{"recover", "felix", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix"},
-			prep: func(w *world) { w.lost(false, []int32{1, 2}, nil) },
+			prep: func(w *testEnv) { w.loseBrokers(false, []int32{1, 2}, nil) },
 		},
 		{
 			row: "recover --survivor", also: recovers, args: []string{"recover", "felix", "--survivor", "felix-0", "--confirm", survivorPhrase},
-			prep: func(w *world) { w.decideRecovery(v1alpha1.OperationCompleted) },
+			prep: func(w *testEnv) { w.decideRecovery(v1alpha1.OperationCompleted) },
 		},
-		{row: "backup", args: []string{"backup", "felix"}, prep: func(w *world) { w.configureBackup(batchv1.JobComplete) }},
+		{row: "backup", args: []string{"backup", "felix"}, prep: func(w *testEnv) { w.configureBackup(batchv1.JobComplete) }},
 		{row: "report", args: []string{"report", "felix"}, also: slices.Concat(status, statusMore)},
 	} {
 		t.Run(c.row, func(t *testing.T) {
 			needs, more := documented(t, c.row)
 			all := slices.Concat(needs, more, c.also)
-			w := working(t, c.prep)
-			w.ok(w.writing(c.args)...)
+			w := newWorkingEnv(t, c.prep)
+			w.ok(w.withOutputFile(c.args)...)
 			for _, asked := range w.UsedPermissions() {
 				if !slices.Contains(all, asked) {
 					t.Errorf("it asks for %q, which docs/reference/kubectl.md does not say", asked)
@@ -98,9 +98,9 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 				}
 			}
 			for _, p := range needs {
-				w := working(t, c.prep)
+				w := newWorkingEnv(t, c.prep)
 				w.Deny(p)
-				r := w.run(w.writing(c.args)...)
+				r := w.run(w.withOutputFile(c.args)...)
 				verb, resource, _ := strings.Cut(p, " ")
 				if name := "missing permission to " + verb + " " + resource; !strings.Contains(r.stderr+r.stdout, name) {
 					t.Errorf("without %q it does not name it: %+v", p, r)
@@ -110,18 +110,18 @@ func TestEachVerbNeedsWhatIsDocumented(t *testing.T) {
 				return
 			}
 			for _, p := range more {
-				w := working(t, c.prep)
+				w := newWorkingEnv(t, c.prep)
 				w.Deny(p)
-				w.ok(w.writing(c.args)...)
+				w.ok(w.withOutputFile(c.args)...)
 			}
 		})
 	}
 }
 
 // newWorkingEnv returns an environment in which a command succeeds.
-func working(t *testing.T, prep func(*world)) *world {
+func newWorkingEnv(t *testing.T, prep func(*testEnv)) *testEnv {
 	t.Helper()
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.OnPod = kubelet(0)
 	for n := range int32(3) {
 		p := pod(broker(), n, true)
@@ -135,7 +135,7 @@ func working(t *testing.T, prep func(*world)) *world {
 }
 
 // withOutputFile adds the output file flag to a command that writes a file.
-func (w *world) writing(args []string) []string {
+func (w *testEnv) withOutputFile(args []string) []string {
 	switch {
 	case args[0] == "report":
 		return append(slices.Clone(args), "--to", w.file("report.tar.gz"))

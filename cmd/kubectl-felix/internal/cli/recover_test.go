@@ -13,7 +13,7 @@ import (
 )
 
 // loseBrokers marks brokers as down. Those in away keep their volumes, and those in gone lose them.
-func (w *world) lost(governed bool, away []int32, gone []int32) {
+func (w *testEnv) loseBrokers(governed bool, away []int32, gone []int32) {
 	w.t.Helper()
 	b, c := broker(), cluster()
 	b.Status.Conditions[0].Status, b.Status.Conditions[0].Reason = "False", "QuorumLost"
@@ -39,14 +39,14 @@ func (w *world) lost(governed bool, away []int32, gone []int32) {
 	}}, nil)
 }
 
-func TestRecoverSaysWhatBecameOfIt(t *testing.T) {
-	w := newWorld(t)
+func TestRecoverPrintsDiagnosis(t *testing.T) {
+	w := newTestEnv(t)
 	golden(t, "recover-whole.txt", w.ok("recover"))
-	w.lost(true, []int32{2}, nil)
+	w.loseBrokers(true, []int32{2}, nil)
 	golden(t, "recover-degraded.txt", w.ok("recover"))
-	w.lost(false, []int32{1, 2}, nil)
+	w.loseBrokers(false, []int32{1, 2}, nil)
 	golden(t, "recover-majority-away.txt", w.ok("recover"))
-	w.lost(false, nil, []int32{1, 2})
+	w.loseBrokers(false, nil, []int32{1, 2})
 	golden(t, "recover-majority-gone.txt", w.ok("recover"))
 	if changed := w.Changed(); len(changed) > 0 {
 		t.Errorf("looking has changed %v", changed)
@@ -55,11 +55,11 @@ func TestRecoverSaysWhatBecameOfIt(t *testing.T) {
 
 // Restoring only some volumes can leave each Raft group at a different point in time.
 func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	outputs := map[string]string{"help": w.ok("recover", "--help")}
-	w.lost(false, []int32{1, 2}, nil)
+	w.loseBrokers(false, []int32{1, 2}, nil)
 	outputs["majority down"] = w.ok("recover")
-	w.lost(false, nil, []int32{1, 2})
+	w.loseBrokers(false, nil, []int32{1, 2})
 	outputs["majority lost"] = w.ok("recover")
 	for name, out := range outputs {
 		for _, want := range []string{
@@ -76,9 +76,9 @@ func TestRecoverAdvisesRestoringAllVolumes(t *testing.T) {
 }
 
 func TestGiveUp(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("felix-2 is up", "recover", "--give-up", "felix-2")
-	w.lost(true, []int32{2}, nil)
+	w.loseBrokers(true, []int32{2}, nil)
 	r := w.runWith("yes\n", "recover", "--give-up", "felix-2")
 	if r.status == 0 || !strings.Contains(r.stderr, "shard shop/default/images#0, which only this broker stores") || len(w.Changed()) > 0 {
 		t.Fatalf("not confirmed: %+v, changed %v", r, w.Changed())
@@ -89,7 +89,7 @@ func TestGiveUp(t *testing.T) {
 	if got, want := w.Changed(), []string{"delete persistentvolumeclaims/data-felix-2", "delete pods/felix-2"}; !slices.Equal(got, want) {
 		t.Errorf("changed %v, want %v", got, want)
 	}
-	w.lost(true, []int32{1}, nil) // felix-2 is permanently lost
+	w.loseBrokers(true, []int32{1}, nil) // felix-2 is permanently lost
 	c := cluster()
 	for g := range c.Groups {
 		c.Groups[g].Members[1].Up, c.Groups[g].Members[2].Up = false, false
@@ -97,16 +97,16 @@ func TestGiveUp(t *testing.T) {
 	c.Brokers[1].Up = false
 	w.Brokers.Set(c, nil, nil)
 	w.fails("has no quorum without felix-1", "recover", "--give-up", "felix-1")
-	w.lost(false, []int32{1, 2}, nil)
+	w.loseBrokers(false, []int32{1, 2}, nil)
 	w.fails("has no quorum", "recover", "--give-up", "felix-1")
 }
 
 func TestRecreate(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
-	w.lost(true, []int32{2}, nil)
+	w.loseBrokers(true, []int32{2}, nil)
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
-	w.lost(false, nil, []int32{1, 2})
+	w.loseBrokers(false, nil, []int32{1, 2})
 	w.Brokers.SetUnreachable(true) // felix-0 is ready but no broker responds, so the quorum state is unknown
 	w.fails("--recreate requires confirmed quorum loss", "recover", "--recreate")
 	w.Brokers.SetUnreachable(false)
@@ -143,14 +143,14 @@ func TestRecreateWithOnlyCaches(t *testing.T) {
 		{"", "all entries of cache sessions (Durable, last reported size 1Ki)"},
 		{"list felixcaches", "all caches and their entries"},
 	} {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		for _, name := range []string{"orders", "images"} {
 			s := stream(name)
 			s.Spec.BrokerRef.Name = "other"
 			w.put(s)
 		}
 		w.put(sessions())
-		w.lost(false, []int32{1, 2}, nil)
+		w.loseBrokers(false, []int32{1, 2}, nil)
 		w.Deny(c.deny, "delete felixbrokers") // stop the command after the patch
 		r := w.run("recover", "felix", "--recreate", "--confirm", "lose all records of 0 streams of shop/felix", "--save", w.file("saved.yaml"))
 		if !strings.Contains(r.stderr, c.loss) {
@@ -163,9 +163,9 @@ func TestRecreateWithOnlyCaches(t *testing.T) {
 }
 
 // A user who cannot query the brokers cannot recreate them.
-func TestRecreateUnseen(t *testing.T) {
-	w := newWorld(t)
-	w.lost(false, nil, []int32{0, 1, 2})
+func TestRecreateRequiresAccessToBrokers(t *testing.T) {
+	w := newTestEnv(t)
+	w.loseBrokers(false, nil, []int32{0, 1, 2})
 	w.Deny("get secrets")
 	w.fails("it is not known whether", "recover", "--recreate")
 	w.Deny("list persistentvolumeclaims")
@@ -173,8 +173,8 @@ func TestRecreateUnseen(t *testing.T) {
 }
 
 func TestRecoverAgreesWithOperatorOnDeletedNodes(t *testing.T) {
-	w := newWorld(t)
-	w.lost(false, []int32{0, 1, 2}, nil)
+	w := newTestEnv(t)
+	w.loseBrokers(false, []int32{0, 1, 2}, nil)
 	b := w.broker()
 	for i := range b.Status.Brokers {
 		b.Status.Brokers[i].VolumeLost = "the volume is on node n, which no longer exists"
@@ -186,8 +186,8 @@ func TestRecoverAgreesWithOperatorOnDeletedNodes(t *testing.T) {
 }
 
 func TestPendingPVCIsNotLost(t *testing.T) {
-	w := newWorld(t)
-	w.lost(false, []int32{1, 2}, nil)
+	w := newTestEnv(t)
+	w.loseBrokers(false, []int32{1, 2}, nil)
 	for _, n := range []int32{1, 2} {
 		c := claim(broker(), n)
 		c.Status.Phase = corev1.ClaimPending
@@ -199,7 +199,7 @@ func TestPendingPVCIsNotLost(t *testing.T) {
 }
 
 func TestRecoverNamesLostStreams(t *testing.T) {
-	w, c := newWorld(t), cluster()
+	w, c := newTestEnv(t), cluster()
 	c.LostStreams = []string{"shop/default/images"}
 	w.Brokers.Set(c, nil, nil)
 	if out := w.ok("recover"); strings.Contains(out, "nothing to recover") || !strings.Contains(out, "stream shop/default/images: ") {
@@ -210,8 +210,8 @@ func TestRecoverNamesLostStreams(t *testing.T) {
 const survivorPhrase = "keep only the data of shop/felix-0"
 
 // decideRecovery records in advance the operator's result for the first request to recover from felix-0.
-func (w *world) decideRecovery(phase v1alpha1.OperationPhase) {
-	w.lost(false, []int32{1}, []int32{2})
+func (w *testEnv) decideRecovery(phase v1alpha1.OperationPhase) {
+	w.loseBrokers(false, []int32{1}, []int32{2})
 	b := w.broker()
 	b.Status.Recovery = &v1alpha1.RecoveryStatus{
 		Request:         v1alpha1.Recovery{ClusterID: b.Status.ClusterID, Survivor: "felix-0", Attempt: 1},
@@ -221,7 +221,7 @@ func (w *world) decideRecovery(phase v1alpha1.OperationPhase) {
 }
 
 func TestForcedRecoveryGuards(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.fails("requires confirmed quorum loss", "recover", "--survivor", "felix-0", "--confirm", survivorPhrase)
 	w.decideRecovery(v1alpha1.OperationFailed)
 	w.fails("is not a pod", "recover", "--survivor", "felix-9")

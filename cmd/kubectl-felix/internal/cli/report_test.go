@@ -22,7 +22,7 @@ import (
 const token = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJ4In0.c2lnbmF0dXJl"
 
 func TestReport(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.SetLog("felix-0", "started\nbearer "+token+"\npostgres://app:hunter22@db/felix\n")
 	w.Brokers.SetMetrics("felix_connections 3\n")
 	file := w.file("report.tar.gz")
@@ -62,7 +62,7 @@ func TestReport(t *testing.T) {
 }
 
 // reportText returns the concatenated files of a support bundle.
-func (w *world) reportText(t *testing.T) string {
+func (w *testEnv) reportText(t *testing.T) string {
 	t.Helper()
 	file := w.file("report.tar.gz")
 	w.ok("report", "--to", file)
@@ -83,7 +83,7 @@ func TestReportRedactsEveryPodTemplate(t *testing.T) {
 		spec := func(id string) *runtime.RawExtension {
 			return &runtime.RawExtension{Raw: []byte(strings.ReplaceAll(patch, "ID", id))}
 		}
-		w, b := newWorld(t), broker()
+		w, b := newTestEnv(t), broker()
 		b.Annotations = annotations("object")
 		b.Spec.PodTemplate = &v1alpha1.PodTemplate{Annotations: annotations("broker"), Spec: spec("broker")}
 		b.Spec.Backup = &v1alpha1.Backup{PodTemplate: &v1alpha1.JobPodTemplate{Annotations: annotations("backup"), Spec: spec("backup")}}
@@ -103,7 +103,7 @@ func TestReportRedactsEveryPodTemplate(t *testing.T) {
 }
 
 func TestReportIncludesCacheEvents(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.put(&corev1.Event{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Event"}, ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "e"},
 		InvolvedObject: corev1.ObjectReference{Kind: v1alpha1.CacheKind, Name: "sessions"}, Message: "created",
@@ -143,7 +143,7 @@ func untar(t *testing.T, file string) map[string]string {
 }
 
 func TestLogs(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.SetLog("felix-0", "a\nb\n")
 	w.SetLog("felix-1", "c\n")
 	if out := w.ok("logs"); out != "felix-0 a\nfelix-0 b\nfelix-1 c\n" {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestStatus(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	golden(t, "status.txt", w.ok("status"))
 	golden(t, "status-wide.txt", w.ok("status", "felix", "-o", "wide"))
 
@@ -29,7 +29,7 @@ func TestStatus(t *testing.T) {
 
 // With only get on the FelixBroker, status succeeds and lists the missing permissions.
 func TestStatusWithOnePermission(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Deny("list felixbrokers", "list pods", "list persistentvolumeclaims", "list felixstreams", "get secrets", "get configmaps", "create pods/portforward")
 	golden(t, "status-one-permission.txt", w.ok("status", "felix"))
 
@@ -41,8 +41,8 @@ func TestStatusWithOnePermission(t *testing.T) {
 	w.fails("missing permission to get felixbrokers.felix.dev felix in namespace shop", "status", "felix")
 }
 
-func TestStatusInTrouble(t *testing.T) {
-	w := newWorld(t)
+func TestStatusOfUnhealthyCluster(t *testing.T) {
+	w := newTestEnv(t)
 	b := broker()
 	b.Status.ReadyReplicas = 2
 	b.Status.Conditions[0].Status, b.Status.Conditions[0].Reason = "True", "Serving"
@@ -56,7 +56,7 @@ func TestStatusInTrouble(t *testing.T) {
 }
 
 func TestStatusWithoutBrokers(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Brokers.SetUnreachable(true)
 	out := w.ok("status")
 	if !strings.Contains(out, "groups, lag and disks: query the broker in pod felix-2:") || !strings.Contains(out, "connection refused") {
@@ -71,7 +71,7 @@ func TestStatusWithoutBrokers(t *testing.T) {
 
 // A ServiceAccount needs no Secret, and the brokers report the permissions that it lacks.
 func TestStatusAsAServiceAccount(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Deny("get secrets")
 	if out := w.ok("status", "--account", "watcher"); !strings.Contains(out, "the verb get or manage on the FelixBroker") {
 		t.Errorf("status:\n%s", out)
@@ -90,7 +90,7 @@ func relays(b *v1alpha1.FelixBroker) {
 
 // Relays form no cluster, so each reports its own status.
 func TestStatusOfRelays(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	b := broker()
 	relays(b)
 	w.put(b)
@@ -104,7 +104,7 @@ func TestStatusOfRelays(t *testing.T) {
 }
 
 func TestStreams(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	golden(t, "streams.txt", w.ok("streams", "felix"))
 	golden(t, "streams-wide.txt", w.ok("streams", "-o", "wide"))
 	if out := w.ok("streams", "other"); out != "no streams\n" {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTopOnce(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Brokers.SetMetrics("felix_connections 3\nfelix_stream_subscriptions{stream=\"shop/default/orders\"} 5\nfelix_subscriptions{state=\"live\"} 4\nfelix_subscriptions{state=\"behind\"} 1\n")
 	golden(t, "top.txt", w.ok("top", "--once", "--interval", "100ms"))
 	w.Deny("get secrets")
@@ -29,7 +29,7 @@ func TestTopOnce(t *testing.T) {
 	w.fails("--interval must be at least 100ms", "top", "--interval", "1ms")
 }
 
-func TestTheLiveTable(t *testing.T) {
+func TestLiveTable(t *testing.T) {
 	v := &liveModel{interval: time.Second, now: func() time.Time { return now }}
 	v.Update(tea.WindowSizeMsg{Width: 12, Height: 6})
 	if got := v.text(); !strings.Contains(got, "collecting") {

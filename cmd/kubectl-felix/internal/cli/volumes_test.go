@@ -12,13 +12,13 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func (w *world) terminateClaim(n int32) {
+func (w *testEnv) terminateClaim(n int32) {
 	c := claim(broker(), n)
 	c.DeletionTimestamp = new(metav1.Now())
 	w.put(c)
 }
 
-func (w *world) reclaim(volume string, policy corev1.PersistentVolumeReclaimPolicy) {
+func (w *testEnv) reclaim(volume string, policy corev1.PersistentVolumeReclaimPolicy) {
 	w.put(&corev1.PersistentVolume{
 		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolume"}, ObjectMeta: metav1.ObjectMeta{Name: volume},
 		Spec: corev1.PersistentVolumeSpec{PersistentVolumeReclaimPolicy: policy},
@@ -26,7 +26,7 @@ func (w *world) reclaim(volume string, policy corev1.PersistentVolumeReclaimPoli
 }
 
 // blocked sets the conditions with which the operator reports an operation that a PVC blocks.
-func (w *world) blocked(state v1alpha1.State, reason string) {
+func (w *testEnv) blocked(state v1alpha1.State, reason string) {
 	b := broker()
 	b.Spec.State, b.Status.Volumes = state, []v1alpha1.VolumeStatus{{Claim: "data-felix-7", Volume: "pv-7"}}
 	for _, kind := range []string{v1alpha1.ConditionProgressing, v1alpha1.ConditionStorageReady} {
@@ -37,7 +37,7 @@ func (w *world) blocked(state v1alpha1.State, reason string) {
 
 // The command checks the PVCs itself, because an older operator would stop the pods.
 func TestHibernateRefusesToDestroyVolumes(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.terminateClaim(1)
 	w.reclaim("pv-1", corev1.PersistentVolumeReclaimDelete)
 	if r := w.fails("data-felix-1", "hibernate", "--wait", "--timeout", "1s"); r.stdout != "" || len(w.Changed()) > 0 {
@@ -52,25 +52,25 @@ func TestHibernateRefusesToDestroyVolumes(t *testing.T) {
 }
 
 func TestHibernateUsesStatusWithoutAccessToPVCs(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.Deny("list persistentvolumeclaims")
 	w.blocked(v1alpha1.StateReconcile, v1alpha1.ReasonClaimTerminating)
 	w.fails("the operator's message", "hibernate")
 }
 
 func TestWakeFailsWhileRetainedVolumeHasNoPVC(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.blocked(v1alpha1.StateHibernated, v1alpha1.ReasonClaimMissing)
 	w.fails("the operator's message", "wake")
 }
 
 func TestRecoverExplainsHowToSaveVolumes(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.terminateClaim(0)
 	w.terminateClaim(2)
 	golden(t, "recover-terminating.txt", w.ok("recover"))
 
-	w = newWorld(t)
+	w = newTestEnv(t)
 	w.blocked(v1alpha1.StateHibernated, v1alpha1.ReasonClaimMissing)
 	if out := w.ok("recover"); !strings.Contains(out, "data-felix-7 (volume pv-7)") || strings.Contains(out, "volumes are retained") {
 		t.Errorf("with a missing PVC: %s", out)
@@ -78,7 +78,7 @@ func TestRecoverExplainsHowToSaveVolumes(t *testing.T) {
 }
 
 func TestRecoverReportsUnreadableShards(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	c := cluster()
 	c.Brokers[1].Facts = &admin.BrokerFacts{Shards: &admin.ShardHealth{Unreadable: 1, Problem: "shop/default/images shard 0: \x1b[2Jversion 9"}}
 	w.Brokers.Set(c, nil, nil)
@@ -89,8 +89,8 @@ func TestRecoverReportsUnreadableShards(t *testing.T) {
 
 // The operator blocks the deletion of a FelixBroker that must retain a terminating PVC.
 func TestRecreateReleasesTerminatingPVCs(t *testing.T) {
-	w := newWorld(t)
-	w.lost(false, []int32{1, 2}, nil)
+	w := newTestEnv(t)
+	w.loseBrokers(false, []int32{1, 2}, nil)
 	w.terminateClaim(0)
 	w.Deny("delete felixbrokers")
 	w.fails("missing permission", "recover", "--recreate", "--confirm", "lose all records of 2 streams of shop/felix", "--save", w.file("saved.yaml"))

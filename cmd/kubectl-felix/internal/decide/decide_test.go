@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-func fb() *v1alpha1.FelixBroker {
+func newBroker() *v1alpha1.FelixBroker {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "felix", Generation: 2}}
 	b.Spec.Storage = &v1alpha1.Storage{}
 	b.Status.ClusterID, b.Status.ObservedGeneration = "c", 2
@@ -24,8 +24,8 @@ func fb() *v1alpha1.FelixBroker {
 
 // newSnapshot builds a snapshot from one letter per broker: u (up), a (down) or g (volume lost). The cluster has a
 // leader if governed is set.
-func standing(brokers string, governed bool) *Snapshot {
-	s := &Snapshot{Broker: fb(), Queried: true, Cluster: &admin.ClusterStatus{}}
+func newSnapshot(brokers string, governed bool) *Snapshot {
+	s := &Snapshot{Broker: newBroker(), Queried: true, Cluster: &admin.ClusterStatus{}}
 	if governed {
 		s.Cluster.Leader = "node-of-felix-0"
 	}
@@ -51,54 +51,54 @@ func TestDiagnose(t *testing.T) {
 		s    func() *Snapshot
 		want Verdict
 	}{
-		{"all are up", func() *Snapshot { return standing("uuu", true) }, Healthy},
-		{"one is away", func() *Snapshot { return standing("uua", true) }, Degraded},
-		{"one is gone", func() *Snapshot { return standing("uug", true) }, Degraded},
-		{"two are away", func() *Snapshot { return standing("uaa", false) }, MajorityDown},
-		{"one is away and one is gone", func() *Snapshot { return standing("uag", false) }, MajorityDown},
-		{"two are gone", func() *Snapshot { return standing("ugg", false) }, MajorityLost},
+		{"all are up", func() *Snapshot { return newSnapshot("uuu", true) }, Healthy},
+		{"one is away", func() *Snapshot { return newSnapshot("uua", true) }, Degraded},
+		{"one is gone", func() *Snapshot { return newSnapshot("uug", true) }, Degraded},
+		{"two are away", func() *Snapshot { return newSnapshot("uaa", false) }, MajorityDown},
+		{"one is away and one is gone", func() *Snapshot { return newSnapshot("uag", false) }, MajorityDown},
+		{"two are gone", func() *Snapshot { return newSnapshot("ugg", false) }, MajorityLost},
 		{"two were made anew, empty", func() *Snapshot {
-			s := standing("uaa", false)
+			s := newSnapshot("uaa", false)
 			for i := range s.Claims {
 				s.Claims[i].CreationTimestamp = metav1.NewTime(time.Unix(2000, 0))
 				s.Cluster.Brokers[i].Joined = time.Unix(1000, 0)
 			}
 			return s
 		}, MajorityLost},
-		{"all are gone", func() *Snapshot { return standing("ggg", false) }, MajorityLost},
+		{"all are gone", func() *Snapshot { return newSnapshot("ggg", false) }, MajorityLost},
 		{"nobody was asked", func() *Snapshot {
-			s := standing("ggg", false)
+			s := newSnapshot("ggg", false)
 			s.Cluster, s.Queried = nil, false
 			return s
 		}, Unknown},
 		{"nobody answers, and a pod is ready", func() *Snapshot {
-			s := standing("ggg", false)
+			s := newSnapshot("ggg", false)
 			s.Cluster = nil
 			s.Pods = []corev1.Pod{{ObjectMeta: metav1.ObjectMeta{Name: "felix-0"}, Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}}}}
 			return s
 		}, Unknown},
 		{"nobody answers, and nobody could", func() *Snapshot {
-			s := standing("ggg", false)
+			s := newSnapshot("ggg", false)
 			s.Cluster = nil
 			return s
 		}, MajorityLost},
 		{"hibernated", func() *Snapshot {
-			s := standing("aaa", false)
+			s := newSnapshot("aaa", false)
 			s.Broker.Spec.State = v1alpha1.StateHibernated
 			return s
 		}, Stopped},
 		{"never founded", func() *Snapshot {
-			s := standing("aaa", false)
+			s := newSnapshot("aaa", false)
 			s.Cluster, s.Broker.Status.ClusterID = nil, ""
 			return s
 		}, NotBootstrapped},
 		{"in memory", func() *Snapshot {
-			s := standing("uaa", false)
+			s := newSnapshot("uaa", false)
 			s.Broker.Spec.Storage = nil
 			return s
 		}, MajorityLost},
 		{"relays", func() *Snapshot {
-			s := standing("aaa", false)
+			s := newSnapshot("aaa", false)
 			s.Broker.Spec.Upstream = &v1alpha1.Upstream{}
 			return s
 		}, Healthy},
@@ -117,8 +117,8 @@ func TestDiagnose(t *testing.T) {
 	}
 }
 
-func TestRecreateNeedsTwoWitnesses(t *testing.T) {
-	s := standing("ugg", false)
+func TestRecreateRequiresOperatorToConfirmQuorumLoss(t *testing.T) {
+	s := newSnapshot("ugg", false)
 	if _, err := PlanRecreate(s); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestRecreateNeedsTwoWitnesses(t *testing.T) {
 	if _, err := PlanRecreate(s); err == nil || !strings.Contains(err.Error(), "the operator reports") {
 		t.Errorf("the operator says that it serves: %v", err)
 	}
-	s = standing("ugg", false)
+	s = newSnapshot("ugg", false)
 	s.Streams = []v1alpha1.FelixStream{{ObjectMeta: metav1.ObjectMeta{Name: "db"}, Spec: v1alpha1.FelixStreamSpec{Durability: v1alpha1.DurabilityPostgres}}}
 	r, err := PlanRecreate(s)
 	if err != nil || !r.Unprotect || strings.Contains(strings.Join(r.Losses, "\n"), "stream db") {
@@ -140,7 +140,7 @@ func TestRecreateNeedsTwoWitnesses(t *testing.T) {
 }
 
 func TestGiveUp(t *testing.T) {
-	s := standing("uua", true)
+	s := newSnapshot("uua", true)
 	g, err := PlanGiveUp(s, "felix-2")
 	if err != nil || g.Claim != "data-felix-2" || g.ClaimUID != "u" || g.PodUID != "" || !strings.Contains(strings.Join(g.Losses, "\n"), "1 shards that only") {
 		t.Errorf("%+v, %v", g, err)
@@ -153,12 +153,12 @@ func TestGiveUp(t *testing.T) {
 		s   *Snapshot
 		pod string
 	}{
-		"it is up":                 {standing("uua", true), "felix-0"},
-		"no majority":              {standing("uaa", false), "felix-2"},
-		"a group needs it":         {standing("uaa", true), "felix-2"},
-		"not one of its pods":      {standing("uua", true), "other-2"},
-		"not a number":             {standing("uua", true), "felix-x"},
-		"no broker of the cluster": {standing("uua", true), "felix-7"},
+		"it is up":                 {newSnapshot("uua", true), "felix-0"},
+		"no majority":              {newSnapshot("uaa", false), "felix-2"},
+		"a group needs it":         {newSnapshot("uaa", true), "felix-2"},
+		"not one of its pods":      {newSnapshot("uua", true), "other-2"},
+		"not a number":             {newSnapshot("uua", true), "felix-x"},
+		"no broker of the cluster": {newSnapshot("uua", true), "felix-7"},
 	} {
 		if _, err := PlanGiveUp(c.s, c.pod); err == nil {
 			t.Errorf("%s: it would be given up", name)
@@ -168,7 +168,7 @@ func TestGiveUp(t *testing.T) {
 
 func TestDrain(t *testing.T) {
 	m := &admin.ClusterBroker{Node: "node-of-felix-2"}
-	b := fb()
+	b := newBroker()
 	if _, err := Drain(b, m, false); err == nil || !strings.Contains(err.Error(), "felix-2 is one of the 3 desired brokers") {
 		t.Errorf("one that stays: %v", err)
 	}
@@ -196,7 +196,7 @@ func TestDrain(t *testing.T) {
 
 func TestRestarted(t *testing.T) {
 	const asked = "2026-11-30T12:00:00Z"
-	b := fb()
+	b := newBroker()
 	change, err := Restart(b, time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC))
 	if err != nil || change.Patch == nil {
 		t.Fatal(err)
@@ -227,7 +227,7 @@ func TestRestarted(t *testing.T) {
 }
 
 func TestHibernatingWithoutVolumesIsRefused(t *testing.T) {
-	b := fb()
+	b := newBroker()
 	b.Spec.Storage = nil
 	if _, err := State(b, v1alpha1.StateHibernated); err == nil {
 		t.Error("all that is in memory would go")

@@ -34,7 +34,7 @@ func connected(t *testing.T) (*kubetest.Server, *kube.API, context.Context) {
 	return s, api, ctx
 }
 
-func TestWhatIsNotAllowedIsNamed(t *testing.T) {
+func TestDeniedErrorNamesPermission(t *testing.T) {
 	s, api, ctx := connected(t)
 	s.Deny("list felixstreams", "create pods/portforward", "delete pods", "create serviceaccounts/token")
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "felix"}}
@@ -63,7 +63,7 @@ func TestWhatIsNotAllowedIsNamed(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotThere(t *testing.T) {
+func TestNotFoundErrors(t *testing.T) {
 	_, api, ctx := connected(t)
 	_, err := api.Broker(ctx, "felix")
 	if missing, ok := errors.AsType[*kube.MissingError](err); !ok || missing.Error() != "there is no FelixBroker felix in namespace shop" {
@@ -78,7 +78,7 @@ func TestWhatIsNotThere(t *testing.T) {
 }
 
 // A closed port in the pod is distinguished from a failure to open the tunnel.
-func TestNobodyListens(t *testing.T) {
+func TestDialReportsRefusedConnection(t *testing.T) {
 	s, api, ctx := connected(t)
 	s.Brokers.SetUnreachable(true)
 	c, err := api.Dial(ctx, "felix-0", 5001)

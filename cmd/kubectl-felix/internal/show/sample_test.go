@@ -84,7 +84,7 @@ func TestSlowest(t *testing.T) {
 	}
 }
 
-func TestSecretsAreTakenOut(t *testing.T) {
+func TestRedactText(t *testing.T) {
 	const token = "eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJ4In0.c2lnbmF0dXJl"
 	for _, text := range []string{
 		"token " + token, "Authorization: Bearer s3cr3ts3cr3t", "postgres://app:s3cr3ts3cr3t@db:5432/felix?sslmode=require",
@@ -110,7 +110,7 @@ func TestSecretsAreTakenOut(t *testing.T) {
 	}
 }
 
-func TestSecretsOfPodsAreTakenOut(t *testing.T) {
+func TestRedactPodSpec(t *testing.T) {
 	env := []corev1.EnvVar{{Name: "DB_PASSWORD", Value: "s3cr3t"}, {Name: "TOKEN_FILE", Value: "/token"}, {Name: "URL", Value: "https://a:s3cr3t@b/"}}
 	args := []string{"run", "--api-token", "s3cr3t", "--token-file", "/token", "-v"}
 	spec := corev1.PodSpec{

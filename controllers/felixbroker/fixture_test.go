@@ -32,7 +32,7 @@ import (
 )
 
 // fixture is a Reconciler with an in-memory API server and simulated brokers. Only the test creates pods.
-type bench struct {
+type fixture struct {
 	*testing.T
 	api      client.Client
 	world    *fleettest.World
@@ -43,7 +43,7 @@ type bench struct {
 	key      types.NamespacedName
 }
 
-func newBench(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *bench {
+func newFixture(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *fixture {
 	t.Helper()
 	// Only the API groups in use: the fake client rebuilds a REST mapper from the scheme on every write.
 	scheme := runtime.NewScheme()
@@ -73,7 +73,7 @@ func newBench(t *testing.T, hooks interceptor.Funcs, objects ...client.Object) *
 			return nil
 		}).
 		WithObjects(append(objects, namespace)...).Build()
-	b := &bench{
+	b := &fixture{
 		T: t, api: api, world: fleettest.NewWorld(), recorder: events.NewFakeRecorder(1000),
 		clock: clocktesting.NewFakePassiveClock(time.Now()), key: types.NamespacedName{Namespace: "ns", Name: "fx"},
 	}
@@ -103,7 +103,7 @@ func newBroker(change ...func(*v1alpha1.FelixBroker)) *v1alpha1.FelixBroker {
 }
 
 // reconcile reconciles the FelixBroker once.
-func (b *bench) pass() ctrl.Result {
+func (b *fixture) reconcile() ctrl.Result {
 	b.Helper()
 	result, err := b.r.Reconcile(b.Context(), ctrl.Request{NamespacedName: b.key})
 	if err != nil {
@@ -112,7 +112,7 @@ func (b *bench) pass() ctrl.Result {
 	return result
 }
 
-func (b *bench) broker() *v1alpha1.FelixBroker {
+func (b *fixture) broker() *v1alpha1.FelixBroker {
 	b.Helper()
 	var is v1alpha1.FelixBroker
 	if err := b.api.Get(b.Context(), b.key, &is); err != nil {
@@ -122,7 +122,7 @@ func (b *bench) broker() *v1alpha1.FelixBroker {
 }
 
 // wantCondition fails unless a condition has the given status and reason.
-func (b *bench) condition(kind, status, reason string) {
+func (b *fixture) wantCondition(kind, status, reason string) {
 	b.Helper()
 	c := meta.FindStatusCondition(b.broker().Status.Conditions, kind)
 	if c == nil || string(c.Status) != status || c.Reason != reason {
@@ -130,7 +130,7 @@ func (b *bench) condition(kind, status, reason string) {
 	}
 }
 
-func (b *bench) set() *appsv1.StatefulSet {
+func (b *fixture) set() *appsv1.StatefulSet {
 	b.Helper()
 	var set appsv1.StatefulSet
 	if err := b.api.Get(b.Context(), b.key, &set); err != nil {
@@ -140,7 +140,7 @@ func (b *bench) set() *appsv1.StatefulSet {
 }
 
 // populate creates the StatefulSet's pods and PVCs, and starts their brokers.
-func (b *bench) populate() {
+func (b *fixture) populate() {
 	b.Helper()
 	set := b.set()
 	for n := range *set.Spec.Replicas {
@@ -156,7 +156,7 @@ func (b *bench) populate() {
 	}
 }
 
-func (b *bench) startPod(set *appsv1.StatefulSet, n int32) {
+func (b *fixture) startPod(set *appsv1.StatefulSet, n int32) {
 	b.Helper()
 	name := fmt.Sprintf("%s-%d", set.Name, n)
 	pod := &corev1.Pod{
@@ -178,7 +178,7 @@ func (b *bench) startPod(set *appsv1.StatefulSet, n int32) {
 	b.world.Sim(b.key).Start(name)
 }
 
-func (b *bench) claim(n int32) {
+func (b *fixture) claim(n int32) {
 	b.Helper()
 	claim := &corev1.PersistentVolumeClaim{
 		ObjectMeta: metav1.ObjectMeta{
@@ -198,15 +198,15 @@ func (b *bench) claim(n int32) {
 }
 
 // ready reconciles until the FelixBroker has converged.
-func (b *bench) ready() {
+func (b *fixture) ready() {
 	b.Helper()
-	b.pass()
+	b.reconcile()
 	b.populate()
 	for range 3 {
-		b.pass()
+		b.reconcile()
 	}
-	b.condition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
-	b.condition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonComplete)
+	b.wantCondition(v1alpha1.ConditionReady, "True", v1alpha1.ReasonServing)
+	b.wantCondition(v1alpha1.ConditionProgressing, "False", v1alpha1.ReasonComplete)
 }
 
 // writes counts API writes through interceptor hooks.
