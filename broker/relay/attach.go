@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxBackfillDistance is the furthest below upstream's committed mark that a feed starts for its first subscriber.
+	// maxBackfillDistance is how many offsets below upstream's committed mark a feed may start for its first
+	// subscriber.
 	maxBackfillDistance = 64 << 10
 	// maxBackfillBytes limits the records that a new feed fetches from below upstream's committed mark.
 	maxBackfillBytes = 8 << 20
@@ -166,7 +167,7 @@ func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.S
 	return sub, sub.StartOffset(), nil
 }
 
-// feedStart returns the offset at which a feed starts: a backfill below end, but not below the mirror's committed mark.
+// feedStart returns the offset at which a feed starts. It is a backfill before end, but at least the mirror's mark.
 func (sh *shard) feedStart(end uint64, wanted *uint64) uint64 {
 	back := min(end, uint64(sh.stream.relay.cfg.Backfill))
 	from := end - back

@@ -43,7 +43,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Defaults of Config.
+// These are the defaults for unset fields of Config.
 const (
 	DefaultIdleTimeout    = time.Minute
 	DefaultHistoryReaders = 256

@@ -117,7 +117,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 			}
 			if f.Gap > 0 { // upstream dropped records; subscribers read them as history if they are retained
 				sh.jump(f.Base)
-			} else if f.Skipped >= seglog.MinGap { // the gap of a restore must not count as records
+			} else if f.Skipped >= seglog.MinGap { // offsets that a restore skipped must not count as records
 				sh.jumped.Add(f.Skipped)
 			}
 			base = f.Base

@@ -81,7 +81,7 @@ func (s *Stream) grow(count uint32) {
 	r.cfg.Grown(s)
 }
 
-// shardsChanged handles upstream's notice on a publish stream.
+// handleShardsChanged adds shards or refreshes the stream when upstream reports a new shard layout to a publisher.
 func (s *Stream) shardsChanged(to client.Shards) {
 	switch existing := uint32(len(s.shards())); {
 	case to.Routing != s.Routing || to.Count < existing:

@@ -140,7 +140,7 @@ func (r *Relay) expireLookups(now time.Time) {
 // passed through. It waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
 	if s := r.findOpen(name); s != nil {
-		s.awaitRefresh(ctx) // clients map keys and discover shards by the result
+		s.awaitRefresh(ctx) // clients use the result to map keys and discover shards
 	}
 	if s := r.findOpen(name); s != nil {
 		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards())), Routing: s.Routing}, Details: s.details.Load()}, nil

@@ -108,7 +108,7 @@ func (s *Stream) Refresh() {
 	if err != nil {
 		return
 	}
-	existing := len(s.shards()) // before the request: the stream may grow while it is in flight
+	existing := len(s.shards()) // read before the request, because the stream may grow while it is in flight
 	d, err := c.Describe(ctx, upstreamName(s.Name), []string{r.cfg.Self})
 	if err != nil || s.predatesGrowth(d.Count, d.Routing, time.Now()) {
 		return

@@ -37,7 +37,7 @@ func (sh *shard) refreshOldest(ctx context.Context) {
 	}
 }
 
-// checkOldest sends one request at a time while subscribers wait for one.
+// runOldestChecks fetches upstream's oldest offset, one request at a time, until no subscriber is waiting for it.
 func (sh *shard) checkOldest() {
 	for {
 		sh.mu.Lock()

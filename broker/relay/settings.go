@@ -42,7 +42,7 @@ func (s *Stream) reconfigure() error {
 	return nil
 }
 
-// confirmation records that upstream retained an offset at some time.
+// confirmation records that upstream still retained offset at the time at.
 type confirmation struct {
 	offset uint64
 	at     time.Time
@@ -60,7 +60,7 @@ func (sh *shard) confirm(offset uint64) {
 }
 
 // canServeFromRing reports whether a subscriber can start at offset without an upstream subscription of its own.
-// The ring dates records by their arrival, so it cannot tell when backfilled ones expire.
+// The ring timestamps records on arrival, so it cannot determine when backfilled records expire.
 func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
 	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.confirmed.Load().covers(offset) {
 		return false

@@ -17,25 +17,25 @@ type shard struct {
 	forwarder *client.Forwarder
 
 	openedAt     time.Time
-	lastUsed     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after opened
+	lastUsed     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
 	inFlight     atomic.Int64  // publishes that upstream has not acknowledged
 	jumped       atomic.Uint64 // offsets that the mirror passed without receiving them
 	upstreamMark atomic.Uint64 // the highest committed mark that upstream has reported
 
 	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
-	liveFrom  atomic.Uint64 // earlier records were published before the feed subscribed
+	liveFrom  atomic.Uint64 // records below this offset were published before the feed subscribed
 	confirmed atomic.Pointer[confirmation]
 
 	backfill struct { // owned by the feed's goroutine
 		to   uint64 // upstream's committed mark when the feed started
-		left int64  // bytes that may still be fetched below to
+		left int64  // remaining byte budget for records below backfill.to
 	}
 
 	mu     sync.Mutex
 	feed   *feedState    // guarded by mu; nil if no feed is running
 	parked []*historySub // guarded by mu; opened by Prepare and not yet used
 
-	checking  bool          // guarded by mu; checkOldest is running
+	checking  bool          // guarded by mu; runOldestChecks is running
 	nextCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
 }
 

@@ -78,8 +78,8 @@ func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error
 	return s, nil
 }
 
-// queueOf applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. Block must come
-// from upstream, because publishers wait there.
+// mergeQueueSettings applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. Block
+// must come from upstream, because publishers wait there.
 func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 	if d == nil {
 		return own

@@ -95,7 +95,7 @@ const maxIdleClients = 64
 // errClientEvicted reports that a tenant's client was closed while a request was waiting for it.
 var errClientEvicted = errors.New("relay: the connection was abandoned")
 
-// upstream returns the tenant's entry. It creates a missing one, or returns nil if the relay is closed.
+// upstream returns the tenant's entry, creating it if necessary. It returns nil instead if the relay is closed.
 func (r *Relay) upstream(tenant string) *upstream {
 	r.mu.Lock()
 	defer r.mu.Unlock()

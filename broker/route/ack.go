@@ -13,7 +13,7 @@ import (
 // retry delay carries the sequence or offset. Only brokers see this code.
 const codeRefused wire.Code = 0x8000
 
-// maxErrorText limits the message of an error.
+// maxErrorText is the maximum length of an error message in an acknowledgement, in bytes.
 const maxErrorText = 512
 
 // ackOf encodes the result of a forwarded publish. A not_leader error names the owner in st, if there is one.

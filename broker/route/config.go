@@ -39,9 +39,9 @@ type Config struct {
 	ShardBytes, OwnerBytes, WindowBytes       int64
 	ShardEntries, OwnerEntries, WindowEntries int
 
-	// Metrics receives the forwarder's counts (not exported).
+	// Metrics receives the forwarder's counters. If it is nil, they are not exported.
 	Metrics *metrics.Metrics
-	// Log receives the forwarder's log messages (discarded).
+	// Log receives the forwarder's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 

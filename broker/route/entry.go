@@ -19,7 +19,7 @@ type entry struct {
 	lastErr   error               // the error of the last attempt
 	seq       uint64              // position in the shard's publish order
 
-	deadline     time.Time     // for the result; zero if the entry was never queued or forwarded
+	deadline     time.Time     // when the publish times out; zero if it was never queued or forwarded
 	heldAt       time.Time     // start of the current wait for an owner, or zero
 	heldFor      time.Duration // total of the earlier waits
 	maybeWritten bool          // an earlier attempt may have been written
@@ -45,7 +45,7 @@ func newEntry(p *Place, pub *stream.Publish) *entry {
 	return e
 }
 
-// size returns the bytes that an entry counts for, including a fixed overhead.
+// size returns the bytes that the entry counts against the queue limits, including a fixed overhead.
 func (e *entry) size() int64 {
 	const overhead = 256
 	return int64(e.pub.Records.Size()) + overhead

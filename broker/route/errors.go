@@ -28,7 +28,7 @@ func draining() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the broker is shutting down", Err: stream.ErrClosed}
 }
 
-// unavailable is the error for a publish that found no owner in time. Nothing was written.
+// unavailableError returns the error for a publish that found no owner in time. Nothing was written.
 func unavailable(reason string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: cmp.Or(reason, stream.ReasonNotReady),
@@ -36,7 +36,7 @@ func unavailable(reason string) *stream.Error {
 	}
 }
 
-// unknownOutcome is the error for a publish that was sent but not acknowledged.
+// unknownOutcomeError returns the error for a publish that was sent but not acknowledged.
 func unknownOutcome(message string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: message, Err: stream.ErrOutcomeUnknown,
@@ -48,7 +48,7 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// retryClass is the handling of a failed publish.
+// retryClass specifies whether a failed publish may be retried.
 type retryClass uint8
 
 const (

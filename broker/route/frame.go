@@ -31,9 +31,9 @@ type head struct {
 	kind        byte
 	idempotent  bool
 	metadata    bool
-	incarnation int          // length in bytes
+	incarnation int          // length of the incarnation, in bytes
 	records     wire.Records // only Count is set until the records are read
-	length      int          // of the records, in bytes
+	length      int          // length of the records, in bytes
 	round       uint32
 	id          uint64
 	producer    uint64

@@ -48,7 +48,7 @@ type target struct {
 	round    uint32
 }
 
-// received is one pooled publish from another broker, until it completes.
+// receivedPublish is a publish from another broker. It returns to receivedPool when it completes.
 type received struct {
 	pub    stream.Publish
 	in     *incoming

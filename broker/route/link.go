@@ -23,7 +23,7 @@ type link struct {
 
 	queued     []*entry          // not yet taken by the writer
 	sent       map[uint64]*entry // taken by the writer, by ID
-	bytes      int64             // of queued and sent
+	bytes      int64             // total size of the queued and sent entries
 	lastID     uint64            // the last ID assigned
 	started    uint64            // IDs up to this one may have reached the owner
 	written    uint64            // the writer no longer uses the records of IDs up to this one

@@ -22,21 +22,21 @@ type Place struct {
 
 	mu       sync.Mutex
 	waiting  []*entry // ordered by seq
-	returned []*entry // were sent, and must be retried
+	returned []*entry // entries that were sent and must be retried
 	seq      uint64
 	written  uint64 // seq after the last entry that is known to be written
-	bytes    int64  // of waiting and returned
+	bytes    int64  // total size of the waiting and returned entries
 
-	dest          destination // of the publishes in flight
+	dest          destination // where the publishes in flight were sent
 	inFlight      int
 	inFlightBytes int64
-	round         uint32 // of forwarded publishes; increases when returned entries are requeued
+	round         uint32 // sent with forwarded publishes; increases when returned entries are requeued
 
-	pumping bool // a goroutine is in send
+	pumping bool // a goroutine is running send
 	removed error
 
 	held            bool   // the waiting entries have no usable destination
-	holdReason      string // why they are held
+	holdReason      string // the Reason of the error if the held entries time out
 	heldCount       int    // this shard's part of Forwarder.held
 	retryAt         time.Time
 	retryReason     string // why sending is delayed until retryAt
@@ -53,7 +53,7 @@ type Place struct {
 type destination struct {
 	shard *stream.Shard
 	link  *link
-	owner *stream.Owner // set with link
+	owner *stream.Owner // set only if link is set
 }
 
 // matches reports whether s names this destination. It ignores a remote owner's address and generation.
@@ -157,7 +157,7 @@ func (p *Place) trackExpiry(t time.Time) {
 	}
 }
 
-// handleResult is called once for each attempt to send an entry.
+// handleResult completes e, or returns it for a retry. It is called once for each attempt to send e.
 func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 	if r.Err != nil {
 		switch v := classify(r.Err, remote); {

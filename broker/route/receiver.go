@@ -19,7 +19,7 @@ type ReceiverConfig struct {
 	Bytes, ShardBytes int64
 	// AnswerTimeout is how long a broker may leave its responses unread (10 s).
 	AnswerTimeout time.Duration
-	// Log receives the receiver's log messages (discarded).
+	// Log receives the receiver's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 }
 

@@ -14,10 +14,9 @@ import (
 )
 
 const (
-	// copyBelow is the size below which records are copied behind their header, so that several publishes share a
-	// write.
+	// maxCopiedBytes is the size below which records are copied into the write buffer, so that publishes share a write.
 	copyBelow = 16 << 10
-	// writeBytes is the target size of that buffer, and the most of a large publish that is written under one deadline.
+	// writeBytes is the target size of the write buffer. A large publish is written in parts of this size.
 	writeBytes = 64 << 10
 	readBuffer = 16 << 10
 )
@@ -159,7 +158,7 @@ func (s *session) nextBatch() (ping, more bool) {
 	return ping, ping || n > 0
 }
 
-// send writes the batch.
+// send writes s.batch to the connection, followed by a ping if ping is set.
 func (s *session) send(ping bool) error {
 	s.buf = s.buf[:0]
 	var last uint64
@@ -179,7 +178,7 @@ func (s *session) send(ping bool) error {
 				return err
 			}
 			rest = rest[len(step):]
-			s.lastActivity.Store(int64(s.l.f.now().Sub(s.began))) // a large write in progress is not silence
+			s.lastActivity.Store(int64(s.l.f.now().Sub(s.began))) // progress on a large write counts as activity
 		}
 		s.buf = s.buf[:0]
 	}

@@ -13,7 +13,7 @@ func (f *Forwarder) watch() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		// This precedes the lookups, so that no change is missed.
+		// Get the channel before the lookups, so that no change is missed.
 		changed := f.cfg.Table.Changed()
 		for p := range watched {
 			f.check(watched, p)

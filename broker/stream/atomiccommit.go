@@ -34,7 +34,7 @@ type Commit struct {
 	Changes []StateChange
 	// Expected, if set, is the only offset at which the event may be appended.
 	Expected *uint64
-	// Key and Publisher are stored with the event. Nil is no key.
+	// Key and Publisher are stored with the event. A nil Key means that the event has no key.
 	Key       []byte
 	Publisher string
 	// Shards is the shard count by which the commit was routed. See FenceCommits.

@@ -2,9 +2,9 @@ package stream
 
 import "time"
 
-// Clock dates a shard's records and decides what has expired.
+// Clock timestamps a shard's records and determines when they expire.
 type Clock interface {
-	// Now returns the time for new records and for the deadlines of cache keys and claims.
+	// Now returns the time for new records and for the deadlines of cache keys and consumer group claims.
 	Now() time.Time
 	// Cutoff returns the time before which a record is known to be older than maxAge.
 	Cutoff(maxAge time.Duration) time.Time

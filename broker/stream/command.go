@@ -64,7 +64,7 @@ func (w *sequencer) submit(p *Publish) {
 	}
 }
 
-// takeCommands returns the next batch, and an error if the shard is closed.
+// takeCommands dequeues the next batch of commands. It also returns an error if the shard is closed.
 func (w *sequencer) takeCommands() ([]*Publish, error) {
 	q := &w.shard.queue
 	q.mu.Lock()
@@ -81,7 +81,7 @@ func (w *sequencer) takeCommands() ([]*Publish, error) {
 	return taken, q.closeErr
 }
 
-// runCommands executes one batch at a time. Commands that arrive during a flush share the next one.
+// runCommands executes the queued commands in batches. Commands that arrive during a flush form the next batch.
 func (w *sequencer) runCommands() {
 	for {
 		commands, err := w.takeCommands()
@@ -136,8 +136,8 @@ func (w *sequencer) preempt() error {
 	return err
 }
 
-// writeCommands executes a batch and calls done when it has committed or failed. With appends, the
-// caller is the sequencer and no write group is in flight.
+// writeCommands executes a batch of commands and calls done when it has committed or failed. If appends is set, the
+// caller must be the sequencer and no write group may be in flight.
 func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
 	if err := w.shard.writeError(); err != nil {
 		done(Result{Err: err})
@@ -164,7 +164,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	w.store.write(g, from, before)
 }
 
-// executeCommands runs commands in c.batch, adds those that append records to c, and returns their time.
+// executeCommands runs commands in g.batch, adds those that append records to g, and returns their timestamp.
 func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
 	var blocked error

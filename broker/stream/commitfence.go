@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// commitFence keeps commits from storing state while shards are added, which would route their entities elsewhere.
-// A commit raises inFlight and then reads required. FenceCommits does the opposite, so one of them sees the other.
+// commitFence rejects state changes while shards are added, because adding shards routes keys to different shards. A
+// commit increments inFlight before it reads required, and FenceCommits does the reverse, so one sees the other.
 type commitFence struct {
-	inFlight atomic.Int64 // commits with changes
+	inFlight atomic.Int64 // number of running commits that change state
 	required atomic.Pointer[requiredShards]
 }
 

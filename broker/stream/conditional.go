@@ -23,7 +23,7 @@ func (e *OffsetMismatchError) Error() string {
 type ConditionalPublish struct {
 	Records  wire.Records
 	Expected uint64
-	// Key and Publisher are stored with records that have no metadata of their own. Nil is no key.
+	// Key, which may be nil, and Publisher are stored with records that have no metadata of their own.
 	Key       []byte
 	Publisher string
 }
@@ -54,7 +54,7 @@ func withOrigin(r wire.Records, key []byte, publisher string) wire.Records {
 type conditionalWrite struct {
 	expected *uint64
 	records  wire.Records
-	payload  []byte // specific to the machine
+	payload  []byte // its format depends on the state machine
 }
 
 const (

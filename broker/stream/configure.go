@@ -32,7 +32,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	return nil
 }
 
-// Configure is Reconfigure for the subscriber queue and the size of the tail ring alone.
+// Configure is like Reconfigure, but changes only the subscriber queue and the size of the tail ring.
 func (s *Shard) Configure(q Queue, tailBytes int64) error {
 	return s.Reconfigure(Config{
 		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(),
@@ -50,7 +50,7 @@ func (s *Subscription) setQueue(q Queue) {
 	}
 	s.shard.blockers.remove(s)
 	switch {
-	case q.OnFull == CatchUp: // after another change, the limit applies once it has caught up
+	case q.OnFull == CatchUp: // if the policy changes again, the limit applies once the subscriber has caught up
 		s.lagLimited.Store(false)
 	case s.lagLimited.Load() && s.stopReason.Load() == 0:
 		s.shard.blockers.add(s)

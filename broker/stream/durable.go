@@ -14,7 +14,7 @@ type durableShard struct {
 	sequencer
 	localLog
 	stateLog StateLog // nil if the log cannot store state
-	// appendMu keeps retention from rolling a segment, which stores the producer state, while that lags the log.
+	// appendMu prevents a segment roll, which stores the producer state, while that state is behind the log.
 	appendMu  iolock.Mutex
 	committed []*writeGroup // scratch space of logCommitted
 }

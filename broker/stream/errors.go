@@ -55,7 +55,7 @@ func MetadataError(code wire.Code, cause string) *Error {
 	return &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: cause + "; nothing was written"}
 }
 
-// CursorReason specifies on which side of the retained log a requested offset lies.
+// CursorReason specifies whether a requested offset is before or after the retained log.
 type CursorReason string
 
 const (

@@ -11,7 +11,7 @@ import (
 type externalWriter struct {
 	appender
 	proposer Proposer
-	paced    bool // see Mirrored.Paced
+	paced    bool // the source applies backpressure to publishers (Mirrored.Paced)
 
 	firstReadable atomic.Uint64
 	serving       atomic.Bool // new records are staged in the tail ring
@@ -30,7 +30,7 @@ func (s *Shard) external() *externalWriter {
 	panic("stream: the shard is neither a replica nor a mirror")
 }
 
-// written excludes records beyond the committed mark, which a replica's log can contain while it replays entries.
+// written returns the committed mark, because a replica's log can contain later records while it replays entries.
 func (e *externalWriter) written() uint64 { return e.shard.Mark() }
 
 func (e *externalWriter) submit(p *Publish) {
@@ -103,7 +103,7 @@ func (e *externalWriter) trackInFlight(p *Publish) *Publish {
 	return p
 }
 
-// pendingEnd cannot use the staging position, which belongs to the goroutine that applies or feeds.
+// pendingEnd adds the in-flight totals to the ring's end, because another goroutine owns the staging position.
 func (e *externalWriter) pendingEnd() position {
 	return e.shard.tail.position().plus(int(max(e.inFlight.entries.Load(), 0)), int(max(e.inFlight.bytes.Load(), 0)))
 }

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// writer orders a shard's publishes and commands. A memory or durable shard uses a sequencer. A
-// replica or mirror passes them to its Proposer, see external.
+// writer orders a shard's publishes and commands. A memory or durable shard uses a sequencer. A replica or mirror uses
+// an externalWriter, which passes them to a Proposer.
 type writer interface {
 	publish(p *Publish)
 	// submit accepts a validated command.

@@ -105,7 +105,7 @@ func (s *Subscription) checkLag() {
 	}
 }
 
-// withinLimit reports whether a piece of this size may be delivered. After an overflow, only the queued batches may.
+// withinLimit reports whether a piece of this size may be delivered. After an overflow, it must end by deliverUntil.
 func (s *Subscription) withinLimit(entries, bytes int) bool {
 	to := s.position().plus(entries, bytes)
 	return !s.overLimit || (to.entries <= s.deliverUntil.entries && to.bytes <= s.deliverUntil.bytes)

@@ -17,7 +17,7 @@ type Mirrored struct {
 	History History
 	// Next is the source's current committed mark.
 	Next uint64
-	// Paced means that the feeding goroutine calls AwaitRoom, so the source blocks publishers and the mirror need not.
+	// Paced means that the caller of Feed also calls AwaitRoom, so the source blocks publishers instead of the mirror.
 	Paced bool
 }
 
@@ -160,7 +160,8 @@ func (s *Shard) Jump(next uint64) error {
 // RingBytes returns the memory of the ring and of its encodings in other shapes.
 func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
-// TrimRing shrinks a mirror's ring to about limit bytes, once. Subscribers read evicted records from the history.
+// TrimRing shrinks a mirror's ring to about limit bytes. The ring may grow again, and evicted records remain in
+// History.
 func (s *Shard) TrimRing(limit int64) {
 	if s.RingBytes() > limit && s.shapes.bytes.Load() > limit/shapeCacheDivisor {
 		s.shapes.clear()

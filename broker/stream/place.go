@@ -35,7 +35,7 @@ func LostShardError() *Error {
 	}
 }
 
-// Reasons why a shard is temporarily unavailable.
+// These are the reasons why a shard can be temporarily unavailable.
 const (
 	// ReasonNotReady means that there is no leader yet, or that the leader does not know the committed mark yet.
 	ReasonNotReady = "not_ready"

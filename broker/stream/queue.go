@@ -6,14 +6,14 @@ const (
 	// maxGroupPublishes and maxGroupBytes limit a write group.
 	maxGroupPublishes = 64
 	maxGroupBytes     = 1 << 20
-	// eagerWriteBytes is the queue size that is written even during a sync. Less waits to share the next sync.
+	// eagerWriteBytes is the queue size at which publishes are written during a sync instead of waiting for the next.
 	eagerWriteBytes = 256 << 10
 )
 
 // queue tracks a shard's publishes from their arrival until they are committed or proposed.
 type queue struct {
 	mu       sync.Mutex
-	idle     sync.Cond // signalled when running or inflight changes
+	idle     sync.Cond // signalled when running or inFlight changes
 	waiting  []*Publish
 	bytes    int
 	running  bool

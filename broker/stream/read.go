@@ -49,7 +49,7 @@ func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record,
 		if err != nil && len(r.records) == 0 {
 			return nil, o.From, err
 		}
-		if err != nil { // the next Read reports it
+		if err != nil { // return the records read so far; the next Read reports the error
 			break
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Shard) OffsetForTime(ctx context.Context, micros int64) (offset uint64,
 		records, _, err := s.read(ctx, ReadOptions{From: mid, End: hi, MaxRecords: 1, MaxBytes: 1}, mark)
 		trimmed, isTrimmed := errors.AsType[*CursorError](err)
 		switch {
-		case isTrimmed: // by retention during the search
+		case isTrimmed: // retention removed the offset during the search
 			lo, hi, offset, found = max(trimmed.Available, mid+1), mark, 0, false
 		case err != nil:
 			return 0, false, err
@@ -88,7 +88,7 @@ type pageReader struct {
 	records               []Record
 }
 
-// step advances next or lowers end.
+// step reads one batch of frames from the ring or the history. On success it advances r.next or lowers r.end.
 func (r *pageReader) step(ctx context.Context) error {
 	s := r.shard
 	cur, _, _, inRing := s.tail.seek(r.next)

@@ -56,7 +56,7 @@ func (b *Batch) IsCommand() bool { return b.Command.Machine != 0 }
 type replicaShard struct {
 	externalWriter
 	localLog
-	onCorruption func(error) // Replicated.Damaged
+	onCorruption func(error) // called when a read finds corruption (Replicated.Damaged)
 
 	first            uint64
 	term             uint64
@@ -106,7 +106,7 @@ func (s *Shard) State() ReplicaState {
 	return st
 }
 
-// encodeProducers caches its result, because a Raft snapshot covers all shards of a group and few of them have changed.
+// encodeProducers returns the encoded producer state. It is cached, because few shards change between Raft snapshots.
 func (r *replicaShard) encodeProducers() []byte {
 	ps := r.producers
 	if len(ps.byID) == 0 {

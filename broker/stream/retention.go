@@ -31,7 +31,7 @@ type retention struct {
 	storeOldest bool
 
 	pin     logPin
-	tailAge atomic.Int64 // Config.MaxAge
+	tailAge atomic.Int64 // the current Config.MaxAge, in nanoseconds
 	// onAppend is set while the next append must schedule a check of the size limit.
 	onAppend atomic.Bool
 }
@@ -48,7 +48,7 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 // checkSoon schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
 func (r *retention) checkSoon() {
 	if r.onAppend.Load() && r.onAppend.Swap(false) {
-		r.timer.Reset(minRetentionWait) // set before onAppend, and never replaced
+		r.timer.Reset(minRetentionWait) // the timer is created before checkOnAppend is set, and is never replaced
 	}
 }
 
@@ -81,7 +81,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	if limits == (seglog.Retention{}) && !r.storeOldest {
 		return
 	}
-	_, _, _ = log.AdvanceOldest(s.Mark()) // the check repeats it and reports errors
+	_, _, _ = log.AdvanceOldest(s.Mark()) // checkRetention repeats this call and reports errors
 	r.schedule(0, d.checkRetention)
 }
 
@@ -94,7 +94,7 @@ func (d *durableShard) checkRetention() {
 	}
 	checked := r.log.Next()
 	wait, again, err := r.log.AdvanceOldest(d.shard.Mark())
-	if err != nil && !again { // closed or corrupt
+	if err != nil && !again { // the log is closed or corrupt
 		return
 	}
 	freeErr := d.freeSpace()

@@ -81,7 +81,7 @@ func (w *sequencer) publish(p *Publish) {
 	}
 }
 
-// run sequences on this goroutine, or on a new one if a subscriber can block. The caller has set queue.running.
+// run writes the queue on this goroutine, or on a new one if a subscriber can block. The caller has set queue.running.
 func (w *sequencer) run() {
 	if w.shard.blockers.active() {
 		w.shard.tasks.Go(w.drain)

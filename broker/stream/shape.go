@@ -35,7 +35,7 @@ func recordsThatFit(shape expandingShape, f *Frame, limit int) (n uint32) {
 // Frame is a committed batch, or a part of one.
 type Frame struct {
 	Base uint64
-	// Skipped counts the offsets without an event directly before Base. It needs SubscribeOptions.Skips.
+	// Skipped counts the offsets without an event directly before Base. It is 0 unless SubscribeOptions.Skips is set.
 	Skipped uint64
 	// TimeMicros is the append time of records for which Records.Meta has none.
 	TimeMicros int64
@@ -61,7 +61,7 @@ func (f *Frame) All() iter.Seq[Record] {
 	}
 }
 
-// EffectiveShape returns Shape, or the shape that the subscription has without one.
+// EffectiveShape returns o.Shape, or the default event shape if o.Shape is nil.
 func (o *SubscribeOptions) EffectiveShape() Shape {
 	if o.Shape != nil {
 		return o.Shape

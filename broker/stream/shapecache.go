@@ -21,7 +21,7 @@ const (
 // shapeCaches holds a cache for each shape that a shard's subscriptions use.
 type shapeCaches struct {
 	bytes  atomic.Int64 // total size of all caches
-	shared atomic.Int64 // caches with several subscriptions, which divide the limit
+	shared atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
 
 	mu      sync.Mutex // guards byShape and changes of shapeCache.users
 	byShape map[Shape]*shapeCache
@@ -115,7 +115,7 @@ func (c *shapeCache) clear() {
 	}
 }
 
-// find looks for key, which usually follows previous. The caller holds mu.
+// find returns the cached encoding of key. It checks the entry after previous first. The caller holds mu.
 func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
 	if e := previous.following(); e.block != nil && e.i < len(e.block.entries) && e.block.entries[e.i].span == key {
 		return e, true

@@ -101,12 +101,12 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 	return j
 }
 
-// maxJoinedBytes limits publishes with metadata that share a frame, because joining adds runs.
+// maxJoinedBytes limits a frame that merges publishes with metadata, because merging can enlarge the metadata.
 const maxJoinedBytes = wire.MaxPayload / 4
 
 // joinMetadata returns the metadata, valid until the next call, and the append time of a frame of publishes.
 func (g *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
-	// A mirror's batches carry their times. If that is all, most subscribers need no re-encoding.
+	// A mirror's batches carry timestamps. Omitting metadata that is only one timestamp avoids most re-encoding.
 	first, uniform := publishes[0].Records.Meta.OnlyTime()
 	for i := 1; uniform && i < len(publishes); i++ {
 		micros, ok := publishes[i].Records.Meta.OnlyTime()

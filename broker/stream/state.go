@@ -35,7 +35,7 @@ type LeaderConfirmer interface {
 // SetStateStore makes a mirror pass Submit and ReadState to store.
 func (s *Shard) SetStateStore(store shardstate.Store) { s.state.store.Store(&store) }
 
-// StateStore returns the store of SetStateStore, or nil.
+// StateStore returns the store that was passed to SetStateStore, or nil.
 func (s *Shard) StateStore() shardstate.Store {
 	if store := s.state.store.Load(); store != nil {
 		return *store
@@ -185,7 +185,7 @@ func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	s.mark.Store(mark)
 }
 
-// noHistoryError rejects an operation that every stream with stored records supports.
+// noHistoryError returns the error for an operation that a memory stream does not support.
 func noHistoryError() *Error {
 	return invalidRequest(ReasonNotDurable, "the operation requires a Durable, Quorum or Postgres stream")
 }

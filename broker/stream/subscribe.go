@@ -108,7 +108,7 @@ type corruption struct {
 	err    error
 }
 
-// clientError is fatal, because a subscriber that ended at the corruption would otherwise resume there forever.
+// clientError returns a non-retryable error, because a subscriber would otherwise resume at the corruption forever.
 func (d *corruption) clientError() *Error {
 	return &Error{
 		Code: wire.CodeStorage, Retry: wire.RetryFatal, Err: d.err,

@@ -97,7 +97,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 	return last, b
 }
 
-// unstage discards the frames staged after byte to of c. None of them is visible yet.
+// unstage discards the frames staged after the first to bytes of c. None of them is visible yet.
 func (t *tail) unstage(c *chunk, to int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -2,7 +2,7 @@ package stream
 
 import "time"
 
-// arrival is the second in which a chunk's records from offset up to the next arrival were staged.
+// arrival records the second in which a chunk's records were staged, from offset up to the next arrival's offset.
 type arrival struct {
 	offset uint64
 	second int64 // Unix time
@@ -16,7 +16,8 @@ func (c *chunk) noteArrival(offset uint64, micros int64) {
 	}
 }
 
-// firstAfter returns the first offset that may have arrived after cutoff and how much later at most, or false if none.
+// firstAfter returns the first offset that may have arrived after cutoff, and its latest arrival time relative to
+// cutoff.
 func (t *tail) firstAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -50,7 +51,7 @@ func (s *Shard) checkTailAge() {
 	if !ok {
 		offset, wait = mark, maxAge
 	}
-	// Records that the size limit evicted follow the queue policy instead.
+	// Expire only records that are still in the ring. The queue policy handles those that the size limit evicted.
 	if oldest, ok := s.tail.oldest(); ok && offset > oldest {
 		s.expireBefore(min(offset, mark))
 	}

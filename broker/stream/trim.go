@@ -12,7 +12,7 @@ import (
 // MaxTrimHeaderBytes limits Trim.Headers.
 const MaxTrimHeaderBytes = 64 << 10
 
-// Reasons of errors from Trim.
+// These are the values of Error.Reason in errors that Trim returns.
 const (
 	ReasonTrimPastTail = "trim_past_tail"
 	ReasonHeadTrim     = "head_trim"
@@ -30,7 +30,7 @@ type Trim struct {
 
 // Trimmed is the result of a trim.
 type Trimmed struct {
-	// Offset is the offset that the trim took, or nil if there was nothing to remove.
+	// Offset is the offset of the trim's control record, or nil if there was nothing to remove.
 	Offset *uint64
 	Oldest uint64
 }
