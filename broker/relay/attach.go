@@ -83,13 +83,13 @@ func (sh *shard) stopFeed() {
 // runFeed feeds the mirror until ctx ends or the stream is retired.
 func (sh *shard) runFeed(ctx context.Context, f *feedState, wanted *uint64) {
 	defer f.stop()
-	sub, err := sh.attach(ctx, wanted)
+	sub, err := sh.attachUpstream(ctx, wanted)
 	if f.err = err; err == nil {
-		defer sh.stream.relay.countFeed()()
+		defer sh.stream.relay.trackFeedMetric()()
 	}
 	close(f.ready)
 	if err == nil {
-		sh.follow(ctx, sub)
+		sh.feedMirror(ctx, sub)
 	}
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -97,14 +97,14 @@ func (sh *shard) runFeed(ctx context.Context, f *feedState, wanted *uint64) {
 	close(f.done)
 }
 
-// countFeed counts an upstream subscription in the metrics until the returned function is called.
-func (r *Relay) countFeed() func() {
+// trackFeedMetric counts an upstream subscription in the metrics until the returned function is called.
+func (r *Relay) trackFeedMetric() func() {
 	r.cfg.Metrics.Relay.Live.Inc()
 	return r.cfg.Metrics.Relay.Live.Dec
 }
 
-// attach opens the upstream subscription at the offset that feedStart chooses, and moves the mirror there.
-func (sh *shard) attach(ctx context.Context, wanted *uint64) (*client.Subscription, error) {
+// attachUpstream opens the upstream subscription at the offset that feedStart chooses, and moves the mirror there.
+func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Subscription, error) {
 	sub, err := sh.subscribe(ctx, client.Latest())
 	if err != nil {
 		return nil, err
@@ -128,7 +128,7 @@ func (sh *shard) attach(ctx context.Context, wanted *uint64) (*client.Subscripti
 			return nil, err
 		}
 	}
-	sh.jump(from)
+	sh.advanceMirror(from)
 	return sub, nil
 }
 
@@ -177,14 +177,14 @@ func (sh *shard) feedStart(end uint64, wanted *uint64) uint64 {
 	return max(from, min(sh.mirror.Mark(), end))
 }
 
-// jump advances the mirror to the offset at which the feed continues. Only the feed's goroutine may call it.
-func (sh *shard) jump(to uint64) {
+// advanceMirror advances the mirror to the offset at which the feed continues. Only the feed's goroutine may call it.
+func (sh *shard) advanceMirror(to uint64) {
 	mark := sh.mirror.Mark()
 	if to <= mark {
 		return
 	}
 	if err := sh.mirror.Jump(to); err == nil {
-		sh.jumped.Add(to - mark)
+		sh.bypassedOffsets.Add(to - mark)
 	}
 }
 
@@ -217,6 +217,6 @@ func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Sub
 	if !sub.HasOffsets() {
 		return nil, errors.Join(&client.UnsupportedError{What: "offsets, which a relay needs"}, sub.Close())
 	}
-	sh.confirm(sub.StartOffset())
+	sh.confirmRetained(sub.StartOffset())
 	return sub, nil
 }

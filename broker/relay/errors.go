@@ -27,10 +27,10 @@ func clientError(err error) error {
 		}
 		return cursor
 	}
-	return asError(err)
+	return toStreamError(err)
 }
 
-func asError(err error) *stream.Error {
+func toStreamError(err error) *stream.Error {
 	if own, ok := errors.AsType[*stream.Error](err); ok {
 		return own
 	}

@@ -42,7 +42,7 @@ func TestClientErrors(t *testing.T) {
 		"its own":        {fmt.Errorf("x: %w", closingError()), closingError()},
 		"unknown":        {unknown, &stream.Error{Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: "m"}},
 	} {
-		if diff := cmp.Diff(of.want, asError(of.from), cmpopts.IgnoreFields(stream.Error{}, "Err")); diff != "" {
+		if diff := cmp.Diff(of.want, toStreamError(of.from), cmpopts.IgnoreFields(stream.Error{}, "Err")); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", name, diff)
 		}
 	}

@@ -21,8 +21,8 @@ const (
 	maxRetryDelay = 5 * time.Second
 )
 
-// follow feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
-func (sh *shard) follow(ctx context.Context, sub *client.Subscription) {
+// feedMirror feeds the mirror from sub, and resubscribes after errors, until ctx ends or the stream is retired.
+func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 	delay := minRetryDelay
 	for {
 		frames, err := sub.NextFrames(ctx)
@@ -34,10 +34,10 @@ func (sh *shard) follow(ctx context.Context, sub *client.Subscription) {
 			continue
 		}
 		_ = sub.Close() // the subscription is discarded either way
-		if errors.Is(err, errBackfilled) {
+		if errors.Is(err, errBackfillLimit) {
 			var from uint64
 			if sub, from, err = sh.subscribeFrom(ctx, sh.backfill.to, math.MaxUint64); err == nil {
-				sh.jump(from)
+				sh.advanceMirror(from)
 				sh.observeMark(sub.LiveOffset())
 				continue
 			}
@@ -59,8 +59,8 @@ func (sh *shard) follow(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
-// errBackfilled ends a backfill at its byte limit. The feed skips to the live records, and the rest is read as history.
-var errBackfilled = errors.New("relay: backfill is complete")
+// errBackfillLimit ends a backfill at its byte limit. The feed skips to the live records, and the rest is read as history.
+var errBackfillLimit = errors.New("relay: backfill is complete")
 
 // retireIfFatal reports whether err ends the feed permanently. Unless the client was closed, it then retires the
 // stream, so that subscribers resubscribe and upstream validates their offsets.
@@ -108,7 +108,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 		m.Bytes.Add(float64(f.Records.PayloadBytes()))
 		if f.Base < sh.backfill.to {
 			if sh.backfill.left -= int64(f.Records.Size()); sh.backfill.left < 0 {
-				return errBackfilled
+				return errBackfillLimit
 			}
 		}
 		if len(run) == 0 || f.Base != next {
@@ -116,9 +116,9 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 				return err
 			}
 			if f.Gap > 0 { // upstream dropped records; subscribers read them as history if they are retained
-				sh.jump(f.Base)
+				sh.advanceMirror(f.Base)
 			} else if f.Skipped >= seglog.MinGap { // offsets that a restore skipped must not count as records
-				sh.jumped.Add(f.Skipped)
+				sh.bypassedOffsets.Add(f.Skipped)
 			}
 			base = f.Base
 		}

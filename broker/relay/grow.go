@@ -32,7 +32,7 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 		sh := &shard{stream: s, index: i, openedAt: time.Now()}
 		var err error
 		if sh.forwarder, err = c.NewForwarder(upstreamName(s.Name)); err == nil {
-			sh.forwarder.OnShardsChanged(s.shardsChanged)
+			sh.forwarder.OnShardsChanged(s.handleShardsChanged)
 			sh.mirror, err = stream.OpenMirror(s.mirrorConfig(i), stream.Mirrored{Proposer: sh, History: sh, Paced: true})
 			if err != nil {
 				sh.forwarder.Close()
@@ -82,7 +82,7 @@ func (s *Stream) grow(count uint32) {
 }
 
 // handleShardsChanged adds shards or refreshes the stream when upstream reports a new shard layout to a publisher.
-func (s *Stream) shardsChanged(to client.Shards) {
+func (s *Stream) handleShardsChanged(to client.Shards) {
 	switch existing := uint32(len(s.shards())); {
 	case to.Routing != s.Routing || to.Count < existing:
 		s.refreshInBackground(0)

@@ -127,7 +127,7 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 			}
 			break
 		}
-		records, rest := split(f.Records, limit-f.Base)
+		records, rest := splitRecords(f.Records, limit-f.Base)
 		micros, onlyTime := records.Meta.OnlyTime()
 		if onlyTime {
 			records.Meta = nil
@@ -156,8 +156,8 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	return out, nil
 }
 
-// split returns the first n records of r and the remainder.
-func split(r wire.Records, n uint64) (first, rest wire.Records) {
+// splitRecords returns the first n records of r and the remainder.
+func splitRecords(r wire.Records, n uint64) (first, rest wire.Records) {
 	if uint64(r.Count) <= n {
 		return r, wire.Records{}
 	}

@@ -22,7 +22,7 @@ const (
 type historySlots struct {
 	// mu guards all fields.
 	mu        sync.Mutex
-	free      int
+	freeCount int
 	waiters   []slotWaiter // in arrival order
 	active    map[*historySlot]struct{}
 	perTenant map[string]int // slots by tenant, including those granted but not yet activated
@@ -44,7 +44,7 @@ type historySlot struct {
 }
 
 func newHistorySlots(n int) *historySlots {
-	return &historySlots{free: n, active: make(map[*historySlot]struct{}), perTenant: make(map[string]int)}
+	return &historySlots{freeCount: n, active: make(map[*historySlot]struct{}), perTenant: make(map[string]int)}
 }
 
 // acquire waits for a slot. After success the caller must call activate or releaseUnused.
@@ -82,14 +82,14 @@ func (hs *historySlots) cancelWait(tenant string, slot chan struct{}) {
 
 // grant assigns the free slots to waiters. The caller holds mu.
 func (hs *historySlots) grant() {
-	for hs.free > 0 && len(hs.waiters) > 0 {
+	for hs.freeCount > 0 && len(hs.waiters) > 0 {
 		next := 0
 		for i, w := range hs.waiters {
 			if hs.perTenant[w.tenant] < hs.perTenant[hs.waiters[next].tenant] {
 				next = i
 			}
 		}
-		hs.free--
+		hs.freeCount--
 		hs.perTenant[hs.waiters[next].tenant]++
 		hs.waiters[next].granted <- struct{}{}
 		hs.waiters = slices.Delete(hs.waiters, next, next+1)
@@ -99,7 +99,7 @@ func (hs *historySlots) grant() {
 // freeLocked frees one of a tenant's slots. The caller holds mu.
 func (hs *historySlots) freeLocked(tenant string) {
 	decrement(hs.perTenant, tenant)
-	hs.free++
+	hs.freeCount++
 	hs.grant()
 }
 

@@ -69,12 +69,12 @@ func TestHistorySlotsRotate(t *testing.T) {
 			t.Errorf("who gave up: %v", err)
 		}
 		ts.releaseUnused("t")
-		if !came(last) || ts.free != 0 {
-			t.Errorf("%d turns are free", ts.free)
+		if !came(last) || ts.freeCount != 0 {
+			t.Errorf("%d turns are free", ts.freeCount)
 		}
 		ts.releaseUnused("t")
-		if ts.free != 1 {
-			t.Errorf("%d turns are free", ts.free)
+		if ts.freeCount != 1 {
+			t.Errorf("%d turns are free", ts.freeCount)
 		}
 	})
 }
@@ -103,8 +103,8 @@ func TestHistorySlotsAreSharedByTenants(t *testing.T) {
 		}
 		ts.releaseUnused("many")
 		ts.releaseUnused("many")
-		if ts.free != 2 || len(ts.perTenant) != 0 || !came(many[9]) {
-			t.Errorf("%d turns are free, %v are taken", ts.free, ts.perTenant)
+		if ts.freeCount != 2 || len(ts.perTenant) != 0 || !came(many[9]) {
+			t.Errorf("%d turns are free, %v are taken", ts.freeCount, ts.perTenant)
 		}
 	})
 }

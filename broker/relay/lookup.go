@@ -45,8 +45,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// fresh reports whether the lookup is in flight or its result is younger than age.
-func (l *lookup) fresh(now time.Time, age time.Duration) bool {
+// isFresh reports whether the lookup is in flight or its result is younger than age.
+func (l *lookup) isFresh(now time.Time, age time.Duration) bool {
 	if l.finished() && l.err != nil {
 		age = min(age, negativeTTL)
 	}
@@ -59,7 +59,7 @@ func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.D
 	r.mu.Lock()
 	l := r.lookups[name]
 	// A relayed request must not join a lookup in flight, which could be waiting for that request in a loop of relays.
-	if l == nil || !l.fresh(time.Now(), age) || len(via) > 0 && !l.finished() {
+	if l == nil || !l.isFresh(time.Now(), age) || len(via) > 0 && !l.finished() {
 		if err := r.admitLookup(name.Tenant); err != nil {
 			r.mu.Unlock()
 			return client.Description{}, err
@@ -115,7 +115,7 @@ func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 		l.description, err = c.Describe(ctx, upstreamName(name), append(slices.Clone(via), r.cfg.Self))
 	}
 	if err != nil {
-		l.err = asError(err)
+		l.err = toStreamError(err)
 	}
 	l.finishedAt = time.Now()
 	r.mu.Lock()
@@ -130,7 +130,7 @@ func (r *Relay) expireLookups(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, l := range r.lookups {
-		if !l.fresh(now, ownerTTL) {
+		if !l.isFresh(now, ownerTTL) {
 			delete(r.lookups, name)
 		}
 	}

@@ -45,8 +45,8 @@ func (r *Relay) maintain() {
 func (s *Stream) checkActive(now time.Time) bool {
 	idle := true
 	for _, sh := range s.shards() {
-		sh.dropParked(now.Add(-parkTimeout))
-		if sh.idle(now, s.relay.cfg.IdleTimeout) {
+		sh.closeParked(now.Add(-parkTimeout))
+		if sh.isIdle(now, s.relay.cfg.IdleTimeout) {
 			sh.stopFeed()
 			continue
 		}

@@ -15,7 +15,7 @@ func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32)
 	}
 	s, err := r.Open(ctx, source.Name)
 	if err != nil {
-		if asError(err).Code == wire.CodeNotFound {
+		if toStreamError(err).Code == wire.CodeNotFound {
 			return nil, stale
 		}
 		return nil, err

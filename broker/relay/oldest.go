@@ -20,13 +20,13 @@ func (sh *shard) refreshOldest(ctx context.Context) {
 		return
 	}
 	sh.mu.Lock()
-	if sh.nextCheck == nil {
-		sh.nextCheck = make(chan struct{})
+	if sh.nextOldestCheck == nil {
+		sh.nextOldestCheck = make(chan struct{})
 	}
-	done, start := sh.nextCheck, !sh.checking
-	sh.checking = true
+	done, start := sh.nextOldestCheck, !sh.checkingOldest
+	sh.checkingOldest = true
 	sh.mu.Unlock()
-	if start && !sh.stream.relay.spawn(sh.checkOldest) {
+	if start && !sh.stream.relay.spawn(sh.runOldestChecks) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, oldestTimeout)
@@ -38,11 +38,11 @@ func (sh *shard) refreshOldest(ctx context.Context) {
 }
 
 // runOldestChecks fetches upstream's oldest offset, one request at a time, until no subscriber is waiting for it.
-func (sh *shard) checkOldest() {
+func (sh *shard) runOldestChecks() {
 	for {
 		sh.mu.Lock()
-		done := sh.nextCheck
-		sh.nextCheck, sh.checking = nil, done != nil
+		done := sh.nextOldestCheck
+		sh.nextOldestCheck, sh.checkingOldest = nil, done != nil
 		sh.mu.Unlock()
 		if done == nil {
 			return

@@ -79,8 +79,8 @@ func (sh *shard) unpark(offset uint64) *historySub {
 	return nil
 }
 
-// dropParked closes the subscriptions that were parked no later than before.
-func (sh *shard) dropParked(before time.Time) {
+// closeParked closes the subscriptions that were parked no later than before.
+func (sh *shard) closeParked(before time.Time) {
 	var expired []*historySub
 	sh.mu.Lock()
 	sh.parked = slices.DeleteFunc(sh.parked, func(h *historySub) bool {

@@ -60,7 +60,7 @@ func publishError(err error) error {
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported && !errors.Is(err, client.ErrOutcomeUnknown) {
 		return stream.MetadataError(wire.CodeFeatureNotEnabled, "headers require the relay's upstream to be upgraded")
 	}
-	e := asError(err)
+	e := toStreamError(err)
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		e.Err = errors.Join(stream.ErrOutcomeUnknown, e.Err)
 	}

@@ -28,7 +28,7 @@ type Relay struct {
 	closed          bool                 // no more streams or clients are opened
 	upstreams       map[string]*upstream // by tenant
 	streams         map[stream.Name]*streamEntry
-	tenants         map[string]int          // open streams and forwarded requests by tenant
+	tenantRefs      map[string]int          // open streams and forwarded requests by tenant
 	lookups         map[stream.Name]*lookup // cached and in-flight lookups
 	lookupsInFlight int
 	tenantLookups   map[string]int // lookups in flight by tenant
@@ -53,7 +53,7 @@ func New(cfg Config) (*Relay, error) {
 	}
 	r := &Relay{
 		cfg: cfg, slots: newHistorySlots(cfg.HistoryReaders),
-		upstreams: make(map[string]*upstream), streams: make(map[stream.Name]*streamEntry), tenants: make(map[string]int),
+		upstreams: make(map[string]*upstream), streams: make(map[stream.Name]*streamEntry), tenantRefs: make(map[string]int),
 		lookups: make(map[stream.Name]*lookup), tenantLookups: make(map[string]int),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -79,7 +79,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 		}
 		o = &streamEntry{done: make(chan struct{})}
 		r.streams[name] = o
-		r.tenants[name.Tenant]++
+		r.tenantRefs[name.Tenant]++
 		r.tasks.Go(func() { r.open(name, o) })
 	}
 	r.mu.Unlock()
@@ -115,7 +115,7 @@ func (r *Relay) open(name stream.Name, o *streamEntry) {
 // removeLocked removes a stream's entry. The caller holds mu.
 func (r *Relay) removeLocked(name stream.Name) {
 	delete(r.streams, name)
-	decrement(r.tenants, name.Tenant)
+	decrement(r.tenantRefs, name.Tenant)
 }
 
 func decrement(counts map[string]int, tenant string) {

@@ -12,10 +12,10 @@ import (
 // Forward sends a shard request upstream and returns the leader's response. An error is a *stream.Error.
 func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.Origin) (wire.Message, error) {
 	tenant := m.Target().Tenant
-	defer r.retain(tenant)()
+	defer r.retainClient(tenant)()
 	c, err := r.client(ctx, tenant)
 	if err != nil {
-		return nil, asError(err)
+		return nil, toStreamError(err)
 	}
 	response, err := c.Request(ctx, m, origin)
 	if _, unsupported := errors.AsType[*client.UnsupportedError](err); unsupported {
@@ -25,19 +25,19 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 		}
 	}
 	if err != nil {
-		return nil, asError(err)
+		return nil, toStreamError(err)
 	}
 	return response, nil
 }
 
-// retain keeps a tenant's upstream client open until release is called.
-func (r *Relay) retain(tenant string) (release func()) {
+// retainClient keeps a tenant's upstream client open until release is called.
+func (r *Relay) retainClient(tenant string) (release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tenants[tenant]++
+	r.tenantRefs[tenant]++
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		decrement(r.tenants, tenant)
+		decrement(r.tenantRefs, tenant)
 	}
 }

@@ -23,7 +23,7 @@ func (s *Stream) maxAge() time.Duration {
 // mirrorConfig combines the relay's configuration with upstream's settings for the stream.
 func (s *Stream) mirrorConfig(index uint32) stream.Config {
 	cfg := s.relay.cfg.Shard
-	cfg.Name, cfg.Shard, cfg.Queue, cfg.MaxAge = s.Name, index, queueOf(cfg.Queue, s.details.Load()), s.maxAge()
+	cfg.Name, cfg.Shard, cfg.Queue, cfg.MaxAge = s.Name, index, mergeQueueSettings(cfg.Queue, s.details.Load()), s.maxAge()
 	if d := s.details.Load(); d != nil {
 		cfg.Compress = d.Compress
 	}
@@ -52,8 +52,8 @@ func (c *confirmation) covers(offset uint64) bool {
 	return c != nil && c.offset <= offset && time.Since(c.at) < confirmationTTL
 }
 
-// confirm notes that upstream has just accepted a subscription at offset.
-func (sh *shard) confirm(offset uint64) {
+// confirmRetained notes that upstream has just accepted a subscription at offset.
+func (sh *shard) confirmRetained(offset uint64) {
 	if !sh.confirmed.Load().covers(offset) {
 		sh.confirmed.Store(&confirmation{offset, time.Now()})
 	}

@@ -16,11 +16,11 @@ type shard struct {
 	mirror    *stream.Shard
 	forwarder *client.Forwarder
 
-	openedAt     time.Time
-	lastUsed     atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
-	inFlight     atomic.Int64  // publishes that upstream has not acknowledged
-	jumped       atomic.Uint64 // offsets that the mirror passed without receiving them
-	upstreamMark atomic.Uint64 // the highest committed mark that upstream has reported
+	openedAt        time.Time
+	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
+	inFlight        atomic.Int64  // publishes that upstream has not acknowledged
+	bypassedOffsets atomic.Uint64 // offsets that the mirror passed without receiving them
+	upstreamMark    atomic.Uint64 // the highest committed mark that upstream has reported
 
 	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
 	liveFrom  atomic.Uint64 // records below this offset were published before the feed subscribed
@@ -35,8 +35,8 @@ type shard struct {
 	feed   *feedState    // guarded by mu; nil if no feed is running
 	parked []*historySub // guarded by mu; opened by Prepare and not yet used
 
-	checking  bool          // guarded by mu; runOldestChecks is running
-	nextCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
+	checkingOldest  bool          // guarded by mu; runOldestChecks is running
+	nextOldestCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
 }
 
 var (
@@ -60,8 +60,8 @@ func (sh *shard) Generation() uint64 { return 0 }
 // touch resets the shard's idle time.
 func (sh *shard) touch() { sh.lastUsed.Store(int64(time.Since(sh.openedAt))) }
 
-// idle reports whether the shard has no subscriptions or publishes and has been unused for longer than within.
-func (sh *shard) idle(now time.Time, within time.Duration) bool {
+// isIdle reports whether the shard has no subscriptions or publishes and has been unused for longer than within.
+func (sh *shard) isIdle(now time.Time, within time.Duration) bool {
 	return sh.mirror.Info().Subscriptions == 0 && sh.inFlight.Load() == 0 && now.Sub(sh.openedAt)-time.Duration(sh.lastUsed.Load()) > within
 }
 

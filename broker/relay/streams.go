@@ -58,7 +58,7 @@ func (s *Stream) Mirrors() []*stream.Shard {
 }
 
 // Hidden returns the number of offsets that a shard's mirror passed without receiving them.
-func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].jumped.Load() }
+func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].bypassedOffsets.Load() }
 
 // newStream looks up a stream upstream and opens its shards.
 func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error) {
@@ -80,7 +80,7 @@ func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error
 
 // mergeQueueSettings applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. Block
 // must come from upstream, because publishers wait there.
-func queueOf(own stream.Queue, d *wire.StreamDetails) stream.Queue {
+func mergeQueueSettings(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 	if d == nil {
 		return own
 	}

@@ -24,7 +24,7 @@ func TestQueues(t *testing.T) {
 		"the relay is patient":  {patient, &wire.StreamDetails{OnFull: "DropNew"}, patient},
 		"of a later version":    {own, &wire.StreamDetails{OnFull: "Ask"}, own},
 	} {
-		if got := queueOf(of.own, of.d); got != of.want {
+		if got := mergeQueueSettings(of.own, of.d); got != of.want {
 			t.Errorf("%s: %+v, want %+v", name, got, of.want)
 		}
 	}

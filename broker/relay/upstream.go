@@ -116,7 +116,7 @@ func (r *Relay) evictIdleClient() {
 	idle := 0
 	var oldest *upstream
 	for tenant, u := range r.upstreams {
-		if r.tenants[tenant] > 0 {
+		if r.tenantRefs[tenant] > 0 {
 			continue
 		}
 		idle++
@@ -135,7 +135,7 @@ func (r *Relay) closeIdleClients(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tenant, u := range r.upstreams {
-		if r.tenants[tenant] == 0 && now.Sub(u.lastUsed) > r.cfg.IdleTimeout && !r.closed {
+		if r.tenantRefs[tenant] == 0 && now.Sub(u.lastUsed) > r.cfg.IdleTimeout && !r.closed {
 			delete(r.upstreams, tenant)
 			r.tasks.Go(u.close)
 		}

@@ -13,18 +13,18 @@ func (l *link) handleAck(a *wire.Ack) error {
 	l.mu.Lock()
 	e := l.sent[a.RequestID]
 	switch {
-	case a.RequestID > l.started:
+	case a.RequestID > l.lastStartedID:
 		l.mu.Unlock()
-		return fmt.Errorf("%w: response from %s to unknown publish %d", errFrame, l.node, a.RequestID)
+		return fmt.Errorf("%w: response from %s to unknown publish %d", errMalformedFrame, l.node, a.RequestID)
 	case e == nil:
 		l.mu.Unlock()
 		return nil
 	}
 	r, place := resultOf(a, e.owner), e.place
-	early := a.RequestID > l.written // the writer still uses the records
+	early := a.RequestID > l.lastWrittenID // the writer still uses the records
 	var blocked []*Place
 	if early {
-		e.early, e.hasEarly, e.hint = r, true, hintOf(a)
+		e.earlyResult, e.hasEarlyResult, e.hint = r, true, hintOf(a)
 	} else {
 		blocked = l.remove(e)
 	}
@@ -35,7 +35,7 @@ func (l *link) handleAck(a *wire.Ack) error {
 	place.recordHint(hintOf(a))
 	place.handleResult(e, r, true)
 	for _, p := range blocked {
-		p.pump()
+		p.sendWaiting()
 	}
 	return nil
 }
@@ -47,8 +47,8 @@ func (l *link) remove(e *entry) []*Place {
 	if l.closing && len(l.sent)+len(l.queued) == 0 {
 		l.stop()
 	}
-	blocked := l.blocked
-	l.blocked = nil
+	blocked := l.blockedHandles
+	l.blockedHandles = nil
 	return blocked
 }
 
@@ -59,8 +59,8 @@ func (l *link) markWritten(batch []*entry) {
 	var blocked []*Place
 	l.mu.Lock()
 	for _, e := range batch {
-		l.written = e.id
-		if e.hasEarly {
+		l.lastWrittenID = e.id
+		if e.hasEarlyResult {
 			early = append(early, e)
 			blocked = append(blocked, l.remove(e)...)
 		}
@@ -68,10 +68,10 @@ func (l *link) markWritten(batch []*entry) {
 	l.mu.Unlock()
 	for _, e := range early {
 		e.place.recordHint(e.hint)
-		e.place.handleResult(e, e.early, true)
+		e.place.handleResult(e, e.earlyResult, true)
 	}
 	for _, p := range blocked {
-		p.pump()
+		p.sendWaiting()
 	}
 }
 
@@ -93,7 +93,7 @@ func (l *link) expire(now time.Time) {
 	var expired []*entry
 	for id, e := range l.sent {
 		switch {
-		case now.Before(e.deadline) || id > l.written: // the writer has its own deadline
+		case now.Before(e.deadline) || id > l.lastWrittenID: // the writer has its own deadline
 			l.expireBy(e.deadline)
 		default:
 			expired = append(expired, e)
@@ -118,12 +118,12 @@ func (l *link) expire(now time.Time) {
 	l.queued = keep
 	l.mu.Unlock()
 	for _, e := range expired {
-		e.place.timedOut(e, unknownOutcome("timed out waiting for the shard's broker; the publish may have been written"))
+		e.place.handleTimeout(e, unknownOutcomeError("timed out waiting for the shard's broker; the publish may have been written"))
 	}
 	for _, e := range unsent {
-		e.place.timedOut(e, e.timeoutError(stream.ReasonOwnerUnavailable))
+		e.place.handleTimeout(e, e.timeoutError(stream.ReasonOwnerUnavailable))
 	}
 	for _, p := range blocked {
-		p.pump()
+		p.sendWaiting()
 	}
 }

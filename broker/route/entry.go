@@ -25,12 +25,12 @@ type entry struct {
 	maybeWritten bool          // an earlier attempt may have been written
 
 	// The fields below are guarded by link.mu once a link has admitted the entry.
-	id       uint64 // request ID on the connection
-	round    uint32
-	owner    *stream.Owner
-	early    stream.Result // if hasEarly, a result that arrived while the writer still used the records
-	hint     State         // if hasEarly, the owner hint of that result
-	hasEarly bool
+	id             uint64 // request ID on the connection
+	round          uint32
+	owner          *stream.Owner
+	earlyResult    stream.Result // if hasEarlyResult, a result that arrived while the writer still used the records
+	hint           State         // if hasEarlyResult, the owner hint of that result
+	hasEarlyResult bool
 }
 
 var entryPool sync.Pool
@@ -69,7 +69,7 @@ func resultLabel(err error) metrics.ForwardResult {
 func (e *entry) finish(r stream.Result) {
 	pub, done := e.pub, e.done
 	if !e.deadline.IsZero() {
-		e.place.f.m.Publishes.With(resultLabel(r.Err)).Inc()
+		e.place.f.metrics.Publishes.With(resultLabel(r.Err)).Inc()
 	}
 	*e = entry{localDone: e.localDone}
 	entryPool.Put(e)

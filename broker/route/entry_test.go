@@ -28,22 +28,22 @@ func TestForwardsAreCounted(t *testing.T) {
 		c.nobody(shard0, "")
 		held := newCall(t, "held").publish(p)
 		synctest.Wait()
-		if n := testutil.ToFloat64(f.m.Held); n != 1 {
+		if n := testutil.ToFloat64(f.metrics.Held); n != 1 {
 			t.Errorf("%v are held", n)
 		}
 		held.refused(wire.CodeShardUnavailable, wire.RetryNow, "not_ready")
 		got := make(map[metrics.ForwardResult]float64)
 		for _, v := range []metrics.ForwardResult{metrics.ForwardWritten, metrics.ForwardRefused, metrics.ForwardUnavailable, metrics.ForwardUnknown} {
-			got[v] = testutil.ToFloat64(f.m.Publishes.With(v))
+			got[v] = testutil.ToFloat64(f.metrics.Publishes.With(v))
 		}
 		want := map[metrics.ForwardResult]float64{"written": 1, "refused": 1, "unavailable": 1, "unknown": 1}
 		if d := cmp.Diff(want, got); d != "" {
 			t.Errorf("(-want +got):\n%s", d)
 		}
-		if n := testutil.ToFloat64(f.m.Held); n != 0 {
+		if n := testutil.ToFloat64(f.metrics.Held); n != 0 {
 			t.Errorf("%v are held", n)
 		}
-		if n := testutil.ToFloat64(c.nodes["a"].f.m.Publishes.With(metrics.ForwardWritten)); n != 0 {
+		if n := testutil.ToFloat64(c.nodes["a"].f.metrics.Publishes.With(metrics.ForwardWritten)); n != 0 {
 			t.Errorf("%v of a shard that is here were counted", n)
 		}
 	})

@@ -9,27 +9,27 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// overloadRetry is the delay suggested to a publisher that found the queue full.
-const overloadRetry = 250 * time.Millisecond
+// overloadRetryAfter is the delay suggested to a publisher that found the queue full.
+const overloadRetryAfter = 250 * time.Millisecond
 
-func overloaded(message string) *stream.Error {
+func overloadedError(message string) *stream.Error {
 	return &stream.Error{
-		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Reason: "publish_queue_full", RetryAfter: overloadRetry, Message: message,
+		Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Reason: "publish_queue_full", RetryAfter: overloadRetryAfter, Message: message,
 	}
 }
 
-func notFound() *stream.Error {
+func notFoundError() *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "the stream was deleted", Err: stream.ErrClosed,
 	}
 }
 
-func draining() *stream.Error {
+func drainingError() *stream.Error {
 	return &stream.Error{Code: wire.CodeDraining, Retry: wire.RetryNow, Message: "the broker is shutting down", Err: stream.ErrClosed}
 }
 
 // unavailableError returns the error for a publish that found no owner in time. Nothing was written.
-func unavailable(reason string) *stream.Error {
+func unavailableError(reason string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: cmp.Or(reason, stream.ReasonNotReady),
 		Message: "no broker accepted the publish before the timeout; nothing was written",
@@ -37,7 +37,7 @@ func unavailable(reason string) *stream.Error {
 }
 
 // unknownOutcomeError returns the error for a publish that was sent but not acknowledged.
-func unknownOutcome(message string) *stream.Error {
+func unknownOutcomeError(message string) *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown, Message: message, Err: stream.ErrOutcomeUnknown,
 	}
@@ -89,10 +89,10 @@ func classify(err error, remote bool) retryClass {
 // timeoutError returns the error for an entry that is no longer retried.
 func (e *entry) timeoutError(reason string) error {
 	if e.maybeWritten {
-		return unknownOutcome("timed out waiting for an acknowledgement; the publish may have been written")
+		return unknownOutcomeError("timed out waiting for an acknowledgement; the publish may have been written")
 	}
 	if last, ok := errors.AsType[*stream.Error](e.lastErr); ok && last.Code == wire.CodeNotFound {
 		return last
 	}
-	return unavailable(reason)
+	return unavailableError(reason)
 }

@@ -14,12 +14,12 @@ import (
 
 // Forwarder sends publishes to the brokers that own their shards. It is safe for concurrent use.
 type Forwarder struct {
-	cfg Config
-	log *slog.Logger
-	now func() time.Time
-	m   *metrics.Forward
+	cfg     Config
+	log     *slog.Logger
+	now     func() time.Time
+	metrics *metrics.Forward
 
-	held atomic.Int64 // number of publishes that wait for a destination
+	heldCount atomic.Int64 // number of publishes that wait for a destination
 	// closed stops all shards at once, before Close rejects their queued publishes one by one.
 	closed atomic.Bool
 
@@ -28,10 +28,10 @@ type Forwarder struct {
 	links  map[string]*link // by node
 	dirty  []*Place         // shard handles that the watcher must check
 
-	wake    chan struct{} // capacity 1; signals additions to dirty
-	closing chan struct{}
-	once    iolock.Once
-	tasks   sync.WaitGroup // the watcher and the links
+	wake      chan struct{} // capacity 1; signals additions to dirty
+	closing   chan struct{}
+	closeOnce iolock.Once
+	tasks     sync.WaitGroup // the watcher and the links
 }
 
 // NewForwarder creates a forwarder. It connects to a broker on the first publish for that broker.
@@ -47,7 +47,7 @@ func NewForwarder(cfg Config) (*Forwarder, error) {
 		}
 	}
 	f := &Forwarder{
-		cfg: cfg, log: cfg.Log, now: time.Now, m: &cfg.Metrics.Forward,
+		cfg: cfg, log: cfg.Log, now: time.Now, metrics: &cfg.Metrics.Forward,
 		places: make(map[Key]*Place), links: make(map[string]*link),
 		wake: make(chan struct{}, 1), closing: make(chan struct{}),
 	}
@@ -74,7 +74,7 @@ func (f *Forwarder) Remove(k Key) {
 	delete(f.places, k)
 	f.mu.Unlock()
 	if p != nil {
-		p.remove(notFound())
+		p.remove(notFoundError())
 	}
 }
 
@@ -82,12 +82,12 @@ func (f *Forwarder) Remove(k Key) {
 func (p *Place) remove(cause error) {
 	var rejected []*entry
 	p.mu.Lock()
-	p.removed = cause
+	p.removeErr = cause
 	p.waiting = append(p.waiting, p.returned...)
 	clear(p.returned)
 	p.returned = p.returned[:0]
-	p.unhold()
-	p.drop(&rejected, len(p.waiting), func(e *entry) error {
+	p.stopAwaitingDestination()
+	p.rejectNewest(&rejected, len(p.waiting), func(e *entry) error {
 		if e.maybeWritten {
 			return e.timeoutError("")
 		}
@@ -112,13 +112,13 @@ func (f *Forwarder) link(node string) *link {
 // addHeld changes the number of held publishes by n, and returns the new total.
 func (f *Forwarder) addHeld(n int) int64 {
 	if n != 0 {
-		f.m.Held.Add(float64(n))
+		f.metrics.Held.Add(float64(n))
 	}
-	return f.held.Add(int64(n))
+	return f.heldCount.Add(int64(n))
 }
 
-// schedule asks the watcher to check a shard handle.
-func (f *Forwarder) schedule(p *Place) {
+// scheduleCheck asks the watcher to check a shard handle.
+func (f *Forwarder) scheduleCheck(p *Place) {
 	f.mu.Lock()
 	f.dirty = append(f.dirty, p)
 	f.mu.Unlock()
@@ -137,7 +137,7 @@ type Stats struct {
 
 // Stats returns the current load.
 func (f *Forwarder) Stats() Stats {
-	s := Stats{Held: int(f.held.Load())}
+	s := Stats{Held: int(f.heldCount.Load())}
 	for _, l := range f.allLinks() {
 		n, up := l.load()
 		s.Underway += n
@@ -166,7 +166,7 @@ func (f *Forwarder) allLinks() []*link {
 // Close rejects queued and future publishes with "draining" and closes all connections. Forwarded publishes may
 // complete until ctx ends, and then fail with an unknown outcome. Local shards complete their own publishes.
 func (f *Forwarder) Close(ctx context.Context) error {
-	f.once.Do(func() {
+	f.closeOnce.Do(func() {
 		f.closed.Store(true)
 		f.mu.Lock()
 		places := make([]*Place, 0, len(f.places))
@@ -175,7 +175,7 @@ func (f *Forwarder) Close(ctx context.Context) error {
 		}
 		f.mu.Unlock()
 		for _, p := range places {
-			p.remove(draining())
+			p.remove(drainingError())
 		}
 		links := f.allLinks()
 		for _, l := range links {

@@ -18,27 +18,27 @@ const (
 	flagIdempotent = 1
 	flagMetadata   = 0x80
 
-	// headLen is the size of a frame's fixed header. A ping has nothing else; a publish adds its incarnation and
+	// headerBytes is the size of a frame's fixed header. A ping has nothing else; a publish adds its incarnation and
 	// records.
-	headLen        = 44
-	maxIncarnation = 255
+	headerBytes       = 44
+	maxIncarnationLen = 255
 )
 
-var errFrame = errors.New("route: malformed frame on a forwarding connection")
+var errMalformedFrame = errors.New("route: malformed frame on a forwarding connection")
 
-// head is the fixed header of a frame.
-type head struct {
-	kind        byte
-	idempotent  bool
-	metadata    bool
-	incarnation int          // length of the incarnation, in bytes
-	records     wire.Records // only Count is set until the records are read
-	length      int          // length of the records, in bytes
-	round       uint32
-	id          uint64
-	producer    uint64
-	sequence    uint64
-	shard       uint32
+// frameHeader is the fixed header of a frame.
+type frameHeader struct {
+	kind           byte
+	idempotent     bool
+	hasMetadata    bool
+	incarnationLen int          // length of the incarnation, in bytes
+	records        wire.Records // only Count is set until the records are read
+	length         int          // length of the records, in bytes
+	round          uint32
+	id             uint64
+	producer       uint64
+	sequence       uint64
+	shard          uint32
 }
 
 // appendPublish appends a publish frame without its record bytes.
@@ -63,16 +63,16 @@ func appendPublish(dst []byte, e *entry, round uint32) []byte {
 }
 
 func appendPing(dst []byte) []byte {
-	return append(append(dst, kindPing), make([]byte, headLen-1)...)
+	return append(append(dst, kindPing), make([]byte, headerBytes-1)...)
 }
 
-// readHead reads a frame's header. It returns io.EOF if the connection ends between frames.
-func readHead(r io.Reader, b *[headLen]byte) (head, error) {
+// readHeader reads a frame's header. It returns io.EOF if the connection ends between frames.
+func readHeader(r io.Reader, b *[headerBytes]byte) (frameHeader, error) {
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return head{}, err
+		return frameHeader{}, err
 	}
-	h := head{
-		kind: b[0], idempotent: b[1]&flagIdempotent != 0, metadata: b[1]&flagMetadata != 0, incarnation: int(b[2]),
+	h := frameHeader{
+		kind: b[0], idempotent: b[1]&flagIdempotent != 0, hasMetadata: b[1]&flagMetadata != 0, incarnationLen: int(b[2]),
 		length:  int(binary.BigEndian.Uint32(b[4:])),
 		records: wire.Records{Count: binary.BigEndian.Uint32(b[8:])},
 		round:   binary.BigEndian.Uint32(b[12:]), id: binary.BigEndian.Uint64(b[16:]),
@@ -81,13 +81,13 @@ func readHead(r io.Reader, b *[headLen]byte) (head, error) {
 	}
 	switch {
 	case h.kind != kindPublish && h.kind != kindPing:
-		return h, fmt.Errorf("%w: kind %d", errFrame, h.kind)
+		return h, fmt.Errorf("%w: kind %d", errMalformedFrame, h.kind)
 	case b[1]&^(flagIdempotent|flagMetadata) != 0 || b[3] != 0:
-		return h, fmt.Errorf("%w: unknown flags", errFrame)
+		return h, fmt.Errorf("%w: unknown flags", errMalformedFrame)
 	case h.length > wire.MaxRecordsBytes:
-		return h, fmt.Errorf("%w: %d bytes of records", errFrame, h.length)
-	case h.kind == kindPing && h.incarnation+h.length != 0:
-		return h, fmt.Errorf("%w: ping has a payload", errFrame)
+		return h, fmt.Errorf("%w: %d bytes of records", errMalformedFrame, h.length)
+	case h.kind == kindPing && h.incarnationLen+h.length != 0:
+		return h, fmt.Errorf("%w: ping has a payload", errMalformedFrame)
 	}
 	return h, nil
 }

@@ -20,20 +20,20 @@ const maxTargets = 4096
 // maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
 const maxUnreadBytes = 1 << 20
 
-// incoming is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only its
+// incomingConn is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only its
 // own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
-type incoming struct {
+type incomingConn struct {
 	r      *Receiver
 	conn   net.Conn
 	in     *bufio.Reader
-	head   [headLen]byte
-	name   [4 + maxIncarnation]byte
+	head   [headerBytes]byte
+	name   [4 + maxIncarnationLen]byte
 	shards map[string]*target // by shard number and incarnation, as in a frame
 
-	mu      sync.Mutex
-	written sync.Cond // signalled when the writer takes pending, or the connection closes
-	pending []byte    // encoded responses
-	closed  bool
+	mu           sync.Mutex
+	pendingTaken sync.Cond // signalled when the writer takes pending, or the connection closes
+	pending      []byte    // encoded responses
+	closed       bool
 
 	wakeup chan struct{} // capacity 1; signals pending responses
 	done   chan struct{} // closed by close
@@ -49,9 +49,9 @@ type target struct {
 }
 
 // receivedPublish is a publish from another broker. It returns to receivedPool when it completes.
-type received struct {
+type receivedPublish struct {
 	pub    stream.Publish
-	in     *incoming
+	in     *incomingConn
 	target *target
 	id     uint64
 	round  uint32
@@ -61,26 +61,26 @@ type received struct {
 
 var receivedPool sync.Pool
 
-func newIncoming(r *Receiver, conn net.Conn) *incoming {
-	in := &incoming{
+func newIncomingConn(r *Receiver, conn net.Conn) *incomingConn {
+	in := &incomingConn{
 		r: r, conn: conn, in: bufio.NewReaderSize(conn, writeBytes), shards: make(map[string]*target),
 		wakeup: make(chan struct{}, 1), done: make(chan struct{}),
 	}
-	in.written.L = &in.mu
+	in.pendingTaken.L = &in.mu
 	return in
 }
 
 // read serves publishes until the connection ends. It returns nil if the peer closed it.
-func (in *incoming) read() error {
+func (in *incomingConn) read() error {
 	for {
-		h, err := readHead(in.in, &in.head)
+		h, err := readHeader(in.in, &in.head)
 		switch {
 		case errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
 			return nil
 		case err != nil:
 			return err
 		case h.kind == kindPing:
-			in.pong()
+			in.queuePong()
 			continue
 		}
 		in.awaitCapacity()
@@ -91,34 +91,34 @@ func (in *incoming) read() error {
 }
 
 // publish reads one publish and passes it to its shard, or rejects it.
-func (in *incoming) publish(h *head) error {
-	to, err := in.target(h)
+func (in *incomingConn) publish(h *frameHeader) error {
+	to, err := in.readTarget(h)
 	if err != nil {
 		return err
 	}
 	const overhead = 512
 	bytes := int64(h.length) + overhead
 	if !in.r.byteBudget.tryAcquire(to.key, bytes) {
-		in.respond(h.id, stream.Result{Err: overloaded("too many publishes are queued for the shard")}, nil)
+		in.respond(h.id, stream.Result{Err: overloadedError("too many publishes are queued for the shard")}, nil)
 		_, err := in.in.Discard(h.length)
 		return err
 	}
 	buf := bufpool.Take(h.length)
 	buf.B = buf.B[:h.length]
 	if _, err = io.ReadFull(in.in, buf.B); err == nil {
-		h.records, err = wire.ParseRegion(h.records.Count, buf.B, h.metadata)
+		h.records, err = wire.ParseRegion(h.records.Count, buf.B, h.hasMetadata)
 	}
 	if err == nil && h.records.Count == 0 {
-		err = fmt.Errorf("%w: no records", errFrame)
+		err = fmt.Errorf("%w: no records", errMalformedFrame)
 	}
 	if err != nil {
 		buf.Give()
 		in.r.byteBudget.release(to.key, bytes)
 		return err
 	}
-	t, ok := receivedPool.Get().(*received)
+	t, ok := receivedPool.Get().(*receivedPublish)
 	if !ok {
-		t = new(received)
+		t = new(receivedPublish)
 		t.pub.Done = t.handleResult
 	}
 	t.in, t.target, t.id, t.round, t.buf, t.bytes = in, to, h.id, h.round, buf, bytes
@@ -131,24 +131,24 @@ func (in *incoming) publish(h *head) error {
 	case s.Local != nil:
 		s.Local.Publish(&t.pub)
 	case s.Gone:
-		t.respond(stream.Result{Err: notFound()}, nil)
+		t.respond(stream.Result{Err: notFoundError()}, nil)
 	default:
-		t.respond(stream.Result{Err: notServed()}, &s)
+		t.respond(stream.Result{Err: notServedError()}, &s)
 	}
 	return nil
 }
 
-// notServed rejects a publish that reached the wrong broker. It is not forwarded again; the sender finds the owner.
-func notServed() *stream.Error {
+// notServedError rejects a publish that reached the wrong broker. It is not forwarded again; the sender finds the owner.
+func notServedError() *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect, Message: "this broker does not serve the shard", Err: stream.ErrNotLeader,
 	}
 }
 
-// target reads the incarnation of a frame and returns its shard.
-func (in *incoming) target(h *head) (*target, error) {
-	name := in.name[:4+h.incarnation]
-	copy(name, in.head[headLen-4:])
+// readTarget reads the incarnation of a frame and returns its shard.
+func (in *incomingConn) readTarget(h *frameHeader) (*target, error) {
+	name := in.name[:4+h.incarnationLen]
+	copy(name, in.head[headerBytes-4:])
 	if _, err := io.ReadFull(in.in, name[4:]); err != nil {
 		return nil, err
 	}
@@ -179,26 +179,26 @@ func (t *target) rejectRound(round uint32, cause error) {
 	t.mu.Unlock()
 }
 
-func (t *received) handleResult(r stream.Result) { t.respond(r, nil) }
+func (t *receivedPublish) handleResult(r stream.Result) { t.respond(r, nil) }
 
 // respond queues the response and releases the publish. It does not block.
-func (t *received) respond(r stream.Result, s *State) {
+func (t *receivedPublish) respond(r stream.Result, s *State) {
 	if r.Err != nil {
 		switch v := classify(r.Err, true); {
 		case v == retryable:
 			t.target.rejectRound(t.round, r.Err)
 		case v == indeterminate && t.pub.HasProducer: // the later publishes are certainly not written
-			t.target.rejectRound(t.round, notServed())
+			t.target.rejectRound(t.round, notServedError())
 		}
 	}
 	t.in.respond(t.id, r, s)
 	t.in.r.byteBudget.release(t.target.key, t.bytes)
 	t.buf.Give()
-	*t = received{pub: stream.Publish{Done: t.pub.Done}}
+	*t = receivedPublish{pub: stream.Publish{Done: t.pub.Done}}
 	receivedPool.Put(t)
 }
 
-func (in *incoming) respond(id uint64, r stream.Result, s *State) {
+func (in *incomingConn) respond(id uint64, r stream.Result, s *State) {
 	a := ackOf(id, r, s)
 	in.mu.Lock()
 	if !in.closed {
@@ -208,7 +208,7 @@ func (in *incoming) respond(id uint64, r stream.Result, s *State) {
 	in.wake()
 }
 
-func (in *incoming) pong() {
+func (in *incomingConn) queuePong() {
 	in.mu.Lock()
 	in.pending = wire.AppendHeader(in.pending, 0, 0)
 	in.mu.Unlock()
@@ -216,15 +216,15 @@ func (in *incoming) pong() {
 }
 
 // awaitCapacity blocks while the peer leaves too many responses unread.
-func (in *incoming) awaitCapacity() {
+func (in *incomingConn) awaitCapacity() {
 	in.mu.Lock()
 	for len(in.pending) >= maxUnreadBytes && !in.closed {
-		in.written.Wait()
+		in.pendingTaken.Wait()
 	}
 	in.mu.Unlock()
 }
 
-func (in *incoming) wake() {
+func (in *incomingConn) wake() {
 	select {
 	case in.wakeup <- struct{}{}:
 	default:
@@ -232,18 +232,18 @@ func (in *incoming) wake() {
 }
 
 // close discards the pending responses and stops the writer.
-func (in *incoming) close() {
+func (in *incomingConn) close() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if !in.closed {
 		in.closed, in.pending = true, nil
-		in.written.Broadcast()
+		in.pendingTaken.Broadcast()
 		close(in.done)
 	}
 }
 
 // write sends responses until the connection ends.
-func (in *incoming) write() {
+func (in *incomingConn) write() {
 	var spare []byte
 	var p writeDeadline
 	for {
@@ -255,7 +255,7 @@ func (in *incoming) write() {
 		in.mu.Lock()
 		b := in.pending
 		in.pending = spare[:0]
-		in.written.Broadcast()
+		in.pendingTaken.Broadcast()
 		in.mu.Unlock()
 		if len(b) == 0 {
 			spare = b

@@ -46,7 +46,7 @@ func TestGoldenFrames(t *testing.T) {
 		"ping":       appendPing(nil),
 		"pong":       wire.AppendHeader(nil, 0, 0),
 		"written":    ack(stream.Result{Offset: 42}),
-		"notleader":  ack(stream.Result{Err: notServed()}),
+		"notleader":  ack(stream.Result{Err: notServedError()}),
 		"gap":        ack(stream.Result{Err: &stream.RefusedError{Reason: stream.SequenceGap, Expected: 5}}),
 	} {
 		path := filepath.Join("testdata", name+".bin")
@@ -63,13 +63,13 @@ func TestGoldenFrames(t *testing.T) {
 			t.Errorf("%s:\n got %x\nwant %x", name, got, want)
 		}
 	}
-	var b [headLen]byte
-	h, err := readHead(bytes.NewReader(frameOf(key, 8, 2, once)), &b)
-	want := head{
-		kind: kindPublish, idempotent: true, incarnation: 32, records: wire.Records{Count: 1}, length: 5,
+	var b [headerBytes]byte
+	h, err := readHeader(bytes.NewReader(frameOf(key, 8, 2, once)), &b)
+	want := frameHeader{
+		kind: kindPublish, idempotent: true, incarnationLen: 32, records: wire.Records{Count: 1}, length: 5,
 		round: 2, id: 8, producer: once.Producer, sequence: 9, shard: key.Shard,
 	}
-	if d := cmp.Diff(want, h, cmp.AllowUnexported(head{})); d != "" || err != nil {
+	if d := cmp.Diff(want, h, cmp.AllowUnexported(frameHeader{})); d != "" || err != nil {
 		t.Errorf("read: %v (-want +got):\n%s", err, d)
 	}
 }
@@ -116,7 +116,7 @@ func TestMalformedFrames(t *testing.T) {
 		"a record too long":  change(len(good)-10, 0, 0, 1, 0),
 		"a ping with length": append(appendPing(nil)[:4], change(0, kindPing)[4:]...),
 		"cut in its head":    good[:20],
-		"cut in its name":    good[:headLen+5],
+		"cut in its name":    good[:headerBytes+5],
 		"cut in a record":    good[:len(good)-1],
 	} {
 		t.Run(name, func(t *testing.T) {

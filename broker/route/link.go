@@ -21,18 +21,18 @@ type link struct {
 	closing bool // prevents new connections
 	stop    context.CancelFunc
 
-	queued     []*entry          // not yet taken by the writer
-	sent       map[uint64]*entry // taken by the writer, by ID
-	bytes      int64             // total size of the queued and sent entries
-	lastID     uint64            // the last ID assigned
-	started    uint64            // IDs up to this one may have reached the owner
-	written    uint64            // the writer no longer uses the records of IDs up to this one
-	busySince  time.Time         // when the link connected or last stopped being idle
-	nextExpiry time.Time         // no later than the earliest deadline of an entry
-	blocked    []*Place          // shard handles that found the link full or down
+	queued         []*entry          // not yet taken by the writer
+	sent           map[uint64]*entry // taken by the writer, by ID
+	bytes          int64             // total size of the queued and sent entries
+	lastID         uint64            // the last ID assigned
+	lastStartedID  uint64            // IDs up to this one may have reached the owner
+	lastWrittenID  uint64            // the writer no longer uses the records of IDs up to this one
+	busySince      time.Time         // when the link connected or last stopped being idle
+	nextExpiry     time.Time         // no later than the earliest deadline of an entry
+	blockedHandles []*Place          // shard handles that found the link full or down
 
-	wakeup chan struct{} // capacity 1; wakes the writer
-	ping   bool          // the writer must send a ping
+	wakeup        chan struct{} // capacity 1; wakes the writer
+	pingRequested bool          // the writer must send a ping
 }
 
 type linkState uint8
@@ -53,8 +53,8 @@ const (
 )
 
 const (
-	firstRedial = 20 * time.Millisecond
-	lastRedial  = time.Second
+	minRedialDelay = 20 * time.Millisecond
+	maxRedialDelay = time.Second
 )
 
 func newLink(f *Forwarder, node string) *link {
@@ -68,7 +68,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 	defer l.mu.Unlock()
 	switch {
 	case l.closing:
-		return l.f.now().Add(lastRetry), linkDown
+		return l.f.now().Add(maxRetryDelay), linkDown
 	case l.state == linkIdle:
 		now := l.f.now()
 		if now.Before(l.retryAt) {
@@ -80,19 +80,19 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 		l.f.tasks.Go(func() { l.run(ctx) })
 		fallthrough
 	case l.state == linkDialing:
-		l.blocked = append(l.blocked, p)
+		l.blockedHandles = append(l.blockedHandles, p)
 		return time.Time{}, linkDown
 	}
 	n := len(l.queued) + len(l.sent)
 	if n > 0 && (n >= l.f.cfg.OwnerEntries || l.bytes+e.size() > l.f.cfg.OwnerBytes) {
-		l.blocked = append(l.blocked, p)
+		l.blockedHandles = append(l.blockedHandles, p)
 		return time.Time{}, linkFull
 	}
 	if n == 0 {
 		l.busySince = l.f.now()
 	}
 	l.expireBy(e.deadline)
-	e.round, e.owner, e.hasEarly = round, p.dest.owner, false
+	e.round, e.owner, e.hasEarlyResult = round, p.dest.owner, false
 	l.queued = append(l.queued, e)
 	l.bytes += e.size()
 	l.wake()
@@ -140,7 +140,7 @@ func (l *link) run(ctx context.Context) {
 	if err == nil {
 		err = l.serve(ctx, conn)
 	}
-	l.disconnected(err)
+	l.handleDisconnect(err)
 }
 
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
@@ -149,22 +149,22 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	return l.f.cfg.Dial(ctx, l.node)
 }
 
-// disconnected returns the outstanding entries to their shard handles. The reader and the writer have exited.
-func (l *link) disconnected(err error) {
+// handleDisconnect returns the outstanding entries to their shard handles. The reader and the writer have exited.
+func (l *link) handleDisconnect(err error) {
 	l.mu.Lock()
 	failedDial := l.state == linkDialing
 	l.state = linkIdle
 	l.stop()
 	l.stop = nil
 	if failedDial {
-		l.backoff = min(max(2*l.backoff, firstRedial), lastRedial)
+		l.backoff = min(max(2*l.backoff, minRedialDelay), maxRedialDelay)
 		l.retryAt = l.f.now().Add(l.backoff)
 	}
 	lost := make([]*entry, 0, len(l.queued)+len(l.sent))
 	maybeWritten := make([]bool, 0, cap(lost))
 	for id, e := range l.sent {
 		lost = append(lost, e)
-		maybeWritten = append(maybeWritten, id <= l.started)
+		maybeWritten = append(maybeWritten, id <= l.lastStartedID)
 	}
 	for _, e := range l.queued {
 		lost = append(lost, e)
@@ -172,23 +172,23 @@ func (l *link) disconnected(err error) {
 	}
 	clear(l.sent)
 	l.queued, l.bytes = nil, 0
-	blocked := l.blocked
-	l.blocked = nil
+	blocked := l.blockedHandles
+	l.blockedHandles = nil
 	l.mu.Unlock()
 	if err != nil {
 		l.f.logFailure(l.node, err, len(lost))
 	}
 	for i, e := range lost {
-		r := stream.Result{Err: unavailable(stream.ReasonOwnerUnavailable)}
+		r := stream.Result{Err: unavailableError(stream.ReasonOwnerUnavailable)}
 		switch {
-		case e.hasEarly:
-			r = e.early
+		case e.hasEarlyResult:
+			r = e.earlyResult
 		case maybeWritten[i]:
-			r.Err = unknownOutcome("the connection to the shard's broker was lost; the publish may have been written")
+			r.Err = unknownOutcomeError("the connection to the shard's broker was lost; the publish may have been written")
 		}
 		e.place.handleResult(e, r, true)
 	}
 	for _, p := range blocked {
-		l.f.schedule(p)
+		l.f.scheduleCheck(p)
 	}
 }

@@ -221,7 +221,7 @@ func TestSizes(t *testing.T) {
 		p := c.nodes["b"].f.Place(shard0)
 		var want []string
 		var calls []*call
-		for i, n := range []int{0, 1, 100, copyBelow - 5, copyBelow - 4, copyBelow, writeBytes, 1 << 20, 3 << 20, 7, wire.MaxRecord} {
+		for i, n := range []int{0, 1, 100, maxCopiedBytes - 5, maxCopiedBytes - 4, maxCopiedBytes, writeBytes, 1 << 20, 3 << 20, 7, wire.MaxRecord} {
 			want = append(want, strings.Repeat(string(rune('a'+i)), n))
 			calls = append(calls, newCall(t, want[i]).publish(p))
 		}

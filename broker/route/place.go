@@ -20,29 +20,29 @@ type Place struct {
 	f   *Forwarder
 	key Key
 
-	mu       sync.Mutex
-	waiting  []*entry // ordered by seq
-	returned []*entry // entries that were sent and must be retried
-	seq      uint64
-	written  uint64 // seq after the last entry that is known to be written
-	bytes    int64  // total size of the waiting and returned entries
+	mu         sync.Mutex
+	waiting    []*entry // ordered by seq
+	returned   []*entry // entries that were sent and must be retried
+	seq        uint64
+	writtenSeq uint64 // seq after the last entry that is known to be written
+	bytes      int64  // total size of the waiting and returned entries
 
 	dest          destination // where the publishes in flight were sent
 	inFlight      int
 	inFlightBytes int64
 	round         uint32 // sent with forwarded publishes; increases when returned entries are requeued
 
-	pumping bool // a goroutine is running send
-	removed error
+	sending   bool // a goroutine is running send
+	removeErr error
 
-	held            bool   // the waiting entries have no usable destination
-	holdReason      string // the Reason of the error if the held entries time out
-	heldCount       int    // this shard's part of Forwarder.held
-	retryAt         time.Time
-	retryReason     string // why sending is delayed until retryAt
-	backoff         time.Duration
-	triedGeneration uint64 // highest owner generation that has been tried
-	hint            State  // the owner that the previous owner named
+	awaitingDestination bool   // the waiting entries have no usable destination
+	holdReason          string // the Reason of the error if the held entries time out
+	heldCount           int    // this shard's part of Forwarder.heldCount
+	retryAt             time.Time
+	retryReason         string // why sending is delayed until retryAt
+	backoff             time.Duration
+	triedGeneration     uint64 // highest owner generation that has been tried
+	hint                State  // the owner that the previous owner named
 
 	watched      bool      // the watcher tracks this handle
 	watchedSince time.Time // when the tracking began
@@ -108,7 +108,7 @@ func (p *Place) Publish(pub *stream.Publish) {
 	}
 	e.seq = p.seq
 	p.seq++
-	if !p.pumping && len(p.waiting)+len(p.returned) == 0 {
+	if !p.sending && len(p.waiting)+len(p.returned) == 0 {
 		// Publishes to a local shard bypass the queue, so that they run concurrently.
 		if s := p.f.cfg.Table.Lookup(p.key); s.Local != nil && (p.inFlight == 0 || p.dest.shard == s.Local) {
 			p.dest = destination{shard: s.Local}
@@ -119,30 +119,30 @@ func (p *Place) Publish(pub *stream.Publish) {
 			return
 		}
 	}
-	p.queue(e, p.f.now())
+	p.enqueue(e, p.f.now())
 	p.mu.Unlock()
-	p.pump()
+	p.sendWaiting()
 }
 
 // admissionError returns why e cannot be accepted, or nil. The caller holds mu.
 func (p *Place) admissionError(e *entry) error {
 	cfg := &p.f.cfg
 	switch {
-	case p.removed != nil:
-		return p.removed
+	case p.removeErr != nil:
+		return p.removeErr
 	case p.f.closed.Load():
-		return draining()
+		return drainingError()
 	case p.dest.shard != nil && len(p.waiting) == 0: // a local shard applies its own limits
 		return nil
 	case len(p.waiting)+len(p.returned)+p.inFlight >= cfg.ShardEntries,
 		p.bytes+p.inFlightBytes > 0 && p.bytes+p.inFlightBytes+e.size() > cfg.ShardBytes:
-		return overloaded("too many publishes are queued for the shard's broker")
+		return overloadedError("too many publishes are queued for the shard's broker")
 	}
 	return nil
 }
 
-// queue appends e to the waiting entries. The caller holds mu.
-func (p *Place) queue(e *entry, now time.Time) {
+// enqueue appends e to the waiting entries. The caller holds mu.
+func (p *Place) enqueue(e *entry, now time.Time) {
 	if e.deadline.IsZero() {
 		e.deadline = now.Add(p.f.cfg.AnswerTimeout)
 	}
@@ -166,14 +166,14 @@ func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 			p.returnForRetry(e, r.Err)
 			return
 		case e.maybeWritten && !isRefused(r.Err):
-			r.Err = unknownOutcome("an earlier attempt to write the publish may have succeeded")
+			r.Err = unknownOutcomeError("an earlier attempt to write the publish may have succeeded")
 		}
 	}
 	p.mu.Lock()
 	p.removeInFlight(e)
 	if r.Err == nil {
 		p.backoff, p.retryAt = 0, time.Time{}
-		p.written = max(p.written, e.seq+1)
+		p.writtenSeq = max(p.writtenSeq, e.seq+1)
 	}
 	more := len(p.waiting)+len(p.returned) > 0
 	p.mu.Unlock()
@@ -181,9 +181,9 @@ func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 	switch {
 	case !more:
 	case remote:
-		p.pump()
+		p.sendWaiting()
 	default: // a shard's commit callback must not publish to a shard
-		p.f.schedule(p)
+		p.f.scheduleCheck(p)
 	}
 }
 
@@ -195,13 +195,13 @@ func (p *Place) removeInFlight(e *entry) {
 	}
 }
 
-// timedOut fails an entry that a link did not complete in time.
-func (p *Place) timedOut(e *entry, cause error) {
+// handleTimeout fails an entry that a link did not complete in time.
+func (p *Place) handleTimeout(e *entry, cause error) {
 	p.mu.Lock()
 	p.removeInFlight(e)
 	p.mu.Unlock()
 	e.finish(stream.Result{Err: cause})
-	p.pump()
+	p.sendWaiting()
 }
 
 // recordHint stores the owner that a rejection named. It ignores a hint that is not newer than the destination, so that
@@ -226,7 +226,7 @@ func (p *Place) returnForRetry(e *entry, err error) {
 	if e.deadline.IsZero() {
 		e.deadline = now.Add(p.f.cfg.AnswerTimeout)
 	}
-	if cause := p.removed; cause != nil {
+	if cause := p.removeErr; cause != nil {
 		p.mu.Unlock()
 		if e.maybeWritten {
 			cause = e.timeoutError("")
@@ -241,9 +241,9 @@ func (p *Place) returnForRetry(e *entry, err error) {
 	p.bytes += e.size()
 	p.trackExpiry(e.deadline)
 	p.retryLater(now, err)
-	p.f.m.Again.Inc()
+	p.f.metrics.Again.Inc()
 	p.mu.Unlock()
-	p.f.schedule(p)
+	p.f.scheduleCheck(p)
 }
 
 // retryLater applies exponential backoff after a rejection. The caller holds mu.
@@ -255,20 +255,20 @@ func (p *Place) retryLater(now time.Time, err error) {
 	if now.Before(p.retryAt) {
 		return
 	}
-	p.backoff = min(max(2*p.backoff, firstRetry), lastRetry)
+	p.backoff = min(max(2*p.backoff, minRetryDelay), maxRetryDelay)
 	p.retryAt = now.Add(p.backoff)
 }
 
 const (
-	firstRetry = 10 * time.Millisecond
-	lastRetry  = 250 * time.Millisecond
+	minRetryDelay = 10 * time.Millisecond
+	maxRetryDelay = 250 * time.Millisecond
 )
 
 // requeue moves the returned entries back into the queue in their original order. It rejects those that a later publish
 // has overtaken, which happens if a shard stops and resumes accepting between the two. The caller holds mu.
 func (p *Place) requeue(rejected *[]*entry) {
 	for _, e := range p.returned {
-		if e.seq >= p.written || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches
+		if e.seq >= p.writtenSeq || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches
 			p.waiting = append(p.waiting, e)
 			continue
 		}

@@ -6,32 +6,32 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// inlineSends limits the queued publishes that a goroutine other than the watcher sends at a time.
-const inlineSends = 64
+// maxInlineSends limits the queued publishes that a goroutine other than the watcher sends at a time.
+const maxInlineSends = 64
 
-// pump sends the waiting entries. Only one goroutine sends at a time, and it also sends entries that others add
+// sendWaiting sends the waiting entries. Only one goroutine sends at a time, and it also sends entries that others add
 // meanwhile.
-func (p *Place) pump() { p.send(inlineSends) }
+func (p *Place) sendWaiting() { p.send(maxInlineSends) }
 
 func (p *Place) send(limit int) {
 	var rejected []*entry
 	p.mu.Lock()
-	if p.pumping {
+	if p.sending {
 		p.mu.Unlock()
 		return
 	}
-	p.pumping = true
+	p.sending = true
 	for n := 0; ; n++ {
 		if n == limit {
-			p.f.schedule(p)
+			p.f.scheduleCheck(p)
 			break
 		}
-		e := p.next(&rejected)
+		e := p.dequeueNext(&rejected)
 		if e == nil {
 			break
 		}
 		shard := p.dest.shard
-		if shard == nil { // next has passed the entry to the link
+		if shard == nil { // dequeueNext has passed the entry to the link
 			continue
 		}
 		p.mu.Unlock()
@@ -39,14 +39,14 @@ func (p *Place) send(limit int) {
 		shard.Publish(e.pub)
 		p.mu.Lock()
 	}
-	p.pumping = false
+	p.sending = false
 	newlyWatched := len(p.waiting)+len(p.returned) > 0 && !p.watched
 	if newlyWatched {
 		p.watched, p.watchedSince = true, p.f.now()
 	}
 	p.mu.Unlock()
 	if newlyWatched {
-		p.f.schedule(p)
+		p.f.scheduleCheck(p)
 	}
 	finishAll(rejected)
 }
@@ -58,48 +58,48 @@ func finishAll(rejected []*entry) {
 	}
 }
 
-// next dequeues the oldest entry, and passes it to the link if the destination is remote. It returns nil if no entry
+// dequeueNext dequeues the oldest entry, and passes it to the link if the destination is remote. It returns nil if no entry
 // can be sent now. The caller holds mu.
-func (p *Place) next(rejected *[]*entry) *entry {
+func (p *Place) dequeueNext(rejected *[]*entry) *entry {
 	if len(p.returned) > 0 {
 		if p.inFlight > 0 {
-			p.hold(p.holdReason, rejected)
+			p.awaitDestination(p.holdReason, rejected)
 			return nil
 		}
 		p.requeue(rejected)
 	}
 	if len(p.waiting) == 0 {
-		p.unhold()
+		p.stopAwaitingDestination()
 		return nil
 	}
 	s := p.applyHint(p.f.cfg.Table.Lookup(p.key))
 	if s.Gone {
-		p.unhold()
-		p.drop(rejected, len(p.waiting), func(*entry) error { return notFound() })
+		p.stopAwaitingDestination()
+		p.rejectNewest(rejected, len(p.waiting), func(*entry) error { return notFoundError() })
 		return nil
 	}
 	if s.Lost {
-		p.unhold()
-		p.drop(rejected, len(p.waiting), func(*entry) error { return stream.LostShardError() })
+		p.stopAwaitingDestination()
+		p.rejectNewest(rejected, len(p.waiting), func(*entry) error { return stream.LostShardError() })
 		return nil
 	}
 	if s.Local == nil && s.Node == "" {
-		p.hold(s.Reason, rejected)
+		p.awaitDestination(s.Reason, rejected)
 		return nil
 	}
 	same := p.dest.matches(&s)
 	switch {
 	case !same && p.inFlight > 0: // the publishes in flight must complete first
-		p.hold(stream.ReasonMoving, rejected)
+		p.awaitDestination(stream.ReasonMoving, rejected)
 		return nil
 	case !same || p.dest.link != nil && p.dest.owner.Generation != s.Generation:
-		p.dest = p.destination(&s)
+		p.dest = p.newDestination(&s)
 	}
 	if s.Generation > p.triedGeneration { // a new owner needs no backoff
 		p.triedGeneration, p.backoff, p.retryAt = s.Generation, 0, time.Time{}
 	}
 	if !p.retryAt.IsZero() && p.f.now().Before(p.retryAt) {
-		p.hold(p.retryReason, rejected)
+		p.awaitDestination(p.retryReason, rejected)
 		return nil
 	}
 	e := p.waiting[0]
@@ -109,22 +109,22 @@ func (p *Place) next(rejected *[]*entry) *entry {
 	}
 	if p.dest.link != nil {
 		if p.inFlight > 0 && (p.inFlightBytes+e.size() > p.f.cfg.WindowBytes || p.inFlight >= p.f.cfg.WindowEntries) {
-			p.unhold()
+			p.stopAwaitingDestination()
 			return nil // the next response resumes sending
 		}
 		switch at, a := p.dest.link.admit(p, e, p.round); a {
 		case admitted:
 			p.inFlightBytes += e.size()
 		case linkFull:
-			p.unhold()
+			p.stopAwaitingDestination()
 			return nil // the link resumes sending
 		case linkDown:
 			p.retryAt, p.retryReason = at, stream.ReasonOwnerUnavailable
-			p.hold(p.retryReason, rejected)
+			p.awaitDestination(p.retryReason, rejected)
 			return nil
 		}
 	}
-	p.unhold()
+	p.stopAwaitingDestination()
 	p.waiting[0] = nil
 	p.waiting = p.waiting[1:]
 	p.bytes -= e.size()
@@ -132,15 +132,15 @@ func (p *Place) next(rejected *[]*entry) *entry {
 	return e
 }
 
-func (p *Place) destination(s *State) destination {
+func (p *Place) newDestination(s *State) destination {
 	if s.Local != nil {
 		return destination{shard: s.Local}
 	}
 	return destination{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
 }
 
-// drop moves the newest n waiting entries to rejected. The caller holds mu, and calls finishAll after unlocking it.
-func (p *Place) drop(rejected *[]*entry, n int, cause func(*entry) error) {
+// rejectNewest moves the newest n waiting entries to rejected. The caller holds mu, and calls finishAll after unlocking it.
+func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error) {
 	keep := len(p.waiting) - n
 	for _, e := range p.waiting[keep:] {
 		p.bytes -= e.size()
@@ -151,11 +151,11 @@ func (p *Place) drop(rejected *[]*entry, n int, cause func(*entry) error) {
 	p.waiting = p.waiting[:keep]
 }
 
-// hold marks the queued entries as waiting for a destination, within Config.HoldTime and Config.MaxHeld. It rejects the
+// awaitDestination marks the queued entries as waiting for a destination, within Config.HoldTime and Config.MaxHeld. It rejects the
 // newest first. The caller holds mu.
-func (p *Place) hold(reason string, rejected *[]*entry) {
-	newlyHeld := !p.held
-	p.held, p.holdReason = true, reason
+func (p *Place) awaitDestination(reason string, rejected *[]*entry) {
+	newlyHeld := !p.awaitingDestination
+	p.awaitingDestination, p.holdReason = true, reason
 	now := p.f.now()
 	for _, list := range [...][]*entry{p.waiting, p.returned} {
 		for _, e := range list {
@@ -172,16 +172,16 @@ func (p *Place) hold(reason string, rejected *[]*entry) {
 		k := min(int(excess), len(p.waiting))
 		p.f.addHeld(-k)
 		p.heldCount -= k
-		p.drop(rejected, k, func(e *entry) error { return e.timeoutError(reason) })
+		p.rejectNewest(rejected, k, func(e *entry) error { return e.timeoutError(reason) })
 	}
 	if newlyHeld && p.watched {
-		p.f.schedule(p)
+		p.f.scheduleCheck(p)
 	}
 }
 
-// unhold records that the shard has a destination or an empty queue. The caller holds mu.
-func (p *Place) unhold() {
-	p.held = false
+// stopAwaitingDestination records that the shard has a destination or an empty queue. The caller holds mu.
+func (p *Place) stopAwaitingDestination() {
+	p.awaitingDestination = false
 	if p.heldCount > 0 {
 		p.f.addHeld(-p.heldCount)
 		p.heldCount = 0

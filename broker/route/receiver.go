@@ -58,7 +58,7 @@ func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 // Serve is the peer.Transport handler for peer.KindForward. It serves conn until conn or ctx ends, and then closes it.
 // Publishes that shards have already accepted continue, but their responses are discarded.
 func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
-	in := newIncoming(r, conn)
+	in := newIncomingConn(r, conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	var writing sync.WaitGroup

@@ -15,10 +15,10 @@ import (
 
 const (
 	// maxCopiedBytes is the size below which records are copied into the write buffer, so that publishes share a write.
-	copyBelow = 16 << 10
+	maxCopiedBytes = 16 << 10
 	// writeBytes is the target size of the write buffer. A large publish is written in parts of this size.
-	writeBytes = 64 << 10
-	readBuffer = 16 << 10
+	writeBytes      = 64 << 10
+	readBufferBytes = 16 << 10
 )
 
 var (
@@ -30,7 +30,7 @@ var (
 type session struct {
 	l             *link
 	conn          net.Conn
-	began         time.Time
+	startedAt     time.Time
 	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after began
 	writeDeadline              // owned by the writer
 	buf           []byte       // owned by the writer
@@ -51,15 +51,15 @@ func (p *writeDeadline) extend(conn net.Conn, now time.Time, limit time.Duration
 
 // serve runs a connection until it fails, becomes idle or ctx ends.
 func (l *link) serve(ctx context.Context, conn net.Conn) error {
-	s := &session{l: l, conn: conn, began: l.f.now()}
+	s := &session{l: l, conn: conn, startedAt: l.f.now()}
 	l.mu.Lock()
 	l.state, l.backoff, l.retryAt = linkUp, 0, time.Time{}
 	l.busySince = l.f.now()
-	blocked := l.blocked
-	l.blocked = nil
+	blocked := l.blockedHandles
+	l.blockedHandles = nil
 	l.mu.Unlock()
 	for _, p := range blocked {
-		l.f.schedule(p)
+		l.f.scheduleCheck(p)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -88,7 +88,7 @@ func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 		case <-tick.C:
 		}
 		now := s.l.f.now()
-		lastActivity := s.began.Add(time.Duration(s.lastActivity.Load()))
+		lastActivity := s.startedAt.Add(time.Duration(s.lastActivity.Load()))
 		l := s.l
 		l.mu.Lock()
 		busy := l.busySince
@@ -104,7 +104,7 @@ func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 			fail(fmt.Errorf("%w for %s", errUnresponsive, silence.Round(time.Millisecond)))
 		case working && silence >= cfg.SilenceTimeout/4:
 			l.mu.Lock()
-			l.ping = true
+			l.pingRequested = true
 			l.mu.Unlock()
 			l.wake()
 		case !working && (closing || silence >= cfg.IdleTimeout):
@@ -148,13 +148,13 @@ func (s *session) nextBatch() (ping, more bool) {
 		e.id = l.lastID
 		l.sent[e.id] = e
 		s.batch = append(s.batch, e)
-		bytes += headLen + e.pub.Records.Size()
+		bytes += headerBytes + e.pub.Records.Size()
 		n++
 	}
 	rest := copy(l.queued, l.queued[n:])
 	clear(l.queued[rest:])
 	l.queued = l.queued[:rest]
-	ping, l.ping = l.ping, false
+	ping, l.pingRequested = l.pingRequested, false
 	return ping, ping || n > 0
 }
 
@@ -165,7 +165,7 @@ func (s *session) send(ping bool) error {
 	for _, e := range s.batch {
 		s.buf = appendPublish(s.buf, e, e.round)
 		last = e.id
-		if e.pub.Records.Size() < copyBelow {
+		if e.pub.Records.Size() < maxCopiedBytes {
 			s.buf = append(s.buf, e.pub.Records.Bytes...)
 			continue
 		}
@@ -178,7 +178,7 @@ func (s *session) send(ping bool) error {
 				return err
 			}
 			rest = rest[len(step):]
-			s.lastActivity.Store(int64(s.l.f.now().Sub(s.began))) // progress on a large write counts as activity
+			s.lastActivity.Store(int64(s.l.f.now().Sub(s.startedAt))) // progress on a large write counts as activity
 		}
 		s.buf = s.buf[:0]
 	}
@@ -197,7 +197,7 @@ func (s *session) send(ping bool) error {
 // flush writes b. IDs up to last may reach the owner from then on.
 func (s *session) flush(last uint64, b []byte) error {
 	s.l.mu.Lock()
-	s.l.started = max(s.l.started, last)
+	s.l.lastStartedID = max(s.l.lastStartedID, last)
 	s.l.mu.Unlock()
 	err := s.extend(s.conn, s.l.f.now(), s.l.f.cfg.SilenceTimeout)
 	if err == nil {
@@ -211,7 +211,7 @@ func (s *session) flush(last uint64, b []byte) error {
 
 // read handles responses until the connection ends.
 func (s *session) read() error {
-	frames := frameio.NewReader(s.conn, readBuffer)
+	frames := frameio.NewReader(s.conn, readBufferBytes)
 	var buf []byte
 	for {
 		h, err := frames.Next()
@@ -221,7 +221,7 @@ func (s *session) read() error {
 		if buf, err = frames.Payload(h, buf); err != nil {
 			return fmt.Errorf("route: read responses from %s: %w", s.l.node, err)
 		}
-		s.lastActivity.Store(int64(s.l.f.now().Sub(s.began)))
+		s.lastActivity.Store(int64(s.l.f.now().Sub(s.startedAt)))
 		if h.Flags == 0 && h.Length == 0 {
 			continue // the response to a ping
 		}

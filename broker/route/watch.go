@@ -16,10 +16,10 @@ func (f *Forwarder) watch() {
 		// Get the channel before the lookups, so that no change is missed.
 		changed := f.cfg.Table.Changed()
 		for p := range watched {
-			f.check(watched, p)
+			f.checkHandle(watched, p)
 		}
 		for again := true; again; {
-			timer.Reset(f.untilNext(watched))
+			timer.Reset(f.timeUntilNextCheck(watched))
 			select {
 			case <-changed:
 				again = false
@@ -27,7 +27,7 @@ func (f *Forwarder) watch() {
 				now := f.now()
 				for p, at := range watched {
 					if !now.Before(at) {
-						f.check(watched, p)
+						f.checkHandle(watched, p)
 					}
 				}
 			case <-f.wake:
@@ -36,7 +36,7 @@ func (f *Forwarder) watch() {
 				f.dirty = nil
 				f.mu.Unlock()
 				for _, p := range dirty {
-					f.check(watched, p)
+					f.checkHandle(watched, p)
 				}
 			case <-f.closing:
 				return
@@ -45,8 +45,8 @@ func (f *Forwarder) watch() {
 	}
 }
 
-func (f *Forwarder) check(watched map[*Place]time.Time, p *Place) {
-	p.send(watchSends)
+func (f *Forwarder) checkHandle(watched map[*Place]time.Time, p *Place) {
+	p.send(maxWatcherSends)
 	if at, more := p.expire(f.now()); more {
 		watched[p] = at
 	} else {
@@ -54,10 +54,10 @@ func (f *Forwarder) check(watched map[*Place]time.Time, p *Place) {
 	}
 }
 
-// watchSends is how many publishes of one shard the watcher sends before it serves the others.
-const watchSends = 1024
+// maxWatcherSends is how many publishes of one shard the watcher sends before it serves the others.
+const maxWatcherSends = 1024
 
-func (f *Forwarder) untilNext(watched map[*Place]time.Time) time.Duration {
+func (f *Forwarder) timeUntilNextCheck(watched map[*Place]time.Time) time.Duration {
 	next := time.Hour
 	now := f.now()
 	for _, at := range watched {
@@ -75,7 +75,7 @@ func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 		p.nextExpiry = time.Time{}
 		p.waiting = p.removeExpired(p.waiting, now, &rejected)
 		p.returned = p.removeExpired(p.returned, now, &rejected)
-		if p.held {
+		if p.awaitingDestination {
 			n := len(p.waiting) + len(p.returned)
 			p.f.addHeld(n - p.heldCount)
 			p.heldCount = n
@@ -83,11 +83,11 @@ func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 	}
 	if len(p.waiting)+len(p.returned) > 0 {
 		at, more = p.nextExpiry, true
-		if p.held && p.retryAt.After(now) && p.retryAt.Before(at) {
+		if p.awaitingDestination && p.retryAt.After(now) && p.retryAt.Before(at) {
 			at = p.retryAt
 		}
 	} else {
-		p.unhold()
+		p.stopAwaitingDestination()
 		p.nextExpiry = time.Time{}
 		// A busy handle's queue empties often. It stays tracked for a while, which is cheaper than scheduling it again.
 		at = p.watchedSince.Add(p.f.cfg.HoldTime)
@@ -103,7 +103,7 @@ func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 func (p *Place) removeExpired(list []*entry, now time.Time, rejected *[]*entry) []*entry {
 	keep := list[:0]
 	for _, e := range list {
-		due := e.expiry(p.f.cfg.HoldTime, p.held)
+		due := e.expiry(p.f.cfg.HoldTime, p.awaitingDestination)
 		if now.Before(due) {
 			p.trackExpiry(due)
 			keep = append(keep, e)
@@ -111,7 +111,7 @@ func (p *Place) removeExpired(list []*entry, now time.Time, rejected *[]*entry) 
 		}
 		p.bytes -= e.size()
 		reason := p.holdReason
-		if !p.held {
+		if !p.awaitingDestination {
 			reason = stream.ReasonOwnerUnavailable
 		}
 		e.lastErr = e.timeoutError(reason)

@@ -27,11 +27,11 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	g := newWriteGroup()
 	defer g.release()
 	r.admitBatches(g, term, at, batches, results)
-	if g.batch != nil {
-		defer g.batch.Release()
+	if g.stateBatch != nil {
+		defer g.stateBatch.Release()
 	}
 	if len(g.publishes) == 0 {
-		s.advanceMark(r.next, g.batch)
+		s.advanceMark(r.next, g.stateBatch)
 		return nil
 	}
 	ring := r.serving.Load()
@@ -57,9 +57,9 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 	clear(r.publishes) // release the references to the records
 	r.term = term
 	for _, f := range g.frames {
-		s.tail.expose(f.chunk, f.upTo, f.entries)
+		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
 	}
-	s.advanceMark(r.next, g.batch)
+	s.advanceMark(r.next, g.stateBatch)
 	s.watchers.wake()
 	return nil
 }
@@ -82,11 +82,11 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 		b, p := &batches[i], &r.publishes[i]
 		*p = Publish{Records: b.Records, HasProducer: b.HasProducer, Producer: b.Producer, Sequence: b.Sequence}
 		if b.IsCommand() {
-			if g.batch == nil {
-				g.batch = r.shard.Tables().Begin()
+			if g.stateBatch == nil {
+				g.stateBatch = r.shard.Tables().Begin()
 			}
 			in := shardstate.Input{Next: next, TimeMicros: at, Full: b.NoRoom, StartsGeneration: controls > 0 && len(g.publishes) == controls}
-			results[i] = runCommand(g.batch, &b.Command, in, p)
+			results[i] = runCommand(g.stateBatch, &b.Command, in, p)
 			if p.Records.Count > 0 {
 				next += uint64(p.Records.Count)
 				g.publishes = append(g.publishes, p)

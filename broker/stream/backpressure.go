@@ -80,7 +80,7 @@ func (b *blockers) findFull(staged, committed position, now time.Time, limit tim
 	defer b.mu.Unlock()
 	for s, since := range b.subs {
 		at := s.position()
-		if !s.queue.Load().full(staged.minus(at)) {
+		if !s.queue.Load().isFull(staged.minus(at)) {
 			b.subs[s] = time.Time{}
 			continue
 		}

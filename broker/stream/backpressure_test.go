@@ -164,7 +164,7 @@ func TestAPoisonedLogDoesNotBlock(t *testing.T) {
 		}
 		synctest.Wait()
 		start := time.Now()
-		durableOf(t, s).logCommitted(0, errors.New("sync: input/output error"))
+		durableOf(t, s).handleLogCommit(0, errors.New("sync: input/output error"))
 		for _, c := range append(all, publish(s, "later")) {
 			if e, ok := errors.AsType[*Error]((<-c).Err); !ok || e.Code != wire.CodeStorage || time.Since(start) != 0 {
 				t.Fatalf("told %v after %v", e, time.Since(start))

@@ -25,7 +25,7 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 			switch {
 			case ctx.Err() != nil && len(q.waiting) > 0:
 				rejected = append(rejected, q.waiting...)
-				q.waiting, q.bytes = nil, 0
+				q.waiting, q.waitingBytes = nil, 0
 			case len(q.waiting) > 0 && !q.running:
 				q.running = true
 				q.mu.Unlock()

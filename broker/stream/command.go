@@ -30,9 +30,9 @@ type StateLog interface {
 
 // commandQueue holds the commands of an unreplicated shard. queue.mu guards it.
 type commandQueue struct {
-	waiting []*Publish
-	bytes   int
-	running bool
+	waiting      []*Publish
+	waitingBytes int
+	running      bool
 	// While preempting is set, the sequencer stops after it has dequeued publishesAhead more publishes.
 	preempting     bool
 	publishesAhead int
@@ -48,11 +48,11 @@ func (w *sequencer) submit(p *Publish) {
 	case err != nil:
 	case !w.store.acceptsCommands():
 		err = notDurableError()
-	case w.commands.bytes+commandBytes(p) > commandQueueBytes:
+	case w.commands.waitingBytes+commandBytes(p) > commandQueueBytes:
 		err = &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: 50 * time.Millisecond, Message: "too many writes are waiting for the shard; nothing was written"}
 	default:
 		w.commands.waiting = append(w.commands.waiting, p)
-		w.commands.bytes += commandBytes(p)
+		w.commands.waitingBytes += commandBytes(p)
 		if !w.commands.running {
 			w.commands.running = true
 			w.shard.tasks.Go(w.runCommands)
@@ -76,7 +76,7 @@ func (w *sequencer) takeCommands() ([]*Publish, error) {
 	}
 	taken := c.waiting[:n]
 	c.waiting = append([]*Publish(nil), c.waiting[n:]...)
-	c.bytes -= bytes
+	c.waitingBytes -= bytes
 	c.running = n > 0
 	return taken, q.closeErr
 }
@@ -127,7 +127,7 @@ func (w *sequencer) preempt() error {
 	start := w.tryStartLocked() // publishes may be in a commit delay
 	q.mu.Unlock()
 	if start {
-		w.sequence(false)
+		w.writeQueued(false)
 	}
 	err := w.becomeSequencer(context.Background()) // Close ends the wait
 	q.mu.Lock()
@@ -144,11 +144,11 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 		return
 	}
 	g := newWriteGroup()
-	g.batch = w.shard.Tables().Begin()
+	g.stateBatch = w.shard.Tables().Begin()
 	now := w.executeCommands(g, commands, appends, results)
 	if len(g.publishes) == 0 {
 		defer g.release()
-		done(Result{Err: w.commitChanges(g.batch)})
+		done(Result{Err: w.commitChanges(g.stateBatch)})
 		return
 	}
 	now = w.appendTime(now)
@@ -156,7 +156,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	w.stage(g, now, w.stageTo)
 	clear(g.publishes)
 	g.end, g.publishes = w.next, append(g.publishes[:0], &Publish{Done: done})
-	if err := w.store.reserve(g.end); err != nil {
+	if err := w.store.reserveOffsets(g.end); err != nil {
 		w.unstage(from, before)
 		g.fail(err)
 		return
@@ -180,7 +180,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 			continue
 		}
 		in.Full = p.Room() > free
-		if results[i] = runCommand(g.batch, p.Command, in, p); errors.Is(results[i].Err, ErrNoRoom) {
+		if results[i] = runCommand(g.stateBatch, p.Command, in, p); errors.Is(results[i].Err, ErrNoRoom) {
 			results[i].Err = NoRoom(maxBytes)
 		}
 		if p.Records.Count > 0 {

@@ -51,7 +51,7 @@ func TestAFailedSyncPoisonsTheShard(t *testing.T) {
 	l.commit()
 	<-kept
 	lost := publish(s, "lost")
-	durableOf(t, s).logCommitted(1, errors.New("sync: input/output error"))
+	durableOf(t, s).handleLogCommit(1, errors.New("sync: input/output error"))
 	var e *Error
 	if r := <-lost; !errors.As(r.Err, &e) || e.Code != wire.CodeStorage || e.Retry != wire.RetryOutcomeUnknown {
 		t.Errorf("in flight: %v", r.Err)

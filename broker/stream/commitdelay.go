@@ -36,7 +36,7 @@ func (w *sequencer) expireDelay() {
 	start := w.tryStartLocked()
 	w.shard.queue.mu.Unlock()
 	if start {
-		w.sequence(false)
+		w.writeQueued(false)
 	}
 }
 

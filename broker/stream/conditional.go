@@ -58,13 +58,13 @@ type conditionalWrite struct {
 }
 
 const (
-	conditionalHeader = 1 + 8 + 4
-	flagExpected      = 1
-	flagRecordMeta    = 2
+	conditionalHeaderBytes = 1 + 8 + 4
+	flagExpected           = 1
+	flagRecordMeta         = 2
 )
 
 func (w *conditionalWrite) encode() []byte {
-	b := make([]byte, conditionalHeader, conditionalHeader+binary.MaxVarintLen32+len(w.payload)+w.records.Size())
+	b := make([]byte, conditionalHeaderBytes, conditionalHeaderBytes+binary.MaxVarintLen32+len(w.payload)+w.records.Size())
 	if w.expected != nil {
 		b[0] |= flagExpected
 		binary.BigEndian.PutUint64(b[1:], *w.expected)
@@ -78,7 +78,7 @@ func (w *conditionalWrite) encode() []byte {
 
 func registerConditional(id shardstate.MachineID, run func(*shardstate.Tx, conditionalWrite) (any, error)) shardstate.MachineID {
 	return shardstate.Register(id, func(tx *shardstate.Tx, b []byte) (any, error) {
-		rest, region, ok := shardstate.CutField(b[min(conditionalHeader, len(b)):])
+		rest, region, ok := shardstate.CutField(b[min(conditionalHeaderBytes, len(b)):])
 		if !ok {
 			return nil, invalidRequest("", "truncated command")
 		}

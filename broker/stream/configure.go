@@ -26,8 +26,8 @@ func (s *Shard) Reconfigure(cfg Config) error {
 	s.compress.Store(cfg.Compress)
 	s.subs.mu.Unlock()
 	s.blockers.signal()
-	if s.tail.timed {
-		s.retainTail(cfg.MaxAge)
+	if s.tail.tracksArrivals {
+		s.setTailMaxAge(cfg.MaxAge)
 	}
 	return nil
 }
@@ -36,7 +36,7 @@ func (s *Shard) Reconfigure(cfg Config) error {
 func (s *Shard) Configure(q Queue, tailBytes int64) error {
 	return s.Reconfigure(Config{
 		Queue: q, TailBytes: tailBytes, Compress: s.compress.Load(),
-		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailAge.Load()),
+		MaxBytes: s.maxBytes.Load(), MaxAge: time.Duration(s.retention.tailMaxAge.Load()),
 	})
 }
 

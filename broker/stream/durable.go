@@ -16,14 +16,14 @@ type durableShard struct {
 	stateLog StateLog // nil if the log cannot store state
 	// appendMu prevents a segment roll, which stores the producer state, while that state is behind the log.
 	appendMu  iolock.Mutex
-	committed []*writeGroup // scratch space of logCommitted
+	committed []*writeGroup // scratch space of handleLogCommit
 }
 
 func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	s, d := newShard(cfg), new(durableShard)
 	d.shard, d.producers = s, newProducers()
 	log, err := openLog(Hooks{
-		Committed: d.logCommitted, OnRecover: d.producers.replay,
+		Committed: d.handleLogCommit, OnRecover: d.producers.replay,
 		RestoreState: d.producers.restore, SnapshotState: d.producers.snapshot,
 	})
 	if err != nil {
@@ -38,11 +38,11 @@ func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
 	return s, nil
 }
 
-func (d *durableShard) oldest() uint64        { return max(d.log.Oldest(), d.shard.trimmedBefore()) }
-func (d *durableShard) written() uint64       { return max(d.shard.Mark(), d.log.Next()) }
-func (d *durableShard) usedBytes() int64      { return d.log.Stats().Bytes }
-func (d *durableShard) reserve(uint64) error  { return nil }
-func (d *durableShard) acceptsCommands() bool { return d.stateLog != nil }
+func (d *durableShard) oldest() uint64              { return max(d.log.Oldest(), d.shard.trimmedBefore()) }
+func (d *durableShard) writtenEnd() uint64          { return max(d.shard.Mark(), d.log.Next()) }
+func (d *durableShard) usedBytes() int64            { return d.log.Stats().Bytes }
+func (d *durableShard) reserveOffsets(uint64) error { return nil }
+func (d *durableShard) acceptsCommands() bool       { return d.stateLog != nil }
 
 func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
 	g.refs.Add(1) // the commit can release the group before the log has finished reading it
@@ -50,7 +50,7 @@ func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
 	g.appendedAt = time.Now()
 	d.shard.queue.addInFlight(g)
 	if err := d.appendToLog(g, from); err != nil {
-		failure := d.appendFailed(err)
+		failure := d.handleAppendError(err)
 		if d.shard.queue.removeInFlight(g) { // otherwise the log was poisoned, which has failed the group
 			d.unstage(from, before)
 			g.fail(failure)
@@ -62,8 +62,8 @@ func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
 func (d *durableShard) appendToLog(g *writeGroup, from uint64) (err error) {
 	d.appendMu.Lock()
 	defer d.appendMu.Unlock()
-	if g.batch != nil && len(g.batch.Changes()) > 0 {
-		err = d.stateLog.CommitState(g.batch.Finish(), g.batch.Changes(), g.records, from)
+	if g.stateBatch != nil && len(g.stateBatch.Changes()) > 0 {
+		err = d.stateLog.CommitState(g.stateBatch.Finish(), g.stateBatch.Changes(), g.records, from)
 	} else {
 		err = d.log.Append(g.records)
 	}
@@ -78,13 +78,13 @@ func (d *durableShard) appendToLog(g *writeGroup, from uint64) (err error) {
 
 func (d *durableShard) commitState(batch *shardstate.Batch) error {
 	if err := d.stateLog.CommitState(batch.Finish(), batch.Changes(), nil, d.shard.Mark()); err != nil {
-		return d.appendFailed(err)
+		return d.handleAppendError(err)
 	}
 	return nil
 }
 
-// appendFailed returns the error for a failed write, and fails the shard if its log is poisoned.
-func (d *durableShard) appendFailed(err error) *Error {
+// handleAppendError returns the error for a failed write, and fails the shard if its log is poisoned.
+func (d *durableShard) handleAppendError(err error) *Error {
 	failure := appendError(err)
 	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have reported it yet
 		d.shard.failure.Store(failure)
@@ -92,8 +92,8 @@ func (d *durableShard) appendFailed(err error) *Error {
 	return failure
 }
 
-// logCommitted is the log's callback. It commits the write groups below next. An error means that the log is poisoned.
-func (d *durableShard) logCommitted(next uint64, err error) {
+// handleLogCommit is the log's callback. It commits the write groups below next. An error means that the log is poisoned.
+func (d *durableShard) handleLogCommit(next uint64, err error) {
 	if err != nil {
 		d.poison(err)
 		return

@@ -104,7 +104,7 @@ func (s *Subscription) checkEnd() (Status, bool) {
 		return s.finish(r, nil), true
 	}
 	if next, oldest := s.next.Load(), s.shard.expiredBefore.Load(); next < oldest {
-		if !s.shard.store.remote() {
+		if !s.shard.store.isRemote() {
 			return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}
 		s.cursor, s.midFrame = cursor{}, false // the history decides whether the record is retained

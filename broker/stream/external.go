@@ -10,8 +10,8 @@ import (
 // database or an upstream broker for a mirror.
 type externalWriter struct {
 	appender
-	proposer Proposer
-	paced    bool // the source applies backpressure to publishers (Mirrored.Paced)
+	proposer                  Proposer
+	sourceAppliesBackpressure bool // the source applies backpressure to publishers (Mirrored.Paced)
 
 	firstReadable atomic.Uint64
 	serving       atomic.Bool // new records are staged in the tail ring
@@ -19,8 +19,8 @@ type externalWriter struct {
 	sealed        bool // used only by the goroutine that applies or feeds
 }
 
-// external returns the writer of a replica or mirror.
-func (s *Shard) external() *externalWriter {
+// asExternalWriter returns the writer of a replica or mirror.
+func (s *Shard) asExternalWriter() *externalWriter {
 	switch w := s.writer.(type) {
 	case *replicaShard:
 		return &w.externalWriter
@@ -30,8 +30,8 @@ func (s *Shard) external() *externalWriter {
 	panic("stream: the shard is neither a replica nor a mirror")
 }
 
-// written returns the committed mark, because a replica's log can contain later records while it replays entries.
-func (e *externalWriter) written() uint64 { return e.shard.Mark() }
+// writtenEnd returns the committed mark, because a replica's log can contain later records while it replays entries.
+func (e *externalWriter) writtenEnd() uint64 { return e.shard.Mark() }
 
 func (e *externalWriter) submit(p *Publish) {
 	if p.Command.Appends {
@@ -50,14 +50,14 @@ func (e *externalWriter) publish(p *Publish) {
 		p.Done(Result{Err: err})
 		return
 	}
-	if !q.running && (e.paced || !e.shard.blockers.active()) {
+	if !q.running && (e.sourceAppliesBackpressure || !e.shard.blockers.active()) {
 		q.mu.Unlock()
 		e.proposer.Propose(e.shard, p)
 		return
 	}
 	p.queuedAt = e.shard.cfg.Now()
 	q.waiting = append(q.waiting, p)
-	q.bytes += p.Records.Size()
+	q.waitingBytes += p.Records.Size()
 	start := !q.running
 	q.running = true
 	q.mu.Unlock()

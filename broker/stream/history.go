@@ -39,7 +39,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	// One memory reservation covers both a large page and its re-encoded copy. A feeder that waited for a second
 	// reservation would keep the page outside every limit.
 	copies := 1
-	if !s.opts.Offsets || s.opts.Shape != nil || s.needsOwnPiece() {
+	if !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() {
 		copies = 2
 	}
 	if pageBytes > largeFrameBytes {
@@ -98,8 +98,8 @@ func stripMetadata(frames []byte) []byte {
 
 var errEmptyPage = errors.New("stream: the log returned an empty page below the committed mark")
 
-// dropLarge frees the buffers of a large frame after it has been written.
-func (s *Subscription) dropLarge() {
+// releaseLargeBuffers frees the buffers of a large frame after it has been written.
+func (s *Subscription) releaseLargeBuffers() {
 	if len(s.unsent) == 0 && cap(s.page) > maxPooledPageBytes {
 		s.page, s.unsent = nil, nil
 	}
@@ -127,7 +127,7 @@ func (s *Subscription) releasePage() {
 
 // initReadContext makes reads of a remote history cancellable.
 func (s *Subscription) initReadContext() {
-	if s.shard.store.remote() {
+	if s.shard.store.isRemote() {
 		s.readCtx, s.cancelRead = context.WithCancel(context.Background())
 	}
 }

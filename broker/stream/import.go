@@ -58,7 +58,7 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	if err := r.appendNew(slices.Clone(records)); err != nil {
 		return Result{}, err
 	}
-	r.imported(records)
+	r.advancePastImport(records)
 	s.mark.Store(r.next)
 	s.watchers.wake()
 	return Result{Offset: r.next}, nil
@@ -101,7 +101,7 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 
 	d.appendMu.Lock()
 	if err = d.log.Append(records); err == nil {
-		d.imported(records)
+		d.advancePastImport(records)
 		d.lastTime = 0
 	}
 	d.appendMu.Unlock()
@@ -110,8 +110,8 @@ func (d *durableShard) appendImport(in Import, done func(Result)) {
 	}
 }
 
-// imported advances the appender past records that are now in the log.
-func (a *appender) imported(records []seglog.Record) {
+// advancePastImport advances the appender past records that are now in the log.
+func (a *appender) advancePastImport(records []seglog.Record) {
 	for _, r := range records {
 		a.producers.replay(r)
 		a.next = r.Next()

@@ -26,10 +26,10 @@ type writer interface {
 type store interface {
 	// history returns the source of the records that precede the tail ring, or false if there is none.
 	history() (History, bool)
-	// remote reports whether the records and the state are stored outside this broker.
-	remote() bool
+	// isRemote reports whether the records and the state are stored outside this broker.
+	isRemote() bool
 	oldest() uint64
-	written() uint64
+	writtenEnd() uint64
 	// logStats returns the statistics of the local log, or the zero value if there is none.
 	logStats() seglog.Stats
 }
@@ -38,7 +38,7 @@ type store interface {
 type localLog struct{ log Log }
 
 func (l localLog) history() (History, bool) { return l.log, true }
-func (l localLog) remote() bool             { return false }
+func (l localLog) isRemote() bool           { return false }
 func (l localLog) logStats() seglog.Stats   { return l.log.Stats() }
 
 func (s *Shard) hasHistory() bool {

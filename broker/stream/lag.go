@@ -46,15 +46,15 @@ func (q Queue) exceeded(lag position) bool {
 	return lag.entries > uint64(q.Entries) || lag.bytes > uint64(q.Bytes)
 }
 
-func (q Queue) full(lag position) bool {
+func (q Queue) isFull(lag position) bool {
 	return lag.entries >= uint64(q.Entries) || lag.bytes >= uint64(q.Bytes)
 }
 
 // limitFrom returns the position at which the queue of a subscription at p is full.
 func (q Queue) limitFrom(p position) position { return p.plus(q.Entries, int(q.Bytes)) }
 
-// fill returns lag as a fraction of the limit, at most 1.
-func (q Queue) fill(lag position) float64 {
+// utilization returns lag as a fraction of the limit, at most 1.
+func (q Queue) utilization(lag position) float64 {
 	return min(1, max(float64(lag.entries)/max(float64(q.Entries), 1), float64(lag.bytes)/max(float64(q.Bytes), 1)))
 }
 
@@ -64,8 +64,8 @@ func (s *Shard) QueueFill() (filled float64, subscriptions int) {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	for _, sub := range s.subs.byID {
-		if sub.positioned.Load() && sub.lagLimited.Load() {
-			filled += sub.queue.Load().fill(s.tail.position().minus(sub.position()))
+		if sub.hasPosition.Load() && sub.lagLimited.Load() {
+			filled += sub.queue.Load().utilization(s.tail.position().minus(sub.position()))
 		}
 	}
 	return filled, len(s.subs.byID)
@@ -116,7 +116,7 @@ func (s *Subscription) dropBacklog() {
 	next := s.next.Load()
 	mark := s.readLimit()
 	missed := s.shard.Between(next, mark)
-	s.dropped.Add(missed)
+	s.droppedRecords.Add(missed)
 	s.shard.droppedRecords.Add(missed)
 	if s.Lagged() {
 		s.beginWrite(State(s.state.Load())) // writing the notice can block like any other write
@@ -124,7 +124,7 @@ func (s *Subscription) dropBacklog() {
 		return
 	}
 	// The client does not support the lag notice. It continues at the tail and sees a jump in offsets.
-	s.overLimit, s.midFrame, s.skipped, s.unsent = false, false, 0, nil
+	s.overLimit, s.midFrame, s.unreportedSkips, s.unsent = false, false, 0, nil
 	s.cursor = cursor{}
 	s.next.Store(mark)
 	s.setPosition(s.shard.tail.position())

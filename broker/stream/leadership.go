@@ -4,7 +4,7 @@ package stream
 func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	if e := s.external(); !e.serving.Load() {
+	if e := s.asExternalWriter(); !e.serving.Load() {
 		s.tail.clear() // its contents do not end where the log ends
 		e.serving.Store(true)
 	}
@@ -43,7 +43,7 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 	}
 	// Stop filling the ring only after setting endOffset. A subscription at the end of the ring treats the offsets up
 	// to its read limit as skipped.
-	wasServing := s.external().serving.Swap(false)
+	wasServing := s.asExternalWriter().serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {
 		sub.Stop(reason)

@@ -18,7 +18,7 @@ type memoryShard struct {
 
 func openMemory(cfg Config) (*Shard, error) {
 	s, m := newShard(cfg), new(memoryShard)
-	m.shard, m.producers, s.tail.timed = s, newProducers(), true
+	m.shard, m.producers, s.tail.tracksArrivals = s, newProducers(), true
 	m.attach(m, cfg.First, toRing)
 	if err := s.Reconfigure(cfg); err != nil {
 		return nil, err
@@ -27,8 +27,8 @@ func openMemory(cfg Config) (*Shard, error) {
 }
 
 func (m *memoryShard) history() (History, bool)            { return nil, false }
-func (m *memoryShard) remote() bool                        { return false }
-func (m *memoryShard) written() uint64                     { return m.shard.Mark() }
+func (m *memoryShard) isRemote() bool                      { return false }
+func (m *memoryShard) writtenEnd() uint64                  { return m.shard.Mark() }
 func (m *memoryShard) logStats() seglog.Stats              { return seglog.Stats{} }
 func (m *memoryShard) acceptsCommands() bool               { return true }
 func (m *memoryShard) commitState(*shardstate.Batch) error { return nil }
@@ -45,7 +45,7 @@ func (m *memoryShard) usedBytes() int64 {
 	return int64(m.staging.position.bytes - m.shard.tail.removedBytes.Load())
 }
 
-func (m *memoryShard) reserve(end uint64) error {
+func (m *memoryShard) reserveOffsets(end uint64) error {
 	if m.shard.cfg.Reserve == nil || end <= m.reserved {
 		return nil
 	}

@@ -76,7 +76,7 @@ type mirrorShard struct {
 }
 
 func (m *mirrorShard) history() (History, bool)            { return m.source, true }
-func (m *mirrorShard) remote() bool                        { return true }
+func (m *mirrorShard) isRemote() bool                      { return true }
 func (m *mirrorShard) logStats() seglog.Stats              { return seglog.Stats{} }
 func (m *mirrorShard) confirmLeader(context.Context) error { return notDurableError() }
 
@@ -97,12 +97,12 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	cfg.First = min(m.History.Oldest(), m.Next)
 	s := newShard(cfg)
 	w := &mirrorShard{source: m.History}
-	w.shard, w.proposer, w.paced, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
+	w.shard, w.proposer, w.sourceAppliesBackpressure, w.next, s.writer, s.store = s, m.Proposer, m.Paced, m.Next, w, w
 	w.firstReadable.Store(cfg.First)
 	s.mark.Store(m.Next)
 	w.staging = stagingCursor{end: m.Next, position: s.tail.position()}
-	s.tail.timed = true
-	s.retainTail(cfg.MaxAge)
+	s.tail.tracksArrivals = true
+	s.setTailMaxAge(cfg.MaxAge)
 	s.Lead()
 	return s, nil
 }
@@ -131,7 +131,7 @@ func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	m.next = base
 	m.stage(g, at, toRing)
 	for _, f := range g.frames {
-		s.tail.expose(f.chunk, f.upTo, f.entries)
+		s.tail.makeVisible(f.chunk, f.upTo, f.entries)
 	}
 	s.mark.Store(m.next)
 	s.watchers.wake()

@@ -26,7 +26,7 @@ const largeFrameBytes = 256 << 10
 // Next returns the next piece, which has at most maxBytes unless it is a single frame. pageBytes limits a read from the
 // log, and a private copy of a frame that exceeds largeFrameBytes.
 func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
-	s.needBytes, s.budget = 0, max(pageBytes, largeFrameBytes)
+	s.needBytes, s.bufferBudget = 0, max(pageBytes, largeFrameBytes)
 	for {
 		if st, ended := s.checkEnd(); ended {
 			return Piece{}, st
@@ -127,7 +127,7 @@ func (s *Subscription) enterRing() bool {
 // skipTo advances the cursor over offsets that have no deliverable records.
 func (s *Subscription) skipTo(to uint64) {
 	if n := s.next.Load(); to > n {
-		s.skipped += to - n
+		s.unreportedSkips += to - n
 		s.next.Store(to)
 	}
 }
@@ -144,14 +144,14 @@ func (s *Subscription) Advance(p Piece) {
 	s.next.Store(p.Next)
 	s.entries.Add(uint64(p.entries))
 	s.bytes.Add(uint64(p.size))
-	s.delivered.Add(uint64(p.Records))
-	s.midFrame, s.skipped = false, 0
+	s.deliveredRecords.Add(uint64(p.Records))
+	s.midFrame, s.unreportedSkips = false, 0
 	if len(s.unsent) > 0 {
 		s.unsent = s.unsent[p.size:]
 	} else {
 		s.cursor.byteOffset += p.size
 	}
-	s.dropLarge()
+	s.releaseLargeBuffers()
 	s.checkLag()
 	if s.queue.Load().OnFull == Block {
 		s.shard.blockers.signal()

@@ -33,7 +33,7 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 	if s.syncCompression() || s.opts.Shape != nil || first.HasMetadata {
 		return s.shapedPiece(b, first, mark, maxBytes)
 	}
-	rewrite := s.needsOwnPiece()
+	rewrite := s.needsRewrite()
 	if (rewrite || !s.opts.Offsets) && s.exceedsBudget(first.Size) {
 		return Piece{}, false
 	}
@@ -63,9 +63,9 @@ func (s *Subscription) canExtend(p *Piece, f wire.FrameInfo, maxBytes int) bool 
 	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.withinLimit(p.entries+1, p.size+f.Size)
 }
 
-// needsOwnPiece reports whether the next frame must be rewritten to start at the cursor or to report skipped offsets.
-func (s *Subscription) needsOwnPiece() bool {
-	return s.midFrame || (s.skipped > 0 && s.opts.Skips && s.opts.Offsets)
+// needsRewrite reports whether the next frame must be rewritten to start at the cursor or to report skipped offsets.
+func (s *Subscription) needsRewrite() bool {
+	return s.midFrame || (s.unreportedSkips > 0 && s.opts.Skips && s.opts.Offsets)
 }
 
 // exceedsBudget reports whether copying a frame of this size exceeds the memory budget, and if so sets needBytes.
@@ -76,7 +76,7 @@ func (s *Subscription) exceedsBudget(size int) bool {
 	if len(s.unsent) > 0 { // the page stays allocated too
 		size += len(s.page)
 	}
-	if size <= s.budget {
+	if size <= s.bufferBudget {
 		return false
 	}
 	s.needBytes = size
@@ -99,8 +99,8 @@ func (s *Subscription) rewrittenPiece(frame []byte, f wire.FrameInfo) (Piece, bo
 	case !s.opts.Offsets:
 		s.scratch = wire.AppendAsPlain(s.scratch[:0], out)
 		out = s.scratch
-	case s.skipped > 0 && s.opts.Skips:
-		s.scratch = wire.AppendWithSkip(s.scratch[:0], out, s.skipped)
+	case s.unreportedSkips > 0 && s.opts.Skips:
+		s.scratch = wire.AppendWithSkip(s.scratch[:0], out, s.unreportedSkips)
 		out = s.scratch
 	}
 	p.Bytes = out

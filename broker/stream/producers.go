@@ -65,7 +65,7 @@ func (ps *producers) check(p *Publish) (*batchInfo, error) {
 			continue
 		}
 		if p.Sequence == pending.sequence {
-			return pending.info.match(p)
+			return pending.info.checkDuplicate(p)
 		}
 		if p.Sequence == pending.sequence+1 {
 			return nil, nil
@@ -89,11 +89,11 @@ func (ps *producers) check(p *Publish) (*batchInfo, error) {
 	case behind > uint64(len(known.batches)):
 		return nil, &RefusedError{Reason: SequenceExpired}
 	default:
-		return known.batches[uint64(len(known.batches))-behind].match(p)
+		return known.batches[uint64(len(known.batches))-behind].checkDuplicate(p)
 	}
 }
 
-func (b *batchInfo) match(p *Publish) (*batchInfo, error) {
+func (b *batchInfo) checkDuplicate(p *Publish) (*batchInfo, error) {
 	if b.digest != p.digest || b.count != p.Records.Count {
 		return nil, &RefusedError{Reason: SequenceReused, Offset: b.offset}
 	}

@@ -12,20 +12,20 @@ const (
 
 // queue tracks a shard's publishes from their arrival until they are committed or proposed.
 type queue struct {
-	mu       sync.Mutex
-	idle     sync.Cond // signalled when running or inFlight changes
-	waiting  []*Publish
-	bytes    int
-	running  bool
-	closeErr error         // if set, new publishes fail with this error
-	inFlight []*writeGroup // appended but not committed; oldest first
+	mu           sync.Mutex
+	idle         sync.Cond // signalled when running or inFlight changes
+	waiting      []*Publish
+	waitingBytes int
+	running      bool
+	closeErr     error         // if set, new publishes fail with this error
+	inFlight     []*writeGroup // appended but not committed; oldest first
 }
 
 // shouldDefer reports whether publishes must wait for a command, a sync or the commit delay. The caller holds queue.mu.
 func (w *sequencer) shouldDefer() bool {
 	q := &w.shard.queue
 	return w.commands.preempting && w.commands.publishesAhead <= 0 ||
-		(len(q.inFlight) > 0 || w.delay.Active() && !w.commands.preempting) && len(q.waiting) < maxGroupPublishes && q.bytes < eagerWriteBytes
+		(len(q.inFlight) > 0 || w.delay.Active() && !w.commands.preempting) && len(q.waiting) < maxGroupPublishes && q.waitingBytes < eagerWriteBytes
 }
 
 // tryStartLocked reports whether the caller has become the sequencer. The caller holds queue.mu.
@@ -48,7 +48,7 @@ func (q *queue) nextGroup() *writeGroup {
 	rest := copy(q.waiting, q.waiting[n:])
 	clear(q.waiting[rest:])
 	q.waiting = q.waiting[:rest]
-	q.bytes -= bytes
+	q.waitingBytes -= bytes
 	return g
 }
 

@@ -44,7 +44,7 @@ func (s *Shard) read(ctx context.Context, o ReadOptions, mark uint64) ([]Record,
 	for r.next < r.end {
 		err := context.Cause(ctx)
 		if err == nil {
-			err = r.step(ctx)
+			err = r.readNext(ctx)
 		}
 		if err != nil && len(r.records) == 0 {
 			return nil, o.From, err
@@ -88,8 +88,8 @@ type pageReader struct {
 	records               []Record
 }
 
-// step reads one batch of frames from the ring or the history. On success it advances r.next or lowers r.end.
-func (r *pageReader) step(ctx context.Context) error {
+// readNext reads one batch of frames from the ring or the history. On success it advances r.next or lowers r.end.
+func (r *pageReader) readNext(ctx context.Context) error {
 	s := r.shard
 	cur, _, _, inRing := s.tail.seek(r.next)
 	if inRing = inRing && r.next >= s.expiredBefore.Load(); inRing {

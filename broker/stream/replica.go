@@ -98,7 +98,7 @@ func (r *replicaShard) confirmLeader(ctx context.Context) error {
 
 // State returns the state as of the last Apply. Only the goroutine that calls Apply may call it.
 func (s *Shard) State() ReplicaState {
-	e := s.external()
+	e := s.asExternalWriter()
 	st := ReplicaState{First: s.cfg.First, Next: e.next, Oldest: e.firstReadable.Load(), Sealed: e.sealed}
 	if r, ok := s.store.(*replicaShard); ok {
 		st.First, st.Term, st.Producers, st.Tables = r.first, r.term, r.encodeProducers(), s.Tables()
@@ -150,7 +150,7 @@ func (s *Shard) Restore(st ReplicaState) error {
 // Seal rejects all later batches and returns the shard's final end offset. Subscriptions deliver the remaining records
 // and end with EndDeleted. Only the goroutine that calls Apply may call it.
 func (s *Shard) Seal() (end uint64) {
-	e := s.external()
+	e := s.asExternalWriter()
 	e.sealed = true
 	s.endSubscriptions(EndDeleted)
 	return e.next
@@ -158,7 +158,7 @@ func (s *Shard) Seal() (end uint64) {
 
 // TrimBefore raises the first readable offset. Only the goroutine that calls Apply may call it.
 func (s *Shard) TrimBefore(oldest uint64) {
-	e := s.external()
+	e := s.asExternalWriter()
 	e.firstReadable.Store(max(e.firstReadable.Load(), min(oldest, e.next)))
 }
 

@@ -20,20 +20,20 @@ const (
 
 // retention schedules the retention checks of an unreplicated shard.
 type retention struct {
-	mu      iolock.Mutex // held during a check, so that Close waits for it
-	log     *seglog.Log
-	onError func(error)
-	bySize  bool // the size limit removes records
-	failing bool
-	timer   *time.Timer
-	stopped bool
-	// storeOldest is set from a change of the limits until the log has stored its oldest offset.
-	storeOldest bool
+	mu              iolock.Mutex // held during a check, so that Close waits for it
+	log             *seglog.Log
+	onError         func(error)
+	limitedBySize   bool // the size limit removes records
+	lastCheckFailed bool
+	timer           *time.Timer
+	stopped         bool
+	// mustStoreOldest is set from a change of the limits until the log has stored its oldest offset.
+	mustStoreOldest bool
 
-	pin     logPin
-	tailAge atomic.Int64 // the current Config.MaxAge, in nanoseconds
-	// onAppend is set while the next append must schedule a check of the size limit.
-	onAppend atomic.Bool
+	pin        logPin
+	tailMaxAge atomic.Int64 // the current Config.MaxAge, in nanoseconds
+	// checkOnAppend is set while the next append must schedule a check of the size limit.
+	checkOnAppend atomic.Bool
 }
 
 // schedule sets the time of the next check. The caller holds mu.
@@ -47,7 +47,7 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 
 // checkSoon schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
 func (r *retention) checkSoon() {
-	if r.onAppend.Load() && r.onAppend.Swap(false) {
+	if r.checkOnAppend.Load() && r.checkOnAppend.Swap(false) {
 		r.timer.Reset(minRetentionWait) // the timer is created before checkOnAppend is set, and is never replaced
 	}
 }
@@ -68,17 +68,17 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 		return
 	}
 	changed := r.log != nil
-	r.log, r.onError, r.bySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
-	r.onAppend.Store(false)
+	r.log, r.onError, r.limitedBySize = log, failed, limits.MaxBytes > 0 && !limits.KeepAll
+	r.checkOnAppend.Store(false)
 	r.pin.log.Store(log)
 	log.SetRetention(limits)
-	r.storeOldest = changed && log.StoreOldest() != nil // the check retries and reports errors
+	r.mustStoreOldest = changed && log.StoreOldest() != nil // the check retries and reports errors
 	capacity := int64(0)
 	if limits.KeepAll {
 		capacity = limits.MaxBytes
 	}
 	s.maxBytes.Store(capacity)
-	if limits == (seglog.Retention{}) && !r.storeOldest {
+	if limits == (seglog.Retention{}) && !r.mustStoreOldest {
 		return
 	}
 	_, _, _ = log.AdvanceOldest(s.Mark()) // checkRetention repeats this call and reports errors
@@ -97,33 +97,33 @@ func (d *durableShard) checkRetention() {
 	if err != nil && !again { // the log is closed or corrupt
 		return
 	}
-	freeErr := d.freeSpace()
+	freeErr := d.reclaimSpace()
 	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have made space for the roll
-		freeErr = d.freeSpace()
+		freeErr = d.reclaimSpace()
 	}
-	if r.storeOldest {
+	if r.mustStoreOldest {
 		storeErr := r.log.StoreOldest()
-		err, r.storeOldest = cmp.Or(err, storeErr), storeErr != nil
+		err, r.mustStoreOldest = cmp.Or(err, storeErr), storeErr != nil
 	}
 	d.shard.ExpireTail(r.log.Expired())
 	if err = cmp.Or(err, freeErr); err != nil {
 		wait, again = 0, true
-		if !r.failing && !errors.Is(err, seglog.ErrClosed) {
+		if !r.lastCheckFailed && !errors.Is(err, seglog.ErrClosed) {
 			r.onError(err)
 		}
 	}
-	r.failing = err != nil
+	r.lastCheckFailed = err != nil
 	if again {
 		r.timer.Reset(min(max(wait, minRetentionWait), maxRetentionWait))
 	}
-	r.onAppend.Store(r.bySize && (!again || wait > minRetentionWait))
+	r.checkOnAppend.Store(r.limitedBySize && (!again || wait > minRetentionWait))
 	if r.log.Next() != checked {
 		r.checkSoon()
 	}
 }
 
-// freeSpace removes the records below the log's oldest offset. The caller holds retention.mu.
-func (d *durableShard) freeSpace() error {
+// reclaimSpace removes the records below the log's oldest offset. The caller holds retention.mu.
+func (d *durableShard) reclaimSpace() error {
 	d.appendMu.Lock()
 	rollErr := d.shard.retention.log.RollTrimmed()
 	d.appendMu.Unlock()
@@ -148,7 +148,7 @@ func (r *retention) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stopped = true
-	r.onAppend.Store(false)
+	r.checkOnAppend.Store(false)
 	if r.timer != nil {
 		r.timer.Stop()
 	}

@@ -28,8 +28,8 @@ type sequencer struct {
 // localStore is the store that a sequencer writes to.
 type localStore interface {
 	store
-	// reserve ensures that the offsets below end are never assigned again after a restart.
-	reserve(end uint64) error
+	// reserveOffsets ensures that the offsets below end are never assigned again after a restart.
+	reserveOffsets(end uint64) error
 	// write stores a staged write group, and commits or fails it, possibly later. from and before are the
 	// appender's state before the group was staged.
 	write(g *writeGroup, from uint64, before stagingCursor)
@@ -50,7 +50,7 @@ func (w *sequencer) attach(store localStore, next uint64, to destination) {
 	s.mark.Store(next)
 }
 
-func (w *sequencer) drain()                              { w.sequence(false) }
+func (w *sequencer) drain()                              { w.writeQueued(false) }
 func (w *sequencer) pendingEnd() position                { return w.staging.position }
 func (w *sequencer) confirmLeader(context.Context) error { return nil }
 
@@ -70,7 +70,7 @@ func (w *sequencer) publish(p *Publish) {
 		return
 	}
 	q.waiting = append(q.waiting, p)
-	q.bytes += p.Records.Size()
+	q.waitingBytes += p.Records.Size()
 	if w.delay.Active() {
 		w.delay.Update(time.Now(), int(p.Records.Count))
 	}
@@ -87,12 +87,12 @@ func (w *sequencer) run() {
 		w.shard.tasks.Go(w.drain)
 		return
 	}
-	w.sequence(true)
+	w.writeQueued(true)
 }
 
-// sequence writes queued publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline)
+// writeQueued writes queued publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline)
 // it never waits for subscribers. That is safe, because a blocker that was added after the check cannot be full yet.
-func (w *sequencer) sequence(inline bool) {
+func (w *sequencer) writeQueued(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
 		if inline && (n == maxInlineWriteGroups || w.shard.blockers.active()) {
@@ -115,23 +115,23 @@ func (w *sequencer) sequence(inline bool) {
 				continue
 			}
 		}
-		w.append(g)
+		w.appendGroup(g)
 	}
 }
 
-// append admits, stages and writes a write group. If the write fails, the shard's state is unchanged.
-func (w *sequencer) append(g *writeGroup) {
+// appendGroup admits, stages and writes a write group. If the write fails, the shard's state is unchanged.
+func (w *sequencer) appendGroup(g *writeGroup) {
 	if err := w.shard.writeError(); err != nil {
 		g.fail(err)
 		return
 	}
 	from, before := w.next, w.staging
-	end := w.admit(g)
+	end := w.admitPublishes(g)
 	if len(g.publishes) == 0 && len(g.duplicates) == 0 {
 		g.release()
 		return
 	}
-	if err := w.store.reserve(end); err != nil {
+	if err := w.store.reserveOffsets(end); err != nil {
 		w.producers.discardPending()
 		g.fail(err)
 		return
@@ -155,9 +155,9 @@ func (w *sequencer) unstage(from uint64, before stagingCursor) {
 	w.next, w.staging = from, before
 }
 
-// admit completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It assigns
+// admitPublishes completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It assigns
 // offsets to the others, which remain in g, and returns the offset after them.
-func (w *sequencer) admit(g *writeGroup) (end uint64) {
+func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	free := w.freeBytes(g.publishes, maxBytes)
 	admitted, next := g.publishes[:0], w.next
@@ -224,10 +224,10 @@ func (w *sequencer) commit(groups ...*writeGroup) {
 	}
 	for _, g := range groups {
 		for _, f := range g.frames {
-			w.shard.tail.expose(f.chunk, f.upTo, f.entries)
+			w.shard.tail.makeVisible(f.chunk, f.upTo, f.entries)
 		}
 	}
-	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].batch) // commands wait for all earlier write groups
+	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].stateBatch) // commands wait for all earlier write groups
 	w.shard.watchers.wake()
 	for _, g := range groups {
 		for _, p := range g.publishes {

@@ -61,7 +61,7 @@ func TestFullWriteGroupIsPipelined(t *testing.T) {
 	if l.appends != 2 {
 		t.Errorf("%d appends, want the full claim written before the first commit", l.appends)
 	}
-	durableOf(t, s).logCommitted(maxGroupPublishes, nil) // a part of a write group is not committed
+	durableOf(t, s).handleLogCommit(maxGroupPublishes, nil) // a part of a write group is not committed
 	if s.Mark() != 1 {
 		t.Errorf("mark %d, want the first claim alone", s.Mark())
 	}
@@ -98,7 +98,7 @@ func TestWriteGroupIsRetainedDuringAppend(t *testing.T) {
 	l := &fakeLog{}
 	s := openShard(t, Config{}, l)
 	l.during = func(rs []seglog.Record) {
-		durableOf(t, s).logCommitted(0, errors.New("sync: input/output error")) // an earlier flush
+		durableOf(t, s).handleLogCommit(0, errors.New("sync: input/output error")) // an earlier flush
 		mustPublish(t, openShard(t, Config{}, nil), "of another shard, with the next free claim")
 		if rs[0].Kind != seglog.KindEvents || rs[0].Count != 1 || len(rs[0].Frame) == 0 {
 			t.Errorf("the record under way became %+v", rs[0])
@@ -130,7 +130,7 @@ func TestNoEventWaitsForTheNext(t *testing.T) {
 				if time.Sleep(time.Microsecond); l.Next() > next {
 					next = l.Next()
 					time.Sleep(flush)
-					durableOf(t, s).logCommitted(next, nil)
+					durableOf(t, s).handleLogCommit(next, nil)
 				}
 			}
 		})

@@ -79,7 +79,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 	}
 	key := span{from: max(f.Base, s.next.Load())}
 	if s.opts.Skips {
-		key.skipped = s.skipped
+		key.skipped = s.unreportedSkips
 	}
 	c := s.encodings
 	c.mu.Lock()
@@ -94,13 +94,13 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 				s.finish(EndFailed, err)
 				return Piece{}, false
 			}
-			if first = e; e.next() < key.to { // the cursor stays in the frame
-				return Piece{Bytes: e.through(e), Next: e.next(), Records: int(e.next() - key.from)}, true
+			if first = e; e.nextOffset() < key.to { // the cursor stays in the frame
+				return Piece{Bytes: e.bytesThrough(e), Next: e.nextOffset(), Records: int(e.nextOffset() - key.from)}, true
 			}
-		} else if err != nil || e != last.following() || e.next() < key.to || len(first.through(e)) > maxBytes {
+		} else if err != nil || e != last.nextEntry() || e.nextOffset() < key.to || len(first.bytesThrough(e)) > maxBytes {
 			break
 		}
-		if len(e.through(e)) > 0 {
+		if len(e.bytesThrough(e)) > 0 {
 			p.Records += int(key.to - key.from)
 		}
 		last, p.Next, p.size, p.entries = e, key.to, p.size+f.Size, p.entries+1
@@ -112,7 +112,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 		}
 		key = span{from: f.Base}
 	}
-	p.Bytes = first.through(last)
+	p.Bytes = first.bytesThrough(last)
 	return p, true
 }
 

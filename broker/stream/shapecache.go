@@ -20,8 +20,8 @@ const (
 
 // shapeCaches holds a cache for each shape that a shard's subscriptions use.
 type shapeCaches struct {
-	bytes  atomic.Int64 // total size of all caches
-	shared atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
+	bytes       atomic.Int64 // total size of all caches
+	sharedCount atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
 
 	mu      sync.Mutex // guards byShape and changes of shapeCache.users
 	byShape map[Shape]*shapeCache
@@ -29,9 +29,9 @@ type shapeCaches struct {
 
 // shapeCache holds the latest encodings in one shape. Its index is by offset, so ring and log readers share them.
 type shapeCache struct {
-	all   *shapeCaches
-	shape Shape
-	users atomic.Int64
+	parent   *shapeCaches
+	shape    Shape
+	refCount atomic.Int64
 
 	mu     sync.Mutex // guards the fields below and the blocks; held while encoding
 	index  map[span]encoding
@@ -60,12 +60,12 @@ type encoding struct {
 	i     int
 }
 
-func (e encoding) following() encoding { return encoding{e.block, e.i + 1} }
+func (e encoding) nextEntry() encoding { return encoding{e.block, e.i + 1} }
 
-func (e encoding) next() uint64 { return e.block.entries[e.i].next }
+func (e encoding) nextOffset() uint64 { return e.block.entries[e.i].next }
 
-// through returns the bytes from e to the end of last, which is in the same block.
-func (e encoding) through(last encoding) []byte {
+// bytesThrough returns the bytes from e to the end of last, which is in the same block.
+func (e encoding) bytesThrough(last encoding) []byte {
 	end := e.block.entries[last.i].end
 	return e.block.buf[e.block.entries[e.i].begin:end:end]
 }
@@ -78,11 +78,11 @@ func (cs *shapeCaches) acquire(shape Shape) *shapeCache {
 		if cs.byShape == nil {
 			cs.byShape = make(map[Shape]*shapeCache)
 		}
-		c = &shapeCache{all: cs, shape: shape, index: make(map[span]encoding)}
+		c = &shapeCache{parent: cs, shape: shape, index: make(map[span]encoding)}
 		cs.byShape[shape] = c
 	}
-	if c.users.Add(1) == 2 {
-		cs.shared.Add(1)
+	if c.refCount.Add(1) == 2 {
+		cs.sharedCount.Add(1)
 	}
 	return c
 }
@@ -90,9 +90,9 @@ func (cs *shapeCaches) acquire(shape Shape) *shapeCache {
 func (cs *shapeCaches) release(c *shapeCache) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	switch c.users.Add(-1) {
+	switch c.refCount.Add(-1) {
 	case 1:
-		cs.shared.Add(-1)
+		cs.sharedCount.Add(-1)
 	case 0:
 		delete(cs.byShape, c.shape)
 		c.clear()
@@ -117,7 +117,7 @@ func (c *shapeCache) clear() {
 
 // find returns the cached encoding of key. It checks the entry after previous first. The caller holds mu.
 func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
-	if e := previous.following(); e.block != nil && e.i < len(e.block.entries) && e.block.entries[e.i].span == key {
+	if e := previous.nextEntry(); e.block != nil && e.i < len(e.block.entries) && e.block.entries[e.i].span == key {
 		return e, true
 	}
 	e, ok := c.index[key]
@@ -138,9 +138,9 @@ func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	b.entries = append(b.entries, blockEntry{key, f.Base + uint64(f.Records.Count), len(b.buf), len(b.buf) + len(encoded)})
 	b.buf = append(b.buf, encoded...)
 	c.index[key] = e
-	c.account(entryBytes)
+	c.addBytes(entryBytes)
 
-	if limit /= max(c.all.shared.Load(), 1); c.users.Load() == 1 {
+	if limit /= max(c.parent.sharedCount.Load(), 1); c.refCount.Load() == 1 {
 		limit = 0
 	}
 	for c.bytes > limit && (len(c.blocks) > 1 || cap(b.buf) > maxChunkBytes) {
@@ -161,7 +161,7 @@ func (c *shapeCache) blockFor(n int) *block {
 	}
 	b := &block{buf: make([]byte, 0, max(size, n))}
 	c.blocks = append(c.blocks, b)
-	c.account(cap(b.buf))
+	c.addBytes(cap(b.buf))
 	return b
 }
 
@@ -171,10 +171,10 @@ func (c *shapeCache) evictOldest() {
 	for _, e := range b.entries {
 		delete(c.index, e.span)
 	}
-	c.account(-cap(b.buf) - entryBytes*len(b.entries))
+	c.addBytes(-cap(b.buf) - entryBytes*len(b.entries))
 }
 
-func (c *shapeCache) account(bytes int) {
+func (c *shapeCache) addBytes(bytes int) {
 	c.bytes += int64(bytes)
-	c.all.bytes.Add(int64(bytes))
+	c.parent.bytes.Add(int64(bytes))
 }

@@ -92,7 +92,7 @@ func (s *Shard) writeError() error {
 func (s *Shard) Mark() uint64 { return s.mark.Load() }
 
 // Written returns the offset after the last written record, committed or not. Any lower offset may be acknowledged.
-func (s *Shard) Written() uint64 { return s.store.written() }
+func (s *Shard) Written() uint64 { return s.store.writtenEnd() }
 
 // Oldest returns the first readable offset.
 func (s *Shard) Oldest() uint64 { return s.store.oldest() }

@@ -49,7 +49,7 @@ func (s *Shard) Tables() *shardstate.State { return s.state.current.Load() }
 // LocalState returns the committed state without contacting other brokers, so a deposed leader can
 // return a stale view. It fails if this broker is known not to serve the shard.
 func (s *Shard) LocalState() (shardstate.View, error) {
-	if s.store.remote() {
+	if s.store.isRemote() {
 		return shardstate.View{}, notDurableError()
 	}
 	epoch := s.state.epoch.Load()
@@ -96,7 +96,7 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 	switch {
 	case s.StateStore() != nil:
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
-	case s.store.remote():
+	case s.store.isRemote():
 		done(Result{Err: notDurableError()})
 	case !c.Machine.Registered(): // an unknown machine would halt every replica
 		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})

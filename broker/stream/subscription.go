@@ -41,16 +41,16 @@ type Subscription struct {
 	liveOffset  uint64
 	createdAt   time.Time
 
-	next          atomic.Uint64 // first offset not yet sent; advances only after a write
-	entries       atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
-	bytes         atomic.Uint64
-	positioned    atomic.Bool // set once the cursor has been in the ring
-	lagLimited    atomic.Bool // the lag limit is enforced
-	blockTimedOut atomic.Bool // set by the writer after BlockTimeout
-	delivered     atomic.Uint64
-	dropped       atomic.Uint64
-	state         atomic.Uint32 // Waiting, Live or Behind
-	writeStarted  atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
+	next             atomic.Uint64 // first offset not yet sent; advances only after a write
+	entries          atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
+	bytes            atomic.Uint64
+	hasPosition      atomic.Bool // set once the cursor has been in the ring
+	lagLimited       atomic.Bool // the lag limit is enforced
+	blockTimedOut    atomic.Bool // set by the writer after BlockTimeout
+	deliveredRecords atomic.Uint64
+	droppedRecords   atomic.Uint64
+	state            atomic.Uint32 // Waiting, Live or Behind
+	writeStarted     atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
 
 	stopOnce   sync.Once
 	stopReason atomic.Uint32 // an EndReason, or 0
@@ -63,19 +63,19 @@ type Subscription struct {
 	cancelRead context.CancelFunc
 
 	// The remaining fields belong to the feeder.
-	cursor       cursor // position in the ring; its chunk is nil while reading history
-	unsent       []byte // remainder of the current history page
-	page         []byte // the buffer that backs unsent
-	logReader    Reader // nil until the first history read
-	scratch      []byte // buffer for converted frames
-	budget       int    // bytes that page and scratch may use
-	needBytes    int    // bytes required for the next frame, if they exceed budget
-	midFrame     bool   // the cursor is inside the next frame
-	skipped      uint64 // skipped offsets not yet reported to the client
-	idleMark     uint64 // the committed mark when Next returned Idle
-	overLimit    bool   // the lag limit was exceeded, so delivery stops at deliverUntil
-	deliverUntil position
-	end          End
+	cursor          cursor // position in the ring; its chunk is nil while reading history
+	unsent          []byte // remainder of the current history page
+	page            []byte // the buffer that backs unsent
+	logReader       Reader // nil until the first history read
+	scratch         []byte // buffer for converted frames
+	bufferBudget    int    // bytes that page and scratch may use
+	needBytes       int    // bytes required for the next frame, if they exceed budget
+	midFrame        bool   // the cursor is inside the next frame
+	unreportedSkips uint64 // skipped offsets not yet reported to the client
+	idleMark        uint64 // the committed mark when Next returned Idle
+	overLimit       bool   // the lag limit was exceeded, so delivery stops at deliverUntil
+	deliverUntil    position
+	end             End
 
 	times      seglog.Times // append times of the frames in unsent
 	encodings  *shapeCache  // nil until a batch needs encoding
@@ -126,7 +126,7 @@ func (s *Subscription) currentState() State {
 func (s *Subscription) setPosition(at position) {
 	s.entries.Store(at.entries)
 	s.bytes.Store(at.bytes)
-	s.positioned.Store(true)
+	s.hasPosition.Store(true)
 }
 
 func (s *Subscription) position() position { return position{s.entries.Load(), s.bytes.Load()} }
@@ -138,10 +138,10 @@ func (s *Subscription) Info() SubscriptionInfo {
 	i := SubscriptionInfo{
 		ID: s.opts.ID, Stream: s.shard.cfg.Name, Shard: s.shard.cfg.Shard, Conn: s.opts.Conn, Principal: s.opts.Principal,
 		State: s.currentState(), OnFull: s.queue.Load().OnFull, Next: next, Live: s.liveOffset, Mark: mark,
-		LagRecords: s.shard.Between(next, mark), Delivered: s.delivered.Load(), Dropped: s.dropped.Load(), Since: s.createdAt,
+		LagRecords: s.shard.Between(next, mark), Delivered: s.deliveredRecords.Load(), Dropped: s.droppedRecords.Load(), Since: s.createdAt,
 		QueueEntries: s.queue.Load().Entries,
 	}
-	if s.positioned.Load() {
+	if s.hasPosition.Load() {
 		lag := s.shard.tail.position().minus(s.position())
 		i.LagEntries, i.LagBytes = lag.entries, lag.bytes
 	}

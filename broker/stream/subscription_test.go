@@ -333,7 +333,7 @@ func TestReadersStopAtTheMark(t *testing.T) {
 			}
 			for _, c := range s.queue.inFlight {
 				for _, f := range c.frames { // simulate a commit in progress
-					s.tail.expose(f.chunk, f.upTo, f.entries)
+					s.tail.makeVisible(f.chunk, f.upTo, f.entries)
 				}
 			}
 			for range 2 {

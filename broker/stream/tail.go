@@ -29,10 +29,10 @@ func (p position) plus(entries, bytes int) position {
 
 // chunk is a sequence of whole frames with contiguous offsets.
 type chunk struct {
-	from  uint64   // offset after the preceding record; offsets from here to base are skipped
-	base  uint64   // offset of the first record
-	start position // position of the first frame
-	buf   []byte   // the appender writes only beyond visible
+	precedingEnd uint64   // offset after the preceding record; offsets from here to base are skipped
+	base         uint64   // offset of the first record
+	start        position // position of the first frame
+	buf          []byte   // the appender writes only beyond visible
 
 	visible atomic.Int64          // number of committed bytes, which subscribers may read
 	next    atomic.Pointer[chunk] // set after visible is final; cleared on eviction
@@ -47,8 +47,8 @@ type chunk struct {
 // tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender stages frames,
 // and the commit exposes them. A subscriber needs no lock to read a chunk. Other encodings are in a shapeCache.
 type tail struct {
-	timed        bool          // chunks record their arrivals; constant once the shard is open
-	removedBytes atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
+	tracksArrivals bool          // chunks record their arrivals; constant once the shard is open
+	removedBytes   atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 
 	mu             sync.RWMutex // guards the following four fields
 	limit          int64
@@ -56,12 +56,12 @@ type tail struct {
 	chunks         []*chunk        // oldest first
 	allocatedBytes int64           // total capacity of chunks
 
-	counts struct{ entries, bytes atomic.Uint64 } // position of the committed end
+	committedEnd struct{ entries, bytes atomic.Uint64 } // position of the committed end
 }
 
 // position returns the position after the last committed batch.
 func (t *tail) position() position {
-	return position{t.counts.entries.Load(), t.counts.bytes.Load()}
+	return position{t.committedEnd.entries.Load(), t.committedEnd.bytes.Load()}
 }
 
 // alloc returns n writable bytes for a frame that starts at base. It starts a new chunk unless the frame fits the
@@ -80,7 +80,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 		} else if t.limit >= 4*maxChunkBytes {
 			size = min(max(1<<bits.Len(uint(n)), minChunkBytes), firstChunkBytes)
 		}
-		fresh := &chunk{from: s.end, base: base, start: s.position, buf: make([]byte, max(size, n))}
+		fresh := &chunk{precedingEnd: s.end, base: base, start: s.position, buf: make([]byte, max(size, n))}
 		if last != nil {
 			fresh.times = make(seglog.Times, 0, len(last.times))
 		}
@@ -88,7 +88,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 		t.allocatedBytes += int64(len(fresh.buf))
 		last = fresh
 	}
-	if t.timed {
+	if t.tracksArrivals {
 		last.noteArrival(s.end, arrived)
 	}
 	last.times = last.times.Set(base, appended)
@@ -105,35 +105,35 @@ func (t *tail) unstage(c *chunk, to int) {
 		if candidate == c {
 			candidate.stagedBytes = to
 			if to == 0 && candidate.visible.Load() == 0 {
-				t.drop(i)
+				t.removeNewestChunk(i)
 			}
 			return
 		}
-		t.drop(i)
+		t.removeNewestChunk(i)
 	}
 }
 
-// drop removes the newest chunk, i, which no subscriber has seen. The caller holds mu.
-func (t *tail) drop(i int) {
+// removeNewestChunk removes the newest chunk, i, which no subscriber has seen. The caller holds mu.
+func (t *tail) removeNewestChunk(i int) {
 	t.allocatedBytes -= int64(len(t.chunks[i].buf))
 	t.chunks[i] = nil
 	t.chunks = t.chunks[:i]
 }
 
-// expose makes the first n bytes of c readable. entries is the number of frames that this adds.
-func (t *tail) expose(c *chunk, n int, entries int) {
+// makeVisible makes the first n bytes of c readable. entries is the number of frames that this adds.
+func (t *tail) makeVisible(c *chunk, n int, entries int) {
 	grown := n - int(c.visible.Load())
 	first := c.visible.Load() == 0
 	c.visible.Store(int64(n))
 	if first {
-		t.link(c)
+		t.linkChunk(c)
 	}
-	t.counts.entries.Add(uint64(entries))
-	t.counts.bytes.Add(uint64(grown))
+	t.committedEnd.entries.Add(uint64(entries))
+	t.committedEnd.bytes.Add(uint64(grown))
 }
 
-// link makes c the successor of the preceding chunk, and evicts old chunks.
-func (t *tail) link(c *chunk) {
+// linkChunk makes c the successor of the preceding chunk, and evicts old chunks.
+func (t *tail) linkChunk(c *chunk) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := len(t.chunks) - 1; i > 0; i-- {
@@ -193,7 +193,7 @@ func (t *tail) evictBefore(offset uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	limit := t.allocatedBytes
-	for i := 1; i < len(t.chunks) && t.chunks[i].from <= offset; i++ {
+	for i := 1; i < len(t.chunks) && t.chunks[i].precedingEnd <= offset; i++ {
 		limit -= int64(len(t.chunks[i-1].buf))
 	}
 	t.evict(limit, nil, nil)
@@ -218,7 +218,7 @@ func (t *tail) oldest() (uint64, bool) {
 	if len(t.chunks) == 0 || t.chunks[0].visible.Load() == 0 {
 		return 0, false
 	}
-	return t.chunks[0].from, true
+	return t.chunks[0].precedingEnd, true
 }
 
 func (t *tail) bytes() int64 {
@@ -253,7 +253,7 @@ func (t *tail) find(offset uint64) *chunk {
 	defer t.mu.RUnlock()
 	n := sort.Search(len(t.chunks), func(i int) bool {
 		c := t.chunks[i]
-		return c.visible.Load() == 0 || c.from > offset
+		return c.visible.Load() == 0 || c.precedingEnd > offset
 	})
 	if n == 0 {
 		return nil

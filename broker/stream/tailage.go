@@ -16,9 +16,9 @@ func (c *chunk) noteArrival(offset uint64, micros int64) {
 	}
 }
 
-// firstAfter returns the first offset that may have arrived after cutoff, and its latest arrival time relative to
+// firstArrivalAfter returns the first offset that may have arrived after cutoff, and its latest arrival time relative to
 // cutoff.
-func (t *tail) firstAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
+func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	for _, c := range t.chunks {
@@ -31,9 +31,9 @@ func (t *tail) firstAfter(cutoff time.Time) (offset uint64, later time.Duration,
 	return 0, 0, false
 }
 
-// retainTail sets the age limit of a shard without a local log and enforces it until Close.
-func (s *Shard) retainTail(maxAge time.Duration) {
-	if s.retention.tailAge.Swap(int64(maxAge)) != int64(maxAge) {
+// setTailMaxAge sets the age limit of a shard without a local log and enforces it until Close.
+func (s *Shard) setTailMaxAge(maxAge time.Duration) {
+	if s.retention.tailMaxAge.Swap(int64(maxAge)) != int64(maxAge) {
 		s.checkTailAge()
 	}
 }
@@ -42,12 +42,12 @@ func (s *Shard) checkTailAge() {
 	r := &s.retention
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maxAge := time.Duration(r.tailAge.Load())
+	maxAge := time.Duration(r.tailMaxAge.Load())
 	if r.stopped || maxAge == 0 {
 		return
 	}
 	mark := s.Mark() // load before the scan, so that the scan sees every record below it
-	offset, wait, ok := s.tail.firstAfter(s.clock().Cutoff(maxAge))
+	offset, wait, ok := s.tail.firstArrivalAfter(s.clock().Cutoff(maxAge))
 	if !ok {
 		offset, wait = mark, maxAge
 	}

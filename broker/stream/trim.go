@@ -44,7 +44,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 		expected, t.Expected = nil, s.Mark()
 	}
 	switch {
-	case !s.hasHistory() || s.store.remote():
+	case !s.hasHistory() || s.store.isRemote():
 		return Trimmed{}, notDurableError()
 	case t.Before > t.Expected:
 		return Trimmed{}, invalidRequest(ReasonTrimPastTail, "cannot trim before offset %d, which is beyond the next offset %d", t.Before, t.Expected)

@@ -36,7 +36,7 @@ func (s *Shard) Watch(w Waker) {
 	list.store(append(slices.Clone(list.load()), w))
 	if list.timer == nil {
 		list.polledMark = s.mark.Load()
-		list.timer = time.AfterFunc(s.pollDelay(), s.poll)
+		list.timer = time.AfterFunc(s.pollDelay(), s.pollMark)
 	}
 }
 
@@ -64,8 +64,8 @@ func (w *watchers) load() []Waker {
 
 func (w *watchers) store(l []Waker) { w.list.Store(&l) }
 
-// poll wakes the watchers if the committed mark has changed since the last poll. It runs only while there are watchers.
-func (s *Shard) poll() {
+// pollMark wakes the watchers if the committed mark has changed since the last poll. It runs only while there are watchers.
+func (s *Shard) pollMark() {
 	list := &s.watchers
 	list.mu.Lock()
 	mark := s.mark.Load()

@@ -18,7 +18,7 @@ type writeGroup struct {
 	frames     []stagedRange
 	end        uint64
 	appendedAt time.Time         // when it was passed to the log; zero for an import
-	batch      *shardstate.Batch // state changes of the group's commands, if any
+	stateBatch *shardstate.Batch // state changes of the group's commands, if any
 	records    []seglog.Record
 	buf        []byte        // backs the frames that bypass the ring
 	meta       wire.Metadata // scratch space of joinMetadata
@@ -60,7 +60,7 @@ func (g *writeGroup) release() {
 	if g.refs.Add(-1) > 0 {
 		return
 	}
-	g.batch, g.appendedAt = nil, time.Time{}
+	g.stateBatch, g.appendedAt = nil, time.Time{}
 	clear(g.publishes)
 	clear(g.duplicates)
 	clear(g.frames)
