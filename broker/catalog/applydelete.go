@@ -109,7 +109,7 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
 		g.floors[i] = e.firstOffset(i) // a floor never decreases
-		if e.isRestored() {            // its first offsets are below the tombstone that it replaced
+		if e.isRestored() {            // a restored stream can start below the tombstone that it replaced
 			g.floors[i] = max(g.floors[i], e.floor)
 		}
 		if i < len(ends) {

@@ -14,8 +14,8 @@ const recoveryMargin = 1 << 40
 // later is at least Resume: those of Memory shards, added shards and new streams. The caller must
 // skip the offsets of the existing Durable and Quorum shards.
 type RecoverCluster struct {
-	Cluster  string `json:"cluster"`  // the new id
-	Survivor string `json:"survivor"` // node id
+	Cluster  string `json:"cluster"`  // id of the recovered cluster
+	Survivor string `json:"survivor"` // node id of the remaining broker
 	Resume   uint64 `json:"resume"`
 }
 
@@ -49,7 +49,7 @@ func (c RecoverCluster) apply(t *transition) error {
 			t.setEntry(c.recovered(*e, &survivor))
 			continue
 		}
-		ends := e.StartOffsets() // the lost brokers will never report theirs
+		ends := e.StartOffsets() // the lost brokers will never report their final offsets
 		for _, reported := range e.Ends {
 			ends[reported.Shard] = max(ends[reported.Shard], reported.End)
 		}
@@ -63,8 +63,8 @@ func (c RecoverCluster) apply(t *transition) error {
 	return nil
 }
 
-// recovered cancels the moves of a stream and assigns its Memory shards to the survivor. A
-// Durable shard of another broker keeps its owner, so that it is reported as lost.
+// recoverEntry cancels the moves of a stream and assigns its Memory shards to the survivor. A Durable shard of another
+// broker keeps its owner, so that it is reported as lost.
 func (c RecoverCluster) recovered(e Entry, survivor *Broker) *Entry {
 	unused := e.floors[min(len(e.floors), len(e.FirstOffsets)):]
 	e.floors, e.floor = slices.Concat(e.FirstOffsets, c.raiseAll(unused)), c.raise(e.floor)

@@ -8,12 +8,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A cache is an entry whose Name.Stream is the cache's name behind cachePrefix. No stream name
-// contains '~', so the two kinds cannot collide, and Name.Validate rejects a cache's entry name
-// wherever a stream is expected.
+// A cache is an entry whose Name.Stream is cachePrefix followed by the cache's name. No stream name contains '~', so
+// caches and streams cannot collide, and Name.Validate rejects a cache's entry name wherever a stream is expected.
 const cachePrefix = wire.CacheLogPrefix
 
-// Defaults and limits of a cache's settings.
+// These are the defaults and limits for CacheLimits.
 const (
 	DefaultCacheBytes        = 64 << 20
 	MinCacheShardBytes       = 4 << 10
@@ -41,7 +40,7 @@ func (l CacheLimits) normalized() CacheLimits {
 	return l
 }
 
-// WithLogSettings adds the stream settings of a cache's change log. It leaves a stream's unchanged.
+// WithLogSettings returns s with the stream settings of a cache's change log. It returns a stream's spec unchanged.
 func (s StreamSpec) WithLogSettings() StreamSpec {
 	const maxWatchLag, tailBytes = 64 << 20, 4 << 20
 	if s.Name.IsCache() {
@@ -79,7 +78,7 @@ func (n Name) ValidateEntry() error {
 	return errors.Join(checkPart("tenant", n.Tenant), checkPart("namespace", n.Namespace), checkPart("cache", n.Base()))
 }
 
-// cacheErrors returns the problems of normalized settings that concern caches.
+// validateCache returns the errors in the cache-related settings of s, which must be normalized.
 func (s *StreamSpec) cacheErrors() (errs []error) {
 	add := func(bad bool, format string, args ...any) {
 		if bad {

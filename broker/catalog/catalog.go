@@ -51,7 +51,7 @@ type Config struct {
 	Log *slog.Logger
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns an error that lists every invalid field.
 func (c Config) Validate() error {
 	var errs []error
 	if (c.Path == "") != c.InMemory {

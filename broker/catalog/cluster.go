@@ -12,7 +12,7 @@ import (
 // MetadataGroup is the id of the Raft group that replicates the catalog. Data groups are numbered from 1.
 const MetadataGroup = 0
 
-// Limits of a cluster.
+// These constants limit the size of a cluster.
 const (
 	MaxBrokers  = 128
 	MaxGroups   = 64
@@ -47,7 +47,7 @@ func (s Settings) withDefaults() Settings {
 	}
 }
 
-// Validate reports every problem of the settings at once.
+// Validate returns an error that lists every invalid setting.
 func (s Settings) Validate() error {
 	s = s.withDefaults()
 	var errs []error
@@ -86,7 +86,7 @@ var (
 	instancePattern = regexp.MustCompile(`^[A-Za-z0-9]{1,64}$`)
 )
 
-// Validate reports every problem of the broker at once.
+// Validate returns an error that lists every invalid field.
 func (b Broker) Validate() error {
 	var errs []error
 	if !nodePattern.MatchString(b.NodeID) {

@@ -7,7 +7,7 @@ import (
 
 // Entry is a stream's metadata. It is immutable, and its slices must not be modified.
 type Entry struct {
-	Spec StreamSpec // normalized
+	Spec StreamSpec // the settings, with the defaults of StreamSpec.Normalized applied
 	// Incarnation is a random id that distinguishes this stream from others created under the same name. It
 	// has 32 hexadecimal digits and is safe to use as a directory name.
 	Incarnation string

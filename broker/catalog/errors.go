@@ -70,7 +70,7 @@ func (e *HoldsError) Error() string {
 type UnknownCommandError struct {
 	Kind    Kind
 	Version int
-	Err     error // may be nil
+	Err     error // the decoding error, or nil if the kind or version is unknown
 }
 
 // Error returns the message, including the command's kind and version.
@@ -101,15 +101,15 @@ func (e *DamagedCommandError) Unwrap() error { return e.Err }
 // InvalidError reports invalid stream settings or arguments. Retrying does not help.
 type InvalidError struct {
 	Name Name
-	Err  error // every problem, joined
+	Err  error // all validation errors, joined
 }
 
-// Error lists the problems.
+// Error returns the stream's name and its validation errors.
 func (e *InvalidError) Error() string {
 	return fmt.Sprintf("catalog: %s: %v", e.Name.Describe(), e.Err)
 }
 
-// Unwrap returns the problems.
+// Unwrap returns the joined validation errors.
 func (e *InvalidError) Unwrap() error { return e.Err }
 
 // CorruptError means that the catalog file is corrupt. Nothing was changed on disk. Retrying does not help; an
@@ -117,7 +117,7 @@ func (e *InvalidError) Unwrap() error { return e.Err }
 type CorruptError struct {
 	Path   string
 	Reason string
-	Err    error // may be nil
+	Err    error // the underlying error; may be nil
 }
 
 // Error describes the corruption and the remedies.

@@ -25,16 +25,16 @@ type fileEnvelope struct {
 	CRC32C  string          `json:"crc32c"` // 8 hexadecimal digits
 	Body    json.RawMessage `json:"body"`
 
-	JournalBytes int `json:"journal_bytes,omitempty"` // version 6
+	JournalBytes int `json:"journal_bytes,omitempty"` // size of the journal area; added in file version 6
 }
 
 type fileBody struct {
 	Floor      uint64          `json:"floor"`
 	Streams    []fileStream    `json:"streams"`           // ordered by name
 	Tombstones []fileTombstone `json:"graves"`            // oldest first
-	Cluster    *fileCluster    `json:"cluster,omitempty"` // from version 2 on
+	Cluster    *fileCluster    `json:"cluster,omitempty"` // added in file version 2
 
-	Finalized int `json:"finalized,omitempty"` // version 8
+	Finalized int `json:"finalized,omitempty"` // added in file version 8
 }
 
 // encode encodes a state deterministically, in the lowest version that can represent it, so that older
@@ -73,7 +73,7 @@ func versionOf(s *State, cluster bool) int {
 		return 8
 	case s.any((*Entry).isCacheOrCompressed):
 		return 7
-	case s.any((*Entry).isRestored): // also keeps earlier releases away from gap records
+	case s.any((*Entry).isRestored): // earlier releases must also refuse the gap records in such a stream's log
 		return 6
 	case s.anyRejectNew():
 		return 5

@@ -23,17 +23,17 @@ type fileSettings struct {
 	Routing    wire.Routing `json:"routing"`
 	MaxBytes   int64        `json:"retention_max_bytes,omitempty"`
 	MaxAgeNS   int64        `json:"retention_max_age_ns,omitempty"`
-	WhenFull   WhenFull     `json:"retention_on_full,omitempty"` // version 5
+	WhenFull   WhenFull     `json:"retention_on_full,omitempty"` // added in file version 5
 	Entries    int          `json:"queue_entries,omitempty"`
 	Bytes      int64        `json:"queue_bytes,omitempty"`
 	OnFull     OnFull       `json:"on_full,omitempty"`
 	TailBytes  int64        `json:"tail_bytes,omitempty"`
 	Fsync      FsyncMode    `json:"fsync,omitempty"`
 	FsyncNS    int64        `json:"fsync_every_ns,omitempty"`
-	Database   Database     `json:"database,omitzero"` // version 4, like durability Postgres
+	Database   Database     `json:"database,omitzero"` // added in file version 4
 
-	Compression Compression `json:"compression,omitempty"` // version 7
-	Cache       CacheLimits `json:"cache,omitzero"`        // version 7
+	Compression Compression `json:"compression,omitempty"` // added in file version 7
+	Cache       CacheLimits `json:"cache,omitzero"`        // added in file version 7
 }
 
 type fileSpec struct {
@@ -47,7 +47,7 @@ type fileStream struct {
 	Incarnation string    `json:"incarnation"`
 	Created     time.Time `json:"created"`
 	RequestID   string    `json:"request_id,omitempty"`
-	Owner       Owner     `json:"owner,omitzero"` // version 3
+	Owner       Owner     `json:"owner,omitzero"` // added in file version 3
 
 	fileSettings
 
@@ -55,11 +55,11 @@ type fileStream struct {
 	Floor    uint64   `json:"floor,omitempty"`
 	Reserved []uint64 `json:"reserved,omitempty"`
 
-	Places   []ShardPlace `json:"places,omitempty"` // version 2, as are Deleting and Ends
+	Places   []ShardPlace `json:"places,omitempty"` // added in file version 2, with Deleting and Ends
 	Deleting bool         `json:"deleting,omitempty"`
 	Ends     []ShardEnd   `json:"ends,omitempty"`
 
-	Restore Restore `json:"restore,omitzero"` // version 6
+	Restore Restore `json:"restore,omitzero"` // added in file version 6
 }
 
 type fileTombstone struct {

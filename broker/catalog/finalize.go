@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 )
 
-// Finalize raises the finalized format version. It is only for versions that release eedd0898 does not support,
-// because that release can read neither the command nor the file that results.
+// Finalize raises the finalized format version. It accepts only versions above capability.Implicit, because release
+// eedd0898 can read neither this command nor the resulting file.
 type Finalize struct {
 	Version int `json:"version"`
 }

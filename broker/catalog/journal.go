@@ -16,7 +16,7 @@ const (
 	journalClose   = "]}\n"
 	recordPrefix   = `,{"crc32c":`
 	journalPadding = "\t" // never occurs in a record
-	// minJournalBytes leaves room for the largest stream in the quarter that creations cannot use.
+	// minJournalBytes lets the largest stream entry fit in the journal's last quarter, which creations cannot use.
 	minJournalBytes = 128 << 10
 )
 
@@ -25,7 +25,7 @@ const (
 type journal struct {
 	start, next, end int
 	torn             int    // bytes at next that an unfinished append may have written
-	seq              uint64 // of the last record
+	seq              uint64 // sequence number of the last record
 	synced           bool   // this process has made the file and its name durable
 }
 

@@ -22,8 +22,8 @@ type Name struct {
 // String returns "tenant/namespace/stream".
 func (n Name) String() string { return n.Tenant + "/" + n.Namespace + "/" + n.Stream }
 
-// key orders names by tenant, then namespace, then stream. String does not, because '-' and '.'
-// sort before '/'.
+// key returns a sort key that orders names by tenant, then namespace, then stream. String does not give that order,
+// because '-' and '.' sort before '/'.
 func (n Name) key() string { return n.Tenant + "\x00" + n.Namespace + "\x00" + n.Stream }
 
 // Validate reports every invalid part of the name.

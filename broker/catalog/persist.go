@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// journalThreshold is the number of streams and tombstones from which the file has a journal.
-// A smaller catalog is cheap to rewrite.
+// journalThreshold is the minimum number of streams and tombstones for which the file has a journal. A smaller catalog
+// is cheap to rewrite.
 const journalThreshold = 64
 
 var errFileReplaced = errors.New("the file was replaced while the catalog was open")
@@ -74,14 +74,14 @@ func raisesVersion(old, next *State) bool {
 	return false
 }
 
-// appendRecord opens the file for each record, so that a Catalog holds no descriptor.
+// appendRecord durably appends a journal record. It reopens the file each time, so that a Catalog needs no closing.
 func (c *Catalog) appendRecord(record []byte) error {
 	j := &c.journal
 	f, err := c.cfg.FS.OpenFile(c.cfg.Path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // Datasync decides the outcome
+	defer func() { _ = f.Close() }() // a close error is irrelevant after Datasync
 	if size, err := f.Size(); err != nil || size != int64(j.end+len(journalClose)) {
 		return cmp.Or(err, errFileReplaced)
 	}

@@ -9,8 +9,8 @@ import (
 
 const (
 	maxRestoreSource = 512
-	// restoreReach is more offsets than a restored stream will assign. A tombstone further ahead,
-	// as a shard with an unknown end leaves, need not be skipped.
+	// maxRestoredOffsets exceeds the number of offsets that a restored stream will ever assign. The stream need not
+	// resume above a tombstone that is further ahead, such as that of a shard whose final offset was unknown.
 	restoreReach = 1 << 56
 )
 
@@ -43,7 +43,7 @@ func (c CreateStream) isRetryOf(existing *Entry) bool {
 	return c.RequestID != "" && c.RequestID == existing.RequestID || existing.Spec == c.Spec.Normalized() && existing.Owner == c.Owner
 }
 
-// restored returns a new entry with the offsets of its origin. g is the name's tombstone.
+// restoreEntry returns a copy of e with the offsets of the origin. g is the tombstone of the stream's name.
 func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
 	hasLog := e.Spec.Durability == Durable || e.Spec.Durability == Quorum
 	switch {

@@ -45,7 +45,7 @@ type errorJSON struct {
 // remoteError is an error decoded from a Result.
 type remoteError struct {
 	message string
-	reason  error // may be nil
+	reason  error // the sentinel error that the reason code names, or nil
 }
 
 func (r *remoteError) Error() string { return r.message }

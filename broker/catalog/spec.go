@@ -55,7 +55,7 @@ const (
 	CompressionZstd Compression = "zstd"
 )
 
-// Limits of a stream's settings.
+// These constants limit a stream's settings.
 const (
 	MaxShards       = 256
 	MaxQueueEntries = 1 << 20
@@ -139,7 +139,7 @@ func (s StreamSpec) Normalized() StreamSpec {
 	return s
 }
 
-// Validate reports every problem of the settings at once, as an *InvalidError.
+// Validate returns an *InvalidError that lists every invalid setting.
 func (s StreamSpec) Validate() error {
 	s = s.Normalized()
 	var errs []error

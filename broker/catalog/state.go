@@ -38,7 +38,7 @@ type instanceID struct {
 	Instance string `json:"instance"`
 }
 
-// The numbers of removed instances and deleted incarnations that a cluster retains.
+// These constants limit the removed instances and deleted incarnations that a cluster remembers.
 const (
 	maxRemoved             = 256
 	maxDeletedIncarnations = 4096

@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// streamIndex holds the streams and the indexes that spare callers a scan of all of them.
+// streamIndex stores the streams, with secondary indexes that avoid full scans.
 type streamIndex struct {
 	byName        tree[string, *Entry] // by Name.key
 	byIncarnation tree[string, *Entry]
-	unsettled     tree[string, *Entry] // by Name.key
+	unsettled     tree[string, *Entry] // streams that are being deleted or moved, by Name.key
 	owned         tree[string, int]    // unreplicated shards, by node id of the owner
 }
 
@@ -46,7 +46,7 @@ func (x *streamIndex) count(e *Entry, delta int) {
 // not be modified.
 func (s *State) Lookup(n Name) *Entry { return s.streams.byName.get(n.key()) }
 
-// ByIncarnation is Lookup by incarnation.
+// ByIncarnation returns the stream with an incarnation, or nil. The entry is shared and must not be modified.
 func (s *State) ByIncarnation(incarnation string) *Entry {
 	return s.streams.byIncarnation.get(incarnation)
 }

@@ -4,8 +4,8 @@ package catalog
 // start.
 type tombstone struct {
 	name   Name
-	floors []uint64 // by shard
-	floor  uint64   // for all other shards
+	floors []uint64 // first offset of each shard
+	floor  uint64   // first offset of the shards beyond floors
 }
 
 // takeTombstone removes and returns a name's tombstone. If there is none, it returns one at the catalog's

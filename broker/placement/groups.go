@@ -24,7 +24,7 @@ func groupTargets(v View) []catalog.GroupTarget {
 		return nil
 	}
 	before := v.State.Groups()
-	sets := make([][]string, len(before)) // the preferred leader first
+	sets := make([][]string, len(before)) // each group's replicas, with the preferred leader first
 	load := make(map[string]int)
 	for i := range before {
 		for _, n := range before[i].Target {

@@ -20,7 +20,7 @@ const maxAdmitted = 8
 
 var errUnverified = errors.New("quorum: the leader's history is not verified")
 
-// offerHistory returns the suffix of a target that offers history checks.
+// formatHistoryOffer returns the suffix of a dial target that offers history checks.
 func offerHistory(process uint64) string { return fmt.Sprintf(" h%d:%x", historyProtocol, process) }
 
 // offeredHistory returns the dialer's process ID, or 0 if it does not offer history checks.
@@ -41,7 +41,7 @@ type admission struct {
 	leaders map[leaderTerm]*lineage.History
 
 	rejected atomic.Bool      // the most recently presented history was rejected
-	followed *lineage.History // of the last leader passed to raft; used only by the inbox's loop
+	followed *lineage.History // history of the last leader whose request was passed to raft; used only by inbox.loop
 }
 
 // leaderTerm identifies a leader by its process, because a restored server can repeat a term.

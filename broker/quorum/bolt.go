@@ -132,7 +132,7 @@ var errBoltMeta = errors.New("corrupt meta page")
 const (
 	minBoltPage    = 1024
 	boltPageHeader = 16
-	boltMetaBytes  = 64 // magic, version, page size, flags, root and its sequence, free list, pages, transaction, checksum
+	boltMetaBytes  = 64 // size of bolt's meta struct, whose last 8 bytes are its checksum
 )
 
 // validBoltMeta reports whether a meta page matches its checksum.

@@ -74,9 +74,8 @@ func flagIf(on bool, value uint64) uint64 {
 	return 0
 }
 
-// appendHead encodes the header of an AppendEntries request: term, previous index, previous term, commit index
-// and entry count. Each entry follows as its index, term, type and length (see appendEntryHead), and then its
-// data.
+// appendRequestHeader encodes the header of an AppendEntries request: term, previous index, previous term, commit index
+// and entry count. Each entry follows as its index, term, type and length (see appendEntryHeader), and then its data.
 func appendHead(b []byte, a *raft.AppendEntriesRequest) []byte {
 	return appendUints(b, a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex, uint64(len(a.Entries)))
 }

@@ -56,7 +56,7 @@ func decodeCommit(b []byte) (index, term uint64) {
 
 func openCommitFile(g *Group) *commitFile {
 	c := &commitFile{g: g}
-	b, _ := vfs.ReadFile(g.n.cfg.FS, c.path()) // unreadable counts as missing
+	b, _ := vfs.ReadFile(g.n.cfg.FS, c.path()) // an unreadable file is treated as missing
 	index, term := decodeCommit(b)
 	if m, ok := g.log.at(index); ok && m.term == term {
 		c.term = term
@@ -129,7 +129,7 @@ func (c *commitFile) write() (vfs.File, uint64, error) {
 	return c.file, index, nil
 }
 
-// flushSoon is called by the node's ticker. It does nothing for an idle group.
+// flushSoon starts a background flush if the file is behind the commit index. The node's ticker calls it.
 func (c *commitFile) flushSoon(now time.Time) {
 	index := c.index.Load()
 	durable := index != c.synced.Load() && now.Sub(c.lastSync) >= commitSyncEvery
@@ -147,7 +147,7 @@ func (c *commitFile) flushSoon(now time.Time) {
 	})
 }
 
-// close is called after the group's goroutines have stopped.
+// close syncs and closes the file. The group's goroutines must have stopped.
 func (c *commitFile) close() (err error) {
 	if c.index.Load() != c.synced.Load() {
 		err = c.flush(true)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// holdTime is how long a snapshot install prevents compaction after its last sign of progress.
+// holdDuration is how long a snapshot install prevents compaction after it last reported progress.
 const holdTime = 30 * time.Second
 
 // hold retains the entries from an index onwards for a follower that is installing a snapshot.

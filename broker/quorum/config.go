@@ -39,13 +39,11 @@ type NodeConfig struct {
 	QuarantineDir string
 
 	Timings Timings
-	// AppendTimeout is how long storage or the state machine may take before the group is considered stuck [2
-	// s].
+	// AppendTimeout is how long storage or the state machine may take before the group counts as stuck [2 s].
 	AppendTimeout time.Duration
 	// ProposeTimeout is the time after which a proposal fails with ErrOutcomeUnknown [10 s].
 	ProposeTimeout time.Duration
-	// SnapshotBytes and SnapshotEntries are the log growth since the last snapshot that triggers a new one [32
-	// MiB, 65536].
+	// SnapshotBytes and SnapshotEntries are the log growth that triggers a new snapshot [32 MiB, 65536].
 	SnapshotBytes   int64
 	SnapshotEntries uint64
 	// TrailingBytes is the size of the entries that compaction retains for slightly lagging followers [8 MiB].
@@ -73,7 +71,7 @@ type Metrics struct {
 	Stuck      func(group uint32, stuck bool)
 }
 
-// Validate reports every problem.
+// Validate returns an error that lists every invalid field.
 func (c *NodeConfig) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("quorum: config: "+format, args...)) }

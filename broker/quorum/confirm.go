@@ -64,7 +64,7 @@ func (g *Group) confirmRounds() {
 	}
 }
 
-// majorityInTerm reports whether a majority of the voters has not moved beyond term.
+// majorityInTerm reports whether a majority of the voters is still in term.
 func (g *Group) majorityInTerm(term uint64) bool {
 	servers := g.raft.GetConfiguration().Configuration().Servers
 	votes, voters := make(chan bool, len(servers)), 0

@@ -13,8 +13,8 @@ var (
 	// ErrOutcomeUnknown means that leadership was lost or a timeout expired after the entry
 	// was proposed. It may still be committed.
 	ErrOutcomeUnknown = errors.New("quorum: outcome unknown")
-	// ErrStuck means that this server's storage or state machine has not responded in time, see
-	// State.Stuck. Nothing was appended.
+	// ErrStuck means that this server's storage or state machine has not responded in time. State.Stuck gives the
+	// cause. Nothing was appended.
 	ErrStuck = errors.New("quorum: stuck")
 	// ErrBusy means that too many proposals are pending. Nothing was appended; retry later.
 	ErrBusy = errors.New("quorum: too many proposals")
@@ -55,7 +55,7 @@ func (e *DamagedError) Unwrap() error { return e.Err }
 // StuckError reports the component that blocks a group.
 type StuckError struct {
 	Group uint32
-	What  string // "log store", "state store", "machine"
+	What  string // the component: "log store", "state store" or "machine"
 	Since time.Time
 	Err   error // the component's last error; nil if it has not returned
 }

@@ -38,7 +38,7 @@ func mayElect(floor *position, own, candidate position) bool {
 	return own.reached(*floor) || candidate.reached(*floor)
 }
 
-// mayVoteFor applies mayElect to this replica.
+// mayVoteFor reports whether this replica's vote floor permits a vote for a candidate with the given log.
 func (g *Group) mayVoteFor(candidate position) bool {
 	return mayElect(g.floor.Load(), g.log.position(), candidate)
 }
@@ -53,7 +53,7 @@ func (g *Group) isEmpty() bool { return g.floor.Load() == nil && g.log.position(
 // openFloor loads the floor. An empty replica adopts GroupConfig.MinTerm, so that a deposed leader cannot
 // supply the floor.
 func (g *Group) openFloor() error {
-	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a quarantine has set a later one
+	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a floor set by a quarantine is newer
 		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
 	}
 	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.isEmpty() || term >= g.cfg.MinTerm { // 0 if none is stored

@@ -122,7 +122,7 @@ func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
 	return nil
 }
 
-// keepFiles ignores removals.
+// noRemoveFS is a file system whose Remove does nothing.
 type keepFiles struct{ vfs.FS }
 
 func (keepFiles) Remove(string) error { return nil }

@@ -43,8 +43,7 @@ const (
 	frameHeaderBytes = 4 + 1 + 4 + 8
 	// maxBodyBytes limits the memory that a peer can make this broker allocate for one frame.
 	maxBodyBytes = maxManifestBytes + 1<<20
-	// initialBodyBytes is the most that is allocated based on a header alone. The buffer grows as more data
-	// arrives.
+	// initialBodyBytes is the maximum allocation for a body before its data arrives. The buffer grows as it is filled.
 	initialBodyBytes = 1 << 20
 
 	// writeTimeout is the deadline for writing a small frame. A large frame gets additional time, at

@@ -36,9 +36,9 @@ type Group struct {
 	admission   admission
 	diverged    atomic.Bool              // the replica awaits quarantine
 	quarantined bool                     // the replica has been emptied after a divergence
-	floor       atomic.Pointer[position] // see floor.go; nil if there is none
+	floor       atomic.Pointer[position] // minimum log position that this replica may vote for (see floor.go); nil if there is none
 
-	internalApplied atomic.Uint64 // highest internal raft entry that counts as applied; see applied
+	internalApplied atomic.Uint64 // highest internal raft entry that appliedIndex has counted as applied
 	snapshotSem     chan struct{} // semaphore held during a snapshot or compaction
 	lastSnapshot    time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
 	election        electionTrigger
@@ -107,7 +107,7 @@ func (g *Group) Leadership() State {
 	return s
 }
 
-// leadership also reports whether raft is in the leader state.
+// leadership returns the result of Leadership, and whether raft is in the leader state.
 func (g *Group) leadership() (s State, leads bool) {
 	s.Term = g.raft.CurrentTerm()
 	if stuck := g.watchdog.stuck(); stuck != nil {
@@ -195,7 +195,7 @@ func (g *Group) observeProposal(took time.Duration, err error) {
 	}
 }
 
-// beginInstall and endInstall bracket the install of a leader's snapshot.
+// beginInstall records the sender of the snapshot that is about to be installed. endInstall must follow.
 func (g *Group) beginInstall(i *install) {
 	g.fsm.from.Store(&i.from)
 	g.snaps.sender.Store(g.admission.followed)

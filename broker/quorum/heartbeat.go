@@ -67,7 +67,7 @@ func (b *inbox) putHeartbeat(h *heartbeat) {
 func (b *inbox) deliverHeartbeat() {
 	if h := b.heartbeat.Load(); h != b.delivered {
 		b.delivered = h
-		_, _ = b.dispatch(h.rpc(), nil) // the leader already has its response
+		_, _ = b.dispatch(h.rpc(), nil) // handleHeartbeats has already responded to the leader
 	}
 }
 

@@ -27,7 +27,7 @@ type heartbeatState struct {
 	ready       chan struct{} // closed when a response is available; nil if no caller is waiting
 }
 
-// leader reports whether this server leads a group in a term and is not muted.
+// leaderChecker reports whether this server leads a group in a term and is not muted.
 type leader interface{ leads(term uint64) bool }
 
 type heartbeatResponse struct {

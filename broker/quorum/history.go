@@ -53,7 +53,8 @@ func (g *Group) history() lineage.History {
 	return g.historyAt(max(g.commits.index.Load(), g.raft.CommitIndex()))
 }
 
-// historyAt takes a commit index that was read earlier, so that the entries up to it no longer change.
+// historyAt returns the history with the given commit index. The caller reads that index first, so that the entries up
+// to it cannot change during the call.
 func (g *Group) historyAt(commit uint64) lineage.History {
 	h := g.snaps.history()
 	h.Commit = min(max(h.Commit, commit), h.Last)
@@ -72,7 +73,7 @@ func (g *Group) leaderHistory(term uint64) lineage.History {
 
 // history returns the terms of the newest snapshot and of the entries after it.
 func (s *snapStore) history() lineage.History {
-	s.mu.Lock() // compaction cannot pass the snapshot meanwhile
+	s.mu.Lock() // prevents compaction beyond the snapshot while the log is read
 	defer s.mu.Unlock()
 	h := lineage.History{Terms: slices.Clone(s.terms)}
 	var term uint64
@@ -84,7 +85,7 @@ func (s *snapStore) history() lineage.History {
 	return h
 }
 
-// extend adds the entries after h.Last, an entry of the given term, to h.
+// extendHistory adds the log's entries after h.Last to h. term is the term of the entry at h.Last.
 func (s *logStore) extend(h *lineage.History, term uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

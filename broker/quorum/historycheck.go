@@ -27,7 +27,7 @@ func (t *transport) withVerification(l *link, term uint64, request func() error)
 	return err
 }
 
-// presentHistory returns errUnverified if the follower rejects this leader's history.
+// presentHistory sends this leader's history to a follower. It returns errUnverified if the follower rejects it.
 func (t *transport) presentHistory(l *link, term uint64) error {
 	g := t.g
 	history := g.leaderHistory(term).Append(nil)
@@ -116,10 +116,10 @@ func (g *Group) recheck() {
 	}
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
 		if f, ok := g.trans.progress.at(s.ID, term); !ok || f.session == 0 {
-			continue // this server, an unreachable follower or an earlier release
+			continue // the member is this server, is unreachable or runs an earlier release
 		}
 		if l, err := g.trans.link(s.Address); err == nil {
-			g.run(func() { _ = g.trans.presentHistory(l, term) }) // it handles a rejection itself
+			g.run(func() { _ = g.trans.presentHistory(l, term) }) // presentHistory handles a rejection
 		}
 	}
 }

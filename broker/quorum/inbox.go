@@ -217,7 +217,7 @@ func errOrMalformed(err error) error {
 // dispatch passes a request to raft's main loop and waits for the response. It calls onTick, if not nil, every
 // progressEvery. Only loop's goroutine may call it.
 func (b *inbox) dispatch(rpc raft.RPC, onTick func()) (any, error) {
-	// Unbuffered: the main loop cannot finish the request during deliverHeartbeatDuring.
+	// The channel is unbuffered, so that the main loop cannot finish the request during deliverHeartbeatDuring.
 	responses := make(chan raft.RPCResponse)
 	rpc.RespChan = responses
 	var tick <-chan time.Time

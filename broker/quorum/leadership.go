@@ -83,7 +83,7 @@ type electionTrigger struct {
 	lowered     bool
 }
 
-// checkLeaderContact is called by the node's ticker.
+// checkLeaderContact triggers an election if the leader has been silent for too long. The node's ticker calls it.
 func (g *Group) checkLeaderContact(now time.Time) {
 	t := g.n.cfg.Timings
 	i := &g.election

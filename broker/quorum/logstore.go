@@ -33,7 +33,7 @@ type logStore struct {
 	// onStored is called after each write by StoreLogs.
 	onStored func(n, bytes int, took time.Duration, err error)
 
-	purging iolock.Mutex // serializes purge; disk I/O; before mu
+	purging iolock.Mutex // serializes purge; held across disk I/O; acquired before mu
 
 	mu    sync.RWMutex
 	first uint64 // index of metas[0]
@@ -55,7 +55,7 @@ type logStore struct {
 // log. It matches no real entry, so raft eventually overwrites it.
 type entryMeta struct {
 	term   uint64
-	termID uint64 // set on the first entry of a tagged term
+	termID uint64 // the leader's session ID, on the first entry of a term; otherwise 0
 	size   uint32
 	typ    raft.LogType
 }
@@ -219,7 +219,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// write appends logs. offered reports whether it also sent them ahead.
+// write appends logs to the store. offered reports whether the entries may already have been sent to followers.
 func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	batch := make([]wal.Entry, len(logs))
 	for i, l := range logs {
@@ -288,7 +288,7 @@ func (s *logStore) hasDeleted() bool {
 	return s.deleted > 0
 }
 
-// view returns what rewriteAppend needs for a request whose entries follow the index prev.
+// view returns the log state that rewriteAppend needs for a request whose entries follow the index prev.
 func (s *logStore) view(prev uint64) logView {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -22,7 +22,7 @@ type Node struct {
 	cfg    NodeConfig
 	self   string
 	dialer dialer
-	// entriesOf opens a group's log.
+	// openEntryStore opens a group's entries in the write-ahead log.
 	entriesOf func(key string) (entryStore, error)
 
 	began      time.Time
@@ -186,8 +186,8 @@ func (n *Node) Pressure(keys []string) {
 	}
 }
 
-// Reclaim is for wal.Config.Reclaim. Unlike Pressure, it retains later entries, and those that a
-// follower needs after a snapshot install. It does not wait for the groups.
+// Reclaim implements wal.Config.Reclaim. It compacts each group's log up to its index in pins, but retains the entries
+// that a follower needs after a snapshot install. It does not wait for the groups.
 func (n *Node) Reclaim(pins map[string]uint64) {
 	for key, index := range pins {
 		if g := n.groupOf(key); g != nil {
@@ -196,7 +196,7 @@ func (n *Node) Reclaim(pins map[string]uint64) {
 	}
 }
 
-// groupOf returns the open group with a key of the write-ahead log, or nil.
+// groupOf returns the open group that has the given write-ahead log key, or nil.
 func (n *Node) groupOf(key string) *Group {
 	text, ours := strings.CutPrefix(key, keyPrefix)
 	id, err := strconv.ParseUint(text, 10, 32)

@@ -56,7 +56,7 @@ func (n *Node) claim(id uint32) error {
 	return nil
 }
 
-// release undoes claim.
+// releaseGroupID ends the reservation that reserveGroupID made.
 func (n *Node) release(id uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -210,7 +210,7 @@ func (g *Group) startRaft() (err error) {
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = t.Heartbeat, t.Election, t.Commit
 	c.LeaderLeaseTimeout = min(t.Lease, t.loweredHeartbeat())
 	c.MaxAppendEntries, c.BatchApplyCh = maxAppend, true
-	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = neverInterval, math.MaxUint64, 1 // see logStore.compact
+	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = neverInterval, math.MaxUint64, 1 // logStore.compact decides which entries to retain
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart, c.NoLegacyTelemetry = true, true
 	c.NotifyCh = g.leader.changes

@@ -44,11 +44,11 @@ type pipeline struct {
 	closed    chan struct{}
 	broken    chan struct{} // closed when loop ends, as it does after a failed request
 	once      sync.Once
-	ahead     chan []*raft.Log // loop receives from it only while no request is in flight
+	ahead     chan []*raft.Log // entries to send before they are stored; received only while no request is in flight
 
 	mu    iolock.Mutex              // serializes sending
-	next  raft.AppendEntriesRequest // follows raft's last request; has no entries
-	early *sentAhead                // nil if there is none
+	next  raft.AppendEntriesRequest // header of the request that would follow raft's last one
+	early *sentAhead                // the request that was sent ahead of raft, or nil
 }
 
 // appendFuture is a pipelined request and its response. It implements raft.AppendFuture.
@@ -112,7 +112,7 @@ func (p *pipeline) send(a *appendFuture) (err error) {
 	return nil
 }
 
-// enqueue passes a request that was sent to loop.
+// enqueue passes a sent request to loop, which awaits its response.
 func (p *pipeline) enqueue(a *appendFuture) error {
 	select {
 	case p.inFlight <- a:

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxAppend is the most entries that raft stores or sends at once. It is also the capacity of raft's
-	// proposal channel.
+	// maxAppendEntries is the maximum number of entries that raft stores or sends at once. It is also the capacity of
+	// raft's proposal channel.
 	maxAppend = 512
 	// maxProposals leaves capacity in that channel for raft's own entries, so that Propose never blocks.
 	maxProposals = maxAppend - 64

@@ -77,7 +77,7 @@ func (n *Node) quarantineBegun(r *divergenceRecord) bool {
 	return r.Saved || !errors.Is(err, fs.ErrNotExist)
 }
 
-// saveReplica gives the directory the layout of a data directory that has only this group.
+// saveReplica copies the replica into the directory to, laid out as a data directory that has only this group.
 func (g *Group) saveReplica(store entryStore, to string) error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	state := filepath.Join(to, "raft", filepath.Base(dir))

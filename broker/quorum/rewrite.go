@@ -6,17 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// noTerm is the term of no entry. raft rejects a request that has it as PrevLogTerm.
+// noTerm is a term that no entry has. raft rejects a request that has it as PrevLogTerm.
 const noTerm = math.MaxUint64
 
 // logView is the part of a follower's state that decides how a request is rewritten.
 type logView struct {
-	snapshotIndex, snapshotTerm uint64 // of the snapshot's last entry; 0 if there is no snapshot
+	snapshotIndex, snapshotTerm uint64 // the snapshot's last entry; both are 0 if there is no snapshot
 	prevDeleted                 bool   // the entry at PrevLogEntry was deleted and is not replaced yet
 }
 
-// rewriteAppend returns the request that makes hashicorp/raft treat a as the Raft paper specifies. It does not modify
-// the entries. docs/internals/raft-library.md gives the reason for each rule.
+// rewriteAppend returns a copy of the request a, adjusted so that hashicorp/raft handles it as the Raft paper
+// specifies. It does not modify the entries. docs/internals/raft-library.md gives the reason for each rule.
 func rewriteAppend(a raft.AppendEntriesRequest, log logView) raft.AppendEntriesRequest {
 	// raft would also commit local entries beyond those that the request has matched.
 	a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))

@@ -29,7 +29,7 @@ func (t *transport) sendAhead(logs []*raft.Log) (offered bool) {
 		select {
 		case p.ahead <- logs:
 			offered = true
-		default: // it awaits a response, and raft batches what follows
+		default: // the pipeline awaits a response, so raft sends these entries in a later batch
 		}
 	}
 	return offered

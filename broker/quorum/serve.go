@@ -16,7 +16,7 @@ type inbound struct {
 	name   []byte      // the raft id of from
 	closed atomic.Bool // the connection has ended, so responses are no longer needed
 
-	process uint64 // see Node.process; 0 if the server does not support history checks
+	process uint64 // the dialer's Node.processID, or 0 if it does not support history checks
 }
 
 // serve reads one connection until it ends. It is the peer transport's handler.

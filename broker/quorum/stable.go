@@ -46,7 +46,7 @@ const (
 	keyFloor    = "FelixVoteFloor"
 )
 
-// errNotFound has the exact text that raft compares with.
+// errNotFound reports a missing key. raft matches its text, which must not change.
 var errNotFound = errors.New("not found")
 
 // openStable reads all values and checks that they belong to this server. It claims an empty store for this

@@ -176,7 +176,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	if err != nil {
 		return pendingAppend{}, err
 	}
-	if !t.leads(args.Term) { // checked last: otherwise the commit index or the entries may be a later leader's
+	if !t.leads(args.Term) { // check after encoding, because the commit index or the entries may be a later leader's
 		return pendingAppend{}, ErrNotLeader
 	}
 	result := make(chan appendResult, 1)
@@ -224,7 +224,7 @@ func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, err
 	parts := make([][]byte, 1, 1+2*len(args.Entries))
 	size := 0
 	for i, e := range args.Entries {
-		if e.Term == 0 { // marked as deleted; see entryMeta
+		if e.Term == 0 { // term 0 marks a deleted entry
 			return nil, raft.ErrLogNotFound
 		}
 		data := e.Data

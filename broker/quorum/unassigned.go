@@ -18,8 +18,8 @@ func (n *Node) Stores(id uint32) (bool, error) {
 }
 
 // QuarantineIfDiverged quarantines a closed replica if it has committed entries that its group lacks. Call it before
-// Remove: a leader checks the histories of members only. The leader must have committed a barrier before it took history.
-// A replica that cannot be read is an error, because its shards may still be the only copy.
+// Remove, because a leader checks only members. The leader must have committed a barrier before it captured history. An
+// unreadable replica is an error, because its shards may still be the only copy.
 func (n *Node) QuarantineIfDiverged(id uint32, m Machine, leader string, history []byte) error {
 	if err := n.claim(id); err != nil {
 		return err

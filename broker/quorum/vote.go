@@ -35,7 +35,7 @@ func (b *inbox) vote(r request) (ballot, error) {
 		return ballot{}, err
 	}
 	own, candidate := g.log.position(), position{term: v.LastLogTerm, index: v.LastLogIndex}
-	if candidate == bootstrapped && g.cfg.MinTerm == 0 { // the first election, if only one voter was given the list
+	if candidate == bootstrapped && g.cfg.MinTerm == 0 { // this is the group's first election, and only the candidate may have been bootstrapped
 		if err := g.learnFloor(bootstrapped); err != nil {
 			return ballot{}, err
 		}
@@ -95,7 +95,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	return err
 }
 
-// solicitVote requests a vote and returns the ballot that counts.
+// solicitVote requests a vote, and discards it if it comes from an empty replica on an earlier release.
 func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
 	b, err := t.sendVoteRequest(kind, addr, request)
 	if err != nil {

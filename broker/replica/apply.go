@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// The initial and maximum delays before a failed write is retried.
+// These are the initial and maximum delays before a failed write is retried.
 const (
 	applyRetry    = 20 * time.Millisecond
 	applyRetryMax = time.Second

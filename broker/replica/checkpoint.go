@@ -51,7 +51,7 @@ func (s *shard) checkpoint() (checkpoint, error) {
 	return checkpoint{s.State(), s.applied.Load()}, nil
 }
 
-// moveTo makes c the shard's position.
+// restoreCheckpoint replaces the shard's offsets and state with those of c.
 func (s *shard) moveTo(c checkpoint) error {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()

@@ -32,7 +32,7 @@ func (w *proposer) expireDelay() {
 	}
 }
 
-// delayWeight counts a state command without records as one record.
+// delayWeight returns the number of records in p. A state command without records counts as one.
 func delayWeight(p *stream.Publish) int { return max(1, int(p.Records.Count)) }
 
 func delayWeights(items []item) (records int) {

@@ -83,7 +83,7 @@ type Metrics struct {
 	Broken   func()                     // a shard was found to be corrupt or incomplete
 }
 
-// Validate reports every problem.
+// Validate returns an error that lists every invalid field.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.OpenLog == nil || c.RemoveLog == nil || c.Shard == nil || c.Settings == nil {

@@ -17,7 +17,7 @@ type Digest struct {
 	End      uint64 `json:"committed"` // the replica's committed mark
 	Next     uint64 `json:"next"`      // offset after the digested range
 	Records  uint64 `json:"records"`
-	Sum      uint64 `json:"sum"` // of the records' offsets, payloads, publishers, keys and headers
+	Sum      uint64 `json:"sum"` // hash of the records' offsets, payloads, publishers, keys and headers
 	HasState bool   `json:"has_state,omitempty"`
 }
 

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// The entry encoding, with big-endian integers. Any change requires a new entryVersion and an update of
-// docs/internals/formats/quorum.md.
+// These constants define the entry encoding, whose integers are big-endian. Any change requires a new entryVersion and
+// an update of docs/internals/formats/quorum.md.
 const (
 	entryVersion = 1
 
@@ -34,7 +34,7 @@ const (
 	flagFull     = 2
 	flagCommand  = 0x40
 
-	// commandAppends accompanies the machine in the count field of a command.
+	// flagCommandAppends is set in a command's count field, beside the machine ID, if the command may append records.
 	commandAppends = 0x100
 
 	flagMetadata = 4

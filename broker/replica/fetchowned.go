@@ -20,7 +20,7 @@ type Page struct {
 	Records []seglog.Record
 }
 
-// ServeOwned also serves unreplicated shards, which read supplies. Call it before Serve.
+// ServeOwned makes f also serve the records of unreplicated shards, which it gets from read. Call it before Serve.
 func (f *Fetches) ServeOwned(read func(key ShardKey, from uint64, maxBytes int) (Page, error)) {
 	f.owned = read
 }

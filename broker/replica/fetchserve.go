@@ -125,6 +125,6 @@ func (f *Fetches) find(q *request) (*shard, page) {
 	if g == nil || !g.verified() {
 		return nil, page{status: statusNoGroup}
 	}
-	applied := g.appliedUpTo() // before the lookup: a missing shard was dropped by then
+	applied := g.appliedUpTo() // read before the lookup, so that a shard dropped by this index is missing
 	return g.find(q.key), page{status: statusNoShard, next: applied}
 }

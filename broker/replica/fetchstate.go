@@ -48,7 +48,7 @@ func (f *Fetches) readState(q *request) (p page, state shardstate.Snapshot) {
 // pacedConn renews the deadline for each read and write, so a long transfer fails only if it stalls.
 type pacedConn struct {
 	conn net.Conn
-	ctx  context.Context // lives for one transfer
+	ctx  context.Context // cancels the transfer
 }
 
 func (c pacedConn) Read(b []byte) (int, error)  { return c.do(c.conn.Read, b) }
@@ -82,7 +82,7 @@ func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate
 	return s.State, err
 }
 
-// fetchCheckpoint returns a peer's current checkpoint, which is at least as recent as least.
+// fetchCheckpoint returns a peer's current checkpoint, which is no older than the checkpoint least.
 func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
 	err = errStateLost
 	for _, node := range peers {
@@ -101,7 +101,7 @@ func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoin
 	if err != nil {
 		return checkpoint{}, err
 	}
-	defer func() { _ = c.Close() }() // only read from
+	defer func() { _ = c.Close() }() // the response has already been read, or the fetch has failed
 	p, state, err := exchangeState(ctx, c, request{group: s.g.cfg.Group, key: s.key, from: least.applied})
 	if p.status == statusNoShard && p.next >= least.applied { // a later entry drops the shard
 		least.applied = math.MaxUint64
@@ -113,7 +113,7 @@ func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoin
 	return checkpointOf(state)
 }
 
-// repairState replaces lost state. The log can then lack records. The caller holds s.mu.
+// repairState fetches lost state from a peer. The new state may be ahead of the log. The caller holds s.mu.
 func (s *shard) repairState(ctx context.Context) error {
 	if !s.lostState.Load() {
 		return nil
@@ -128,7 +128,7 @@ func (s *shard) repairState(ctx context.Context) error {
 	return s.moveTo(c)
 }
 
-// target returns the checkpoint that installs a manifest entry, which may be beyond that entry.
+// checkpointToInstall returns the checkpoint to install for the manifest entry e. It may be newer than e.
 func (s *shard) target(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
 	own, err := s.checkpoint()
 	switch revision := own.Tables.Revision(); {

@@ -21,7 +21,7 @@ import (
 //	          u32 length, with flag 1: u64 producer, u64 sequence; the frame
 const (
 	fetchVersion  = 1
-	stateVersion  = 2 // requests a shard's state
+	stateVersion  = 2 // the version byte of a request for a shard's state instead of its records
 	requestLen    = 1 + 4 + keyLen + 8 + 4
 	responseLen   = 1 + 8 + 8 + 4 + 4 + 4
 	recordHeader  = 1 + 1 + 4 + 8 + 8 + 4

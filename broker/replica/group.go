@@ -28,7 +28,7 @@ type Group struct {
 	serving  atomic.Bool
 
 	servingTerm atomic.Uint64
-	confirm     func(ctx context.Context, term uint64) error // quorum.Group.ConfirmLeader
+	confirm     func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
 
 	// The shards include all entries up to applied, and may include those up to begun. 0 means unknown.
 	begun, applied atomic.Uint64

@@ -56,8 +56,8 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	}
 	var result stream.Result
 	if !s.write(func() { result.Err = ErrNoShard }, func() (err error) {
-		// Imports are idempotent, so none is skipped. The gap of a forced recovery lowers the
-		// index of a checkpoint whose entries were lost.
+		// Imports are idempotent, so none is skipped by index. A forced recovery's gap can therefore lower s.applied,
+		// which is necessary if the entries that a checkpoint included were lost.
 		before := s.Mark()
 		if result, err = s.ApplyImport(in); s.Mark() > before {
 			s.applied.Store(index)

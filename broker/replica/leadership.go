@@ -158,7 +158,7 @@ func (g *Group) redirectSubscribers() {
 			reason = stream.EndMoved
 		}
 	}
-	for _, s := range g.all() { // only this goroutine starts serving, so that cannot happen concurrently
+	for _, s := range g.all() { // serving cannot start meanwhile, because only this goroutine starts it
 		s.Unlead(reason, to)
 	}
 }

@@ -20,9 +20,9 @@ type Log interface {
 	TrimTo(offset uint64) (removed int, err error)
 	// Reset discards all records and restarts the log at base.
 	Reset(base uint64) error
-	// TrimPoint returns the first offset that retention retains; see seglog.Log.TrimPoint.
+	// TrimPoint returns the first offset that the given limits retain, as seglog.Log.TrimPoint does.
 	TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error)
-	// Records reads whole records; see seglog.Log.Records.
+	// Records reads whole records starting at from, as seglog.Log.Records does.
 	Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error)
 }
 

@@ -36,9 +36,9 @@ type shard struct {
 	// It is held across disk and network I/O.
 	mu iolock.Mutex
 
-	// positionMu guards what a checkpoint contains. Unlike mu, it is not held across retries or network I/O.
+	// positionMu guards the contents of a checkpoint. Unlike mu, it is not held across retries or network I/O.
 	positionMu iolock.Mutex
-	applied    atomic.Uint64 // see checkpoint
+	applied    atomic.Uint64 // index of the last entry that wrote to the shard
 	sums       []StateSum    // checksums of earlier revisions
 	lostState  atomic.Bool
 
@@ -64,7 +64,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	}
 	s.log = log
 	cfg, err := g.cfg.Shard(o)
-	if err = errors.Join(err, cfg.Validate()); err != nil { // every broker of this release fails alike, so this must not stop the group
+	if err = errors.Join(err, cfg.Validate()); err != nil { // every replica of this release gets the same error, so it must not stop the group
 		g.cfg.Log.Error("failed to decode shard settings, using defaults", "shard", o.Key, "err", err)
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}

@@ -10,7 +10,7 @@ var _ quorum.StateReporter = (*Group)(nil)
 // stateCost estimates the cost of the next snapshot. It belongs to the applying goroutine.
 type stateCost struct {
 	written int              // bytes of commands since the last report
-	shards  map[uint32]int64 // by slot, for the shards written since the last snapshot
+	shards  map[uint32]int64 // estimated snapshot cost by slot, for the shards written since the last snapshot
 	total   int64
 }
 

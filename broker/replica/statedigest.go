@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// recentRevisions is the least number of state checksums that a replica remembers.
+// minRetainedSums is the minimum number of recent state checksums that a replica retains.
 const recentRevisions = 512
 
 // StateSum is the checksum of a shard's state at one revision.
