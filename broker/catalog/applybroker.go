@@ -90,7 +90,7 @@ func (c RemoveBroker) apply(t *transition) error {
 		return x.Node == c.Node && (x.Instance == c.Instance || c.Instance == "" && b == nil)
 	}
 	switch {
-	case slices.ContainsFunc(t.old.removed, isRemoved):
+	case slices.ContainsFunc(t.old.removedInstances, isRemoved):
 		return nil
 	case b == nil, c.Instance != "" && b.Instance != c.Instance:
 		return &BrokerError{Node: c.Node, Err: ErrNoBroker}

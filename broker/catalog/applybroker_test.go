@@ -148,12 +148,12 @@ func TestRemoveByForce(t *testing.T) {
 
 func TestRemovedAreBounded(t *testing.T) {
 	c := bootstrapCluster(t, 1)
-	for i := range maxRemoved + 5 {
+	for i := range maxRemovedInstances + 5 {
 		b := member(2)
 		b.Instance = fmt.Sprintf("x%d", i)
 		c.do(RegisterBroker{Broker: b, Replaces: fmt.Sprintf("x%d", i-1)})
 	}
-	if n := len(c.state.removed); n != maxRemoved || c.state.WasRemoved("n2", "x3") || !c.state.WasRemoved("n2", "x4") {
+	if n := len(c.state.removedInstances); n != maxRemovedInstances || c.state.WasRemoved("n2", "x3") || !c.state.WasRemoved("n2", "x4") {
 		t.Errorf("%d are remembered", n)
 	}
 }

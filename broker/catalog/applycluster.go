@@ -15,8 +15,8 @@ func (c FoundCluster) apply(t *transition) error {
 		return fmt.Errorf("catalog: bootstrap cluster %s: %w: %s", c.Cluster, ErrOtherCluster, t.old.cluster)
 	case t.old.Streams() != 0:
 		return errors.New("catalog: bootstrap cluster: the catalog must be empty; existing streams are imported afterwards")
-	case c.Cluster == "" || len(c.Cluster) > maxText:
-		return fmt.Errorf("catalog: bootstrap cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxText)
+	case c.Cluster == "" || len(c.Cluster) > maxTextBytes:
+		return fmt.Errorf("catalog: bootstrap cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxTextBytes)
 	}
 	if err := errors.Join(c.Settings.Validate(), c.Founder.Validate()); err != nil {
 		return fmt.Errorf("catalog: bootstrap cluster: %w", err)

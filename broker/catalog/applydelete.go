@@ -119,9 +119,9 @@ func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	t.removeEntry(e.Spec.Name)
 	t.addTombstone(g)
 	if t.old.cluster != "" {
-		t.next.deleted = t.next.deleted.push(e.Incarnation, e.Incarnation)
-		for t.next.deleted.len() > maxDeletedIncarnations {
-			t.next.deleted = t.next.deleted.without(t.next.deleted.oldest())
+		t.next.deletedIncarnations = t.next.deletedIncarnations.push(e.Incarnation, e.Incarnation)
+		for t.next.deletedIncarnations.len() > maxDeletedIncarnations {
+			t.next.deletedIncarnations = t.next.deletedIncarnations.without(t.next.deletedIncarnations.oldest())
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 func (BeginMove) kind() Kind { return "begin_move" }
 
 func (c BeginMove) apply(t *transition) error {
-	e, p, err := c.find(t)
+	e, p, err := c.findShard(t)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c BeginMove) apply(t *transition) error {
 func (FinishMove) kind() Kind { return "finish_move" }
 
 func (c FinishMove) apply(t *transition) error {
-	e, p, err := c.find(t)
+	e, p, err := c.findShard(t)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (c FinishMove) apply(t *transition) error {
 func (CancelMove) kind() Kind { return "cancel_move" }
 
 func (c CancelMove) apply(t *transition) error {
-	e, p, err := c.find(t)
+	e, p, err := c.findShard(t)
 	switch {
 	case err != nil:
 		return err
@@ -78,8 +78,8 @@ func (c CancelMove) apply(t *transition) error {
 	return nil
 }
 
-// find returns the entry and the assignment of the unreplicated shard that m names.
-func (m MoveShard) find(t *transition) (*Entry, ShardPlace, error) {
+// findShard returns the entry and the assignment of the unreplicated shard that m names.
+func (m MoveShard) findShard(t *transition) (*Entry, ShardPlace, error) {
 	e := t.old.Lookup(m.Name)
 	switch {
 	case e == nil || e.Incarnation != m.Incarnation:

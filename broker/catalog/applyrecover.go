@@ -28,8 +28,8 @@ func (c RecoverCluster) apply(t *transition) error {
 		return nil
 	case err != nil:
 		return err
-	case c.Cluster == "" || len(c.Cluster) > maxText:
-		return fmt.Errorf("catalog: recover cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxText)
+	case c.Cluster == "" || len(c.Cluster) > maxTextBytes:
+		return fmt.Errorf("catalog: recover cluster: id %.40q: must be 1 to %d bytes", c.Cluster, maxTextBytes)
 	}
 	t.next.cluster = c.Cluster
 	for _, b := range t.old.Brokers() {
@@ -46,7 +46,7 @@ func (c RecoverCluster) apply(t *transition) error {
 	}
 	for e := range t.old.All() {
 		if !e.Deleting {
-			t.setEntry(c.recovered(*e, &survivor))
+			t.setEntry(c.recoverEntry(*e, &survivor))
 			continue
 		}
 		ends := e.StartOffsets() // the lost brokers will never report their final offsets
@@ -57,18 +57,18 @@ func (c RecoverCluster) apply(t *transition) error {
 	}
 	var raised fifo[tombstone]
 	for _, g := range t.next.tombstones.list() {
-		raised = raised.push(g.name.key(), tombstone{name: g.name, floors: c.raiseAll(g.floors), floor: c.raise(g.floor)})
+		raised = raised.push(g.name.key(), tombstone{name: g.name, floors: c.raiseOffsets(g.floors), floor: c.raiseOffset(g.floor)})
 	}
-	t.next.tombstones, t.next.floor = raised, c.raise(t.next.floor)
+	t.next.tombstones, t.next.floor = raised, c.raiseOffset(t.next.floor)
 	return nil
 }
 
 // recoverEntry cancels the moves of a stream and assigns its Memory shards to the survivor. A Durable shard of another
 // broker keeps its owner, so that it is reported as lost.
-func (c RecoverCluster) recovered(e Entry, survivor *Broker) *Entry {
+func (c RecoverCluster) recoverEntry(e Entry, survivor *Broker) *Entry {
 	unused := e.floors[min(len(e.floors), len(e.FirstOffsets)):]
-	e.floors, e.floor = slices.Concat(e.FirstOffsets, c.raiseAll(unused)), c.raise(e.floor)
-	e.Reserved, e.Places = c.raiseAll(e.Reserved), slices.Clone(e.Places)
+	e.floors, e.floor = slices.Concat(e.FirstOffsets, c.raiseOffsets(unused)), c.raiseOffset(e.floor)
+	e.Reserved, e.Places = c.raiseOffsets(e.Reserved), slices.Clone(e.Places)
 	for i, p := range e.Places {
 		switch {
 		case e.Spec.Durability == Memory:
@@ -80,17 +80,17 @@ func (c RecoverCluster) recovered(e Entry, survivor *Broker) *Entry {
 	return &e
 }
 
-func (c RecoverCluster) raise(offset uint64) uint64 {
+func (c RecoverCluster) raiseOffset(offset uint64) uint64 {
 	if offset < c.Resume {
 		return c.Resume
 	}
 	return saturatingAdd(offset, recoveryMargin)
 }
 
-func (c RecoverCluster) raiseAll(offsets []uint64) []uint64 {
+func (c RecoverCluster) raiseOffsets(offsets []uint64) []uint64 {
 	out := slices.Clone(offsets)
 	for i := range out {
-		out[i] = c.raise(out[i])
+		out[i] = c.raiseOffset(out[i])
 	}
 	return out
 }

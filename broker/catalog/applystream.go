@@ -32,8 +32,8 @@ func (c CreateStream) apply(t *transition) error {
 	switch {
 	case !incarnationPattern.MatchString(c.Incarnation):
 		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("incarnation %q: must be 32 hexadecimal digits", c.Incarnation)}
-	case t.old.cluster != "" && len(c.RequestID) > maxText:
-		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("request id of %d bytes exceeds the limit of %d", len(c.RequestID), maxText)}
+	case t.old.cluster != "" && len(c.RequestID) > maxTextBytes:
+		return &InvalidError{Name: spec.Name, Err: fmt.Errorf("request id of %d bytes exceeds the limit of %d", len(c.RequestID), maxTextBytes)}
 	}
 	places, err := t.assignShards(&spec, c.Places, spec.Shards)
 	if err != nil {
@@ -45,7 +45,7 @@ func (c CreateStream) apply(t *transition) error {
 		floors: g.floors, floor: g.floor,
 	}).withShards(spec.Shards)
 	if c.Origin != nil {
-		if e, err = c.Origin.restored(*e, g); err != nil {
+		if e, err = c.Origin.restoreEntry(*e, g); err != nil {
 			return &InvalidError{Name: spec.Name, Err: err}
 		}
 	}

@@ -182,7 +182,7 @@ func TestDeletedIncarnationsAreBounded(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if c.state.deleted.len() != maxDeletedIncarnations || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
-		t.Errorf("%d are remembered", c.state.deleted.len())
+	if c.state.deletedIncarnations.len() != maxDeletedIncarnations || c.state.Buried(incarnation(9)) || !c.state.Buried(incarnation(10)) {
+		t.Errorf("%d are remembered", c.state.deletedIncarnations.len())
 	}
 }

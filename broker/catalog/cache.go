@@ -79,7 +79,7 @@ func (n Name) ValidateEntry() error {
 }
 
 // validateCache returns the errors in the cache-related settings of s, which must be normalized.
-func (s *StreamSpec) cacheErrors() (errs []error) {
+func (s *StreamSpec) validateCache() (errs []error) {
 	add := func(bad bool, format string, args ...any) {
 		if bad {
 			errs = append(errs, fmt.Errorf(format, args...))

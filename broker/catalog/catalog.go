@@ -93,11 +93,11 @@ type Catalog struct {
 
 	current atomic.Pointer[State] // the state visible to readers; always durable
 
-	mu          iolock.Mutex             // serializes changes; held while the file is written
-	requested   map[string]*reservations // guarded by mu; keyed by incarnation
-	reservedAll bool                     // guarded by mu; Reserve has written since Open
-	journal     journal                  // guarded by mu
-	finalized   capability.Version       // guarded by mu; 0 until Finalize
+	mu               iolock.Mutex             // serializes changes; held while the file is written
+	requestedOffsets map[string]*reservations // guarded by mu; keyed by incarnation
+	reservedAll      bool                     // guarded by mu; Reserve has written since Open
+	journal          journal                  // guarded by mu
+	finalized        capability.Version       // guarded by mu; 0 until Finalize
 }
 
 // Open reads the catalog file. It writes nothing, so it succeeds on a full disk.
@@ -106,7 +106,7 @@ func Open(cfg Config) (*Catalog, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	c := &Catalog{cfg: cfg, requested: make(map[string]*reservations)}
+	c := &Catalog{cfg: cfg, requestedOffsets: make(map[string]*reservations)}
 	if cfg.InMemory {
 		st := New()
 		st.floor = uint64(max(cfg.Now().UnixNano(), 0))
@@ -124,9 +124,9 @@ func Open(cfg Config) (*Catalog, error) {
 	case st.cluster != "" || st.index != 0:
 		return nil, fmt.Errorf("catalog: %s: %w", cfg.Path, ErrOfCluster)
 	}
-	if j.torn > 0 {
+	if j.tornBytes > 0 {
 		cfg.Log.Warn("ignored a torn write at the end of the catalog journal; the change was never acknowledged",
-			"file", cfg.Path, "offset", j.next, "bytes", j.torn)
+			"file", cfg.Path, "offset", j.next, "bytes", j.tornBytes)
 	}
 	c.journal = j
 	c.current.Store(st)

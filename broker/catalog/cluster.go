@@ -14,10 +14,10 @@ const MetadataGroup = 0
 
 // These constants limit the size of a cluster.
 const (
-	MaxBrokers  = 128
-	MaxGroups   = 64
-	MaxReplicas = 7
-	maxText     = 255 // bytes in an address, zone, version or id
+	MaxBrokers   = 128
+	MaxGroups    = 64
+	MaxReplicas  = 7
+	maxTextBytes = 255 // bytes in an address, zone, version or id
 )
 
 // Settings are the cluster-wide settings. They are replicated, because the effect of a command depends on
@@ -99,8 +99,8 @@ func (b Broker) Validate() error {
 		errs = append(errs, errors.New("peer address is required"))
 	}
 	for _, s := range []string{b.Peer, b.Client, b.Admin, b.Zone, b.Version} {
-		if len(s) > maxText {
-			errs = append(errs, fmt.Errorf("%.40q… is longer than %d bytes", s, maxText))
+		if len(s) > maxTextBytes {
+			errs = append(errs, fmt.Errorf("%.40q… is longer than %d bytes", s, maxTextBytes))
 		}
 	}
 	return errors.Join(errs...)

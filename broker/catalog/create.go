@@ -41,12 +41,12 @@ func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error
 		return Entry{}, false, err
 	}
 	cmd.Incarnation = incarnation
-	r, err := c.change(cmd)
+	r, err := c.applyAndCommit(cmd)
 	if err != nil {
 		return Entry{}, false, err
 	}
 	if r.Created && r.Entry.Spec.Durability == Memory {
-		c.requested[incarnation] = &reservations{byShard: append([]uint64(nil), r.Entry.FirstOffsets...)}
+		c.requestedOffsets[incarnation] = &reservations{byShard: append([]uint64(nil), r.Entry.FirstOffsets...)}
 	}
 	return *r.Entry, r.Created, nil
 }

@@ -8,10 +8,10 @@ package catalog
 func (c *Catalog) Delete(n Name, ends []uint64) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r, err := c.change(DeleteStream{Name: n, Ends: ends})
+	r, err := c.applyAndCommit(DeleteStream{Name: n, Ends: ends})
 	if err != nil {
 		return Entry{}, err
 	}
-	delete(c.requested, r.Entry.Incarnation)
+	delete(c.requestedOffsets, r.Entry.Incarnation)
 	return *r.Entry, nil
 }

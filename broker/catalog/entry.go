@@ -55,7 +55,7 @@ func (e *Entry) NewLogOffset(shard int) uint64 {
 	if !e.Spec.Name.IsCache() || e.isRestored() {
 		return e.FirstOffsets[shard]
 	}
-	return max(e.FirstOffsets[shard], (&tombstone{floors: e.floors, floor: e.floor}).highest())
+	return max(e.FirstOffsets[shard], (&tombstone{floors: e.floors, floor: e.floor}).highestFloor())
 }
 
 // firstOffset returns a shard's first offset in this incarnation. The shard need not exist yet.

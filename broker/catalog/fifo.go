@@ -3,9 +3,9 @@ package catalog
 // fifo is an immutable queue whose items can also be found and removed by key. If a key is
 // pushed twice, both items are queued and the key refers to the newer one.
 type fifo[V any] struct {
-	byAge  tree[uint64, *fifoItem[V]]
-	byKey  tree[string, *fifoItem[V]]
-	pushed uint64
+	byAge   tree[uint64, *fifoItem[V]]
+	byKey   tree[string, *fifoItem[V]]
+	nextSeq uint64
 }
 
 type fifoItem[V any] struct {
@@ -29,8 +29,8 @@ func (q fifo[V]) oldest() *fifoItem[V] {
 }
 
 func (q fifo[V]) push(key string, value V) fifo[V] {
-	item := &fifoItem[V]{q.pushed, key, value}
-	return fifo[V]{q.byAge.with(item.seq, item), q.byKey.with(key, item), q.pushed + 1}
+	item := &fifoItem[V]{q.nextSeq, key, value}
+	return fifo[V]{q.byAge.with(item.seq, item), q.byKey.with(key, item), q.nextSeq + 1}
 }
 
 func (q fifo[V]) without(item *fifoItem[V]) fifo[V] {

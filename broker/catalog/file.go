@@ -54,7 +54,7 @@ func encode(s *State) ([]byte, error) {
 func envelopeOf(s *State) (fileEnvelope, error) {
 	body := fileBody{Floor: s.floor, Finalized: s.finalized, Streams: make([]fileStream, 0, s.Streams()), Tombstones: make([]fileTombstone, 0, s.tombstones.len())}
 	for e := range s.All() {
-		body.Streams = append(body.Streams, toFile(e))
+		body.Streams = append(body.Streams, entryToFile(e))
 	}
 	for _, g := range s.tombstones.list() {
 		body.Tombstones = append(body.Tombstones, tombstoneToFile(&g))
@@ -71,9 +71,9 @@ func versionOf(s *State, cluster bool) int {
 	switch {
 	case s.finalized != 0:
 		return 8
-	case s.any((*Entry).isCacheOrCompressed):
+	case s.anyEntry((*Entry).isCacheOrCompressed):
 		return 7
-	case s.any((*Entry).isRestored): // earlier releases must also refuse the gap records in such a stream's log
+	case s.anyEntry((*Entry).isRestored): // earlier releases must also refuse the gap records in such a stream's log
 		return 6
 	case s.anyRejectNew():
 		return 5
@@ -155,7 +155,7 @@ func decodeBody(path string, env *fileEnvelope) (*State, error) {
 	st := New()
 	st.floor, st.finalized = body.Floor, body.Finalized
 	for _, f := range body.Streams {
-		e, err := fromFile(f)
+		e, err := entryFromFile(f)
 		if err != nil {
 			return nil, corrupt("content", err)
 		}

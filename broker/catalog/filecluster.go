@@ -25,7 +25,7 @@ func clusterToFile(s *State) *fileCluster {
 	}
 	return &fileCluster{
 		ID: s.cluster, Index: s.index, Version: s.version, Importing: s.importing, Settings: s.settings,
-		Brokers: s.Brokers(), Removed: s.removed, Groups: s.Groups(), Deleted: s.deleted.list(),
+		Brokers: s.Brokers(), Removed: s.removedInstances, Groups: s.Groups(), Deleted: s.deletedIncarnations.list(),
 	}
 }
 
@@ -38,9 +38,9 @@ func clusterFromFile(f *fileCluster, s *State) error {
 		return err
 	}
 	s.cluster, s.index, s.version, s.importing, s.settings = f.ID, f.Index, f.Version, f.Importing, f.Settings
-	s.removed = f.Removed
+	s.removedInstances = f.Removed
 	for _, incarnation := range f.Deleted {
-		s.deleted = s.deleted.push(incarnation, incarnation)
+		s.deletedIncarnations = s.deletedIncarnations.push(incarnation, incarnation)
 	}
 	for _, b := range f.Brokers {
 		if err := b.Validate(); err != nil {

@@ -91,7 +91,7 @@ func specFromFile(n fileName, f *fileSettings) StreamSpec {
 	}
 }
 
-func toFile(e *Entry) fileStream {
+func entryToFile(e *Entry) fileStream {
 	spec := specToFile(e.Spec)
 	return fileStream{
 		fileName: spec.fileName, fileSettings: spec.fileSettings,
@@ -101,7 +101,7 @@ func toFile(e *Entry) fileStream {
 	}
 }
 
-func fromFile(f fileStream) (*Entry, error) {
+func entryFromFile(f fileStream) (*Entry, error) {
 	spec := specFromFile(f.fileName, &f.fileSettings)
 	switch {
 	case spec != spec.Normalized():
@@ -162,7 +162,7 @@ func (s *StreamSpec) UnmarshalJSON(data []byte) error {
 }
 
 // MarshalJSON encodes the entry in the format of the catalog file.
-func (e Entry) MarshalJSON() ([]byte, error) { return json.Marshal(toFile(&e)) }
+func (e Entry) MarshalJSON() ([]byte, error) { return json.Marshal(entryToFile(&e)) }
 
 // UnmarshalJSON decodes and validates the output of MarshalJSON.
 func (e *Entry) UnmarshalJSON(data []byte) error {
@@ -170,7 +170,7 @@ func (e *Entry) UnmarshalJSON(data []byte) error {
 	if err := unmarshalStrict(data, &f); err != nil {
 		return err
 	}
-	read, err := fromFile(f)
+	read, err := entryFromFile(f)
 	if err != nil {
 		return err
 	}

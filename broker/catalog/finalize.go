@@ -29,7 +29,7 @@ func (s *State) Finalized() int { return s.finalized }
 
 // FormatVersion returns the lowest format version that can have produced the state. It visits every stream.
 func (s *State) FormatVersion() int {
-	if s.any(func(e *Entry) bool { return e.isCacheOrCompressed() || e.isRestored() }) {
+	if s.anyEntry(func(e *Entry) bool { return e.isCacheOrCompressed() || e.isRestored() }) {
 		return max(s.finalized, int(capability.Implicit))
 	}
 	return max(s.finalized, int(capability.Baseline))
@@ -55,7 +55,7 @@ func (c *Catalog) Finalize(version int) error {
 	var err error
 	switch st := c.State(); {
 	case c.finalized > capability.Implicit:
-		_, err = c.change(Finalize{Version: int(c.finalized)})
+		_, err = c.applyAndCommit(Finalize{Version: int(c.finalized)})
 	case c.finalized >= capability.CatalogJournal.Version() && c.journal.end == 0:
 		err = c.commit(st, st)
 	}

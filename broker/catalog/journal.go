@@ -21,10 +21,10 @@ const (
 )
 
 // journal is the position of the writer in a journaled file. The zero value means that the file
-// has no journal. Positions are file offsets with start <= next <= next+torn <= end.
+// has no journal. Positions are file offsets with start <= next <= next+tornBytes <= end.
 type journal struct {
 	start, next, end int
-	torn             int    // bytes at next that an unfinished append may have written
+	tornBytes        int    // bytes at next that an unfinished append may have written
 	seq              uint64 // sequence number of the last record
 	synced           bool   // this process has made the file and its name durable
 }
@@ -113,7 +113,7 @@ func replayJournal(s *State, data []byte, start, size int) (journal, error) {
 	for rest := bytes.TrimRight(area, journalPadding); len(rest) > 0; {
 		line, after, terminated := bytes.Cut(rest, []byte("\n"))
 		if len(after) == 0 && isTorn(line, terminated) {
-			j.torn = len(rest)
+			j.tornBytes = len(rest)
 			break
 		}
 		j.seq++

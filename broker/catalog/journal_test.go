@@ -253,7 +253,7 @@ func FuzzJournal(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if j.start > j.next || j.next+j.torn > j.end || j.end > len(data) {
+		if j.start > j.next || j.next+j.tornBytes > j.end || j.end > len(data) {
 			t.Fatalf("journal %+v in a file of %d bytes", j, len(data))
 		}
 		if _, err := decode("c", snapshotOf(t, st)); err != nil {

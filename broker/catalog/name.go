@@ -6,8 +6,8 @@ import (
 	"regexp"
 )
 
-// maxPart is the maximum length of a tenant, namespace or stream name.
-const maxPart = 128
+// maxNamePartLen is the maximum length of a tenant, namespace or stream name.
+const maxNamePartLen = 128
 
 var partPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
 
@@ -33,7 +33,7 @@ func (n Name) Validate() error {
 
 func checkPart(field, s string) error {
 	if !partPattern.MatchString(s) {
-		return fmt.Errorf("%s %q: must be 1 to %d characters from A-Z a-z 0-9 . _ - and must not start with . or -", field, s, maxPart)
+		return fmt.Errorf("%s %q: must be 1 to %d characters from A-Z a-z 0-9 . _ - and must not start with . or -", field, s, maxNamePartLen)
 	}
 	return nil
 }

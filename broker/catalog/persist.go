@@ -17,8 +17,8 @@ const journalThreshold = 64
 
 var errFileReplaced = errors.New("the file was replaced while the catalog was open")
 
-// change applies a command and commits the resulting state. The caller must hold c.mu.
-func (c *Catalog) change(cmd Command) (Result, error) {
+// applyAndCommit applies a command and commits the resulting state. The caller must hold c.mu.
+func (c *Catalog) applyAndCommit(cmd Command) (Result, error) {
 	old := c.current.Load()
 	next, r := old.applyWithLimits(0, cmd, c.cfg.Now(), c.cfg.limits())
 	if r.Err != nil || !r.Changed {
@@ -68,7 +68,7 @@ func (c *Catalog) persist(old, next *State) error {
 func raisesVersion(old, next *State) bool {
 	for c := range next.Changes(old) {
 		if c.New != nil && c.New.isCacheOrCompressed() {
-			return !old.any((*Entry).isCacheOrCompressed)
+			return !old.anyEntry((*Entry).isCacheOrCompressed)
 		}
 	}
 	return false
@@ -94,7 +94,7 @@ func (c *Catalog) appendRecord(record []byte) error {
 		j.synced = true
 	}
 	if err := writeSynced(f, record, j.next); err != nil {
-		j.torn, j.synced = len(record), false
+		j.tornBytes, j.synced = len(record), false
 		return errors.Join(err, j.eraseTorn(f)) // a refused change must not appear after a restart
 	}
 	j.next, j.seq = j.next+len(record), j.seq+1
@@ -102,9 +102,9 @@ func (c *Catalog) appendRecord(record []byte) error {
 }
 
 func (j *journal) eraseTorn(f vfs.File) error {
-	err := writeSynced(f, padding(j.torn), j.next)
+	err := writeSynced(f, padding(j.tornBytes), j.next)
 	if err == nil {
-		j.torn = 0
+		j.tornBytes = 0
 	}
 	return err
 }
@@ -129,7 +129,7 @@ func (c *Catalog) rewrite(old, next *State) error {
 		// The rename may or may not be durable. The change is refused, so it must not appear
 		// after a crash: put the old state back. The next change rewrites the file in any case.
 		c.journal = journal{}
-		return errors.Join(err, c.restore(old))
+		return errors.Join(err, c.rollBackFile(old))
 	}
 	j.synced = true
 	c.journal = j
@@ -149,7 +149,7 @@ func (c *Catalog) encodeFile(s *State) ([]byte, journal, error) {
 	return data, journal{}, err
 }
 
-func (c *Catalog) restore(old *State) error {
+func (c *Catalog) rollBackFile(old *State) error {
 	data, _, err := c.encodeFile(old)
 	if err != nil {
 		return err

@@ -14,11 +14,11 @@ type reservations struct {
 // reservationsOf returns the reservations of a memory stream. The caller holds
 // c.mu.
 func (c *Catalog) reservationsOf(e *Entry) *reservations {
-	r := c.requested[e.Incarnation]
+	r := c.requestedOffsets[e.Incarnation]
 	if r == nil {
 		// There has been no request since Open, so the shards resume at their persisted reservations.
 		r = &reservations{byShard: e.StartOffsets()}
-		c.requested[e.Incarnation] = r
+		c.requestedOffsets[e.Incarnation] = r
 	}
 	return r
 }
@@ -55,7 +55,7 @@ func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err e
 			cmd.Marks = append(cmd.Marks, c.neededMarks(e)...)
 		}
 	}
-	if _, err := c.change(cmd); err != nil {
+	if _, err := c.applyAndCommit(cmd); err != nil {
 		return 0, err
 	}
 	c.reservedAll = true

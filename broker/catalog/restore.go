@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	maxRestoreSource = 512
+	maxRestoreSourceBytes = 512
 	// maxRestoredOffsets exceeds the number of offsets that a restored stream will ever assign. The stream need not
 	// resume above a tombstone that is further ahead, such as that of a shard whose final offset was unknown.
-	restoreReach = 1 << 56
+	maxRestoredOffsets = 1 << 56
 )
 
 // Restore records that a stream was created from a backup. It is zero for other streams.
@@ -44,11 +44,11 @@ func (c CreateStream) isRetryOf(existing *Entry) bool {
 }
 
 // restoreEntry returns a copy of e with the offsets of the origin. g is the tombstone of the stream's name.
-func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
+func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
 	hasLog := e.Spec.Durability == Durable || e.Spec.Durability == Quorum
 	switch {
-	case o.Source == "" || len(o.Source) > maxRestoreSource:
-		return nil, fmt.Errorf("the source of a restore must have 1 to %d bytes", maxRestoreSource)
+	case o.Source == "" || len(o.Source) > maxRestoreSourceBytes:
+		return nil, fmt.Errorf("the source of a restore must have 1 to %d bytes", maxRestoreSourceBytes)
 	case hasLog && len(o.FirstOffsets) != int(e.Spec.Shards), !hasLog && len(o.FirstOffsets) != 0:
 		return nil, fmt.Errorf("got %d first offsets for a %s stream with %d shards", len(o.FirstOffsets), e.Spec.Durability, e.Spec.Shards)
 	case o.ResumeOffset > math.MaxInt64, hasLog && slices.Max(o.FirstOffsets) >= o.ResumeOffset:
@@ -58,12 +58,12 @@ func (o *Origin) restored(e Entry, g tombstone) (*Entry, error) {
 	if e.Spec.Durability == Postgres { // the database assigns offsets
 		return &e, nil
 	}
-	e.floors, e.floor = o.FirstOffsets, max(o.ResumeOffset, g.highest())
+	e.floors, e.floor = o.FirstOffsets, max(o.ResumeOffset, g.highestFloor())
 	e.Restore.ResumeOffset = e.floor
 	if hasLog {
 		e.Restore.ResumeOffset = o.ResumeOffset
 		for _, floor := range append(slices.Clone(g.floors), g.floor) {
-			if floor < o.ResumeOffset+restoreReach {
+			if floor < o.ResumeOffset+maxRestoredOffsets {
 				e.Restore.ResumeOffset = max(e.Restore.ResumeOffset, floor)
 			}
 		}

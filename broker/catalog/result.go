@@ -88,12 +88,12 @@ func (r *Result) UnmarshalJSON(data []byte) error {
 	}
 	*r = Result{Changed: in.Changed, Created: in.Created, Entry: in.Entry}
 	if in.Refused != nil {
-		r.Err = in.Refused.error()
+		r.Err = in.Refused.toError()
 	}
 	return nil
 }
 
-func (f *errorJSON) error() error {
+func (f *errorJSON) toError() error {
 	var err error = &remoteError{message: f.Message, reason: errorsByReason[f.Reason]}
 	switch {
 	case f.Holds != nil:

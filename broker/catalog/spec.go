@@ -100,8 +100,8 @@ type Database struct {
 	Stream string `json:"stream,omitempty"`
 }
 
-// maxDatabaseText limits the length of each Database field.
-const maxDatabaseText = 255
+// maxDatabaseFieldBytes limits the length of each Database field.
+const maxDatabaseFieldBytes = 255
 
 // StreamSpec is a stream's desired settings. It can be compared with ==.
 type StreamSpec struct {
@@ -155,7 +155,7 @@ func (s StreamSpec) Validate() error {
 	add(!slices.Contains([]Durability{Memory, Durable, Quorum, Postgres}, s.Durability), "durability %q: must be %s, %s, %s or %s", s.Durability, Memory, Durable, Quorum, Postgres)
 	add(s.Routing != wire.RoutingModulo && s.Routing != wire.RoutingJump, "unknown routing %v", s.Routing)
 	add(s.Compression != CompressionNone && s.Compression != CompressionZstd, "compression %q: must be none or %s", s.Compression, CompressionZstd)
-	errs = append(errs, s.cacheErrors()...)
+	errs = append(errs, s.validateCache()...)
 
 	r := s.Retention
 	add(r.MaxBytes < 0, "retention of %d bytes is negative", r.MaxBytes)
@@ -184,7 +184,7 @@ func (s StreamSpec) Validate() error {
 		add(f != Fsync{}, "fsync cannot be set on a %s stream: records are acknowledged when the database commits them", Postgres)
 		add(r.OnFull == RejectNew, "retention onFull %s is not supported on a %s stream: appends made in SQL bypass the broker", RejectNew, Postgres)
 		add(db.DSNFile == "", "a %s stream requires a DSN file", Postgres)
-		add(len(db.DSNFile) > maxDatabaseText || len(db.Stream) > maxDatabaseText, "the DSN file name and the database stream name must each be at most %d bytes", maxDatabaseText)
+		add(len(db.DSNFile) > maxDatabaseFieldBytes || len(db.Stream) > maxDatabaseFieldBytes, "the DSN file name and the database stream name must each be at most %d bytes", maxDatabaseFieldBytes)
 	} else {
 		add(db != Database{}, "a DSN file can only be set on %s streams", Postgres)
 	}

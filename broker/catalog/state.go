@@ -21,15 +21,15 @@ type State struct {
 
 	// The remaining fields are zero on a standalone broker.
 
-	index     uint64 // log index of the last applied command
-	version   uint64 // log index of the last command that changed the state
-	cluster   string // cluster id
-	importing bool
-	settings  Settings
-	brokers   map[string]*Broker // by node id
-	removed   []instanceID       // instances that cannot rejoin, oldest first
-	groups    map[uint32]*Group
-	deleted   fifo[string] // incarnations of deleted streams, oldest first
+	index               uint64 // log index of the last applied command
+	version             uint64 // log index of the last command that changed the state
+	cluster             string // cluster id
+	importing           bool
+	settings            Settings
+	brokers             map[string]*Broker // by node id
+	removedInstances    []instanceID       // instances that cannot rejoin, oldest first
+	groups              map[uint32]*Group
+	deletedIncarnations fifo[string] // incarnations of deleted streams, oldest first
 }
 
 // instanceID identifies one data directory of a broker.
@@ -40,7 +40,7 @@ type instanceID struct {
 
 // These constants limit the removed instances and deleted incarnations that a cluster remembers.
 const (
-	maxRemoved             = 256
+	maxRemovedInstances    = 256
 	maxDeletedIncarnations = 4096
 )
 
@@ -85,7 +85,7 @@ func (s *State) Brokers() []Broker {
 // WasRemoved reports whether a broker instance was removed or replaced. Such an instance must no longer act as
 // a member.
 func (s *State) WasRemoved(node, instance string) bool {
-	return slices.Contains(s.removed, instanceID{node, instance})
+	return slices.Contains(s.removedInstances, instanceID{node, instance})
 }
 
 // Group returns the Raft group with an id.
@@ -129,4 +129,6 @@ func (s *State) Streams() int { return s.streams.byName.len }
 
 // Buried reports whether an incarnation was deleted in this cluster, so that its data can be removed. The data
 // of an incarnation that is merely unknown must not be removed.
-func (s *State) Buried(incarnation string) bool { return s.deleted.find(incarnation) != nil }
+func (s *State) Buried(incarnation string) bool {
+	return s.deletedIncarnations.find(incarnation) != nil
+}

@@ -12,7 +12,7 @@ type streamIndex struct {
 	byName        tree[string, *Entry] // by Name.key
 	byIncarnation tree[string, *Entry]
 	unsettled     tree[string, *Entry] // streams that are being deleted or moved, by Name.key
-	owned         tree[string, int]    // unreplicated shards, by node id of the owner
+	ownedCounts   tree[string, int]    // unreplicated shards, by node id of the owner
 }
 
 // set stores the stream of a name, or removes it if e is nil.
@@ -21,7 +21,7 @@ func (x *streamIndex) set(n Name, e *Entry) {
 	if old := x.byName.get(key); old != nil {
 		x.byIncarnation = x.byIncarnation.with(old.Incarnation, nil)
 		x.unsettled = x.unsettled.with(key, nil)
-		x.count(old, -1)
+		x.addOwnedCounts(old, -1)
 	}
 	x.byName = x.byName.with(key, e)
 	if e == nil {
@@ -31,13 +31,13 @@ func (x *streamIndex) set(n Name, e *Entry) {
 	if e.Deleting || slices.ContainsFunc(e.Places, func(p ShardPlace) bool { return p.Moving != "" }) {
 		x.unsettled = x.unsettled.with(key, e)
 	}
-	x.count(e, 1)
+	x.addOwnedCounts(e, 1)
 }
 
-func (x *streamIndex) count(e *Entry, delta int) {
+func (x *streamIndex) addOwnedCounts(e *Entry, delta int) {
 	for _, p := range e.Places {
 		if p.Owner != "" {
-			x.owned = x.owned.with(p.Owner, x.owned.get(p.Owner)+delta)
+			x.ownedCounts = x.ownedCounts.with(p.Owner, x.ownedCounts.get(p.Owner)+delta)
 		}
 	}
 }
@@ -59,12 +59,12 @@ func (s *State) All() iter.Seq[*Entry] { return s.streams.byName.values() }
 func (s *State) Unsettled() iter.Seq[*Entry] { return s.streams.unsettled.values() }
 
 // ShardsOwnedBy returns the number of unreplicated shards that a node owns.
-func (s *State) ShardsOwnedBy(node string) int { return s.streams.owned.get(node) }
+func (s *State) ShardsOwnedBy(node string) int { return s.streams.ownedCounts.get(node) }
 
 // OwnedShards returns the number of unreplicated shards, including those of removed brokers.
 func (s *State) OwnedShards() int {
 	total := 0
-	for n := range s.streams.owned.values() {
+	for n := range s.streams.ownedCounts.values() {
 		total += n
 	}
 	return total

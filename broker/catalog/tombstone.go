@@ -25,14 +25,14 @@ func (t *transition) addTombstone(g tombstone) {
 	all := t.next.tombstones.push(g.name.key(), g)
 	for all.len() > t.limits.MaxGraves {
 		oldest := all.oldest()
-		t.next.floor = max(t.next.floor, oldest.value.highest())
+		t.next.floor = max(t.next.floor, oldest.value.highestFloor())
 		all = all.without(oldest)
 	}
 	t.next.tombstones = all
 }
 
-// highest returns an offset above all that were assigned under the name.
-func (g *tombstone) highest() uint64 {
+// highestFloor returns an offset above all that were assigned under the name.
+func (g *tombstone) highestFloor() uint64 {
 	high := g.floor
 	for _, f := range g.floors {
 		high = max(high, f)

@@ -109,7 +109,7 @@ func (t *transition) setGroup(g Group) {
 
 // markRemoved records that an instance cannot rejoin.
 func (t *transition) markRemoved(node, instance string) {
-	t.next.removed = lastN(append(slices.Clone(t.next.removed), instanceID{node, instance}), maxRemoved)
+	t.next.removedInstances = lastN(append(slices.Clone(t.next.removedInstances), instanceID{node, instance}), maxRemovedInstances)
 	t.result.Changed = true
 }
 

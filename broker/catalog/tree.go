@@ -65,8 +65,8 @@ func (t tree[K, V]) diff(since tree[K, V]) iter.Seq2[V, V] {
 	return func(yield func(V, V) bool) { since.root.diff(t.root, yield) }
 }
 
-// above reports whether n belongs closer to the root than other. A nil node is below all others.
-func (n *treeNode[K, V]) above(other *treeNode[K, V]) bool {
+// outranks reports whether n belongs closer to the root than other. A nil node is below all others.
+func (n *treeNode[K, V]) outranks(other *treeNode[K, V]) bool {
 	return n != nil && (other == nil || n.priority > other.priority || n.priority == other.priority && n.key < other.key)
 }
 
@@ -79,7 +79,7 @@ func (n *treeNode[K, V]) withChildren(left, right *treeNode[K, V]) *treeNode[K, 
 
 func (n *treeNode[K, V]) insert(leaf *treeNode[K, V]) *treeNode[K, V] {
 	switch {
-	case leaf.above(n):
+	case leaf.outranks(n):
 		return leaf.withChildren(n.split(leaf.key))
 	case leaf.key == n.key:
 		return leaf.withChildren(n.left, n.right)
@@ -118,7 +118,7 @@ func (n *treeNode[K, V]) join(greater *treeNode[K, V]) *treeNode[K, V] {
 	switch {
 	case n == nil || greater == nil:
 		return cmp.Or(n, greater)
-	case n.above(greater):
+	case n.outranks(greater):
 		return n.withChildren(n.left, n.right.join(greater))
 	}
 	return greater.withChildren(n.join(greater.left), greater.right)
@@ -135,10 +135,10 @@ func (n *treeNode[K, V]) diff(next *treeNode[K, V], yield func(V, V) bool) bool 
 	switch {
 	case n == next:
 		return true
-	case n.above(next):
+	case n.outranks(next):
 		less, greater := next.split(n.key)
 		return n.left.diff(less, yield) && yield(n.value, absent) && n.right.diff(greater, yield)
-	case next.above(n):
+	case next.outranks(n):
 		less, greater := n.split(next.key)
 		return less.diff(next.left, yield) && yield(absent, next.value) && greater.diff(next.right, yield)
 	}

@@ -55,7 +55,7 @@ func (c *Catalog) Update(n Name, ch Change) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.current.Load().Lookup(n)
-	r, err := c.change(UpdateStream{Name: n, Change: ch})
+	r, err := c.applyAndCommit(UpdateStream{Name: n, Change: ch})
 	if err != nil {
 		return Entry{}, err
 	}

@@ -101,18 +101,18 @@ func (e *Entry) isCacheOrCompressed() bool {
 }
 
 func (s *State) anyRejectNew() bool {
-	return s.any(func(e *Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
+	return s.anyEntry(func(e *Entry) bool { return e.Spec.Retention.OnFull == RejectNew })
 }
 
 func (s *State) anyPostgres() bool {
-	return s.any(func(e *Entry) bool { return e.Spec.Durability == Postgres })
+	return s.anyEntry(func(e *Entry) bool { return e.Spec.Durability == Postgres })
 }
 
 func (s *State) anyOwned() bool {
-	return s.any(func(e *Entry) bool { return e.Owner != (Owner{}) })
+	return s.anyEntry(func(e *Entry) bool { return e.Owner != (Owner{}) })
 }
 
-func (s *State) any(match func(*Entry) bool) bool {
+func (s *State) anyEntry(match func(*Entry) bool) bool {
 	for e := range s.All() {
 		if match(e) {
 			return true

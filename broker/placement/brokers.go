@@ -10,7 +10,7 @@ import (
 // brokers is the set of brokers that can receive assignments: those that are not draining, or all if every
 // broker is.
 type brokers struct {
-	nodes []string // sorted with byOrdinal
+	nodes []string // sorted with compareByOrdinal
 	zone  map[string]string
 	down  map[string]bool
 }
@@ -26,12 +26,12 @@ func brokersOf(v View) brokers {
 		out.nodes = append(out.nodes, b.NodeID)
 		out.zone[b.NodeID] = b.Zone
 	}
-	slices.SortFunc(out.nodes, byOrdinal)
+	slices.SortFunc(out.nodes, compareByOrdinal)
 	return out
 }
 
-// byOrdinal orders node ids so that felix-2 comes before felix-10.
-func byOrdinal(a, b string) int {
+// compareByOrdinal orders node ids so that felix-2 comes before felix-10.
+func compareByOrdinal(a, b string) int {
 	return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }
 
@@ -40,8 +40,8 @@ func (b *brokers) has(node string) bool {
 	return ok
 }
 
-// up returns the nodes that are not down.
-func (b *brokers) up() []string {
+// upNodes returns the nodes that are not down.
+func (b *brokers) upNodes() []string {
 	return slices.DeleteFunc(slices.Clone(b.nodes), func(n string) bool { return b.down[n] })
 }
 
@@ -49,7 +49,7 @@ func (b *brokers) up() []string {
 func minBy(nodes []string, measure func(node string) int) string {
 	best := ""
 	for _, n := range nodes {
-		if best == "" || cmp.Or(cmp.Compare(measure(n), measure(best)), byOrdinal(n, best)) < 0 {
+		if best == "" || cmp.Or(cmp.Compare(measure(n), measure(best)), compareByOrdinal(n, best)) < 0 {
 			best = n
 		}
 	}

@@ -25,7 +25,7 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 		return append(out, make([]catalog.ShardPlace, spec.Shards-from)...)
 	}
 	b := brokersOf(v)
-	nodes := b.up()
+	nodes := b.upNodes()
 	if len(nodes) == 0 {
 		nodes = b.nodes
 	}

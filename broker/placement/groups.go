@@ -6,10 +6,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// voters returns a group's number of voters. An even number tolerates no more failures than the next lower odd
+// voterCount returns a group's number of voters. An even number tolerates no more failures than the next lower odd
 // number and needs a larger majority, so it is rounded down. Two is the exception, because it provides a
 // second copy.
-func voters(wanted, available int) int {
+func voterCount(wanted, available int) int {
 	n := max(1, min(wanted, available))
 	if n > 2 && n%2 == 0 {
 		n--
@@ -39,18 +39,18 @@ func groupTargets(v View) []catalog.GroupTarget {
 	dataGroups := make([]int, 0, len(before)) // indexes of the data groups
 	for i := range before {
 		if before[i].ID == catalog.MetadataGroup {
-			sets[i] = b.resize(sets[i], voters(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
+			sets[i] = b.resize(sets[i], voterCount(v.State.Settings().MetadataVoters(), len(b.nodes)), make(map[string]int))
 			continue
 		}
 		dataGroups = append(dataGroups, i)
-		sets[i] = b.resize(sets[i], voters(v.State.Settings().Replicas, len(b.nodes)), load)
+		sets[i] = b.resize(sets[i], voterCount(v.State.Settings().Replicas, len(b.nodes)), load)
 	}
 	b.balanceReplicas(sets, dataGroups, load)
 	balanceLeaders(b.nodes, sets, dataGroups)
 	var out []catalog.GroupTarget
 	for i := range before {
 		if !sameTarget(before[i].Target, sets[i]) {
-			slices.SortFunc(sets[i][1:], byOrdinal)
+			slices.SortFunc(sets[i][1:], compareByOrdinal)
 			out = append(out, catalog.GroupTarget{ID: before[i].ID, Nodes: sets[i]})
 		}
 	}

@@ -41,7 +41,7 @@ func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 	b := brokersOf(v)
 	load := ownerLoad(v.State)
-	up := b.up()
+	up := b.upNodes()
 	for e := range moveCandidates(v.State, &b) {
 		if e.Deleting {
 			continue

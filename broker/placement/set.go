@@ -10,12 +10,12 @@ import (
 func (b *brokers) resize(set []string, n int, load map[string]int) []string {
 	out := slices.Clone(set)
 	for len(out) > n {
-		out = b.without(out, b.mostCrowded(out, load), load)
+		out = b.removeReplica(out, b.pickReplicaToRemove(out, load), load)
 	}
 	for len(out) < n {
-		node := b.leastCrowded(out, b.up(), load)
+		node := b.pickBrokerToAdd(out, b.upNodes(), load)
 		if node == "" {
-			node = b.leastCrowded(out, b.nodes, load)
+			node = b.pickBrokerToAdd(out, b.nodes, load)
 		}
 		if node == "" {
 			return out
@@ -24,23 +24,23 @@ func (b *brokers) resize(set []string, n int, load map[string]int) []string {
 		load[node]++
 	}
 	for {
-		from := b.mostCrowded(out, load)
-		to := b.leastCrowded(out, b.up(), load)
-		if from == "" || to == "" || b.inZone(out, b.zone[from]) < b.inZone(out, b.zone[to])+2 {
+		from := b.pickReplicaToRemove(out, load)
+		to := b.pickBrokerToAdd(out, b.upNodes(), load)
+		if from == "" || to == "" || b.countInZone(out, b.zone[from]) < b.countInZone(out, b.zone[to])+2 {
 			return out
 		}
-		out = append(b.without(out, from, load), to)
+		out = append(b.removeReplica(out, from, load), to)
 		load[to]++
 	}
 }
 
-func (b *brokers) without(set []string, node string, load map[string]int) []string {
+func (b *brokers) removeReplica(set []string, node string, load map[string]int) []string {
 	load[node]--
 	return slices.DeleteFunc(slices.Clone(set), func(x string) bool { return x == node })
 }
 
-// inZone counts the replicas of set that are in a zone.
-func (b *brokers) inZone(set []string, zone string) int {
+// countInZone counts the replicas of set that are in a zone.
+func (b *brokers) countInZone(set []string, zone string) int {
 	n := 0
 	for _, node := range set {
 		if b.zone[node] == zone {
@@ -50,17 +50,17 @@ func (b *brokers) inZone(set []string, zone string) int {
 	return n
 }
 
-// mostCrowded returns the replica to remove: the one on the most loaded broker of the zone with the most
+// pickReplicaToRemove returns the replica to remove: the one on the most loaded broker of the zone with the most
 // replicas. In a tie it spares the preferred leader.
-func (b *brokers) mostCrowded(set []string, load map[string]int) string {
+func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string {
 	worst := 0
 	for i := range set {
 		x, y := set[i], set[worst]
 		if cmp.Or(
-			cmp.Compare(b.inZone(set, b.zone[x]), b.inZone(set, b.zone[y])),
+			cmp.Compare(b.countInZone(set, b.zone[x]), b.countInZone(set, b.zone[y])),
 			cmp.Compare(load[x], load[y]),
 			cmp.Compare(min(i, 1), min(worst, 1)),
-			byOrdinal(x, y),
+			compareByOrdinal(x, y),
 		) > 0 {
 			worst = i
 		}
@@ -71,14 +71,14 @@ func (b *brokers) mostCrowded(set []string, load map[string]int) string {
 	return set[worst]
 }
 
-// leastCrowded returns the broker to add to set: the least loaded candidate in the zone with the fewest
+// pickBrokerToAdd returns the broker to add to set: the least loaded candidate in the zone with the fewest
 // replicas.
-func (b *brokers) leastCrowded(set, from []string, load map[string]int) string {
+func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) string {
 	free := slices.DeleteFunc(slices.Clone(from), func(n string) bool { return slices.Contains(set, n) })
 	best := ""
 	for _, n := range free {
 		if best == "" || cmp.Or(
-			cmp.Compare(b.inZone(set, b.zone[n]), b.inZone(set, b.zone[best])),
+			cmp.Compare(b.countInZone(set, b.zone[n]), b.countInZone(set, b.zone[best])),
 			cmp.Compare(load[n], load[best]),
 		) < 0 {
 			best = n
@@ -91,10 +91,10 @@ func (b *brokers) leastCrowded(set, from []string, load map[string]int) string {
 func (b *brokers) evenlySpread(set []string) bool {
 	most := 0
 	for _, n := range set {
-		most = max(most, b.inZone(set, b.zone[n]))
+		most = max(most, b.countInZone(set, b.zone[n]))
 	}
 	for _, n := range b.nodes {
-		if !slices.Contains(set, n) && !b.down[n] && b.inZone(set, b.zone[n])+2 <= most {
+		if !slices.Contains(set, n) && !b.down[n] && b.countInZone(set, b.zone[n])+2 <= most {
 			return false
 		}
 	}

@@ -15,16 +15,18 @@ import (
 // target, and the acceptor confirms it in the ID of its hello. Earlier releases ignore both.
 const historyProtocol = 1
 
-// maxAdmitted limits the number of leaders whose history a replica remembers.
-const maxAdmitted = 8
+// maxAdmittedLeaders limits the number of leaders whose history a replica remembers.
+const maxAdmittedLeaders = 8
 
 var errUnverified = errors.New("quorum: the leader's history is not verified")
 
 // formatHistoryOffer returns the suffix of a dial target that offers history checks.
-func offerHistory(process uint64) string { return fmt.Sprintf(" h%d:%x", historyProtocol, process) }
+func formatHistoryOffer(process uint64) string {
+	return fmt.Sprintf(" h%d:%x", historyProtocol, process)
+}
 
-// offeredHistory returns the dialer's process ID, or 0 if it does not offer history checks.
-func offeredHistory(target string) uint64 {
+// parseHistoryOffer returns the dialer's process ID, or 0 if it does not offer history checks.
+func parseHistoryOffer(target string) uint64 {
 	for field := range strings.FieldsSeq(target) {
 		if text, ok := strings.CutPrefix(field, fmt.Sprintf("h%d:", historyProtocol)); ok {
 			if process, err := strconv.ParseUint(text, 16, 64); err == nil {
@@ -40,12 +42,12 @@ type admission struct {
 	mu      sync.Mutex
 	leaders map[leaderTerm]*lineage.History
 
-	rejected atomic.Bool      // the most recently presented history was rejected
-	followed *lineage.History // history of the last leader whose request was passed to raft; used only by inbox.loop
+	rejected        atomic.Bool      // the most recently presented history was rejected
+	followedHistory *lineage.History // history of the last leader whose request was passed to raft; used only by inbox.loop
 }
 
 // leaderTerm identifies a leader by its process, because a restored server can repeat a term.
-type leaderTerm struct{ process, term uint64 }
+type leaderTerm struct{ processID, term uint64 }
 
 func (a *admission) get(l leaderTerm) *lineage.History {
 	a.mu.Lock()
@@ -57,7 +59,7 @@ func (a *admission) get(l leaderTerm) *lineage.History {
 func (a *admission) set(l leaderTerm, h *lineage.History) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.leaders == nil || a.leaders[l] == nil && len(a.leaders) >= maxAdmitted {
+	if a.leaders == nil || a.leaders[l] == nil && len(a.leaders) >= maxAdmittedLeaders {
 		a.leaders = map[leaderTerm]*lineage.History{} // an active leader presents its history again
 	}
 	a.leaders[l] = h
@@ -67,10 +69,10 @@ func (a *admission) set(l leaderTerm, h *lineage.History) {
 // onHistory responds to a leader's history. It does not wait for the disk.
 func (g *Group) onHistory(c *inbound, f frame) {
 	d := decoder{b: f.body}
-	from := leaderTerm{c.process, d.uint()}
+	from := leaderTerm{c.processID, d.uint()}
 	theirs, err := lineage.Decode(d.b)
 	if err != nil {
-		c.respondError(f, errFrame)
+		c.respondError(f, errMalformedFrame)
 		return
 	}
 	ours := g.history()
@@ -79,29 +81,29 @@ func (g *Group) onHistory(c *inbound, f frame) {
 		accepted = nil
 	}
 	g.admission.set(from, accepted)
-	c.respond(f, frameOK, appendUints(nil, flagIf(accepted != nil, flagSuccess), g.session, ours.Commit))
+	c.respond(f, frameOK, appendUints(nil, flagIf(accepted != nil, flagSuccess), g.sessionID, ours.Commit))
 }
 
-// admitted reports whether the leader of a term has presented an acceptable history.
+// isLeaderAdmitted reports whether the leader of a term has presented an acceptable history.
 // Leaders of earlier releases cannot present one and are trusted.
-func (g *Group) admitted(c *inbound, term uint64) bool {
-	return !g.diverged.Load() && (c.process == 0 || g.admission.get(leaderTerm{c.process, term}) != nil)
+func (g *Group) isLeaderAdmitted(c *inbound, term uint64) bool {
+	return !g.diverged.Load() && (c.processID == 0 || g.admission.get(leaderTerm{c.processID, term}) != nil)
 }
 
 // admitWrite returns errUnverified unless a leader may change the log. It compares the
 // histories again when the leader changes, because another one may have written in between.
 // commit is the commit index that the request implies.
 func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
-	from := leaderTerm{c.process, term}
+	from := leaderTerm{c.processID, term}
 	h := g.admission.get(from)
 	switch {
-	case g.diverged.Load(), h == nil && c.process != 0:
+	case g.diverged.Load(), h == nil && c.processID != 0:
 		return errUnverified
-	case h != nil && h != g.admission.followed && !g.history().Accepts(*h):
+	case h != nil && h != g.admission.followedHistory && !g.history().Accepts(*h):
 		g.admission.set(from, nil)
 		return errUnverified
 	}
-	g.admission.followed = h
+	g.admission.followedHistory = h
 	if term < g.raft.CurrentTerm() { // raft rejects the request
 		return nil
 	}
@@ -114,14 +116,14 @@ func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 // admitCandidate removes the candidate's history from a vote request, and reports whether
 // raft may consider the request.
 func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool, err error) {
-	if c.process == 0 {
+	if c.processID == 0 {
 		return body, !g.diverged.Load(), nil
 	}
 	d := decoder{b: body}
 	request = d.bytes()
 	theirs, err := lineage.Decode(d.b)
 	if err != nil {
-		return nil, false, errFrame
+		return nil, false, errMalformedFrame
 	}
 	ours := g.history()
 	if lineage.Forked(ours, theirs) {
@@ -133,10 +135,10 @@ func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool
 // bindToLeader syncs the first commit of a leader's term before the follower acknowledges
 // further entries. A majority then rejects other histories even after a power failure.
 func (g *Group) bindToLeader(term, commit uint64) {
-	if term <= g.commits.syncedTerm.Load() {
+	if term <= g.commitFile.syncedTerm.Load() {
 		return
 	}
-	if m, ok := g.log.at(commit); ok && m.term == term {
-		g.commits.advance(commit, term)
+	if m, ok := g.log.metaAt(commit); ok && m.term == term {
+		g.commitFile.advance(commit, term)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// announceAfter is how long a leader waits for new entries to carry the commit index before it sends the index
+// announceDelay is how long a leader waits for new entries to carry the commit index before it sends the index
 // separately.
-const announceAfter = 3 * time.Millisecond
+const announceDelay = 3 * time.Millisecond
 
 // announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends it
 // only with the next entries or after Timings.Commit, which is long because idle groups also send at that
@@ -36,13 +36,13 @@ func (a *announcer) notify() {
 // onFollowerAck is called when a follower acknowledges entries. A follower that is slower than the majority
 // was skipped by the last announcement, because it lacked the entry.
 func (a *announcer) onFollowerAck(id raft.ServerID, term uint64) {
-	if f, ok := a.g.trans.progress.at(id, term); ok && f.sentCommit < a.g.raft.CommitIndex() {
+	if f, ok := a.g.trans.progress.lookup(id, term); ok && f.sentCommit < a.g.raft.CommitIndex() {
 		a.notify()
 	}
 }
 
 func (a *announcer) loop() {
-	timer := time.NewTimer(announceAfter)
+	timer := time.NewTimer(announceDelay)
 	defer timer.Stop()
 	for {
 		select {
@@ -51,7 +51,7 @@ func (a *announcer) loop() {
 			return
 		}
 		commit := a.g.raft.CommitIndex()
-		timer.Reset(announceAfter)
+		timer.Reset(announceDelay)
 		select {
 		case <-timer.C:
 		case <-a.g.closing:
@@ -70,16 +70,16 @@ func (a *announcer) loop() {
 func (a *announcer) announce() {
 	g := a.g
 	term, commit := g.raft.CurrentTerm(), g.raft.CommitIndex()
-	last, ok := g.log.at(commit)
+	last, ok := g.log.metaAt(commit)
 	if !ok || last.term == 0 || g.raft.State() != raft.Leader {
 		return
 	}
 	args := &raft.AppendEntriesRequest{
-		RPCHeader: header(g.trans.self), Term: term,
+		RPCHeader: rpcHeader(g.trans.self), Term: term,
 		PrevLogEntry: commit, PrevLogTerm: last.term, LeaderCommitIndex: commit,
 	}
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		f, ok := g.trans.progress.at(s.ID, term)
+		f, ok := g.trans.progress.lookup(s.ID, term)
 		if !ok || f.match < commit || f.sentCommit >= commit || string(s.ID) == g.n.self {
 			continue
 		}

@@ -2,14 +2,14 @@ package quorum
 
 import "github.com/hashicorp/raft"
 
-// applied returns the applied index, up to commit. raft's internal entries (no-ops, configurations and
+// appliedIndex returns the applied index, up to commit. raft's internal entries (no-ops, configurations and
 // barriers) never reach the state machine, so those that directly follow the last applied entry count as
 // applied.
-func (g *Group) applied(commit uint64) uint64 {
+func (g *Group) appliedIndex(commit uint64) uint64 {
 	at := max(g.fsm.applied.Load(), g.internalApplied.Load(), g.log.snapshotIndex()) // compacted entries cannot be inspected
 	from := at
 	for at < commit {
-		m, ok := g.log.at(at + 1)
+		m, ok := g.log.metaAt(at + 1)
 		if !ok || m.term == 0 || m.typ == raft.LogCommand { // term 0 is a deleted entry of unknown type
 			break
 		}

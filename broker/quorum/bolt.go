@@ -21,7 +21,7 @@ import (
 // pages with a negligible free list.
 type boltState struct{ store *raftboltdb.BoltStore }
 
-var errPanic = errors.New("bolt panicked")
+var errBoltPanic = errors.New("bolt panicked")
 
 // openBolt opens or creates the file.
 func openBolt(path string) (StateStore, error) {
@@ -56,7 +56,7 @@ func createBolt(path string) error {
 
 func openBoltFile(path string) (StateStore, error) {
 	var b boltState
-	err := guarded(func() (err error) {
+	err := catchPanic(func() (err error) {
 		b.store, err = raftboltdb.New(raftboltdb.Options{
 			Path: path,
 			// Persist the free list. Otherwise bolt rebuilds it in its own goroutine, where a panic on a
@@ -71,20 +71,20 @@ func openBoltFile(path string) (StateStore, error) {
 	return b, nil
 }
 
-// guarded converts a bolt panic, or a memory fault from reading past the end of a truncated file, into an
+// catchPanic converts a bolt panic, or a memory fault from reading past the end of a truncated file, into an
 // error.
-func guarded(f func() error) (err error) {
+func catchPanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errPanic, p)
+			err = fmt.Errorf("%w: %v", errBoltPanic, p)
 		}
 	}()
 	return f()
 }
 
 func (b boltState) Get(key string) (v []byte, err error) {
-	err = guarded(func() (err error) {
+	err = catchPanic(func() (err error) {
 		v, err = b.store.Get([]byte(key))
 		return err
 	})
@@ -95,10 +95,10 @@ func (b boltState) Get(key string) (v []byte, err error) {
 }
 
 func (b boltState) Set(key string, value []byte) error {
-	return guarded(func() error { return b.store.Set([]byte(key), value) })
+	return catchPanic(func() error { return b.store.Set([]byte(key), value) })
 }
 
-func (b boltState) Close() error { return guarded(b.store.Close) }
+func (b boltState) Close() error { return catchPanic(b.store.Close) }
 
 // checkBoltFile validates a file's meta pages before bolt opens it, for two reasons. bolt maps the file using
 // the sizes stored in it. It also falls back to the older of its two meta pages if the newer is corrupt, which

@@ -40,7 +40,7 @@ func TestBoltCorruption(t *testing.T) {
 		if err := s.SetUint64([]byte(keyTerm), term); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Set([]byte(keyVoted), []byte("n2.i7")); err != nil {
+		if err := s.Set([]byte(keyVotedFor), []byte("n2.i7")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,7 +113,7 @@ func tryBolt(path string) error {
 		return err
 	}
 	term, err := s.GetUint64([]byte(keyTerm))
-	voted, err2 := s.Get([]byte(keyVoted))
+	voted, err2 := s.Get([]byte(keyVotedFor))
 	if err := errors.Join(err, err2); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func tryBolt(path string) error {
 	if term < 19 {
 		return errStale
 	}
-	return s.Set([]byte(keyVoted), []byte("n3.i1"))
+	return s.Set([]byte(keyVotedFor), []byte("n3.i1"))
 }
 
 // The file does not grow over a thousand elections.

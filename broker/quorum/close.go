@@ -15,7 +15,7 @@ const (
 // returns an error and the shutdown continues once the disk or the state machine responds. The group cannot be
 // reopened until then.
 func (g *Group) Close(ctx context.Context) error {
-	g.once.Do(func() { go g.shutdown(ctx) }) // g.closed signals completion
+	g.closeOnce.Do(func() { go g.shutdown(ctx) }) // g.closed signals completion
 	select {
 	case <-g.closed:
 		return nil
@@ -55,7 +55,7 @@ func (g *Group) shutdown(ctx context.Context) {
 	close(g.raftStopped)
 	g.runMu.Unlock()
 	g.running.Wait()
-	if err := g.commits.close(); err != nil {
+	if err := g.commitFile.close(); err != nil {
 		g.logger.Warn("cannot store the commit index", "err", err)
 	}
 	if err := g.stable.close(); err != nil {

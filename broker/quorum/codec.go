@@ -7,18 +7,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-var errFrame = errors.New("quorum: malformed frame")
+var errMalformedFrame = errors.New("quorum: malformed frame")
 
 // decoder parses a frame body. After the first error it returns zero values, and end reports the error.
 type decoder struct {
-	b   []byte
-	bad bool
+	b      []byte
+	failed bool
 }
 
 func (d *decoder) uint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
-		d.b, d.bad = nil, true
+		d.b, d.failed = nil, true
 		return 0
 	}
 	d.b = d.b[n:]
@@ -29,7 +29,7 @@ func (d *decoder) uint() uint64 {
 func (d *decoder) bytes() []byte {
 	n := d.uint()
 	if n > uint64(len(d.b)) {
-		d.b, d.bad = nil, true
+		d.b, d.failed = nil, true
 		return nil
 	}
 	p := d.b[:n:n]
@@ -38,8 +38,8 @@ func (d *decoder) bytes() []byte {
 }
 
 func (d *decoder) end() error {
-	if d.bad || len(d.b) != 0 {
-		return errFrame
+	if d.failed || len(d.b) != 0 {
+		return errMalformedFrame
 	}
 	return nil
 }
@@ -76,11 +76,11 @@ func flagIf(on bool, value uint64) uint64 {
 
 // appendRequestHeader encodes the header of an AppendEntries request: term, previous index, previous term, commit index
 // and entry count. Each entry follows as its index, term, type and length (see appendEntryHeader), and then its data.
-func appendHead(b []byte, a *raft.AppendEntriesRequest) []byte {
+func appendRequestHeader(b []byte, a *raft.AppendEntriesRequest) []byte {
 	return appendUints(b, a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex, uint64(len(a.Entries)))
 }
 
-func appendEntryHead(b []byte, l *raft.Log, size int) []byte {
+func appendEntryHeader(b []byte, l *raft.Log, size int) []byte {
 	return appendUints(b, l.Index, l.Term, uint64(l.Type), uint64(size))
 }
 
@@ -91,12 +91,12 @@ const maxEntries = 4096
 func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) {
 	d := decoder{b: body}
 	a := &raft.AppendEntriesRequest{
-		RPCHeader: header(from),
+		RPCHeader: rpcHeader(from),
 		Term:      d.uint(), PrevLogEntry: d.uint(), PrevLogTerm: d.uint(), LeaderCommitIndex: d.uint(),
 	}
 	n := d.uint()
 	if n > maxEntries {
-		return nil, errFrame
+		return nil, errMalformedFrame
 	}
 	entries := make([]raft.Log, n)
 	a.Entries = make([]*raft.Log, n)
@@ -104,7 +104,7 @@ func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) 
 		entries[i] = raft.Log{Index: d.uint(), Term: d.uint(), Type: raft.LogType(d.uint()), Data: d.bytes()}
 		a.Entries[i] = &entries[i]
 		if i > 0 && entries[i].Index != entries[i-1].Index+1 || !validEntry(&entries[i]) {
-			return nil, errFrame
+			return nil, errMalformedFrame
 		}
 	}
 	return a, d.end()
@@ -116,7 +116,7 @@ func encodeAppendResponse(r *raft.AppendEntriesResponse) []byte {
 
 func decodeAppendResponse(body []byte, from []byte, into *raft.AppendEntriesResponse) error {
 	d := decoder{b: body}
-	into.RPCHeader = header(from)
+	into.RPCHeader = rpcHeader(from)
 	into.Term, into.LastLog = d.uint(), d.uint()
 	flags := d.uint()
 	into.Success, into.NoRetryBackoff = flags&flagSuccess != 0, flags&flagNoBackoff != 0
@@ -130,7 +130,7 @@ func encodeVote(term, lastIndex, lastTerm uint64, transfer bool) []byte {
 func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 	d := decoder{b: body}
 	v := &raft.RequestVoteRequest{
-		RPCHeader: header(from),
+		RPCHeader: rpcHeader(from),
 		Term:      d.uint(), LastLogIndex: d.uint(), LastLogTerm: d.uint(),
 	}
 	v.LeadershipTransfer = d.uint()&flagTransfer != 0
@@ -158,14 +158,14 @@ func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
 func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []byte, error) {
 	d := decoder{b: body}
 	i := &raft.InstallSnapshotRequest{
-		RPCHeader:       header(from),
+		RPCHeader:       rpcHeader(from),
 		SnapshotVersion: raft.SnapshotVersion(d.uint()),
 		Term:            d.uint(), LastLogIndex: d.uint(), LastLogTerm: d.uint(), ConfigurationIndex: d.uint(), Size: int64(d.uint()),
 	}
 	i.Configuration = d.bytes()
 	manifest := d.b
-	if d.bad || int64(len(manifest)) != i.Size || !validConfiguration(i.Configuration) {
-		return nil, nil, errFrame
+	if d.failed || int64(len(manifest)) != i.Size || !validConfiguration(i.Configuration) {
+		return nil, nil, errMalformedFrame
 	}
 	return i, manifest, nil
 }
@@ -191,8 +191,8 @@ func validConfiguration(b []byte) (ok bool) {
 	return len(raft.DecodeConfiguration(b).Servers) > 0
 }
 
-// header returns the RPC header of a message from a server. The sender is known from the connection, and a
+// rpcHeader returns the RPC header of a message from a server. The sender is known from the connection, and a
 // server's address equals its id.
-func header(from []byte) raft.RPCHeader {
+func rpcHeader(from []byte) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: from, Addr: from}
 }

@@ -19,16 +19,16 @@ func testConfiguration() raft.Configuration {
 }
 
 func encodeRequest(a *raft.AppendEntriesRequest) []byte {
-	b := appendHead(nil, a)
+	b := appendRequestHeader(nil, a)
 	for _, e := range a.Entries {
-		b = append(appendEntryHead(b, e, len(e.Data)), e.Data...)
+		b = append(appendEntryHeader(b, e, len(e.Data)), e.Data...)
 	}
 	return b
 }
 
 func TestCodec(t *testing.T) {
 	a := &raft.AppendEntriesRequest{
-		RPCHeader: header(leaderName), Term: 7, PrevLogEntry: 300, PrevLogTerm: 6, LeaderCommitIndex: 299,
+		RPCHeader: rpcHeader(leaderName), Term: 7, PrevLogEntry: 300, PrevLogTerm: 6, LeaderCommitIndex: 299,
 		Entries: []*raft.Log{
 			{Index: 301, Term: 7, Type: raft.LogCommand, Data: []byte("data")},
 			{Index: 302, Term: 7, Type: raft.LogNoop, Data: []byte{}},
@@ -40,7 +40,7 @@ func TestCodec(t *testing.T) {
 		t.Errorf("append: %v (-want +got):\n%s", err, diff)
 	}
 
-	said := raft.AppendEntriesResponse{RPCHeader: header(leaderName), Term: 7, LastLog: 1 << 40, Success: true, NoRetryBackoff: true}
+	said := raft.AppendEntriesResponse{RPCHeader: rpcHeader(leaderName), Term: 7, LastLog: 1 << 40, Success: true, NoRetryBackoff: true}
 	var heard raft.AppendEntriesResponse
 	if err := decodeAppendResponse(encodeAppendResponse(&said), leaderName, &heard); err != nil {
 		t.Error(err)
@@ -50,13 +50,13 @@ func TestCodec(t *testing.T) {
 	}
 
 	vote, err := decodeVote(encodeVote(8, 303, 7, true), leaderName)
-	want := &raft.RequestVoteRequest{RPCHeader: header(leaderName), Term: 8, LastLogIndex: 303, LastLogTerm: 7, LeadershipTransfer: true}
+	want := &raft.RequestVoteRequest{RPCHeader: rpcHeader(leaderName), Term: 8, LastLogIndex: 303, LastLogTerm: 7, LeadershipTransfer: true}
 	if diff := cmp.Diff(want, vote); diff != "" || err != nil {
 		t.Errorf("vote: %v (-want +got):\n%s", err, diff)
 	}
 
 	i := &raft.InstallSnapshotRequest{
-		RPCHeader: header(leaderName), SnapshotVersion: 1, Term: 8, LastLogIndex: 303, LastLogTerm: 7,
+		RPCHeader: rpcHeader(leaderName), SnapshotVersion: 1, Term: 8, LastLogIndex: 303, LastLogTerm: 7,
 		Configuration: raft.EncodeConfiguration(testConfiguration()), ConfigurationIndex: 303, Size: 8,
 	}
 	install, manifest, err := decodeInstall(append(encodeInstall(i), "manifest"...), leaderName)

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	commitName  = "commit"
-	commitMagic = "FLXQCM01"
+	commitFileName = "commit"
+	commitMagic    = "FLXQCM01"
 	// These intervals limit how far the file lags after a process crash and a power failure.
 	// The write delays the apply path, so it must be rare.
-	commitWriteEvery = 100 * time.Millisecond
-	commitSyncEvery  = 5 * time.Second
+	commitWriteInterval = 100 * time.Millisecond
+	commitSyncInterval  = 5 * time.Second
 )
 
 // commitFile persists a lower bound of the commit index, which raft forgets at a restart. It
@@ -41,12 +41,12 @@ type commitFile struct {
 }
 
 func encodeCommit(index, term uint64) []byte {
-	return seal(commitName, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(commitMagic), index), term))
+	return addChecksum(commitFileName, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(commitMagic), index), term))
 }
 
 // decodeCommit returns zeros for a torn file or an unknown version.
 func decodeCommit(b []byte) (index, term uint64) {
-	v, ok := unseal(commitName, b)
+	v, ok := stripChecksum(commitFileName, b)
 	if !ok || len(v) != len(commitMagic)+16 || string(v[:len(commitMagic)]) != commitMagic {
 		return 0, 0
 	}
@@ -58,7 +58,7 @@ func openCommitFile(g *Group) *commitFile {
 	c := &commitFile{g: g}
 	b, _ := vfs.ReadFile(g.n.cfg.FS, c.path()) // an unreadable file is treated as missing
 	index, term := decodeCommit(b)
-	if m, ok := g.log.at(index); ok && m.term == term {
+	if m, ok := g.log.metaAt(index); ok && m.term == term {
 		c.term = term
 		c.index.Store(index)
 		c.written.Store(index)
@@ -66,7 +66,7 @@ func openCommitFile(g *Group) *commitFile {
 	return c
 }
 
-func (c *commitFile) path() string { return filepath.Join(c.g.n.groupDir(c.g.id), commitName) }
+func (c *commitFile) path() string { return filepath.Join(c.g.n.groupDir(c.g.id), commitFileName) }
 
 // advance records that a stored entry is committed. The first commit of each term is synced
 // before advance returns: it binds this replica to the leader's history.
@@ -77,7 +77,7 @@ func (c *commitFile) advance(index, term uint64) {
 		c.term = term
 	}
 	first := term == c.term && term > c.syncedTerm.Load()
-	due := time.Since(c.lastWrite) >= commitWriteEvery
+	due := time.Since(c.lastWrite) >= commitWriteInterval
 	c.mu.Unlock()
 	switch {
 	case first:
@@ -132,14 +132,14 @@ func (c *commitFile) write() (vfs.File, uint64, error) {
 // flushSoon starts a background flush if the file is behind the commit index. The node's ticker calls it.
 func (c *commitFile) flushSoon(now time.Time) {
 	index := c.index.Load()
-	durable := index != c.synced.Load() && now.Sub(c.lastSync) >= commitSyncEvery
+	durable := index != c.synced.Load() && now.Sub(c.lastSync) >= commitSyncInterval
 	if !durable && index == c.written.Load() || !c.flushing.CompareAndSwap(false, true) {
 		return
 	}
 	if durable {
 		c.lastSync = now
 	}
-	c.g.run(func() {
+	c.g.spawn(func() {
 		defer c.flushing.Store(false)
 		if err := c.flush(durable); err != nil {
 			c.g.logger.Debug("cannot store the commit index", "err", err)

@@ -6,18 +6,18 @@ import (
 )
 
 // holdDuration is how long a snapshot install prevents compaction after it last reported progress.
-const holdTime = 30 * time.Second
+const holdDuration = 30 * time.Second
 
-// hold retains the entries from an index onwards for a follower that is installing a snapshot.
-type hold struct {
+// compactionHold retains the entries from an index onwards for a follower that is installing a snapshot.
+type compactionHold struct {
 	index uint64
 	until time.Time
 }
 
-func (s *logStore) hold(follower string, index uint64) {
+func (s *logStore) holdEntries(follower string, index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.holds[follower] = hold{index: index, until: time.Now().Add(holdTime)}
+	s.holds[follower] = compactionHold{index: index, until: time.Now().Add(holdDuration)}
 }
 
 // releaseHold makes a hold expire after a short delay, because the follower has yet to receive the entries.
@@ -25,7 +25,7 @@ func (s *logStore) releaseHold(follower string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h, ok := s.holds[follower]; ok {
-		h.until = time.Now().Add(holdTime / 3)
+		h.until = time.Now().Add(holdDuration / 3)
 		s.holds[follower] = h
 	}
 }
@@ -75,7 +75,7 @@ func (s *logStore) removeAll() error {
 // invalidate hides every entry from raft without writing to the disk. The caller holds s.mu.
 func (s *logStore) invalidate() {
 	s.markDeletedLocked(0)
-	s.dropTo(s.baseIndex)
+	s.dropMetasThrough(s.baseIndex)
 	s.obsolete = true
 }
 
@@ -85,8 +85,8 @@ func (s *logStore) purge() error {
 	if !s.isObsolete() {
 		return nil
 	}
-	s.purging.Lock()
-	defer s.purging.Unlock()
+	s.purgeMu.Lock()
+	defer s.purgeMu.Unlock()
 	if !s.isObsolete() { // a concurrent call has finished, and the store may have new entries
 		return nil
 	}
@@ -120,10 +120,10 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	if time.Since(s.pressureAt) < pressureDuration {
 		clear(s.holds)
 	} else {
-		high = min(high, s.trailing(trailingBytes))
+		high = min(high, s.maxRemovableIndex(trailingBytes))
 	}
 	now := time.Now()
-	maps.DeleteFunc(s.holds, func(_ string, h hold) bool { return now.After(h.until) })
+	maps.DeleteFunc(s.holds, func(_ string, h compactionHold) bool { return now.After(h.until) })
 	heldBack := false
 	for _, h := range s.holds {
 		if h.index-1 < high { // also retain the snapshot's last entry, whose term raft looks up
@@ -132,7 +132,7 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	}
 	noop := high < s.first
 	if noop {
-		s.heldBack = heldBack
+		s.limitedByHold = heldBack
 	}
 	s.mu.Unlock()
 	if noop {
@@ -143,8 +143,8 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.dropTo(high)
-	s.heldBack = heldBack
+	s.dropMetasThrough(high)
+	s.limitedByHold = heldBack
 	return nil
 }
 
@@ -156,7 +156,7 @@ func (s *logStore) compactionOverdue(now time.Time) bool {
 	if s.obsolete {
 		return true
 	}
-	if !s.heldBack {
+	if !s.limitedByHold {
 		return false
 	}
 	for _, h := range s.holds {
@@ -167,8 +167,8 @@ func (s *logStore) compactionOverdue(now time.Time) bool {
 	return true
 }
 
-// trailing returns the highest index that can be removed while retaining n bytes of entries.
-func (s *logStore) trailing(n int64) uint64 {
+// maxRemovableIndex returns the highest index that can be removed while retaining n bytes of entries.
+func (s *logStore) maxRemovableIndex(n int64) uint64 {
 	i := len(s.metas)
 	for i > 0 && n > 0 {
 		i--
@@ -180,8 +180,8 @@ func (s *logStore) trailing(n int64) uint64 {
 // entryOverhead is the size accounted for each entry in addition to its data.
 const entryOverhead = 64
 
-// dropTo discards the metadata of the entries up to index. The caller must hold s.mu.
-func (s *logStore) dropTo(index uint64) {
+// dropMetasThrough discards the metadata of the entries up to index. The caller must hold s.mu.
+func (s *logStore) dropMetasThrough(index uint64) {
 	if index < s.first || len(s.metas) == 0 {
 		return
 	}
@@ -189,24 +189,24 @@ func (s *logStore) dropTo(index uint64) {
 	for i, m := range s.metas[:n] {
 		s.bytes -= int64(m.size)
 		if s.first+uint64(i) > s.baseIndex {
-			s.sinceBase -= int64(m.size)
+			s.bytesSinceSnapshot -= int64(m.size)
 		}
 		if m.term == 0 {
-			s.deleted--
+			s.deletedCount--
 		}
 	}
 	s.metas = append([]entryMeta(nil), s.metas[n:]...)
 	s.first += n
 }
 
-// snapshotAt records a new snapshot, and invalidates the entries if they do not continue it.
-func (s *logStore) snapshotAt(index, term uint64) {
+// recordSnapshot records a new snapshot, and invalidates the entries if they do not continue it.
+func (s *logStore) recordSnapshot(index, term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.baseIndex, s.baseTerm = index, term
-	s.sinceBase = 0
+	s.bytesSinceSnapshot = 0
 	for i := max(index+1, s.first); len(s.metas) > 0 && i <= s.last(); i++ {
-		s.sinceBase += int64(s.metas[i-s.first].size)
+		s.bytesSinceSnapshot += int64(s.metas[i-s.first].size)
 	}
 	if !s.continuesSnapshot() {
 		s.invalidate()
@@ -227,5 +227,5 @@ func (s *logStore) sinceSnapshot() (entries uint64, bytes int64) {
 	if last := s.last(); last > s.baseIndex {
 		entries = last - s.baseIndex
 	}
-	return entries, s.sinceBase
+	return entries, s.bytesSinceSnapshot
 }

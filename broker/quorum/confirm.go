@@ -31,7 +31,7 @@ func (g *Group) ConfirmLeader(ctx context.Context, term uint64) error {
 	if c.next == nil {
 		c.next = &confirmation{done: make(chan struct{})}
 	}
-	c.running = c.running || g.run(g.confirmRounds)
+	c.running = c.running || g.spawn(g.confirmRounds)
 	round := c.next
 	c.mu.Unlock()
 	select {
@@ -105,12 +105,12 @@ func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- b
 	if err != nil || l.termRequests.Load() >= maxTermRequests {
 		return false
 	}
-	return g.n.run(func() {
+	return g.n.spawn(func() {
 		l.termRequests.Add(1)
 		defer l.termRequests.Add(-1)
 		f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHeartbeats, 0, appendUints(nil, uint64(g.id), term))
 		d := decoder{b: f.body}
 		_, _, current, _, flags := d.uint(), d.uint(), d.uint(), d.uint(), d.uint()
-		votes <- err == nil && !d.bad && current == term && flags&flagSuccess != 0
+		votes <- err == nil && !d.failed && current == term && flags&flagSuccess != 0
 	})
 }

@@ -28,7 +28,7 @@ func TestDeposedLeaderSendsNoRequestOfItsOldTerm(t *testing.T) {
 		defer p.Close()
 		request := func() *raft.AppendEntriesRequest {
 			return &raft.AppendEntriesRequest{
-				RPCHeader: header(g.trans.self), Term: state.Term,
+				RPCHeader: rpcHeader(g.trans.self), Term: state.Term,
 				PrevLogEntry: state.Last, PrevLogTerm: state.Term, LeaderCommitIndex: state.Last,
 			}
 		}

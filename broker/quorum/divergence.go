@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	divergenceName    = "diverged.json"
-	divergenceVersion = 1
+	divergenceFileName = "diverged.json"
+	divergenceVersion  = 1
 )
 
 var errOtherLeader = errors.New("quorum: the replica follows a leader with a different history")
@@ -43,7 +43,7 @@ type divergenceRecord struct {
 }
 
 func readDivergence(fsys vfs.FS, dir string) (r divergenceRecord, err error) {
-	path := filepath.Join(dir, divergenceName)
+	path := filepath.Join(dir, divergenceFileName)
 	b, err := vfs.ReadFile(fsys, path)
 	if err != nil {
 		return r, err
@@ -62,7 +62,7 @@ func (r *divergenceRecord) write(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, divergenceName), b, 0o600)
+	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, divergenceFileName), b, 0o600)
 }
 
 // recordDivergence stores the decision to quarantine this replica.
@@ -82,11 +82,11 @@ func (g *Group) onDiverged(from Server, body []byte) error {
 	session, commit := d.uint(), d.uint()
 	theirs, err := lineage.Decode(d.b)
 	if err != nil {
-		return errFrame
+		return errMalformedFrame
 	}
 	ours := g.history()
 	ours.Commit = min(ours.Commit, commit) // the confirmation does not cover later commits
-	if g.diverged.Load() || session != g.session || ours.Accepts(theirs) {
+	if g.diverged.Load() || session != g.sessionID || ours.Accepts(theirs) {
 		return nil
 	}
 	// A rollback across membership changes can leave two majorities. Neither may erase the other.

@@ -53,7 +53,7 @@ func recordVolumes(t *testing.T, elections int, compact bool) (v volumes) {
 		c.compact(c.hosts...)
 	}
 	for _, h := range c.hosts {
-		testkit.Eventually(t, "the commit file", func() bool { return h.group.commits.written.Load() == h.group.commits.index.Load() })
+		testkit.Eventually(t, "the commit file", func() bool { return h.group.commitFile.written.Load() == h.group.commitFile.index.Load() })
 	}
 	v.latest = c.images()
 	for _, h := range c.hosts {
@@ -179,7 +179,7 @@ func TestRestoredReplicaDefersToNewerReplica(t *testing.T) {
 		if !defers(a) || defers(newer) {
 			t.Error("only the restored replica must defer")
 		}
-		a.group.opened = time.Time{}
+		a.group.openedAt = time.Time{}
 		if defers(a) {
 			t.Error("the deferral does not expire")
 		}
@@ -347,7 +347,7 @@ func TestPeriodicCheckFindsDivergence(t *testing.T) {
 		h.group.snaps.mu.Lock()
 		h.group.snaps.terms[len(h.group.snaps.terms)-1].ID += 2
 		h.group.snaps.mu.Unlock()
-		c.leader().group.recheck()
+		c.leader().group.recheckFollowers()
 		testkit.Eventually(t, "divergence", func() bool { return h.group.State().Diverged })
 	})
 }
@@ -397,12 +397,12 @@ func TestHistoryFormatsVersion1(t *testing.T) {
 
 func FuzzHistoryFields(f *testing.F) {
 	f.Add(encodeCommit(7, 3))
-	f.Add([]byte("1 0 a b" + offerHistory(77)))
+	f.Add([]byte("1 0 a b" + formatHistoryOffer(77)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if index, term := decodeCommit(b); index != 0 && !slices.Equal(encodeCommit(index, term), b) {
 			t.Errorf("commit %d, term %d encodes differently", index, term)
 		}
-		if process := offeredHistory(string(b)); offeredHistory(offerHistory(process)) != process {
+		if process := parseHistoryOffer(string(b)); parseHistoryOffer(formatHistoryOffer(process)) != process {
 			t.Errorf("process %d encodes differently", process)
 		}
 	})

@@ -7,9 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// deferElections is the number of election timeouts after Open during which a replica leaves
+// electionDeferralTimeouts is the number of election timeouts after Open during which a replica leaves
 // the election to a voter with more committed entries.
-const deferElections = 10
+const electionDeferralTimeouts = 10
 
 // defersElection reports whether a newly opened replica should withhold a pre-vote request,
 // because another voter rejects its history or is running but has not opened the group yet.
@@ -17,13 +17,13 @@ const deferElections = 10
 // Safety does not depend on this.
 func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 	g, election := t.g, t.g.n.cfg.Timings.Election
-	if time.Since(g.opened) > deferElections*election || g.raft.CommitIndex() > 0 {
+	if time.Since(g.openedAt) > electionDeferralTimeouts*election || g.raft.CommitIndex() > 0 {
 		return false
 	}
 	servers := g.raft.GetConfiguration().Configuration().Servers
 	objections, sent := make(chan bool, len(servers)), 0
 	for _, s := range servers {
-		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.run(func() {
+		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.spawn(func() {
 			b, err := t.sendVoteRequest(framePreVote, s.Address, request) // changes no state
 			objections <- err == nil && b.term == 0 || errors.Is(err, errGroupNotOpen)
 		}) {

@@ -18,8 +18,8 @@ import (
 // position identifies a log by its last entry.
 type position struct{ term, index uint64 }
 
-// bootstrapped is the position of a log that has only its first configuration.
-var bootstrapped = position{term: 1, index: 1}
+// bootstrapPosition is the position of a log that has only its first configuration.
+var bootstrapPosition = position{term: 1, index: 1}
 
 // reached reports whether a log is at least as up to date as another, in Raft's order.
 func (p position) reached(other position) bool {
@@ -80,7 +80,7 @@ func (g *Group) learnFloor(floor position) error {
 func (s *logStore) position() position {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if last := s.last() - uint64(s.deleted); len(s.metas) > s.deleted && last > s.baseIndex {
+	if last := s.last() - uint64(s.deletedCount); len(s.metas) > s.deletedCount && last > s.baseIndex {
 		return position{term: s.metas[last-s.first].term, index: last}
 	}
 	return position{term: s.baseTerm, index: s.baseIndex}

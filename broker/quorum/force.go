@@ -52,7 +52,7 @@ func (g *Group) forceSoleVoter() error {
 
 func (g *Group) forgetDivergence() error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
-	return errors.Join(fsys.Remove(filepath.Join(dir, divergenceName)), fsys.SyncDir(dir))
+	return errors.Join(fsys.Remove(filepath.Join(dir, divergenceFileName)), fsys.SyncDir(dir))
 }
 
 // Recoverable returns the groups that have a history to continue with GroupConfig.ForceSoleVoter.
@@ -85,7 +85,7 @@ func Snapshots(fsys vfs.FS, dir string) (map[uint32][]byte, error) {
 	}
 	snapshots := make(map[uint32][]byte)
 	for _, id := range ids {
-		newest, data, path, err := readSnaps(keepFiles{fsys}, n.groupDir(id))
+		newest, data, path, err := readSnaps(noRemoveFS{fsys}, n.groupDir(id))
 		if err != nil {
 			return nil, fmt.Errorf("quorum: group %d: %s: %w", id, path, err)
 		}
@@ -123,9 +123,9 @@ func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
 }
 
 // noRemoveFS is a file system whose Remove does nothing.
-type keepFiles struct{ vfs.FS }
+type noRemoveFS struct{ vfs.FS }
 
-func (keepFiles) Remove(string) error { return nil }
+func (noRemoveFS) Remove(string) error { return nil }
 
 // storedGroups returns the groups that have a directory, except those that Open would empty.
 func (n *Node) storedGroups() (ids []uint32, _ error) {

@@ -13,11 +13,11 @@ import (
 // fsm adapts a Machine to raft.FSM. raft calls its methods from one goroutine, but persists snapshots on
 // another.
 type fsm struct {
-	g         *Group
-	machine   Machine
-	applied   atomic.Uint64
-	from      atomic.Pointer[Server] // sender of the snapshot being installed
-	restoring atomic.Bool            // Machine.Restore is running
+	g              *Group
+	machine        Machine
+	applied        atomic.Uint64
+	snapshotSender atomic.Pointer[Server] // sender of the snapshot being installed
+	restoring      atomic.Bool            // Machine.Restore is running
 }
 
 var (
@@ -31,12 +31,12 @@ func (f *fsm) Apply(l *raft.Log) any {
 	if l.Index <= f.applied.Load() {
 		return errDropped
 	}
-	data, ok := f.data(l)
+	data, ok := f.entryData(l)
 	if !ok {
 		return errDropped
 	}
-	stop := f.g.watchdog.begin(watchMachine)
-	f.g.commits.advance(l.Index, l.Term)
+	stop := f.g.watchdog.begin(componentMachine)
+	f.g.commitFile.advance(l.Index, l.Term)
 	result := f.machine.Apply(l.Index, l.Term, data)
 	stop(nil)
 	if m, ok := f.machine.(StateReporter); ok {
@@ -49,9 +49,9 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 var errDropped = errors.New("quorum: entry dropped")
 
-// data returns an entry's data. It retries read errors until the group closes, because a committed entry
+// entryData returns an entry's data. It retries read errors until the group closes, because a committed entry
 // cannot be skipped.
-func (f *fsm) data(l *raft.Log) ([]byte, bool) {
+func (f *fsm) entryData(l *raft.Log) ([]byte, bool) {
 	for {
 		select {
 		case <-f.g.closing:
@@ -65,11 +65,11 @@ func (f *fsm) data(l *raft.Log) ([]byte, bool) {
 		if err == nil {
 			return data, true
 		}
-		f.g.watchdog.begin(watchLog)(err)
+		f.g.watchdog.begin(componentLog)(err)
 		select {
 		case <-f.g.closing:
 			return nil, false
-		case <-time.After(retryAfter):
+		case <-time.After(retryDelay):
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 func (f *fsm) Restore(manifest io.ReadCloser) error {
 	defer func() { _ = manifest.Close() }() // an in-memory reader
 	index, data := f.g.snaps.incomingManifest()
-	from := f.from.Load()
+	from := f.snapshotSender.Load()
 	if index == 0 || from == nil {
 		return errors.New("quorum: no snapshot is being installed")
 	}

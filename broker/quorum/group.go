@@ -18,21 +18,21 @@ type Group struct {
 	cfg    GroupConfig
 	logger *slog.Logger
 
-	raft      *raft.Raft
-	log       *logStore
-	stable    *stableStore
-	snaps     *snapStore
-	fsm       *fsm
-	trans     *transport
-	inbox     *inbox
-	watchdog  *watchdog
-	proposals *proposals
-	leader    *leadership
-	announcer *announcer
-	commits   *commitFile
+	raft       *raft.Raft
+	log        *logStore
+	stable     *stableStore
+	snaps      *snapStore
+	fsm        *fsm
+	trans      *transport
+	inbox      *inbox
+	watchdog   *watchdog
+	proposals  *proposals
+	leader     *leadership
+	announcer  *announcer
+	commitFile *commitFile
 
-	session     uint64 // random for each Open; tags the terms that this server leads
-	opened      time.Time
+	sessionID   uint64 // random for each Open; tags the terms that this server leads
+	openedAt    time.Time
 	admission   admission
 	diverged    atomic.Bool              // the replica awaits quarantine
 	quarantined bool                     // the replica has been emptied after a divergence
@@ -40,7 +40,7 @@ type Group struct {
 
 	internalApplied atomic.Uint64 // highest internal raft entry that appliedIndex has counted as applied
 	snapshotSem     chan struct{} // semaphore held during a snapshot or compaction
-	lastSnapshot    time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
+	lastSnapshotAt  time.Time     // start of the last automatic snapshot or compaction; used only by the ticker
 	election        electionTrigger
 
 	confirmations confirmations
@@ -51,7 +51,7 @@ type Group struct {
 	closing       chan struct{} // closed once Close has tried to transfer the leadership
 	raftStopped   chan struct{} // closed when raft has shut down
 	closed        chan struct{} // closed when the shutdown is complete
-	once          sync.Once
+	closeOnce     sync.Once
 	running       sync.WaitGroup
 	runMu         sync.Mutex // orders calls to run before running.Wait
 }
@@ -93,7 +93,7 @@ func (g *Group) ID() uint32 { return g.id }
 func (g *Group) State() State {
 	commit := g.raft.CommitIndex()
 	s, leads := g.leadership()
-	s.Applied, s.Commit, s.Last = g.applied(commit), commit, g.raft.LastIndex()
+	s.Applied, s.Commit, s.Last = g.appliedIndex(commit), commit, g.raft.LastIndex()
 	s.Voter, s.Restoring = g.isVoter(), g.fsm.restoring.Load()
 	s.Diverged, s.Rebuilding = g.diverged.Load(), g.quarantined && !g.mayCampaign()
 	s.Unverified = s.Diverged || !leads && !s.LeaderKnown && (commit == 0 || g.admission.rejected.Load())
@@ -174,8 +174,8 @@ type barrier struct{ raft.Future }
 func (barrier) Index() uint64 { return 0 }
 func (barrier) Response() any { return nil }
 
-// run starts a goroutine that Close waits for. It returns false when the group has closed.
-func (g *Group) run(f func()) bool {
+// spawn starts a goroutine that Close waits for. It returns false when the group has closed.
+func (g *Group) spawn(f func()) bool {
 	g.runMu.Lock()
 	defer g.runMu.Unlock()
 	select {
@@ -197,8 +197,8 @@ func (g *Group) observeProposal(took time.Duration, err error) {
 
 // beginInstall records the sender of the snapshot that is about to be installed. endInstall must follow.
 func (g *Group) beginInstall(i *install) {
-	g.fsm.from.Store(&i.from)
-	g.snaps.sender.Store(g.admission.followed)
+	g.fsm.snapshotSender.Store(&i.from)
+	g.snaps.senderHistory.Store(g.admission.followedHistory)
 	g.logger.Info("installing a snapshot", "from", i.from.String(), "index", i.index)
 }
 

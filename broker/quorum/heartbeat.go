@@ -17,7 +17,7 @@ type heartbeat struct {
 }
 
 func (h *heartbeat) rpc() raft.RPC {
-	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header(h.conn.name), Term: h.term}}
+	return raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(h.conn.name), Term: h.term}}
 }
 
 // handleHeartbeats responds to a frame of heartbeats. It only reads raft's state, so a group with a slow disk
@@ -29,7 +29,7 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 	now := time.Now()
 	for count := 0; len(d.b) > 0; count++ {
 		id, term := d.uint(), d.uint()
-		if d.bad || id > maxGroup || count > maxHeartbeats {
+		if d.failed || id > maxGroupID || count > maxHeartbeats {
 			c.close()
 			return
 		}
@@ -38,7 +38,7 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 			body = appendUints(body, id, term, 0, 0, flagAbsent)
 			continue
 		}
-		if !g.admitted(c, term) {
+		if !g.isLeaderAdmitted(c, term) {
 			body = appendUints(body, id, term, 0, 0, flagUnverified|flagRetry)
 			continue
 		}

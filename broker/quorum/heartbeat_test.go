@@ -31,7 +31,7 @@ func newManualCluster(t *testing.T) (c *cluster, leader, follower *host) {
 	})
 	leader, follower = c.hosts[0], c.hosts[1]
 	leader.group.trans.incoming <- raft.RPC{
-		Command: &raft.TimeoutNowRequest{RPCHeader: header(follower.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
+		Command: &raft.TimeoutNowRequest{RPCHeader: rpcHeader(follower.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
 	}
 	c.put("first", leader)
 	c.settled()
@@ -66,7 +66,7 @@ func blockMainLoop(t *testing.T, leader, h *host) (release func()) {
 	_, release = h.disk.Hold(faultfs.OpDatasync, inWAL)
 	t.Cleanup(release)
 	leader.group.Propose([]byte("blocked"))
-	testkit.Eventually(t, "the write to start", func() bool { return h.group.watchdog.since[watchLog].Load() != 0 })
+	testkit.Eventually(t, "the write to start", func() bool { return h.group.watchdog.since[componentLog].Load() != 0 })
 	return release
 }
 
@@ -85,7 +85,7 @@ func TestDeposedLeaderAppendsNothingInNewTerm(t *testing.T) {
 		if err := r.Apply([]byte("late"), 0).Error(); !errors.Is(err, raft.ErrNotLeader) {
 			t.Errorf("proposal returned %v, want ErrNotLeader", err)
 		}
-		if entry, ok := old.group.log.at(last + 1); ok {
+		if entry, ok := old.group.log.metaAt(last + 1); ok {
 			t.Errorf("the leader of term %d appended an entry in term %d", term, entry.term)
 		}
 	})
@@ -135,7 +135,7 @@ func TestMainLoopWaitsForHeartbeatFastPath(t *testing.T) {
 			release()
 			select {
 			case trans.incoming <- raft.RPC{
-				Command: &raft.TimeoutNowRequest{RPCHeader: header(leader.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
+				Command: &raft.TimeoutNowRequest{RPCHeader: rpcHeader(leader.group.trans.self)}, RespChan: make(chan raft.RPCResponse, 1),
 			}:
 				t.Error("the main loop started an election during the fast path")
 			case <-time.After(500 * time.Millisecond):

@@ -20,7 +20,7 @@ type heartbeatBatcher struct {
 // heartbeatState is one group's heartbeat state for one follower.
 type heartbeatState struct {
 	term        uint64
-	leader      leader
+	leader      leaderChecker
 	requestedAt time.Time // when raft last requested a heartbeat
 	sentAt      time.Time // send time of the frame that produced resp; zero if there is no valid response
 	resp        heartbeatResponse
@@ -28,7 +28,7 @@ type heartbeatState struct {
 }
 
 // leaderChecker reports whether this server leads a group in a term and is not muted.
-type leader interface{ leads(term uint64) bool }
+type leaderChecker interface{ leads(term uint64) bool }
 
 type heartbeatResponse struct {
 	term, last uint64
@@ -48,7 +48,7 @@ func (t Timings) heartbeatRPCTimeout() time.Duration { return 2 * t.Heartbeat }
 
 // send waits for the next frame. It then returns the follower's cached response if that is fresh, and
 // otherwise waits for the response to that frame.
-func (b *heartbeatBatcher) send(group uint32, term uint64, owner leader, closing <-chan struct{}) heartbeatResponse {
+func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, closing <-chan struct{}) heartbeatResponse {
 	timings := b.link.node.cfg.Timings
 	now := time.Now()
 	b.mu.Lock()
@@ -66,7 +66,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leader, closing
 	}
 	next := h.ready
 	if !b.running {
-		b.running = b.link.node.run(b.loop)
+		b.running = b.link.node.spawn(b.loop)
 	}
 	running := b.running
 	b.mu.Unlock()
@@ -98,7 +98,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leader, closing
 // loop sends a frame on each tick while raft requests heartbeats, and otherwise sleeps.
 func (b *heartbeatBatcher) loop() {
 	for {
-		if !b.link.node.untilTick() {
+		if !b.link.node.waitForTick() {
 			return
 		}
 		if b.flush(time.Now()) {
@@ -112,11 +112,11 @@ func (b *heartbeatBatcher) loop() {
 	}
 }
 
-// untilTick waits for the node's next tick. All periodic work shares these ticks, so that an idle process
+// waitForTick waits for the node's next tick. All periodic work shares these ticks, so that an idle process
 // sleeps between them. It returns false when the node closes.
-func (n *Node) untilTick() bool {
+func (n *Node) waitForTick() bool {
 	interval := n.cfg.Timings.tickInterval()
-	timer := time.NewTimer(interval - time.Since(n.began)%interval)
+	timer := time.NewTimer(interval - time.Since(n.startedAt)%interval)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -173,8 +173,8 @@ func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error
 		group, term := d.uint(), d.uint()
 		a := heartbeatResponse{term: d.uint(), last: d.uint(), flags: d.uint()}
 		switch {
-		case d.bad:
-			err = errFrame
+		case d.failed:
+			err = errMalformedFrame
 			continue
 		case a.flags&flagAbsent != 0:
 			a.err = errGroupNotOpen

@@ -33,7 +33,7 @@ func (g *Group) tagTerm(first *raft.Log) error {
 	if !g.mayCampaign() { // a sole voter elects itself without a request
 		return errRebuilding
 	}
-	first.Data = binary.BigEndian.AppendUint64(nil, g.session)
+	first.Data = binary.BigEndian.AppendUint64(nil, g.sessionID)
 	return nil
 }
 
@@ -50,7 +50,7 @@ func (g *Group) History() []byte { return g.history().Append(nil) }
 
 // history summarizes the snapshot and the log from memory.
 func (g *Group) history() lineage.History {
-	return g.historyAt(max(g.commits.index.Load(), g.raft.CommitIndex()))
+	return g.historyAt(max(g.commitFile.index.Load(), g.raft.CommitIndex()))
 }
 
 // historyAt returns the history with the given commit index. The caller reads that index first, so that the entries up
@@ -65,7 +65,7 @@ func (g *Group) historyAt(commit uint64) lineage.History {
 func (g *Group) leaderHistory(term uint64) lineage.History {
 	h := g.history()
 	if t, _ := h.At(h.Last); t.Number < term { // heartbeats start before the first entry is stored
-		h.Terms = append(h.Terms, lineage.Term{Number: term, Start: h.Last + 1, ID: g.session})
+		h.Terms = append(h.Terms, lineage.Term{Number: term, Start: h.Last + 1, ID: g.sessionID})
 	}
 	h.Last = math.MaxUint64
 	return h
@@ -80,13 +80,13 @@ func (s *snapStore) history() lineage.History {
 	if s.newest != nil {
 		h.Commit, h.Last, term = s.newest.Index, s.newest.Index, s.newest.Term
 	}
-	s.g.log.extend(&h, term)
+	s.g.log.extendHistory(&h, term)
 	h.Terms = lineage.Recent(h.Terms)
 	return h
 }
 
 // extendHistory adds the log's entries after h.Last to h. term is the term of the entry at h.Last.
-func (s *logStore) extend(h *lineage.History, term uint64) {
+func (s *logStore) extendHistory(h *lineage.History, term uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if h.Last+1 < s.first || h.Last >= s.last() {

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// recheckEvery is the interval at which a leader presents its history to every follower again.
-	recheckEvery = 30 * time.Second
-	// confirmEvery limits how often a leader commits a barrier for a follower that rejects it.
-	confirmEvery = time.Second
+	// recheckInterval is the interval at which a leader presents its history to every follower again.
+	recheckInterval = 30 * time.Second
+	// confirmInterval limits how often a leader commits a barrier for a follower that rejects it.
+	confirmInterval = time.Second
 )
 
 // withVerification runs a leader's request. If the follower requires the leader's history, it presents the
@@ -45,18 +45,18 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	}
 	accepted, confirm := flags&flagSuccess != 0, false
 	t.progress.update(raft.ServerID(l.name), term, func(f *follower) {
-		if f.session != session { // it restarted, possibly with a shorter log
-			*f = follower{term: term, session: session}
+		if f.sessionID != session { // it restarted, possibly with a shorter log
+			*f = follower{term: term, sessionID: session}
 		}
-		if confirm = !accepted && time.Since(f.confirmed) >= confirmEvery; confirm {
-			f.confirmed = time.Now()
+		if confirm = !accepted && time.Since(f.lastConfirmAt) >= confirmInterval; confirm {
+			f.lastConfirmAt = time.Now()
 		}
 	})
 	if accepted {
 		return nil
 	}
 	if confirm {
-		g.run(func() {
+		g.spawn(func() {
 			if err := t.confirmDivergence(l, term, session, commit); err != nil {
 				g.logger.Warn("a replica rejects this leader's history", "replica", l.to.String(), "err", err)
 			}
@@ -78,20 +78,20 @@ func (t *transport) confirmDivergence(l *link, term, session, commit uint64) err
 	if !t.leads(term) {
 		return ErrNotLeader
 	}
-	t.progress.update(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.session == session })
+	t.progress.update(raft.ServerID(l.name), term, func(f *follower) { f.diverged = f.diverged || f.sessionID == session })
 	_, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameDiverged, g.id, appendUints(nil, session, commit), history)
 	return err
 }
 
 // Diverged reports, on the leader, whether a member's history conflicts with the majority's.
 func (g *Group) Diverged(s Server) bool {
-	f, ok := g.trans.progress.at(raft.ServerID(s.String()), g.raft.CurrentTerm())
+	f, ok := g.trans.progress.lookup(raft.ServerID(s.String()), g.raft.CurrentTerm())
 	return ok && f.diverged
 }
 
 // recheckLoop repeats history checks, and notices quarantined replicas that a user has deleted.
 func (n *Node) recheckLoop() {
-	ticker := time.NewTicker(recheckEvery)
+	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -99,8 +99,8 @@ func (n *Node) recheckLoop() {
 		case <-n.ctx.Done():
 			return
 		}
-		for _, g := range n.list() {
-			g.recheck()
+		for _, g := range n.openGroups() {
+			g.recheckFollowers()
 		}
 		if len(n.Quarantined()) > 0 {
 			_ = n.scanQuarantine() // the previous list stays until a scan succeeds
@@ -108,18 +108,18 @@ func (n *Node) recheckLoop() {
 	}
 }
 
-// recheck presents this leader's history to its followers in the background.
-func (g *Group) recheck() {
+// recheckFollowers presents this leader's history to its followers in the background.
+func (g *Group) recheckFollowers() {
 	term := g.raft.CurrentTerm()
 	if !g.trans.leads(term) {
 		return
 	}
 	for _, s := range g.raft.GetConfiguration().Configuration().Servers {
-		if f, ok := g.trans.progress.at(s.ID, term); !ok || f.session == 0 {
+		if f, ok := g.trans.progress.lookup(s.ID, term); !ok || f.sessionID == 0 {
 			continue // the member is this server, is unreachable or runs an earlier release
 		}
 		if l, err := g.trans.link(s.Address); err == nil {
-			g.run(func() { _ = g.trans.presentHistory(l, term) }) // presentHistory handles a rejection
+			g.spawn(func() { _ = g.trans.presentHistory(l, term) }) // presentHistory handles a rejection
 		}
 	}
 }
@@ -137,7 +137,7 @@ func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
 // A group that was rolled back uses it to pass a term that is recorded elsewhere.
 func (g *Group) AdvanceTerm(ctx context.Context, term uint64) error {
 	done := make(chan raft.RPCResponse, 1)
-	rpc := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header(nil), Term: term}, RespChan: done}
+	rpc := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}, RespChan: done}
 	for incoming := g.trans.incoming; ; {
 		select {
 		case incoming <- rpc:

@@ -21,9 +21,9 @@ type inboundKey struct {
 // maxDisconnected limits the number of servers recorded as disconnected.
 const maxDisconnected = 1024
 
-// opened registers a connection and closes the previous one of the same server and kind, which the peer must
+// register registers a connection and closes the previous one of the same server and kind, which the peer must
 // have abandoned.
-func (h *inboundConns) opened(s Server, kind connKind, c *inbound) {
+func (h *inboundConns) register(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	before := h.open[inboundKey{s, kind}]
 	h.open[inboundKey{s, kind}] = c
@@ -36,7 +36,7 @@ func (h *inboundConns) opened(s Server, kind connKind, c *inbound) {
 	}
 }
 
-func (h *inboundConns) closed(s Server, kind connKind, c *inbound) {
+func (h *inboundConns) unregister(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.open[inboundKey{s, kind}] != c {

@@ -17,13 +17,13 @@ var (
 )
 
 const (
-	// inboxRequests and inboxBytes limit a group's request queue. A leader has only a few requests in flight,
+	// maxInboxRequests and maxInboxBytes limit a group's request queue. A leader has only a few requests in flight,
 	// so the queue fills only with requests that timed out.
-	inboxRequests = 16
-	inboxBytes    = 64 << 20
-	// progressEvery is the interval at which a follower reports to the leader that an install is still
+	maxInboxRequests = 16
+	maxInboxBytes    = 64 << 20
+	// progressInterval is the interval at which a follower reports to the leader that an install is still
 	// running.
-	progressEvery = time.Second
+	progressInterval = time.Second
 )
 
 // inbox passes other servers' requests to a group's raft instance one at a time, and sends the responses.
@@ -76,12 +76,12 @@ func (b *inbox) put(c *inbound, f frame) error {
 		}
 		r.install = &install{term: i.Term, index: i.LastLogIndex, from: c.from, waiters: []request{{c: c, f: frame{group: f.group, id: f.id}}}}
 	}
-	if len(b.queue) >= inboxRequests || len(b.queue) > 0 && b.bytes+len(f.body) > inboxBytes {
+	if len(b.queue) >= maxInboxRequests || len(b.queue) > 0 && b.bytes+len(f.body) > maxInboxBytes {
 		return errInboxFull
 	}
 	if r.install != nil {
 		b.install = r.install
-		b.supersede(c.from)
+		b.rejectSupersededInstalls(c.from)
 	}
 	b.queue = append(b.queue, r)
 	b.bytes += len(f.body)
@@ -96,15 +96,15 @@ func (b *inbox) signal() {
 	}
 }
 
-// supersede rejects the queued installs from a leader that has sent a newer snapshot.
-func (b *inbox) supersede(from Server) {
+// rejectSupersededInstalls rejects the queued installs from a leader that has sent a newer snapshot.
+func (b *inbox) rejectSupersededInstalls(from Server) {
 	b.queue = slices.DeleteFunc(b.queue, func(r request) bool {
 		if r.install == nil || r.install.from != from {
 			return false
 		}
 		b.bytes -= len(r.f.body)
 		for _, waiter := range r.install.waiters {
-			b.g.n.run(func() { waiter.c.respondError(waiter.f, errSuperseded) })
+			b.g.n.spawn(func() { waiter.c.respondError(waiter.f, errSuperseded) })
 		}
 		return true
 	})
@@ -177,7 +177,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		}
 		return encodeAppendResponse(response), err
 	case frameVote, framePreVote:
-		result, err := b.vote(r)
+		result, err := b.handleVote(r)
 		return result.encode(), err
 	case frameDiverged:
 		return nil, b.g.onDiverged(r.c.from, r.f.body)
@@ -185,10 +185,10 @@ func (b *inbox) handle(r request) ([]byte, error) {
 		if !b.g.mayLead() { // raft would start an election even on a server that must not lead
 			return nil, ErrNotVoter
 		}
-		_, err := b.dispatch(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header(r.c.name)}}, nil)
+		_, err := b.dispatch(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: rpcHeader(r.c.name)}}, nil)
 		return nil, err
 	default:
-		return nil, errFrame
+		return nil, errMalformedFrame
 	}
 }
 
@@ -209,20 +209,20 @@ func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendE
 
 func errOrMalformed(err error) error {
 	if err == nil {
-		err = errFrame
+		err = errMalformedFrame
 	}
 	return err
 }
 
 // dispatch passes a request to raft's main loop and waits for the response. It calls onTick, if not nil, every
-// progressEvery. Only loop's goroutine may call it.
+// progressInterval. Only loop's goroutine may call it.
 func (b *inbox) dispatch(rpc raft.RPC, onTick func()) (any, error) {
 	// The channel is unbuffered, so that the main loop cannot finish the request during deliverHeartbeatDuring.
 	responses := make(chan raft.RPCResponse)
 	rpc.RespChan = responses
 	var tick <-chan time.Time
 	if onTick != nil {
-		ticker := time.NewTicker(progressEvery)
+		ticker := time.NewTicker(progressInterval)
 		defer ticker.Stop()
 		tick = ticker.C
 	}
@@ -282,7 +282,7 @@ func (b *inbox) handleInstall(r request) {
 			err = errOrMalformed(err)
 		}
 		if err == nil && done { // the snapshot replaces the entries that could not be stored
-			b.g.watchdog.forgetFailure(watchLog)
+			b.g.watchdog.forgetFailure(componentLog)
 		}
 		b.g.endInstall(i.LastLogIndex, time.Since(began), err)
 	}

@@ -15,11 +15,11 @@ type leadership struct {
 	reported Leadership    // the last reported value; used only by loop
 }
 
-// leadershipChanges is the number of notifications that can be queued before raft blocks.
-const leadershipChanges = 64
+// leadershipQueueSize is the number of notifications that can be queued before raft blocks.
+const leadershipQueueSize = 64
 
 func newLeadership(g *Group) *leadership {
-	return &leadership{g: g, changes: make(chan bool, leadershipChanges), wake: make(chan struct{}, 1)}
+	return &leadership{g: g, changes: make(chan bool, leadershipQueueSize), wake: make(chan struct{}, 1)}
 }
 
 func (l *leadership) loop() {
@@ -55,8 +55,8 @@ func (l *leadership) report(leading bool) {
 	}
 }
 
-// stuckChanged is called by the watchdog when the group becomes stuck or recovers.
-func (g *Group) stuckChanged(stuck *StuckError) {
+// handleStuckChange is called by the watchdog when the group becomes stuck or recovers.
+func (g *Group) handleStuckChange(stuck *StuckError) {
 	if m := g.n.cfg.Metrics.Stuck; m != nil {
 		m(g.id, stuck != nil)
 	}
@@ -78,9 +78,9 @@ func (g *Group) stuckChanged(stuck *StuckError) {
 // contact only at random intervals of one to two timeouts. The trigger forces that check
 // when it is due, and earlier if the leader's connection closed, as it does after a crash.
 type electionTrigger struct {
-	lastContact time.Time // the leader contact for which stagger was chosen
-	stagger     time.Duration
-	lowered     bool
+	lastContact    time.Time // the leader contact for which stagger was chosen
+	stagger        time.Duration
+	timeoutLowered bool
 }
 
 // checkLeaderContact triggers an election if the leader has been silent for too long. The node's ticker calls it.
@@ -95,19 +95,19 @@ func (g *Group) checkLeaderContact(now time.Time) {
 	}
 	if contact != i.lastContact { // the leader is alive; choose a new random delay, so that followers time out at different moments
 		i.reset(g)
-		i.lastContact, i.stagger = contact, g.n.random(t.Heartbeat/4)
+		i.lastContact, i.stagger = contact, g.n.randomDuration(t.Heartbeat/4)
 	}
 	// Until the limit, only raft's own randomized check applies, because a busy host delays heartbeats.
 	limit := t.Heartbeat * 3 / 2
 	if s, err := ParseServer(string(leader)); err == nil && g.n.inbound.isDisconnected(s) {
 		limit = max(t.Lease, t.Heartbeat/2)
 	}
-	if now.Sub(contact) < limit+i.stagger || i.lowered || !g.isVoter() {
+	if now.Sub(contact) < limit+i.stagger || i.timeoutLowered || !g.isVoter() {
 		return
 	}
 	// Lowering the timeout makes raft check immediately. reset restores it, because a leader derives its
 	// heartbeat interval from it.
-	i.lowered = true
+	i.timeoutLowered = true
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = min(limit, t.loweredHeartbeat())
 	if err := g.raft.ReloadConfig(c); err != nil {
@@ -121,10 +121,10 @@ func (t Timings) loweredHeartbeat() time.Duration { return t.Heartbeat - time.Mi
 
 // reset restores the configured heartbeat timeout.
 func (i *electionTrigger) reset(g *Group) {
-	if !i.lowered {
+	if !i.timeoutLowered {
 		return
 	}
-	i.lowered = false
+	i.timeoutLowered = false
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = g.n.cfg.Timings.Heartbeat
 	if err := g.raft.ReloadConfig(c); err != nil {

@@ -19,7 +19,7 @@ type link struct {
 	node       *Node
 	to         Server
 	name       []byte // the server's raft id
-	senders    [connKinds]peerSender
+	senders    [numConnKinds]peerSender
 	heartbeats heartbeatBatcher
 }
 
@@ -46,9 +46,9 @@ type dialer interface {
 // helloVersion is the version of the frame protocol.
 const helloVersion = 1
 
-// target returns a connection's dial target: the protocol version, the connection kind, and the instances of
+// formatTarget returns a connection's dial target: the protocol version, the connection kind, and the instances of
 // the acceptor and the dialer.
-func target(kind connKind, to, from Server) string {
+func formatTarget(kind connKind, to, from Server) string {
 	return fmt.Sprintf("%d %d %s %s", helloVersion, kind, to.Instance, from.Instance)
 }
 
@@ -57,7 +57,7 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 	if n, err := fmt.Sscanf(s, "%d %d %s %s", &version, &kind, &to, &from); n != 4 || err != nil {
 		return 0, "", "", fmt.Errorf("quorum: connection for %q: want a version, a connection kind and two instances", s)
 	}
-	if version != helloVersion || kind < 0 || kind >= connKinds || strings.ContainsRune(from, '.') {
+	if version != helloVersion || kind < 0 || kind >= numConnKinds || strings.ContainsRune(from, '.') {
 		return 0, "", "", fmt.Errorf("quorum: connection for %q: unsupported version, connection kind or instance", s)
 	}
 	return kind, to, from, nil
@@ -67,7 +67,7 @@ func parseTarget(s string) (kind connKind, to, from string, err error) {
 func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 	ctx, cancel := context.WithTimeout(n.ctx, dialTimeout)
 	defer cancel()
-	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, target(kind, to, n.cfg.Self)+offerHistory(n.process))
+	conn, err := n.dialer.Dial(ctx, to.Node, peer.KindRaft, formatTarget(kind, to, n.cfg.Self)+formatHistoryOffer(n.processID))
 	if err != nil {
 		return nil, fmt.Errorf("%w: dial %s: %w", errConnection, to, err)
 	}

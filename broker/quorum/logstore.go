@@ -33,7 +33,7 @@ type logStore struct {
 	// onStored is called after each write by StoreLogs.
 	onStored func(n, bytes int, took time.Duration, err error)
 
-	purging iolock.Mutex // serializes purge; held across disk I/O; acquired before mu
+	purgeMu iolock.Mutex // serializes purge; held across disk I/O; acquired before mu
 
 	mu    sync.RWMutex
 	first uint64 // index of metas[0]
@@ -42,10 +42,10 @@ type logStore struct {
 	// compacted.
 	baseIndex, baseTerm uint64
 	bytes               int64 // data size of all entries in metas
-	sinceBase           int64 // data size of the entries after baseIndex
-	deleted             int   // number of deleted entries, which form a suffix of metas
-	holds               map[string]hold
-	heldBack            bool // a hold limited the last compaction
+	bytesSinceSnapshot  int64 // data size of the entries after baseIndex
+	deletedCount        int   // number of deleted entries, which form a suffix of metas
+	holds               map[string]compactionHold
+	limitedByHold       bool // a hold limited the last compaction
 	obsolete            bool // every entry in store is invalid and awaits purge
 	pressureAt          time.Time
 	closed              bool
@@ -70,7 +70,7 @@ var (
 func openLog(g *Group, store entryStore, baseIndex, baseTerm uint64) (*logStore, error) {
 	s := &logStore{
 		g: g, store: store, onStored: func(int, int, time.Duration, error) {},
-		baseIndex: baseIndex, baseTerm: baseTerm, holds: map[string]hold{},
+		baseIndex: baseIndex, baseTerm: baseTerm, holds: map[string]compactionHold{},
 	}
 	first, last := store.First(), store.Last()
 	if first == 0 {
@@ -85,11 +85,11 @@ func openLog(g *Group, store entryStore, baseIndex, baseTerm uint64) (*logStore,
 		if err != nil {
 			return nil, g.damagedError("the write-ahead log", fmt.Sprintf("entry %d of %d to %d", i, first, last), err)
 		}
-		s.push(metaOf(e.Term, raft.LogType(e.Type), e.Data))
+		s.appendMeta(metaOf(e.Term, raft.LogType(e.Type), e.Data))
 	}
 	if !s.continuesSnapshot() { // an install was interrupted; purge follows later, because the disk may be full
 		s.invalidate()
-		s.dropTo(last)
+		s.dropMetasThrough(last)
 	}
 	return s, nil
 }
@@ -108,10 +108,10 @@ func (s *logStore) continuesSnapshot() bool {
 	return s.metas[0].term >= s.baseTerm || s.metas[0].term == 0 // term 0: a write is replacing the entry
 }
 
-// push appends an entry's metadata. The caller must hold s.mu, unless s is not shared yet.
-func (s *logStore) push(m entryMeta) {
+// appendMeta appends an entry's metadata. The caller must hold s.mu, unless s is not shared yet.
+func (s *logStore) appendMeta(m entryMeta) {
 	if s.first+uint64(len(s.metas)) > s.baseIndex {
-		s.sinceBase += int64(m.size)
+		s.bytesSinceSnapshot += int64(m.size)
 	}
 	s.metas = append(s.metas, m)
 	s.bytes += int64(m.size)
@@ -144,7 +144,7 @@ func (s *logStore) last() uint64 {
 	return s.first + uint64(len(s.metas)) - 1
 }
 
-func (s *logStore) at(index uint64) (entryMeta, bool) {
+func (s *logStore) metaAt(index uint64) (entryMeta, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if len(s.metas) > 0 && index >= s.first && index <= s.last() {
@@ -160,13 +160,13 @@ func (s *logStore) at(index uint64) (entryMeta, bool) {
 
 // contains reports whether the log has an entry with this index and term.
 func (s *logStore) contains(index, term uint64) bool {
-	m, ok := s.at(index)
+	m, ok := s.metaAt(index)
 	return ok && m.term == term
 }
 
 // GetLog returns an entry. It omits the data of a command.
 func (s *logStore) GetLog(index uint64, into *raft.Log) error {
-	m, ok := s.at(index)
+	m, ok := s.metaAt(index)
 	if !ok {
 		return raft.ErrLogNotFound
 	}
@@ -209,7 +209,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	began := time.Now()
-	stop := s.g.watchdog.begin(watchLog)
+	stop := s.g.watchdog.begin(componentLog)
 	size, offered, err := s.write(logs)
 	stop(err)
 	s.onStored(len(logs), size, time.Since(began), err)
@@ -248,12 +248,12 @@ func (s *logStore) write(logs []*raft.Log) (size int, offered bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.metas) == 0 || from < s.first {
-		s.metas, s.bytes, s.sinceBase, s.deleted, s.first = nil, 0, 0, 0, from
+		s.metas, s.bytes, s.bytesSinceSnapshot, s.deletedCount, s.first = nil, 0, 0, 0, from
 	} else {
 		s.truncateMetas(from)
 	}
 	for _, l := range logs {
-		s.push(metaOf(l.Term, l.Type, l.Data))
+		s.appendMeta(metaOf(l.Term, l.Type, l.Data))
 	}
 	return size, offered, nil
 }
@@ -274,10 +274,10 @@ func (s *logStore) markDeletedLocked(from uint64) {
 		}
 		s.bytes -= int64(m.size)
 		if i > s.baseIndex {
-			s.sinceBase -= int64(m.size)
+			s.bytesSinceSnapshot -= int64(m.size)
 		}
 		*m = entryMeta{typ: raft.LogNoop}
-		s.deleted++
+		s.deletedCount++
 	}
 }
 
@@ -285,7 +285,7 @@ func (s *logStore) markDeletedLocked(from uint64) {
 func (s *logStore) hasDeleted() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.deleted > 0
+	return s.deletedCount > 0
 }
 
 // view returns the log state that rewriteAppend needs for a request whose entries follow the index prev.
@@ -301,7 +301,7 @@ func (s *logStore) view(prev uint64) logView {
 // truncateMetas discards the metadata from an index onwards. All of those entries must be marked as deleted.
 func (s *logStore) truncateMetas(from uint64) {
 	if from <= s.last() {
-		s.deleted -= int(s.last() - from + 1)
+		s.deletedCount -= int(s.last() - from + 1)
 		s.metas = s.metas[:from-s.first]
 	}
 }

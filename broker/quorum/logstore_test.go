@@ -102,7 +102,7 @@ func TestLogStore(t *testing.T) {
 		t.Error("torn after it was mended")
 	}
 	// Compaction stops at the snapshot, even if raft requests more.
-	s.snapshotAt(2, 1)
+	s.recordSnapshot(2, 1)
 	if err := s.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestLogStore(t *testing.T) {
 		t.Errorf("grown by %d entries", n)
 	}
 	// A snapshot was installed in the middle of the log, so the entries after it are marked as deleted.
-	s.snapshotAt(3, 3)
+	s.recordSnapshot(3, 3)
 	if err := s.DeleteRange(3, 4); err != nil {
 		t.Fatal(err)
 	}
@@ -159,15 +159,15 @@ func TestInstallRetainsLaterEntries(t *testing.T) {
 	if err := store(t, s, 1, 1, 10); err != nil {
 		t.Fatal(err)
 	}
-	s.snapshotAt(8, 1)
-	s.hold("n2.i1", 4)
+	s.recordSnapshot(8, 1)
+	s.holdEntries("n2.i1", 4)
 	if err := s.DeleteRange(1, 8); err != nil {
 		t.Fatal(err)
 	}
 	if first, _ := s.FirstIndex(); first != 4 {
 		t.Errorf("first entry %d, want the last one of the snapshot that is installed", first)
 	}
-	if now := time.Now(); s.compactionOverdue(now) || !s.compactionOverdue(now.Add(holdTime+time.Second)) {
+	if now := time.Now(); s.compactionOverdue(now) || !s.compactionOverdue(now.Add(holdDuration+time.Second)) {
 		t.Error("what the install kept is to go once it has ended, and not before")
 	}
 	s.notePressure()
@@ -203,7 +203,7 @@ func TestLogBehindSnapshot(t *testing.T) {
 	if err := store(t, s, 1, 1, 5); err != nil {
 		t.Fatal(err)
 	}
-	s.snapshotAt(50, 2)
+	s.recordSnapshot(50, 2)
 	again, err := openLog(s.g, s.store, 50, 2) // as after a restart
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 // in flight.
 const caughtUpEntries = 128
 
-// removalPoll is how often awaitRemoval checks the commit index.
-const removalPoll = 5 * time.Millisecond
+// removalPollInterval is how often awaitRemoval checks the commit index.
+const removalPollInterval = 5 * time.Millisecond
 
 // Members returns the members of the latest configuration, which may not be committed yet.
 func (g *Group) Members() ([]Member, error) {
@@ -63,14 +63,14 @@ func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 	if s == g.n.cfg.Self {
 		return true, 0
 	}
-	f, ok := g.trans.progress.at(raft.ServerID(s.String()), g.raft.CurrentTerm())
+	f, ok := g.trans.progress.lookup(raft.ServerID(s.String()), g.raft.CurrentTerm())
 	if !ok {
 		return false, last
 	}
 	if last > f.match {
 		lag = last - f.match
 	}
-	recent := time.Since(f.contact) < 4*g.n.cfg.Timings.Commit+appendTimeout
+	recent := time.Since(f.lastContact) < 4*g.n.cfg.Timings.Commit+appendTimeout
 	return recent && !f.diverged && lag <= caughtUpEntries, lag
 }
 
@@ -138,7 +138,7 @@ func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesReque
 		}
 		for e.Index > t.g.raft.CommitIndex() && t.leads(args.Term) {
 			select {
-			case <-time.After(removalPoll):
+			case <-time.After(removalPollInterval):
 			case <-t.g.closing:
 				return
 			}
@@ -157,7 +157,7 @@ func (g *Group) changeMembership(ctx context.Context, submit func(timeout time.D
 		return ctx.Err()
 	}
 	done := make(chan error, 1)
-	if !g.run(func() {
+	if !g.spawn(func() {
 		defer func() { <-g.membershipSem }()
 		done <- g.changeMembershipNow(submit)
 	}) {

@@ -23,17 +23,17 @@ type Node struct {
 	self   string
 	dialer dialer
 	// openEntryStore opens a group's entries in the write-ahead log.
-	entriesOf func(key string) (entryStore, error)
+	openEntryStore func(key string) (entryStore, error)
 
-	began      time.Time
+	startedAt  time.Time
 	watchClock atomic.Int64    // nanoseconds on the watchdogs' clock; see advanceClock
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	inbound    inboundConns
 
-	process     uint64                       // random; distinguishes this Node from other runs of the same server
-	quarantined atomic.Pointer[[]Divergence] // written under scanning
-	scanning    iolock.Mutex
+	processID   uint64                       // random; distinguishes this Node from other runs of the same server
+	quarantined atomic.Pointer[[]Divergence] // written under scanMu
+	scanMu      iolock.Mutex
 
 	running sync.WaitGroup // goroutines started by run
 	serving sync.WaitGroup // handlers of inbound connections
@@ -65,8 +65,8 @@ type GroupConfig struct {
 	OnDiverged func()
 }
 
-// maxGroup is the highest group id.
-const maxGroup = 1<<32 - 1
+// maxGroupID is the highest group id.
+const maxGroupID = 1<<32 - 1
 
 // keyPrefix is the prefix of the groups' keys in the write-ahead log.
 const keyPrefix = "raft/"
@@ -90,7 +90,7 @@ func NewNode(cfg NodeConfig) (*Node, error) {
 func newNode(cfg NodeConfig, d dialer, entriesOf func(string) (entryStore, error)) *Node {
 	cfg.setDefaults()
 	n := &Node{
-		cfg: cfg, self: cfg.Self.String(), dialer: d, entriesOf: entriesOf, began: time.Now(), process: randomID(),
+		cfg: cfg, self: cfg.Self.String(), dialer: d, openEntryStore: entriesOf, startedAt: time.Now(), processID: randomID(),
 		inbound: inboundConns{open: map[inboundKey]*inbound{}, disconnected: map[Server]time.Time{}},
 		groups:  map[uint32]*Group{}, links: map[Server]*link{}, conns: map[net.Conn]struct{}{},
 	}
@@ -108,13 +108,13 @@ func (n *Node) start() error {
 	if err := n.scanQuarantine(); err != nil {
 		n.cfg.Log.Warn("cannot list quarantined replicas", "err", err)
 	}
-	n.run(n.tick)
-	n.run(n.recheckLoop)
+	n.spawn(n.tickLoop)
+	n.spawn(n.recheckLoop)
 	return nil
 }
 
-// run starts a goroutine that Close waits for. It returns false when the node has closed.
-func (n *Node) run(f func()) bool {
+// spawn starts a goroutine that Close waits for. It returns false when the node has closed.
+func (n *Node) spawn(f func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
@@ -124,7 +124,7 @@ func (n *Node) run(f func()) bool {
 	return true
 }
 
-func (n *Node) random(below time.Duration) time.Duration {
+func (n *Node) randomDuration(below time.Duration) time.Duration {
 	return rand.N(max(below, 1)) //nolint:gosec // election jitter is not security-sensitive
 }
 
@@ -135,7 +135,7 @@ func (n *Node) Group(id uint32) *Group {
 	return n.groups[id]
 }
 
-func (n *Node) list() []*Group {
+func (n *Node) openGroups() []*Group {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	list := make([]*Group, 0, len(n.groups))
@@ -147,18 +147,18 @@ func (n *Node) list() []*Group {
 	return list
 }
 
-// tick runs every group's periodic work: the watchdog, the election trigger, flushing the commit index,
+// tickLoop runs every group's periodic work: the watchdog, the election trigger, flushing the commit index,
 // proposal timeouts, snapshots and deferred compaction.
-func (n *Node) tick() {
-	last := n.began
-	for n.untilTick() {
+func (n *Node) tickLoop() {
+	last := n.startedAt
+	for n.waitForTick() {
 		now := time.Now()
 		n.advanceClock(now.Sub(last))
 		last = now
-		for _, g := range n.list() {
+		for _, g := range n.openGroups() {
 			g.watchdog.check(now)
 			g.checkLeaderContact(now)
-			g.commits.flushSoon(now)
+			g.commitFile.flushSoon(now)
 			g.proposals.expire(now.Add(-n.cfg.ProposeTimeout))
 			entries, bytes := g.log.sinceSnapshot()
 			if entries >= n.cfg.SnapshotEntries || bytes >= n.cfg.SnapshotBytes {
@@ -191,7 +191,7 @@ func (n *Node) Pressure(keys []string) {
 func (n *Node) Reclaim(pins map[string]uint64) {
 	for key, index := range pins {
 		if g := n.groupOf(key); g != nil {
-			g.release(index, "log compaction failed and will be retried")
+			g.compactInBackground(index, "log compaction failed and will be retried")
 		}
 	}
 }
@@ -212,7 +212,7 @@ func (n *Node) Close(ctx context.Context) error {
 	var mu sync.Mutex
 	var errs []error
 	var closing sync.WaitGroup
-	for _, g := range n.list() {
+	for _, g := range n.openGroups() {
 		closing.Go(func() {
 			if err := g.Close(ctx); err != nil {
 				mu.Lock()

@@ -145,7 +145,7 @@ func TestLogKeepsOnlyEntriesThatContinueSnapshot(t *testing.T) {
 			t.Run(fmt.Sprintf("snapshot %d of term %d, reopen %v", tt.index, tt.term, reopen), func(t *testing.T) {
 				s, _ := testLog(t, 2)
 				testkit.Must(t, store(t, s, 2, 3, 5))
-				s.snapshotAt(tt.index, tt.term)
+				s.recordSnapshot(tt.index, tt.term)
 				if reopen {
 					var err error
 					s, err = openLog(s.g, s.store, tt.index, tt.term)
@@ -178,7 +178,7 @@ func TestRepeatedSnapshotDoesNotInvalidateLog(t *testing.T) {
 	s, _ := testLog(t, 2)
 	testkit.Must(t, store(t, s, 2, 3, 5))
 	s.markDeleted(3)
-	s.snapshotAt(2, 1)
+	s.recordSnapshot(2, 1)
 	if s.isObsolete() {
 		t.Error("the log was invalidated")
 	}

@@ -28,7 +28,7 @@ func (n *Node) groupDir(id uint32) string {
 // Open opens this server's replica of a group, or creates an empty one. It returns a *DamagedError for corrupt
 // state.
 func (n *Node) Open(ctx context.Context, id uint32, cfg GroupConfig) (*Group, error) {
-	if err := n.claim(id); err != nil {
+	if err := n.reserveGroupID(id); err != nil {
 		return nil, err
 	}
 	g, err := n.openGroup(ctx, id, cfg)
@@ -42,8 +42,8 @@ func (n *Node) Open(ctx context.Context, id uint32, cfg GroupConfig) (*Group, er
 	return g, nil
 }
 
-// claim reserves a group id, so that the group cannot be opened or removed concurrently.
-func (n *Node) claim(id uint32) error {
+// reserveGroupID reserves a group id, so that the group cannot be opened or removed concurrently.
+func (n *Node) reserveGroupID(id uint32) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.closed {
@@ -57,7 +57,7 @@ func (n *Node) claim(id uint32) error {
 }
 
 // releaseGroupID ends the reservation that reserveGroupID made.
-func (n *Node) release(id uint32) {
+func (n *Node) releaseGroupID(id uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.groups, id)
@@ -65,7 +65,7 @@ func (n *Node) release(id uint32) {
 
 func (n *Node) newGroup(id uint32, cfg GroupConfig) *Group {
 	g := &Group{
-		n: n, id: id, cfg: cfg, logger: n.cfg.Log.With("group", id), session: randomID(),
+		n: n, id: id, cfg: cfg, logger: n.cfg.Log.With("group", id), sessionID: randomID(),
 		membershipSem: make(chan struct{}, 1), snapshotSem: make(chan struct{}, 1),
 		closing: make(chan struct{}), raftStopped: make(chan struct{}), closed: make(chan struct{}),
 	}
@@ -106,7 +106,7 @@ func (n *Node) openGroup(ctx context.Context, id uint32, cfg GroupConfig) (_ *Gr
 	if err := cfg.Machine.Recover(manifest); err != nil {
 		return nil, fmt.Errorf("quorum: group %d: recover state machine: %w", id, err)
 	}
-	g.opened = time.Now()
+	g.openedAt = time.Now()
 	if err := g.startRaft(); err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	newest, manifest, path, err := readSnaps(fsys, dir)
 	switch {
-	case errors.Is(err, errSnap):
+	case errors.Is(err, errInvalidSnapshot):
 		return nil, g.damagedError(path, "snapshot", err)
 	case err != nil:
 		return nil, fmt.Errorf("quorum: group %d: snapshot: %w", g.id, err)
@@ -152,18 +152,18 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	if newest != nil {
 		base, baseTerm = newest.Index, newest.Term
 	}
-	store, err := g.n.entriesOf(logKey(g.id))
+	store, err := g.n.openEntryStore(logKey(g.id))
 	if err != nil {
 		return nil, fmt.Errorf("quorum: group %d: log: %w", g.id, err)
 	}
 	if g.log, err = openLog(g, store, base, baseTerm); err != nil {
 		return nil, err
 	}
-	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, onPublish: g.log.snapshotAt}
+	g.snaps = &snapStore{g: g, fs: fsys, dir: dir, onPublish: g.log.recordSnapshot}
 	if newest != nil {
 		g.snaps.newest, g.snaps.terms = newest.SnapshotMeta, newest.terms
 	}
-	g.commits = openCommitFile(g)
+	g.commitFile = openCommitFile(g)
 	return manifest, nil
 }
 
@@ -209,7 +209,7 @@ func (g *Group) startRaft() (err error) {
 	c.LocalID = raft.ServerID(g.n.self)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.CommitTimeout = t.Heartbeat, t.Election, t.Commit
 	c.LeaderLeaseTimeout = min(t.Lease, t.loweredHeartbeat())
-	c.MaxAppendEntries, c.BatchApplyCh = maxAppend, true
+	c.MaxAppendEntries, c.BatchApplyCh = maxAppendEntries, true
 	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = neverInterval, math.MaxUint64, 1 // logStore.compact decides which entries to retain
 	c.ShutdownOnRemove = false
 	c.NoSnapshotRestoreOnStart, c.NoLegacyTelemetry = true, true

@@ -21,13 +21,13 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	}
 	p := &pipeline{
 		t: t, link: l, id: id,
-		inFlight:  make(chan *appendFuture, pipelineDepth),
-		completed: make(chan raft.AppendFuture),
-		ahead:     make(chan []*raft.Log),
-		closed:    make(chan struct{}),
-		broken:    make(chan struct{}),
+		inFlight:     make(chan *appendFuture, pipelineDepth),
+		completed:    make(chan raft.AppendFuture),
+		entriesAhead: make(chan []*raft.Log),
+		closed:       make(chan struct{}),
+		broken:       make(chan struct{}),
 	}
-	if !t.g.run(p.loop) {
+	if !t.g.spawn(p.loop) {
 		return nil, ErrClosed
 	}
 	return p, nil
@@ -36,19 +36,19 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // pipeline implements raft.AppendPipeline. It sends requests to one follower and delivers the responses in
 // order.
 type pipeline struct {
-	t         *transport
-	link      *link
-	id        raft.ServerID
-	inFlight  chan *appendFuture
-	completed chan raft.AppendFuture
-	closed    chan struct{}
-	broken    chan struct{} // closed when loop ends, as it does after a failed request
-	once      sync.Once
-	ahead     chan []*raft.Log // entries to send before they are stored; received only while no request is in flight
+	t            *transport
+	link         *link
+	id           raft.ServerID
+	inFlight     chan *appendFuture
+	completed    chan raft.AppendFuture
+	closed       chan struct{}
+	broken       chan struct{} // closed when loop ends, as it does after a failed request
+	once         sync.Once
+	entriesAhead chan []*raft.Log // entries to send before they are stored; received only while no request is in flight
 
-	mu    iolock.Mutex              // serializes sending
-	next  raft.AppendEntriesRequest // header of the request that would follow raft's last one
-	early *sentAhead                // the request that was sent ahead of raft, or nil
+	mu        iolock.Mutex              // serializes sending
+	next      raft.AppendEntriesRequest // header of the request that would follow raft's last one
+	sentAhead *sentAhead                // the request that was sent ahead of raft, or nil
 }
 
 // appendFuture is a pipelined request and its response. It implements raft.AppendFuture.
@@ -144,7 +144,7 @@ func (p *pipeline) loop() {
 		var a *appendFuture
 		select {
 		case a = <-p.inFlight:
-		case logs := <-p.ahead:
+		case logs := <-p.entriesAhead:
 			p.sendAhead(logs)
 			continue
 		case <-p.closed:
@@ -153,7 +153,7 @@ func (p *pipeline) loop() {
 			return
 		}
 		// An error leaves the response empty, which raft treats as a rejection.
-		a.err = p.t.await(a.sent, a.resp)
+		a.err = p.t.awaitResponse(a.sent, a.resp)
 		select {
 		case p.completed <- a:
 		case <-p.closed:

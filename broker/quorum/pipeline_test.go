@@ -28,7 +28,7 @@ func TestPipelineSendsBacklogLargerThanOneRequest(t *testing.T) {
 		last := leader.group.Propose([]byte("delays the others"))
 		<-entered
 		for range 4 {
-			last = leader.group.Propose(make([]byte, requestBytes*2/3))
+			last = leader.group.Propose(make([]byte, maxRequestBytes*2/3))
 		}
 		release()
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)

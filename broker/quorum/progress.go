@@ -14,19 +14,19 @@ type progress struct {
 }
 
 type follower struct {
-	term       uint64 // the leader term to which the other fields apply
-	match      uint64
-	sentCommit uint64 // highest commit index sent to the follower
-	contact    time.Time
+	term        uint64 // the leader term to which the other fields apply
+	match       uint64
+	sentCommit  uint64 // highest commit index sent to the follower
+	lastContact time.Time
 
-	session   uint64    // the follower's Group.session; 0 before a history check
-	confirmed time.Time // start of the last confirmDivergence
-	diverged  bool
+	sessionID     uint64    // the follower's Group.session; 0 before a history check
+	lastConfirmAt time.Time // start of the last confirmDivergence
+	diverged      bool
 }
 
 // recordMatch records that a follower has the entries up to match.
 func (p *progress) recordMatch(id raft.ServerID, term, match uint64) {
-	p.update(id, term, func(f *follower) { f.match, f.contact = max(f.match, match), time.Now() })
+	p.update(id, term, func(f *follower) { f.match, f.lastContact = max(f.match, match), time.Now() })
 }
 
 // recordSentCommit records that a commit index is being sent to a follower.
@@ -53,8 +53,8 @@ func (p *progress) update(id raft.ServerID, term uint64, change func(*follower))
 	p.followers[id] = f
 }
 
-// at returns a follower's progress, if any was recorded in the term.
-func (p *progress) at(id raft.ServerID, term uint64) (follower, bool) {
+// lookup returns a follower's progress, if any was recorded in the term.
+func (p *progress) lookup(id raft.ServerID, term uint64) (follower, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f, ok := p.followers[id]

@@ -12,9 +12,9 @@ import (
 //   - ErrNotLeader, ErrStuck, ErrBusy, ErrTooLarge or ErrClosed: nothing was appended.
 //   - ErrOutcomeUnknown: the entry may still be committed.
 type Proposal struct {
-	done  chan struct{}
-	began time.Time
-	once  sync.Once
+	done        chan struct{}
+	submittedAt time.Time
+	once        sync.Once
 
 	result any
 	err    error

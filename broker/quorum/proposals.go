@@ -16,9 +16,9 @@ import (
 const (
 	// maxAppendEntries is the maximum number of entries that raft stores or sends at once. It is also the capacity of
 	// raft's proposal channel.
-	maxAppend = 512
+	maxAppendEntries = 512
 	// maxProposals leaves capacity in that channel for raft's own entries, so that Propose never blocks.
-	maxProposals = maxAppend - 64
+	maxProposals = maxAppendEntries - 64
 )
 
 // proposals queues the proposals that raft has accepted and not completed, in log order.
@@ -26,14 +26,14 @@ type proposals struct {
 	g *Group
 
 	mu      sync.Mutex // also held during the non-blocking submit to raft, which fixes the order
-	waiting []pending
+	waiting []pendingProposal
 	wake    chan struct{}
 	stopped bool // loop has ended
 
 	paused atomic.Bool // new entries are rejected during a leadership transfer
 }
 
-type pending struct {
+type pendingProposal struct {
 	p      *Proposal
 	future raft.ApplyFuture
 }
@@ -42,7 +42,7 @@ func newProposals(g *Group) *proposals { return &proposals{g: g, wake: make(chan
 
 // put calls submit, which passes an entry or a barrier to raft, and queues the resulting future.
 func (q *proposals) put(submit func() raft.ApplyFuture) *Proposal {
-	p := &Proposal{done: make(chan struct{}), began: time.Now()}
+	p := &Proposal{done: make(chan struct{}), submittedAt: time.Now()}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -56,7 +56,7 @@ func (q *proposals) put(submit func() raft.ApplyFuture) *Proposal {
 		p.finish(nil, ErrBusy)
 		return p
 	}
-	q.waiting = append(q.waiting, pending{p: p, future: q.bindToShutdown(submit())})
+	q.waiting = append(q.waiting, pendingProposal{p: p, future: q.bindToShutdown(submit())})
 	select {
 	case q.wake <- struct{}{}:
 	default: // already signalled
@@ -114,7 +114,7 @@ func (q *proposals) loop() {
 
 		err := w.future.Error() // always returns; see bindToShutdown
 		q.mu.Lock()
-		q.waiting[0] = pending{}
+		q.waiting[0] = pendingProposal{}
 		q.waiting = q.waiting[1:]
 		q.mu.Unlock()
 		var result any
@@ -128,7 +128,7 @@ func (q *proposals) loop() {
 			result = nil
 		}
 		if w.p.finish(result, err) {
-			q.g.observeProposal(time.Since(w.p.began), err)
+			q.g.observeProposal(time.Since(w.p.submittedAt), err)
 		}
 	}
 }
@@ -138,14 +138,14 @@ func (q *proposals) expire(before time.Time) {
 	q.mu.Lock()
 	var expired []*Proposal
 	for _, w := range q.waiting {
-		if w.p.began.Before(before) {
+		if w.p.submittedAt.Before(before) {
 			expired = append(expired, w.p)
 		}
 	}
 	q.mu.Unlock()
 	for _, p := range expired {
 		if p.finish(nil, ErrOutcomeUnknown) {
-			q.g.observeProposal(time.Since(p.began), ErrOutcomeUnknown)
+			q.g.observeProposal(time.Since(p.submittedAt), ErrOutcomeUnknown)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (g *Group) quarantine() error {
 	if r.Cleared {
 		return nil
 	}
-	store, err := g.n.entriesOf(logKey(g.id))
+	store, err := g.n.openEntryStore(logKey(g.id))
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,9 @@ func (g *Group) saveReplica(store entryStore, to string) error {
 }
 
 // describesLog reports whether a file of a group is valid only with the group's entries.
-func describesLog(name string) bool { return name == commitName || strings.HasSuffix(name, snapSuffix) }
+func describesLog(name string) bool {
+	return name == commitFileName || strings.HasSuffix(name, snapSuffix)
+}
 
 func commandsIn(store entryStore) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
@@ -140,7 +142,7 @@ func (g *Group) copyEntries(store entryStore, dir string) (err error) {
 	}
 	for next := max(store.First(), copied.Last()+1); next <= store.Last(); {
 		var batch []wal.Entry
-		for size := 0; size < requestBytes && next <= store.Last(); next++ {
+		for size := 0; size < maxRequestBytes && next <= store.Last(); next++ {
 			e, err := store.Get(next)
 			if err != nil {
 				return err
@@ -179,8 +181,8 @@ func (n *Node) Quarantined() []Divergence {
 
 // scanQuarantine refreshes the result of Quarantined. It ignores files that it did not create.
 func (n *Node) scanQuarantine() error {
-	n.scanning.Lock()
-	defer n.scanning.Unlock()
+	n.scanMu.Lock()
+	defer n.scanMu.Unlock()
 	dirs, err := n.cfg.FS.ReadDir(n.cfg.QuarantineDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("quorum: list quarantined replicas: %w", err)

@@ -24,7 +24,7 @@ func TestReclaimRetainsLaterAndHeldEntries(t *testing.T) {
 			}
 		}
 		expectFirst(4, 5)
-		h.group.log.hold("follower", 7)
+		h.group.log.holdEntries("follower", 7)
 		expectFirst(9, 7)
 	})
 }

@@ -16,10 +16,10 @@ const removedSuffix = ".removed"
 // must have removed the server from its members before. After an error, the next Remove
 // or Open finishes the removal.
 func (n *Node) Remove(id uint32) error {
-	if err := n.claim(id); err != nil {
+	if err := n.reserveGroupID(id); err != nil {
 		return err
 	}
-	defer n.release(id)
+	defer n.releaseGroupID(id)
 	dir := n.groupDir(id)
 	err := n.cfg.FS.Rename(dir, dir+removedSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -65,7 +65,7 @@ func (n *Node) finishRemoval(id uint32) error {
 	if err := n.cfg.FS.SyncDir(n.cfg.Dir); err != nil { // the rename must be durable before the entries are removed
 		return fmt.Errorf("quorum: remove group %d: %w", id, err)
 	}
-	store, err := n.entriesOf(logKey(id))
+	store, err := n.openEntryStore(logKey(id))
 	if err == nil {
 		err = store.Forget()
 	}

@@ -69,7 +69,7 @@ func allFollowerLogs() (all []followerLog) {
 
 func leaderRequest(prev, last, commit uint64) raft.AppendEntriesRequest {
 	a := raft.AppendEntriesRequest{
-		RPCHeader: header([]byte("leader")), Term: requestTerm,
+		RPCHeader: rpcHeader([]byte("leader")), Term: requestTerm,
 		PrevLogEntry: prev, PrevLogTerm: leaderTerms[prev], LeaderCommitIndex: commit,
 	}
 	for i := prev + 1; i <= last; i++ {

@@ -27,7 +27,7 @@ func (t *transport) sendAhead(logs []*raft.Log) (offered bool) {
 	defer t.mu.Unlock()
 	for _, p := range t.pipelines {
 		select {
-		case p.ahead <- logs:
+		case p.entriesAhead <- logs:
 			offered = true
 		default: // the pipeline awaits a response, so raft sends these entries in a later batch
 		}
@@ -44,7 +44,7 @@ func canSendAhead(logs []*raft.Log) bool {
 		}
 		size += len(l.Data)
 	}
-	return len(logs) == 1 || size <= requestBytes
+	return len(logs) == 1 || size <= maxRequestBytes
 }
 
 func (t *transport) addPipeline(p *pipeline) {
@@ -71,17 +71,17 @@ func (p *pipeline) sendAhead(logs []*raft.Log) {
 	}
 	args.Entries, args.LeaderCommitIndex = logs, p.t.g.raft.CommitIndex()
 	if sent, err := p.t.sendEntries(p.link, p.id, &args); err == nil { // otherwise raft's own request reports the error
-		p.early = &sentAhead{prev: args.PrevLogEntry, last: logs[len(logs)-1].Index, sent: sent}
+		p.sentAhead = &sentAhead{prev: args.PrevLogEntry, last: logs[len(logs)-1].Index, sent: sent}
 	}
 }
 
 // takeSentAhead returns the request that already has exactly the entries of args, or nil. The caller holds p.mu.
 func (p *pipeline) takeSentAhead(args *raft.AppendEntriesRequest) *sentAhead {
-	early := p.early
+	early := p.sentAhead
 	if early == nil || len(args.Entries) == 0 {
 		return nil
 	}
-	p.early = nil
+	p.sentAhead = nil
 	if last, _ := lastOf(args); early.prev == args.PrevLogEntry && early.last == last {
 		return early
 	}

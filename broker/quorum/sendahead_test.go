@@ -134,13 +134,13 @@ func TestRequestSentAheadIsReusedOnlyForSameEntries(t *testing.T) {
 		"earlier":     {prev: 3, entries: 3, cancelled: true},
 	} {
 		cancelled := false
-		p := &pipeline{early: &sentAhead{prev: 4, last: 6, sent: pendingAppend{cancel: func() { cancelled = true }}}}
+		p := &pipeline{sentAhead: &sentAhead{prev: 4, last: 6, sent: pendingAppend{cancel: func() { cancelled = true }}}}
 		args := &raft.AppendEntriesRequest{PrevLogEntry: tt.prev}
 		for i := range uint64(tt.entries) {
 			args.Entries = append(args.Entries, &raft.Log{Index: tt.prev + 1 + i})
 		}
 		reused := p.takeSentAhead(args) != nil
-		if kept := p.early != nil; reused != tt.reused || cancelled != tt.cancelled || kept == (reused || cancelled) {
+		if kept := p.sentAhead != nil; reused != tt.reused || cancelled != tt.cancelled || kept == (reused || cancelled) {
 			t.Errorf("%s: reused %v, cancelled %v, kept %v", name, reused, cancelled, kept)
 		}
 	}

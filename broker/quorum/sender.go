@@ -14,7 +14,7 @@ type connKind int
 const (
 	connControl connKind = iota
 	connData
-	connKinds // number of kinds
+	numConnKinds // number of kinds
 )
 
 const (
@@ -70,7 +70,7 @@ func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 			return nil, l.err
 		}
 		attempt := make(chan struct{})
-		if !l.link.node.run(func() { l.dial(attempt) }) {
+		if !l.link.node.spawn(func() { l.dial(attempt) }) {
 			return nil, ErrClosed
 		}
 		l.dialing = attempt
@@ -121,7 +121,7 @@ func (l *peerSender) read(c *frameConn) {
 	for {
 		f, err := c.read()
 		if err != nil {
-			l.drop(c, fmt.Errorf("%w: %w", errConnection, err))
+			l.dropConn(c, fmt.Errorf("%w: %w", errConnection, err))
 			return
 		}
 		l.mu.Lock()
@@ -150,8 +150,8 @@ func (l *peerSender) read(c *frameConn) {
 	}
 }
 
-// drop closes a connection and fails its outstanding requests.
-func (l *peerSender) drop(c *frameConn, err error) {
+// dropConn closes a connection and fails its outstanding requests.
+func (l *peerSender) dropConn(c *frameConn, err error) {
 	c.close()
 	l.mu.Lock()
 	if l.conn == c {
@@ -181,7 +181,7 @@ func (l *peerSender) dropIfUnresponsive() {
 	if c == nil || since.IsZero() || time.Since(since) < l.link.node.cfg.Timings.silenceLimit() {
 		return
 	}
-	l.drop(c, errTimeout)
+	l.dropConn(c, errTimeout)
 	if l.kind == connControl {
 		l.link.senders[connData].dropSilent(since)
 	}
@@ -196,7 +196,7 @@ func (l *peerSender) dropSilent(since time.Time) {
 	silent := c != nil && l.lastReceived.Before(since)
 	l.mu.Unlock()
 	if silent {
-		l.drop(c, errTimeout)
+		l.dropConn(c, errTimeout)
 	}
 }
 
@@ -223,7 +223,7 @@ func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, 
 		err = c.write(kind, group, id, parts...)
 	}
 	if err != nil {
-		l.drop(c, fmt.Errorf("%w: %w", errConnection, err))
+		l.dropConn(c, fmt.Errorf("%w: %w", errConnection, err))
 	}
 	return func() {
 		l.mu.Lock()
@@ -260,6 +260,6 @@ func (l *peerSender) close() {
 	c := l.conn
 	l.mu.Unlock()
 	if c != nil {
-		l.drop(c, ErrClosed)
+		l.dropConn(c, ErrClosed)
 	}
 }

@@ -68,7 +68,7 @@ func TestStrandedConnections(t *testing.T) {
 		testkit.Eventually(t, "connections to be forgotten", func() bool {
 			leader.node.mu.Lock()
 			defer leader.node.mu.Unlock()
-			return len(leader.node.conns) <= 2*2*int(connKinds)
+			return len(leader.node.conns) <= 2*2*int(numConnKinds)
 		})
 	})
 }
@@ -116,7 +116,7 @@ func (alwaysLeader) leads(uint64) bool { return true }
 
 func TestTarget(t *testing.T) {
 	a, b := Server{Node: "n.1", Instance: "ia"}, Server{Node: "n2", Instance: "ib"}
-	kind, to, from, err := parseTarget(target(connData, b, a))
+	kind, to, from, err := parseTarget(formatTarget(connData, b, a))
 	if kind != connData || to != "ib" || from != "ia" || err != nil {
 		t.Errorf("parsed %d, %q, %q, %v", kind, to, from, err)
 	}

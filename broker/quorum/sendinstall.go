@@ -28,7 +28,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	if !t.leads(args.Term) { // otherwise the snapshot may be a later leader's
 		return ErrNotLeader
 	}
-	t.g.log.hold(string(id), args.LastLogIndex)
+	t.g.log.holdEntries(string(id), args.LastLogIndex)
 	defer t.g.log.releaseHold(string(id))
 	return t.sendWithRetry(l, id, args.Term, func() error {
 		err := t.sendInstall(l, id, args, resp, data)
@@ -66,7 +66,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 		select {
 		case err := <-done:
 			if err == nil {
-				response.RPCHeader = header(l.name)
+				response.RPCHeader = rpcHeader(l.name)
 				*resp = response
 				if response.Success {
 					t.progress.recordMatch(id, args.Term, args.LastLogIndex)
@@ -74,7 +74,7 @@ func (t *transport) sendInstall(l *link, id raft.ServerID, args *raft.InstallSna
 			}
 			return err
 		case <-alive:
-			t.g.log.hold(string(id), args.LastLogIndex)
+			t.g.log.holdEntries(string(id), args.LastLogIndex)
 			silent.Reset(installProgressTimeout)
 		case <-silent.C:
 			cancel()

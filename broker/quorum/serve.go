@@ -16,7 +16,7 @@ type inbound struct {
 	name   []byte      // the raft id of from
 	closed atomic.Bool // the connection has ended, so responses are no longer needed
 
-	process uint64 // the dialer's Node.processID, or 0 if it does not support history checks
+	processID uint64 // the dialer's Node.processID, or 0 if it does not support history checks
 }
 
 // serve reads one connection until it ends. It is the peer transport's handler.
@@ -36,7 +36,7 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 
 	kind, to, instance, err := parseTarget(target)
 	from := Server{Node: node, Instance: instance}
-	c := &inbound{frameConn: newFrameConn(conn), from: from, name: []byte(from.String()), process: offeredHistory(target)}
+	c := &inbound{frameConn: newFrameConn(conn), from: from, name: []byte(from.String()), processID: parseHistoryOffer(target)}
 	defer c.closed.Store(true)
 	var rejection []byte
 	switch {
@@ -45,11 +45,11 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 	case to != n.cfg.Self.Instance:
 		rejection = []byte(fmt.Sprintf("this is %s, not instance %s", n.cfg.Self, to))
 	}
-	if err := c.write(frameHello, 0, flagIf(c.process != 0, historyProtocol), rejection); err != nil || rejection != nil {
+	if err := c.write(frameHello, 0, flagIf(c.processID != 0, historyProtocol), rejection); err != nil || rejection != nil {
 		return
 	}
-	n.inbound.opened(from, kind, c)
-	defer n.inbound.closed(from, kind, c)
+	n.inbound.register(from, kind, c)
+	defer n.inbound.unregister(from, kind, c)
 	for {
 		f, err := c.read()
 		if err != nil {

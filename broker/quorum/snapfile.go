@@ -88,27 +88,27 @@ func encodeSnap(h snapHeader, manifest []byte) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
 }
 
-var errSnap = errors.New("not a snapshot")
+var errInvalidSnapshot = errors.New("not a snapshot")
 
 func decodeSnap(b []byte) (snapHeader, []byte, error) {
 	var h snapHeader
 	body, ok := bytes.CutPrefix(b, snapMagic)
 	if !ok || len(body) < 8 {
-		return h, nil, errSnap
+		return h, nil, errInvalidSnapshot
 	}
 	if sum := binary.BigEndian.Uint32(b[len(b)-4:]); sum != crc32.Checksum(b[:len(b)-4], castagnoli) {
-		return h, nil, fmt.Errorf("%w: checksum mismatch", errSnap)
+		return h, nil, fmt.Errorf("%w: checksum mismatch", errInvalidSnapshot)
 	}
 	n := int64(binary.BigEndian.Uint32(body))
 	body = body[4 : len(body)-4]
 	if n > int64(len(body)) {
-		return h, nil, fmt.Errorf("%w: header of %d bytes", errSnap, n)
+		return h, nil, fmt.Errorf("%w: header of %d bytes", errInvalidSnapshot, n)
 	}
 	if err := json.Unmarshal(body[:n], &h); err != nil {
-		return h, nil, fmt.Errorf("%w: header: %w", errSnap, err)
+		return h, nil, fmt.Errorf("%w: header: %w", errInvalidSnapshot, err)
 	}
 	if h.Index == 0 || h.Term == 0 || len(h.Servers) == 0 {
-		return h, nil, fmt.Errorf("%w: header %s", errSnap, body[:n])
+		return h, nil, fmt.Errorf("%w: header %s", errInvalidSnapshot, body[:n])
 	}
 	return h, body[n:], nil
 }

@@ -54,10 +54,10 @@ func TestSnapshotGolden(t *testing.T) {
 	for i := range golden {
 		bad := append([]byte(nil), golden...)
 		bad[i] ^= 0x10
-		if _, _, err := decodeSnap(bad); !errors.Is(err, errSnap) {
+		if _, _, err := decodeSnap(bad); !errors.Is(err, errInvalidSnapshot) {
 			t.Errorf("a flipped bit in byte %d: %v", i, err)
 		}
-		if _, _, err := decodeSnap(golden[:i]); !errors.Is(err, errSnap) {
+		if _, _, err := decodeSnap(golden[:i]); !errors.Is(err, errInvalidSnapshot) {
 			t.Errorf("cut at %d: %v", i, err)
 		}
 	}
@@ -92,7 +92,7 @@ func TestReadSnaps(t *testing.T) {
 		t.Errorf("left in the directory: %v, %v", list, err)
 	}
 	write(snapName(2000, 7), []byte("damaged"))
-	if _, _, _, err := readSnaps(disk, "/g1"); !errors.Is(err, errSnap) {
+	if _, _, _, err := readSnaps(disk, "/g1"); !errors.Is(err, errInvalidSnapshot) {
 		t.Errorf("damaged newest: %v", err)
 	}
 }

@@ -19,7 +19,7 @@ func (g *Group) Snapshot(ctx context.Context) error {
 		return ctx.Err()
 	}
 	done := make(chan error, 1)
-	if !g.run(func() {
+	if !g.spawn(func() {
 		err := g.snapshot()
 		g.endSnapshot()
 		done <- err
@@ -54,8 +54,8 @@ func (g *Group) snapshotAdvances() bool {
 	if g.fsm.applied.Load() > base {
 		return true
 	}
-	for i := g.applied(g.raft.AppliedIndex()); i > base; i-- {
-		if m, ok := g.log.at(i); ok && m.typ == raft.LogBarrier {
+	for i := g.appliedIndex(g.raft.AppliedIndex()); i > base; i-- {
+		if m, ok := g.log.metaAt(i); ok && m.typ == raft.LogBarrier {
 			return true
 		}
 	}
@@ -93,11 +93,11 @@ func (g *Group) compactSoon() {
 // startMaintenance runs a snapshot or compaction in the background, at most once per minSnapshotInterval. Only
 // the node's ticker may call it.
 func (g *Group) startMaintenance(warning string, do func() error) {
-	if time.Since(g.lastSnapshot) < minSnapshotInterval || !g.tryBeginSnapshot() {
+	if time.Since(g.lastSnapshotAt) < minSnapshotInterval || !g.tryBeginSnapshot() {
 		return
 	}
-	g.lastSnapshot = time.Now()
-	if !g.run(func() {
+	g.lastSnapshotAt = time.Now()
+	if !g.spawn(func() {
 		defer g.endSnapshot()
 		if err := do(); err != nil && !errors.Is(err, ErrClosed) {
 			g.logger.Warn(warning, "err", err)
@@ -110,15 +110,15 @@ func (g *Group) startMaintenance(warning string, do func() error) {
 // relievePressure snapshots the group and removes as many entries as possible.
 func (g *Group) relievePressure() {
 	g.log.notePressure()
-	g.release(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
+	g.compactInBackground(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
 }
 
-// release removes the entries up to index in the background, after a snapshot if they need one.
-func (g *Group) release(index uint64, warning string) {
+// compactInBackground removes the entries up to index in the background, after a snapshot if they need one.
+func (g *Group) compactInBackground(index uint64, warning string) {
 	if !g.tryBeginSnapshot() {
 		return // the write-ahead log repeats its request
 	}
-	if !g.run(func() {
+	if !g.spawn(func() {
 		defer g.endSnapshot()
 		var err error
 		if g.log.snapshotIndex() < index {

@@ -26,10 +26,10 @@ type snapStore struct {
 	// onPublish is called when a snapshot becomes the newest.
 	onPublish func(index, term uint64)
 
-	// sender is the history of the leader whose snapshot is being installed, nil if unknown.
-	sender atomic.Pointer[lineage.History]
+	// senderHistory is the history of the leader whose snapshot is being installed, nil if unknown.
+	senderHistory atomic.Pointer[lineage.History]
 
-	publishing iolock.Mutex // serializes publish; held across disk I/O; acquired before mu
+	publishMu iolock.Mutex // serializes publish; held across disk I/O; acquired before mu
 
 	mu       sync.Mutex
 	newest   *raft.SnapshotMeta // nil if there is no snapshot
@@ -99,12 +99,12 @@ type snapSink struct {
 	history lineage.History // this server's history, if local is set
 }
 
-var errManifest = fmt.Errorf("quorum: manifest exceeds %d bytes", maxManifestBytes)
+var errManifestTooLarge = fmt.Errorf("quorum: manifest exceeds %d bytes", maxManifestBytes)
 
 // Write implements io.Writer.
 func (k *snapSink) Write(p []byte) (int, error) {
 	if k.buf.Len()+len(p) > maxManifestBytes {
-		return 0, errManifest
+		return 0, errManifestTooLarge
 	}
 	return k.buf.Write(p)
 }
@@ -135,7 +135,7 @@ func (s *snapStore) publishIncoming() error {
 	if a == nil {
 		return errors.New("quorum: no snapshot is being installed")
 	}
-	if err := s.publish(a.meta, a.manifest, s.sender.Load()); err != nil {
+	if err := s.publish(a.meta, a.manifest, s.senderHistory.Load()); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -159,8 +159,8 @@ func (s *snapStore) incomingManifest() (uint64, []byte) {
 var errStaleSnapshot = errors.New("quorum: a newer snapshot exists")
 
 func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *lineage.History) error {
-	s.publishing.Lock()
-	defer s.publishing.Unlock()
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
 	s.mu.Lock()
 	stale := s.newest != nil && s.newest.Index > m.Index
 	s.mu.Unlock()

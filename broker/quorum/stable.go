@@ -41,7 +41,7 @@ var _ raft.StableStore = (*stableStore)(nil)
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
-	keyVoted    = "LastVoteCand"
+	keyVotedFor = "LastVoteCand"
 	keyServer   = "FelixServer"
 	keyFloor    = "FelixVoteFloor"
 )
@@ -53,7 +53,7 @@ var errNotFound = errors.New("not found")
 // server.
 func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	s := &stableStore{g: g, store: store, cached: map[string][]byte{}, closed: make(chan struct{})}
-	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVoted, keyFloor} {
+	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVotedFor, keyFloor} {
 		sealed, err := store.Get(key)
 		if err != nil {
 			return nil, g.damagedError(path, "value "+key, err)
@@ -61,7 +61,7 @@ func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 		if sealed == nil {
 			continue
 		}
-		v, ok := unseal(key, sealed)
+		v, ok := stripChecksum(key, sealed)
 		if !ok || (key == keyTerm || key == keyVoteTerm) && len(v) != 8 || key == keyFloor && len(v) != 16 {
 			return nil, g.damagedError(path, "checksum of value "+key, nil)
 		}
@@ -129,13 +129,13 @@ func (s *stableStore) SetUint64(key []byte, value uint64) error {
 		select {
 		case <-s.closed:
 			return nil
-		case <-time.After(retryAfter):
+		case <-time.After(retryDelay):
 		}
 	}
 }
 
-// retryAfter is the delay before a failed storage operation or request is retried.
-const retryAfter = 200 * time.Millisecond
+// retryDelay is the delay before a failed storage operation or request is retried.
+const retryDelay = 200 * time.Millisecond
 
 func (s *stableStore) write(key string, value []byte) error {
 	s.mu.Lock()
@@ -148,13 +148,13 @@ func (s *stableStore) write(key string, value []byte) error {
 		return ErrClosed
 	default:
 	}
-	stop := s.g.watchdog.begin(watchState)
-	err := s.store.Set(key, seal(key, value))
+	stop := s.g.watchdog.begin(componentState)
+	err := s.store.Set(key, addChecksum(key, value))
 	stop(err)
 	if err != nil {
 		if !s.probing && s.cached[keyServer] != nil {
 			s.probing = true
-			time.AfterFunc(retryAfter, s.probe)
+			time.AfterFunc(retryDelay, s.probe)
 		}
 		return fmt.Errorf("quorum: group %d: state store: %w", s.g.id, err)
 	}
@@ -172,12 +172,12 @@ func (s *stableStore) probe() {
 		return
 	default:
 	}
-	if s.store.Set(keyServer, seal(keyServer, s.cached[keyServer])) != nil {
-		time.AfterFunc(retryAfter, s.probe)
+	if s.store.Set(keyServer, addChecksum(keyServer, s.cached[keyServer])) != nil {
+		time.AfterFunc(retryDelay, s.probe)
 		return
 	}
 	s.probing = false
-	s.g.watchdog.forgetFailure(watchState)
+	s.g.watchdog.forgetFailure(componentState)
 }
 
 // close waits for a write in progress and closes the store.
@@ -193,13 +193,13 @@ func (s *stableStore) interrupt() { s.once.Do(func() { close(s.closed) }) }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal puts a CRC-32C of key and value before the value.
-func seal(key string, value []byte) []byte {
+// addChecksum puts a CRC-32C of key and value before the value.
+func addChecksum(key string, value []byte) []byte {
 	sum := crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(value)), sum), value...)
 }
 
-func unseal(key string, sealed []byte) ([]byte, bool) {
+func stripChecksum(key string, sealed []byte) ([]byte, bool) {
 	if len(sealed) < 4 {
 		return nil, false
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transferPoll is the interval at which a transfer checks its progress.
-const transferPoll = time.Millisecond
+// transferPollInterval is the interval at which a transfer checks its progress.
+const transferPollInterval = time.Millisecond
 
 var errNoElection = errors.New("the target did not start an election in time")
 
@@ -46,7 +46,7 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 		return fmt.Errorf("%w: %s is %d entries behind", ErrBehind, s, lag)
 	}
 	done := make(chan error, 1)
-	if !g.run(func() { done <- g.transfer(s, term) }) {
+	if !g.spawn(func() { done <- g.transfer(s, term) }) {
 		return ErrClosed
 	}
 	select {
@@ -74,7 +74,7 @@ func (g *Group) transfer(to Server, term uint64) error {
 	id, timeout := raft.ServerID(to.String()), g.n.cfg.Timings.Election
 	steppedDown := func() bool { return g.raft.State() != raft.Leader || g.raft.CurrentTerm() != term }
 	replicated := func(index uint64) bool {
-		f, ok := g.trans.progress.at(id, term)
+		f, ok := g.trans.progress.lookup(id, term)
 		return ok && f.match >= index || steppedDown()
 	}
 
@@ -94,7 +94,7 @@ func (g *Group) transfer(to Server, term uint64) error {
 	}
 
 	failed := make(chan error, 1)
-	if !g.run(func() {
+	if !g.spawn(func() {
 		if err := g.trans.TimeoutNow(id, raft.ServerAddress(id), &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}); err != nil {
 			failed <- err
 		}
@@ -116,7 +116,7 @@ func (g *Group) poll(timeout time.Duration, done func() bool) bool {
 	deadline := time.After(timeout)
 	for !done() {
 		select {
-		case <-time.After(transferPoll):
+		case <-time.After(transferPollInterval):
 		case <-deadline:
 			return done()
 		case <-g.closing:
@@ -143,8 +143,8 @@ func (g *Group) successor() (Server, bool) {
 			continue
 		}
 		if ok, _ := g.CaughtUp(m.Server); ok {
-			f, _ := g.trans.progress.at(raft.ServerID(m.String()), g.raft.CurrentTerm())
-			candidates = append(candidates, candidate{m.Server, f.match, f.contact})
+			f, _ := g.trans.progress.lookup(raft.ServerID(m.String()), g.raft.CurrentTerm())
+			candidates = append(candidates, candidate{m.Server, f.match, f.lastContact})
 		}
 	}
 	if len(candidates) == 0 {

@@ -16,10 +16,10 @@ var errMuted = errors.New("quorum: request not sent because the group is stuck o
 var errNotStored = errors.New("quorum: the follower could not store the request")
 
 const (
-	// resendAfter is the interval at which a request is sent again to a follower whose storage fails.
-	resendAfter = time.Second
-	// requestBytes limits the entry data in one request. A single larger entry is sent alone.
-	requestBytes = 1 << 20
+	// resendInterval is the interval at which a request is sent again to a follower whose storage fails.
+	resendInterval = time.Second
+	// maxRequestBytes limits the entry data in one request. A single larger entry is sent alone.
+	maxRequestBytes = 1 << 20
 	// appendTimeout limits the wait for a follower to store entries. It does not delay other followers.
 	appendTimeout = 10 * time.Second
 )
@@ -105,7 +105,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		})
 		if err == nil {
 			*resp = raft.AppendEntriesResponse{
-				RPCHeader: header(l.name), Term: a.term, LastLog: a.last,
+				RPCHeader: rpcHeader(l.name), Term: a.term, LastLog: a.last,
 				Success: a.flags&flagSuccess != 0, NoRetryBackoff: a.flags&flagNoBackoff != 0,
 			}
 		}
@@ -116,7 +116,7 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		if err != nil {
 			return err
 		}
-		err = t.await(sent, resp)
+		err = t.awaitResponse(sent, resp)
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term && resp.LastLog == args.PrevLogEntry {
 			return errNotStored // the logs match, so the write failed
 		}
@@ -128,13 +128,13 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 // own backoff grows to 10 s, which would delay a follower that has recovered.
 func (t *transport) sendWithRetry(l *link, id raft.ServerID, term uint64, send func() error) error {
 	for {
-		err, pause := t.withVerification(l, term, send), retryAfter
+		err, pause := t.withVerification(l, term, send), retryDelay
 		switch {
 		case err == nil || !t.leads(term) || !t.isMember(id):
 			return err
 		case isUnreachable(err) || errors.Is(err, errUnverified):
 		case errors.Is(err, errNotStored):
-			pause = resendAfter
+			pause = resendInterval
 		default:
 			return err
 		}
@@ -198,8 +198,8 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	return pendingAppend{result: result, cancel: cancel, sender: &l.senders[connData]}, err
 }
 
-// await waits up to appendTimeout for a request's response and stores it in resp.
-func (t *transport) await(sent pendingAppend, resp *raft.AppendEntriesResponse) error {
+// awaitResponse waits up to appendTimeout for a request's response and stores it in resp.
+func (t *transport) awaitResponse(sent pendingAppend, resp *raft.AppendEntriesResponse) error {
 	timer := time.NewTimer(appendTimeout)
 	defer timer.Stop()
 	select {
@@ -234,13 +234,13 @@ func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, err
 				return nil, err
 			}
 		}
-		if size += len(data); i > 0 && size > requestBytes {
+		if size += len(data); i > 0 && size > maxRequestBytes {
 			args.Entries = args.Entries[:i]
 			break
 		}
-		parts = append(parts, appendEntryHead(make([]byte, 0, 24), e, len(data)), data)
+		parts = append(parts, appendEntryHeader(make([]byte, 0, 24), e, len(data)), data)
 	}
-	parts[0] = appendHead(nil, args)
+	parts[0] = appendRequestHeader(nil, args)
 	return parts, nil
 }
 
@@ -252,7 +252,7 @@ func (t *transport) TimeoutNow(_ raft.ServerID, addr raft.ServerAddress, _ *raft
 	}
 	_, err = l.senders[connControl].roundTrip(2*t.g.n.cfg.Timings.Election, frameTimeoutNow, t.g.id)
 	if err == nil {
-		resp.RPCHeader = header(l.name)
+		resp.RPCHeader = rpcHeader(l.name)
 	}
 	return err
 }

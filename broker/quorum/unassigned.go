@@ -21,10 +21,10 @@ func (n *Node) Stores(id uint32) (bool, error) {
 // Remove, because a leader checks only members. The leader must have committed a barrier before it captured history. An
 // unreadable replica is an error, because its shards may still be the only copy.
 func (n *Node) QuarantineIfDiverged(id uint32, m Machine, leader string, history []byte) error {
-	if err := n.claim(id); err != nil {
+	if err := n.reserveGroupID(id); err != nil {
 		return err
 	}
-	defer n.release(id)
+	defer n.releaseGroupID(id)
 	g := n.newGroup(id, GroupConfig{Machine: m})
 	r, err := readDivergence(n.cfg.FS, n.groupDir(id))
 	if pending := err == nil && !r.Cleared; !pending {
@@ -47,7 +47,7 @@ func (g *Group) recordIfDiverged(leader string, history []byte) error {
 	if _, err := g.openEntries(); err != nil {
 		return fmt.Errorf("%w; to discard the replica, delete %s", err, g.n.groupDir(g.id))
 	}
-	ours := g.historyAt(g.commits.index.Load())
+	ours := g.historyAt(g.commitFile.index.Load())
 	if ours.Accepts(theirs) {
 		return nil
 	}

@@ -8,23 +8,23 @@ import (
 
 // ballot is the response to a vote or pre-vote request.
 type ballot struct {
-	term    uint64 // 0 if the request did not reach raft, so that neither server adopts the other's term
-	granted bool
-	checked bool // the voter enforces its vote floor, which earlier releases do not
+	term          uint64 // 0 if the request did not reach raft, so that neither server adopts the other's term
+	granted       bool
+	enforcesFloor bool // the voter enforces its vote floor, which earlier releases do not
 }
 
 func (b ballot) encode() []byte {
-	return appendUints(nil, b.term, flagIf(b.granted, flagSuccess)|flagIf(b.checked, flagFloor))
+	return appendUints(nil, b.term, flagIf(b.granted, flagSuccess)|flagIf(b.enforcesFloor, flagFloor))
 }
 
 func decodeBallot(body []byte) (ballot, error) {
 	d := decoder{b: body}
 	term, flags := d.uint(), d.uint()
-	return ballot{term: term, granted: flags&flagSuccess != 0, checked: flags&flagFloor != 0}, d.end()
+	return ballot{term: term, granted: flags&flagSuccess != 0, enforcesFloor: flags&flagFloor != 0}, d.end()
 }
 
-// vote responds to a vote or pre-vote request.
-func (b *inbox) vote(r request) (ballot, error) {
+// handleVote responds to a vote or pre-vote request.
+func (b *inbox) handleVote(r request) (ballot, error) {
 	g := b.g
 	body, admitted, err := g.admitCandidate(r.c, r.f.body)
 	if !admitted {
@@ -35,8 +35,8 @@ func (b *inbox) vote(r request) (ballot, error) {
 		return ballot{}, err
 	}
 	own, candidate := g.log.position(), position{term: v.LastLogTerm, index: v.LastLogIndex}
-	if candidate == bootstrapped && g.cfg.MinTerm == 0 { // this is the group's first election, and only the candidate may have been bootstrapped
-		if err := g.learnFloor(bootstrapped); err != nil {
+	if candidate == bootstrapPosition && g.cfg.MinTerm == 0 { // this is the group's first election, and only the candidate may have been bootstrapped
+		if err := g.learnFloor(bootstrapPosition); err != nil {
 			return ballot{}, err
 		}
 	}
@@ -53,11 +53,11 @@ func (b *inbox) vote(r request) (ballot, error) {
 	result, err := b.dispatch(raft.RPC{Command: command}, nil)
 	switch a := result.(type) {
 	case *raft.RequestPreVoteResponse:
-		return ballot{term: a.Term, granted: a.Granted, checked: true}, err
+		return ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}, err
 	case *raft.RequestVoteResponse:
 		// raft stores a vote's term before its candidate. After a crash in between, it would grant the previous
 		// candidate a vote without comparing logs.
-		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), checked: true}, err
+		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}, err
 	}
 	return ballot{}, errOrMalformed(err)
 }
@@ -77,7 +77,7 @@ func hasVoter(c raft.Configuration, id raft.ServerID) bool {
 func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	b, err := t.solicitVote(frameVote, addr, args.Term, encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, args.LeadershipTransfer))
 	if err == nil {
-		*resp = raft.RequestVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
+		*resp = raft.RequestVoteResponse{RPCHeader: rpcHeader([]byte(addr)), Term: b.term, Granted: b.granted}
 	}
 	return err
 }
@@ -90,7 +90,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	}
 	b, err := t.solicitVote(framePreVote, addr, args.Term, request)
 	if err == nil {
-		*resp = raft.RequestPreVoteResponse{RPCHeader: header([]byte(addr)), Term: b.term, Granted: b.granted}
+		*resp = raft.RequestPreVoteResponse{RPCHeader: rpcHeader([]byte(addr)), Term: b.term, Granted: b.granted}
 	}
 	return err
 }
@@ -101,13 +101,13 @@ func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term ui
 	if err != nil {
 		return b, err
 	}
-	return t.discountEmpty(b, addr, term)
+	return t.discountEmptyVoter(b, addr, term)
 }
 
-// discountEmpty revokes the vote of an empty replica on an earlier release. Only such a replica also grants a pre-vote
+// discountEmptyVoter revokes the vote of an empty replica on an earlier release. Only such a replica also grants a pre-vote
 // to an empty log.
-func (t *transport) discountEmpty(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
-	if !b.granted || b.checked || t.g.log.position() == bootstrapped {
+func (t *transport) discountEmptyVoter(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
+	if !b.granted || b.enforcesFloor || t.g.log.position() == bootstrapPosition {
 		return b, nil
 	}
 	empty, err := t.sendVoteRequest(framePreVote, addr, encodeVote(term, 0, 0, false))

@@ -184,7 +184,7 @@ func TestVoteOfAnEmptyEarlierReleaseIsNotCounted(t *testing.T) {
 		old.group.floor.Store(&position{}) // it then votes like an earlier release
 		term := leader.group.State().Term + 1
 		for voter, want := range map[*host]bool{old: false, added: true} {
-			b, err := leader.group.trans.discountEmpty(ballot{term: term, granted: true}, voter.group.trans.LocalAddr(), term)
+			b, err := leader.group.trans.discountEmptyVoter(ballot{term: term, granted: true}, voter.group.trans.LocalAddr(), term)
 			if err != nil || b.granted != want {
 				t.Errorf("vote of %s: %+v, %v", voter.name, b, err)
 			}
@@ -227,7 +227,7 @@ func TestInterruptedVoteStillComparesLogs(t *testing.T) {
 		c.settled()
 		voter, s := c.others(leader)[0], leader.group.State()
 		// The term of the next vote was stored, but the candidate is still the previous one.
-		testkit.Must(t, voter.group.stable.Set([]byte(keyVoted), []byte(leader.self().String())))
+		testkit.Must(t, voter.group.stable.Set([]byte(keyVotedFor), []byte(leader.self().String())))
 		testkit.Must(t, voter.group.stable.SetUint64([]byte(keyVoteTerm), s.Term+1))
 		b, err := leader.group.trans.sendVoteRequest(frameVote, voter.group.trans.LocalAddr(), encodeVote(s.Term+1, s.Last-1, s.Term, true))
 		if err != nil || b.granted {
@@ -248,12 +248,12 @@ func TestRecoversFromAFailedVoteWrite(t *testing.T) {
 		if err := voter.group.stable.SetUint64([]byte(keyVoteTerm), leader.group.State().Term+1); err == nil {
 			t.Fatal("the vote was stored")
 		}
-		time.Sleep(2 * probeAfter)
+		time.Sleep(2 * muteDuration)
 		if voter.group.watchdog.stuck() == nil {
 			t.Error("the failure is not reported while it lasts")
 		}
 		voter.disk.Heal()
-		time.Sleep(2 * retryAfter)
+		time.Sleep(2 * retryDelay)
 		if stuck := voter.group.watchdog.stuck(); stuck != nil {
 			t.Errorf("after the disk has recovered: %v", stuck)
 		}

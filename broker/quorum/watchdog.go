@@ -13,9 +13,9 @@ import (
 type component int
 
 const (
-	watchLog component = iota
-	watchState
-	watchMachine
+	componentLog component = iota
+	componentState
+	componentMachine
 	numComponents // number of components
 )
 
@@ -23,9 +23,9 @@ func (w component) String() string {
 	return [numComponents]string{"log store", "state store", "machine"}[w]
 }
 
-// probeAfter is how long a failed write mutes a group. The group may then stand for election again, because
+// muteDuration is how long a failed write mutes a group. The group may then stand for election again, because
 // the disk may have free space by then and no other server may be able to lead.
-const probeAfter = 5 * time.Second
+const muteDuration = 5 * time.Second
 
 // watchdog detects that this server's replica is stuck, because an operation has hung or failed. A stuck group
 // is muted, so that another server can lead.
@@ -106,7 +106,7 @@ func (w *watchdog) publishAndUnlock() {
 	before := w.current.Swap(current)
 	w.mu.Unlock()
 	if (before == nil) != (current == nil) {
-		w.g.stuckChanged(current)
+		w.g.handleStuckChange(current)
 	}
 }
 
@@ -125,7 +125,7 @@ func (w *watchdog) muted() bool {
 		if w.hung[comp] != nil {
 			return true
 		}
-		if f := w.failing[comp]; f != nil && (time.Since(w.failedAt[comp]) < probeAfter || errors.Is(f.Err, wal.ErrPoisoned)) {
+		if f := w.failing[comp]; f != nil && (time.Since(w.failedAt[comp]) < muteDuration || errors.Is(f.Err, wal.ErrPoisoned)) {
 			return true
 		}
 	}

@@ -210,7 +210,7 @@ func TestProposalsAreBounded(t *testing.T) {
 func TestPausesDoNotCount(t *testing.T) {
 	t.Parallel()
 	g := testGroup()
-	back := g.watchdog.begin(watchLog)
+	back := g.watchdog.begin(componentLog)
 	g.n.advanceClock(time.Hour)
 	g.watchdog.check(time.Now())
 	if err := g.watchdog.stuck(); err != nil {

@@ -12,18 +12,18 @@ import (
 
 // These are the initial and maximum delays before a failed write is retried.
 const (
-	applyRetry    = 20 * time.Millisecond
-	applyRetryMax = time.Second
+	minApplyRetryDelay = 20 * time.Millisecond
+	maxApplyRetryDelay = time.Second
 )
 
 // Apply implements quorum.Machine. It returns a []stream.Result for a batch entry, a changeResult for other
 // entries, and nil if it was interrupted. It retries failed writes until the entry is applied, which the Raft
 // group detects as a stuck state machine.
 func (g *Group) Apply(index, term uint64, data []byte) any {
-	g.begun.Store(index)
+	g.begunIndex.Store(index)
 	result := g.apply(index, term, data)
 	if g.ctx.Err() == nil {
-		g.applied.Store(index)
+		g.appliedIndex.Store(index)
 	}
 	return result
 }
@@ -72,7 +72,7 @@ func (g *Group) haltAt(index uint64, err error) any {
 func (g *Group) applyBatch(index, term uint64, body []byte) any {
 	r := reader{b: body}
 	at, n := int64(r.u64()), r.u32()
-	if r.short || uint64(n)*itemHeader > uint64(len(r.b)) {
+	if r.truncated || uint64(n)*itemHeader > uint64(len(r.b)) {
 		return g.haltAt(index, fmt.Errorf("%w: %d batches in %d bytes", errBadEntry, n, len(body)))
 	}
 	defer g.resetScratch()
@@ -88,11 +88,11 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 			continue
 		}
 		if len(s.batches) == 0 {
-			g.touched = append(g.touched, s)
+			g.touchedShards = append(g.touchedShards, s)
 		}
 		s.batches, s.positions = append(s.batches, b), append(s.positions, i)
 	}
-	for _, s := range g.touched {
+	for _, s := range g.touchedShards {
 		if cap(s.results) < len(s.batches) {
 			s.results = make([]stream.Result, len(s.batches))
 		}
@@ -110,12 +110,12 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 
 // resetScratch clears the per-entry scratch space of applyBatch.
 func (g *Group) resetScratch() {
-	for _, s := range g.touched {
+	for _, s := range g.touchedShards {
 		clear(s.batches)
 		clear(s.results[:cap(s.results)])
 		s.batches, s.positions = s.batches[:0], s.positions[:0]
 	}
-	g.touched = g.touched[:0]
+	g.touchedShards = g.touchedShards[:0]
 }
 
 // applyTo applies a shard's part of an entry, retrying until it succeeds. It returns false if it was
@@ -126,7 +126,7 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 			results[i] = stream.Result{Err: unknownOutcomeError(nil)}
 		}
 	}
-	return s.write(skip, func() error {
+	return s.writeWithRetry(skip, func() error {
 		if index <= s.applied.Load() { // a checkpoint included the entry
 			skip()
 			return nil
@@ -142,25 +142,25 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 		s.rememberSum(before)
 		if s.Tables().Trimmed() != before.Trimmed() {
 			s.saveDue.Store(true)
-			wake(g.trimmed)
+			wake(g.reclaimWake)
 		}
 		if s.Oldest() > s.log.Oldest() {
 			s.trimDue.Store(true)
-			wake(g.trimmed)
+			wake(g.reclaimWake)
 		}
 		return nil
 	})
 }
 
-// write repeats apply until storage accepts it. It returns false if it was interrupted.
+// writeWithRetry repeats apply until storage accepts it. It returns false if it was interrupted.
 //
 // It calls skip instead if the shard lacks data and its stream was deleted. That happens when the
 // log is replayed after the shard's files were removed, and possibly no replica has them any more.
-func (s *shard) write(skip func(), apply func() error) bool {
+func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.g.retryWrite(func() error {
-		if s.broken() != nil && s.g.cfg.Deleted != nil && s.g.cfg.Deleted(s.key) {
+		if s.repairCause() != nil && s.g.cfg.Deleted != nil && s.g.cfg.Deleted(s.key) {
 			skip()
 			return nil
 		}
@@ -196,7 +196,7 @@ func (s *shard) recoverLog(err error) error {
 		}
 	}
 	if damaged || incomplete {
-		s.fail(err)
+		s.markForRepair(err)
 		if fillErr := s.repair(s.g.ctx); fillErr != nil {
 			return errors.Join(err, fillErr)
 		}
@@ -207,7 +207,7 @@ func (s *shard) recoverLog(err error) error {
 // retryWrite retries a storage operation with backoff, and reports the group as stuck in the meantime. It
 // returns false if it was interrupted.
 func (g *Group) retryWrite(do func() error, key string, value any) bool {
-	wait := applyRetry
+	wait := minApplyRetryDelay
 	for first := true; ; first = false {
 		err := do()
 		if err == nil {
@@ -224,7 +224,7 @@ func (g *Group) retryWrite(do func() error, key string, value any) bool {
 		if !sleep(g.ctx, wait) {
 			return false
 		}
-		wait = min(2*wait, applyRetryMax)
+		wait = min(2*wait, maxApplyRetryDelay)
 	}
 }
 

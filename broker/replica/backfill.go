@@ -33,15 +33,15 @@ type backfill struct {
 	// applied is 0, run uses this broker's current index.
 	applied uint64
 
-	bytes  int64
-	resets int
-	buf    []byte
+	bytes      int64
+	resetCount int
+	buf        []byte
 }
 
 // run tries each peer in turn. Records that were fetched are retained if it fails.
 func (f *backfill) run(ctx context.Context) error {
 	if f.applied == 0 {
-		f.applied = f.s.g.begun.Load()
+		f.applied = f.s.g.begunIndex.Load()
 	}
 	if err := f.prepare(); err != nil {
 		return err
@@ -96,11 +96,11 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		before, resets := f.s.log.Next(), f.resets
+		before, resets := f.s.log.Next(), f.resetCount
 		if err := f.fetchPage(ctx, c); err != nil {
 			return err
 		}
-		if f.s.log.Next() == before && f.resets == resets && !f.done() {
+		if f.s.log.Next() == before && f.resetCount == resets && !f.done() {
 			return errNoRecords
 		}
 		if f.done() {
@@ -124,8 +124,8 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	if f.rebuild {
 		at = f.oldest
 	}
-	q := request{group: f.s.g.cfg.Group, key: f.s.key, from: at, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
-	p, buf, err := exchange(ctx, c, q, f.buf)
+	q := fetchRequest{group: f.s.g.cfg.Group, key: f.s.key, from: at, maxBytes: uint32(f.s.g.cfg.FetchBytes)}
+	p, buf, err := fetchRoundTrip(ctx, c, q, f.buf)
 	if f.buf = buf; err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (f *backfill) reset(base uint64) error {
 	}); err != nil {
 		return fmt.Errorf("reset the log to offset %d: %w", base, err)
 	}
-	f.resets++
+	f.resetCount++
 	f.rebuild, f.oldest = false, max(f.oldest, base)
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// dropWait limits the wait for a dropped shard's subscribers to finish.
-const dropWait = 10 * time.Second
+// dropTimeout limits the wait for a dropped shard's subscribers to finish.
+const dropTimeout = 10 * time.Second
 
 // changeResult is the result of an entry that changes one shard.
 type changeResult struct {
@@ -28,7 +28,7 @@ func (g *Group) OpenShard(ctx context.Context, o Opening) error {
 	if err = errors.Join(err, cfg.Validate()); err != nil {
 		return fmt.Errorf("replica: open shard %s: %w", o.Key, err)
 	}
-	_, err = g.change(ctx, "open", change{kindOpen, o})
+	_, err = g.proposeChange(ctx, "open", change{kindOpen, o})
 	return err
 }
 
@@ -39,26 +39,26 @@ func (g *Group) Configure(ctx context.Context, key ShardKey, spec []byte) error 
 	if err = errors.Join(err, cfgErr, cfg.Validate()); err != nil {
 		return fmt.Errorf("replica: configure shard %s: %w", key, err)
 	}
-	_, err = g.change(ctx, "configure", change{kindConfigure, Opening{Key: key, Spec: spec}})
+	_, err = g.proposeChange(ctx, "configure", change{kindConfigure, Opening{Key: key, Spec: spec}})
 	return err
 }
 
 // Seal stops all appends to a shard and returns the offset after its last record. Subscribers still receive
 // the existing records.
 func (g *Group) Seal(ctx context.Context, key ShardKey) (end uint64, err error) {
-	return g.change(ctx, "seal", change{kindSeal, Opening{Key: key}})
+	return g.proposeChange(ctx, "seal", change{kindSeal, Opening{Key: key}})
 }
 
 // Drop removes a shard and its data on all replicas. Dropping a missing shard succeeds.
 func (g *Group) Drop(ctx context.Context, key ShardKey) error {
-	_, err := g.change(ctx, "drop", change{kindDrop, Opening{Key: key}})
+	_, err := g.proposeChange(ctx, "drop", change{kindDrop, Opening{Key: key}})
 	if errors.Is(err, ErrNoShard) {
 		return nil
 	}
 	return err
 }
 
-func (g *Group) change(ctx context.Context, op string, c change) (end uint64, err error) {
+func (g *Group) proposeChange(ctx context.Context, op string, c change) (end uint64, err error) {
 	data, err := c.encode()
 	if err != nil {
 		return 0, fmt.Errorf("replica: %s shard: %w", op, err)
@@ -133,7 +133,7 @@ func (g *Group) applyOpen(o Opening) bool {
 func (g *Group) add(s *shard) {
 	g.mu.Lock()
 	g.byKey[s.key], g.bySlot[s.slot] = s, s
-	s.lead()
+	s.leadIfReady()
 	g.mu.Unlock()
 	g.cfg.Changed()
 }
@@ -162,7 +162,7 @@ func (g *Group) remove(s *shard) {
 	g.cfg.Changed()
 	s.dropped.Store(true)
 	g.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(g.ctx, dropWait)
+		ctx, cancel := context.WithTimeout(g.ctx, dropTimeout)
 		defer cancel()
 		s.mu.Lock() // any repair stops soon, because s.dropped is set
 		defer s.mu.Unlock()

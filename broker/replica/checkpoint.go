@@ -35,7 +35,7 @@ func checkpointOf(s shardstate.Snapshot) (c checkpoint, _ error) {
 	c.Sealed = r.u8()&flagSealed != 0
 	c.applied, c.First, c.Next, c.Oldest, c.Term = r.u64(), r.u64(), r.u64(), r.u64(), r.u64()
 	c.Producers, c.Tables = r.b, s.State
-	if r.short {
+	if r.truncated {
 		return c, fmt.Errorf("%w: the snapshot does not belong to a replica", shardstate.ErrCorrupt)
 	}
 	return c, nil
@@ -52,7 +52,7 @@ func (s *shard) checkpoint() (checkpoint, error) {
 }
 
 // restoreCheckpoint replaces the shard's offsets and state with those of c.
-func (s *shard) moveTo(c checkpoint) error {
+func (s *shard) restoreCheckpoint(c checkpoint) error {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()
 	if c.Tables != nil { // c may come from a replica that has applied fewer trim entries
@@ -74,11 +74,11 @@ func (s *shard) stateDir() (statelog.Dir, error) {
 	return s.g.cfg.StateDir(s.opening())
 }
 
-// save stores a checkpoint, unless the file has the same or a later revision.
-func (s *shard) save(c checkpoint) error {
+// saveCheckpoint stores a checkpoint, unless the file has the same or a later revision.
+func (s *shard) saveCheckpoint(c checkpoint) error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	if s.saved >= c.Tables.Revision() || s.dropped.Load() {
+	if s.savedRevision >= c.Tables.Revision() || s.dropped.Load() {
 		return nil
 	}
 	dir, err := s.stateDir()
@@ -91,7 +91,7 @@ func (s *shard) save(c checkpoint) error {
 	if err != nil {
 		return fmt.Errorf("store state: %w", err)
 	}
-	s.saved = c.Tables.Revision()
+	s.savedRevision = c.Tables.Revision()
 	return nil
 }
 
@@ -100,14 +100,14 @@ func (s *shard) saveCurrent() error {
 	if err != nil {
 		return err
 	}
-	return s.save(c)
+	return s.saveCheckpoint(c)
 }
 
 // removeFiles removes the closed log and the state file.
 func (s *shard) removeFiles() error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	s.saved = 0
+	s.savedRevision = 0
 	return s.g.cfg.RemoveLog(s.key)
 }
 
@@ -132,12 +132,12 @@ func (s *shard) loadState(e *manifestEntry) error {
 	case err != nil || revision < e.revision:
 		s.applied.Store(e.applied)
 		s.lostState.Store(true)
-		s.fail(errors.Join(errStateLost, err))
+		s.markForRepair(errors.Join(errStateLost, err))
 		return nil
 	case revision == e.revision: // records may have followed the last change
 		c = e.checkpoint(file.State)
 	}
-	s.saved = e.revision // a later file may not have a durable name yet
-	defer s.check()
-	return s.moveTo(c)
+	s.savedRevision = e.revision // a later file may not have a durable name yet
+	defer s.checkLog()
+	return s.restoreCheckpoint(c)
 }

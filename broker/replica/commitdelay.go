@@ -15,7 +15,7 @@ func (w *proposer) beginDelay(e *inflightEntry, expiry *time.Timer) {
 		return
 	}
 	now := time.Now()
-	c := commitdelay.Commit{Round: now.Sub(e.sent), Publishes: len(e.items), Records: delayWeights(e.items), Queued: delayWeights(w.waiting)}
+	c := commitdelay.Commit{Round: now.Sub(e.proposedAt), Publishes: len(e.items), Records: delayWeights(e.items), Queued: delayWeights(w.waiting)}
 	if limit := w.delay.Begin(now, c); limit > 0 {
 		expiry.Reset(limit)
 	}
@@ -35,7 +35,7 @@ func (w *proposer) expireDelay() {
 // delayWeight returns the number of records in p. A state command without records counts as one.
 func delayWeight(p *stream.Publish) int { return max(1, int(p.Records.Count)) }
 
-func delayWeights(items []item) (records int) {
+func delayWeights(items []pendingPublish) (records int) {
 	for i := range items {
 		records += delayWeight(items[i].p)
 	}

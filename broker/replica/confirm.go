@@ -14,7 +14,7 @@ func (s *shard) ConfirmLeader(ctx context.Context) error {
 	if !s.g.Serving() {
 		return notLeaderError(nil)
 	}
-	if err := s.g.confirm(ctx, s.g.servingTerm.Load()); err != nil {
+	if err := s.g.confirmLeader(ctx, s.g.servingTerm.Load()); err != nil {
 		return notLeaderError(err)
 	}
 	return nil

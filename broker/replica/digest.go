@@ -29,7 +29,7 @@ func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBy
 		return Digest{}, ErrNoShard
 	}
 	d := Digest{Oldest: s.Oldest(), End: s.Mark(), Next: from, HasState: s.Tables().Revision() > 0}
-	if err := s.broken(); err != nil || from < d.Oldest {
+	if err := s.repairCause(); err != nil || from < d.Oldest {
 		return d, err
 	}
 	h := digester{Digest: d, to: to, budget: maxBytes, hash: xxhash.New()}

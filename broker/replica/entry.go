@@ -23,19 +23,19 @@ const (
 	kindTrim      = 6
 	kindImport    = 9
 
-	entryHeader = 2
-	batchHeader = entryHeader + 8 + 4
-	itemHeader  = 4 + 1 + 4 + 4
-	itemID      = 16
-	keyLen      = incarnationLen + 4
-	trimItem    = 4 + 8
+	entryHeader       = 2
+	batchHeader       = entryHeader + 8 + 4
+	itemHeader        = 4 + 1 + 4 + 4
+	producerFieldsLen = 16
+	keyLen            = incarnationLen + 4
+	trimItemLen       = 4 + 8
 
 	flagProducer = 1
 	flagFull     = 2
 	flagCommand  = 0x40
 
 	// flagCommandAppends is set in a command's count field, beside the machine ID, if the command may append records.
-	commandAppends = 0x100
+	flagCommandAppends = 0x100
 
 	flagMetadata = 4
 )
@@ -49,14 +49,14 @@ func CarriesRecords(entry []byte) bool {
 
 // reader decodes fields from a byte slice. A read past the end sets short.
 type reader struct {
-	b     []byte
-	short bool
+	b         []byte
+	truncated bool
 }
 
 func (r *reader) bytes(n int) []byte {
 	if n < 0 || n > len(r.b) {
-		r.short, r.b = true, nil
-		return make([]byte, min(max(n, 0), itemID)) // zeros, enough for any fixed-size field; the caller checks short
+		r.truncated, r.b = true, nil
+		return make([]byte, min(max(n, 0), producerFieldsLen)) // zeros, enough for any fixed-size field; the caller checks short
 	}
 	out := r.b[:n:n]
 	r.b = r.b[n:]
@@ -67,11 +67,11 @@ func (r *reader) u8() byte    { return r.bytes(1)[0] }
 func (r *reader) u32() uint32 { return binary.BigEndian.Uint32(r.bytes(4)) }
 func (r *reader) u64() uint64 { return binary.BigEndian.Uint64(r.bytes(8)) }
 
-// block reads a length-prefixed byte string.
-func (r *reader) block() []byte {
+// readLengthPrefixed reads a length-prefixed byte string.
+func (r *reader) readLengthPrefixed() []byte {
 	n := r.u32()
-	if r.short || uint64(n) > uint64(len(r.b)) {
-		r.short = true
+	if r.truncated || uint64(n) > uint64(len(r.b)) {
+		r.truncated = true
 		return nil
 	}
 	return r.bytes(int(n))
@@ -79,7 +79,7 @@ func (r *reader) block() []byte {
 
 func (r *reader) key() ShardKey {
 	if len(r.b) < keyLen {
-		r.short = true
+		r.truncated = true
 		return ShardKey{}
 	}
 	return keyOf(r.bytes(incarnationLen), r.u32())
@@ -88,7 +88,7 @@ func (r *reader) key() ShardKey {
 // end returns an error if the input was truncated or has trailing bytes.
 func (r *reader) end(name string) error {
 	switch {
-	case r.short:
+	case r.truncated:
 		return fmt.Errorf("%w: %s is truncated", errBadEntry, name)
 	case len(r.b) > 0:
 		return fmt.Errorf("%w: %d trailing bytes after %s", errBadEntry, len(r.b), name)
@@ -99,7 +99,7 @@ func (r *reader) end(name string) error {
 func itemSize(p *stream.Publish) int {
 	n := itemHeader + p.Records.Size()
 	if p.HasProducer {
-		n += itemID
+		n += producerFieldsLen
 	}
 	return n
 }
@@ -126,7 +126,7 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	if c := p.Command; c != nil {
 		flags, count = flags|flagCommand, uint32(c.Machine)
 		if c.Appends {
-			count |= commandAppends
+			count |= flagCommandAppends
 		}
 	}
 	b = append(b, flags)
@@ -149,13 +149,13 @@ func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	}
 	b.NoRoom = flags&flagFull != 0
 	if flags&^flagFull == flagCommand {
-		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&commandAppends != 0, Data: r.bytes(int(n))}
-		if r.short || count >= 2*commandAppends || !b.Command.Machine.Registered() {
+		b.Command = shardstate.Command{Machine: shardstate.MachineID(count), Appends: count&flagCommandAppends != 0, Data: r.bytes(int(n))}
+		if r.truncated || count >= 2*flagCommandAppends || !b.Command.Machine.Registered() {
 			return 0, b, fmt.Errorf("%w: truncated or unknown command %#x", errBadEntry, count)
 		}
 		return slot, b, nil
 	}
-	if r.short || flags&^(flagProducer|flagFull|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
+	if r.truncated || flags&^(flagProducer|flagFull|flagMetadata) != 0 || uint64(n) > uint64(len(r.b)) {
 		return 0, b, fmt.Errorf("%w: truncated batch", errBadEntry)
 	}
 	if b.Records, err = wire.ParseRegion(count, r.bytes(int(n)), flags&flagMetadata != 0); err != nil || count == 0 {
@@ -195,7 +195,7 @@ func readChange(kind byte, b []byte) (change, error) {
 		c.First = r.u64()
 	}
 	if kind == kindOpen || kind == kindConfigure {
-		c.Spec = append([]byte(nil), r.block()...)
+		c.Spec = append([]byte(nil), r.readLengthPrefixed()...)
 	}
 	return c, r.end("a change")
 }
@@ -219,7 +219,7 @@ func appendTrims(b []byte, trims []trim) []byte {
 func readTrims(b []byte) ([]trim, error) {
 	r := reader{b: b}
 	n := r.u32()
-	if r.short || uint64(n)*trimItem != uint64(len(r.b)) {
+	if r.truncated || uint64(n)*trimItemLen != uint64(len(r.b)) {
 		return nil, fmt.Errorf("%w: %d trims in %d bytes", errBadEntry, n, len(r.b))
 	}
 	out := make([]trim, n)

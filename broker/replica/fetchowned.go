@@ -22,11 +22,11 @@ type Page struct {
 
 // ServeOwned makes f also serve the records of unreplicated shards, which it gets from read. Call it before Serve.
 func (f *Fetches) ServeOwned(read func(key ShardKey, from uint64, maxBytes int) (Page, error)) {
-	f.owned = read
+	f.readOwnedPage = read
 }
 
-func (f *Fetches) readOwned(q *request) *page {
-	p, err := f.owned(q.key, q.from, int(q.maxBytes))
+func (f *Fetches) readOwned(q *fetchRequest) *page {
+	p, err := f.readOwnedPage(q.key, q.from, int(q.maxBytes))
 	switch {
 	case errors.Is(err, ErrNoShard):
 		return &page{status: statusNoShard}
@@ -41,7 +41,7 @@ func (f *Fetches) readOwned(q *request) *page {
 func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxBytes int) (Page, error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
-	p, _, err := exchange(ctx, c, request{group: ownedGroup, key: key, from: from, maxBytes: uint32(maxBytes)}, nil)
+	p, _, err := fetchRoundTrip(ctx, c, fetchRequest{group: ownedGroup, key: key, from: from, maxBytes: uint32(maxBytes)}, nil)
 	switch {
 	case err != nil:
 		return Page{}, err
@@ -55,8 +55,8 @@ func FetchOwned(ctx context.Context, c net.Conn, key ShardKey, from uint64, maxB
 	return Page{Oldest: p.oldest, Next: p.next, Records: p.records}, nil
 }
 
-// exchange sends a fetch request and reads the response, using buf as readPage does.
-func exchange(ctx context.Context, c net.Conn, q request, buf []byte) (page, []byte, error) {
+// fetchRoundTrip sends a fetch request and reads the response, using buf as readPage does.
+func fetchRoundTrip(ctx context.Context, c net.Conn, q fetchRequest, buf []byte) (page, []byte, error) {
 	b, err := q.append(nil)
 	if err != nil {
 		return page{}, buf, err

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// fetchIdle limits the time for a peer to send its next request and read the response.
-	fetchIdle = time.Minute
+	// fetchIdleTimeout limits the time for a peer to send its next request and read the response.
+	fetchIdleTimeout = time.Minute
 	// maxConcurrentFetches limits the number of pages in memory at a time.
 	maxConcurrentFetches = 4
 )
 
 // Fetches serves other brokers' fetch requests for all of this broker's groups. It starts no goroutines.
 type Fetches struct {
-	mu     sync.RWMutex // guards groups; no other lock is acquired under it
-	groups map[uint32]*Group
-	sem    chan struct{}
-	owned  func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
+	mu            sync.RWMutex // guards groups; no other lock is acquired under it
+	groups        map[uint32]*Group
+	sem           chan struct{}
+	readOwnedPage func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
 
 	ownedState func(key ShardKey) (*shardstate.State, bool)
 }
@@ -56,7 +56,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 	defer stop()
 	var out, frames []byte
 	for ctx.Err() == nil {
-		if c.SetDeadline(time.Now().Add(fetchIdle)) != nil {
+		if c.SetDeadline(time.Now().Add(fetchIdleTimeout)) != nil {
 			return
 		}
 		q, err := readRequest(c)
@@ -68,7 +68,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 		case <-ctx.Done():
 			return
 		}
-		if q.state {
+		if q.wantsState {
 			err = f.sendState(ctx, c, &q)
 		} else {
 			out, frames = f.read(&q, out[:0], frames)
@@ -85,8 +85,8 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 }
 
 // read appends the response to a record request to out.
-func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
-	if q.group == ownedGroup && f.owned != nil {
+func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
+	if q.group == ownedGroup && f.readOwnedPage != nil {
 		return f.readOwned(q).append(out), frames
 	}
 	s, missing := f.find(q)
@@ -96,7 +96,7 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 	g := s.g
 	p := page{status: statusOK, oldest: s.Oldest(), next: min(s.Mark(), s.log.Next())}
 	switch {
-	case s.broken() != nil:
+	case s.repairCause() != nil:
 		p.status = statusUnreadable
 	case q.from < p.oldest:
 		p.status = statusTooOld
@@ -118,11 +118,11 @@ func (f *Fetches) read(q *request, out, frames []byte) (_, _ []byte) {
 }
 
 // find returns the replica that a request names, or nil and the response.
-func (f *Fetches) find(q *request) (*shard, page) {
+func (f *Fetches) find(q *fetchRequest) (*shard, page) {
 	f.mu.RLock()
 	g := f.groups[q.group]
 	f.mu.RUnlock()
-	if g == nil || !g.verified() {
+	if g == nil || !g.isVerified() {
 		return nil, page{status: statusNoGroup}
 	}
 	applied := g.appliedUpTo() // read before the lookup, so that a shard dropped by this index is missing

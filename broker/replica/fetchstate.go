@@ -17,16 +17,16 @@ func (f *Fetches) ServeOwnedState(read func(key ShardKey) (*shardstate.State, bo
 }
 
 // sendState responds to a state request with a page header and, on success, a snapshot.
-func (f *Fetches) sendState(ctx context.Context, c net.Conn, q *request) error {
+func (f *Fetches) sendState(ctx context.Context, c net.Conn, q *fetchRequest) error {
 	p, state := f.readState(q)
-	out := pacedConn{c, ctx}
+	out := idleTimeoutConn{c, ctx}
 	if _, err := out.Write(p.append(nil)); err != nil || p.status != statusOK {
 		return err
 	}
 	return state.Encode(out)
 }
 
-func (f *Fetches) readState(q *request) (p page, state shardstate.Snapshot) {
+func (f *Fetches) readState(q *fetchRequest) (p page, state shardstate.Snapshot) {
 	if q.group == ownedGroup && f.ownedState != nil {
 		var ok bool
 		if state.State, ok = f.ownedState(q.key); !ok {
@@ -45,40 +45,40 @@ func (f *Fetches) readState(q *request) (p page, state shardstate.Snapshot) {
 	return p, c.snapshot()
 }
 
-// pacedConn renews the deadline for each read and write, so a long transfer fails only if it stalls.
-type pacedConn struct {
+// idleTimeoutConn renews the deadline for each read and write, so a long transfer fails only if it stalls.
+type idleTimeoutConn struct {
 	conn net.Conn
 	ctx  context.Context // cancels the transfer
 }
 
-func (c pacedConn) Read(b []byte) (int, error)  { return c.do(c.conn.Read, b) }
-func (c pacedConn) Write(b []byte) (int, error) { return c.do(c.conn.Write, b) }
+func (c idleTimeoutConn) Read(b []byte) (int, error)  { return c.do(c.conn.Read, b) }
+func (c idleTimeoutConn) Write(b []byte) (int, error) { return c.do(c.conn.Write, b) }
 
-func (c pacedConn) do(op func([]byte) (int, error), b []byte) (int, error) {
+func (c idleTimeoutConn) do(op func([]byte) (int, error), b []byte) (int, error) {
 	if err := c.conn.SetDeadline(time.Now().Add(fetchTimeout)); err != nil || c.ctx.Err() != nil {
 		return 0, errors.Join(err, context.Cause(c.ctx))
 	}
 	return op(b)
 }
 
-func exchangeState(ctx context.Context, c net.Conn, q request) (page, shardstate.Snapshot, error) {
+func fetchState(ctx context.Context, c net.Conn, q fetchRequest) (page, shardstate.Snapshot, error) {
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
-	q.state = true
-	p, _, err := exchange(ctx, c, q, nil)
+	q.wantsState = true
+	p, _, err := fetchRoundTrip(ctx, c, q, nil)
 	if err == nil && p.status != statusOK {
 		err = errors.New("replica: fetch: the peer does not have the shard's state")
 	}
 	if err != nil {
 		return p, shardstate.Snapshot{}, err
 	}
-	state, err := shardstate.DecodeSnapshot(pacedConn{c, ctx})
+	state, err := shardstate.DecodeSnapshot(idleTimeoutConn{c, ctx})
 	return p, state, err
 }
 
 // FetchOwnedState reads the state of an unreplicated shard over a connection of peer.KindFetch.
 func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate.State, error) {
-	_, s, err := exchangeState(ctx, c, request{group: ownedGroup, key: key})
+	_, s, err := fetchState(ctx, c, fetchRequest{group: ownedGroup, key: key})
 	return s.State, err
 }
 
@@ -102,7 +102,7 @@ func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoin
 		return checkpoint{}, err
 	}
 	defer func() { _ = c.Close() }() // the response has already been read, or the fetch has failed
-	p, state, err := exchangeState(ctx, c, request{group: s.g.cfg.Group, key: s.key, from: least.applied})
+	p, state, err := fetchState(ctx, c, fetchRequest{group: s.g.cfg.Group, key: s.key, from: least.applied})
 	if p.status == statusNoShard && p.next >= least.applied { // a later entry drops the shard
 		least.applied = math.MaxUint64
 		return least, nil
@@ -125,11 +125,11 @@ func (s *shard) repairState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.moveTo(c)
+	return s.restoreCheckpoint(c)
 }
 
 // checkpointToInstall returns the checkpoint to install for the manifest entry e. It may be newer than e.
-func (s *shard) target(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
+func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
 	own, err := s.checkpoint()
 	switch revision := own.Tables.Revision(); {
 	case err != nil || revision < e.revision:

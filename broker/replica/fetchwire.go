@@ -26,8 +26,8 @@ const (
 	responseLen   = 1 + 8 + 8 + 4 + 4 + 4
 	recordHeader  = 1 + 1 + 4 + 8 + 8 + 4
 	maxFetchBytes = 4 << 20
-	// maxFetchPage is the maximum response size. A single record can exceed the requested size.
-	maxFetchPage = maxFetchBytes + recordHeader + itemID + wire.HeaderLen + wire.MaxPayload
+	// maxFetchResponseBytes is the maximum response size. A single record can exceed the requested size.
+	maxFetchResponseBytes = maxFetchBytes + recordHeader + producerFieldsLen + wire.HeaderLen + wire.MaxPayload
 
 	statusOK         = 0
 	statusNoGroup    = 1 // the group is not available; try another broker
@@ -38,21 +38,21 @@ const (
 
 var errFetchProtocol = errors.New("replica: fetch: protocol violation")
 
-type request struct {
-	group    uint32
-	key      ShardKey
-	from     uint64
-	maxBytes uint32
-	state    bool
+type fetchRequest struct {
+	group      uint32
+	key        ShardKey
+	from       uint64
+	maxBytes   uint32
+	wantsState bool
 }
 
-func (q *request) append(b []byte) ([]byte, error) {
+func (q *fetchRequest) append(b []byte) ([]byte, error) {
 	inc, err := q.key.incarnation()
 	if err != nil {
 		return nil, err
 	}
 	version := byte(fetchVersion)
-	if q.state {
+	if q.wantsState {
 		version = stateVersion
 	}
 	b = binary.BigEndian.AppendUint32(append(b, version), q.group)
@@ -61,16 +61,16 @@ func (q *request) append(b []byte) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(b, q.maxBytes), nil
 }
 
-func readRequest(in io.Reader) (request, error) {
+func readRequest(in io.Reader) (fetchRequest, error) {
 	var b [requestLen]byte
 	if _, err := io.ReadFull(in, b[:]); err != nil {
-		return request{}, err
+		return fetchRequest{}, err
 	}
 	if b[0] != fetchVersion && b[0] != stateVersion {
-		return request{}, fmt.Errorf("%w: version %d", errFetchProtocol, b[0])
+		return fetchRequest{}, fmt.Errorf("%w: version %d", errFetchProtocol, b[0])
 	}
 	r := reader{b: b[1:]}
-	q := request{group: r.u32(), state: b[0] == stateVersion}
+	q := fetchRequest{group: r.u32(), wantsState: b[0] == stateVersion}
 	q.key, q.from, q.maxBytes = r.key(), r.u64(), min(r.u32(), maxFetchBytes)
 	return q, nil
 }
@@ -105,7 +105,7 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	r := reader{b: head[:]}
 	p := page{status: r.u8(), oldest: r.u64(), next: r.u64()}
 	n, size, sum := r.u32(), r.u32(), r.u32()
-	if size > maxFetchPage || uint64(n)*recordHeader > uint64(size) {
+	if size > maxFetchResponseBytes || uint64(n)*recordHeader > uint64(size) {
 		return page{}, buf, fmt.Errorf("%w: %d records in %d bytes", errFetchProtocol, n, size)
 	}
 	if cap(buf) < int(size) {
@@ -128,7 +128,7 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 			f.HasProducer, f.Producer, f.Sequence = true, r.u64(), r.u64()
 		}
 		if uint64(length) > uint64(len(r.b)) {
-			r.short = true
+			r.truncated = true
 			break
 		}
 		f.Frame = r.bytes(int(length))

@@ -203,7 +203,7 @@ func TestPages(t *testing.T) {
 			t.Errorf("a page that is damaged at %d was taken", i)
 		}
 	}
-	q := request{3, testKey(2), 99, 1 << 20, false}
+	q := fetchRequest{3, testKey(2), 99, 1 << 20, false}
 	raw, err := q.append(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -27,25 +27,25 @@ type Group struct {
 	nextSlot uint32 // used only by the applying goroutine
 	serving  atomic.Bool
 
-	servingTerm atomic.Uint64
-	confirm     func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
+	servingTerm   atomic.Uint64
+	confirmLeader func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
 
 	// The shards include all entries up to applied, and may include those up to begun. 0 means unknown.
-	begun, applied atomic.Uint64
+	begunIndex, appliedIndex atomic.Uint64
 
-	stuck   atomic.Pointer[failure]
-	touched []*shard // scratch space of applyBatch
-	cost    stateCost
+	stuck         atomic.Pointer[failure]
+	touchedShards []*shard // scratch space of applyBatch
+	cost          stateCost
 
-	leadership leadershipState
-	repairs    chan struct{} // wakes repairLoop; capacity 1
-	trimmed    chan struct{} // wakes reclaimLoop; capacity 1
+	leadership  leadershipState
+	repairWake  chan struct{} // wakes repairLoop; capacity 1
+	reclaimWake chan struct{} // wakes reclaimLoop; capacity 1
 
-	ctx     context.Context // canceled by Interrupt or Close
-	stop    context.CancelFunc
-	tasks   sync.WaitGroup
-	started atomic.Bool
-	closing iolock.Once
+	ctx       context.Context // canceled by Interrupt or Close
+	stop      context.CancelFunc
+	tasks     sync.WaitGroup
+	started   atomic.Bool
+	closeOnce iolock.Once
 }
 
 // failure wraps an error for storage in an atomic.Pointer.
@@ -60,7 +60,7 @@ func New(cfg Config) (*Group, error) {
 	cfg.setDefaults()
 	g := &Group{
 		cfg: cfg, byKey: make(map[ShardKey]*shard), bySlot: make(map[uint32]*shard),
-		leadership: leadershipState{wake: make(chan struct{}, 1)}, repairs: make(chan struct{}, 1), trimmed: make(chan struct{}, 1),
+		leadership: leadershipState{wake: make(chan struct{}, 1)}, repairWake: make(chan struct{}, 1), reclaimWake: make(chan struct{}, 1),
 	}
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.proposer = newProposer(g)
@@ -69,7 +69,7 @@ func New(cfg Config) (*Group, error) {
 
 // Start starts the group's goroutines. q must have been opened with g as its Machine.
 func (g *Group) Start(q *quorum.Group) {
-	g.confirm = q.ConfirmLeader
+	g.confirmLeader = q.ConfirmLeader
 	g.start(raftGroup{q})
 }
 
@@ -103,15 +103,15 @@ func (g *Group) find(key ShardKey) *shard {
 
 // appliedUpTo returns a lower bound of the applied index, or 0 if it is unknown.
 func (g *Group) appliedUpTo() uint64 {
-	at := g.applied.Load()
+	at := g.appliedIndex.Load()
 	if g.started.Load() { // raft's index also covers the entries applied before a restart
 		at = max(at, g.State().Applied)
 	}
 	return at
 }
 
-// all returns the shards, sorted by slot.
-func (g *Group) all() []*shard {
+// shardsBySlot returns the shards, sorted by slot.
+func (g *Group) shardsBySlot() []*shard {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return slices.SortedFunc(maps.Values(g.bySlot), func(a, b *shard) int { return int(int64(a.slot) - int64(b.slot)) })
@@ -128,10 +128,10 @@ type ShardInfo struct {
 
 // Shards describes all shards, sorted by key.
 func (g *Group) Shards() []ShardInfo {
-	all := g.all()
+	all := g.shardsBySlot()
 	out := make([]ShardInfo, len(all))
 	for i, s := range all {
-		out[i] = ShardInfo{Opening: s.opening(), End: s.Mark(), Oldest: s.Oldest(), Sealed: s.sealed.Load(), Err: s.broken()}
+		out[i] = ShardInfo{Opening: s.opening(), End: s.Mark(), Oldest: s.Oldest(), Sealed: s.sealed.Load(), Err: s.repairCause()}
 	}
 	slices.SortFunc(out, func(a, b ShardInfo) int { return compareKeys(a.Key, b.Key) })
 	return out
@@ -148,9 +148,9 @@ type Status struct {
 // Status describes the group.
 func (g *Group) Status() Status {
 	st := Status{Serving: g.Serving(), Stuck: g.Stuck()}
-	for _, s := range g.all() {
+	for _, s := range g.shardsBySlot() {
 		st.Shards++
-		if s.broken() != nil {
+		if s.repairCause() != nil {
 			st.Repairing++
 		}
 	}
@@ -172,12 +172,12 @@ func (g *Group) Interrupt() { g.stop() }
 // until ctx ends. The caller must close the Raft group first.
 func (g *Group) Close(ctx context.Context) error {
 	var err error
-	g.closing.Do(func() {
+	g.closeOnce.Do(func() {
 		g.stop()
 		g.pause()
 		g.proposer.close()
 		g.tasks.Wait()
-		for _, s := range g.all() {
+		for _, s := range g.shardsBySlot() {
 			if closeErr := s.shutdown(ctx, stream.EndMoved); closeErr != nil && err == nil {
 				err = fmt.Errorf("replica: group %d: close shard %s: %w", g.cfg.Group, s.key, closeErr)
 			}

@@ -55,7 +55,7 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 		return changeResult{err: ErrNoShard}
 	}
 	var result stream.Result
-	if !s.write(func() { result.Err = ErrNoShard }, func() (err error) {
+	if !s.writeWithRetry(func() { result.Err = ErrNoShard }, func() (err error) {
 		// Imports are idempotent, so none is skipped by index. A forced recovery's gap can therefore lower s.applied,
 		// which is necessary if the entries that a checkpoint included were lost.
 		before := s.Mark()
@@ -82,7 +82,7 @@ func encodeImport(key ShardKey, in stream.Import) ([]byte, error) {
 func readImport(b []byte) (key ShardKey, in stream.Import, err error) {
 	r := reader{b: b}
 	key, in.SkipTo, in.TimeMicros = r.key(), r.u64(), int64(r.u64())
-	if r.short {
+	if r.truncated {
 		return key, in, r.end("an import")
 	}
 	if in.Records, err = logpage.Parse(r.b); err != nil {

@@ -71,7 +71,7 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 	for ctx.Err() == nil {
 		err := g.Ready(ctx)
 		if err == nil {
-			g.serve(ctx, term)
+			g.startServing(ctx, term)
 			return
 		}
 		if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
@@ -84,8 +84,8 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 	}
 }
 
-// serve admits publishers and subscribers, unless a later notification has arrived.
-func (g *Group) serve(ctx context.Context, term uint64) {
+// startServing admits publishers and subscribers, unless a later notification has arrived.
+func (g *Group) startServing(ctx context.Context, term uint64) {
 	g.mu.Lock()
 	// OnLeader stores a loss of leadership and then pauses under g.mu. Either that pause follows this block
 	// and undoes it, or this block sees the notification.
@@ -96,7 +96,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 	if leading {
 		g.serving.Store(true)
 		for _, s := range g.bySlot {
-			s.lead()
+			s.leadIfReady()
 		}
 		g.servingTerm.Store(term)
 	}
@@ -139,7 +139,7 @@ func (g *Group) stepDown(ctx context.Context) {
 }
 
 func (g *Group) hasSubscribers() bool {
-	for _, s := range g.all() {
+	for _, s := range g.shardsBySlot() {
 		if s.Info().Subscriptions > 0 {
 			return true
 		}
@@ -158,7 +158,7 @@ func (g *Group) redirectSubscribers() {
 			reason = stream.EndMoved
 		}
 	}
-	for _, s := range g.all() { // serving cannot start meanwhile, because only this goroutine starts it
+	for _, s := range g.shardsBySlot() { // serving cannot start meanwhile, because only this goroutine starts it
 		s.Unlead(reason, to)
 	}
 }

@@ -13,11 +13,11 @@ import (
 // A manifest is the content of a snapshot: every shard's position and settings, without its records. The
 // encoding is in docs/internals/formats/quorum.md.
 const (
-	manifestMagic   = "FELIXQMF"
-	manifestVersion = 1
-	manifestHeader  = 8 + 2 + 2 + 4 + 4 + 4
-	manifestShard   = 4 + keyLen + 1 + 4*8 + 4 + 4
-	flagSealed      = 1
+	manifestMagic    = "FELIXQMF"
+	manifestVersion  = 1
+	manifestHeader   = 8 + 2 + 2 + 4 + 4 + 4
+	manifestEntryLen = 4 + keyLen + 1 + 4*8 + 4 + 4
+	flagSealed       = 1
 
 	// manifestStateVersion is written only if a shard has flagState.
 	manifestStateVersion = 2
@@ -53,7 +53,7 @@ func (e *manifestEntry) checkpoint(tables *shardstate.State) checkpoint {
 func (m *manifest) encode() ([]byte, error) {
 	size := manifestHeader + 4
 	for i := range m.shards {
-		size += manifestShard + len(m.shards[i].Spec) + len(m.shards[i].state.Producers)
+		size += manifestEntryLen + len(m.shards[i].Spec) + len(m.shards[i].state.Producers)
 	}
 	b := append(make([]byte, 0, size), manifestMagic...)
 	b = binary.BigEndian.AppendUint16(b, manifestVersion)
@@ -110,7 +110,7 @@ func parseManifest(group uint32, b []byte) (*manifest, error) {
 		return nil, fmt.Errorf("%w: belongs to group %d, expected %d", errBadManifest, m.group, group)
 	}
 	n := r.u32()
-	if uint64(n)*manifestShard > uint64(len(r.b)) {
+	if uint64(n)*manifestEntryLen > uint64(len(r.b)) {
 		return nil, fmt.Errorf("%w: %d shards in %d bytes", errBadManifest, n, len(r.b))
 	}
 	for range n {
@@ -123,8 +123,8 @@ func parseManifest(group uint32, b []byte) (*manifest, error) {
 		}
 		e.state.First, e.state.Next, e.state.Oldest, e.state.Term = r.u64(), r.u64(), r.u64(), r.u64()
 		e.First = e.state.First
-		e.Spec = append([]byte(nil), r.block()...)
-		e.state.Producers = append([]byte(nil), r.block()...)
+		e.Spec = append([]byte(nil), r.readLengthPrefixed()...)
+		e.state.Producers = append([]byte(nil), r.readLengthPrefixed()...)
 		m.shards = append(m.shards, e)
 	}
 	if err := r.end("the manifest"); err != nil {

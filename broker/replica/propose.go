@@ -20,10 +20,10 @@ const (
 
 // inflightEntry is an entry that has been proposed and not completed.
 type inflightEntry struct {
-	items    []item
-	bytes    int
-	proposal proposal
-	sent     time.Time
+	items      []pendingPublish
+	bytes      int
+	proposal   proposal
+	proposedAt time.Time
 }
 
 // proposer merges the publishes of all shards of a group into entries. If no entry is in flight,
@@ -32,21 +32,21 @@ type proposer struct {
 	g *Group
 
 	mu            sync.Mutex // guards the fields below; no other lock is acquired under it
-	waiting       []item
+	waiting       []pendingPublish
 	bytes         int // encoded size of waiting
 	inflight      int
 	inflightBytes int  // total size of the entries in flight
 	sending       bool // a goroutine is running send
 	delay         commitdelay.Delay
-	closed        error
+	closeErr      error
 	free          []*inflightEntry // reusable entries; at most Config.InflightEntries
 
-	ordered chan *inflightEntry // entries in flight, in proposal order
-	stopped chan struct{}       // closed when no more entries will be proposed
+	inflightQueue chan *inflightEntry // entries in flight, in proposal order
+	stopped       chan struct{}       // closed when no more entries will be proposed
 }
 
 func newProposer(g *Group) *proposer {
-	return &proposer{g: g, ordered: make(chan *inflightEntry, g.cfg.InflightEntries), stopped: make(chan struct{})}
+	return &proposer{g: g, inflightQueue: make(chan *inflightEntry, g.cfg.InflightEntries), stopped: make(chan struct{})}
 }
 
 // propose queues a publish. It never blocks, and p.Done is called exactly once.
@@ -56,21 +56,21 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 		return
 	}
 	i := s.reserve(p)
-	if i.full != nil && !p.HasProducer && p.Command == nil {
-		i.done(stream.Result{Err: i.full})
+	if i.fullErr != nil && !p.HasProducer && p.Command == nil {
+		i.complete(stream.Result{Err: i.fullErr})
 		return
 	}
 	w.mu.Lock()
 	var err error
 	switch {
-	case w.closed != nil:
-		err = w.closed
+	case w.closeErr != nil:
+		err = w.closeErr
 	case len(w.waiting) > 0 && w.bytes+p.Records.Size() > w.g.cfg.QueueBytes:
 		err = overloadedError("too many publishes are waiting for replication; nothing was written", nil)
 	}
 	if err != nil {
 		w.mu.Unlock()
-		i.done(stream.Result{Err: err})
+		i.complete(stream.Result{Err: err})
 		return
 	}
 	w.waiting = append(w.waiting, i)
@@ -93,11 +93,11 @@ func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 	if err := w.g.Stuck(); err != nil {
 		return storageError(err)
 	}
-	if err := s.broken(); err != nil && s.log.Next() < s.Mark() {
+	if err := s.repairCause(); err != nil && s.log.Next() < s.Mark() {
 		return storageError(err)
 	}
 	if size := batchHeader + itemSize(p); size > quorum.MaxEntryBytes {
-		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-itemID)
+		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-producerFieldsLen)
 	}
 	return w.g.cfg.Admit(s.key)
 }
@@ -131,11 +131,11 @@ func (w *proposer) send() {
 		w.mu.Unlock()
 		b := appendBatchHeader(make([]byte, 0, e.bytes), w.g.cfg.Now().UnixMicro(), len(e.items))
 		for _, i := range e.items {
-			b = appendItem(b, i.s.slot, i.p, i.full != nil)
+			b = appendItem(b, i.s.slot, i.p, i.fullErr != nil)
 		}
 		w.g.cfg.Metrics.Proposed(len(e.items), len(b))
 		e.proposal = w.g.Propose(b)
-		w.ordered <- e // has capacity for every entry in flight
+		w.inflightQueue <- e // has capacity for every entry in flight
 	}
 }
 
@@ -154,7 +154,7 @@ func (w *proposer) takeLocked() *inflightEntry {
 	if k := len(w.free); k > 0 {
 		e, w.free = w.free[k-1], w.free[:k-1]
 	}
-	e.bytes, e.sent = size, time.Now()
+	e.bytes, e.proposedAt = size, time.Now()
 	if n == len(w.waiting) {
 		e.items, w.waiting = w.waiting, e.items[:0]
 	} else {
@@ -178,7 +178,7 @@ func (w *proposer) ackLoop() {
 	for {
 		var e *inflightEntry
 		select {
-		case e = <-w.ordered:
+		case e = <-w.inflightQueue:
 		case <-expiry.C:
 			w.expireDelay()
 			continue
@@ -228,10 +228,10 @@ func (e *inflightEntry) finish() {
 	e.proposal = nil
 	for i := range e.items {
 		if err != nil {
-			e.items[i].done(stream.Result{Err: publishError(err)})
+			e.items[i].complete(stream.Result{Err: publishError(err)})
 			continue
 		}
-		e.items[i].done(results[i])
+		e.items[i].complete(results[i])
 	}
 }
 
@@ -242,7 +242,7 @@ func (w *proposer) rejectQueued(err error) {
 	w.waiting, w.bytes = nil, 0
 	w.mu.Unlock()
 	for i := range queued {
-		queued[i].done(stream.Result{Err: err})
+		queued[i].complete(stream.Result{Err: err})
 	}
 }
 
@@ -250,7 +250,7 @@ func (w *proposer) rejectQueued(err error) {
 // which ackLoop returns.
 func (w *proposer) close() {
 	w.mu.Lock()
-	w.closed = notLeaderError(ErrClosed)
+	w.closeErr = notLeaderError(ErrClosed)
 	w.mu.Unlock()
 	w.rejectQueued(notLeaderError(ErrClosed))
 	close(w.stopped)

@@ -40,5 +40,5 @@ func (g *Group) Quarantine(dir string, snapshot []byte, commands iter.Seq2[[]byt
 	return g.cfg.QuarantineLogs(dir, keys)
 }
 
-// verified reports whether the replica is known to share its group's history.
-func (g *Group) verified() bool { return g.started.Load() && !g.State().Unverified }
+// isVerified reports whether the replica is known to share its group's history.
+func (g *Group) isVerified() bool { return g.started.Load() && !g.State().Unverified }

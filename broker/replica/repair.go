@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// repairRetry is the delay before a failed repair is retried.
-const repairRetry = 2 * time.Second
+// repairRetryDelay is the delay before a failed repair is retried.
+const repairRetryDelay = 2 * time.Second
 
 // repairLoop repairs corrupt or incomplete shards. It first transfers the leadership, if this broker has it,
 // and then fetches the records from other brokers.
@@ -18,8 +18,8 @@ func (g *Group) repairLoop() {
 	lastErr := make(map[*shard]string) // last logged error of each shard
 	for {
 		wait := time.Duration(-1)
-		for _, s := range g.all() {
-			if s.broken() == nil {
+		for _, s := range g.shardsBySlot() {
+			if s.repairCause() == nil {
 				continue
 			}
 			err := g.repairOne(s)
@@ -27,7 +27,7 @@ func (g *Group) repairLoop() {
 				delete(lastErr, s)
 				continue
 			}
-			wait = repairRetry
+			wait = repairRetryDelay
 			if text := err.Error(); lastErr[s] != text && g.ctx.Err() == nil {
 				lastErr[s] = text
 				g.cfg.Log.Warn("failed to repair shard; retrying", "shard", s.key, "err", err)
@@ -49,7 +49,7 @@ func (g *Group) waitForRepairs(delay time.Duration) bool {
 		after = t.C
 	}
 	select {
-	case <-g.repairs:
+	case <-g.repairWake:
 	case <-after:
 	case <-g.ctx.Done():
 		return false
@@ -61,7 +61,7 @@ var errStillLeader = errors.New("replica: this broker is still the leader; no ot
 
 func (g *Group) repairOne(s *shard) error {
 	if g.State().Leading { // a follower may be behind the leader, so another broker must lead first
-		ctx, cancel := context.WithTimeout(g.ctx, repairRetry)
+		ctx, cancel := context.WithTimeout(g.ctx, repairRetryDelay)
 		err := g.Transfer(ctx, quorum.Server{})
 		cancel()
 		if g.State().Leading {
@@ -76,7 +76,7 @@ func (g *Group) repairOne(s *shard) error {
 // repair fetches the records that the log lacks, or all records if the log is corrupt. It discards nothing
 // until another broker has confirmed that it has the records. The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
-	err := s.broken()
+	err := s.repairCause()
 	if err == nil {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (s *shard) repair(ctx context.Context) error {
 	s.Repaired()
 	s.g.cfg.Log.Info("shard repaired", "shard", s.key)
 	s.g.mu.Lock()
-	s.lead()
+	s.leadIfReady()
 	s.g.mu.Unlock()
 	s.g.cfg.Changed()
 	return nil

@@ -88,11 +88,11 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 		}
 		shards[i] = s
 	}
-	g.begun.Store(index)
+	g.begunIndex.Store(index)
 	if err := g.applyManifest(m, shards); err != nil {
 		return err
 	}
-	g.applied.Store(index)
+	g.appliedIndex.Store(index)
 	g.cfg.Log.Info("caught up from another broker", "from", from.Node, "entry", index, "took", time.Since(began).Truncate(time.Millisecond))
 	return nil
 }
@@ -102,7 +102,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	peers := append([]string{from}, s.g.cfg.Peers()...) // the others are fallbacks if the leader cannot read its log
-	st, err := s.target(ctx, e, peers)
+	st, err := s.checkpointToInstall(ctx, e, peers)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	e.state, e.applied = st.ReplicaState, st.applied
 	// The shard counts as intact after the install, so a log that a reader found corrupt must be fetched
 	// again.
-	_, damaged := errors.AsType[*seglog.CorruptionError](s.broken())
+	_, damaged := errors.AsType[*seglog.CorruptionError](s.repairCause())
 	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
 	if err := f.run(ctx); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, fro
 	if err := s.sync(st.Next); err != nil {
 		return err
 	}
-	return s.save(st)
+	return s.saveCheckpoint(st)
 }
 
 // applyManifest replaces the group's shards and their positions with those of the manifest.
@@ -126,7 +126,7 @@ func (g *Group) applyManifest(m *manifest, shards []*shard) error {
 	next := make(map[ShardKey]*shard, len(shards))
 	for i, s := range shards {
 		e := &m.shards[i]
-		if err := s.moveTo(e.checkpoint(e.state.Tables)); err != nil {
+		if err := s.restoreCheckpoint(e.checkpoint(e.state.Tables)); err != nil {
 			return err
 		}
 		g.configure(s, e.Spec)
@@ -135,7 +135,7 @@ func (g *Group) applyManifest(m *manifest, shards []*shard) error {
 		s.trimLog()
 		next[s.key] = s
 	}
-	for _, s := range g.all() {
+	for _, s := range g.shardsBySlot() {
 		if next[s.key] == nil {
 			g.remove(s)
 		}

@@ -42,8 +42,8 @@ type shard struct {
 	sums       []StateSum    // checksums of earlier revisions
 	lostState  atomic.Bool
 
-	saveMu iolock.Mutex // guards the state file
-	saved  uint64       // lower bound of the state file's revision
+	saveMu        iolock.Mutex // guards the state file
+	savedRevision uint64       // lower bound of the state file's revision
 
 	// Scratch space for the current entry, used only by the applying goroutine.
 	batches   []stream.Batch
@@ -75,7 +75,7 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 		return nil, err
 	}
 	s.sealed.Store(st.Sealed)
-	s.check()
+	s.checkLog()
 	return s, nil
 }
 
@@ -106,40 +106,40 @@ func (s *shard) readSettings(spec []byte) {
 	}
 }
 
-// broken returns the reason why the shard needs repair, or nil.
-func (s *shard) broken() error {
+// repairCause returns the reason why the shard needs repair, or nil.
+func (s *shard) repairCause() error {
 	if t := s.failure.Load(); t != nil {
 		return t.err
 	}
 	return nil
 }
 
-// check schedules a repair if the log has failed or ends before the committed mark.
-func (s *shard) check() {
+// checkLog schedules a repair if the log has failed or ends before the committed mark.
+func (s *shard) checkLog() {
 	err := s.log.Err()
 	if err == nil && s.log.Next() < s.Mark() {
 		err = errMissingRecords
 	}
 	if err != nil {
-		s.fail(err)
+		s.markForRepair(err)
 	}
 }
 
-// fail marks the shard as corrupt or incomplete and schedules its repair.
-func (s *shard) fail(err error) {
+// markForRepair marks the shard as corrupt or incomplete and schedules its repair.
+func (s *shard) markForRepair(err error) {
 	if s.failure.Swap(&failure{err}) == nil {
 		s.g.cfg.Metrics.Broken()
 		s.g.cfg.Log.Error("shard replica is corrupt or incomplete, repairing it from other brokers", "shard", s.key, "err", err)
 	}
-	wake(s.g.repairs)
+	wake(s.g.repairWake)
 }
 
 // onCorruption is called when a reader finds corruption.
-func (s *shard) onCorruption(err error) { s.fail(err) }
+func (s *shard) onCorruption(err error) { s.markForRepair(err) }
 
-// lead admits subscribers if the group is serving and the shard has all of its data. The caller must hold
+// leadIfReady admits subscribers if the group is serving and the shard has all of its data. The caller must hold
 // g.mu.
-func (s *shard) lead() {
+func (s *shard) leadIfReady() {
 	if s.g.serving.Load() && !s.lostState.Load() && s.log.Next() >= s.Mark() {
 		s.Lead()
 	}

@@ -20,7 +20,7 @@ type snapshot struct {
 // Snapshot implements quorum.Machine. It captures each shard's position, but no records.
 func (g *Group) Snapshot() (quorum.Snapshot, error) {
 	g.cost = stateCost{}
-	all := g.all()
+	all := g.shardsBySlot()
 	s := &snapshot{g: g, shards: all, manifest: manifest{group: g.cfg.Group, nextSlot: g.nextSlot}}
 	for _, k := range all {
 		c, err := k.checkpoint()
@@ -46,7 +46,7 @@ func (s *snapshot) Persist() ([]byte, error) {
 		all.Go(func() error {
 			err := k.sync(next)
 			if err == nil {
-				err = k.save(e.checkpoint(e.state.Tables))
+				err = k.saveCheckpoint(e.checkpoint(e.state.Tables))
 			}
 			if err != nil {
 				k.reopenIfFailed()
@@ -76,7 +76,7 @@ func (s *shard) reopenIfFailed() {
 		s.g.cfg.Log.Warn("cannot reopen a failed log yet", "shard", s.key, "err", err)
 		return
 	}
-	s.check()
+	s.checkLog()
 }
 
 // needsReopen reports whether reopening the log may clear err.

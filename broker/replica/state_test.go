@@ -224,7 +224,7 @@ func TestStateDigestFindsDifferencesAndCorruption(t *testing.T) {
 		batch := c.Tables.Begin()
 		batch.Load(shardstate.Change{Key: "extra"})
 		c.Tables = batch.Finish()
-		testkit.Must(t, errors.Join(err, f.g.find(key).moveTo(c)))
+		testkit.Must(t, errors.Join(err, f.g.find(key).restoreCheckpoint(c)))
 		compare(false)
 	})
 }

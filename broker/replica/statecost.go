@@ -9,20 +9,20 @@ var _ quorum.StateReporter = (*Group)(nil)
 
 // stateCost estimates the cost of the next snapshot. It belongs to the applying goroutine.
 type stateCost struct {
-	written int              // bytes of commands since the last report
-	shards  map[uint32]int64 // estimated snapshot cost by slot, for the shards written since the last snapshot
-	total   int64
+	commandBytes int              // bytes of commands since the last report
+	shards       map[uint32]int64 // estimated snapshot cost by slot, for the shards written since the last snapshot
+	total        int64
 }
 
 // add accounts for the shard's part of the entry that was just applied.
 func (c *stateCost) add(s *shard) {
-	before, cost := c.written, int64(syncCost)
+	before, cost := c.commandBytes, int64(syncCost)
 	for i := range s.batches {
 		if b := &s.batches[i]; b.IsCommand() {
-			c.written += itemHeader + len(b.Command.Data)
+			c.commandBytes += itemHeader + len(b.Command.Data)
 		}
 	}
-	if c.written > before {
+	if c.commandBytes > before {
 		cost += s.Tables().Size()
 	}
 	if known := c.shards[s.slot]; cost > known {
@@ -35,6 +35,6 @@ func (c *stateCost) add(s *shard) {
 
 // ReportState implements quorum.StateReporter.
 func (g *Group) ReportState() (written int, snapshotBytes int64) {
-	written, g.cost.written = g.cost.written, 0
+	written, g.cost.commandBytes = g.cost.commandBytes, 0
 	return written, g.cost.total
 }

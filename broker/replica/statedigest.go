@@ -9,7 +9,7 @@ import (
 )
 
 // minRetainedSums is the minimum number of recent state checksums that a replica retains.
-const recentRevisions = 512
+const minRetainedSums = 512
 
 // StateSum is the checksum of a shard's state at one revision.
 type StateSum struct {
@@ -27,8 +27,8 @@ type StateDigest struct {
 
 // rememberSum records a state that was just replaced. The caller holds positionMu.
 func (s *shard) rememberSum(old *shardstate.State) {
-	if len(s.sums) == 2*recentRevisions {
-		s.sums = slices.Delete(s.sums, 0, recentRevisions)
+	if len(s.sums) == 2*minRetainedSums {
+		s.sums = slices.Delete(s.sums, 0, minRetainedSums)
 	}
 	s.sums = append(s.sums, StateSum{old.Revision(), old.Sum()})
 }
@@ -40,7 +40,7 @@ func (g *Group) StateDigest(key ShardKey) (StateDigest, error) {
 	if s == nil {
 		return StateDigest{}, ErrNoShard
 	}
-	if err := s.broken(); err != nil {
+	if err := s.repairCause(); err != nil {
 		return StateDigest{}, err
 	}
 	s.positionMu.Lock()
@@ -57,7 +57,7 @@ func (g *Group) StateDigest(key ShardKey) (StateDigest, error) {
 func (s *shard) verifyStateFile() error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
-	if s.saved == 0 {
+	if s.savedRevision == 0 {
 		return nil
 	}
 	dir, err := s.stateDir()
@@ -65,7 +65,7 @@ func (s *shard) verifyStateFile() error {
 		err = dir.Verify()
 	}
 	if statelog.Lost(err) {
-		s.saved = 0
+		s.savedRevision = 0
 	}
 	return err
 }

@@ -22,7 +22,7 @@ func (g *Group) trimLoop() {
 		case <-g.ctx.Done():
 			return
 		}
-		wake(g.trimmed) // retries failed removals: a quiet shard may get no further trim entry
+		wake(g.reclaimWake) // retries failed removals: a quiet shard may get no further trim entry
 		if g.Serving() {
 			g.proposeTrims()
 		}
@@ -32,9 +32,9 @@ func (g *Group) trimLoop() {
 func (g *Group) proposeTrims() {
 	var trims []trim
 	expired := map[*shard]uint64{}
-	for _, s := range g.all() {
+	for _, s := range g.shardsBySlot() {
 		set := s.settings.Load()
-		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.broken() != nil {
+		if set == nil || (set.MaxBytes == 0 && set.MaxAge == 0) || s.repairCause() != nil {
 			continue
 		}
 		maxBytes := set.MaxBytes
@@ -76,15 +76,15 @@ func (g *Group) proposeTrims() {
 func (g *Group) reclaimLoop() {
 	for {
 		select {
-		case <-g.trimmed:
+		case <-g.reclaimWake:
 		case <-g.ctx.Done():
 			return
 		}
-		for _, s := range g.all() {
-			if g.ctx.Err() == nil && s.broken() == nil && (s.trimDue.Swap(false) || s.trimFailed.Load()) {
+		for _, s := range g.shardsBySlot() {
+			if g.ctx.Err() == nil && s.repairCause() == nil && (s.trimDue.Swap(false) || s.trimFailed.Load()) {
 				s.trimLog()
 			}
-			if g.ctx.Err() == nil && s.broken() == nil && s.saveDue.Swap(false) {
+			if g.ctx.Err() == nil && s.repairCause() == nil && s.saveDue.Swap(false) {
 				s.saveTrim()
 			}
 		}
@@ -102,7 +102,7 @@ func (g *Group) applyTrims(trims []trim) {
 		s.positionMu.Unlock()
 		s.trimDue.Store(true)
 	}
-	wake(g.trimmed)
+	wake(g.reclaimWake)
 }
 
 // saveTrim writes a checkpoint ahead of the next Raft snapshot. Offline commands do not read the Raft log, and would
