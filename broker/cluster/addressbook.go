@@ -19,12 +19,12 @@ import (
 // BookName is the name of the file in the data directory that stores the [Book].
 const BookName = "cluster.json"
 
-// Format versions of the file. They share one layout, and differ only in which older releases reject them.
+// These are the file's format versions. They share one layout, and differ only in which older releases reject them.
 const (
 	bookVersion = 1
-	// bookVersionImplicit stops release bd82a1b, which would also ignore a recovery or a fence.
+	// bookVersionImplicit is rejected by release bd82a1b, which would otherwise ignore a recovery or a fence.
 	bookVersionImplicit = 2
-	// bookVersionFinalized stops release eedd0898. Later releases check the finalized version itself.
+	// bookVersionFinalized is rejected by release eedd0898. Later releases check the finalized version itself.
 	bookVersionFinalized = 3
 )
 
@@ -38,7 +38,7 @@ type Book struct {
 
 	mu          sync.Mutex                 // guards the fields below; never held during disk I/O
 	state       bookState                  // the file's contents, including any unwritten changes
-	dirty       bool                       // state has changes that a full disk kept out of the file
+	dirty       bool                       // state has changes that were not written because the disk was full
 	reported    map[string]reportedAddress // by node, from status reports; overrides state.Brokers
 	fromCatalog map[string]peerAddress     // by node, as of the last call to updateFromCatalog
 }
@@ -59,7 +59,7 @@ type bookState struct {
 	SupersededBy string `json:"superseded_by,omitempty"`
 	// Finalized is the cluster's finalized format version. 0 means capability.Baseline.
 	Finalized capability.Version `json:"enabled,omitempty"`
-	// Since is the start id of the broker's latest start. See nextStartID.
+	// Since identifies the broker's latest start. nextStartID increases it at every start.
 	Since   int64                  `json:"since,omitempty"`
 	Brokers map[string]peerAddress `json:"brokers,omitempty"` // by node
 }

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/internal/wallclock"
 )
 
-// exchange sends this broker's report to a peer and applies the response. Clocks are compared only here, because the
-// delay of a report that a peer sends by itself is unknown.
+// exchangeReports sends this broker's report to a peer and applies the response. Clocks are compared only here, because
+// the network delay of an unsolicited report is unknown.
 func (c *Cluster) exchange(ctx context.Context, node string) error {
 	var resp report
 	own, sent := c.report(), time.Now()
@@ -22,7 +22,7 @@ func (c *Cluster) exchange(ctx context.Context, node string) error {
 	return nil
 }
 
-// startClock compares the clocks before this broker dates or expires a record. It does not wait for a majority.
+// startClock compares clocks with the peers before any record is timestamped or expired. It needs no majority.
 func (c *Cluster) startClock(ctx context.Context) {
 	if c.cfg.Clock.Trusted() {
 		return

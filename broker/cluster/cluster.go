@@ -40,7 +40,7 @@ type Cluster struct {
 
 	done     chan struct{} // closed when this broker leaves the cluster or is closed
 	doneOnce sync.Once
-	doneErr  error // set before ended is closed
+	doneErr  error // set before done is closed
 
 	closeOnce iolock.Once
 	closeErr  error

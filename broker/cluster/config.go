@@ -110,7 +110,7 @@ type ShardMove struct {
 	Epoch uint64 // the current owner's epoch
 }
 
-// Validate reports every problem of the configuration at once.
+// Validate returns an error that lists every invalid field.
 func (c *Config) Validate() error {
 	var errs []error
 	add := func(bad bool, format string, args ...any) {

@@ -45,11 +45,11 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	groups := slices.DeleteFunc(slices.Clone(c.State().Groups()), func(g catalog.Group) bool {
 		return g.ID == catalog.MetadataGroup || c.LacksSpace(g.ID)
 	})
-	c.shed(ctx, groups, c.ableWithGoodClock(), c.ableToLead()) // a wrong clock is better than a full disk
+	c.shed(ctx, groups, c.ableWithGoodClock(), c.ableToLead()) // prefer a successor with a correct clock, but accept any that has space
 }
 
-// shed transfers away those of the groups that this broker leads. It chooses each successor with the first of
-// choices that accepts a broker, and reports whether it attempted a transfer.
+// transferAway transfers the leadership of each of the groups that this broker leads. It picks the successor with the
+// first predicate in choices that accepts a broker, and reports whether it attempted a transfer.
 func (c *Cluster) shed(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
 	var transfers sync.WaitGroup
 	for _, g := range groups {

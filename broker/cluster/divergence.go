@@ -50,14 +50,14 @@ func (r *replicaManager) closeDiverged(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// followsOrLeads reports whether the replica currently shares a leader's history.
+// followsOrLeads reports whether the replica is the leader or follows one, and has not diverged.
 func (r *replica) followsOrLeads() bool {
 	s := r.group.State()
 	return !s.Diverged && (s.Leading || s.LeaderKnown)
 }
 
-// quarantineIfDiverged quarantines an unassigned, closed replica that has entries which its group lacks. It fails while the
-// group has no leader, or one whose release lacks the request: the replica stays until its records are known to exist elsewhere.
+// quarantineIfDiverged quarantines an unassigned, closed replica if it has entries that its group lacks. It fails if no
+// leader can supply its history, so that the replica stays until its records are known to exist elsewhere.
 func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 	if stored, err := c.cfg.Node.Stores(id); !stored {
 		return err

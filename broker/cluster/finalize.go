@@ -37,7 +37,7 @@ func (c *Cluster) Serves(feature capability.Capability) bool {
 	return true
 }
 
-// brokerVersion is the format versions in a registered broker's last report. They are 0 if it has not reported.
+// brokerVersion contains the format versions in a registered broker's last report. They are 0 if it has not reported.
 type brokerVersion struct {
 	node                 string
 	supported, finalized capability.Version
@@ -84,7 +84,7 @@ type Versions struct {
 	Blockers []string
 }
 
-// versionsOf counts an unreachable broker as a blocker, because it may be in the middle of a rollback.
+// upgradeStatus computes Versions. An unreachable broker is a blocker, because it may be in the middle of a rollback.
 func versionsOf(finalized capability.Version, brokers []brokerVersion) Versions {
 	target := finalized
 	for _, b := range brokers {
@@ -141,7 +141,7 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 	return v, nil
 }
 
-// finalizeImplicitly is the gate's OnImplicit.
+// finalizeImplicitly finalizes capability.Implicit if every broker supports it. The capability gate calls it on demand.
 func (c *Cluster) finalizeImplicitly() error {
 	if !c.caughtUp.Load() {
 		return fmt.Errorf("broker %s has not joined its cluster yet", c.cfg.Self.Node)
@@ -165,8 +165,8 @@ func (c *Cluster) learnFinalized() {
 	}
 }
 
-// discoverFinalized runs once, before the broker serves. Without it, the broker could drop the keys of its first
-// publishes: a leader of release eedd0898 does not send the version to a joining broker.
+// discoverFinalized learns the finalized version before the broker serves. A leader of release eedd0898 does not send
+// it to a joining broker, which could otherwise drop the keys of its first publishes.
 func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	if !c.Enabled(int(capability.Implicit)) {
 		c.exchangeAll(ctx)

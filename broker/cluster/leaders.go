@@ -62,8 +62,8 @@ func (c *Cluster) metadataLeader() (node string, ok bool) {
 	return node, ok
 }
 
-// eligibleToLead is like ableWithGoodClock, but disregards clocks in a group where no voter qualifies, as
-// after all hosts' clocks have jumped.
+// eligibleToLead is like leadAndClockCheck, but disregards clocks in a group where no voter qualifies, as after all
+// hosts' clocks have jumped.
 func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
 	st, fit, able := c.State(), c.ableWithGoodClock(), c.ableToLead()
 	return func(group uint32, node string) bool {
@@ -84,8 +84,8 @@ func (c *Cluster) ableWithGoodClock() func(group uint32, node string) bool {
 	}
 }
 
-// ableToLead returns a function that reports whether a broker can lead a group, according to its and the leader's
-// last reports.
+// leadCheck returns a function that reports whether a broker can lead a group, according to the last reports of that
+// broker and of the group's leader.
 func (c *Cluster) ableToLead() func(group uint32, node string) bool {
 	st := c.State()
 	lastReports := c.peers.lastReports()

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// endLostShards lets deletions finish that would otherwise wait forever for the final offset of
-// a shard whose volume is no longer in the cluster.
+// endLostShards reports final offsets for the shards of deleted streams whose volume is no longer in the cluster. Their
+// deletion would otherwise never finish.
 func (c *Cluster) endLostShards(ctx context.Context, st *catalog.State) error {
 	if c.cfg.ResumeOffset == nil {
 		return nil

@@ -32,7 +32,8 @@ type helloResponse struct {
 	Instance   string `json:"instance"`
 	Cluster    string `json:"cluster,omitempty"` // empty if it has not joined one
 	Bootstraps bool   `json:"founds,omitempty"`  // it is configured to bootstrap a cluster and has none yet
-	// AwaitsRecovery is set by a member that stays out of Raft because another broker is to recover the cluster.
+	// AwaitsRecovery is set if the broker has not opened its Raft groups because another broker will recover the
+	// cluster.
 	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
 

@@ -17,7 +17,7 @@ import (
 // the same value. A recovery changes the cluster's id, so the request takes effect only once.
 type Recovery struct {
 	Cluster  string // id of the cluster that lost its majority
-	Survivor string // node id
+	Survivor string // node id of the broker to recover from
 }
 
 // Recovering reports whether a forced recovery of this broker has begun and not finished.

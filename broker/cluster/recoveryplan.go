@@ -9,9 +9,9 @@ import (
 
 // RecoveryPlan describes a forced recovery from one broker.
 type RecoveryPlan struct {
-	Cluster    string   `json:"cluster"`     // current id
-	Survivor   string   `json:"survivor"`    // node id
-	Fenced     []string `json:"fenced"`      // the other members
+	Cluster    string   `json:"cluster"`     // the cluster's current id
+	Survivor   string   `json:"survivor"`    // node id of the broker to recover from
+	Fenced     []string `json:"fenced"`      // node ids of the other members, which the recovery fences
 	InProgress bool     `json:"in_progress"` // an earlier recovery was interrupted
 }
 

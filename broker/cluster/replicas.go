@@ -39,7 +39,7 @@ type replicaManager struct {
 // replica is an open local replica of a group.
 type replica struct {
 	lastStep  time.Time // time of the last membership change; used only by stepOnce
-	successor string    // see membershipView.successor; used only by stepOnce
+	successor string    // target of the previous leadership transfer; used only by stepOnce
 
 	id      uint32
 	group   *quorum.Group
@@ -189,7 +189,7 @@ func (r *replicaManager) reconcile(ctx context.Context) error {
 			unassigned = append(unassigned, g.ID)
 		}
 	}
-	for _, id := range unassigned { // last, because each can wait for another broker
+	for _, id := range unassigned { // remove replicas last, because each removal can wait for another broker
 		errs = append(errs, r.removeReplica(ctx, id, (*r.open.Load())[id]))
 	}
 	return errors.Join(errs...)

@@ -63,7 +63,7 @@ func stuckText(err error, machine quorum.Machine) string {
 	if e, ok := errors.AsType[*quorum.StuckError](err); ok && e.Err != nil {
 		return fmt.Sprintf("%s failure: %v", e.What, e.Err)
 	}
-	// Raft only sees that the state machine does not return. The state machine knows what it is retrying.
+	// Raft only detects that Apply has not returned, so ask the state machine for the cause.
 	if m, ok := machine.(interface{ Stuck() error }); ok {
 		if cause := m.Stuck(); cause != nil {
 			return cause.Error()

@@ -45,7 +45,7 @@ type stateMachine struct {
 
 	state atomic.Pointer[catalog.State]
 
-	// Only the applying goroutine uses recent and broken.
+	// Only the applying goroutine uses recentIDs and failure.
 	recent  []string
 	failure error // once set, no further entries are applied
 

@@ -110,8 +110,7 @@ func (c *Cluster) LastStatus() Status {
 	return s
 }
 
-// exchangeAll exchanges status reports with every other registered broker, and waits up to Timings.Call for
-// them.
+// exchangeAll exchanges status reports with every other registered broker, waiting up to Timings.Call.
 func (c *Cluster) exchangeAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
