@@ -36,11 +36,11 @@ type Book struct {
 
 	writeMu iolock.Mutex // serializes writes of the file
 
-	mu          sync.Mutex                 // guards the fields below; never held during disk I/O
-	state       bookState                  // the file's contents, including any unwritten changes
-	dirty       bool                       // state has changes that were not written because the disk was full
-	reported    map[string]reportedAddress // by node, from status reports; overrides state.Brokers
-	fromCatalog map[string]peerAddress     // by node, as of the last call to updateFromCatalog
+	mu            sync.Mutex                 // guards the fields below; never held during disk I/O
+	state         bookState                  // the file's contents, including any unwritten changes
+	dirty         bool                       // state has changes that were not written because the disk was full
+	reportedAddrs map[string]reportedAddress // by node, from status reports; overrides state.Brokers
+	fromCatalog   map[string]peerAddress     // by node, as of the last call to updateFromCatalog
 }
 
 // bookState is the JSON content of the file.
@@ -82,7 +82,7 @@ type reportedAddress struct {
 func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	b := &Book{
 		fs: fsys, path: filepath.Join(dir, BookName), state: bookState{Version: bookVersion},
-		reported: make(map[string]reportedAddress), fromCatalog: make(map[string]peerAddress),
+		reportedAddrs: make(map[string]reportedAddress), fromCatalog: make(map[string]peerAddress),
 	}
 	data, err := vfs.ReadFile(fsys, b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -119,7 +119,7 @@ func (b *Book) Node() string { return b.current().Node }
 func (b *Book) Resolve(node string) (addr string, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if h, ok := b.reported[node]; ok {
+	if h, ok := b.reportedAddrs[node]; ok {
 		return h.Peer, h.Peer != ""
 	}
 	p, ok := b.state.Brokers[node]
@@ -226,7 +226,7 @@ func (b *Book) pruneReported(brokers map[string]peerAddress) {
 	defer b.mu.Unlock()
 	for node := range b.fromCatalog {
 		if _, present := brokers[node]; !present {
-			delete(b.reported, node)
+			delete(b.reportedAddrs, node)
 		}
 	}
 	for node, p := range brokers {
@@ -235,8 +235,8 @@ func (b *Book) pruneReported(brokers map[string]peerAddress) {
 		}
 		// A reported address of the same instance is at least as recent, because the catalog may still be
 		// replaying old entries.
-		if h, ok := b.reported[node]; ok && h.Instance != p.Instance {
-			delete(b.reported, node)
+		if h, ok := b.reportedAddrs[node]; ok && h.Instance != p.Instance {
+			delete(b.reportedAddrs, node)
 		}
 	}
 	b.fromCatalog = maps.Clone(brokers)
@@ -254,14 +254,14 @@ func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for node, h := range addrs {
-		existing, ok := b.reported[node]
+		existing, ok := b.reportedAddrs[node]
 		if h.Peer == "" || ok && existing.Since >= h.Since {
 			continue
 		}
-		if !ok && len(b.reported) >= maxReportedAddresses {
+		if !ok && len(b.reportedAddrs) >= maxReportedAddresses {
 			continue
 		}
-		b.reported[node] = h
+		b.reportedAddrs[node] = h
 	}
 }
 
@@ -272,7 +272,7 @@ const maxReportedAddresses = 1000
 func (b *Book) reportedAddresses() map[string]reportedAddress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return maps.Clone(b.reported)
+	return maps.Clone(b.reportedAddrs)
 }
 
 // nodes returns the sorted ids of all nodes with a known address.
@@ -283,7 +283,7 @@ func (b *Book) nodes() []string {
 	for node := range b.state.Brokers {
 		known[node] = true
 	}
-	for node := range b.reported {
+	for node := range b.reportedAddrs {
 		known[node] = true
 	}
 	return slices.Sorted(maps.Keys(known))

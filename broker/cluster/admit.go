@@ -39,7 +39,7 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 		c.peers.syncPollers()
 	}
 	if meta.State().Leading {
-		return c.admit(ctx, req)
+		return c.admitBroker(ctx, req)
 	}
 	leader, ok := c.metadataLeader()
 	if !ok || req.Forwarded || leader == c.cfg.Self.Node {
@@ -51,13 +51,13 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	return resp, fromPeerError(err)
 }
 
-// admit registers a broker. It runs on the metadata leader.
+// admitBroker registers a broker. It runs on the metadata leader.
 //
 // A broker that has data of this cluster but is not registered was removed, and is rejected. A broker without
 // data whose node id is registered has lost its volume. It replaces the registered instance, unless that
 // instance is still running.
-func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinResponse, error) {
-	if err := c.metadataReady(ctx); err != nil {
+func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinResponse, error) {
+	if err := c.awaitMetadataReady(ctx); err != nil {
 		return joinResponse{}, err
 	}
 	st := c.State()
@@ -68,8 +68,8 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinResponse, err
 		return joinResponse{}, retryableError(CodeBusy, "broker %s is still recovering the cluster", c.cfg.Self.Node)
 	case st.Cluster() == "":
 		return joinResponse{}, retryableError(CodeBusy, "broker %s is still bootstrapping the cluster", c.cfg.Self.Node)
-	case req.Protocol != protocol:
-		return joinResponse{}, permanentError(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocol)
+	case req.Protocol != protocolVersion:
+		return joinResponse{}, permanentError(CodeVersion, "broker %s uses peer protocol version %d, but this cluster uses version %d", self.Node, req.Protocol, protocolVersion)
 	case req.Cluster != "" && req.Cluster != st.Cluster():
 		return joinResponse{}, permanentError(CodeForeign, "the data of broker %s belongs to cluster %s, but this is cluster %s: "+
 			"correct the join addresses, or start the broker with an empty data directory", self, req.Cluster, st.Cluster())
@@ -100,7 +100,7 @@ func (c *Cluster) admit(ctx context.Context, req joinRequest) (joinResponse, err
 	if r.Changed {
 		c.cfg.Log.Info("registered a broker", "broker", self.String(), "address", req.Broker.Peer, "replaces", cmd.Replaces)
 	}
-	index, _ := c.machine.progress()
+	index, _ := c.machine.appliedIndex()
 	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
@@ -112,28 +112,28 @@ const replaceAfterExchanges = 6
 // its Durable shards, so one failed request is not enough.
 func (c *Cluster) checkReplaceable(ctx context.Context, registered, joining catalog.Broker) error {
 	if registered.NodeID == c.cfg.Self.Node {
-		return takenError(registered, joining)
+		return nodeTakenError(registered, joining)
 	}
-	a, err := c.hello(ctx, registered.Peer)
+	a, err := c.sendHello(ctx, registered.Peer)
 	if err == nil && a.Node == registered.NodeID && a.Instance == registered.Instance {
-		return takenError(registered, joining)
+		return nodeTakenError(registered, joining)
 	}
 	wait := replaceAfterExchanges * c.cfg.Timings.Exchange
-	if err != nil && joining.Peer != registered.Peer && c.peers.seenOrNew(serverOf(registered), wait) {
+	if err != nil && joining.Peer != registered.Peer && c.peers.reportedRecentlyOrIsNew(serverOf(registered), wait) {
 		return retryableError(CodeBusy, "broker %s is registered at %s with a different data directory, and is replaced once it has been unreachable for %v",
 			registered.NodeID, registered.Peer, wait)
 	}
 	return nil
 }
 
-func takenError(registered, joining catalog.Broker) error {
+func nodeTakenError(registered, joining catalog.Broker) error {
 	return permanentError(CodeTaken, "broker %s is already running at %s with a different data directory (%s): "+
 		"change the node id of the broker at %s, or stop the running broker first",
 		registered.NodeID, registered.Peer, registered.Instance, joining.Peer)
 }
 
-// metadataReady waits until this broker, as the metadata leader, has applied all entries of earlier terms.
-func (c *Cluster) metadataReady(ctx context.Context) error {
+// awaitMetadataReady waits until this broker, as the metadata leader, has applied all entries of earlier terms.
+func (c *Cluster) awaitMetadataReady(ctx context.Context) error {
 	meta := c.meta.Load()
 	if meta == nil {
 		return retryableError(CodeNoLeader, "broker %s has not joined yet", c.cfg.Self.Node)
@@ -175,7 +175,7 @@ func describeMinority(st *catalog.State, self string, lastReports map[string]las
 			continue
 		}
 		voters++
-		if w := lastReports[m.Node]; m.Node != self && (w.failure != "" || w.at.IsZero() || w.report.Instance != m.Instance) {
+		if w := lastReports[m.Node]; m.Node != self && (w.failure != "" || w.receivedAt.IsZero() || w.report.Instance != m.Instance) {
 			missing = append(missing, m.Node)
 		}
 	}

@@ -15,16 +15,16 @@ import (
 // maxConcurrentMoves limits the number of durable shards being migrated in the cluster.
 const maxConcurrentMoves = 4
 
-// downAfter is the number of exchange intervals without a report after which a broker receives no new
+// downAfterIntervals is the number of exchange intervals without a report after which a broker receives no new
 // assignments. It retains its existing ones, because membership does not expire.
-const downAfter = 3
+const downAfterIntervals = 3
 
 // applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later
 // call.
 func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
-	down := c.down(st)
+	down := c.downBrokers(st)
 	inputs := placementInputs{version: st.Version(), down: strings.Join(slices.Sorted(maps.Keys(down)), ",")}
 	if inputs == s.lastInputs {
 		return false, nil
@@ -141,18 +141,18 @@ func (c *Cluster) View() placement.View {
 	st := c.State()
 	v := placement.View{State: st, Down: make(map[string]bool)}
 	for _, b := range st.Brokers() {
-		if !c.peers.up(serverOf(b)) {
+		if !c.peers.isUp(serverOf(b)) {
 			v.Down[b.NodeID] = true
 		}
 	}
 	return v
 }
 
-// down returns the brokers that have not reported for downAfter exchange intervals.
-func (c *Cluster) down(st *catalog.State) map[string]bool {
+// downBrokers returns the brokers that have not reported for downAfterIntervals exchange intervals.
+func (c *Cluster) downBrokers(st *catalog.State) map[string]bool {
 	out := make(map[string]bool)
 	for _, b := range st.Brokers() {
-		if !c.peers.seenOrNew(serverOf(b), downAfter*c.cfg.Timings.Exchange) {
+		if !c.peers.reportedRecentlyOrIsNew(serverOf(b), downAfterIntervals*c.cfg.Timings.Exchange) {
 			out[b.NodeID] = true
 		}
 	}

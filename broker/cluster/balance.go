@@ -10,10 +10,10 @@ import (
 // balancer decides when to transfer a group to its preferred leader. It transfers one group at a time, and
 // backs off exponentially for a group that needs repeated transfers.
 type balancer struct {
-	settle    time.Duration
-	groups    map[uint32]*groupBalance
-	notBefore time.Time // no transfer starts before this time, unless urgent is set
-	urgent    bool      // an administrator requested a rebalance; skip the delays until it is complete
+	settleTime time.Duration
+	groups     map[uint32]*groupBalance
+	notBefore  time.Time // no transfer starts before this time, unless urgent is set
+	urgent     bool      // an administrator requested a rebalance; skip the delays until it is complete
 }
 
 // groupBalance is the rebalancing history of one group.
@@ -28,7 +28,7 @@ type groupBalance struct {
 const maxBalanceBackoff = 10 * time.Minute
 
 func newBalancer(settle time.Duration) *balancer {
-	return &balancer{settle: settle, groups: make(map[uint32]*groupBalance)}
+	return &balancer{settleTime: settle, groups: make(map[uint32]*groupBalance)}
 }
 
 // leaderTransfer describes a transfer of a group's leadership between two brokers.
@@ -37,9 +37,9 @@ type leaderTransfer struct {
 	from, to string
 }
 
-// next returns the transfer to start now, if any. eligible reports whether a broker can currently lead a
+// nextTransfer returns the transfer to start now, if any. eligible reports whether a broker can currently lead a
 // group. pending reports whether any group needs a transfer, now or later.
-func (b *balancer) next(
+func (b *balancer) nextTransfer(
 	now time.Time, groups []catalog.Group, leader func(uint32) string, eligible func(group uint32, node string) bool,
 ) (h leaderTransfer, ok, pending bool) {
 	var found *leaderTransfer
@@ -59,7 +59,7 @@ func (b *balancer) next(
 			continue
 		}
 		pending = true
-		delayed := !b.urgent && (now.Sub(state.leaderSince) < b.settle || now.Before(b.notBefore))
+		delayed := !b.urgent && (now.Sub(state.leaderSince) < b.settleTime || now.Before(b.notBefore))
 		if found == nil && !delayed && !now.Before(state.nextAttempt) {
 			found = &leaderTransfer{g.ID, current, g.Target[first]}
 		}
@@ -69,9 +69,9 @@ func (b *balancer) next(
 		return leaderTransfer{}, false, pending
 	}
 	chosen := b.groups[found.group]
-	chosen.nextAttempt = now.Add(min(b.settle<<min(chosen.attempts, 10), maxBalanceBackoff))
+	chosen.nextAttempt = now.Add(min(b.settleTime<<min(chosen.attempts, 10), maxBalanceBackoff))
 	chosen.attempts++
-	b.notBefore = now.Add(b.settle / 5)
+	b.notBefore = now.Add(b.settleTime / 5)
 	return *found, true, true
 }
 
@@ -83,8 +83,8 @@ func (b *balancer) expedite() {
 	b.urgent = true
 }
 
-// resetStable clears the backoff of groups that have had their preferred leader for maxBalanceBackoff.
-func (b *balancer) resetStable(now time.Time, groups []catalog.Group) {
+// resetStableBackoffs clears the backoff of groups that have had their preferred leader for maxBalanceBackoff.
+func (b *balancer) resetStableBackoffs(now time.Time, groups []catalog.Group) {
 	for _, g := range groups {
 		if state := b.groups[g.ID]; state != nil && len(g.Target) > 0 && state.leader == g.Target[0] && now.Sub(state.leaderSince) > maxBalanceBackoff {
 			state.attempts = 0

@@ -30,7 +30,7 @@ func newBalanceFixture(targets ...string) *balanceFixture {
 }
 
 func (s *balanceFixture) next() (leaderTransfer, bool, bool) {
-	return s.b.next(s.now, s.groups, func(g uint32) string { return s.leaders[g] }, func(_ uint32, node string) bool { return !s.unfit[node] })
+	return s.b.nextTransfer(s.now, s.groups, func(g uint32) string { return s.leaders[g] }, func(_ uint32, node string) bool { return !s.unfit[node] })
 }
 
 // after advances the clock in steps and returns the transfers and their times.
@@ -105,7 +105,7 @@ func TestBalanceBacksOff(t *testing.T) {
 	s.leaders[1] = "b"
 	s.after(time.Second)
 	s.now = s.now.Add(2 * maxBalanceBackoff)
-	s.b.resetStable(s.now, s.groups)
+	s.b.resetStableBackoffs(s.now, s.groups)
 	if s.b.groups[1].attempts != 0 {
 		t.Error("what was tried is not forgotten when all was well for long")
 	}

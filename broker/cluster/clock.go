@@ -10,9 +10,9 @@ import (
 
 // exchangeReports sends this broker's report to a peer and applies the response. Clocks are compared only here, because
 // the network delay of an unsolicited report is unknown.
-func (c *Cluster) exchange(ctx context.Context, node string) error {
+func (c *Cluster) exchangeReports(ctx context.Context, node string) error {
 	var resp report
-	own, sent := c.report(), time.Now()
+	own, sent := c.buildReport(), time.Now()
 	if err := c.cfg.Peer.Call(ctx, node, methodExchange, own, &resp); err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (c *Cluster) watchClock(ctx context.Context) {
 		// A transfer pauses proposals, so one that fails is not repeated at once.
 		if problem.WrongHost() && time.Since(shed) >= c.cfg.Timings.Exchange {
 			transfers, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
-			if c.shed(transfers, c.State().Groups(), c.ableWithGoodClock()) {
+			if c.transferAway(transfers, c.State().Groups(), c.leadAndClockCheck()) {
 				shed = time.Now()
 			}
 			cancel()
@@ -56,7 +56,7 @@ func (c *Cluster) watchClock(ctx context.Context) {
 	}
 }
 
-func (n *peerMonitor) wrongClock(node string) bool {
+func (n *peerMonitor) hasWrongClock(node string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clock := n.reports[node].report.Clock

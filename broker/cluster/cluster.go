@@ -30,9 +30,9 @@ type Cluster struct {
 	replicas            *replicaManager
 	placementController *placementController
 	mover               *shardMover
-	committed           wakeup                    // signals that this broker committed a metadata entry
+	commitSignal        wakeup                    // signals that this broker committed a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
-	readyTerm           atomic.Uint64             // the last term in which metadataReady passed its barrier
+	readyTerm           atomic.Uint64             // the last term in which awaitMetadataReady passed its barrier
 
 	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc
@@ -74,12 +74,12 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, startID: startID, catalogNotifier: newNotifier(), leaderNotifier: newNotifier(), done: make(chan struct{}),
-		committed: newWakeup(),
+		commitSignal: newWakeup(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	cfg.Capabilities.Advance(finalized)
 	cfg.Capabilities.OnImplicit(c.finalizeImplicitly)
-	c.machine = newMachine(c.catalogChanged, c.fail)
+	c.machine = newMachine(c.onCatalogChange, c.fail)
 	c.peers = newPeerMonitor(c)
 	c.replicas = newReplicaManager(c)
 	c.placementController = newPlacementController(c)
@@ -207,8 +207,8 @@ func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
 // Resolve returns a node's peer address.
 func (c *Cluster) Resolve(node string) (addr string, ok bool) { return c.cfg.Book.Resolve(node) }
 
-// catalogChanged is called with each new catalog state, in order.
-func (c *Cluster) catalogChanged(st *catalog.State) {
+// onCatalogChange is called with each new catalog state, in order.
+func (c *Cluster) onCatalogChange(st *catalog.State) {
 	self := c.cfg.Self
 	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {
 		c.fail(removedError(st, self))

@@ -59,7 +59,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration
 	if c.yieldToCatalogTerm(ctx, r, st.Term) {
 		return jittered(c.cfg.Timings.Retry)
 	}
-	v, err := c.viewOf(r, st)
+	v, err := c.buildMembershipView(r, st)
 	if err != nil {
 		r.setStatus(err.Error())
 		return jittered(c.cfg.Timings.Retry)
@@ -70,7 +70,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration
 	case stepNone:
 		return whenChanged
 	case stepWait:
-		return c.retrySince(r.lastStep)
+		return c.retryDelaySince(r.lastStepAt)
 	default:
 	}
 	step, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
@@ -82,7 +82,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration
 		return jittered(c.cfg.Timings.Retry)
 	}
 	if s.kind != stepReport {
-		r.lastStep = time.Now()
+		r.lastStepAt = time.Now()
 		c.cfg.Log.Info("changed group membership", "group", r.id, "step", s.kind.String(), "server", s.server.String(), "reason", s.reason)
 	}
 	return 0
@@ -102,8 +102,8 @@ func (s step) String() string {
 	}
 }
 
-// viewOf collects the inputs of nextStep for a group that this broker leads.
-func (c *Cluster) viewOf(r *replica, st quorum.State) (membershipView, error) {
+// buildMembershipView collects the inputs of nextStep for a group that this broker leads.
+func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipView, error) {
 	members, err := r.group.Members()
 	if err != nil {
 		return membershipView{}, fmt.Errorf("list members: %w", err)
@@ -121,7 +121,7 @@ func (c *Cluster) viewOf(r *replica, st quorum.State) (membershipView, error) {
 		self: c.cfg.Self, members: members, desired: desiredMembers{voters: g.Target}, server: server, successor: r.successor,
 		up: func(node string) bool {
 			s, ok := server(node)
-			return ok && c.peers.up(s)
+			return ok && c.peers.isUp(s)
 		},
 		caughtUp: r.group.CaughtUp,
 	}

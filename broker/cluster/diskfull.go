@@ -18,7 +18,7 @@ func (c *Cluster) diskFull() bool { return c.cfg.DiskFull != nil && c.cfg.DiskFu
 // records. It takes no lock while no disk is full.
 func (c *Cluster) LacksSpace(group uint32) bool {
 	selfFull := c.diskFull()
-	if !selfFull && !c.peers.anyFull.Load() {
+	if !selfFull && !c.peers.anyDiskFull.Load() {
 		return false
 	}
 	g, _ := c.State().Group(group)
@@ -29,7 +29,7 @@ func (c *Cluster) LacksSpace(group uint32) bool {
 		}
 		voters++
 		switch {
-		case !c.peers.up(quorum.Server{Node: m.Node, Instance: m.Instance}):
+		case !c.peers.isUp(quorum.Server{Node: m.Node, Instance: m.Instance}):
 		case m.Node == c.cfg.Self.Node && selfFull, c.peers.diskFull(m.Node):
 			full++
 		default:
@@ -45,12 +45,12 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	groups := slices.DeleteFunc(slices.Clone(c.State().Groups()), func(g catalog.Group) bool {
 		return g.ID == catalog.MetadataGroup || c.LacksSpace(g.ID)
 	})
-	c.shed(ctx, groups, c.ableWithGoodClock(), c.ableToLead()) // prefer a successor with a correct clock, but accept any that has space
+	c.transferAway(ctx, groups, c.leadAndClockCheck(), c.leadCheck()) // prefer a successor with a correct clock, but accept any that has space
 }
 
 // transferAway transfers the leadership of each of the groups that this broker leads. It picks the successor with the
 // first predicate in choices that accepts a broker, and reports whether it attempted a transfer.
-func (c *Cluster) shed(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
+func (c *Cluster) transferAway(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
 	var transfers sync.WaitGroup
 	for _, g := range groups {
 		if leader, _, _ := c.Leader(g.ID); leader != c.cfg.Self.Node {
@@ -80,11 +80,11 @@ func (n *peerMonitor) diskFull(node string) bool {
 	return n.reports[node].report.DiskFull
 }
 
-// updateAnyFull recomputes anyFull. The caller must hold mu.
-func (n *peerMonitor) updateAnyFull() {
+// updateAnyDiskFull recomputes anyDiskFull. The caller must hold mu.
+func (n *peerMonitor) updateAnyDiskFull() {
 	full := false
 	for node := range n.reports {
 		full = full || n.reports[node].report.DiskFull
 	}
-	n.anyFull.Store(full)
+	n.anyDiskFull.Store(full)
 }

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// verifiedPoll is how often a starting broker checks whether its catalog has been verified.
-const verifiedPoll = 20 * time.Millisecond
+// verifiedPollInterval is how often a starting broker checks whether its catalog has been verified.
+const verifiedPollInterval = 20 * time.Millisecond
 
 // DivergedReplica is a replica whose history conflicted with the majority's.
 type DivergedReplica struct {
@@ -22,15 +22,15 @@ type DivergedReplica struct {
 	Detected  time.Time // zero until the replica is quarantined
 }
 
-// metadataDiverged stops the broker, because all of its state derives from the wrong catalog.
-func (c *Cluster) metadataDiverged() {
+// onMetadataDiverged stops the broker, because all of its state derives from the wrong catalog.
+func (c *Cluster) onMetadataDiverged() {
 	c.finish(permanentError(CodeDiverged, "the catalog of broker %s diverged from the majority's: restart the broker to quarantine and rebuild it", c.cfg.Self.Node))
 }
 
 // awaitVerifiedCatalog waits until the metadata replica is known to share the majority's
 // history. The index of a catalog recovered from a snapshot does not prove that.
 func (c *Cluster) awaitVerifiedCatalog(ctx context.Context) error {
-	poll := time.NewTicker(verifiedPoll)
+	poll := time.NewTicker(verifiedPollInterval)
 	defer poll.Stop()
 	for c.meta.Load().State().Unverified {
 		select {

@@ -26,7 +26,7 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			a, err := c.hello(ctx, addr)
+			a, err := c.sendHello(ctx, addr)
 			c.fenceIfSuperseded(err)
 			if err == nil && a.Cluster == c.cfg.Book.Cluster() && a.Instance != c.cfg.Self.Instance && !a.AwaitsRecovery {
 				running[i] = a.Node

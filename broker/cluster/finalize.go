@@ -85,7 +85,7 @@ type Versions struct {
 }
 
 // upgradeStatus computes Versions. An unreachable broker is a blocker, because it may be in the middle of a rollback.
-func versionsOf(finalized capability.Version, brokers []brokerVersion) Versions {
+func upgradeStatus(finalized capability.Version, brokers []brokerVersion) Versions {
 	target := finalized
 	for _, b := range brokers {
 		target = max(target, b.supported)
@@ -114,7 +114,7 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 	}
 	c.exchangeAll(ctx)
 	c.learnFinalized()
-	v := versionsOf(c.cfg.Capabilities.Finalized(), c.brokerVersions())
+	v := upgradeStatus(c.cfg.Capabilities.Finalized(), c.brokerVersions())
 	target := capability.Version(v.Supported)
 	switch {
 	case len(v.Blockers) > 0:

@@ -19,7 +19,7 @@ func TestOlderBrokerDoesNotLowerTheFinalizedVersion(t *testing.T) {
 		if stored := c.cfg.Book.current(); !c.Enabled(catalog.Knows()) || stored.Finalized != capability.Latest || stored.Version == bookVersion {
 			t.Errorf("finalized at %d, stored %+v", c.cfg.Capabilities.Finalized(), stored)
 		}
-		_, err := c.admit(t.Context(), joinRequest{Protocol: protocol, Broker: old, Supported: capability.Baseline})
+		_, err := c.admitBroker(t.Context(), joinRequest{Protocol: protocolVersion, Broker: old, Supported: capability.Baseline})
 		if !errors.Is(err, &Error{Code: CodeVersion}) || !isPermanent(err) {
 			t.Errorf("join of an older broker: %v", err)
 		}

@@ -19,10 +19,10 @@ func (c *Cluster) Lacks() []string {
 		return []string{"the catalog is not loaded yet"}
 	}
 	lastReports := c.peers.lastReports()
-	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.buildReport(), receivedAt: time.Now()}
 	up := func(node, instance string) bool {
 		w := lastReports[node]
-		return !w.at.IsZero() && w.failure == "" && w.report.Instance == instance
+		return !w.receivedAt.IsZero() && w.failure == "" && w.report.Instance == instance
 	}
 	leader := func(id uint32) (string, uint64) {
 		node, term, _ := c.Leader(id)
@@ -35,7 +35,7 @@ func (c *Cluster) Lacks() []string {
 		}
 	}
 	s := BrokerStatus{Broker: b, Up: true}
-	assess(&s, groups)
+	assessBroker(&s, groups)
 	if s.InSync {
 		return nil
 	}

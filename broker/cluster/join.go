@@ -85,7 +85,7 @@ func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
 	logTicker := time.NewTicker(waitLogInterval)
 	defer logTicker.Stop()
 	for {
-		at, more := c.machine.progress()
+		at, more := c.machine.appliedIndex()
 		if at >= index {
 			if err := c.awaitVerifiedCatalog(ctx); err != nil {
 				return err
@@ -103,7 +103,7 @@ func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
 }
 
 func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
-	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.onMetadataLeadership, OnDiverged: c.metadataDiverged, ForceSoleVoter: c.cfg.Book.Recovering()}
+	cfg := quorum.GroupConfig{Machine: c.machine, OnLeader: c.onMetadataLeadership, OnDiverged: c.onMetadataDiverged, ForceSoleVoter: c.cfg.Book.Recovering()}
 	if bootstrap {
 		cfg.Bootstrap = []quorum.Server{c.cfg.Self}
 	}
@@ -113,7 +113,7 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 	}
 	c.meta.Store(g)
 	c.replicas.add(catalog.MetadataGroup, g, cfg.Machine)
-	c.learnLeaders()
+	c.refreshLeaderTable()
 	return nil
 }
 
@@ -133,7 +133,7 @@ func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) 
 	for {
 		var waiting []string
 		for _, addr := range missing {
-			a, err := c.hello(ctx, addr)
+			a, err := c.sendHello(ctx, addr)
 			switch {
 			case err != nil:
 				waiting = append(waiting, fmt.Sprintf("%s: %v", addr, err))
@@ -152,13 +152,13 @@ func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) 
 			lastLogged = time.Now()
 			c.cfg.Log.Info("checking for an existing cluster", "waiting", strings.Join(waiting, "; "))
 		}
-		if err := sleepFor(ctx, c.retrySince(began)); err != nil {
+		if err := sleepFor(ctx, c.retryDelaySince(began)); err != nil {
 			return false, fmt.Errorf("bootstrap cluster: not all peers have confirmed that no cluster exists: %s: %w", strings.Join(waiting, "; "), err)
 		}
 	}
 }
 
-func (c *Cluster) hello(ctx context.Context, addr string) (helloResponse, error) {
+func (c *Cluster) sendHello(ctx context.Context, addr string) (helloResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	var a helloResponse
@@ -171,9 +171,9 @@ func (c *Cluster) waitRetry(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
 
-// retrySince returns an interval that grows to Timings.Retry with the time already waited. Brokers that start together
+// retryDelaySince returns an interval that grows to Timings.Retry with the time already waited. Brokers that start together
 // usually wait for each other only briefly.
-func (c *Cluster) retrySince(began time.Time) time.Duration {
+func (c *Cluster) retryDelaySince(began time.Time) time.Duration {
 	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
 }
 
@@ -255,7 +255,7 @@ func (c *Cluster) followCatalog() {
 				c.cfg.Log.Error("failed to save peer addresses", "error", err)
 			}
 			c.peers.syncPollers()
-			c.learnLeaders()
+			c.refreshLeaderTable()
 			c.learnFinalized()
 		}
 		select {

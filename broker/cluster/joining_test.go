@@ -230,8 +230,8 @@ func TestJoinDuringBootstrapIsRetryable(t *testing.T) {
 		if err := a.cluster.openMetadata(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		w.waitUntil("a leads the metadata group", func() error { return a.cluster.metadataReady(t.Context()) })
-		if _, err := a.cluster.admit(t.Context(), joinRequest{Protocol: protocol, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
+		w.waitUntil("a leads the metadata group", func() error { return a.cluster.awaitMetadataReady(t.Context()) })
+		if _, err := a.cluster.admitBroker(t.Context(), joinRequest{Protocol: protocolVersion, Broker: b.cluster.cfg.Broker}); err == nil || isPermanent(err) {
 			t.Errorf("got %v, want a retryable error", err)
 		}
 	})

@@ -8,8 +8,8 @@ import (
 // lagSummary collects the reasons why a broker's replicas are not up to date. A shared
 // cause, such as a full disk, is reported once for all affected groups.
 type lagSummary struct {
-	behind, leaderless []uint32
-	lag                uint64
+	behindGroups, leaderlessGroups []uint32
+	lag                            uint64
 
 	states        []string // distinct replica states, in order of first occurrence
 	groupsByState map[string][]uint32
@@ -29,9 +29,9 @@ func (l *lagSummary) add(group uint32, own *MemberStatus, hasLeader bool) {
 		l.groupsByState[own.State] = append(l.groupsByState[own.State], group)
 	case own.CaughtUp:
 	case !hasLeader:
-		l.leaderless = append(l.leaderless, group)
+		l.leaderlessGroups = append(l.leaderlessGroups, group)
 	default:
-		l.behind = append(l.behind, group)
+		l.behindGroups = append(l.behindGroups, group)
 		l.lag += own.Lag
 	}
 }
@@ -41,15 +41,15 @@ func (l *lagSummary) reasons() (out []string) {
 	for _, state := range l.states {
 		out = append(out, fmt.Sprintf("%s: %s", replicasText(l.groupsByState[state]), state))
 	}
-	if len(l.leaderless) > 0 {
-		out = append(out, "no known leader for "+groupsText(l.leaderless))
+	if len(l.leaderlessGroups) > 0 {
+		out = append(out, "no known leader for "+groupsText(l.leaderlessGroups))
 	}
-	if len(l.behind) > 0 {
+	if len(l.behindGroups) > 0 {
 		verb := "are"
-		if len(l.behind) == 1 {
+		if len(l.behindGroups) == 1 {
 			verb = "is"
 		}
-		out = append(out, fmt.Sprintf("%s %s behind by %d entries", replicasText(l.behind), verb, l.lag))
+		out = append(out, fmt.Sprintf("%s %s behind by %d entries", replicasText(l.behindGroups), verb, l.lag))
 	}
 	return out
 }

@@ -32,8 +32,8 @@ func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 	return best.node, best.term, best.node != ""
 }
 
-// learnLeaders rebuilds the leader table from the catalog and the peers' status reports.
-func (c *Cluster) learnLeaders() {
+// refreshLeaderTable rebuilds the leader table from the catalog and the peers' status reports.
+func (c *Cluster) refreshLeaderTable() {
 	table := make(map[uint32]leaderReport)
 	merge := func(group uint32, claim leaderReport) {
 		if claim.node != "" && claim.term >= table[group].term {
@@ -62,10 +62,10 @@ func (c *Cluster) metadataLeader() (node string, ok bool) {
 	return node, ok
 }
 
-// eligibleToLead is like leadAndClockCheck, but disregards clocks in a group where no voter qualifies, as after all
+// eligibilityCheck is like leadAndClockCheck, but disregards clocks in a group where no voter qualifies, as after all
 // hosts' clocks have jumped.
-func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
-	st, fit, able := c.State(), c.ableWithGoodClock(), c.ableToLead()
+func (c *Cluster) eligibilityCheck() func(group uint32, node string) bool {
+	st, fit, able := c.State(), c.leadAndClockCheck(), c.leadCheck()
 	return func(group uint32, node string) bool {
 		if fit(group, node) {
 			return true
@@ -75,24 +75,24 @@ func (c *Cluster) eligibleToLead() func(group uint32, node string) bool {
 	}
 }
 
-// ableWithGoodClock returns a function that reports whether a broker can lead a group and its clock is
+// leadAndClockCheck returns a function that reports whether a broker can lead a group and its clock is
 // correct.
-func (c *Cluster) ableWithGoodClock() func(group uint32, node string) bool {
-	able, selfWrong := c.ableToLead(), c.cfg.Clock.Reading().Problem.WrongHost()
+func (c *Cluster) leadAndClockCheck() func(group uint32, node string) bool {
+	able, selfWrong := c.leadCheck(), c.cfg.Clock.Reading().Problem.WrongHost()
 	return func(group uint32, node string) bool {
-		return able(group, node) && !c.peers.wrongClock(node) && (node != c.cfg.Self.Node || !selfWrong)
+		return able(group, node) && !c.peers.hasWrongClock(node) && (node != c.cfg.Self.Node || !selfWrong)
 	}
 }
 
 // leadCheck returns a function that reports whether a broker can lead a group, according to the last reports of that
 // broker and of the group's leader.
-func (c *Cluster) ableToLead() func(group uint32, node string) bool {
+func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 	st := c.State()
 	lastReports := c.peers.lastReports()
-	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.buildReport(), receivedAt: time.Now()}
 	return func(group uint32, node string) bool {
 		b, ok := st.Broker(node)
-		if !ok || b.Draining || !c.peers.up(serverOf(b)) {
+		if !ok || b.Draining || !c.peers.isUp(serverOf(b)) {
 			return false
 		}
 		own := lastReports[node].report.group(group)

@@ -147,13 +147,13 @@ func planRemove(v membershipView) step {
 	}
 	// The leader leaves last, because it performs the other changes.
 	slices.SortStableFunc(leaving, func(a, b quorum.Member) int {
-		return boolRank(a.Server == v.self) - boolRank(b.Server == v.self)
+		return boolToInt(a.Server == v.self) - boolToInt(b.Server == v.self)
 	})
 	candidate := leaving[0].Server
 	if candidate == v.self {
 		return planTransfer(v)
 	}
-	if alive, need := aliveWithout(v, candidate); alive < need {
+	if alive, need := countVotersWithout(v, candidate); alive < need {
 		return step{stepWait, candidate, fmt.Sprintf("without %s there would be no majority: %d of %d required voters are reachable", candidate.Node, alive, need)}
 	}
 	if slices.Contains(v.desired.learners, candidate.Node) {
@@ -175,8 +175,8 @@ func planTransfer(v membershipView) step {
 	return step{stepWait, v.self, "the leader must be removed as a voter, but no remaining voter has caught up"}
 }
 
-// aliveWithout returns the number of caught-up voters other than excluded, and the majority size without it.
-func aliveWithout(v membershipView, excluded quorum.Server) (alive, need int) {
+// countVotersWithout returns the number of caught-up voters other than excluded, and the majority size without it.
+func countVotersWithout(v membershipView, excluded quorum.Server) (alive, need int) {
 	voters := 0
 	for _, m := range v.members {
 		if !m.Voter || m.Server == excluded {
@@ -203,7 +203,7 @@ func sameMembers(a, b []quorum.Member) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(m quorum.Member) bool { return !slices.Contains(b, m) })
 }
 
-func boolRank(b bool) int {
+func boolToInt(b bool) int {
 	if b {
 		return 1
 	}

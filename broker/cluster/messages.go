@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// protocol is the version of the cluster RPCs. A broker can join only a cluster that uses the same version.
-const protocol = 1
+// protocolVersion is the version of the cluster RPCs. A broker can join only a cluster that uses the same version.
+const protocolVersion = 1
 
 // RPC method names.
 const (

@@ -43,18 +43,18 @@ func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 // Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or
 // if the metadata group would lose its majority. With force, the broker's unreplicated shards are abandoned.
 func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
-	return c.operate(ctx, operation{Name: operationRemove, Node: node, Force: force})
+	return c.runOperation(ctx, operation{Name: operationRemove, Node: node, Force: force})
 }
 
 // Move moves a group's replica from one broker to another, where it stays until the set of brokers changes. To
 // keep the brokers balanced, it may move a replica of another group in the opposite direction.
 func (c *Cluster) Move(ctx context.Context, group uint32, from, to string) error {
-	return c.operate(ctx, operation{Name: operationMove, Group: group, From: from, To: to})
+	return c.runOperation(ctx, operation{Name: operationMove, Group: group, From: from, To: to})
 }
 
 // Balance transfers groups to their preferred leaders without the usual delays.
 func (c *Cluster) Balance(ctx context.Context) error {
-	return c.operate(ctx, operation{Name: operationBalance})
+	return c.runOperation(ctx, operation{Name: operationBalance})
 }
 
 // TransferLeader transfers a group's leadership to a broker. If to is empty, it chooses the first eligible
@@ -66,7 +66,7 @@ func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) e
 	}
 	from, _, known := c.Leader(group)
 	if to == "" {
-		fit := c.eligibleToLead()
+		fit := c.eligibilityCheck()
 		i := slices.IndexFunc(g.Target, func(node string) bool { return fit(group, node) })
 		if i < 0 {
 			return retryableError(CodeBusy, "no broker is currently eligible to lead group %d", group)
@@ -82,13 +82,13 @@ func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) e
 	return c.transfer(ctx, leaderTransfer{group: group, from: from, to: to})
 }
 
-// operate runs an operation on the metadata leader.
-func (c *Cluster) operate(ctx context.Context, op operation) error {
+// runOperation runs an operation on the metadata leader.
+func (c *Cluster) runOperation(ctx context.Context, op operation) error {
 	leader, ok := c.metadataLeader()
 	if !ok {
 		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	}
-	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.operateLocal(ctx, op) })
+	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.runOperationLocally(ctx, op) })
 }
 
 // onOperate runs an operation forwarded by another broker.
@@ -97,11 +97,11 @@ func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage)
 	if err := json.Unmarshal(body, &op); err != nil {
 		return nil, permanentError(CodeInvalid, "decode cluster operation: %v", err)
 	}
-	return struct{}{}, c.operateLocal(ctx, op)
+	return struct{}{}, c.runOperationLocally(ctx, op)
 }
 
-func (c *Cluster) operateLocal(ctx context.Context, op operation) error {
-	if err := c.metadataReady(ctx); err != nil {
+func (c *Cluster) runOperationLocally(ctx context.Context, op operation) error {
+	if err := c.awaitMetadataReady(ctx); err != nil {
 		return err
 	}
 	switch op.Name {
@@ -154,7 +154,7 @@ func (c *Cluster) checkMajorityWithout(s quorum.Server) error {
 	if m, in := memberOf(members, s); !in || !m.Voter {
 		return nil
 	}
-	if alive, need := aliveWithout(v, s); alive < need {
+	if alive, need := countVotersWithout(v, s); alive < need {
 		return permanentError(CodeRefused, "without broker %s the metadata group would have no majority: %d of %d required voters are reachable", s.Node, alive, need)
 	}
 	return nil
@@ -174,7 +174,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 		return noBrokerError(op.To)
 	case b.Draining:
 		return permanentError(CodeRefused, "broker %s is being drained and cannot receive replicas", op.To)
-	case !c.peers.up(serverOf(b)):
+	case !c.peers.isUp(serverOf(b)):
 		return retryableError(CodeBusy, "broker %s is unreachable", op.To)
 	case slices.Contains(g.Target, op.To) && !slices.Contains(g.Target, op.From):
 		return nil // already moved
@@ -184,7 +184,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	if !slices.Contains(g.Target, op.From) {
 		return permanentError(CodeInvalid, "group %d is not on broker %s: it is on %s", op.Group, op.From, strings.Join(g.Target, ", "))
 	}
-	targets, ok := targetsOfMove(placement.View{State: st, Down: c.down(st)}, &g, op.From, op.To)
+	targets, ok := targetsOfMove(placement.View{State: st, Down: c.downBrokers(st)}, &g, op.From, op.To)
 	if !ok {
 		return permanentError(CodeRefused, "group %d would not stay on broker %s: the move would unbalance replicas across brokers or zones",
 			op.Group, op.To)
@@ -196,7 +196,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 // undo. If the move alone would unbalance the brokers, a replica of another group moves in the opposite
 // direction.
 func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catalog.GroupTarget, bool) {
-	moved := catalog.GroupTarget{ID: g.ID, Nodes: replaced(g.Target, from, to)}
+	moved := catalog.GroupTarget{ID: g.ID, Nodes: replaceNode(g.Target, from, to)}
 	isStable := func(targets ...catalog.GroupTarget) bool {
 		after, r := v.State.Apply(v.State.Index()+1, catalog.SetTargets{Targets: targets}, time.Time{})
 		plan := placement.Plan(placement.View{State: after, Down: v.Down})
@@ -213,7 +213,7 @@ func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catal
 		if h.ID == g.ID || h.ID == catalog.MetadataGroup || len(h.Members) == 0 || !slices.Contains(h.Target, to) || slices.Contains(h.Target, from) {
 			continue
 		}
-		back := catalog.GroupTarget{ID: h.ID, Nodes: replaced(h.Target, to, from)}
+		back := catalog.GroupTarget{ID: h.ID, Nodes: replaceNode(h.Target, to, from)}
 		if isStable(moved, back) {
 			return []catalog.GroupTarget{moved, back}, true
 		}
@@ -221,7 +221,7 @@ func targetsOfMove(v placement.View, g *catalog.Group, from, to string) ([]catal
 	return nil, false
 }
 
-func replaced(nodes []string, from, to string) []string {
+func replaceNode(nodes []string, from, to string) []string {
 	out := slices.Clone(nodes)
 	out[slices.Index(out, from)] = to
 	return out
@@ -244,7 +244,7 @@ func resultError(r catalog.Result, err error) error {
 	var holds *catalog.HoldsError
 	switch {
 	case errors.As(r.Err, &holds):
-		return permanentError(CodeRefused, "%s", holdsText(holds))
+		return permanentError(CodeRefused, "%s", describeHoldings(holds))
 	case errors.Is(r.Err, catalog.ErrNoBroker):
 		return permanentError(CodeNotFound, "%v", r.Err)
 	case errors.Is(r.Err, catalog.ErrStale), errors.Is(r.Err, catalog.ErrPlacement), errors.Is(r.Err, catalog.ErrImporting):
@@ -253,7 +253,7 @@ func resultError(r catalog.Result, err error) error {
 	return permanentError(CodeRefused, "%v", r.Err)
 }
 
-func holdsText(h *catalog.HoldsError) string {
+func describeHoldings(h *catalog.HoldsError) string {
 	var parts []string
 	if len(h.Groups) > 0 {
 		parts = append(parts, fmt.Sprintf("replicas of groups %v", h.Groups))

@@ -16,8 +16,8 @@ import (
 // peerMonitor stores the latest status report of each peer. It polls each peer on a
 // separate goroutine, so that an unresponsive peer does not delay the others.
 type peerMonitor struct {
-	c       *Cluster
-	anyFull atomic.Bool // some entry of reports has DiskFull set
+	c           *Cluster
+	anyDiskFull atomic.Bool // some entry of reports has DiskFull set
 
 	mu      sync.Mutex
 	reports map[string]lastReport // by node
@@ -27,18 +27,18 @@ type peerMonitor struct {
 
 // lastReport is the most recent status report received from a broker.
 type lastReport struct {
-	report  report
-	at      time.Time // when the report arrived; zero if none has
-	failure string    // error of the last exchange, if it failed after the report arrived
+	report     report
+	receivedAt time.Time // when the report arrived; zero if none has
+	failure    string    // error of the last exchange, if it failed after the report arrived
 	// previousAt is when the last report of an earlier instance with this node id arrived.
 	previousAt time.Time
 }
 
 // peerPoller is the goroutine that polls one broker.
 type peerPoller struct {
-	wake    wakeup
-	stop    context.CancelFunc
-	started time.Time
+	wake      wakeup
+	stop      context.CancelFunc
+	startedAt time.Time
 }
 
 func newPeerMonitor(c *Cluster) *peerMonitor {
@@ -74,7 +74,7 @@ func (n *peerMonitor) syncPollers() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(n.c.ctx)
-		a := &peerPoller{wake: newWakeup(), stop: cancel, started: time.Now()}
+		a := &peerPoller{wake: newWakeup(), stop: cancel, startedAt: time.Now()}
 		n.pollers[node] = a
 		n.c.wg.Go(func() {
 			defer cancel()
@@ -114,7 +114,7 @@ func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, t.Call)
-		err := n.c.exchange(call, node)
+		err := n.c.exchangeReports(call, node)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
@@ -147,7 +147,7 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // the sender may not know yet
 	}
 	c.peers.recordReport(&r)
-	return c.report(), nil
+	return c.buildReport(), nil
 }
 
 // recordReport stores a peer's status report and updates the state derived from it.
@@ -169,19 +169,19 @@ func (n *peerMonitor) recordReport(r *report) {
 
 	n.mu.Lock()
 	before := n.reports[r.Node]
-	if before.at.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
-		last := lastReport{report: *r, at: time.Now(), previousAt: before.previousAt}
+	if before.receivedAt.IsZero() || r.Since >= before.report.Since || r.Instance != before.report.Instance {
+		last := lastReport{report: *r, receivedAt: time.Now(), previousAt: before.previousAt}
 		if r.Instance != before.report.Instance {
-			last.previousAt = before.at
+			last.previousAt = before.receivedAt
 		}
 		n.reports[r.Node] = last
-		n.updateAnyFull()
+		n.updateAnyDiskFull()
 	}
 	n.mu.Unlock()
 	n.syncPollers()
-	c.learnLeaders()
+	c.refreshLeaderTable()
 	c.learnFinalized()
-	if before.at.IsZero() || before.failure != "" || before.report.Instance != r.Instance {
+	if before.receivedAt.IsZero() || before.failure != "" || before.report.Instance != r.Instance {
 		c.cfg.Log.Info("peer broker is reachable", "broker", r.Node, "instance", r.Instance, "address", r.Peer)
 		c.replicas.wakeAll()
 		c.placementController.wake.signal()
@@ -205,38 +205,38 @@ func (n *peerMonitor) reportedWithin(node string, d time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.reports[node]
-	return w.failure == "" && !w.at.IsZero() && time.Since(w.at) < d
+	return w.failure == "" && !w.receivedAt.IsZero() && time.Since(w.receivedAt) < d
 }
 
-// up reports whether a server has reported within three exchange intervals, with no failed exchange since.
-func (n *peerMonitor) up(s quorum.Server) bool {
+// isUp reports whether a server has reported within three exchange intervals, with no failed exchange since.
+func (n *peerMonitor) isUp(s quorum.Server) bool {
 	if s == n.c.cfg.Self {
 		return true
 	}
 	n.mu.Lock()
 	w := n.reports[s.Node]
 	n.mu.Unlock()
-	return w.failure == "" && w.report.Instance == s.Instance && time.Since(w.at) < 3*n.c.cfg.Timings.Exchange
+	return w.failure == "" && w.report.Instance == s.Instance && time.Since(w.receivedAt) < 3*n.c.cfg.Timings.Exchange
 }
 
-// seenOrNew reports whether a server has reported within d, or has been polled for less than d. A broker is
+// reportedRecentlyOrIsNew reports whether a server has reported within d, or has been polled for less than d. A broker is
 // not considered down before it has had time to report.
-func (n *peerMonitor) seenOrNew(s quorum.Server, d time.Duration) bool {
+func (n *peerMonitor) reportedRecentlyOrIsNew(s quorum.Server, d time.Duration) bool {
 	if s == n.c.cfg.Self {
 		return true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	w := n.reports[s.Node]
-	last := w.at
+	last := w.receivedAt
 	if w.report.Instance != s.Instance {
 		last = w.previousAt
 	}
-	if a := n.pollers[s.Node]; a == nil || a.started.After(last) {
+	if a := n.pollers[s.Node]; a == nil || a.startedAt.After(last) {
 		if a == nil {
 			return true
 		}
-		last = a.started
+		last = a.startedAt
 	}
 	return time.Since(last) < d
 }

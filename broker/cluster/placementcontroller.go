@@ -93,7 +93,7 @@ func (s *placementController) reconcile(ctx context.Context) (unsettled bool, er
 	s.leaderlessSince = time.Time{}
 	ready, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 	defer cancel()
-	if err := c.metadataReady(ready); err != nil {
+	if err := c.awaitMetadataReady(ready); err != nil {
 		return true, err
 	}
 	if c.State().Importing() {
@@ -118,8 +118,8 @@ func (s *placementController) balanceLeaders(ctx context.Context) (unsettled boo
 		node, _, _ := c.Leader(id)
 		return node
 	}
-	s.balancer.resetStable(now, groups)
-	h, ok, pending := s.balancer.next(now, groups, leader, c.eligibleToLead())
+	s.balancer.resetStableBackoffs(now, groups)
+	h, ok, pending := s.balancer.nextTransfer(now, groups, leader, c.eligibilityCheck())
 	if ok {
 		c.cfg.Log.Info("rebalancing group leadership", "group", h.group, "from", h.from, "to", h.to)
 		call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)

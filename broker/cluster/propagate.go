@@ -22,7 +22,7 @@ type syncRequest struct {
 func (c *Cluster) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
-	index, _ := c.machine.progress()
+	index, _ := c.machine.appliedIndex()
 	var wg sync.WaitGroup
 	for _, b := range c.State().Brokers() {
 		if b.NodeID != c.cfg.Self.Node {
@@ -54,7 +54,7 @@ func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (a
 // awaitCatalog waits until the local catalog has reached index.
 func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 	for {
-		at, more := c.machine.progress()
+		at, more := c.machine.appliedIndex()
 		if at >= index {
 			return nil
 		}
@@ -76,7 +76,7 @@ func (c *Cluster) pushCommits(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.committed:
+		case <-c.commitSignal:
 		}
 		meta, open := c.Group(catalog.MetadataGroup)
 		if !open || !meta.State().Leading {

@@ -40,7 +40,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 	maybeAppended := false // an earlier attempt may have reached the log
 	for {
 		changed := c.leaderNotifier.changed()
-		index, err := c.append(ctx, data)
+		index, err := c.appendEntry(ctx, data)
 		if err == nil {
 			return c.awaitApplied(ctx, index, outcome)
 		}
@@ -67,7 +67,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 // awaitApplied waits until a committed entry is applied locally, and returns its result.
 func (c *Cluster) awaitApplied(ctx context.Context, index uint64, outcome <-chan applyResult) (catalog.Result, error) {
 	for {
-		at, more := c.machine.progress()
+		at, more := c.machine.appliedIndex()
 		select {
 		case done := <-outcome:
 			return done.result, nil
@@ -89,8 +89,8 @@ func (c *Cluster) awaitApplied(ctx context.Context, index uint64, outcome <-chan
 	}
 }
 
-// append appends an entry through the metadata leader and returns its index.
-func (c *Cluster) append(ctx context.Context, data []byte) (uint64, error) {
+// appendEntry appends an entry through the metadata leader and returns its index.
+func (c *Cluster) appendEntry(ctx context.Context, data []byte) (uint64, error) {
 	meta := c.meta.Load()
 	if meta == nil {
 		return 0, retryableError(CodeNoLeader, "this broker has not joined yet")
@@ -143,7 +143,7 @@ func (c *Cluster) appendLocal(ctx context.Context, meta *quorum.Group, data []by
 	if !ok {
 		return 0, retryableError(CodeOutcomeUnknown, "the state machine returned no result for the change")
 	}
-	c.committed.signal()
+	c.commitSignal.signal()
 	return done.index, nil
 }
 

@@ -28,7 +28,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 			lastLogged = time.Now()
 			c.cfg.Log.Info("failed to join the cluster; retrying", "tried", strings.Join(failures, "; "))
 		}
-		if err := sleepFor(ctx, c.retrySince(began)); err != nil {
+		if err := sleepFor(ctx, c.retryDelaySince(began)); err != nil {
 			return 0, fmt.Errorf("no broker accepted the join request: %s: %w", strings.Join(failures, "; "), err)
 		}
 	}
@@ -36,7 +36,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 
 // registerOnce tries each known peer and join address once.
 func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []string, err error) {
-	req := joinRequest{Protocol: protocol, Broker: c.cfg.Broker, Since: c.startID, Cluster: c.cfg.Book.Cluster(), Supported: c.cfg.Capabilities.Supported()}
+	req := joinRequest{Protocol: protocolVersion, Broker: c.cfg.Broker, Since: c.startID, Cluster: c.cfg.Book.Cluster(), Supported: c.cfg.Capabilities.Supported()}
 	try := func(target string, send func(ctx context.Context, resp *joinResponse) error) error {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 		defer cancel()
@@ -54,7 +54,7 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []st
 	err = retryableError(CodeNoLeader, "no peer address is known")
 	if meta := c.meta.Load(); meta != nil && meta.State().Leading {
 		if err = try("this broker", func(ctx context.Context, a *joinResponse) (err error) {
-			*a, err = c.admit(ctx, req)
+			*a, err = c.admitBroker(ctx, req)
 			return err
 		}); err == nil || isPermanent(err) {
 			return index, failures, err
@@ -97,7 +97,7 @@ func (c *Cluster) exchangeWithAddr(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	var resp report
-	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.report(), &resp) == nil { // the join request that follows reports any error
+	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.buildReport(), &resp) == nil { // the join request that follows reports any error
 		c.peers.recordReport(&resp)
 	}
 }
@@ -107,7 +107,9 @@ func (c *Cluster) exchangeWithAddr(ctx context.Context, addr string) {
 func (c *Cluster) orderJoinCandidates(nodes []string) []string {
 	leader, _ := c.metadataLeader()
 	nodes = slices.DeleteFunc(nodes, func(n string) bool { return n == c.cfg.Self.Node })
-	rank := func(node string) int { return boolRank(node != leader) + 2*boolRank(!c.peers.presumedReachable(node)) }
+	rank := func(node string) int {
+		return boolToInt(node != leader) + 2*boolToInt(!c.peers.presumedReachable(node))
+	}
 	slices.SortStableFunc(nodes, func(a, b string) int { return rank(a) - rank(b) })
 	return nodes
 }

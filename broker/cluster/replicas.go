@@ -24,8 +24,8 @@ type replicaManager struct {
 	wake wakeup
 
 	open atomic.Pointer[map[uint32]*replica] // copy-on-write; writers hold mu
-	// failed has the error of each replica that the last attempt could not open. It is replaced as a whole.
-	failed atomic.Pointer[map[uint32]error]
+	// openErrors has the error of each replica that the last attempt could not open. It is replaced as a whole.
+	openErrors atomic.Pointer[map[uint32]error]
 
 	mu sync.Mutex
 
@@ -38,8 +38,8 @@ type replicaManager struct {
 
 // replica is an open local replica of a group.
 type replica struct {
-	lastStep  time.Time // time of the last membership change; used only by stepOnce
-	successor string    // target of the previous leadership transfer; used only by stepOnce
+	lastStepAt time.Time // time of the last membership change; used only by stepOnce
+	successor  string    // target of the previous leadership transfer; used only by stepOnce
 
 	id      uint32
 	group   *quorum.Group
@@ -53,7 +53,7 @@ type replica struct {
 func newReplicaManager(c *Cluster) *replicaManager {
 	r := &replicaManager{c: c, wake: newWakeup(), purged: make(map[uint32]bool)}
 	r.open.Store(&map[uint32]*replica{})
-	r.failed.Store(&map[uint32]error{})
+	r.openErrors.Store(&map[uint32]error{})
 	return r
 }
 
@@ -88,14 +88,14 @@ func (r *replicaManager) wakeAll() {
 func (r *replicaManager) add(id uint32, g *quorum.Group, m quorum.Machine) {
 	ctx, cancel := context.WithCancel(r.c.ctx)
 	rep := &replica{id: id, group: g, machine: m, wake: newWakeup(), stop: cancel, done: make(chan struct{})}
-	r.replace(func(open map[uint32]*replica) { open[id] = rep })
+	r.updateOpenReplicas(func(open map[uint32]*replica) { open[id] = rep })
 	r.c.wg.Go(func() {
 		defer close(rep.done)
 		r.c.converge(ctx, rep)
 	})
 }
 
-func (r *replicaManager) replace(change func(map[uint32]*replica)) {
+func (r *replicaManager) updateOpenReplicas(change func(map[uint32]*replica)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := maps.Clone(*r.open.Load())
@@ -171,7 +171,7 @@ func (r *replicaManager) run(ctx context.Context) {
 func (r *replicaManager) reconcile(ctx context.Context) error {
 	var errs []error
 	failed := map[uint32]error{}
-	defer r.failed.Store(&failed)
+	defer r.openErrors.Store(&failed)
 	var unassigned []uint32
 	for _, g := range r.c.State().Groups() {
 		if g.ID == catalog.MetadataGroup {
@@ -287,7 +287,7 @@ func (r *replicaManager) closeReplica(ctx context.Context, rep *replica) error {
 	if err := closeGroup(ctx, graceCtx, rep.group); err != nil {
 		return fmt.Errorf("cluster: close group %d: %w", rep.id, err)
 	}
-	r.replace(func(open map[uint32]*replica) { delete(open, rep.id) })
+	r.updateOpenReplicas(func(open map[uint32]*replica) { delete(open, rep.id) })
 	<-rep.done
 	var err error
 	if r.c.cfg.Stopped != nil {

@@ -18,10 +18,10 @@ func (c *Cluster) versionReport() report {
 
 func (r report) supported() capability.Version { return max(r.Supported, capability.Baseline) }
 
-// report returns this broker's current status report.
-func (c *Cluster) report() report {
+// buildReport returns this broker's current status report.
+func (c *Cluster) buildReport() report {
 	out := c.versionReport()
-	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.report(), c.cfg.Node.Quarantined()
+	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()
 	out.DiskFull = c.diskFull()
 	if !c.cfg.Clock.Trusted() {
 		out.Clock = new(c.cfg.Clock.Reading())
@@ -48,7 +48,7 @@ func (c *Cluster) report() report {
 		}
 		out.Groups = append(out.Groups, g)
 	}
-	failed := *c.replicas.failed.Load()
+	failed := *c.replicas.openErrors.Load()
 	for _, id := range slices.Sorted(maps.Keys(failed)) {
 		if out.group(id) == nil {
 			out.Groups = append(out.Groups, groupReport{Group: id, Stuck: failed[id].Error()})

@@ -37,10 +37,10 @@ func (c *Cluster) registerHandlers() {
 
 // onBarrier returns the metadata leader's applied catalog index.
 func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (any, error) {
-	if err := c.metadataReady(ctx); err != nil {
+	if err := c.awaitMetadataReady(ctx); err != nil {
 		return nil, err
 	}
-	index, _ := c.machine.progress()
+	index, _ := c.machine.appliedIndex()
 	return barrierResponse{Index: index}, nil
 }
 
@@ -52,7 +52,7 @@ func (c *Cluster) Sync(ctx context.Context) error {
 	case !ok:
 		return retryableError(CodeNoLeader, "%s", c.noLeaderReason())
 	case leader == c.cfg.Self.Node:
-		return c.metadataReady(ctx)
+		return c.awaitMetadataReady(ctx)
 	default:
 		if err := fromPeerError(c.cfg.Peer.Call(ctx, leader, methodBarrier, struct{}{}, &a)); err != nil {
 			return err
@@ -92,7 +92,7 @@ func (c *Cluster) transferLocal(ctx context.Context, group uint32, to, requester
 	if target == (quorum.Server{}) {
 		return permanentError(CodeRefused, "broker %s is not a voter of group %d", to, group)
 	}
-	if c.peers.wrongClock(to) && !c.diskFull() && !c.cfg.Clock.Reading().Problem.WrongHost() {
+	if c.peers.hasWrongClock(to) && !c.diskFull() && !c.cfg.Clock.Reading().Problem.WrongHost() {
 		return permanentError(CodeRefused, "broker %s cannot lead group %d because its clock is wrong: correct the host's clock", to, group)
 	}
 	if ok, lag := g.CaughtUp(target); !ok {

@@ -16,8 +16,8 @@ import (
 type shardMover struct {
 	c *Cluster
 
-	mu     sync.Mutex
-	failed map[shardKey]string // error of each shard's last failed attempt
+	mu         sync.Mutex
+	lastErrors map[shardKey]string // error of each shard's last failed attempt
 
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -30,7 +30,7 @@ type shardKey struct {
 }
 
 func newShardMover(c *Cluster) *shardMover {
-	return &shardMover{c: c, failed: make(map[shardKey]string)}
+	return &shardMover{c: c, lastErrors: make(map[shardKey]string)}
 }
 
 func (m *shardMover) start() {
@@ -56,7 +56,7 @@ func (m *shardMover) run(ctx context.Context) {
 	for {
 		changed := m.c.Changed()
 		failures := 0
-		incoming := m.incoming()
+		incoming := m.incomingMoves()
 		for _, move := range incoming {
 			if ctx.Err() != nil {
 				return
@@ -83,8 +83,8 @@ func (m *shardMover) run(ctx context.Context) {
 	}
 }
 
-// incoming returns the durable shards that are to be migrated to this broker.
-func (m *shardMover) incoming() []ShardMove {
+// incomingMoves returns the durable shards that are to be migrated to this broker.
+func (m *shardMover) incomingMoves() []ShardMove {
 	var out []ShardMove
 	for e := range m.c.State().Unsettled() {
 		if e.Spec.Durability == catalog.Memory || e.Deleting {
@@ -114,10 +114,10 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err != nil {
-		m.failed[key] = err.Error()
+		m.lastErrors[key] = err.Error()
 		return fmt.Errorf("cluster: move shard: %w", err)
 	}
-	delete(m.failed, key)
+	delete(m.lastErrors, key)
 	c.cfg.Log.Info("migrated a shard to this broker", "stream", move.Entry.Spec.Name.String(), "shard", move.Shard, "took", time.Since(began))
 	return nil
 }
@@ -126,23 +126,23 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove) error {
 func (m *shardMover) pruneFailures(incoming []ShardMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for key := range m.failed {
+	for key := range m.lastErrors {
 		if !slices.ContainsFunc(incoming, func(s ShardMove) bool { return key == shardKey{s.Entry.Incarnation, s.Shard} }) {
-			delete(m.failed, key)
+			delete(m.lastErrors, key)
 		}
 	}
 }
 
-// report lists the incoming shards whose last migration attempt failed.
-func (m *shardMover) report() []moveReport {
+// failedMoves lists the incoming shards whose last migration attempt failed.
+func (m *shardMover) failedMoves() []moveReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.failed) == 0 {
+	if len(m.lastErrors) == 0 {
 		return nil
 	}
 	var out []moveReport
-	for _, s := range m.incoming() {
-		if reason, ok := m.failed[shardKey{s.Entry.Incarnation, s.Shard}]; ok && len(out) < maxReportedMoves {
+	for _, s := range m.incomingMoves() {
+		if reason, ok := m.lastErrors[shardKey{s.Entry.Incarnation, s.Shard}]; ok && len(out) < maxReportedMoves {
 			out = append(out, moveReport{Stream: s.Entry.Spec.Name.String(), Shard: s.Shard, From: s.From, Error: reason})
 		}
 	}

@@ -19,9 +19,9 @@ import (
 // docs/internals/formats/cluster.md.
 const entryVersion = 1
 
-// maxRecent is the number of applied entry ids retained for deduplication. A proposal is retried within
+// maxRecentIDs is the number of applied entry ids retained for deduplication. A proposal is retried within
 // seconds, if at all.
-const maxRecent = 1024
+const maxRecentIDs = 1024
 
 // logEntry is an entry of the metadata group.
 type logEntry struct {
@@ -46,13 +46,13 @@ type stateMachine struct {
 	state atomic.Pointer[catalog.State]
 
 	// Only the applying goroutine uses recentIDs and failure.
-	recent  []string
-	failure error // once set, no further entries are applied
+	recentIDs []string
+	failure   error // once set, no further entries are applied
 
-	mu       sync.Mutex
-	waiters  map[string]chan applyResult // by entry id; each channel has capacity 1
-	index    uint64                      // last applied log index
-	advanced chan struct{}               // closed and replaced when index advances
+	mu            sync.Mutex
+	waiters       map[string]chan applyResult // by entry id; each channel has capacity 1
+	index         uint64                      // last applied log index
+	indexAdvanced chan struct{}               // closed and replaced when index advances
 }
 
 // applyResult is the outcome of applying an entry.
@@ -64,7 +64,7 @@ type applyResult struct {
 var _ quorum.Machine = (*stateMachine)(nil)
 
 func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMachine {
-	m := &stateMachine{onChange: onChange, onFailure: onFailure, waiters: make(map[string]chan applyResult), advanced: make(chan struct{})}
+	m := &stateMachine{onChange: onChange, onFailure: onFailure, waiters: make(map[string]chan applyResult), indexAdvanced: make(chan struct{})}
 	m.state.Store(catalog.New())
 	return m
 }
@@ -103,7 +103,7 @@ func (m *stateMachine) loadManifest(data []byte) error {
 	if err != nil {
 		return fmt.Errorf("cluster: read manifest of the catalog: %w", err)
 	}
-	m.recent = from.Recent
+	m.recentIDs = from.Recent
 	m.advance(st, from.Index, "", catalog.Result{})
 	return nil
 }
@@ -115,14 +115,14 @@ func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	if m.failure != nil {
 		return applyResult{index: index, result: catalog.Result{Err: m.failure}}
 	}
-	if at, _ := m.progress(); index <= at {
+	if at, _ := m.appliedIndex(); index <= at {
 		return applyResult{index: index} // already included in the recovered snapshot
 	}
 	e, err := readEntry(data)
 	if err != nil {
 		return m.failAt(index, err)
 	}
-	if slices.Contains(m.recent, e.ID) {
+	if slices.Contains(m.recentIDs, e.ID) {
 		m.advance(st, index, "", catalog.Result{})
 		return applyResult{index: index}
 	}
@@ -130,9 +130,9 @@ func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	if err != nil {
 		return m.failAt(index, err)
 	}
-	m.recent = append(m.recent, e.ID)
-	if len(m.recent) > maxRecent {
-		m.recent = m.recent[len(m.recent)-maxRecent:]
+	m.recentIDs = append(m.recentIDs, e.ID)
+	if len(m.recentIDs) > maxRecentIDs {
+		m.recentIDs = m.recentIDs[len(m.recentIDs)-maxRecentIDs:]
 	}
 	m.advance(next, index, e.ID, result)
 	return applyResult{index: index, result: result}
@@ -169,8 +169,8 @@ func (m *stateMachine) advance(st *catalog.State, index uint64, id string, resul
 	}
 	if index > m.index {
 		m.index = index
-		close(m.advanced)
-		m.advanced = make(chan struct{})
+		close(m.indexAdvanced)
+		m.indexAdvanced = make(chan struct{})
 	}
 }
 
@@ -188,11 +188,11 @@ func (m *stateMachine) addWaiter(id string) (outcome <-chan applyResult, unregis
 	}
 }
 
-// progress returns the applied index and a channel that is closed when it advances.
-func (m *stateMachine) progress() (uint64, <-chan struct{}) {
+// appliedIndex returns the applied index and a channel that is closed when it advances.
+func (m *stateMachine) appliedIndex() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.index, m.advanced
+	return m.index, m.indexAdvanced
 }
 
 // Snapshot captures the current state, which is immutable.
@@ -200,8 +200,8 @@ func (m *stateMachine) Snapshot() (quorum.Snapshot, error) {
 	if m.failure != nil {
 		return nil, m.failure // the undecodable entry must not be compacted away
 	}
-	index, _ := m.progress()
-	return &snapshot{index: index, state: m.state.Load(), recent: slices.Clone(m.recent)}, nil
+	index, _ := m.appliedIndex()
+	return &snapshot{index: index, state: m.state.Load(), recentIDs: slices.Clone(m.recentIDs)}, nil
 }
 
 // Restore installs another broker's snapshot. The manifest contains the whole state.
@@ -213,9 +213,9 @@ func (m *stateMachine) Restore(_ uint64, data []byte, _ quorum.Server) error {
 }
 
 type snapshot struct {
-	index  uint64
-	state  *catalog.State
-	recent []string
+	index     uint64
+	state     *catalog.State
+	recentIDs []string
 }
 
 // Persist encodes the state as a manifest. The caller stores it durably.
@@ -224,7 +224,7 @@ func (s *snapshot) Persist() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: encode catalog: %w", err)
 	}
-	return json.Marshal(manifest{Version: entryVersion, Index: s.index, Recent: s.recent, State: st})
+	return json.Marshal(manifest{Version: entryVersion, Index: s.index, Recent: s.recentIDs, State: st})
 }
 
 // Release does nothing.

@@ -150,7 +150,7 @@ func TestEntryIsAppliedOnce(t *testing.T) {
 	if _, ok := again.m.state.Load().Broker("b"); ok {
 		t.Error("it was applied again after a restart")
 	}
-	if at, _ := again.m.progress(); at != 4 {
+	if at, _ := again.m.appliedIndex(); at != 4 {
 		t.Errorf("got to %d", at)
 	}
 	again.m.mu.Lock()
@@ -163,10 +163,10 @@ func TestEntryIsAppliedOnce(t *testing.T) {
 func TestStateMachineExpiresOldEntryIDs(t *testing.T) {
 	tp := newMachineFixture(t)
 	tp.do(bootstrapCommand())
-	for i := range 2 * maxRecent {
+	for i := range 2 * maxRecentIDs {
 		tp.do(catalog.SetDraining{Node: "a", Draining: i%2 == 0})
 	}
-	if n := len(tp.m.recent); n != maxRecent {
+	if n := len(tp.m.recentIDs); n != maxRecentIDs {
 		t.Errorf("%d are remembered", n)
 	}
 }
@@ -196,7 +196,7 @@ func TestEntryOfALaterRelease(t *testing.T) {
 			if _, err := tp.m.Snapshot(); err == nil {
 				t.Error("a snapshot without the entry")
 			}
-			if at, _ := tp.m.progress(); at != 1 {
+			if at, _ := tp.m.appliedIndex(); at != 1 {
 				t.Errorf("got to %d", at)
 			}
 		})

@@ -96,7 +96,7 @@ func (c *Cluster) Status(ctx context.Context) Status {
 // LastStatus is like Status, but uses the last received reports and sends no requests.
 func (c *Cluster) LastStatus() Status {
 	lastReports := c.peers.lastReports()
-	lastReports[c.cfg.Self.Node] = lastReport{report: c.report(), at: time.Now()}
+	lastReports[c.cfg.Self.Node] = lastReport{report: c.buildReport(), receivedAt: time.Now()}
 	s := statusOf(c.State(), lastReports, func(group uint32) (string, uint64) {
 		node, term, _ := c.Leader(group)
 		return node, term
@@ -105,8 +105,8 @@ func (c *Cluster) LastStatus() Status {
 	if s.Leader, _ = c.metadataLeader(); len(s.Groups) > 0 {
 		s.Leader = s.Groups[catalog.MetadataGroup].Leader
 	}
-	s.Versions = versionsOf(c.cfg.Capabilities.Finalized(), brokerVersions(c.State(), lastReports))
-	s.Index, _ = c.machine.progress()
+	s.Versions = upgradeStatus(c.cfg.Capabilities.Finalized(), brokerVersions(c.State(), lastReports))
+	s.Index, _ = c.machine.appliedIndex()
 	return s
 }
 
@@ -120,7 +120,7 @@ func (c *Cluster) exchangeAll(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			if err := c.exchange(ctx, b.NodeID); err != nil {
+			if err := c.exchangeReports(ctx, b.NodeID); err != nil {
 				c.peers.recordFailure(b.NodeID, err)
 			}
 		})

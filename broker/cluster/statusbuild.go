@@ -14,14 +14,14 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 	s := Status{Cluster: st.Cluster(), Settings: st.Settings()}
 	up := func(node, instance string) bool {
 		w, ok := lastReports[node]
-		return ok && !w.at.IsZero() && w.failure == "" && w.report.Instance == instance
+		return ok && !w.receivedAt.IsZero() && w.failure == "" && w.report.Instance == instance
 	}
 	for _, g := range st.Groups() {
 		s.Groups = append(s.Groups, groupStatus(&g, lastReports, leader, up))
 	}
 	for _, b := range st.Brokers() {
 		w := lastReports[b.NodeID]
-		bs := BrokerStatus{Broker: b, Up: up(b.NodeID, b.Instance), Trouble: w.failure, Heard: w.at}
+		bs := BrokerStatus{Broker: b, Up: up(b.NodeID, b.Instance), Trouble: w.failure, Heard: w.receivedAt}
 		if w.report.Instance == b.Instance {
 			bs.Facts = w.report.Facts
 		}
@@ -34,7 +34,7 @@ func statusOf(st *catalog.State, lastReports map[string]lastReport, leader func(
 		s.Brokers = append(s.Brokers, bs)
 	}
 	for i := range s.Brokers {
-		assess(&s.Brokers[i], s.Groups)
+		assessBroker(&s.Brokers[i], s.Groups)
 	}
 	s.countShards(st, lastReports)
 	s.Diverged = divergedReplicas(s.Brokers, lastReports)
@@ -106,8 +106,8 @@ func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group ui
 	return w.report.group(group)
 }
 
-// assess computes a broker's group holdings, InSync, CanStop and Because.
-func assess(b *BrokerStatus, groups []GroupStatus) {
+// assessBroker computes a broker's group holdings, InSync, CanStop and Because.
+func assessBroker(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {
 		b.Because = append(b.Because, "it is unreachable")

@@ -44,7 +44,7 @@ func newStatusFixture(t *testing.T) *statusFixture {
 			}
 			r.Groups = append(r.Groups, g)
 		}
-		s.lastReports[node] = lastReport{report: r, at: noon}
+		s.lastReports[node] = lastReport{report: r, receivedAt: noon}
 	}
 	return s
 }
@@ -98,7 +98,7 @@ func TestStatusReportsWhichBrokersCanStop(t *testing.T) {
 			"c up=true sync=true stop=false " + one + " stopping it would leave no majority in group 1",
 		}},
 		{"one is away", func(_ *testing.T, s *statusFixture) {
-			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, at: noon, failure: "connection refused"}
+			s.lastReports["c"] = lastReport{report: s.lastReports["c"].report, receivedAt: noon, failure: "connection refused"}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
@@ -122,14 +122,14 @@ func TestStatusReportsWhichBrokersCanStop(t *testing.T) {
 		}},
 		{"one was wiped and is nowhere yet", func(t *testing.T, s *statusFixture) {
 			s.do(t, catalog.RegisterBroker{Broker: catalog.Broker{NodeID: "c", Instance: "2", Peer: "c:1"}, Replaces: "1"})
-			s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
+			s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, receivedAt: noon}
 		}, []string{
 			"a up=true sync=true stop=false " + leads + " stopping it would leave no majority in groups 0 1",
 			"b up=true sync=true stop=false " + one + " stopping it would leave no majority in groups 0 1",
 			"c up=true sync=false stop=true {Replicas:0 Leads:0 Shards:0 Voter:false} it is not yet a voter of groups 0 1",
 		}},
 		{"the leader is dead and has no successor", func(_ *testing.T, s *statusFixture) {
-			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, at: noon, failure: "connection refused"}
+			s.lastReports["a"] = lastReport{report: s.lastReports["a"].report, receivedAt: noon, failure: "connection refused"}
 			for _, node := range []string{"b", "c"} {
 				s.lastReports[node].report.Groups[0].Leader, s.lastReports[node].report.Groups[1].Leader = "", ""
 			}
@@ -185,7 +185,7 @@ func TestMinorityIsDescribed(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	// The broker that reports under this node id was wiped, and has no vote.
-	s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, at: noon}
+	s.lastReports["c"] = lastReport{report: report{Node: "c", Instance: "2"}, receivedAt: noon}
 	if got := describeMinority(s.st, "a", s.lastReports); got != want {
 		t.Errorf("with another c: got %q", got)
 	}

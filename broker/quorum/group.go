@@ -53,7 +53,7 @@ type Group struct {
 	closed        chan struct{} // closed when the shutdown is complete
 	closeOnce     sync.Once
 	running       sync.WaitGroup
-	runMu         sync.Mutex // orders calls to run before running.Wait
+	runMu         sync.Mutex // orders calls to spawn before running.Wait
 }
 
 // Member is one server of a group. A member that is not a voter is a learner, which replicates the log without

@@ -35,7 +35,7 @@ type Node struct {
 	quarantined atomic.Pointer[[]Divergence] // written under scanMu
 	scanMu      iolock.Mutex
 
-	running sync.WaitGroup // goroutines started by run
+	running sync.WaitGroup // goroutines started by spawn
 	serving sync.WaitGroup // handlers of inbound connections
 
 	mu     sync.Mutex

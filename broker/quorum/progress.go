@@ -19,7 +19,7 @@ type follower struct {
 	sentCommit  uint64 // highest commit index sent to the follower
 	lastContact time.Time
 
-	sessionID     uint64    // the follower's Group.session; 0 before a history check
+	sessionID     uint64    // the follower's Group.sessionID; 0 before a history check
 	lastConfirmAt time.Time // start of the last confirmDivergence
 	diverged      bool
 }

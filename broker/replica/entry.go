@@ -47,7 +47,7 @@ func CarriesRecords(entry []byte) bool {
 	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeader)
 }
 
-// reader decodes fields from a byte slice. A read past the end sets short.
+// reader decodes fields from a byte slice. A read past the end sets truncated.
 type reader struct {
 	b         []byte
 	truncated bool
@@ -56,7 +56,7 @@ type reader struct {
 func (r *reader) bytes(n int) []byte {
 	if n < 0 || n > len(r.b) {
 		r.truncated, r.b = true, nil
-		return make([]byte, min(max(n, 0), producerFieldsLen)) // zeros, enough for any fixed-size field; the caller checks short
+		return make([]byte, min(max(n, 0), producerFieldsLen)) // zeros, enough for any fixed-size field; the caller checks truncated
 	}
 	out := r.b[:n:n]
 	r.b = r.b[n:]

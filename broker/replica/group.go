@@ -30,7 +30,7 @@ type Group struct {
 	servingTerm   atomic.Uint64
 	confirmLeader func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
 
-	// The shards include all entries up to applied, and may include those up to begun. 0 means unknown.
+	// The shards include all entries up to appliedIndex, and may include those up to begunIndex. 0 means unknown.
 	begunIndex, appliedIndex atomic.Uint64
 
 	stuck         atomic.Pointer[failure]

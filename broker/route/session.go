@@ -31,7 +31,7 @@ type session struct {
 	l             *link
 	conn          net.Conn
 	startedAt     time.Time
-	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after began
+	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after startedAt
 	writeDeadline              // owned by the writer
 	buf           []byte       // owned by the writer
 	batch         []*entry     // owned by the writer

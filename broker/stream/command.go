@@ -164,7 +164,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	w.store.write(g, from, before)
 }
 
-// executeCommands runs commands in g.batch, adds those that append records to g, and returns their timestamp.
+// executeCommands runs commands in g.stateBatch, adds those that append records to g, and returns their time.
 func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
 	var blocked error

@@ -23,7 +23,7 @@ type shapeCaches struct {
 	bytes       atomic.Int64 // total size of all caches
 	sharedCount atomic.Int64 // number of caches with several subscriptions; they split the memory limit equally
 
-	mu      sync.Mutex // guards byShape and changes of shapeCache.users
+	mu      sync.Mutex // guards byShape and changes of shapeCache.refCount
 	byShape map[Shape]*shapeCache
 }
 
