@@ -248,8 +248,7 @@ func (b *Book) current() bookState {
 	return b.state
 }
 
-// mergeReported records addresses from a status report, except those for which the same or a later start is
-// known.
+// mergeReported records addresses from a status report, except those for which the same or a later start is known.
 func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

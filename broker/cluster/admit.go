@@ -104,8 +104,8 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
-// replaceAfterExchanges is the number of exchange intervals for which a broker must be unreachable before an instance at
-// another address replaces it.
+// replaceAfterExchanges is the number of exchange intervals for which a broker must be unreachable before an instance
+// at another address replaces it.
 const replaceAfterExchanges = 6
 
 // checkReplaceable returns an error if the registered instance of a node id may still be running. A replacement abandons

@@ -19,8 +19,7 @@ const maxConcurrentMoves = 4
 // assignments. It retains its existing ones, because membership does not expire.
 const downAfterIntervals = 3
 
-// applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later
-// call.
+// applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later call.
 func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()

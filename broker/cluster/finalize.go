@@ -201,8 +201,7 @@ func (c *Cluster) checkSupported(finalized capability.Version) error {
 	return nil
 }
 
-// finalizeBootstrap sets the version of a cluster that this broker bootstraps. It runs before the streams are
-// imported.
+// finalizeBootstrap sets the version of a cluster that this broker bootstraps. It runs before streams are imported.
 func (c *Cluster) finalizeBootstrap() error {
 	if c.cfg.ImportVersion != 0 {
 		return c.storeFinalized(c.cfg.ImportVersion)

@@ -79,8 +79,7 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	return c.catchUpCatalog(ctx, index)
 }
 
-// catchUpCatalog waits until the local catalog has reached index and is verified, then marks the broker as
-// joined.
+// catchUpCatalog waits until the local catalog has reached index and is verified, then marks the broker as joined.
 func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
 	logTicker := time.NewTicker(waitLogInterval)
 	defer logTicker.Stop()
@@ -171,7 +170,7 @@ func (c *Cluster) waitRetry(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
 
-// retryDelaySince returns an interval that grows to Timings.Retry with the time already waited. Brokers that start together
+// retryDelaySince returns a delay that grows to Timings.Retry with the time already waited. Brokers that start together
 // usually wait for each other only briefly.
 func (c *Cluster) retryDelaySince(began time.Time) time.Duration {
 	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
@@ -245,8 +244,7 @@ func (c *Cluster) proposeWithRetry(ctx context.Context, cmd catalog.Command) (ca
 	}
 }
 
-// followCatalog updates the book, the peer monitor, the leader table and the finalized version after each
-// catalog change.
+// followCatalog updates the book, the peer monitor, the leader table and the finalized version on catalog changes.
 func (c *Cluster) followCatalog() {
 	for {
 		changed := c.Changed()

@@ -75,8 +75,7 @@ func (c *Cluster) eligibilityCheck() func(group uint32, node string) bool {
 	}
 }
 
-// leadAndClockCheck returns a function that reports whether a broker can lead a group and its clock is
-// correct.
+// leadAndClockCheck returns a function that reports whether a broker can lead a group and has a correct clock.
 func (c *Cluster) leadAndClockCheck() func(group uint32, node string) bool {
 	able, selfWrong := c.leadCheck(), c.cfg.Clock.Reading().Problem.WrongHost()
 	return func(group uint32, node string) bool {

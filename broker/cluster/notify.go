@@ -15,8 +15,7 @@ type notifier struct {
 
 func newNotifier() *notifier { return &notifier{ch: make(chan struct{})} }
 
-// changed returns a channel that is closed at the next change. Call it before reading the state to miss no
-// change.
+// changed returns a channel that is closed at the next change. Call it before reading the state to miss no change.
 func (n *notifier) changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -219,8 +219,8 @@ func (n *peerMonitor) isUp(s quorum.Server) bool {
 	return w.failure == "" && w.report.Instance == s.Instance && time.Since(w.receivedAt) < 3*n.c.cfg.Timings.Exchange
 }
 
-// reportedRecentlyOrIsNew reports whether a server has reported within d, or has been polled for less than d. A broker is
-// not considered down before it has had time to report.
+// reportedRecentlyOrIsNew reports whether a server has reported within d, or has been polled for less than d. A broker
+// is not considered down before it has had time to report.
 func (n *peerMonitor) reportedRecentlyOrIsNew(s quorum.Server, d time.Duration) bool {
 	if s == n.c.cfg.Self {
 		return true

@@ -164,8 +164,7 @@ func (s *placementController) checkMembership(ctx context.Context) {
 	}
 }
 
-// leaderUnresponsive reports whether the metadata leader has not contacted this broker for an exchange
-// interval.
+// leaderUnresponsive reports whether the metadata leader has not contacted this broker for an exchange interval.
 func (s *placementController) leaderUnresponsive() bool {
 	st := s.c.meta.Load().State()
 	return !st.Leading && !st.LastContact.IsZero() && time.Since(st.LastContact) > s.c.cfg.Timings.Exchange

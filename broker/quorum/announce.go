@@ -7,8 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// announceDelay is how long a leader waits for new entries to carry the commit index before it sends the index
-// separately.
+// announceDelay is how long a leader waits for new entries to carry the commit index before sending it separately.
 const announceDelay = 3 * time.Millisecond
 
 // announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends it

@@ -71,8 +71,7 @@ func openBoltFile(path string) (StateStore, error) {
 	return b, nil
 }
 
-// catchPanic converts a bolt panic, or a memory fault from reading past the end of a truncated file, into an
-// error.
+// catchPanic converts a bolt panic, or a memory fault from reading past the end of a truncated file, into an error.
 func catchPanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

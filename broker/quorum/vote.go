@@ -104,8 +104,8 @@ func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term ui
 	return t.discountEmptyVoter(b, addr, term)
 }
 
-// discountEmptyVoter revokes the vote of an empty replica on an earlier release. Only such a replica also grants a pre-vote
-// to an empty log.
+// discountEmptyVoter revokes the vote of an empty replica on an earlier release. Only such a replica also grants a
+// pre-vote to an empty log.
 func (t *transport) discountEmptyVoter(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
 	if !b.granted || b.enforcesFloor || t.g.log.position() == bootstrapPosition {
 		return b, nil

@@ -59,7 +59,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
-// errBackfillLimit ends a backfill at its byte limit. The feed skips to the live records, and the rest is read as history.
+// errBackfillLimit ends a backfill at its byte limit. The feed skips to the live records; the rest is read as history.
 var errBackfillLimit = errors.New("relay: backfill is complete")
 
 // retireIfFatal reports whether err ends the feed permanently. Unless the client was closed, it then retires the

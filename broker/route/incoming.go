@@ -20,8 +20,8 @@ const maxTargets = 4096
 // maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
 const maxUnreadBytes = 1 << 20
 
-// incomingConn is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only its
-// own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
+// incomingConn is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only
+// its own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
 type incomingConn struct {
 	r      *Receiver
 	conn   net.Conn

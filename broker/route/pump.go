@@ -58,8 +58,8 @@ func finishAll(rejected []*entry) {
 	}
 }
 
-// dequeueNext dequeues the oldest entry, and passes it to the link if the destination is remote. It returns nil if no entry
-// can be sent now. The caller holds mu.
+// dequeueNext removes the oldest entry, and passes it to the link if the destination is remote. It returns nil if no
+// entry can be sent now. The caller holds mu.
 func (p *Place) dequeueNext(rejected *[]*entry) *entry {
 	if len(p.returned) > 0 {
 		if p.inFlight > 0 {
@@ -139,7 +139,7 @@ func (p *Place) newDestination(s *State) destination {
 	return destination{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
 }
 
-// rejectNewest moves the newest n waiting entries to rejected. The caller holds mu, and calls finishAll after unlocking it.
+// rejectNewest moves the newest n waiting entries to rejected. The caller holds mu and calls finishAll after unlocking.
 func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error) {
 	keep := len(p.waiting) - n
 	for _, e := range p.waiting[keep:] {
@@ -151,8 +151,8 @@ func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error
 	p.waiting = p.waiting[:keep]
 }
 
-// awaitDestination marks the queued entries as waiting for a destination, within Config.HoldTime and Config.MaxHeld. It rejects the
-// newest first. The caller holds mu.
+// awaitDestination marks the queued entries as held, within Config.HoldTime and Config.MaxHeld. It rejects the newest
+// first. The caller holds mu.
 func (p *Place) awaitDestination(reason string, rejected *[]*entry) {
 	newlyHeld := !p.awaitingDestination
 	p.awaitingDestination, p.holdReason = true, reason

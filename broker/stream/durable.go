@@ -92,7 +92,7 @@ func (d *durableShard) handleAppendError(err error) *Error {
 	return failure
 }
 
-// handleLogCommit is the log's callback. It commits the write groups below next. An error means that the log is poisoned.
+// handleLogCommit commits the write groups below next. The log calls it, with an error if the log is poisoned.
 func (d *durableShard) handleLogCommit(next uint64, err error) {
 	if err != nil {
 		d.poison(err)

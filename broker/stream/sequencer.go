@@ -90,8 +90,8 @@ func (w *sequencer) run() {
 	w.writeQueued(true)
 }
 
-// writeQueued writes queued publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline)
-// it never waits for subscribers. That is safe, because a blocker that was added after the check cannot be full yet.
+// writeQueued writes publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline) it
+// never waits for subscribers. That is safe, because a blocker that was added after the check cannot be full yet.
 func (w *sequencer) writeQueued(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
@@ -155,8 +155,8 @@ func (w *sequencer) unstage(from uint64, before stagingCursor) {
 	w.next, w.staging = from, before
 }
 
-// admitPublishes completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It assigns
-// offsets to the others, which remain in g, and returns the offset after them.
+// admitPublishes completes or defers duplicates, and rejects publishes that are out of sequence or exceed MaxBytes. It
+// assigns offsets to the others, which remain in g, and returns the offset after them.
 func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	maxBytes := w.shard.maxBytes.Load()
 	free := w.freeBytes(g.publishes, maxBytes)

@@ -64,7 +64,7 @@ func (w *watchers) load() []Waker {
 
 func (w *watchers) store(l []Waker) { w.list.Store(&l) }
 
-// pollMark wakes the watchers if the committed mark has changed since the last poll. It runs only while there are watchers.
+// pollMark wakes the watchers if the committed mark has changed since the last poll. It runs while there are watchers.
 func (s *Shard) pollMark() {
 	list := &s.watchers
 	list.mu.Lock()
