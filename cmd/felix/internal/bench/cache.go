@@ -38,7 +38,7 @@ func cacheDefaults(watchers int) params {
 	}
 }
 
-// cacheLoad is a closed loop of requests by --publishers goroutines. Each value starts with its key's number.
+// cacheLoad runs a closed loop of cache requests on --publishers goroutines. Each value starts with its key's number.
 type cacheLoad struct {
 	*session
 

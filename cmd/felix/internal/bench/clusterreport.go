@@ -10,8 +10,8 @@ import (
 
 // clusterReport is each broker's resource usage during the measurement.
 type clusterReport struct {
-	// Leader is the broker that led the stream of a single-stream run. Moved reports that another broker led
-	// it at the end, so the results represent neither.
+	// Leader is the stream's leader at the start of a single-stream run. Moved is set if the leader changed during the
+	// run, which makes the results unreliable.
 	Leader  string         `json:"leader,omitempty"`
 	Moved   bool           `json:"leader_moved"`
 	Brokers []memberReport `json:"brokers"`

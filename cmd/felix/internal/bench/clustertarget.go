@@ -147,7 +147,7 @@ func spread(counts map[string]int) int {
 	return most - max(least, 0)
 }
 
-// streams creates the streams. For a single stream, it also points the clients at the broker that --through selects.
+// streams creates the streams. For a single stream, it also directs clients to the broker that --through selects.
 func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, err error) {
 	streams, err := c.access.streams(ctx, p)
 	if err != nil || len(streams) != 1 {
@@ -236,7 +236,7 @@ func (m *member) syncs(ctx context.Context) (float64, error) {
 func (c *cluster) Close() error {
 	c.closeIdle()
 	for _, m := range c.members {
-		_ = m.cmd.Process.Kill() // Wait reports a process that has already exited
+		_ = m.cmd.Process.Kill() // fails only if the process has already exited, which Close reports below
 	}
 	var errs []error
 	for _, m := range c.members {

@@ -222,7 +222,7 @@ func brokerArgs(cmd *cobra.Command, o *brokerOptions) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("bench: %w", err)
 	}
-	// The path of the parent command, without the program's own name.
+	// The subcommand path is that of the parent command, without the program name.
 	path := strings.Fields(cmd.Parent().CommandPath())[1:]
 	return append(append([]string{exe}, path...), o.args()...), nil
 }

@@ -52,7 +52,7 @@ var comparedMetrics = []struct {
 	{"idle.broker_rss_bytes_per_subscription", lower},
 }
 
-// object is a decoded report.
+// object is a report decoded as generic JSON.
 type object = map[string]any
 
 // readReports reads one or more concatenated JSON reports from a file.
@@ -134,7 +134,7 @@ func differences(a, b object) []string {
 	return out
 }
 
-// compare prints both sides and their ratio.
+// compare prints the metrics of two report files side by side, with their ratio.
 func compare(w io.Writer, nameA, nameB string) error {
 	a, err := readReports(nameA)
 	if err != nil {

@@ -6,10 +6,11 @@ import (
 	"math/rand/v2"
 )
 
-// jsonSpan is far larger than a batch, so that the records of a batch do not overlap.
+// jsonSpan is the size of the JSON text that record bodies are cut from. It far exceeds a batch, so that the records of
+// a batch do not overlap.
 const jsonSpan = 8 << 20
 
-// newPattern returns random bytes, or text with --compress.
+// newPattern returns the run's payload pattern, which contains random bytes, or JSON text with --compress.
 func (p *params) newPattern() *pattern {
 	out := newPattern(p.Seed, p.Size)
 	if p.Compress {
@@ -33,7 +34,7 @@ func orderEvents(seed uint64, size int) []byte {
 	return b
 }
 
-// compressionMeter is a target whose metrics are available.
+// compressionMeter is implemented by targets that can report their compression ratio.
 type compressionMeter interface {
 	compressionRatio(ctx context.Context, recordSize int) float64
 }

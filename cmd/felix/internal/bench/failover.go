@@ -20,7 +20,8 @@ const (
 	killTimeout = time.Minute
 )
 
-// failoverReport has the times from a leader's kill until `felix sub` printed a record that `felix pub` read after it.
+// failoverReport contains the outage after each leader kill: the time until `felix sub` prints a record that was passed
+// to `felix pub` after the kill.
 type failoverReport struct {
 	Kills  []float64 `json:"kills_ms"`
 	Median float64   `json:"median_ms"`

@@ -29,7 +29,7 @@ type recorderShard struct {
 	mu   sync.Mutex
 	due  *hdrhistogram.Histogram // latency from the scheduled send time
 	sent *hdrhistogram.Histogram // latency from the Publish call
-	// slots has a lower-precision version of due for each plot column, allocated on demand.
+	// slots has one lower-precision histogram of the scheduled latency per plot column, allocated on demand.
 	slots []*hdrhistogram.Histogram
 	_     [64]byte
 }

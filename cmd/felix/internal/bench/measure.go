@@ -13,7 +13,7 @@ const settleDelay = 200 * time.Millisecond
 type measurement struct {
 	elapsed   time.Duration
 	published int64
-	delivered int64 // to healthy subscribers
+	delivered int64 // records delivered to healthy subscribers
 	clientCPU float64
 	// idle is the broker's usage before the load, and begin and end its usage at the start and end of the
 	// measurement. They are nil if unknown.
@@ -84,7 +84,7 @@ func (s *session) pace(ctx context.Context, d time.Duration, _ uint64) error {
 	if err != nil {
 		return err
 	}
-	// The last period counts too. At a low rate, keep-alives are much of its cost.
+	// Wait out the last period so that it is measured too. At a low rate, keep-alives are much of the broker's cost.
 	if err := sleep(ctx, start+d-s.clock.now()); err != nil {
 		return err
 	}

@@ -118,9 +118,9 @@ func (p *params) minFanout() int {
 // windowRecords returns the window size in records.
 func (p *params) windowRecords() int { return max(minWindowRecords, p.Window/p.Size) }
 
-// queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy
-// subscriber can lag by a whole window, with one entry per record. The limit is raised only if that requires
-// it, so that stalled subscribers otherwise get the default.
+// queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy subscriber can
+// lag by a whole window, with one entry per record. The limit is raised only if the window would not fit, so that
+// stalled subscribers are normally measured with the default.
 func (p *params) queueEntries() int {
 	if p.Queue == 0 && p.windowRecords() > defaultQueueEntries*3/4 {
 		return p.windowRecords() * 4 / 3

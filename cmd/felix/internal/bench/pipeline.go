@@ -22,7 +22,7 @@ type pipeline struct {
 	sent, received atomic.Int64
 }
 
-// during runs both processes until f has returned and every line has arrived.
+// runDuring runs both processes until f has returned and every line has arrived.
 func (l *pipeline) during(ctx context.Context, f func(context.Context) error) error {
 	exe, err := os.Executable()
 	if err != nil {
@@ -74,7 +74,8 @@ func (l *pipeline) feed(ctx context.Context, pub *exec.Cmd) error {
 	return errors.Join(err, in.Close(), pub.Wait())
 }
 
-// verify always returns an error, because the subscriber runs until it is killed.
+// verify runs sub and checks that it prints the lines in order. It always returns an error, because sub never ends
+// cleanly.
 func (l *pipeline) verify(sub *exec.Cmd) error {
 	out, err := sub.StdoutPipe()
 	if err != nil {
@@ -83,7 +84,7 @@ func (l *pipeline) verify(sub *exec.Cmd) error {
 	if err := sub.Start(); err != nil {
 		return err
 	}
-	defer func() { _, _ = sub.Process.Kill(), sub.Wait() }() // it prints its own errors
+	defer func() { _, _ = sub.Process.Kill(), sub.Wait() }() // the subprocess prints its own errors
 	for lines := bufio.NewReader(out); ; l.received.Add(1) {
 		got, err := lines.ReadString('\n')
 		if err != nil {

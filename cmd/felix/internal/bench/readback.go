@@ -16,7 +16,7 @@ type readback struct {
 	first   uint16 // ID of the stream's first publisher
 	// ordered requires each publisher's records to be in order. It is false if any record was republished.
 	ordered bool
-	seen    []bitset // one for each publisher
+	seen    []bitset // sequence numbers seen, per publisher
 	next    []uint64
 
 	totals  totals
@@ -88,7 +88,7 @@ func (b *readback) observe(payload []byte) {
 	}
 }
 
-// close returns the final totals.
+// computeTotals returns the final totals.
 func (b *readback) close() totals {
 	a := b.totals
 	a.Unaccounted = a.Expected - b.expired - a.Delivered

@@ -34,7 +34,7 @@ func (b *bench) replay(ctx context.Context) (*report, error) {
 	})
 }
 
-// fill publishes the volume without subscribers.
+// fillStreams publishes --volume bytes to each stream without waiting for subscribers.
 func (s *session) fill(ctx context.Context) error {
 	if err := s.openPublishers(ctx, 1); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 		s.startSubscribers(ctx, false)
 		return nil
 	}, func(s *session) error {
-		// The publisher competes with the subscribers for a handshake.
+		// Retry, because the publisher's handshake competes with those of the reconnecting subscribers.
 		for deadline := time.Now().Add(reconnectTimeout); ; {
 			err := s.openPublishers(ctx, 1)
 			if err == nil {
@@ -101,7 +101,7 @@ func (s *session) measureAfterRestart(ctx context.Context, work func(*session) e
 		return m, err
 	}
 	before, _ := ownCPU()
-	start := time.UnixMicro(m.begin.RestartedAt) // reconnecting clients delay this goroutine
+	start := time.UnixMicro(m.begin.RestartedAt) // use the broker's timestamp, because reconnecting clients delay this goroutine
 	if err := work(s); err != nil {
 		return m, err
 	}

@@ -20,7 +20,8 @@ import (
 // shutdownTimeout limits the broker's shutdown. It is short because the subscribers have already disconnected.
 const shutdownTimeout = 5 * time.Second
 
-// maxStreams allows the largest --streams and the stream of development mode.
+// maxStreams is the broker's stream limit. It allows the largest --streams plus the stream that development mode
+// creates.
 const maxStreams = maxPublishers + 1
 
 // brokerOptions contains the flags that scenario commands pass to the hidden `bench broker` command.
@@ -30,7 +31,7 @@ type brokerOptions struct {
 	// member is the configuration file of a cluster member, which is used unchanged.
 	member                 string
 	cpuProfile, memProfile string
-	// listen and adminListen are set for a restart.
+	// listen and adminListen are the previous addresses, which a restart reuses.
 	listen, adminListen string
 }
 
@@ -71,7 +72,7 @@ func brokerCommand() *cobra.Command {
 }
 
 func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Writer) (err error) {
-	stopTuning := gctune.Start() // as felix serve does
+	stopTuning := gctune.Start() // match the GC settings of felix serve
 	defer stopTuning()
 	var b *broker.Broker
 	var r *connectInfo

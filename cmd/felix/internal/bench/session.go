@@ -66,8 +66,8 @@ func (s *session) dial(ctx context.Context) (*client.Client, error) {
 // parallelDials is the number of connections that are opened or closed at a time.
 const parallelDials = 16
 
-// manyQUICConns is the number of QUIC connections whose default keep-alives alone can saturate the load generator. From there
-// on, they use the timeouts of the reconnect scenario.
+// manyQUICConns is the number of QUIC connections at which default keep-alives alone can saturate the load generator.
+// Runs with at least this many use the timeouts of the reconnect scenario.
 const manyQUICConns = 5000
 
 // dialMany opens n connections, at least one.
@@ -95,8 +95,8 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	return cs, nil
 }
 
-// subscribe opens fanout subscriptions on each stream and marks the first stalled of them as stalled. It
-// creates a window for each stream that tracks the remaining ones.
+// subscribe opens fanout subscriptions on each stream, and marks the first `stalled` of them as stalled. It creates a
+// window for each stream that tracks the healthy subscriptions.
 func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bool) error {
 	clients, err := s.dialMany(ctx, s.p.Conns)
 	if err != nil {

@@ -14,16 +14,16 @@ type streamsReport struct {
 	Count     int     `json:"count"`
 	Create    float64 `json:"create_s"`
 	CreateCPU float64 `json:"create_cpu_s"`
-	// The rest is measured while the streams are idle.
-	IdleCPU     float64 `json:"idle_cpu_percent"` // of one core
+	// The remaining fields are measured while the streams are idle.
+	IdleCPU     float64 `json:"idle_cpu_percent"` // percentage of one core
 	RSS         int64   `json:"rss_bytes"`
 	Heap        uint64  `json:"heap_bytes"`
 	Descriptors int     `json:"descriptors"`
 	Goroutines  int     `json:"goroutines"`
 }
 
-// manyStreams creates the streams sequentially, publishes one record to each and leaves them
-// idle. Profiles cover the creations.
+// manyStreams creates the streams sequentially, publishes one record to each and leaves them idle. Profiles cover only
+// the stream creation.
 func (b *bench) manyStreams(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		before, err := t.usage(ctx, sampleBegin)

@@ -19,7 +19,7 @@ type tally struct {
 	_     [48]byte // padding that prevents false sharing
 
 	pattern *pattern
-	// first is the ID of the stream's first publisher. next is the expected sequence number of each publisher.
+	// firstPublisher is the ID of the stream's first publisher. nextSeq is each publisher's expected sequence number.
 	first uint16
 	next  []uint64
 	// latency, if set, records the latencies in the given shard.
@@ -36,7 +36,7 @@ type tally struct {
 	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
 	lagged     int64
 	resumeFrom uint64
-	// lost is set if the subscription ended without a lag notice. If it is resumable, position is the first
+	// lostErr is set if the subscription ended without a lag notice. If it is resumable, position is the first
 	// undelivered offset.
 	lost      error
 	position  uint64

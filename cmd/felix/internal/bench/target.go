@@ -42,7 +42,7 @@ type target interface {
 	Close() error
 }
 
-// access contains the client configuration and admin client of a broker.
+// brokerAccess contains the client configuration and admin client of a broker.
 type access struct {
 	cfg   client.Config
 	admin *admin.Client // nil if there is no admin address

@@ -117,8 +117,8 @@ func (w *window) delivered() {
 	}
 }
 
-// reached reports whether every active subscriber has received need records. low is then their lowest count,
-// and otherwise the count of the first subscriber found to be behind.
+// allReceived reports whether every active subscriber has received need records. If so, low is their lowest count.
+// Otherwise low is the count of the first subscriber found to be behind.
 func (w *window) reached(need int64) (low int64, ok bool) {
 	low, found := int64(0), false
 	n := len(w.tallies)

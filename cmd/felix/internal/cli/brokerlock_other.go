@@ -2,5 +2,5 @@
 
 package cli
 
-// brokerIn finds no broker, because brokers do not lock their data directory on this platform.
+// findRunningBroker finds no broker, because brokers do not lock their data directory on this platform.
 func brokerIn(string) (dataDir, process string) { return "", "" }

@@ -23,7 +23,7 @@ func brokerIn(dir string) (dataDir, process string) {
 	}
 	for ; ; at = filepath.Dir(at) {
 		if offline.IsDataDir(at) {
-			if !locked(filepath.Join(at, "lock")) { // also quarantined data inside a running broker's directory
+			if !locked(filepath.Join(at, "lock")) { // also the case for quarantined data inside a running broker's directory
 				return "", ""
 			}
 			if pid, err := os.ReadFile(filepath.Join(at, "lock")); err == nil && len(pid) > 1 {

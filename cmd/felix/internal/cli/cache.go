@@ -42,7 +42,8 @@ func (a *app) withCacheAdmin(cmd *cobra.Command, arg string, f func(context.Cont
 	})
 }
 
-// cacheLimitFlags returns a function that applies the flags that were set.
+// cacheLimitFlags adds the size limit flags to cmd. The returned function applies those that were set to existing
+// limits.
 func cacheLimitFlags(cmd *cobra.Command) func(admin.CacheLimits) admin.CacheLimits {
 	var maxBytes, history size
 	f := cmd.Flags()

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// cacheError marks the error of a cache request, for which the remedies of streams are wrong.
+// cacheError marks an error from a cache request, so that remedy does not suggest stream commands for it.
 type cacheError struct{ error }
 
 func (e cacheError) Unwrap() error { return e.error }
@@ -54,7 +54,7 @@ func (a *app) withCache(cmd *cobra.Command, arg string, f func(context.Context, 
 	return nil
 }
 
-// jsonEntry is the JSON form of a cache entry. At most one of the values is set.
+// jsonEntry is the JSON form of a cache entry. At most one of Value and Base64 is set.
 type jsonEntry struct {
 	Key             string  `json:"key"`
 	Version         uint64  `json:"version"`

@@ -105,7 +105,7 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 	if confirmed != plan.Cluster {
 		return usagef("not confirmed: got %q, expected the cluster id; nothing was changed", confirmed)
 	}
-	// A broker recovers as it starts. Rejoin would quarantine its data if it turns out to be fenced.
+	// The recovery runs during broker startup. Rejoin is disabled, because it would quarantine a fenced broker's data.
 	cfg.Cluster.Recover, cfg.Cluster.Rejoin = &broker.Recovery{Cluster: plan.Cluster, Survivor: plan.Survivor}, false
 	b, err := broker.Start(ctx, cfg)
 	if err != nil {
@@ -145,7 +145,7 @@ func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []st
 		}
 	}
 	if log := dir.WAL(); log != nil {
-		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil { // the recovery checks the catalog before it begins
+		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil { // not fatal: the recovery checks the catalog itself
 			fmt.Fprintf(a.env.Stderr, "cannot list the streams that lose Durable shards: %s\n", oneLine(err))
 		}
 	}

@@ -83,7 +83,7 @@ func (a *app) verifyGroups(ctx context.Context, q adminClient, groups []uint32) 
 	return results, nil
 }
 
-// verifyGroup follows the cursor to the end of a group and sums the responses.
+// verifyGroup requests every page of a group's verification and merges the results.
 func (a *app) verifyGroup(ctx context.Context, q adminClient, group uint32) (admin.Verification, error) {
 	total := admin.Verification{Group: group}
 	union := func(x, y []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(x, y)))) }

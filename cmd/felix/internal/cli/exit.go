@@ -120,7 +120,7 @@ var (
 	repeatedUnreachable = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )
 
-// remedy returns what the user can do about err, or "" if there is nothing to add to its message.
+// remedy returns a suggested fix for err, or "" if there is none.
 func remedy(err error) string {
 	const retry = "try again later"
 	var (
@@ -165,7 +165,7 @@ func remedy(err error) string {
 	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
 		return ""
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):
-		return retry // also inside a ConnectError: a broker responded, so the address is right
+		return retry // even inside a ConnectError, because a response shows that the address is right
 	case errors.As(err, new(*client.ConnectError)):
 		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):

@@ -31,10 +31,10 @@ type selectedGroup struct {
 	*client.Group
 	name   string
 	shards []uint32
-	args   []string // after STREAM GROUP
+	args   []string // arguments after STREAM GROUP
 }
 
-// onGroup completes a command whose arguments start with STREAM GROUP.
+// withGroup sets up cmd, whose arguments start with STREAM GROUP, to connect and call run on that group.
 func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -61,7 +61,7 @@ func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGrou
 	return cmd
 }
 
-// each calls f for the selected shards until it fails.
+// forEachShard calls f for each selected shard and stops at the first error.
 func (g selectedGroup) each(f func(shard uint32) error) error {
 	for _, shard := range g.shards {
 		if err := f(shard); err != nil {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// Help text has the terminal's width within these limits, or helpWidth without a terminal.
+// Help text wraps at the terminal's width, clamped to these limits, or at helpWidth if there is no terminal.
 const (
 	minHelpWidth = 60
 	helpWidth    = 80

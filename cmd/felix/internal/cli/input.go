@@ -96,7 +96,7 @@ func (in *input) readLines(r io.Reader, name string, yield func(inputRecord) err
 			line = bytes.TrimPrefix(line, []byte(usertext.BOM))
 		}
 		if len(line) == 0 && !in.exact {
-			continue // a record only if a non-empty line follows
+			continue // an empty line is published only if a non-empty line follows
 		}
 		for taken < n {
 			payload := []byte{}
@@ -134,8 +134,8 @@ func (in *input) emit(payload []byte, location string, yield func(inputRecord) e
 
 var errCRLines = errors.New(`the lines end in CR instead of LF; convert them with tr '\r' '\n', or pass --whole to publish one record`)
 
-// newTextSplitter returns bufio.ScanLines with a check for text that has CRs and no LF. Such text can be many lines
-// from a classic Mac OS export or one message, as in HL7, so neither is assumed.
+// newTextSplitter returns bufio.ScanLines, extended to reject text that has CRs but no LF. Such text is ambiguous: it
+// can be many lines from classic Mac OS, or a single message, as in HL7.
 func newTextSplitter() bufio.SplitFunc {
 	first := true
 	return func(data []byte, atEOF bool) (int, []byte, error) {
@@ -168,7 +168,7 @@ func (d *dashInput) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// isStdinDash reports whether args ends with a "-" at the given index that "--" does not make literal.
+// isStdinDash reports whether args[index] is the last argument and is a "-" that was not escaped by a preceding "--".
 func isStdinDash(cmd *cobra.Command, args []string, index int) bool {
 	literalFrom := cmd.ArgsLenAtDash()
 	return len(args) == index+1 && args[index] == "-" && (literalFrom < 0 || literalFrom > index)

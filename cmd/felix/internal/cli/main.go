@@ -33,7 +33,7 @@ func Main(version string) int {
 	return Run(ctx, env, os.Args[1:])
 }
 
-// Run runs one command line and returns its exit status. Cancelling ctx asks the command to stop.
+// Run runs one command line and returns its exit status. Cancelling ctx stops the command gracefully.
 func Run(ctx context.Context, env Env, args []string) int {
 	root := newRoot(env)
 	root.SetArgs(args)

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// pacer limits records to an even rate. After a pause it catches up by at most 100 ms or one record, which
-// avoids a burst.
+// pacer limits records to an even rate. To avoid a burst after a pause, it catches up by at most 100 ms or one record.
 type pacer struct {
 	interval time.Duration // 0 disables pacing
 	next     time.Time

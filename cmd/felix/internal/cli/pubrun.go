@@ -10,20 +10,20 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// pubRun passes the input of `felix pub` to a publisher and counts the results. Its collect goroutine awaits
-// the acknowledgements in record order.
+// pubRun passes the input of `felix pub` to a publisher and counts the results. Its collectAcks goroutine awaits the
+// acknowledgements in record order.
 type pubRun struct {
 	progress     *term.Progress
 	begin        time.Time
 	pending      chan inflightRecord
 	firstFailure chan struct{} // closed at the first failure
 	done         chan struct{}
-	largest      int // payload size; used only by feed
-	// probe, if set, is a plain publisher for the first record. With --unacked, it reports a missing stream or
-	// permission. Otherwise it spares a single record the request for a producer ID. Used only by feed.
+	largest      int // largest payload size so far; used only by publishInput
+	// firstPublisher, if set, is a plain publisher for the first record. With --unacked, its acknowledgement reveals a
+	// missing stream or permission. Otherwise it avoids a producer ID request when there is only one record.
 	probe *client.Publisher
 
-	// The collect goroutine writes these fields. Read them only after wait.
+	// The collectAcks goroutine writes these fields. Read them only after wait.
 	acked      int
 	bytes      uint64 // payload bytes of the acknowledged records
 	failed     int
@@ -52,8 +52,8 @@ func newPubRun(progress *term.Progress) *pubRun {
 	return t
 }
 
-// feed publishes the input until it ends, a record fails or ctx ends. After a failed record it returns nil,
-// because collect has recorded the error.
+// publishInput publishes the input until it ends, a record fails or ctx ends. After a failed record it returns nil,
+// because collectAcks has recorded the error.
 //
 // It does not wait for the goroutine that reads the input, because a read from a terminal or pipe cannot be
 // interrupted. That goroutine ends at its next line or with the process.

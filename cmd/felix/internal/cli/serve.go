@@ -118,7 +118,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		var err error
 		if cfg, err = broker.ReadConfig(o.config); err != nil {
 			if _, unread := errors.AsType[*fs.PathError](err); !unread {
-				err = &usageError{err} // the exit status shows a supervisor that a restart cannot help
+				err = &usageError{err} // the usage exit status signals to a supervisor that a restart cannot help
 			}
 			return cfg, err
 		}

@@ -112,7 +112,7 @@ func (s *streamFlags) retentionOnFull() string {
 	return s.whenFull.value
 }
 
-// compression omits the default, which earlier brokers would reject as an unknown field.
+// compression returns the codec to send. It returns "" for the default, because older brokers reject the field.
 func (s *streamFlags) compression() string {
 	if s.codec.value == admin.CompressionNone {
 		return ""
@@ -132,8 +132,8 @@ func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 	}
 }
 
-// change returns the update request. The API replaces whole groups of settings, so the omitted settings of a
-// changed group are copied from before.
+// updateRequest returns the change to send. The API replaces whole groups of settings, so a changed group takes its
+// omitted settings from before, the stream's current spec.
 func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
 	var c admin.StreamChange
 	if s.given(flagShards) {

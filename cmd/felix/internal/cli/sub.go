@@ -16,7 +16,7 @@ import (
 type subOptions struct {
 	group    string
 	from     client.Start
-	since    *time.Time // replaces from
+	since    *time.Time // if set, overrides from
 	shard    int        // -1 selects all shards
 	output   string
 	count    uint64

@@ -106,8 +106,8 @@ func (r *subRun) follow(ctx context.Context, c *client.Client, group *errgroup.G
 			return nil // the broker has no sharded streams
 		}
 		if err != nil && ctx.Err() == nil {
-			// Open subscriptions may still work. Records may be missed from now on,
-			// so --quiet does not apply.
+			// The open subscriptions may still work, so continue. Warn even with --quiet, because records may be
+			// missed.
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 			return nil
 		}
@@ -171,8 +171,7 @@ func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
 	}
 }
 
-// startProgress sets up the progress line for reading history. It is disabled if the records themselves go to
-// a terminal.
+// startProgress sets up the progress line for reading history. It is disabled if records are printed to a terminal.
 func (r *subRun) startProgress(subs []*client.Subscription) {
 	exact := true
 	for _, s := range subs {

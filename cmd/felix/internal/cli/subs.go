@@ -148,7 +148,7 @@ func (a *app) printSubscribers(o *subsOptions, list admin.SubscriptionList) erro
 	return nil
 }
 
-// subscriberTable puts the lag columns first, because a narrow terminal truncates the rest.
+// subscriberTable formats list with the lag columns first, because a narrow terminal truncates the last columns.
 func subscriberTable(list admin.SubscriptionList, style term.Style) *term.Table {
 	t := term.NewTable("STREAM", ">SHARD", ">ID", "STATE", ">LAG", ">DROPPED", "PRINCIPAL", "REMOTE", ">BATCHES", ">BYTES", ">NEXT", ">DELIVERED", "ON-FULL", "AGE")
 	for _, s := range list.Subscriptions {

@@ -114,7 +114,7 @@ func readToken(token string) (shownToken, error) {
 		Issuer: claims.Issuer, Subject: claims.Subject, Tenant: claims.Tenant, Audience: claims.Audience,
 		Permissions: claims.Permissions, Algorithm: parsed.Method.Alg(), Signature: "not checked",
 	}
-	// A kid that is not a string is treated as absent.
+	// A key ID that is not a string is treated as absent.
 	s.KeyID, _ = parsed.Header["kid"].(string)
 	if claims.IssuedAt != nil {
 		s.IssuedAt = claims.IssuedAt.Time
