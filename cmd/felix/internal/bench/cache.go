@@ -47,7 +47,7 @@ type cacheLoad struct {
 	requests, events atomic.Int64
 }
 
-func (b *bench) cache(ctx context.Context) (*report, error) {
+func (b *bench) runCache(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
@@ -137,7 +137,7 @@ func (l *cacheLoad) get(ctx context.Context, key int, _ []byte) error {
 
 func (l *cacheLoad) run(ctx context.Context) (*report, error) {
 	var before int64
-	l.count = l.requests.Load
+	l.progressCount = l.requests.Load
 	m, err := l.measure(ctx, func(ctx context.Context, d time.Duration, _ uint64) error {
 		before = l.requests.Load()
 		return l.work(ctx, time.Now().Add(d))
@@ -164,7 +164,7 @@ func (l *cacheLoad) work(ctx context.Context, until time.Time) error {
 			for value := make([]byte, l.p.Size); err == nil && time.Now().Before(until); {
 				sent := l.clock.now()
 				if err = request(ctx, int(l.requests.Add(1)%cacheKeys), value); err == nil {
-					l.clock.record(worker, stamp{due: sent}, l.clock.now())
+					l.clock.record(worker, stamp{scheduledAt: sent}, l.clock.now())
 					err = l.awaitWatchers(ctx, cacheWindow, until)
 				}
 			}

@@ -12,7 +12,7 @@ import (
 // ackCounts counts the responses that a closed-loop publisher has received.
 type ackCounts struct {
 	acked   int64
-	refused int64 // retryable rejections; the records were published again
+	retried int64 // retryable rejections; the records were published again
 }
 
 // inflightRecord is a published record that awaits its acknowledgement.
@@ -24,7 +24,7 @@ type inflightRecord struct {
 
 // closedLoop publishes with at most inflight unacknowledged records, and records the latency of each
 // acknowledgement.
-func (p *publisher) closedLoop(ctx context.Context, inflight int, l limit) (ackCounts, error) {
+func (p *publisher) closedLoop(ctx context.Context, inflight int, l phaseLimit) (ackCounts, error) {
 	var a ackCounts
 	ring := make([]inflightRecord, inflight)
 	first, completed := p.seq, p.seq // ring contains the sequence numbers [completed, p.seq)
@@ -71,13 +71,13 @@ func (p *publisher) awaitAck(ctx context.Context, f *inflightRecord, a *ackCount
 		_, err := f.pending.Wait(ctx)
 		if err == nil {
 			a.acked++
-			p.clock.record(int(p.id), stamp{due: f.sent}, p.clock.now())
+			p.clock.record(int(p.id), stamp{scheduledAt: f.sent}, p.clock.now())
 			return nil
 		}
 		if !errors.Is(err, client.ErrRetryable) {
 			return fmt.Errorf("bench: publish: %w", err)
 		}
-		a.refused++
+		a.retried++
 		if err := sleep(ctx, retryAfter(err)); err != nil {
 			return err
 		}

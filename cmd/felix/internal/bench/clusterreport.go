@@ -76,10 +76,10 @@ func (c *clusterReport) summarize(line func(name, format string, args ...any), r
 		if name == c.Leader {
 			name += " (leader)"
 		}
-		each = append(each, fmt.Sprintf("%s %s cores, %.0f data syncs, RSS %s", name, cores(b.CPU), b.Syncs, mib(b.RSS)))
+		each = append(each, fmt.Sprintf("%s %s cores, %.0f data syncs, RSS %s", name, cores(b.CPU), b.Syncs, formatMiB(b.RSS)))
 	}
 	line("cluster", "%s", strings.Join(each, "; "))
-	line("", "idle disk sync p50 %s; median latency is %.1f times that", micros(c.SyncTime), c.P50PerSync)
+	line("", "idle disk sync p50 %s; median latency is %.1f times that", formatMicros(c.SyncTime), c.P50PerSync)
 	if c.Moved {
 		line("", "WARNING: the leader changed during the run")
 	}

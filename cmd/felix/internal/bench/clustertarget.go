@@ -16,11 +16,11 @@ import (
 
 // cluster is a target with one child process per broker. It is not safe for concurrent use.
 type cluster struct {
-	access
-	through string
-	files   *devcluster.Cluster
-	dir     string
-	members []*member
+	brokerAccess
+	entryRole string
+	files     *devcluster.Cluster
+	dir       string
+	members   []*member
 	// syncTime is the disk's median sync time, measured before the load starts.
 	syncTime time.Duration
 	// leader is the node ID of the stream's leader, or "" if the run has several streams.
@@ -51,7 +51,7 @@ func startCluster(ctx context.Context, p *params, args func(config, node string)
 	if dir, err = os.MkdirTemp(dir, "felix-bench-cluster-"); err != nil {
 		return nil, fmt.Errorf("bench: cluster: %w", err)
 	}
-	c := &cluster{dir: dir, through: p.Through}
+	c := &cluster{dir: dir, entryRole: p.Through}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close())
@@ -124,7 +124,7 @@ func (c *cluster) balanceLeaders(ctx context.Context) error {
 					leads[g.Leader]++
 				}
 			}
-			if spread(leads) <= 1 {
+			if countRange(leads) <= 1 {
 				return nil
 			}
 		}
@@ -135,8 +135,8 @@ func (c *cluster) balanceLeaders(ctx context.Context) error {
 	return nil
 }
 
-// spread returns the difference between the highest and the lowest count.
-func spread(counts map[string]int) int {
+// countRange returns the difference between the highest and the lowest count.
+func countRange(counts map[string]int) int {
 	least, most := -1, 0
 	for _, n := range counts {
 		most = max(most, n)
@@ -149,7 +149,7 @@ func spread(counts map[string]int) int {
 
 // streams creates the streams. For a single stream, it also directs clients to the broker that --through selects.
 func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, err error) {
-	streams, err := c.access.streams(ctx, p)
+	streams, err := c.brokerAccess.streams(ctx, p)
 	if err != nil || len(streams) != 1 {
 		return streams, err
 	}
@@ -176,7 +176,7 @@ func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, er
 // entryAddrs returns the address of the leader or of one follower, as --through selects.
 func (c *cluster) entryAddrs(leader string) []string {
 	addrs := c.files.Addrs()
-	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.through == throughLeader) })
+	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.entryRole == throughLeader) })
 	return addrs[at : at+1]
 }
 

@@ -97,7 +97,7 @@ func TestSpread(t *testing.T) {
 		{map[string]int{"a": 3, "b": 3, "c": 2}, 1},
 		{map[string]int{"a": 8, "b": 0, "c": 0}, 8},
 	} {
-		if got := spread(c.counts); got != c.want {
+		if got := countRange(c.counts); got != c.want {
 			t.Errorf("%v: %d", c.counts, got)
 		}
 	}

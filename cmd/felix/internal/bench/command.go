@@ -187,7 +187,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 			b.start = func(ctx context.Context) (target, error) { return o.startCluster(ctx, cmd, env) }
 		}
 	}
-	load := &observer{cpuProfile: o.loadProfile}
+	load := &profiler{cpuProfile: o.loadProfile}
 	if err := load.begin(); err != nil {
 		return fmt.Errorf("bench: profile the load generator: %w", err)
 	}

@@ -18,9 +18,9 @@ import (
 type direction int8
 
 const (
-	neither direction = iota
-	higher
-	lower
+	noPreference direction = iota
+	higherIsBetter
+	lowerIsBetter
 )
 
 // comparedMetrics lists the rows of a comparison in order. A metric that neither side reports is omitted.
@@ -28,28 +28,28 @@ var comparedMetrics = []struct {
 	key  string
 	good direction
 }{
-	{"msgs_per_s", higher},
-	{"mb_per_s", higher},
-	{"published_per_s", higher},
-	{"p50_us", lower},
-	{"p99_us", lower},
-	{"p999_us", lower},
-	{"max_us", lower},
-	{"broker_cpu_s_per_mdeliveries", lower},
-	{"broker.switches_per_delivery", lower},
-	{"broker.mallocs_per_delivery", lower},
-	{"broker_rss_idle_bytes", lower},
-	{"broker_rss_peak_bytes", lower},
-	{"client_cpu_s", neither},
-	{"delivered", neither},
-	{"dropped", lower},
-	{"lagged", lower},
-	{"refused", lower},
-	{"unaccounted", lower},
-	{"slow.msgs_per_s_per_reader", higher},
-	{"slow.healthy_rate_kept", higher},
-	{"slow.broker_rss_difference_bytes", lower},
-	{"idle.broker_rss_bytes_per_subscription", lower},
+	{"msgs_per_s", higherIsBetter},
+	{"mb_per_s", higherIsBetter},
+	{"published_per_s", higherIsBetter},
+	{"p50_us", lowerIsBetter},
+	{"p99_us", lowerIsBetter},
+	{"p999_us", lowerIsBetter},
+	{"max_us", lowerIsBetter},
+	{"broker_cpu_s_per_mdeliveries", lowerIsBetter},
+	{"broker.switches_per_delivery", lowerIsBetter},
+	{"broker.mallocs_per_delivery", lowerIsBetter},
+	{"broker_rss_idle_bytes", lowerIsBetter},
+	{"broker_rss_peak_bytes", lowerIsBetter},
+	{"client_cpu_s", noPreference},
+	{"delivered", noPreference},
+	{"dropped", lowerIsBetter},
+	{"lagged", lowerIsBetter},
+	{"refused", lowerIsBetter},
+	{"unaccounted", lowerIsBetter},
+	{"slow.msgs_per_s_per_reader", higherIsBetter},
+	{"slow.healthy_rate_kept", higherIsBetter},
+	{"slow.broker_rss_difference_bytes", lowerIsBetter},
+	{"idle.broker_rss_bytes_per_subscription", lowerIsBetter},
 }
 
 // object is a report decoded as generic JSON.
@@ -112,8 +112,8 @@ func median(v []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// differences describes the parameters, other than the seed, that differ between two reports.
-func differences(a, b object) []string {
+// paramDifferences describes the parameters, other than the seed, that differ between two reports.
+func paramDifferences(a, b object) []string {
 	pa, _ := a["params"].(object)
 	pb, _ := b["params"].(object)
 	keys := map[string]bool{}
@@ -148,7 +148,7 @@ func compare(w io.Writer, nameA, nameB string) error {
 		return fmt.Errorf("bench: compare: scenario %v cannot be compared with %v", sa, sb)
 	}
 	fmt.Fprintf(w, "A: %s (%v, %d runs)\nB: %s (%v, %d runs)\n", nameA, a[0]["version"], len(a), nameB, b[0]["version"], len(b))
-	if d := differences(a[0], b[0]); len(d) > 0 {
+	if d := paramDifferences(a[0], b[0]); len(d) > 0 {
 		fmt.Fprintln(w, "parameters differ: "+strings.Join(d, "; "))
 	}
 	t := term.NewTable(fmt.Sprint(a[0]["scenario"]), ">A", ">B", ">B/A", "B IS")
@@ -156,13 +156,13 @@ func compare(w io.Writer, nameA, nameB string) error {
 		va, okA := medianOf(a, m.key)
 		vb, okB := medianOf(b, m.key)
 		if okA || okB {
-			t.Row(comparison(m.key, m.good, va, vb, okA, okB)...)
+			t.Row(comparisonRow(m.key, m.good, va, vb, okA, okB)...)
 		}
 	}
 	return t.Write(w)
 }
 
-func comparison(key string, good direction, a, b float64, okA, okB bool) []any {
+func comparisonRow(key string, good direction, a, b float64, okA, okB bool) []any {
 	row := []any{key, "-", "-", "", ""}
 	if okA {
 		row[1] = formatNumber(a)
@@ -177,8 +177,8 @@ func comparison(key string, good direction, a, b float64, okA, okB bool) []any {
 		row[3] = fmt.Sprintf("%.3f", b/a)
 	}
 	switch {
-	case a == b || good == neither:
-	case (b > a) == (good == higher):
+	case a == b || good == noPreference:
+	case (b > a) == (good == higherIsBetter):
 		row[4] = "better"
 	default:
 		row[4] = "worse"

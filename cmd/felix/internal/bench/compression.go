@@ -40,7 +40,7 @@ type compressionMeter interface {
 }
 
 // compressionRatio returns the payload bytes that the broker has delivered per byte of event frames, or 0 if unknown.
-func (a *access) compressionRatio(ctx context.Context, recordSize int) float64 {
+func (a *brokerAccess) compressionRatio(ctx context.Context, recordSize int) float64 {
 	const records, sent = "felix_egress_records_total", "felix_egress_bytes_total"
 	if a.admin == nil {
 		return 0

@@ -33,7 +33,7 @@ func (b *bench) consume(ctx context.Context) (*report, error) {
 		if _, err := c.Group(s.streams[0], consumeGroup).Seek(ctx, 0, client.Latest()); err != nil {
 			return nil, err
 		}
-		if err := s.fill(ctx); err != nil {
+		if err := s.fillStreams(ctx); err != nil {
 			return nil, err
 		}
 		return s.drainGroup(ctx, c)

@@ -49,7 +49,7 @@ func (b *bench) failover(ctx context.Context) (_ *report, err error) {
 		return nil, fmt.Errorf("bench: create the stream: %w", err)
 	}
 	f, pipe := &failoverReport{}, &pipeline{p: &b.p, contextFile: c.ContextFile}
-	err = pipe.during(ctx, func(ctx context.Context) error {
+	err = pipe.runDuring(ctx, func(ctx context.Context) error {
 		for range b.p.Kills {
 			took, err := b.killLeader(ctx, c, pipe)
 			if err != nil {

@@ -20,15 +20,15 @@ type idleReport struct {
 	Goroutines float64 `json:"broker_goroutines_per_subscription"`
 }
 
-// idle compares the broker's memory before and after opening the subscriptions. It collects garbage but does
+// runIdle compares the broker's memory before and after opening the subscriptions. It collects garbage but does
 // not force the release of free memory. It then publishes one record per stream to verify the subscriptions.
-func (b *bench) idle(ctx context.Context) (*report, error) {
+func (b *bench) runIdle(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
-		idle, err := s.idle(ctx)
+		idle, err := s.measureIdleSubscriptions(ctx)
 		var m measurement
 		if err == nil {
 			if err = s.openPublishers(ctx, 1); err == nil {
@@ -51,7 +51,7 @@ func (b *bench) idle(ctx context.Context) (*report, error) {
 	})
 }
 
-func (s *session) idle(ctx context.Context) (*idleReport, error) {
+func (s *session) measureIdleSubscriptions(ctx context.Context) (*idleReport, error) {
 	before, err := s.target.usage(ctx, sampleAfterTrim)
 	if err != nil {
 		return nil, err

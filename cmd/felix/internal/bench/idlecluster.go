@@ -23,8 +23,8 @@ type idleClusterReport struct {
 	Brokers []memberReport `json:"brokers,omitempty"`
 }
 
-// verifiedStreams is the number of streams that are published to after the idle period, to verify that they work.
-const verifiedStreams = 64
+// streamsToVerify is the number of streams that are published to after the idle period, to verify that they work.
+const streamsToVerify = 64
 
 // idleCluster creates the streams, waits for the warm-up, and measures the idle cluster's usage for the
 // duration. It then verifies some of the streams.
@@ -51,7 +51,7 @@ func (b *bench) idleCluster(ctx context.Context) (*report, error) {
 
 // measureIdle waits for the warm-up and measures the target's usage without load.
 func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
-	s.progress.phase("settling", time.Duration(s.p.Warmup), s.count)
+	s.progress.startPhase("settling", time.Duration(s.p.Warmup), s.progressCount)
 	if err := sleep(ctx, time.Duration(s.p.Warmup)); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
 		return nil, errors.New("bench: idle-cluster: cannot measure a running cluster; omit --addr and --context")
 	}
 	start := time.Now()
-	s.progress.phase("idle", time.Duration(s.p.Duration), s.count)
+	s.progress.startPhase("idle", time.Duration(s.p.Duration), s.progressCount)
 	if err := sleep(ctx, time.Duration(s.p.Duration)); err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.progress.done()
+	s.progress.endPhase()
 	seconds := time.Since(start).Seconds()
 	out := &idleClusterReport{
 		Streams: len(s.streams), CPU: (end.CPU - begin.CPU) / seconds * 100, Seconds: seconds, Descriptors: end.Descriptors,
@@ -83,10 +83,10 @@ func (s *session) measureIdle(ctx context.Context) (*idleClusterReport, error) {
 	return out, nil
 }
 
-// verifyStreams publishes one record to each of the first verifiedStreams streams and reads them back.
+// verifyStreams publishes one record to each of the first streamsToVerify streams and reads them back.
 func (s *session) verifyStreams(ctx context.Context) (*report, error) {
 	p := *s.p
-	p.Streams, p.Acked, p.Duration, p.Warmup, p.Volume = min(len(s.streams), verifiedStreams), true, 1, 0, 1
+	p.Streams, p.Acked, p.Duration, p.Warmup, p.Volume = min(len(s.streams), streamsToVerify), true, 1, 0, 1
 	s.p, s.streams = &p, s.streams[:p.Streams]
 	return s.publishAcked(ctx)
 }
@@ -95,5 +95,5 @@ func (s *session) verifyStreams(ctx context.Context) (*report, error) {
 func (i *idleClusterReport) summarize(line func(name, format string, args ...any)) {
 	line("created", "%d streams in %.1f s", i.Streams, i.Create)
 	line("idle", "%.2f %% of one core for all brokers, %.0f data syncs, %.0f context switches/s, over %.0f s", i.CPU, i.Syncs, i.Switches, i.Seconds)
-	line("", "RSS %s, heap %s, %d goroutines in total", mib(i.RSS), mib(int64(i.Heap)), i.Goroutines)
+	line("", "RSS %s, heap %s, %d goroutines in total", formatMiB(i.RSS), formatMiB(int64(i.Heap)), i.Goroutines)
 }

@@ -17,9 +17,9 @@ import (
 
 // inProcess is a broker in this process, so that the race detector sees both sides.
 type inProcess struct {
-	access
+	brokerAccess
 	b   *broker.Broker
-	obs observer
+	obs profiler
 }
 
 func startInProcess(t *testing.T) *inProcess {
@@ -28,7 +28,7 @@ func startInProcess(t *testing.T) *inProcess {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &inProcess{b: b, access: access{
+	return &inProcess{b: b, brokerAccess: brokerAccess{
 		cfg:   client.Config{Addrs: []string{r.Addr}, Tenant: r.Tenant, Token: r.Token, CAFile: r.CAFile},
 		admin: newAdmin(r.Admin, r.Token),
 	}}

@@ -19,29 +19,29 @@ const (
 
 // recorder collects latencies. It is sharded, so that subscribers rarely contend for a lock.
 type recorder struct {
-	base   time.Time     // origin of the run's clock
-	from   atomic.Int64  // records scheduled earlier are ignored; MaxInt64 until begin
-	slot   time.Duration // time covered by one plot column; 0 disables the plot
-	shards [recorderShards]recorderShard
+	base         time.Time     // origin of the run's clock
+	measureFrom  atomic.Int64  // records scheduled earlier are ignored; MaxInt64 until begin
+	slotDuration time.Duration // time covered by one plot column; 0 disables the plot
+	shards       [recorderShards]recorderShard
 }
 
 type recorderShard struct {
-	mu   sync.Mutex
-	due  *hdrhistogram.Histogram // latency from the scheduled send time
-	sent *hdrhistogram.Histogram // latency from the Publish call
+	mu            sync.Mutex
+	fromScheduled *hdrhistogram.Histogram // latency from the scheduled send time
+	fromSend      *hdrhistogram.Histogram // latency from the Publish call
 	// slots has one lower-precision histogram of the scheduled latency per plot column, allocated on demand.
 	slots []*hdrhistogram.Histogram
 	_     [64]byte
 }
 
 func newRecorder(base time.Time, plot time.Duration) *recorder {
-	r := &recorder{base: base, slot: plot / plotSlots}
-	r.from.Store(math.MaxInt64)
+	r := &recorder{base: base, slotDuration: plot / plotSlots}
+	r.measureFrom.Store(math.MaxInt64)
 	for i := range r.shards {
 		s := &r.shards[i]
-		s.due = hdrhistogram.New(1, histogramMax, histogramDigits)
-		s.sent = hdrhistogram.New(1, histogramMax, histogramDigits)
-		if r.slot > 0 {
+		s.fromScheduled = hdrhistogram.New(1, histogramMax, histogramDigits)
+		s.fromSend = hdrhistogram.New(1, histogramMax, histogramDigits)
+		if r.slotDuration > 0 {
 			s.slots = make([]*hdrhistogram.Histogram, plotSlots)
 		}
 	}
@@ -52,25 +52,25 @@ func newRecorder(base time.Time, plot time.Duration) *recorder {
 func (r *recorder) now() time.Duration { return time.Since(r.base) + 1 }
 
 // begin starts the measurement.
-func (r *recorder) begin() { r.from.Store(int64(r.now())) }
+func (r *recorder) begin() { r.measureFrom.Store(int64(r.now())) }
 
 // record adds the latency of a record that arrived at now.
 func (r *recorder) record(shard int, st stamp, now time.Duration) {
-	from := time.Duration(r.from.Load())
-	if st.due < from {
+	from := time.Duration(r.measureFrom.Load())
+	if st.scheduledAt < from {
 		return
 	}
 	s := &r.shards[shard%recorderShards]
-	us := clampMicros(now - st.due)
+	us := clampMicros(now - st.scheduledAt)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The value was clamped to the histogram's range, so these cannot fail.
-	_ = s.due.RecordValue(us)
-	_ = s.sent.RecordValue(clampMicros(now - st.due - st.late))
-	if r.slot == 0 {
+	_ = s.fromScheduled.RecordValue(us)
+	_ = s.fromSend.RecordValue(clampMicros(now - st.scheduledAt - st.sendDelay))
+	if r.slotDuration == 0 {
 		return
 	}
-	i := min(int((st.due-from)/r.slot), plotSlots-1)
+	i := min(int((st.scheduledAt-from)/r.slotDuration), plotSlots-1)
 	if s.slots[i] == nil {
 		s.slots[i] = hdrhistogram.New(1, histogramMax, 2)
 	}
@@ -104,8 +104,8 @@ func (r *recorder) summary() (due, sent quantiles) {
 	for i := range r.shards {
 		shard := &r.shards[i]
 		shard.mu.Lock()
-		d.Merge(shard.due)
-		s.Merge(shard.sent)
+		d.Merge(shard.fromScheduled)
+		s.Merge(shard.fromSend)
 		shard.mu.Unlock()
 	}
 	return summarize(d), summarize(s)

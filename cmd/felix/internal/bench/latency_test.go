@@ -10,13 +10,13 @@ import (
 
 func TestRecorder(t *testing.T) {
 	r := newRecorder(time.Now(), 0)
-	r.from.Store(int64(time.Second))
+	r.measureFrom.Store(int64(time.Second))
 	// Record latencies of 1 to 1000 ms across all shards, each including 0.5 ms of publisher lateness.
 	for i := 1; i <= 1000; i++ {
-		st := stamp{due: 2 * time.Second, late: 500 * time.Microsecond}
+		st := stamp{scheduledAt: 2 * time.Second, sendDelay: 500 * time.Microsecond}
 		r.record(i, st, 2*time.Second+time.Duration(i)*time.Millisecond)
 	}
-	r.record(0, stamp{due: time.Second - 1}, time.Minute) // warm-up
+	r.record(0, stamp{scheduledAt: time.Second - 1}, time.Minute) // warm-up
 	due, sent := r.summary()
 	near := func(name string, got, want float64) {
 		t.Helper()
@@ -36,10 +36,10 @@ func TestRecorder(t *testing.T) {
 
 func TestRecorderClamps(t *testing.T) {
 	r := newRecorder(time.Now(), 0)
-	r.record(0, stamp{due: time.Second}, time.Second) // before the measured period
-	r.from.Store(1)
-	r.record(0, stamp{due: time.Second}, time.Second-1)
-	r.record(0, stamp{due: 1}, time.Hour)
+	r.record(0, stamp{scheduledAt: time.Second}, time.Second) // before the measured period
+	r.measureFrom.Store(1)
+	r.record(0, stamp{scheduledAt: time.Second}, time.Second-1)
+	r.record(0, stamp{scheduledAt: 1}, time.Hour)
 	due, _ := r.summary()
 	if due.Count != 2 || due.P50 != 1 {
 		t.Errorf("%+v", due)
@@ -48,10 +48,10 @@ func TestRecorderClamps(t *testing.T) {
 
 func TestSeries(t *testing.T) {
 	r := newRecorder(time.Now(), plotSlots*time.Second)
-	r.from.Store(1)
+	r.measureFrom.Store(1)
 	for _, at := range []int{0, 1, 5, 500} { // the last is beyond the plot and counts in its final column
 		due := time.Duration(at)*time.Second + 1
-		r.record(at, stamp{due: due}, due+time.Duration(at+1)*time.Microsecond)
+		r.record(at, stamp{scheduledAt: due}, due+time.Duration(at+1)*time.Microsecond)
 	}
 	p50, p99 := r.series()
 	want := make([]float64, plotSlots)

@@ -29,7 +29,7 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	if m.idle, err = s.target.usage(ctx, sampleNow); err != nil {
 		return m, err
 	}
-	s.progress.phase("warm-up", time.Duration(s.p.Warmup), s.count)
+	s.progress.startPhase("warm-up", time.Duration(s.p.Warmup), s.progressCount)
 	if s.p.Warmup > 0 {
 		if err := work(ctx, time.Duration(s.p.Warmup), 0); err != nil {
 			return m, err
@@ -42,7 +42,7 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	if s.p.Volume > 0 {
 		perPublisher = uint64(s.p.Volume/int64(s.p.Size)/int64(s.p.Publishers)) + 1
 	}
-	s.progress.phase(s.p.Scenario, time.Duration(s.p.Duration), s.count)
+	s.progress.startPhase(s.p.Scenario, time.Duration(s.p.Duration), s.progressCount)
 	published, delivered := s.published(), s.delivered()
 	cpu, _ := ownCPU()
 	s.clock.begin()
@@ -52,7 +52,7 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 	after, _ := ownCPU()
 	m.clientCPU = after - cpu
 	m.published, m.delivered = s.published()-published, s.delivered()-delivered
-	s.progress.done()
+	s.progress.endPhase()
 	if werr != nil {
 		return m, werr
 	}
@@ -62,7 +62,7 @@ func (s *session) measure(ctx context.Context, work func(context.Context, time.D
 
 // saturate publishes as fast as the windows allow and waits for the deliveries.
 func (s *session) saturate(ctx context.Context, d time.Duration, records uint64) error {
-	l := limit{records: records}
+	l := phaseLimit{records: records}
 	if d > 0 {
 		l.until = time.Now().Add(d)
 	}
@@ -73,13 +73,13 @@ func (s *session) saturate(ctx context.Context, d time.Duration, records uint64)
 	return s.drain(ctx)
 }
 
-// pace runs an open loop in which the publishers together send --rate records per second.
-func (s *session) pace(ctx context.Context, d time.Duration, _ uint64) error {
+// publishAtRate runs an open loop in which the publishers together send --rate records per second.
+func (s *session) publishAtRate(ctx context.Context, d time.Duration, _ uint64) error {
 	start := s.clock.now()
 	step := time.Second / time.Duration(s.p.Rate)
 	period := step * time.Duration(len(s.publishers))
 	err := s.eachPublisher(ctx, func(ctx context.Context, p *publisher) error {
-		return p.pace(ctx, start+step*time.Duration(p.id), period, start+d)
+		return p.publishAtRate(ctx, start+step*time.Duration(p.id), period, start+d)
 	})
 	if err != nil {
 		return err

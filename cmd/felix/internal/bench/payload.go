@@ -27,8 +27,8 @@ const patternSpan = 1024
 
 // stamp is a record's scheduled send time and the delay of its actual send. It is zero if the record is not timed.
 type stamp struct {
-	due  time.Duration
-	late time.Duration
+	scheduledAt time.Duration
+	sendDelay   time.Duration
 }
 
 // record is a decoded header.
@@ -65,8 +65,8 @@ func (p *pattern) body(seq uint64, publisher uint16) []byte {
 // write encodes r into dst, whose length is the record size.
 func (p *pattern) write(dst []byte, r record) {
 	binary.BigEndian.PutUint64(dst, r.seq)
-	binary.BigEndian.PutUint64(dst[8:], uint64(r.stamp.due))
-	binary.BigEndian.PutUint32(dst[16:], uint32(min(r.stamp.late, math.MaxUint32)))
+	binary.BigEndian.PutUint64(dst[8:], uint64(r.stamp.scheduledAt))
+	binary.BigEndian.PutUint32(dst[16:], uint32(min(r.stamp.sendDelay, math.MaxUint32)))
 	binary.BigEndian.PutUint16(dst[20:], p.run)
 	binary.BigEndian.PutUint16(dst[22:], r.publisher)
 	copy(dst[headerLen:], p.body(r.seq, r.publisher))
@@ -89,8 +89,8 @@ func (p *pattern) read(payload []byte) (record, verdict) {
 		seq:       binary.BigEndian.Uint64(payload),
 		publisher: binary.BigEndian.Uint16(payload[22:]),
 		stamp: stamp{
-			due:  time.Duration(binary.BigEndian.Uint64(payload[8:])),
-			late: time.Duration(binary.BigEndian.Uint32(payload[16:])),
+			scheduledAt: time.Duration(binary.BigEndian.Uint64(payload[8:])),
+			sendDelay:   time.Duration(binary.BigEndian.Uint32(payload[16:])),
 		},
 	}
 	if len(payload) != p.size || !bytes.Equal(payload[headerLen:], p.body(r.seq, r.publisher)) {

@@ -12,7 +12,7 @@ func TestPatternRoundTrip(t *testing.T) {
 		p := newPattern(7, size)
 		b := make([]byte, size)
 		for seq := range uint64(max(20, 300_000/size)) {
-			want := record{seq: seq, publisher: uint16(seq % 3), stamp: stamp{due: time.Duration(seq + 1), late: time.Duration(seq)}}
+			want := record{seq: seq, publisher: uint16(seq % 3), stamp: stamp{scheduledAt: time.Duration(seq + 1), sendDelay: time.Duration(seq)}}
 			p.write(b, want)
 			got, v := p.read(b)
 			if v != verdictValid {
@@ -57,8 +57,8 @@ func TestPatternDetectsCorruption(t *testing.T) {
 func TestLatenessSaturates(t *testing.T) {
 	p := newPattern(1, headerLen)
 	b := make([]byte, headerLen)
-	p.write(b, record{stamp: stamp{due: 1, late: time.Hour}})
-	if got, _ := p.read(b); got.stamp.late != 1<<32-1 {
-		t.Errorf("late = %v", got.stamp.late)
+	p.write(b, record{stamp: stamp{scheduledAt: 1, sendDelay: time.Hour}})
+	if got, _ := p.read(b); got.stamp.sendDelay != 1<<32-1 {
+		t.Errorf("late = %v", got.stamp.sendDelay)
 	}
 }

@@ -23,7 +23,7 @@ type pipeline struct {
 }
 
 // runDuring runs both processes until f has returned and every line has arrived.
-func (l *pipeline) during(ctx context.Context, f func(context.Context) error) error {
+func (l *pipeline) runDuring(ctx context.Context, f func(context.Context) error) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (l *pipeline) during(ctx context.Context, f func(context.Context) error) er
 	var feeder sync.WaitGroup
 	running.Go(func() { fail(l.verify(command("sub", "--from", "earliest"))) })
 	feeder.Go(func() {
-		if err := l.feed(feeding, command("pub", "--idempotent")); err != nil {
+		if err := l.writeLines(feeding, command("pub", "--idempotent")); err != nil {
 			fail(fmt.Errorf("felix pub: %w", err))
 		}
 	})
@@ -55,12 +55,12 @@ func (l *pipeline) during(ctx context.Context, f func(context.Context) error) er
 	if err != nil {
 		return err
 	}
-	return l.await(ctx, l.sent.Load())
+	return l.awaitReceived(ctx, l.sent.Load())
 }
 
-func (l *pipeline) line(n int64) string { return fmt.Sprintf("%0*d", l.p.Size, n) }
+func (l *pipeline) formatLine(n int64) string { return fmt.Sprintf("%0*d", l.p.Size, n) }
 
-func (l *pipeline) feed(ctx context.Context, pub *exec.Cmd) error {
+func (l *pipeline) writeLines(ctx context.Context, pub *exec.Cmd) error {
 	in, err := pub.StdinPipe()
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (l *pipeline) feed(ctx context.Context, pub *exec.Cmd) error {
 		return err
 	}
 	for err == nil && sleep(ctx, time.Second/time.Duration(l.p.Rate)) == nil {
-		_, err = fmt.Fprintln(in, l.line(l.sent.Add(1)))
+		_, err = fmt.Fprintln(in, l.formatLine(l.sent.Add(1)))
 	}
 	return errors.Join(err, in.Close(), pub.Wait())
 }
@@ -90,16 +90,16 @@ func (l *pipeline) verify(sub *exec.Cmd) error {
 		if err != nil {
 			return fmt.Errorf("felix sub exited: %w", err)
 		}
-		if want := l.received.Load() + 1; got != l.line(want)+"\n" {
+		if want := l.received.Load() + 1; got != l.formatLine(want)+"\n" {
 			return fmt.Errorf("felix sub printed %.30q instead of record %d", strings.TrimLeft(got, "0"), want)
 		}
 	}
 }
 
 // awaitNext waits for a line that is written after the call.
-func (l *pipeline) awaitNext(ctx context.Context) error { return l.await(ctx, l.sent.Load()+1) }
+func (l *pipeline) awaitNext(ctx context.Context) error { return l.awaitReceived(ctx, l.sent.Load()+1) }
 
-func (l *pipeline) await(ctx context.Context, n int64) error {
+func (l *pipeline) awaitReceived(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, killTimeout)
 	defer cancel()
 	for l.received.Load() < n {

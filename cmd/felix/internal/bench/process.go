@@ -22,7 +22,7 @@ type process struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser
 	out *bufio.Reader
-	access
+	brokerAccess
 }
 
 // connectInfo contains a broker's addresses and credentials. A broker process prints it as its first line.

@@ -100,7 +100,7 @@ func TestServeCommands(t *testing.T) {
 
 func TestObserver(t *testing.T) {
 	dir := t.TempDir()
-	o := &observer{cpuProfile: dir + "/cpu", memProfile: dir + "/mem"}
+	o := &profiler{cpuProfile: dir + "/cpu", memProfile: dir + "/mem"}
 	for _, m := range []samplePoint{sampleAfterGC, sampleAfterTrim, sampleBegin, sampleNow, sampleEnd, sampleBegin, sampleEnd} {
 		if u, err := o.sample(m); err != nil || u.Goroutines == 0 {
 			t.Errorf("%s: %+v, %v", m, u, err)
@@ -114,7 +114,7 @@ func TestObserver(t *testing.T) {
 	if _, err := o.sample("nonsense"); err == nil {
 		t.Error("nonsense was taken")
 	}
-	if _, err := (&observer{cpuProfile: dir + "/no/dir"}).sample(sampleBegin); err == nil {
+	if _, err := (&profiler{cpuProfile: dir + "/no/dir"}).sample(sampleBegin); err == nil {
 		t.Error("a profile went nowhere")
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"runtime/pprof"
 )
 
-// observer reports this process's usage and profiles it during the measurement. It is not safe for concurrent use.
-type observer struct {
+// profiler reports this process's usage and profiles it during the measurement. It is not safe for concurrent use.
+type profiler struct {
 	cpuProfile, memProfile string
 	file                   *os.File // output of the CPU profile in progress
 }
 
-func (o *observer) sample(m samplePoint) (usage, error) {
+func (o *profiler) sample(m samplePoint) (usage, error) {
 	switch m {
 	case sampleNow:
 	case sampleAfterGC:
@@ -35,8 +35,8 @@ func (o *observer) sample(m samplePoint) (usage, error) {
 	return ownUsage(), nil
 }
 
-func (o *observer) begin() error {
-	resetPeak()
+func (o *profiler) begin() error {
+	resetPeakRSS()
 	if o.cpuProfile == "" || o.file != nil {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (o *observer) begin() error {
 }
 
 // end stops the CPU profile and writes the heap profile. It is idempotent.
-func (o *observer) end() error {
+func (o *profiler) end() error {
 	var errs []error
 	if o.file != nil {
 		pprof.StopCPUProfile()

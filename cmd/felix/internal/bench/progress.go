@@ -31,9 +31,9 @@ func newProgress(f *os.File) *progress {
 	return &progress{out: f}
 }
 
-// phase starts the progress line of a phase. count returns the cumulative number of completed records.
-func (p *progress) phase(name string, d time.Duration, count func() int64) {
-	p.done()
+// startPhase starts the progress line of a phase. count returns the cumulative number of completed records.
+func (p *progress) startPhase(name string, d time.Duration, count func() int64) {
+	p.endPhase()
 	if p == nil || d < progressAfter {
 		return
 	}
@@ -60,8 +60,8 @@ func (p *progress) run(name string, d time.Duration, start time.Time, last int64
 	}
 }
 
-// done ends the phase and removes its line.
-func (p *progress) done() {
+// endPhase ends the phase and removes its line.
+func (p *progress) endPhase() {
 	if p == nil || p.stop == nil {
 		return
 	}

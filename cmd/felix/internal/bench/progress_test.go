@@ -15,10 +15,10 @@ func TestProgress(t *testing.T) {
 		var out bytes.Buffer
 		var n atomic.Int64
 		p := &progress{out: &out}
-		p.phase("fanout", 10*time.Second, n.Load)
+		p.startPhase("fanout", 10*time.Second, n.Load)
 		n.Store(1500)
 		time.Sleep(progressInterval + time.Millisecond)
-		p.done()
+		p.endPhase()
 		for _, want := range []string{"fanout", "0.5 of 10s", "3k/s"} {
 			if !strings.Contains(out.String(), want) {
 				t.Errorf("no %q in %q", want, out.String())
@@ -28,9 +28,9 @@ func TestProgress(t *testing.T) {
 			t.Errorf("the line stays: %q", out.String())
 		}
 		out.Reset()
-		p.phase("short", time.Second, n.Load)
+		p.startPhase("short", time.Second, n.Load)
 		time.Sleep(5 * time.Second)
-		p.done()
+		p.endPhase()
 		if out.Len() > 0 {
 			t.Errorf("a line about a short run: %q", out.String())
 		}
@@ -47,8 +47,8 @@ func TestProgressOnlyOnTerminals(t *testing.T) {
 	if p != nil {
 		t.Error("a file is no terminal")
 	}
-	p.phase("x", time.Hour, nil) // a nil progress does nothing
-	p.done()
+	p.startPhase("x", time.Hour, nil) // a nil progress does nothing
+	p.endPhase()
 }
 
 func TestFormatSI(t *testing.T) {

@@ -38,15 +38,15 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 	}
 	var acked, refused atomic.Int64
 	work := func(ctx context.Context, d time.Duration, records uint64) error {
-		l := limit{until: time.Now().Add(d), records: records}
+		l := phaseLimit{until: time.Now().Add(d), records: records}
 		return s.eachPublisher(ctx, func(ctx context.Context, p *publisher) error {
 			a, err := p.closedLoop(ctx, s.p.Inflight, l)
 			acked.Add(a.acked)
-			refused.Add(a.refused)
+			refused.Add(a.retried)
 			return err
 		})
 	}
-	s.count = acked.Load
+	s.progressCount = acked.Load
 	m, err := s.measure(ctx, work)
 	if m.elapsed == 0 {
 		return nil, err
@@ -104,7 +104,7 @@ func (s *session) readBack(ctx context.Context, starts []uint64, ordered bool) (
 	}
 	err = g.Wait()
 	for _, b := range readbacks {
-		sum.add(b.close())
+		sum.add(b.computeTotals())
 		expired += b.expired
 	}
 	return sum, expired, err

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// sink is the part of *client.Publisher that a publisher uses.
-type sink interface {
+// publishSink is the part of *client.Publisher that a publisher uses.
+type publishSink interface {
 	Publish(ctx context.Context, m client.Message) (*client.Pending, error)
 	Flush(ctx context.Context) error
 }
@@ -18,7 +18,7 @@ type sink interface {
 // publisher generates one sequence of records. It is not safe for concurrent use.
 type publisher struct {
 	id          uint16
-	pub         sink
+	pub         publishSink
 	window      *window
 	pattern     *pattern
 	clock       *recorder
@@ -30,8 +30,8 @@ type publisher struct {
 	seq uint64
 }
 
-// limit ends a phase once both the time and the record count are reached.
-type limit struct {
+// phaseLimit ends a phase once both the time and the record count are reached.
+type phaseLimit struct {
 	until   time.Time // if zero, only records applies
 	records uint64    // per publisher and phase
 }
@@ -40,7 +40,7 @@ type limit struct {
 const clockCheckBytes = 64 << 10
 
 // saturate publishes as fast as the window allows.
-func (p *publisher) saturate(ctx context.Context, l limit) error {
+func (p *publisher) saturate(ctx context.Context, l phaseLimit) error {
 	first := p.seq
 	stride := uint64(max(1, clockCheckBytes/len(p.buf)))
 	for {
@@ -53,7 +53,7 @@ func (p *publisher) saturate(ctx context.Context, l limit) error {
 		}
 		r := record{seq: p.seq, publisher: p.id}
 		if p.sampleEvery != 0 && p.seq%p.sampleEvery == 0 {
-			r.stamp.due = p.clock.now()
+			r.stamp.scheduledAt = p.clock.now()
 		}
 		if err := p.send(ctx, r); err != nil {
 			return err
@@ -62,9 +62,9 @@ func (p *publisher) saturate(ctx context.Context, l limit) error {
 	return p.flush(ctx)
 }
 
-// pace publishes one record per period from start until the given time, without waiting for subscribers. The
+// publishAtRate publishes one record per period from start until the given time, without waiting for subscribers. The
 // latency of a late record is measured from its scheduled time.
-func (p *publisher) pace(ctx context.Context, start time.Duration, period time.Duration, until time.Duration) error {
+func (p *publisher) publishAtRate(ctx context.Context, start time.Duration, period time.Duration, until time.Duration) error {
 	pacer, err := newPacer()
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (p *publisher) pace(ctx context.Context, start time.Duration, period time.D
 			return err
 		}
 		p.window.sent.Add(1)
-		st := stamp{due: due, late: max(0, p.clock.now()-due)}
+		st := stamp{scheduledAt: due, sendDelay: max(0, p.clock.now()-due)}
 		if err := p.send(ctx, record{seq: p.seq, publisher: p.id, stamp: st}); err != nil {
 			return err
 		}

@@ -12,19 +12,19 @@ import (
 // readback verifies that a stream contains each acknowledged record exactly once. A memory stream retains only
 // its newest records, so the older ones are counted as expired.
 type readback struct {
-	pattern *pattern
-	first   uint16 // ID of the stream's first publisher
+	pattern        *pattern
+	firstPublisher uint16 // ID of the stream's first publisher
 	// ordered requires each publisher's records to be in order. It is false if any record was republished.
 	ordered bool
 	seen    []bitset // sequence numbers seen, per publisher
-	next    []uint64
+	nextSeq []uint64
 
 	totals  totals
 	expired int64
 }
 
 func newReadback(p *pattern, first uint16, counts []uint64, ordered bool) *readback {
-	b := &readback{pattern: p, first: first, ordered: ordered, seen: make([]bitset, len(counts)), next: make([]uint64, len(counts))}
+	b := &readback{pattern: p, firstPublisher: first, ordered: ordered, seen: make([]bitset, len(counts)), nextSeq: make([]uint64, len(counts))}
 	for i, n := range counts {
 		b.seen[i] = newBitset(n)
 		b.totals.Expected += int64(n)
@@ -71,7 +71,7 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 
 func (b *readback) observe(payload []byte) {
 	r, v := b.pattern.read(payload)
-	p := int(r.publisher) - int(b.first)
+	p := int(r.publisher) - int(b.firstPublisher)
 	switch {
 	case v == verdictCorrupt:
 		b.totals.Damaged++
@@ -81,15 +81,15 @@ func (b *readback) observe(payload []byte) {
 		b.totals.Repeated++
 	default:
 		b.totals.Delivered++
-		if b.ordered && r.seq < b.next[p] {
+		if b.ordered && r.seq < b.nextSeq[p] {
 			b.totals.Disordered++
 		}
-		b.next[p] = max(b.next[p], r.seq+1)
+		b.nextSeq[p] = max(b.nextSeq[p], r.seq+1)
 	}
 }
 
 // computeTotals returns the final totals.
-func (b *readback) close() totals {
+func (b *readback) computeTotals() totals {
 	a := b.totals
 	a.Unaccounted = a.Expected - b.expired - a.Delivered
 	return a

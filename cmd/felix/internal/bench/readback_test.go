@@ -51,7 +51,7 @@ func TestReadback(t *testing.T) {
 			for _, e := range events(p, c.ids...) {
 				b.observe(e.Payload)
 			}
-			if diff := cmp.Diff(b.close(), c.want); diff != "" {
+			if diff := cmp.Diff(b.computeTotals(), c.want); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
 		})
@@ -65,7 +65,7 @@ func TestReadbackDetectsCorruption(t *testing.T) {
 	payload[testSize-1]++
 	b.observe(payload)
 	b.observe([]byte("somebody else's"))
-	if diff := cmp.Diff(b.close(), totals{Expected: 1, Unaccounted: 1, Damaged: 1, Foreign: 1}); diff != "" {
+	if diff := cmp.Diff(b.computeTotals(), totals{Expected: 1, Unaccounted: 1, Damaged: 1, Foreign: 1}); diff != "" {
 		t.Errorf("(-got +want)\n%s", diff)
 	}
 }

@@ -19,10 +19,10 @@ const reconnectKeepAlive = 15 * time.Second
 // replay fills the streams, restarts the broker to empty its tail rings, and reads the streams from the start.
 func (b *bench) replay(ctx context.Context) (*report, error) {
 	b.p.Acked = true
-	return b.acrossRestart(ctx, func(s *session) error {
-		return errors.Join(s.fill(ctx), s.close())
+	return b.runWithRestart(ctx, func(s *session) error {
+		return errors.Join(s.fillStreams(ctx), s.close())
 	}, func(s *session) error {
-		s.subscription.Start = client.Earliest()
+		s.subscribeConfig.Start = client.Earliest()
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (b *bench) replay(ctx context.Context) (*report, error) {
 }
 
 // fillStreams publishes --volume bytes to each stream without waiting for subscribers.
-func (s *session) fill(ctx context.Context) error {
+func (s *session) fillStreams(ctx context.Context) error {
 	if err := s.openPublishers(ctx, 1); err != nil {
 		return err
 	}
@@ -51,8 +51,8 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 	if b.p.Conns == 0 {
 		b.p.Conns = b.p.subscriptions()
 	}
-	return b.acrossRestart(ctx, func(s *session) error {
-		s.subscription = client.SubscribeConfig{ResumeTimeout: reconnectTimeout}
+	return b.runWithRestart(ctx, func(s *session) error {
+		s.subscribeConfig = client.SubscribeConfig{ResumeTimeout: reconnectTimeout}
 		if err := s.subscribe(ctx, s.p.Fanout, 0, false); err != nil {
 			return err
 		}
@@ -75,8 +75,8 @@ func (b *bench) reconnect(ctx context.Context) (*report, error) {
 	})
 }
 
-// acrossRestart runs prepare, restarts the broker, and measures work.
-func (b *bench) acrossRestart(ctx context.Context, prepare, work func(*session) error) (*report, error) {
+// runWithRestart runs prepare, restarts the broker, and measures work.
+func (b *bench) runWithRestart(ctx context.Context, prepare, work func(*session) error) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {

@@ -31,7 +31,7 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 	case scenarioPublish:
 		r, err = b.publish(ctx)
 	case scenarioFanout, scenarioLatency:
-		r, err = b.deliver(ctx, b.p.Stalled)
+		r, err = b.runDelivery(ctx, b.p.Stalled)
 	case scenarioConsume:
 		r, err = b.consume(ctx)
 	case scenarioReplay:
@@ -41,15 +41,15 @@ func (b *bench) run(ctx context.Context) (*report, error) {
 	case scenarioFailover:
 		r, err = b.failover(ctx)
 	case scenarioCachePut, scenarioCacheGet, scenarioCacheWatch:
-		r, err = b.cache(ctx)
+		r, err = b.runCache(ctx)
 	case scenarioSlow:
-		r, err = b.slow(ctx)
+		r, err = b.runSlow(ctx)
 	case scenarioIdleCluster:
 		r, err = b.idleCluster(ctx)
 	case scenarioStreams:
 		r, err = b.manyStreams(ctx)
 	case scenarioIdle:
-		r, err = b.idle(ctx)
+		r, err = b.runIdle(ctx)
 	default:
 		return nil, fmt.Errorf("bench: unknown scenario %q", b.p.Scenario)
 	}
@@ -78,20 +78,20 @@ func (b *bench) withTarget(ctx context.Context, f func(target) (*report, error))
 	return r, errors.Join(err, t.Close())
 }
 
-// deliver runs the fanout and latency scenarios, in which every subscription receives every record. Stalled
+// runDelivery runs the fanout and latency scenarios, in which every subscription receives every record. Stalled
 // subscriptions are read only after the measurement.
-func (b *bench) deliver(ctx context.Context, stalled int) (*report, error) {
+func (b *bench) runDelivery(ctx context.Context, stalled int) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		s, err := newSession(ctx, &b.p, t, b.progress)
 		if err != nil {
 			return nil, err
 		}
 		work, wakeups := s.saturate, false
-		s.sampleEvery = fanoutSample
+		s.sampleEvery = fanoutSampleEvery
 		if b.p.Scenario == scenarioLatency {
 			s.sampleEvery, wakeups = 1, true
 			if b.p.Rate > 0 {
-				work = s.pace
+				work = s.publishAtRate
 			}
 		}
 		if b.plot {
@@ -131,5 +131,5 @@ func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wa
 	return s.measure(ctx, work)
 }
 
-// fanoutSample is the sampling interval of a fan-out: one in this many records is timed.
-const fanoutSample = 64
+// fanoutSampleEvery is the sampling interval of a fan-out: one in this many records is timed.
+const fanoutSampleEvery = 64

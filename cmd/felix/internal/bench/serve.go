@@ -89,7 +89,7 @@ func (o *brokerOptions) serve(ctx context.Context, in io.Reader, out, log io.Wri
 	if err != nil {
 		return err
 	}
-	obs := &observer{cpuProfile: o.cpuProfile, memProfile: o.memProfile}
+	obs := &profiler{cpuProfile: o.cpuProfile, memProfile: o.memProfile}
 	err = serveCommands(r, in, out, func(m samplePoint) (usage, error) {
 		if m != sampleRestart {
 			return obs.sample(m)
@@ -133,7 +133,7 @@ func (o *brokerOptions) start(ctx context.Context, dir string, log io.Writer) (*
 	cfg.Dev, cfg.DataDir = true, dir
 	cfg.Listen, cfg.Admin.Listen = cmp.Or(o.listen, "127.0.0.1:0"), cmp.Or(o.adminListen, "127.0.0.1:0")
 	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
-	cfg.Log = onlyErrors(log)
+	cfg.Log = errorLogger(log)
 	b, err := broker.Start(ctx, cfg)
 	if err != nil {
 		return nil, nil, err
@@ -152,11 +152,11 @@ func (o *brokerOptions) startMember(ctx context.Context, log io.Writer) (*broker
 		return nil, nil, err
 	}
 	cfg.Limits.MaxStreams = cmp.Or(cfg.Limits.MaxStreams, maxStreams)
-	cfg.Log = onlyErrors(log)
+	cfg.Log = errorLogger(log)
 	b, err := broker.Start(ctx, cfg)
 	return b, &connectInfo{}, err
 }
 
-func onlyErrors(log io.Writer) *slog.Logger {
+func errorLogger(log io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelError}))
 }

@@ -25,10 +25,10 @@ type session struct {
 	// One in sampleEvery records is timestamped. Zero means none.
 	sampleEvery uint64
 	progress    *progress
-	// count returns the counter shown in the progress line.
-	count func() int64
+	// progressCount returns the counter shown in the progress line.
+	progressCount func() int64
 
-	subscription client.SubscribeConfig
+	subscribeConfig client.SubscribeConfig
 
 	clients     []*client.Client
 	subscribers []*subscriber
@@ -48,9 +48,9 @@ func newSession(ctx context.Context, p *params, t target, prog *progress) (*sess
 	s := &session{
 		p: p, target: t, streams: streams,
 		pattern: p.newPattern(), clock: newRecorder(time.Now(), 0), progress: prog,
-		subscription: client.SubscribeConfig{NoReconnect: true},
+		subscribeConfig: client.SubscribeConfig{NoReconnect: true},
 	}
-	s.count = s.delivered
+	s.progressCount = s.delivered
 	return s, nil
 }
 
@@ -115,7 +115,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 		s.subscribers[i] = r
 		c := clients[i%len(clients)]
 		g.Go(func() error {
-			sub, err := c.Subscribe(gctx, s.streams[at], s.subscription)
+			sub, err := c.Subscribe(gctx, s.streams[at], s.subscribeConfig)
 			if err != nil {
 				return fmt.Errorf("bench: subscription %d of %d: %w", i+1, len(s.subscribers), err)
 			}
@@ -266,13 +266,13 @@ func (s *session) close() error {
 
 // checkNoDrops returns an error if healthy subscribers lost records, even if the loss was reported.
 func (s *session) checkNoDrops(healthy totals) error {
-	err := healthy.dropped()
+	err := healthy.dropError()
 	if err == nil {
 		return nil
 	}
 	for _, r := range s.subscribers {
-		if !r.stalled && r.tally.lost != nil {
-			return fmt.Errorf("%w: %d subscriptions were lost, first error: %w", err, healthy.Lost, r.tally.lost)
+		if !r.stalled && r.tally.lostErr != nil {
+			return fmt.Errorf("%w: %d subscriptions were lost, first error: %w", err, healthy.Lost, r.tally.lostErr)
 		}
 	}
 	return err
@@ -286,7 +286,7 @@ func (s *session) totals() (healthy, stalled totals) {
 		for k := range counts {
 			counts[k] = s.publishers[at*s.p.Publishers+k].seq
 		}
-		a := r.tally.close(counts)
+		a := r.tally.computeTotals(counts)
 		if r.stalled {
 			stalled.add(a)
 		} else {

@@ -10,7 +10,7 @@ import (
 
 func TestCheckNoDrops(t *testing.T) {
 	boom := &client.LostError{Err: errors.New("boom")}
-	s := &session{subscribers: []*subscriber{{tally: &tally{}}, {stalled: true, tally: &tally{lost: errors.New("as meant")}}, {tally: &tally{lost: boom}}}}
+	s := &session{subscribers: []*subscriber{{tally: &tally{}}, {stalled: true, tally: &tally{lostErr: errors.New("as meant")}}, {tally: &tally{lostErr: boom}}}}
 	if err := s.checkNoDrops(totals{Expected: 9, Delivered: 9}); err != nil {
 		t.Errorf("nothing was dropped: %v", err)
 	}

@@ -8,7 +8,7 @@ import (
 
 // resumeStalled starts the stalled subscribers and waits until each has received all records or was disconnected.
 func (s *session) resumeStalled(ctx context.Context) error {
-	s.progress.phase("stalled subscribers", progressAfter, func() int64 {
+	s.progress.startPhase("stalled subscribers", progressAfter, func() int64 {
 		var n int64
 		for _, r := range s.subscribers {
 			if r.stalled {
@@ -17,7 +17,7 @@ func (s *session) resumeStalled(ctx context.Context) error {
 		}
 		return n
 	})
-	defer s.progress.done()
+	defer s.progress.endPhase()
 	s.startSubscribers(ctx, true)
 	fanout := len(s.subscribers) / len(s.streams)
 	for at, w := range s.windows {
@@ -50,8 +50,8 @@ type slowReport struct {
 	RSSDifference *int64 `json:"broker_rss_difference_bytes,omitempty"`
 }
 
-// slow measures the healthy subscribers, first alone and then together with stalled ones.
-func (b *bench) slow(ctx context.Context) (*report, error) {
+// runSlow measures the healthy subscribers, first alone and then together with stalled ones.
+func (b *bench) runSlow(ctx context.Context) (*report, error) {
 	if b.p.Stalled == 0 {
 		return nil, errors.New("bench: the slow scenario requires --stalled of at least 1")
 	}
@@ -61,11 +61,11 @@ func (b *bench) slow(ctx context.Context) (*report, error) {
 		alone.p.Fanout, alone.p.Stalled = b.p.Fanout-b.p.Stalled, 0
 		alone.plot = false
 		var err error
-		if baseline, err = alone.deliver(ctx, 0); err != nil {
+		if baseline, err = alone.runDelivery(ctx, 0); err != nil {
 			return baseline, fmt.Errorf("bench: baseline: %w", err)
 		}
 	}
-	r, err := b.deliver(ctx, b.p.Stalled)
+	r, err := b.runDelivery(ctx, b.p.Stalled)
 	if r == nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (s *session) measureStreams(ctx context.Context, before *usage, took time.D
 		return nil, err
 	}
 	// The first streams stay empty until verifyStreams uses them.
-	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), verifiedStreams):]); err != nil {
+	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), streamsToVerify):]); err != nil {
 		return nil, err
 	}
 	idle, err := s.measureIdle(ctx)
@@ -88,5 +88,5 @@ func (s *session) publishToEach(ctx context.Context, streams []client.Stream) er
 
 func (r *streamsReport) summarize(line func(name, format string, args ...any)) {
 	line("created", "%d streams in %.1f s with %.2f s of broker CPU, %.2f ms each", r.Count, r.Create, r.CreateCPU, r.CreateCPU*1000/float64(r.Count))
-	line("idle", "%.2f %% of one core, RSS %s, heap %s, %d file descriptors, %d goroutines", r.IdleCPU, mib(r.RSS), mib(int64(r.Heap)), r.Descriptors, r.Goroutines)
+	line("idle", "%.2f %% of one core, RSS %s, heap %s, %d file descriptors, %d goroutines", r.IdleCPU, formatMiB(r.RSS), formatMiB(int64(r.Heap)), r.Descriptors, r.Goroutines)
 }

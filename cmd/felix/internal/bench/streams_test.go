@@ -18,7 +18,7 @@ func TestStreamsScenario(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		t.Fatal(err)
 	}
-	if r.Streams.Count != 70 || r.Delivered != verifiedStreams {
+	if r.Streams.Count != 70 || r.Delivered != streamsToVerify {
 		t.Errorf("got %+v", r)
 	}
 	if s := r.Streams; runtime.GOOS == "linux" && (s.CreateCPU <= 0 || s.RSS <= 0 || s.Descriptors <= 0) {

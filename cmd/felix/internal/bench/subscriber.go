@@ -30,9 +30,9 @@ func (r *subscriber) run(ctx context.Context) error {
 			if errors.Is(err, client.ErrClosed) || ctx.Err() != nil {
 				return nil //nolint:nilerr // the session closed the subscription
 			}
-			return r.tally.end(err)
+			return r.tally.recordEnd(err)
 		}
 		r.tally.observe(events)
-		r.window.delivered()
+		r.window.notifyDelivery()
 	}
 }

@@ -21,7 +21,7 @@ func (r *report) writeSummary(w io.Writer) {
 		line("outage", "median %.0f ms; each kill: %.0f ms", f.Median, f.Kills)
 	} else if i := r.Idle; i != nil {
 		line("broker", "%d subscriptions: RSS %s -> %s, %.1f KiB and %.2f goroutines each",
-			i.Subscriptions, mib(i.Before), mib(i.After), i.Each/1024, i.Goroutines)
+			i.Subscriptions, formatMiB(i.Before), formatMiB(i.After), i.Each/1024, i.Goroutines)
 		line("", "%.1f KiB after releasing free memory; %.1f KiB of heap and %.1f KiB of stacks in use",
 			i.Trimmed/1024, i.Heap/1024, i.Stacks/1024)
 	} else {
@@ -34,7 +34,7 @@ func (r *report) writeSummary(w io.Writer) {
 		}
 		line("rate", "%s %s/s, %.1f MB/s; %s published/s; in %.2f s", formatSI(r.MsgsPerS), unit, r.MBPerS, formatSI(r.PublishedPer), r.ElapsedS)
 		if r.Timed > 0 {
-			line("latency", "p50 %s  p99 %s  p99.9 %s  max %s  (%d samples)", micros(r.P50), micros(r.P99), micros(r.P999), micros(r.Max), r.Timed)
+			line("latency", "p50 %s  p99 %s  p99.9 %s  max %s  (%d samples)", formatMicros(r.P50), formatMicros(r.P99), formatMicros(r.P999), formatMicros(r.Max), r.Timed)
 		}
 		r.summarizeCPU(line)
 	}
@@ -64,7 +64,7 @@ func (r *report) writeSummary(w io.Writer) {
 func (r *report) summarizeCPU(line func(name, format string, args ...any)) {
 	if r.BrokerCPU != nil {
 		line("broker", "%.2f s of CPU per million records, %.2f cores; RSS %s (idle %s, peak %s); GSO %s, GRO %s",
-			*r.BrokerCPUPerM, *r.BrokerCPU/r.ElapsedS, mib(*r.BrokerRSS), mib(*r.BrokerRSSIdle), mib(*r.BrokerRSSPeak), onOff(r.GSO), onOff(r.GRO))
+			*r.BrokerCPUPerM, *r.BrokerCPU/r.ElapsedS, formatMiB(*r.BrokerRSS), formatMiB(*r.BrokerRSSIdle), formatMiB(*r.BrokerRSSPeak), onOff(r.GSO), onOff(r.GRO))
 	}
 	if b := r.Broker; b != nil && b.Mallocs > 0 {
 		line("", "%.2f context switches and %.2f allocations per record", b.Switches, b.Mallocs)
@@ -106,9 +106,9 @@ func (p *params) describe() string {
 	return s
 }
 
-func mib(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
+func formatMiB(n int64) string { return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20)) }
 
-func micros(us float64) string {
+func formatMicros(us float64) string {
 	return time.Duration(us * float64(time.Microsecond)).String()
 }
 

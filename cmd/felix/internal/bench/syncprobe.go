@@ -14,8 +14,8 @@ import (
 
 // The probe overwrites zeroed blocks and syncs after each, as the write-ahead log does.
 const (
-	probeBlock = 4 << 10
-	probeTimes = 200
+	probeBlockSize = 4 << 10
+	probeCount     = 200
 )
 
 // probeSync returns the median time to write and sync one block in dir. This is a lower bound on the latency
@@ -27,17 +27,17 @@ func probeSync(dir string) (_ time.Duration, err error) {
 		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
 	defer func() { err = errors.Join(err, f.Close(), vfs.OS.Remove(name)) }()
-	if _, err := f.WriteAt(make([]byte, probeBlock*probeTimes), 0); err != nil {
+	if _, err := f.WriteAt(make([]byte, probeBlockSize*probeCount), 0); err != nil {
 		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
 	if err := f.Datasync(); err != nil {
 		return 0, fmt.Errorf("measure disk sync time: %w", err)
 	}
-	block := bytes.Repeat([]byte{1}, probeBlock)
-	took := make([]time.Duration, probeTimes)
+	block := bytes.Repeat([]byte{1}, probeBlockSize)
+	took := make([]time.Duration, probeCount)
 	for i := range took {
 		start := time.Now()
-		if _, err := f.WriteAt(block, int64(i)*probeBlock); err != nil {
+		if _, err := f.WriteAt(block, int64(i)*probeBlockSize); err != nil {
 			return 0, fmt.Errorf("measure disk sync time: %w", err)
 		}
 		if err := f.Datasync(); err != nil {
@@ -46,5 +46,5 @@ func probeSync(dir string) (_ time.Duration, err error) {
 		took[i] = time.Since(start)
 	}
 	slices.Sort(took)
-	return took[probeTimes/2], nil
+	return took[probeCount/2], nil
 }

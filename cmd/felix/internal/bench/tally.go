@@ -20,8 +20,8 @@ type tally struct {
 
 	pattern *pattern
 	// firstPublisher is the ID of the stream's first publisher. nextSeq is each publisher's expected sequence number.
-	first uint16
-	next  []uint64
+	firstPublisher uint16
+	nextSeq        []uint64
 	// latency, if set, records the latencies in the given shard.
 	latency *recorder
 	shard   int
@@ -30,7 +30,7 @@ type tally struct {
 	startKnown bool
 
 	// These count the received records that are not included in delivered.
-	repeated, disordered, damaged, foreign int64
+	duplicates, reordered, corrupt, foreign int64
 	// gaps counts the records that the broker or client reported as missed. skipped counts offsets without an event.
 	gaps, skipped int64
 	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
@@ -38,13 +38,13 @@ type tally struct {
 	resumeFrom uint64
 	// lostErr is set if the subscription ended without a lag notice. If it is resumable, position is the first
 	// undelivered offset.
-	lost      error
+	lostErr   error
 	position  uint64
 	resumable bool
 }
 
 func newTally(p *pattern, first uint16, publishers int) *tally {
-	return &tally{pattern: p, first: first, next: make([]uint64, publishers)}
+	return &tally{pattern: p, firstPublisher: first, nextSeq: make([]uint64, publishers)}
 }
 
 // observe verifies and counts a batch. It is the hot path of every subscriber.
@@ -57,26 +57,26 @@ func (t *tally) observe(events []client.Event) {
 		t.skipped += int64(e.Skipped)
 		r, v := t.pattern.read(e.Payload)
 		if v != verdictValid {
-			t.reject(v)
+			t.countInvalid(v)
 			continue
 		}
-		p := int(r.publisher) - int(t.first)
-		if p < 0 || p >= len(t.next) {
+		p := int(r.publisher) - int(t.firstPublisher)
+		if p < 0 || p >= len(t.nextSeq) {
 			t.foreign++ // published to another stream
 			continue
 		}
-		if r.seq < t.next[p] {
+		if r.seq < t.nextSeq[p] {
 			// The record is a duplicate, or arrived after a later one.
-			if r.seq+1 == t.next[p] {
-				t.repeated++
+			if r.seq+1 == t.nextSeq[p] {
+				t.duplicates++
 			} else {
-				t.disordered++
+				t.reordered++
 			}
 			continue
 		}
-		t.next[p] = r.seq + 1
+		t.nextSeq[p] = r.seq + 1
 		fresh++
-		if r.stamp.due != 0 && t.latency != nil {
+		if r.stamp.scheduledAt != 0 && t.latency != nil {
 			if now == 0 {
 				now = t.latency.now()
 			}
@@ -86,16 +86,16 @@ func (t *tally) observe(events []client.Event) {
 	t.delivered.Add(fresh)
 }
 
-func (t *tally) reject(v verdict) {
+func (t *tally) countInvalid(v verdict) {
 	if v == verdictForeign {
 		t.foreign++
 	} else {
-		t.damaged++
+		t.corrupt++
 	}
 }
 
-// end records why the subscription ended. It returns an error unless the cause is lag or a lost connection.
-func (t *tally) end(err error) error {
+// recordEnd records why the subscription ended. It returns an error unless the cause is lag or a lost connection.
+func (t *tally) recordEnd(err error) error {
 	defer t.ended.Store(true)
 	var lagged *client.LaggedError
 	var lost *client.LostError
@@ -105,7 +105,7 @@ func (t *tally) end(err error) error {
 		t.resumeFrom = lagged.ResumeFrom
 		return nil
 	case errors.As(err, &lost):
-		t.lost, t.position, t.resumable = lost, lost.Position, lost.Resumable
+		t.lostErr, t.position, t.resumable = lost, lost.Position, lost.Resumable
 		return nil
 	}
 	return fmt.Errorf("bench: subscription: %w", err)
@@ -125,14 +125,14 @@ type totals struct {
 	Foreign     int64 `json:"foreign"`
 }
 
-// close compares the tally with counts, the number of records from each publisher of the stream.
-func (t *tally) close(counts []uint64) totals {
+// computeTotals compares the tally with counts, the number of records from each publisher of the stream.
+func (t *tally) computeTotals(counts []uint64) totals {
 	a := totals{
 		Delivered:  t.delivered.Load(),
 		Lagged:     t.lagged,
-		Repeated:   t.repeated,
-		Disordered: t.disordered,
-		Damaged:    t.damaged,
+		Repeated:   t.duplicates,
+		Disordered: t.reordered,
+		Damaged:    t.corrupt,
 		Foreign:    t.foreign,
 	}
 	for _, n := range counts {
@@ -142,7 +142,7 @@ func (t *tally) close(counts []uint64) totals {
 	switch {
 	case t.lagged > 0 && t.startKnown:
 		a.Dropped += a.Expected - t.recordsBefore(t.resumeFrom)
-	case t.lost != nil:
+	case t.lostErr != nil:
 		a.Lost = 1
 		if t.resumable && t.startKnown {
 			a.Dropped += a.Expected - t.recordsBefore(t.position)
@@ -183,8 +183,8 @@ func (a *totals) err() error {
 	)
 }
 
-// dropped returns an error if any record was reported as dropped.
-func (a *totals) dropped() error {
+// dropError returns an error if any record was reported as dropped.
+func (a *totals) dropError() error {
 	return a.errorFor(violation{a.Dropped, "were reported as dropped"})
 }
 

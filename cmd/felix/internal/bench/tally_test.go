@@ -132,15 +132,15 @@ func TestTally(t *testing.T) {
 			tally.observe(c.events[:len(c.events)/2])
 			tally.observe(c.events[len(c.events)/2:])
 			if c.end != nil {
-				if err := tally.end(c.end); err != nil || !tally.ended.Load() {
+				if err := tally.recordEnd(c.end); err != nil || !tally.ended.Load() {
 					t.Errorf("end: %v, gone %v", err, tally.ended.Load())
 				}
 			}
-			got := tally.close(c.counts)
+			got := tally.computeTotals(c.counts)
 			if diff := cmp.Diff(got, c.want); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
-			if err := got.dropped(); (err != nil) != (c.want.Dropped != 0) {
+			if err := got.dropError(); (err != nil) != (c.want.Dropped != 0) {
 				t.Errorf("dropped: %v", err)
 			}
 			switch err := got.err(); {
@@ -156,7 +156,7 @@ func TestTally(t *testing.T) {
 func TestTallyReturnsUnexpectedError(t *testing.T) {
 	tally := newTally(newPattern(1, testSize), 0, 1)
 	boom := errors.New("boom")
-	if err := tally.end(boom); !errors.Is(err, boom) || !tally.ended.Load() {
+	if err := tally.recordEnd(boom); !errors.Is(err, boom) || !tally.ended.Load() {
 		t.Errorf("end = %v, gone %v", err, tally.ended.Load())
 	}
 }
@@ -165,9 +165,9 @@ func TestTallyRecordsStamps(t *testing.T) {
 	p := newPattern(1, testSize)
 	tally := newTally(p, 0, 1)
 	tally.latency = newRecorder(time.Now(), 0)
-	tally.latency.from.Store(0)
+	tally.latency.measureFrom.Store(0)
 	es := events(p, sequence(0, 0, 3)...)
-	p.write(es[1].Payload, record{seq: 1, stamp: stamp{due: 1}})
+	p.write(es[1].Payload, record{seq: 1, stamp: stamp{scheduledAt: 1}})
 	tally.observe(es)
 	if due, _ := tally.latency.summary(); due.Count != 1 {
 		t.Errorf("%d of 1 stamped records were timed", due.Count)
@@ -203,7 +203,7 @@ func BenchmarkTallyObserve(b *testing.B) {
 			b.ReportAllocs()
 			tally := newTally(p, 0, 1)
 			for b.Loop() {
-				tally.next[0] = 0
+				tally.nextSeq[0] = 0
 				tally.observe(es)
 			}
 		})

@@ -43,16 +43,16 @@ type target interface {
 }
 
 // brokerAccess contains the client configuration and admin client of a broker.
-type access struct {
+type brokerAccess struct {
 	cfg   client.Config
 	admin *admin.Client // nil if there is no admin address
 	// created lists the streams to delete after the run.
 	created []admin.Name
 }
 
-func (a *access) client() client.Config { return a.cfg }
+func (a *brokerAccess) client() client.Config { return a.cfg }
 
-func (a *access) streams(ctx context.Context, p *params) ([]client.Stream, error) {
+func (a *brokerAccess) streams(ctx context.Context, p *params) ([]client.Stream, error) {
 	var out []client.Stream
 	nonce := make([]byte, 4)
 	_, _ = rand.Read(nonce) // never fails
@@ -103,7 +103,7 @@ const (
 	gaugeGRO = "felix_udp_gro_enabled"
 )
 
-func (a *access) udpOffload(ctx context.Context) (gso, gro *bool) {
+func (a *brokerAccess) udpOffload(ctx context.Context) (gso, gro *bool) {
 	if a.admin == nil {
 		return nil, nil
 	}
@@ -121,8 +121,8 @@ func (a *access) udpOffload(ctx context.Context) (gso, gro *bool) {
 	return on(gaugeGSO), on(gaugeGRO)
 }
 
-// remove deletes the streams that the run created.
-func (a *access) remove(ctx context.Context) error {
+// deleteStreams deletes the streams that the run created.
+func (a *brokerAccess) deleteStreams(ctx context.Context) error {
 	var errs []error
 	for _, n := range a.created {
 		var err error
@@ -139,15 +139,15 @@ func (a *access) remove(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (a *access) closeIdle() {
+func (a *brokerAccess) closeIdle() {
 	if a.admin != nil && a.admin.HTTP != nil {
 		a.admin.HTTP.CloseIdleConnections()
 	}
 }
 
-// external is a running broker that the benchmark did not start.
-type external struct {
-	access
+// externalTarget is a running broker that the benchmark did not start.
+type externalTarget struct {
+	brokerAccess
 	stream string // an existing stream, or the prefix of several that end in -0, -1, ...
 	pid    int    // 0 if unknown
 }
@@ -164,7 +164,7 @@ func (f *externalFlags) target(src settings.Sources) (target, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &external{stream: f.stream, pid: f.pid}
+	e := &externalTarget{stream: f.stream, pid: f.pid}
 	if e.cfg, err = s.Client(nil); err != nil {
 		return nil, err
 	}
@@ -179,9 +179,9 @@ func (f *externalFlags) target(src settings.Sources) (target, error) {
 	return e, nil
 }
 
-func (e *external) streams(ctx context.Context, p *params) ([]client.Stream, error) {
+func (e *externalTarget) streams(ctx context.Context, p *params) ([]client.Stream, error) {
 	if e.stream == "" {
-		return e.access.streams(ctx, p)
+		return e.brokerAccess.streams(ctx, p)
 	}
 	namespace, name, found := strings.Cut(e.stream, "/")
 	if !found {
@@ -197,22 +197,22 @@ func (e *external) streams(ctx context.Context, p *params) ([]client.Stream, err
 	return out, nil
 }
 
-func (e *external) usage(context.Context, samplePoint) (*usage, error) {
+func (e *externalTarget) usage(context.Context, samplePoint) (*usage, error) {
 	if e.pid == 0 {
 		return nil, nil //nolint:nilnil // unknown usage is not an error
 	}
-	u, err := otherUsage(e.pid)
+	u, err := processUsage(e.pid)
 	if err != nil {
 		return nil, err
 	}
 	return &u, nil
 }
 
-func (e *external) Close() error {
+func (e *externalTarget) Close() error {
 	defer e.closeIdle()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	return e.remove(ctx)
+	return e.deleteStreams(ctx)
 }
 
 // newAdmin returns a plain HTTP client for a local admin API.

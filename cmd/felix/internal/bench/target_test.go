@@ -66,7 +66,7 @@ func TestCreatedStreamsAreDeleted(t *testing.T) {
 	defer srv.Close()
 	p := validParams()
 	p.Streams = 2
-	e := &external{access: access{cfg: client.Config{Tenant: "t"}, admin: newAdmin(strings.TrimPrefix(srv.URL, "http://"), "token")}}
+	e := &externalTarget{brokerAccess: brokerAccess{cfg: client.Config{Tenant: "t"}, admin: newAdmin(strings.TrimPrefix(srv.URL, "http://"), "token")}}
 	streams, err := e.streams(t.Context(), &p)
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestCreatedStreamsAreDeleted(t *testing.T) {
 }
 
 func TestExternalBrokerUsage(t *testing.T) {
-	e := &external{}
+	e := &externalTarget{}
 	if u, err := e.usage(t.Context(), sampleNow); u != nil || err != nil {
 		t.Errorf("usage %v, %v", u, err)
 	}

@@ -33,15 +33,15 @@ func ownUsage() usage {
 	runtime.ReadMemStats(&m)
 	u := usage{
 		Heap: m.HeapInuse, Stacks: m.StackInuse, Mallocs: m.Mallocs, GCs: m.NumGC,
-		Goroutines: runtime.NumGoroutine(), Descriptors: descriptors("self"),
+		Goroutines: runtime.NumGoroutine(), Descriptors: countDescriptors("self"),
 	}
 	u.CPU, u.Switches = ownCPU()
 	u.RSS, u.PeakRSS = readRSS("self")
 	return u
 }
 
-// descriptors returns the number of files that a process has open, or 0 without /proc.
-func descriptors(pid string) int {
+// countDescriptors returns the number of files that a process has open, or 0 without /proc.
+func countDescriptors(pid string) int {
 	open, _ := os.ReadDir("/proc/" + pid + "/fd")
 	return len(open)
 }
@@ -69,16 +69,16 @@ func parseStatus(b []byte) (rss, peak int64) {
 	return rss, peak
 }
 
-// resetPeak resets this process's peak RSS. If the kernel rejects that, the reported peak can only be too high.
-func resetPeak() {
+// resetPeakRSS resets this process's peak RSS. If the kernel rejects that, the reported peak can only be too high.
+func resetPeakRSS() {
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)
 }
 
 // ticksPerSecond is the unit of CPU times in /proc (USER_HZ), which the kernel's ABI fixes.
 const ticksPerSecond = 100
 
-// otherUsage returns the usage of another process.
-func otherUsage(pid int) (usage, error) {
+// processUsage returns the usage of another process.
+func processUsage(pid int) (usage, error) {
 	name := strconv.Itoa(pid)
 	b, err := os.ReadFile("/proc/" + name + "/stat")
 	if err != nil {
@@ -89,7 +89,7 @@ func otherUsage(pid int) (usage, error) {
 		return usage{}, fmt.Errorf("bench: read the resource usage of process %d: %w", pid, err)
 	}
 	u.RSS, u.PeakRSS = readRSS(name)
-	u.Descriptors = descriptors(name)
+	u.Descriptors = countDescriptors(name)
 	return u, nil
 }
 

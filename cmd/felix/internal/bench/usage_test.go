@@ -40,10 +40,10 @@ func TestUsage(t *testing.T) {
 	if own.RSS == 0 || own.PeakRSS < own.RSS/2 {
 		t.Errorf("own memory: %+v", own)
 	}
-	if _, err := otherUsage(os.Getpid()); err != nil {
+	if _, err := processUsage(os.Getpid()); err != nil {
 		t.Error(err)
 	}
-	if _, err := otherUsage(-1); err == nil {
+	if _, err := processUsage(-1); err == nil {
 		t.Error("a process -1 has a usage")
 	}
 }

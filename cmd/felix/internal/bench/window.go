@@ -28,7 +28,7 @@ type window struct {
 	// stallTimeout limits the time without progress while deliveries are outstanding.
 	stallTimeout time.Duration
 	sent         atomic.Int64
-	low          atomic.Int64 // lower bound on the delivered count of every active subscriber
+	minDelivered atomic.Int64 // lower bound on the delivered count of every active subscriber
 
 	// wake, if not nil, is signalled by subscribers, so that pollInterval does not limit a small closed loop.
 	wake    chan struct{}
@@ -50,7 +50,7 @@ func newWindow(size int, tallies []*tally, wakeups bool) *window {
 
 // acquire blocks until the window has capacity for one more record.
 func (w *window) acquire(ctx context.Context) error {
-	if w.sent.Add(1)-w.low.Load() <= w.size {
+	if w.sent.Add(1)-w.minDelivered.Load() <= w.size {
 		return nil
 	}
 	err := w.wait(ctx)
@@ -68,13 +68,13 @@ func (w *window) wait(ctx context.Context) error {
 	if w.wake != nil {
 		slack = 0
 	}
-	seen, since := w.low.Load(), time.Now()
+	seen, since := w.minDelivered.Load(), time.Now()
 	for {
 		w.waiting.Store(true)
-		low, ok := w.reached(w.sent.Load() - w.size + slack)
+		low, ok := w.allReceived(w.sent.Load() - w.size + slack)
 		if ok {
 			w.waiting.Store(false)
-			w.low.Store(low)
+			w.minDelivered.Store(low)
 			return nil
 		}
 		if low > seen {
@@ -107,8 +107,8 @@ func (w *window) pause(ctx context.Context) error {
 	}
 }
 
-// delivered wakes a blocked publisher. Subscribers call it after each batch.
-func (w *window) delivered() {
+// notifyDelivery wakes a blocked publisher. Subscribers call it after each batch.
+func (w *window) notifyDelivery() {
 	if w.wake != nil && w.waiting.Load() {
 		select {
 		case w.wake <- struct{}{}:
@@ -119,7 +119,7 @@ func (w *window) delivered() {
 
 // allReceived reports whether every active subscriber has received need records. If so, low is their lowest count.
 // Otherwise low is the count of the first subscriber found to be behind.
-func (w *window) reached(need int64) (low int64, ok bool) {
+func (w *window) allReceived(need int64) (low int64, ok bool) {
 	low, found := int64(0), false
 	n := len(w.tallies)
 	for k := range n {
@@ -149,9 +149,9 @@ func (w *window) drain(ctx context.Context) error {
 	defer w.mu.Unlock()
 	seen, since := int64(-1), time.Now()
 	for {
-		low, ok := w.reached(w.sent.Load())
+		low, ok := w.allReceived(w.sent.Load())
 		if ok {
-			w.low.Store(low)
+			w.minDelivered.Store(low)
 			return nil
 		}
 		if low != seen {

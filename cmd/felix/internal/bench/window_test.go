@@ -46,13 +46,13 @@ func TestWindowBlocksPublisher(t *testing.T) {
 			readers[1].delivered.Store(4)
 			step(4) // the third subscriber has received nothing
 			readers[2].delivered.Store(2)
-			w.delivered()
+			w.notifyDelivery()
 			step(6)
 			readers[2].ended.Store(true) // the window no longer waits for it
 			step(8)
 			readers[0].delivered.Store(10)
 			readers[1].delivered.Store(10)
-			w.delivered()
+			w.notifyDelivery()
 			step(10)
 			if err := <-done; err != nil {
 				t.Error(err)
@@ -74,7 +74,7 @@ func TestWindowWakesImmediately(t *testing.T) {
 		go func() {
 			time.Sleep(time.Millisecond)
 			readers[0].delivered.Add(1)
-			w.delivered()
+			w.notifyDelivery()
 		}()
 		start := time.Now()
 		if err := w.acquire(t.Context()); err != nil {

@@ -21,7 +21,7 @@ type adminClient struct {
 
 // withAdmin runs f with a client for the configured admin API.
 func (a *app) withAdmin(ctx context.Context, f func(context.Context, adminClient) error) error {
-	s, err := a.resolve()
+	s, err := a.resolveSettings()
 	if err != nil {
 		return err
 	}
@@ -36,8 +36,8 @@ func (a *app) withAdmin(ctx context.Context, f func(context.Context, adminClient
 	return explainAuthError(s, f(ctx, adminClient{Client: c, tenant: s.Tenant.Value, settings: s}))
 }
 
-// name parses NAME or NAMESPACE/NAME as a stream of the configured tenant.
-func (q adminClient) name(text string) (admin.Name, error) {
+// parseStreamName parses NAME or NAMESPACE/NAME as a stream of the configured tenant.
+func (q adminClient) parseStreamName(text string) (admin.Name, error) {
 	s, err := parseStream(text)
 	if err != nil {
 		return admin.Name{}, err

@@ -21,7 +21,7 @@ import (
 )
 
 func (a *app) backupCommand() *cobra.Command {
-	cmd := group("backup", "Back up and restore streams",
+	cmd := newParentCommand("backup", "Back up and restore streams",
 		`Back up and restore the streams of a running broker or cluster, through the admin address of any one broker.
 
 TARGET is a directory or s3://BUCKET/PREFIX. S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, the
@@ -42,7 +42,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 	f.StringVar(&s3.Region, "s3-region", "", "region to try first (default $AWS_REGION or detected)")
 	f.StringVar(&s3.CAFile, "s3-ca-file", "", "CA certificates of the S3 server (default $AWS_CA_BUNDLE or system roots)")
 	output := outputFlag(cmd)
-	cmd.Args = args(cobra.ExactArgs(1))
+	cmd.Args = checkArgs(cobra.ExactArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		store, err := objstore.Open(args[0], s3)
 		if err != nil {
@@ -75,7 +75,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 
 // withAdminAnyTenant is withAdmin for commands that span tenants and need one only to complete a stream name.
 func (a *app) withAdminAnyTenant(f func(adminClient) error) error {
-	s, err := a.resolve()
+	s, err := a.resolveSettings()
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func parseQualified(text, tenant string) (admin.Name, error) {
 	if strings.Count(text, "/") == 2 {
 		tenant, text, _ = strings.Cut(text, "/")
 	}
-	return adminClient{tenant: tenant}.name(text)
+	return adminClient{tenant: tenant}.parseStreamName(text)
 }
 
 func (a *app) backupCreateCommand() *cobra.Command {

@@ -3,4 +3,4 @@
 package cli
 
 // findRunningBroker finds no broker, because brokers do not lock their data directory on this platform.
-func brokerIn(string) (dataDir, process string) { return "", "" }
+func findRunningBroker(string) (dataDir, process string) { return "", "" }

@@ -13,17 +13,17 @@ import (
 	"felix.dev/felix/cmd/felix/internal/offline"
 )
 
-// brokerIn returns the data directory that contains dir if a running broker has locked it, and a description
+// findRunningBroker returns the data directory that contains dir if a running broker has locked it, and a description
 // of that process. The check briefly takes a shared lock, which would make a broker that starts at that
 // instant fail as if another were running.
-func brokerIn(dir string) (dataDir, process string) {
+func findRunningBroker(dir string) (dataDir, process string) {
 	at, err := filepath.Abs(dir)
 	if err != nil {
 		return "", ""
 	}
 	for ; ; at = filepath.Dir(at) {
 		if offline.IsDataDir(at) {
-			if !locked(filepath.Join(at, "lock")) { // also the case for quarantined data inside a running broker's directory
+			if !isLocked(filepath.Join(at, "lock")) { // also the case for quarantined data inside a running broker's directory
 				return "", ""
 			}
 			if pid, err := os.ReadFile(filepath.Join(at, "lock")); err == nil && len(pid) > 1 {
@@ -37,7 +37,7 @@ func brokerIn(dir string) (dataDir, process string) {
 	}
 }
 
-func locked(path string) bool {
+func isLocked(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return false

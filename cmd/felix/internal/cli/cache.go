@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) cacheCommand() *cobra.Command {
-	cmd := group("cache", "Use and manage key-value caches",
+	cmd := newParentCommand("cache", "Use and manage key-value caches",
 		"Read, write and watch the keys and counters of a cache, and manage caches. CACHE is NAME or NAMESPACE/NAME.",
 		`  felix cache create sessions
   felix cache put sessions user/1 online --ttl 10m
@@ -45,7 +45,7 @@ func (a *app) withCacheAdmin(cmd *cobra.Command, arg string, f func(context.Cont
 // cacheLimitFlags adds the size limit flags to cmd. The returned function applies those that were set to existing
 // limits.
 func cacheLimitFlags(cmd *cobra.Command) func(admin.CacheLimits) admin.CacheLimits {
-	var maxBytes, history size
+	var maxBytes, history sizeFlag
 	f := cmd.Flags()
 	f.Var(&maxBytes, "max-bytes", "size limit of keys, values and counters, up to 256MiB per shard; 0 means 64MiB")
 	f.Var(&history, "history-bytes", "changes that each shard retains for watches to resume from; 0 means 8MiB")
@@ -66,10 +66,10 @@ func (a *app) cacheCreate() *cobra.Command {
 		Long: `Create a cache. The command also succeeds if the cache already exists with the same settings. The shard count and
 the durability cannot be changed later.`,
 		Example: "  felix cache create sessions\n  felix cache create shop/carts --durability Quorum --shards 4 --max-bytes 1GiB",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	shards := cmd.Flags().Uint32("shards", 1, "number of shards")
-	durability := newChoice(string(catalog.Durable), string(catalog.Quorum))
+	durability := newEnumFlag(string(catalog.Durable), string(catalog.Quorum))
 	durability.register(cmd, "durability", "", "store writes on one broker's disk, or replicate them in a cluster")
 	limits, output := cacheLimitFlags(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -101,7 +101,7 @@ func (a *app) cacheUpdate() *cobra.Command {
 		Use: "update CACHE", Short: "Change a cache's size limits",
 		Long:    "Change a cache's size limits. A lower limit removes no keys, but the cache rejects writes that would grow it.",
 		Example: "  felix cache update sessions --max-bytes 256MiB",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	limits, output := cacheLimitFlags(cmd), outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -126,7 +126,7 @@ func (a *app) cacheDrop() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drop CACHE", Short: "Delete a cache with all its keys and counters",
 		Example: "  felix cache drop sessions",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	ifExists := cmd.Flags().Bool("if-exists", false, "succeed if the cache does not exist")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -148,7 +148,7 @@ func (a *app) cacheList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list [CACHE]", Aliases: []string{"ls"}, Short: "List caches, or the keys of a cache",
 		Example: "  felix cache list\n  felix cache list sessions --prefix user/ -o json",
-		Args:    args(cobra.MaximumNArgs(1)),
+		Args:    checkArgs(cobra.MaximumNArgs(1)),
 	}
 	prefix := cmd.Flags().String("prefix", "", "list only keys with this prefix")
 	output := outputFlag(cmd)
@@ -186,8 +186,8 @@ func cacheTable(caches ...admin.Cache) *term.Table {
 				sum.Error = fmt.Sprintf("shard %d: %s", s.Shard, s.Error)
 			}
 		}
-		t.Row(showStream(c.Spec.Namespace, c.Spec.Cache), c.Spec.Durability, len(c.Shards), sum.Keys, term.Bytes(uint64(sum.CacheBytes)),
-			term.Bytes(uint64(c.Spec.Limits.MaxBytes)), sum.Subscriptions, age(c.CreatedAt), sum.Error)
+		t.Row(formatStream(c.Spec.Namespace, c.Spec.Cache), c.Spec.Durability, len(c.Shards), sum.Keys, term.Bytes(uint64(sum.CacheBytes)),
+			term.Bytes(uint64(c.Spec.Limits.MaxBytes)), sum.Subscriptions, formatAge(c.CreatedAt), sum.Error)
 	}
 	return t
 }

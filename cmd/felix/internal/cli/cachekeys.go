@@ -81,7 +81,7 @@ func (a *app) printJSONLine(v any) error {
 
 // formatFlags adds --output and --json, and returns a function that reads them.
 func formatFlags(cmd *cobra.Command, formats ...string) func() string {
-	output := newChoice(formats...)
+	output := newEnumFlag(formats...)
 	output.register(cmd, "output", "o", "output format")
 	asJSON := cmd.Flags().Bool("json", false, "shorthand for --output json")
 	return func() string {
@@ -98,7 +98,7 @@ func (a *app) cacheGet() *cobra.Command {
 		Long: `Print a key's value, followed by a newline unless the output is raw. JSON output includes the version and the
 expiry. The exit status is 1 if the key does not exist.`,
 		Example: "  felix cache get sessions user/1\n  felix cache get images logo -o raw > logo.png",
-		Args:    args(cobra.ExactArgs(2)),
+		Args:    checkArgs(cobra.ExactArgs(2)),
 	}
 	format := formatFlags(cmd, "text", "json", "raw")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -132,7 +132,7 @@ unchanged. If a condition does not hold, nothing is written and the exit status 
 		Example: `  felix cache put sessions user/1 online --ttl 10m
   felix cache put locks migration worker-1 --if-absent --ttl 30s
   felix cache put images logo < logo.png`,
-		Args: args(cobra.RangeArgs(2, 3)),
+		Args: checkArgs(cobra.RangeArgs(2, 3)),
 	}
 	f := cmd.Flags()
 	ttl := f.Duration("ttl", 0, "time after which the key expires; 0 means never")
@@ -193,7 +193,7 @@ func (a *app) cacheDelete() *cobra.Command {
 		Use: "delete CACHE KEY", Aliases: []string{"rm"}, Short: "Delete a key",
 		Long:    "Delete a key. Without --if-version, the command also succeeds if the key does not exist.",
 		Example: "  felix cache delete sessions user/1",
-		Args:    args(cobra.RangeArgs(1, 2)),
+		Args:    checkArgs(cobra.RangeArgs(1, 2)),
 	}
 	ifVersion := cmd.Flags().Uint64("if-version", 0, "delete only if the key has this version")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -219,7 +219,7 @@ func (a *app) cacheCounter() *cobra.Command {
 		Use: "counter CACHE NAME", Short: "Print a counter, or add to it",
 		Long:    "Print a counter, after adding --add if it is set. Counters start at 0 and are separate from the cache's keys.",
 		Example: "  felix cache counter sessions logins --add 1",
-		Args:    args(cobra.ExactArgs(2)),
+		Args:    checkArgs(cobra.ExactArgs(2)),
 	}
 	delta := cmd.Flags().Int64("add", 0, "amount to add, which may be negative")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

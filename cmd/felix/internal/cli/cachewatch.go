@@ -19,7 +19,7 @@ func (a *app) cacheWatch() *cobra.Command {
 after an interruption. If it missed changes that are no longer retained, it prints "reset SHARD" and then the
 shard's current values.`,
 		Example: "  felix cache watch sessions\n  felix cache watch sessions --prefix user/ --snapshot -o json",
-		Args:    args(cobra.RangeArgs(1, 2)),
+		Args:    checkArgs(cobra.RangeArgs(1, 2)),
 	}
 	var cfg client.WatchConfig
 	f := cmd.Flags()

@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	cmd := group("cluster", "Inspect and manage a cluster",
+	cmd := newParentCommand("cluster", "Inspect and manage a cluster",
 		`Inspect and manage a cluster through the admin API of any of its brokers.
 
 Use a token for the system tenant (auth.system_tenant). Reading the status requires stream.manage or tenant.manage
@@ -58,8 +58,8 @@ func (a *app) changeCluster(ctx context.Context, operation string, do func(ctx c
 // progressFunc returns a one-line description of an operation's progress and whether it is complete.
 type progressFunc func(admin.ClusterStatus) (line string, done bool)
 
-// followCluster polls until an operation is complete, and prints its progress to standard error whenever it changes.
-func (a *app) followCluster(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
+// awaitClusterOperation polls until an operation is complete, and prints its progress to standard error whenever it changes.
+func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clusterWait, operation string, progress progressFunc) (admin.ClusterStatus, error) {
 	if w.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, w.timeout)
@@ -82,7 +82,7 @@ func (a *app) followCluster(ctx context.Context, q adminClient, w *clusterWait, 
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return st, stillInProgress(ctx, operation, lastLine)
+			return st, inProgressError(ctx, operation, lastLine)
 		}
 	}
 }
@@ -104,8 +104,8 @@ func (a *app) pollProgress(ctx context.Context, q adminClient, progress progress
 	return st, "cannot get the cluster status: " + oneLine(err), false, nil
 }
 
-// stillInProgress returns the error for a wait that timed out or was interrupted. The operation itself continues.
-func stillInProgress(ctx context.Context, operation, lastLine string) error {
+// inProgressError returns the error for a wait that timed out or was interrupted. The operation itself continues.
+func inProgressError(ctx context.Context, operation, lastLine string) error {
 	text := operation + " is still in progress and continues in the background"
 	if lastLine != "" {
 		text += " (" + lastLine + ")"
@@ -141,8 +141,8 @@ func (a *app) brokerNames(cmd *cobra.Command) []string {
 	return names
 }
 
-// brokerOf returns the broker with the given node ID, or nil if there is none.
-func brokerOf(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
+// findBroker returns the broker with the given node ID, or nil if there is none.
+func findBroker(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	for i := range st.Brokers {
 		if st.Brokers[i].Node == node {
 			return &st.Brokers[i]
@@ -151,8 +151,8 @@ func brokerOf(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	return nil
 }
 
-// groupIn returns the Raft group with the given ID, or nil if there is none.
-func groupIn(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
+// findGroup returns the Raft group with the given ID, or nil if there is none.
+func findGroup(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
 	for i := range st.Groups {
 		if st.Groups[i].Group == id {
 			return &st.Groups[i]

@@ -19,7 +19,7 @@ standard error. The broker receives no new assignments until you undrain it.
 
 Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix cluster undrain'.`,
 		Example: "  felix cluster drain felix-3\n  felix cluster drain felix-3 --timeout 10m -o json",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeBrokers(cmd)
@@ -37,12 +37,12 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 				_, err := fmt.Fprintf(a.env.Stdout, "draining %s\n", node)
 				return err
 			}
-			st, err := a.followCluster(ctx, q, wait, "drain "+node, drainProgress(node))
+			st, err := a.awaitClusterOperation(ctx, q, wait, "drain "+node, drainProgress(node))
 			if err != nil {
 				return err
 			}
 			if output.value != "table" {
-				return printAs(a.env.Stdout, output.value, brokerOf(&st, node), nil)
+				return printAs(a.env.Stdout, output.value, findBroker(&st, node), nil)
 			}
 			_, err = fmt.Fprintf(a.env.Stdout, "drained %s\n", node)
 			return err
@@ -54,7 +54,7 @@ Ctrl-C stops waiting but does not cancel the drain. To cancel it, run 'felix clu
 // drainProgress reports the replicas, leaderships and shards that remain on a broker.
 func drainProgress(node string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
-		b := brokerOf(&st, node)
+		b := findBroker(&st, node)
 		if b == nil {
 			return "", true // the broker was removed during the drain
 		}
@@ -113,7 +113,7 @@ func (a *app) clusterUndrain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "undrain BROKER", Short: "Return a draining or drained broker to service",
 		Example: "  felix cluster undrain felix-3",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeBrokers(cmd)
@@ -140,7 +140,7 @@ directory.
 You can also drain and remove a broker that has failed permanently. Its unreplicated shards cannot be migrated, so
 use --force to discard their records.`,
 		Example: "  felix cluster remove felix-3\n  felix cluster remove felix-3 --force          # its disk is lost",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeBrokers(cmd)

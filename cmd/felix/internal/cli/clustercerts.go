@@ -20,11 +20,11 @@ const (
 	maxCertDays     = 10 * 365
 )
 
-// nodeName matches a valid node ID.
-var nodeName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+// nodeIDPattern matches a valid node ID.
+var nodeIDPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (a *app) clusterCerts() *cobra.Command {
-	cmd := group("certs", "Create certificates for mutual TLS between brokers",
+	cmd := newParentCommand("certs", "Create certificates for mutual TLS between brokers",
 		`Create a cluster CA and peer certificates. These commands do not contact a broker.
 
 Brokers authenticate each other with certificates signed by the cluster CA. Each broker needs ca.crt and its own
@@ -49,7 +49,7 @@ func (a *app) clusterCertsInit() *cobra.Command {
 		Long: `Create a cluster CA (ca.crt and ca.key) that is valid for ten years. An existing CA is never overwritten, because
 the brokers' certificates depend on it.`,
 		Example: "  felix cluster certs init --ca-dir /secure/felix-ca",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	dir := cmd.Flags().String("ca-dir", defaultCADir, "directory for the CA certificate and key")
 	cmd.RunE = func(*cobra.Command, []string) error {
@@ -72,7 +72,7 @@ and ca.crt to the directory NODE under --out. It overwrites existing files, so r
 Use the name felix-peer to issue one certificate that all brokers can share.`,
 		Example: `  felix cluster certs issue felix-0 felix-1 felix-2
   felix cluster certs issue felix-1 --out /etc/felix --days 90`,
-		Args: args(cobra.MinimumNArgs(1)),
+		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}
 	caDir := cmd.Flags().String("ca-dir", defaultCADir, "directory that contains the CA certificate and key")
 	out := cmd.Flags().String("out", defaultCertsDir, "output directory")
@@ -82,7 +82,7 @@ Use the name felix-peer to issue one certificate that all brokers can share.`,
 			return usagef("--days %d: expected 1 to %d", *days, maxCertDays)
 		}
 		for _, node := range nodes {
-			if !nodeName.MatchString(node) {
+			if !nodeIDPattern.MatchString(node) {
 				return usagef("invalid broker name %q: use at most 63 lowercase letters, digits and inner hyphens", node)
 			}
 		}

@@ -22,7 +22,7 @@ releases that do not support the finalized format version no longer start.
 All brokers must be reachable and support the same format version. The token must belong to auth.system_tenant and have
 the permission tenant.manage:cluster, also for a standalone broker. The token of 'felix serve --dev' qualifies.`,
 		Example: "  felix cluster finalize --dry-run   # show the finalized and supported versions\n  felix cluster finalize",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)

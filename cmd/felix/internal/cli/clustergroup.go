@@ -18,7 +18,7 @@ func (a *app) clusterMove() *cobra.Command {
 and becomes a voter before the old replica is removed. To keep the brokers balanced, the cluster may move another
 group's replica in the opposite direction.`,
 		Example: "  felix cluster move 4 --from felix-2 --to felix-5",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	from := cmd.Flags().String("from", "", "source broker (required)")
@@ -47,7 +47,7 @@ group's replica in the opposite direction.`,
 				_, err = fmt.Fprintf(a.env.Stdout, "moving group %d to %s\n", id, *to)
 				return err
 			}
-			if _, err = a.followCluster(ctx, q, wait, operation, moveProgress(id, *from, *to)); err != nil {
+			if _, err = a.awaitClusterOperation(ctx, q, wait, operation, moveProgress(id, *from, *to)); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(a.env.Stdout, "moved group %d from %s to %s\n", id, *from, *to)
@@ -60,7 +60,7 @@ group's replica in the opposite direction.`,
 // moveProgress reports the progress of a replica move.
 func moveProgress(id uint32, from, to string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
-		g := groupIn(&st, id)
+		g := findGroup(&st, id)
 		if g == nil {
 			return fmt.Sprintf("group %d not found", id), false
 		}
@@ -90,7 +90,7 @@ func (a *app) clusterTransfer() *cobra.Command {
 		Long: `Transfer leadership of a Raft group to BROKER, which must be an in-sync voter. BROKER defaults to the group's
 preferred leader.`,
 		Example: "  felix cluster transfer 4 felix-1\n  felix cluster transfer 4",
-		Args:    args(cobra.RangeArgs(1, 2)),
+		Args:    checkArgs(cobra.RangeArgs(1, 2)),
 	}
 	a.addConnectionFlags(cmd)
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -126,7 +126,7 @@ func (a *app) clusterBalance() *cobra.Command {
 		Long: `Transfer each Raft group to its preferred leader now, if that broker is up and in sync. The cluster also rebalances
 leaders automatically, at a slower pace.`,
 		Example: "  felix cluster balance",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	a.addConnectionFlags(cmd)
 	wait := newClusterWait(cmd)
@@ -139,7 +139,7 @@ leaders automatically, at a slower pace.`,
 				_, err := fmt.Fprintln(a.env.Stdout, "balancing")
 				return err
 			}
-			st, err := a.followCluster(ctx, q, wait, "balance", balanceProgress)
+			st, err := a.awaitClusterOperation(ctx, q, wait, "balance", balanceProgress)
 			if err != nil {
 				return err
 			}
@@ -168,7 +168,7 @@ func balanceProgress(st admin.ClusterStatus) (string, bool) {
 // preferredLeader returns the first of a group's target brokers that can lead it now, or else its current leader.
 func preferredLeader(st *admin.ClusterStatus, g *admin.ClusterGroup) string {
 	for _, node := range g.Target {
-		b := brokerOf(st, node)
+		b := findBroker(st, node)
 		if b == nil || b.Draining {
 			continue
 		}

@@ -18,7 +18,7 @@ func (a *app) clusterDeleteQuarantine() *cobra.Command {
 after a removal. This frees the space and clears the alerts. The data may be the only copy of some records.
 'felix cluster status' lists the directories of diverged replicas. Those of removed instances are under removed/.`,
 		Example: "  felix cluster delete-quarantine felix-2 --yes",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeBrokers(cmd)

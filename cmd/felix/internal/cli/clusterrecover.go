@@ -45,7 +45,7 @@ Afterwards start the survivor as usual, and the other brokers with empty data di
 See docs/operations/forced-recovery.md.`,
 		Example: `  felix cluster recover --config broker.yaml --dry-run
   felix cluster recover --config broker.yaml`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
 	o, f := serveFlags(cmd), cmd.Flags()
 	f.VisitAll(func(flag *pflag.Flag) { flag.Hidden = flag.Name != "config" && flag.Name != "data" })
@@ -124,7 +124,7 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 // checkSurvivor reads a broker's data. It returns an error if the recovery could not finish, and
 // otherwise the streams that lose Durable shards and the Durable shards that are corrupt.
 func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []string, _ error) {
-	if dataDir, process := brokerIn(cfg.DataDir); dataDir != "" {
+	if dataDir, process := findRunningBroker(cfg.DataDir); dataDir != "" {
 		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, dataDir)
 		return nil, nil, nil
 	}

@@ -27,7 +27,7 @@ func (a *app) clusterStatus() *cobra.Command {
 During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.
 For a standalone broker, the command shows only the format versions.`,
 		Example: "  felix cluster status\n  felix cluster status -o json",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)

@@ -21,7 +21,7 @@ them have applied. Each broker reads its records from disk while the cluster kee
 
 The exit status is 0 if the replicas match, 4 if any differ, and 1 if a replica could not be compared.`,
 		Example: "  felix cluster verify\n  felix cluster verify 3 -o json",
-		Args:    args(cobra.ArbitraryArgs),
+		Args:    checkArgs(cobra.ArbitraryArgs),
 	}
 	a.addConnectionFlags(cmd)
 	output := outputFlag(cmd)

@@ -23,7 +23,7 @@ func (a *app) completeStreams(cmd *cobra.Command, maxArgs int) {
 			defer cancel()
 			streams, err := q.Streams(ctx, q.tenant, "")
 			for _, s := range streams {
-				names = append(names, showStream(s.Spec.Namespace, s.Spec.Stream))
+				names = append(names, formatStream(s.Spec.Namespace, s.Spec.Stream))
 			}
 			return err
 		})

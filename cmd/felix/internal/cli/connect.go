@@ -12,17 +12,17 @@ import (
 
 // addConnectionFlags adds the flags of commands that contact a broker.
 func (a *app) addConnectionFlags(cmd *cobra.Command) {
-	a.conn.Register(cmd.Flags())
+	a.connFlags.Register(cmd.Flags())
 	cmd.Flags().BoolVar(&a.verbose, "verbose", false, "log connection events")
 	_ = cmd.Flags().SetAnnotation("verbose", settings.Annotation, []string{"true"}) // fails only for a flag that does not exist
 }
 
 // dial connects to the configured broker.
 func (a *app) dial(ctx context.Context) (*client.Client, error) {
-	if a.connected != nil {
-		return a.connected, nil
+	if a.existingClient != nil {
+		return a.existingClient, nil
 	}
-	s, err := a.resolve()
+	s, err := a.resolveSettings()
 	if err != nil {
 		return nil, err
 	}
@@ -38,5 +38,7 @@ func (a *app) dial(ctx context.Context) (*client.Client, error) {
 	return c, explainAuthError(s, err)
 }
 
-// resolve resolves the connection settings of this invocation.
-func (a *app) resolve() (*settings.Settings, error) { return settings.Resolve(a.conn, a.env.Sources) }
+// resolveSettings resolves the connection settings of this invocation.
+func (a *app) resolveSettings() (*settings.Settings, error) {
+	return settings.Resolve(a.connFlags, a.env.Sources)
+}

@@ -12,7 +12,7 @@ import (
 // RunConnected runs pub, sub, or a cache or group command with an existing client. It does not use newRoot, so that the
 // linker can drop the other commands.
 func RunConnected(ctx context.Context, env Env, c *client.Client, args []string) (int, error) {
-	a := &app{env: env, connected: c}
+	a := &app{env: env, existingClient: c}
 	root := &cobra.Command{Use: "felix", SilenceErrors: true, SilenceUsage: true}
 	root.SetOut(env.Stdout)
 	root.SetErr(env.Stderr)
@@ -21,5 +21,5 @@ func RunConnected(ctx context.Context, env Env, c *client.Client, args []string)
 	flagparse.Apply(root)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
-	return report(env.Stderr, cmd, interrupted(ctx, err)), err
+	return reportError(env.Stderr, cmd, wrapInterrupted(ctx, err)), err
 }

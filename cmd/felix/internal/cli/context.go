@@ -26,13 +26,13 @@ Select a context file with --context or FELIX_CONTEXT. The default is ` + settin
 		Example: `  felix context
   felix context --show-token -o json
   FELIX_ADDR=10.0.0.7:5000 felix context`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
-	a.conn.Register(cmd.Flags())
+	a.connFlags.Register(cmd.Flags())
 	output := outputFlag(cmd)
 	showToken := cmd.Flags().Bool("show-token", false, "print the token instead of hiding it")
 	cmd.RunE = func(*cobra.Command, []string) error {
-		s, err := a.resolve()
+		s, err := a.resolveSettings()
 		if err != nil {
 			return err
 		}

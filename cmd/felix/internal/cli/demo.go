@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) demoCommand() *cobra.Command {
-	cmd := group("demo", "Run a self-contained demo",
+	cmd := newParentCommand("demo", "Run a self-contained demo",
 		"Run a self-contained demo. Each demo starts its own brokers and connects to them over QUIC.",
 		"  felix demo hello\n  felix demo slow-consumer\n  felix demo failover")
 	cmd.AddCommand(a.demoHello(), a.demoSlow(), a.demoFailover(), a.demoPostgres())
@@ -28,7 +28,7 @@ func (a *app) demoHello() *cobra.Command {
 		Long: `Start a development broker with one publisher and two subscribers, print commands to try, and run until Ctrl-C.
 Records persist in the data directory and are replayed on the next run.`,
 		Example: "  felix demo hello\n  felix demo hello --data /tmp/felix --for 10s",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	f := cmd.Flags()
 	f.StringVar(&cfg.DataDir, "data", "./data", "broker data directory")
@@ -41,7 +41,7 @@ Records persist in the data directory and are replayed on the next run.`,
 		}
 		cfg.Out = a.env.Stdout
 		cfg.Style = term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
-		cfg.Suggest = func(file string) { a.suggest(a.env.Stdout, cfg.Style, file) }
+		cfg.Suggest = func(file string) { a.printSuggestions(a.env.Stdout, cfg.Style, file) }
 		cfg.Log = slog.New(slog.NewTextHandler(a.env.Stderr, &slog.HandlerOptions{Level: slog.LevelError}))
 		return demo.Hello(cmd.Context(), cfg)
 	}
@@ -62,11 +62,11 @@ to fill all flow-control windows and buffers.
 
 The demo verifies each guarantee and exits with status 1 if a check fails.`,
 		Example: "  felix demo slow-consumer\n  felix demo slow-consumer --policy Block\n  felix demo slow-consumer --records 20000 --size 8192 -o json",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
-	policy := newChoice(append([]string{"all"}, demo.Policies()...)...)
+	policy := newEnumFlag(append([]string{"all"}, demo.Policies()...)...)
 	policy.register(cmd, "policy", "", "overflow policy to run")
-	output := newChoice("table", "json", "yaml")
+	output := newEnumFlag("table", "json", "yaml")
 	output.register(cmd, "output", "o", "output format")
 	f := cmd.Flags()
 	f.IntVar(&cfg.Records, "records", 4096, "records to publish for each policy")

@@ -21,9 +21,9 @@ each broker.
 The report shows the failover time and the number of records acknowledged, delivered, lost and duplicated. The exit
 status is 1 if a check fails.`,
 		Example: "  felix demo failover\n  felix demo failover --kills 10 --for 2m\n  felix demo failover -o json",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
-	output := newChoice("table", "json", "yaml")
+	output := newEnumFlag("table", "json", "yaml")
 	output.register(cmd, "output", "o", "output format")
 	f := cmd.Flags()
 	f.IntVar(&cfg.Brokers, "brokers", 3, "number of brokers")

@@ -16,12 +16,12 @@ import (
 )
 
 type devClusterOptions struct {
-	data    string
-	brokers int
-	port    int
-	free    bool
-	prepare bool
-	http    httpOptions
+	data      string
+	brokers   int
+	port      int
+	freePorts bool
+	prepare   bool
+	http      httpOptions
 }
 
 func (a *app) devClusterCommand() *cobra.Command {
@@ -43,13 +43,13 @@ With --prepare, the command only writes the files and prints the commands that s
   felix dev-cluster --http :5080                   # HTTP data API on ports 5080, 5090 and 5100
   felix stream create orders --durability Quorum   # then, in another terminal
   felix cluster status`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.data, "data", filepath.Join("data", "cluster"), "directory for data, configuration and logs")
 	f.IntVar(&o.brokers, "brokers", 3, "number of brokers")
 	f.IntVar(&o.port, "port", 0, "first client port; admin and peer ports add 1 and 2, and each further broker adds 10 (default 5000, or free ports)")
-	f.BoolVar(&o.free, "free-ports", false, "use random free ports")
+	f.BoolVar(&o.freePorts, "free-ports", false, "use random free ports")
 	f.BoolVar(&o.prepare, "prepare", false, "write the files without starting the brokers")
 	o.http.register(cmd)
 	f.Lookup("http").Usage = "TCP address of the first broker's HTTP data API, such as :5080 for plain HTTP on loopback; each further broker adds 10"
@@ -61,7 +61,7 @@ With --prepare, the command only writes the files and prints the commands that s
 		if err := o.http.apply(&withHTTP); err != nil {
 			return err
 		}
-		cfg := devcluster.Config{Dir: o.data, Brokers: o.brokers, Port: o.port, FreePorts: o.free, HTTP: withHTTP.HTTP}
+		cfg := devcluster.Config{Dir: o.data, Brokers: o.brokers, Port: o.port, FreePorts: o.freePorts, HTTP: withHTTP.HTTP}
 		if err := cfg.Validate(); err != nil {
 			return &usageError{err}
 		}
@@ -70,7 +70,7 @@ With --prepare, the command only writes the files and prints the commands that s
 		}
 		asDefault := !o.prepare && !devContextInUse()
 		if asDefault {
-			cfg.SharedKey = devKey
+			cfg.SharedKey = devKeyPath
 		}
 		c, err := devcluster.Prepare(cmd.Context(), cfg)
 		if err != nil {
@@ -97,7 +97,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	defer func() { err = errors.Join(err, c.Stop(context.WithoutCancel(ctx))) }()
 	selector := ""
 	if !asDefault {
-		selector = " --context " + relative(c.ContextFile)
+		selector = " --context " + shortestPath(c.ContextFile)
 		fmt.Fprintln(a.env.Stderr, a.style().Warn(settings.DevContext+" belongs to a running broker; select this cluster with"+selector))
 	} else if err := c.CopyContext(settings.DevContext); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (a *app) printClusterInfo(c *devcluster.Cluster, style term.Style, selector
 	t := term.NewTable("BROKER", "CLIENT", "ADMIN", "PEER", "PID", "LOG")
 	var urls []string
 	for _, b := range c.Brokers {
-		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), relative(b.LogFile()))
+		t.Row(b.Name, b.Addr, b.Admin, b.Peer, fmt.Sprint(b.Pid()), shortestPath(b.LogFile()))
 		if b.HTTP != nil {
 			urls = append(urls, b.HTTPURL())
 		}
@@ -158,8 +158,8 @@ func (a *app) printClusterInfo(c *devcluster.Cluster, style term.Style, selector
 	fmt.Fprintf(a.env.Stdout, "%s\n%s\n", try, style.Dim("the brokers run until Ctrl-C"))
 }
 
-// relative returns path relative to the working directory if that is shorter.
-func relative(path string) string {
+// shortestPath returns path relative to the working directory if that is shorter.
+func shortestPath(path string) string {
 	here, err := filepath.Abs(".")
 	if err != nil {
 		return path

@@ -11,15 +11,15 @@ import (
 // devTenant is the tenant of a development broker.
 const devTenant = "dev"
 
-// devKey is the signing key that development brokers and clusters started in this directory trust.
-var devKey = filepath.Join("data", "dev", "key.pem")
+// devKeyPath is the signing key that development brokers and clusters started in this directory trust.
+var devKeyPath = filepath.Join("data", "dev", "key.pem")
 
-// devKeyFor returns the signing key next to a development context, or devKey for any other context.
-func devKeyFor(contextFile string) string {
-	key := filepath.Join(filepath.Dir(contextFile), filepath.Base(devKey))
+// devKeyPathFor returns the signing key next to a development context, or devKeyPath for any other context.
+func devKeyPathFor(contextFile string) string {
+	key := filepath.Join(filepath.Dir(contextFile), filepath.Base(devKeyPath))
 	context, err := settings.ReadContextFile(contextFile)
 	if _, missing := os.Stat(key); err != nil || missing != nil || context.Tenant != devTenant || context.KeyFile != "" {
-		return devKey
+		return devKeyPath
 	}
 	return key
 }
@@ -27,7 +27,7 @@ func devKeyFor(contextFile string) string {
 // clusterRunsIn reports whether a broker of the development cluster in dir is running.
 func clusterRunsIn(dir string) bool {
 	for _, data := range devcluster.DataDirs(dir) {
-		if dataDir, _ := brokerIn(data); dataDir == data {
+		if dataDir, _ := findRunningBroker(data); dataDir == data {
 			return true
 		}
 	}
@@ -40,6 +40,6 @@ func devContextInUse() bool {
 	if err != nil {
 		return false
 	}
-	dataDir, _ := brokerIn(filepath.Dir(settings.DevContext))
+	dataDir, _ := findRunningBroker(filepath.Dir(settings.DevContext))
 	return dataDir != "" || clusterRunsIn(devcluster.DirOf(context))
 }

@@ -91,7 +91,7 @@ func TestJSONPage(t *testing.T) {
 	text := page(t, "reference/scripting.md")
 	for _, of := range []reflect.Type{
 		reflect.TypeFor[jsonRecord](), reflect.TypeFor[admin.Stream](), reflect.TypeFor[admin.SubscriptionList](), reflect.TypeFor[admin.ClusterStatus](),
-		reflect.TypeFor[inspected](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
+		reflect.TypeFor[inspectedLog](), reflect.TypeFor[shownSetting](), reflect.TypeFor[shownToken](), reflect.TypeFor[versionInfo](),
 	} {
 		names := map[string]bool{}
 		fields(of, false, "", names)

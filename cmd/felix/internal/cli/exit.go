@@ -46,8 +46,8 @@ type statusError struct{ status int }
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
-// report prints err as one line and returns the exit status.
-func report(w io.Writer, cmd *cobra.Command, err error) int {
+// reportError prints err as one line and returns the exit status.
+func reportError(w io.Writer, cmd *cobra.Command, err error) int {
 	var status *statusError
 	var usage *usageError
 	var missing *settings.MissingError
@@ -64,7 +64,7 @@ func report(w io.Writer, cmd *cobra.Command, err error) int {
 		fmt.Fprintf(w, "felix: %s; see '%s --help'\n", oneLine(err), cmd.CommandPath())
 		return exitUsage
 	}
-	fmt.Fprintln(w, "felix: "+describe(err))
+	fmt.Fprintln(w, "felix: "+describeError(err))
 	return exitFailure
 }
 
@@ -74,9 +74,9 @@ type interruptedError struct{ text string }
 func (e *interruptedError) Error() string        { return e.text }
 func (e *interruptedError) Is(target error) bool { return target == context.Canceled }
 
-// interrupted replaces an error caused by the cancellation of ctx with an interruptedError. A user who pressed
+// wrapInterrupted replaces an error caused by the cancellation of ctx with an interruptedError. A user who pressed
 // Ctrl-C does not need to know which operation noticed first.
-func interrupted(ctx context.Context, err error) error {
+func wrapInterrupted(ctx context.Context, err error) error {
 	if ctx.Err() == nil || err == nil {
 		return err
 	}
@@ -91,8 +91,8 @@ func interrupted(ctx context.Context, err error) error {
 	return err
 }
 
-// describe formats err as one line, followed by a remedy if there is one.
-func describe(err error) string {
+// describeError formats err as one line, followed by a remedy if there is one.
+func describeError(err error) string {
 	text := oneLine(err)
 	if v := remedy(err); v != "" {
 		text += "; " + v

@@ -110,7 +110,7 @@ func TestReport(t *testing.T) {
 			pub := &cobra.Command{Use: "pub"}
 			root.AddCommand(pub)
 			var out bytes.Buffer
-			if status := report(&out, pub, c.err); status != c.status || out.String() != c.want {
+			if status := reportError(&out, pub, c.err); status != c.status || out.String() != c.want {
 				t.Errorf("got %d and %q\nwant %d and %q", status, out.String(), c.status, c.want)
 			}
 		})

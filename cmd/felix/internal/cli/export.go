@@ -24,12 +24,12 @@ type exportOptions struct {
 	incarnation string
 	shard       int
 	from        uint64
-	output      choice
+	output      enumFlag
 	state       bool
 }
 
 func (a *app) exportCommand() *cobra.Command {
-	o := &exportOptions{output: newChoice("text", "json", "raw")}
+	o := &exportOptions{output: newEnumFlag("text", "json", "raw")}
 	cmd := &cobra.Command{
 		Use:   "export STREAM",
 		Short: "Print records from a stopped broker's data directory",
@@ -39,7 +39,7 @@ func (a *app) exportCommand() *cobra.Command {
 A cluster member has only the shards assigned to it, and its replicas may lack the newest records. If data is corrupt or
 missing, the command prints the readable records and exits with status 1.`,
 		Example: "  felix export --data ./data orders\n  felix export --data /mnt/survivor acme/shop/orders --shard 2 -o json",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.data, "data", "data", "data directory")
@@ -59,7 +59,7 @@ missing, the command prints the readable records and exits with status 1.`,
 }
 
 func (a *app) export(ctx context.Context, o *exportOptions) error {
-	if dir, pid := brokerIn(o.data); dir != "" {
+	if dir, pid := findRunningBroker(o.data); dir != "" {
 		return fmt.Errorf("export: a broker%s is using %s; stop it or use 'felix sub'", pid, dir)
 	}
 	dir, err := offline.Open(o.data)
@@ -145,7 +145,7 @@ func (o *exportOptions) selectShards(all []offline.Shard) ([]offline.Shard, erro
 	}
 	shards = slices.DeleteFunc(shards, func(s offline.Shard) bool { return o.shard != -1 && int(s.Index) != o.shard })
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, showStream(o.name.Namespace, o.name.Stream))
+		return nil, fmt.Errorf("%s has no matching log of stream %q; list its logs with 'felix inspect'", o.data, formatStream(o.name.Namespace, o.name.Stream))
 	}
 	return shards, nil
 }

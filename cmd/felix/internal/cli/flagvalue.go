@@ -10,17 +10,17 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// size is a flag value in bytes.
-type size struct{ bytes int64 }
+// sizeFlag is a flag value in bytes.
+type sizeFlag struct{ bytes int64 }
 
 // String implements pflag.Value.
-func (s *size) String() string { return strconv.FormatInt(s.bytes, 10) }
+func (s *sizeFlag) String() string { return strconv.FormatInt(s.bytes, 10) }
 
 // Type implements pflag.Value.
-func (s *size) Type() string { return "bytes" }
+func (s *sizeFlag) Type() string { return "bytes" }
 
 // Set implements pflag.Value.
-func (s *size) Set(text string) (err error) {
+func (s *sizeFlag) Set(text string) (err error) {
 	s.bytes, err = parse.Size(text)
 	return err
 }

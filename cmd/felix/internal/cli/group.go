@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) consumerGroupCommand() *cobra.Command {
-	cmd := group("group", "Manage consumer groups",
+	cmd := newParentCommand("group", "Manage consumer groups",
 		`A consumer group shares a stream's records between its consumers and stores which records they have acknowledged.
 The first consumer creates the group at the oldest record.`,
 		`  felix sub orders --group billing
@@ -35,7 +35,7 @@ type selectedGroup struct {
 }
 
 // withGroup sets up cmd, whose arguments start with STREAM GROUP, to connect and call run on that group.
-func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
+func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGroup) error) *cobra.Command {
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
 	shard := cmd.Flags().Int("shard", -1, "shard to use, or -1 for all shards")
@@ -62,7 +62,7 @@ func (a *app) onGroup(cmd *cobra.Command, run func(context.Context, selectedGrou
 }
 
 // forEachShard calls f for each selected shard and stops at the first error.
-func (g selectedGroup) each(f func(shard uint32) error) error {
+func (g selectedGroup) forEachShard(f func(shard uint32) error) error {
 	for _, shard := range g.shards {
 		if err := f(shard); err != nil {
 			return fmt.Errorf("shard %d: %w", shard, err)
@@ -78,7 +78,7 @@ func (g selectedGroup) requireOneShard() error {
 	return nil
 }
 
-func (g selectedGroup) position(text string) (client.Start, error) {
+func (g selectedGroup) parsePosition(text string) (client.Start, error) {
 	start, err := parseStart(text)
 	switch {
 	case err != nil:
@@ -89,7 +89,7 @@ func (g selectedGroup) position(text string) (client.Start, error) {
 	return start, g.requireOneShard()
 }
 
-func (g selectedGroup) notFound() error {
+func (g selectedGroup) notFoundError() error {
 	return &client.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reasonNoGroup, Message: fmt.Sprintf("consumer group %q not found", g.name)}
 }
 
@@ -99,7 +99,7 @@ func (a *app) groupList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list [STREAM]", Aliases: []string{"ls"}, Short: "List consumer groups and their lag",
 		Long:    "List the consumer groups of one stream or of all streams, across the cluster. LAG counts unfinished records.",
-		Example: "  felix group list\n  felix group list orders -o json", Args: args(cobra.MaximumNArgs(1)),
+		Example: "  felix group list\n  felix group list orders -o json", Args: checkArgs(cobra.MaximumNArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -110,7 +110,7 @@ func (a *app) groupList() *cobra.Command {
 			defer cancel()
 			query := admin.ConsumerGroupQuery{Tenant: q.tenant}
 			if len(args) > 0 {
-				name, err := q.name(args[0])
+				name, err := q.parseStreamName(args[0])
 				if err == nil {
 					_, err = q.Stream(ctx, name) // distinguishes a misspelled stream from one without groups
 				}
@@ -129,7 +129,7 @@ func (a *app) groupList() *cobra.Command {
 			return printAs(a.env.Stdout, output.value, list, func() *term.Table {
 				t := term.NewTable("STREAM", "GROUP", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
 				for _, g := range list.Groups {
-					t.Row(showStream(g.Namespace, g.Stream), g.Group, g.Lag, g.InFlight, g.DeadLetters)
+					t.Row(formatStream(g.Namespace, g.Stream), g.Group, g.Lag, g.InFlight, g.DeadLetters)
 				}
 				return t
 			})
@@ -142,13 +142,13 @@ func (a *app) groupDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe STREAM GROUP", Short: "Show a group's progress on each shard",
 		Long:    "Show a group's progress on each shard that it has polled. All records below COMMITTED are finished.",
-		Example: "  felix group describe orders billing", Args: args(cobra.ExactArgs(2)),
+		Example: "  felix group describe orders billing", Args: checkArgs(cobra.ExactArgs(2)),
 	}
 	output := outputFlag(cmd)
-	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
 		var rows []admin.ConsumerGroupShard
 		t := term.NewTable(">SHARD", ">COMMITTED", ">TAIL", ">LAG", ">IN-FLIGHT", ">DEAD-LETTERS")
-		if err := g.each(func(shard uint32) error {
+		if err := g.forEachShard(func(shard uint32) error {
 			i, err := g.Describe(ctx, shard)
 			if i.Exists {
 				t.Row(shard, i.Committed, i.Tail, i.Lag, i.InFlight, i.DeadLetters)
@@ -161,7 +161,7 @@ func (a *app) groupDescribe() *cobra.Command {
 			return err
 		}
 		if rows == nil {
-			return g.notFound()
+			return g.notFoundError()
 		}
 		return printAs(a.env.Stdout, output.value, rows, func() *term.Table { return t })
 	})
@@ -171,15 +171,15 @@ func (a *app) groupCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create STREAM GROUP", Short: "Create a group at a position",
 		Long:    "Create a group at a position. A group that exists keeps its position.",
-		Example: "  felix group create orders billing --from latest", Args: args(cobra.ExactArgs(2)),
+		Example: "  felix group create orders billing --from latest", Args: checkArgs(cobra.ExactArgs(2)),
 	}
 	from := cmd.Flags().String("from", "earliest", "start position: earliest, latest or an offset")
-	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
-		start, err := g.position(*from)
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+		start, err := g.parsePosition(*from)
 		if err != nil {
 			return err
 		}
-		return g.each(func(shard uint32) error {
+		return g.forEachShard(func(shard uint32) error {
 			offset, created, err := g.Create(ctx, shard, start)
 			if err != nil {
 				return err
@@ -195,17 +195,17 @@ func (a *app) groupCreate() *cobra.Command {
 }
 
 func (a *app) groupSeek() *cobra.Command {
-	return a.onGroup(&cobra.Command{
+	return a.withGroup(&cobra.Command{
 		Use: "seek STREAM GROUP POSITION", Short: "Replay or skip records",
 		Long: `Move a group to earliest, latest or an offset, and create it if necessary. Earlier records are skipped. Later
 records are delivered again, even if they were acknowledged. Dead letters are kept.`,
-		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: args(cobra.ExactArgs(3)),
+		Example: "  felix group seek orders billing earliest\n  felix group seek orders billing 1200 --shard 0", Args: checkArgs(cobra.ExactArgs(3)),
 	}, func(ctx context.Context, g selectedGroup) error {
-		start, err := g.position(g.args[0])
+		start, err := g.parsePosition(g.args[0])
 		if err != nil {
 			return err
 		}
-		return g.each(func(shard uint32) error {
+		return g.forEachShard(func(shard uint32) error {
 			offset, err := g.Seek(ctx, shard, start)
 			if err == nil {
 				_, err = fmt.Fprintf(a.env.Stdout, "shard %d: moved to offset %d\n", shard, offset)
@@ -216,13 +216,13 @@ records are delivered again, even if they were acknowledged. Dead letters are ke
 }
 
 func (a *app) groupDelete() *cobra.Command {
-	return a.onGroup(&cobra.Command{
+	return a.withGroup(&cobra.Command{
 		Use: "delete STREAM GROUP", Aliases: []string{"rm"}, Short: "Delete a group and its dead letters",
 		Long:    "Delete a group and its dead letters. Stop its consumers first, or they recreate it at the oldest record.",
-		Example: "  felix group delete orders billing", Args: args(cobra.ExactArgs(2)),
+		Example: "  felix group delete orders billing", Args: checkArgs(cobra.ExactArgs(2)),
 	}, func(ctx context.Context, g selectedGroup) error {
 		found := false
-		if err := g.each(func(shard uint32) error {
+		if err := g.forEachShard(func(shard uint32) error {
 			existed, err := g.Delete(ctx, shard)
 			found = found || existed
 			return err
@@ -230,7 +230,7 @@ func (a *app) groupDelete() *cobra.Command {
 			return err
 		}
 		if !found {
-			return g.notFound()
+			return g.notFoundError()
 		}
 		_, err := fmt.Fprintf(a.env.Stdout, "deleted group %q\n", g.name)
 		return err

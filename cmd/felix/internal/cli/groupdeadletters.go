@@ -30,7 +30,7 @@ func (g selectedGroup) deadLetters(ctx context.Context) ([]deadLetter, error) {
 		return letters, g.requireOneShard()
 	}
 	found := false
-	err := g.each(func(shard uint32) error {
+	err := g.forEachShard(func(shard uint32) error {
 		info, err := g.Describe(ctx, shard)
 		if found = found || info.Exists; info.DeadLetters == 0 {
 			return err
@@ -42,7 +42,7 @@ func (g selectedGroup) deadLetters(ctx context.Context) ([]deadLetter, error) {
 		return err
 	})
 	if err == nil && !found {
-		err = g.notFound()
+		err = g.notFoundError()
 	}
 	return letters, err
 }
@@ -51,10 +51,10 @@ func (a *app) groupDeadLetters() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dead-letters STREAM GROUP", Short: "List the records that a group failed to process",
 		Long:    "List a group's dead letters. Print one with 'felix sub STREAM --shard SHARD --from OFFSET --count 1'.",
-		Example: "  felix group dead-letters orders billing", Args: args(cobra.ExactArgs(2)),
+		Example: "  felix group dead-letters orders billing", Args: checkArgs(cobra.ExactArgs(2)),
 	}
 	output := outputFlag(cmd)
-	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
 		letters, err := g.deadLetters(ctx)
 		if err != nil {
 			return err
@@ -73,10 +73,10 @@ func (a *app) deadLetterAction(verb, short, past string, act func(*client.Group,
 	cmd := &cobra.Command{
 		Use: verb + " STREAM GROUP [OFFSET...]", Short: short, Long: short + ". Specify their offsets or --all.",
 		Example: fmt.Sprintf("  felix group %s orders billing 17 42 --shard 0\n  felix group %[1]s orders billing --all", verb),
-		Args:    args(cobra.MinimumNArgs(2)),
+		Args:    checkArgs(cobra.MinimumNArgs(2)),
 	}
 	all := cmd.Flags().Bool("all", false, "select all dead letters")
-	return a.onGroup(cmd, func(ctx context.Context, g selectedGroup) error {
+	return a.withGroup(cmd, func(ctx context.Context, g selectedGroup) error {
 		if *all == (len(g.args) > 0) {
 			return usagef("specify either offsets or --all")
 		}

@@ -89,7 +89,7 @@ func usageText(cmd *cobra.Command, width int) string {
 		var b strings.Builder
 		for _, c := range cmd.Commands() {
 			if c.GroupID == of && c.IsAvailableCommand() {
-				fmt.Fprintln(&b, hanging(fmt.Sprintf("  %-*s ", cmd.NamePadding(), c.Name())+" "+c.Short, width))
+				fmt.Fprintln(&b, wrapHanging(fmt.Sprintf("  %-*s ", cmd.NamePadding(), c.Name())+" "+c.Short, width))
 			}
 		}
 		return b.String()
@@ -163,14 +163,14 @@ func reflow(text string, width int) string {
 		for next := range strings.SplitSeq(paragraph, "\n") {
 			if strings.HasPrefix(next, "  ") || line == "" {
 				if line != "" {
-					fmt.Fprintln(&b, hanging(line, width))
+					fmt.Fprintln(&b, wrapHanging(line, width))
 				}
 				line = next
 				continue
 			}
 			line += " " + next
 		}
-		fmt.Fprintln(&b, hanging(line, width))
+		fmt.Fprintln(&b, wrapHanging(line, width))
 	}
 	return b.String()
 }
@@ -178,8 +178,8 @@ func reflow(text string, width int) string {
 // listItemPrefix matches the term of a list item and the spaces before its description.
 var listItemPrefix = regexp.MustCompile(`^ +\S+(?: \S+)*  +`)
 
-// hanging wraps a line with a hanging indent at the start of its description.
-func hanging(line string, width int) string {
+// wrapHanging wraps a line with a hanging indent at the start of its description.
+func wrapHanging(line string, width int) string {
 	return wrapAt(line, len(listItemPrefix.FindString(line)), width)
 }
 

@@ -56,7 +56,7 @@ four.
 func TestWideFlagDoesNotNarrowDescriptions(t *testing.T) {
 	cmd := &cobra.Command{}
 	cmd.Flags().IntP("count", "n", 3, "number of records to read before the command exits")
-	policy := newChoice("None", "Optional", "Required")
+	policy := newEnumFlag("None", "Optional", "Required")
 	policy.register(cmd, "tls-client-auth", "", "client certificate policy")
 	own, _ := splitFlags(cmd)
 	want := `  -n, --count int           number of records to read before the command exits

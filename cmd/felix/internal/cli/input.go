@@ -36,8 +36,8 @@ type inputRecord struct {
 	location string
 }
 
-// each passes every record to yield, which may retain it, until the input ends or yield returns an error.
-func (in *input) each(yield func(inputRecord) error) error {
+// forEachRecord passes every record to yield, which may retain it, until the input ends or yield returns an error.
+func (in *input) forEachRecord(yield func(inputRecord) error) error {
 	for i, arg := range in.args {
 		if err := in.emit([]byte(arg), fmt.Sprintf("record argument %d", i+1), yield); err != nil {
 			return err
@@ -48,14 +48,14 @@ func (in *input) each(yield func(inputRecord) error) error {
 		files = []string{"-"}
 	}
 	for _, name := range files {
-		if err := in.file(name, yield); err != nil {
+		if err := in.readFile(name, yield); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (in *input) file(name string, yield func(inputRecord) error) error {
+func (in *input) readFile(name string, yield func(inputRecord) error) error {
 	if name == "-" {
 		return in.read(in.stdin, "standard input", yield)
 	}

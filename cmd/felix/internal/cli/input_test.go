@@ -67,7 +67,7 @@ func TestInput(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var got []client.Message
-			err := c.in.each(func(m inputRecord) error {
+			err := c.in.forEachRecord(func(m inputRecord) error {
 				got = append(got, m.Message)
 				return nil
 			})
@@ -82,7 +82,7 @@ func TestInput(t *testing.T) {
 
 	stop := errors.New("enough")
 	in := input{args: []string{"x", "y"}}
-	if err := in.each(func(inputRecord) error { return stop }); !errors.Is(err, stop) {
+	if err := in.forEachRecord(func(inputRecord) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("got %v, want what take said", err)
 	}
 }

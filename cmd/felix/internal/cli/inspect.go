@@ -34,12 +34,12 @@ broker's data directory. Writes in progress can look like torn writes, so stop t
 The exit status is 0 if all logs are clean, 3 if the worst verdict is repairable, 4 if any verdict is refused or
 incomplete, and 1 if a directory or file cannot be read.`,
 		Example: "  felix inspect ./data\n  felix inspect ./data --segments\n  felix inspect ./data -o json | jq '.[] | select(.verdict != \"clean\")'",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	output := outputFlag(cmd)
 	segments := cmd.Flags().Bool("segments", false, "show every segment")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		if dir, pid := brokerIn(args[0]); dir != "" {
+		if dir, pid := findRunningBroker(args[0]); dir != "" {
 			fmt.Fprintln(a.env.Stderr, a.style().Warn(fmt.Sprintf("a broker%s is using %s: writes in progress may be reported as torn", pid, dir)))
 		}
 		logs, err := a.inspectTree(args[0])
@@ -74,7 +74,7 @@ var verdictStatus = map[string]int{
 }
 
 // inspectTree checks the data directories and logs at and below root.
-func (a *app) inspectTree(root string) (logs []inspected, err error) {
+func (a *app) inspectTree(root string) (logs []inspectedLog, err error) {
 	if info, err := os.Stat(root); err == nil && !info.IsDir() {
 		return nil, usagef("%s is a file; specify its directory", root)
 	}
@@ -91,7 +91,7 @@ func (a *app) inspectTree(root string) (logs []inspected, err error) {
 		if err != nil {
 			return nil, err
 		}
-		log := inspectedOf(filepath.Clean(root), report)
+		log := newInspectedLog(filepath.Clean(root), report)
 		if err := log.addState(statelog.Dir{FS: vfs.OS, Shard: root}.Scan(nil, func([]seglog.Record) error { return nil })); err != nil {
 			return nil, err
 		}
@@ -115,8 +115,8 @@ func isSegment(name string) bool {
 	return ok && len(digits) == 20 && strings.Trim(digits, "0123456789") == ""
 }
 
-// inspected is the JSON form of a log in `felix inspect`.
-type inspected struct {
+// inspectedLog is the JSON form of a log in `felix inspect`.
+type inspectedLog struct {
 	Dir          string             `json:"dir"`
 	Verdict      string             `json:"verdict"`
 	Incarnation  string             `json:"incarnation"`
@@ -145,8 +145,8 @@ type inspectedSegment struct {
 	Problem    string    `json:"problem,omitempty"`
 }
 
-func inspectedOf(dir string, r seglog.Report) inspected {
-	log := inspected{
+func newInspectedLog(dir string, r seglog.Report) inspectedLog {
+	log := inspectedLog{
 		Dir: dir, Verdict: r.Verdict.String(), Incarnation: hex.EncodeToString(r.Incarnation[:]), OldestOffset: r.Oldest, NextOffset: r.Next,
 		Batches: r.Records, Bytes: r.Bytes, Problem: problemText(r.Problem), Notes: r.Notes, Segments: []inspectedSegment{},
 	}
@@ -166,7 +166,7 @@ func problemText(p *seglog.Problem) string {
 	return p.String()
 }
 
-func (a *app) printInspected(logs []inspected, segments bool) error {
+func (a *app) printInspected(logs []inspectedLog, segments bool) error {
 	style := term.NewStyle(a.env.Stdout, a.env.Sources.Getenv)
 	// The long directory name comes last, so that the other columns fit a narrow terminal.
 	t := term.NewTable("VERDICT", ">OLDEST", ">NEXT", ">BATCHES", ">SIZE", ">SEGMENTS", "LOG")

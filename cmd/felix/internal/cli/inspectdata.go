@@ -16,18 +16,18 @@ import (
 const verdictIncomplete = "incomplete"
 
 // inspectDataDir checks the logs that a broker would open in a data directory.
-func (a *app) inspectDataDir(root string) ([]inspected, error) {
+func (a *app) inspectDataDir(root string) ([]inspectedLog, error) {
 	dir, err := offline.Open(root)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
-	var logs []inspected
+	var logs []inspectedLog
 	for _, f := range dir.Faults {
 		if errors.Is(f.Err, fs.ErrPermission) {
 			return nil, f.Err
 		}
-		log := inspectedOf(f.Path, seglog.Report{Verdict: seglog.VerdictRefused})
+		log := newInspectedLog(f.Path, seglog.Report{Verdict: seglog.VerdictRefused})
 		log.Problem = oneLine(f.Err)
 		logs = append(logs, log)
 	}
@@ -40,7 +40,7 @@ func (a *app) inspectDataDir(root string) ([]inspected, error) {
 		if err != nil && (s.Loss == nil || !errors.Is(err, fs.ErrNotExist)) {
 			return nil, err
 		}
-		log := inspectedOf(s.Dir, report)
+		log := newInspectedLog(s.Dir, report)
 		switch {
 		case s.Loss != nil && s.Loss.Replicated && s.Loss.EndLost:
 			log.Verdict, log.Problem = verdictIncomplete, s.Loss.Reason+"; the broker fetches the records from another replica"
@@ -59,7 +59,7 @@ func (a *app) inspectDataDir(root string) ([]inspected, error) {
 }
 
 // addState adds the result of reading a shard's state. It returns err unless that indicates lost or corrupt data.
-func (log *inspected) addState(state *shardstate.State, err error) error {
+func (log *inspectedLog) addState(state *shardstate.State, err error) error {
 	if err != nil && !statelog.Lost(err) {
 		return err
 	}

@@ -21,8 +21,8 @@ func parseName(kind, s string) (client.Stream, error) {
 	return client.Stream{Namespace: namespace, Name: name}, nil
 }
 
-// showStream formats a stream name in the form that parseStream accepts.
-func showStream(namespace, name string) string {
+// formatStream formats a stream name in the form that parseStream accepts.
+func formatStream(namespace, name string) string {
 	if namespace == catalog.DefaultNamespace {
 		return name
 	}

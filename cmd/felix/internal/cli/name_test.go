@@ -17,8 +17,8 @@ func TestParseStream(t *testing.T) {
 		if err != nil || got != want {
 			t.Errorf("%q: got %v, %v, want %v", in, got, err, want)
 		}
-		if again, err := parseStream(showStream(got.Namespace, got.Name)); err != nil || again != got {
-			t.Errorf("%q: shown as %q, which is %v, %v", in, showStream(got.Namespace, got.Name), again, err)
+		if again, err := parseStream(formatStream(got.Namespace, got.Name)); err != nil || again != got {
+			t.Errorf("%q: shown as %q, which is %v, %v", in, formatStream(got.Namespace, got.Name), again, err)
 		}
 	}
 	for _, in := range []string{"", "/", "a/", "/b", "a/b/c", "a*", "a:b", "x:y/z"} {

@@ -13,35 +13,35 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// choice is a flag with a fixed set of values.
-type choice struct {
+// enumFlag is a flag with a fixed set of values.
+type enumFlag struct {
 	value   string
 	allowed []string
 }
 
-func newChoice(allowed ...string) choice { return choice{value: allowed[0], allowed: allowed} }
+func newEnumFlag(allowed ...string) enumFlag { return enumFlag{value: allowed[0], allowed: allowed} }
 
 // String implements pflag.Value.
-func (c *choice) String() string { return c.value }
+func (c *enumFlag) String() string { return c.value }
 
 // Type implements pflag.Value. Help shows the result as the flag's argument.
-func (c *choice) Type() string { return strings.Join(c.allowed, "|") }
+func (c *enumFlag) Type() string { return strings.Join(c.allowed, "|") }
 
 // Set implements pflag.Value.
-func (c *choice) Set(s string) (err error) {
+func (c *enumFlag) Set(s string) (err error) {
 	c.value, err = parse.Enum(s, c.allowed...)
 	return err
 }
 
 // register adds the flag and its completion to a command.
-func (c *choice) register(cmd *cobra.Command, name, short, usage string) {
+func (c *enumFlag) register(cmd *cobra.Command, name, short, usage string) {
 	cmd.Flags().VarP(c, name, short, usage)
 	values := slices.Clone(c.allowed)
 	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // fails only for a flag that does not exist
 }
 
-func outputFlag(cmd *cobra.Command) *choice {
-	c := newChoice("table", "json", "yaml")
+func outputFlag(cmd *cobra.Command) *enumFlag {
+	c := newEnumFlag("table", "json", "yaml")
 	c.register(cmd, "output", "o", "output format")
 	return &c
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func (a *app) postgresCommand() *cobra.Command {
-	cmd := group("postgres", "Prepare a PostgreSQL database for streams",
+	cmd := newParentCommand("postgres", "Prepare a PostgreSQL database for streams",
 		"Prepare a PostgreSQL database to store streams. See docs/guides/postgres.md.",
 		"  felix postgres migrate --dsn-file ./dsn\n  felix postgres migrate --print")
 	cmd.AddCommand(a.postgresMigrate())
@@ -36,7 +36,7 @@ The connecting role owns the objects that are created, so use a dedicated role i
 review the SQL or apply it yourself, use --print.`,
 		Example: `  felix postgres migrate --isolate --dsn-file ./dsn
   felix postgres migrate --print | psql -v ON_ERROR_STOP=1 "$URL"`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
 	file := cmd.Flags().String("dsn-file", "", "file with the connection string")
 	show := cmd.Flags().Bool("print", false, "print the SQL script instead of running it")
@@ -83,7 +83,7 @@ Postgres stream. They receive the record from a committed transaction and nothin
 then terminates the broker's LISTEN connection to show that polling delivers the next record. The exit status is 1 if
 a check fails.`,
 		Example: "  felix demo postgres\n  felix demo postgres --dsn-file ./dsn",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	f := cmd.Flags()
 	f.StringVar(&cfg.DSNFile, "dsn-file", "", "file with the connection string of a database to migrate and use (default a temporary server)")

@@ -42,7 +42,7 @@ Lines may end in LF or CRLF. A byte order mark and empty lines at the end of the
   felix pub orders --key customer-7 '{"n":1}'         # the key chooses the shard
   felix pub orders --header trace=4bf9 hello
   seq 1000000 | felix pub orders --rate 1000`,
-		Args: args(cobra.MinimumNArgs(1)),
+		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -130,8 +130,8 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	}
 
 	t := newPubRun(progress)
-	t.probe = probe
-	err = t.feed(ctx, p, o)
+	t.firstPublisher = probe
+	err = t.publishInput(ctx, p, o)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	closeErr := p.Close(closing)

@@ -13,26 +13,26 @@ import (
 // pubRun passes the input of `felix pub` to a publisher and counts the results. Its collectAcks goroutine awaits the
 // acknowledgements in record order.
 type pubRun struct {
-	progress     *term.Progress
-	begin        time.Time
-	pending      chan inflightRecord
-	firstFailure chan struct{} // closed at the first failure
-	done         chan struct{}
-	largest      int // largest payload size so far; used only by publishInput
+	progress       *term.Progress
+	begin          time.Time
+	pending        chan inflightRecord
+	firstFailure   chan struct{} // closed at the first failure
+	done           chan struct{}
+	largestPayload int // largest payload size so far; used only by publishInput
 	// firstPublisher, if set, is a plain publisher for the first record. With --unacked, its acknowledgement reveals a
 	// missing stream or permission. Otherwise it avoids a producer ID request when there is only one record.
-	probe *client.Publisher
+	firstPublisher *client.Publisher
 
 	// The collectAcks goroutine writes these fields. Read them only after wait.
-	acked      int
-	bytes      uint64 // payload bytes of the acknowledged records
-	failed     int
-	first      error // the first failure
-	firstAt    string
-	ackedLater int // acknowledged records that follow the first failure
-	offsets    bool
-	low, high  uint64
-	lastResult time.Time
+	acked                int
+	bytes                uint64 // payload bytes of the acknowledged records
+	failed               int
+	firstErr             error // the first failure
+	firstErrLocation     string
+	ackedLater           int // acknowledged records that follow the first failure
+	hasOffsets           bool
+	minOffset, maxOffset uint64
+	lastResult           time.Time
 }
 
 // inflightRecord is a published record that awaits its acknowledgement.
@@ -48,7 +48,7 @@ func newPubRun(progress *term.Progress) *pubRun {
 		progress: progress, begin: time.Now(), pending: make(chan inflightRecord, 1<<16),
 		firstFailure: make(chan struct{}), done: make(chan struct{}),
 	}
-	go t.collect()
+	go t.collectAcks()
 	return t
 }
 
@@ -57,14 +57,14 @@ func newPubRun(progress *term.Progress) *pubRun {
 //
 // It does not wait for the goroutine that reads the input, because a read from a terminal or pipe cannot be
 // interrupted. That goroutine ends at its next line or with the process.
-func (t *pubRun) feed(ctx context.Context, p *client.Publisher, o *pubOptions) error {
+func (t *pubRun) publishInput(ctx context.Context, p *client.Publisher, o *pubOptions) error {
 	defer close(t.pending)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	messages := make(chan inputRecord, 64)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- o.each(func(m inputRecord) error {
+		ended <- o.forEachRecord(func(m inputRecord) error {
 			select {
 			case messages <- m:
 				return nil
@@ -99,12 +99,12 @@ func (t *pubRun) feed(ctx context.Context, p *client.Publisher, o *pubOptions) e
 // publish sends one record. The broker's record size limit is unknown here, so a record larger than all before it is
 // sent alone and awaited. A rejection then affects no earlier record, and no later record has been sent.
 func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
-	alone := len(m.Payload) > t.largest
-	if t.probe != nil {
-		p, t.probe, alone = t.probe, nil, true
+	alone := len(m.Payload) > t.largestPayload
+	if t.firstPublisher != nil {
+		p, t.firstPublisher, alone = t.firstPublisher, nil, true
 	}
 	if alone {
-		t.largest = len(m.Payload)
+		t.largestPayload = len(m.Payload)
 		if err := p.Flush(ctx); err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord
 	return nil
 }
 
-func (t *pubRun) collect() {
+func (t *pubRun) collectAcks() {
 	defer close(t.done)
 	for p := range t.pending {
 		// The publisher has its own timeout for every record.
@@ -128,7 +128,7 @@ func (t *pubRun) collect() {
 		t.lastResult = time.Now()
 		if err != nil {
 			if t.failed++; t.failed == 1 {
-				t.first, t.firstAt = err, p.location
+				t.firstErr, t.firstErrLocation = err, p.location
 				close(t.firstFailure)
 			}
 			continue
@@ -142,10 +142,10 @@ func (t *pubRun) collect() {
 		if !receipt.HasOffset {
 			continue
 		}
-		if !t.offsets {
-			t.offsets, t.low, t.high = true, receipt.Offset, receipt.Offset
+		if !t.hasOffsets {
+			t.hasOffsets, t.minOffset, t.maxOffset = true, receipt.Offset, receipt.Offset
 		}
-		t.low, t.high = min(t.low, receipt.Offset), max(t.high, receipt.Offset)
+		t.minOffset, t.maxOffset = min(t.minOffset, receipt.Offset), max(t.maxOffset, receipt.Offset)
 	}
 }
 
@@ -158,7 +158,7 @@ func (t *pubRun) failure() error {
 	if t.ackedLater > 0 {
 		later = fmt.Sprintf(" (%s stored)", term.Plural(t.ackedLater, "later record"))
 	}
-	return fmt.Errorf("%s not acknowledged, starting at %s%s: %w", term.Plural(t.failed, "record"), t.firstAt, later, t.first)
+	return fmt.Errorf("%s not acknowledged, starting at %s%s: %w", term.Plural(t.failed, "record"), t.firstErrLocation, later, t.firstErr)
 }
 
 func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
@@ -168,13 +168,13 @@ func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
 	if o.publisher.Unacked {
 		verb = "sent without acknowledgement"
 	}
-	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), showStream(stream.Namespace, stream.Name), term.Duration(took))
+	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), formatStream(stream.Namespace, stream.Name), term.Duration(took))
 	switch keyed := o.keyed || o.separator != ""; {
-	case !t.offsets || o.publisher.Unacked || keyed: // keyed records span shards with independent offsets
-	case t.low == t.high:
-		fmt.Fprintf(&b, ", offset %d", t.low)
+	case !t.hasOffsets || o.publisher.Unacked || keyed: // keyed records span shards with independent offsets
+	case t.minOffset == t.maxOffset:
+		fmt.Fprintf(&b, ", offset %d", t.minOffset)
 	default:
-		fmt.Fprintf(&b, ", offsets %d to %d", t.low, t.high)
+		fmt.Fprintf(&b, ", offsets %d to %d", t.minOffset, t.maxOffset)
 	}
 	if took >= time.Second && t.acked > 1 {
 		fmt.Fprintf(&b, ", %.0f records/s", float64(t.acked)/took.Seconds())

@@ -36,7 +36,7 @@ func TestSubFollowsAddedShards(t *testing.T) {
 func TestFailedShardPollOnlyWarns(t *testing.T) {
 	var stderr strings.Builder
 	r := &subRun{app: &app{env: Env{Stderr: &stderr}}} // the empty stream name fails permanently
-	if err := r.follow(t.Context(), new(client.Client), nil, 1); err != nil || !strings.Contains(stderr.String(), "warning") {
+	if err := r.followNewShards(t.Context(), new(client.Client), nil, 1); err != nil || !strings.Contains(stderr.String(), "warning") {
 		t.Errorf("got error %v and output %q, want only a warning", err, stderr.String())
 	}
 }

@@ -14,11 +14,11 @@ import (
 
 // app is the state that the commands of one invocation share.
 type app struct {
-	env     Env
-	conn    settings.Flags
-	verbose bool
+	env       Env
+	connFlags settings.Flags
+	verbose   bool
 	// connected, if set, is used instead of the connection settings.
-	connected *client.Client
+	existingClient *client.Client
 }
 
 // style returns the style for standard error.
@@ -26,7 +26,7 @@ func (a *app) style() term.Style { return term.NewStyle(a.env.Stderr, a.env.Sour
 
 func newRoot(env Env) *cobra.Command {
 	a := &app{env: env}
-	root := group("felix", "Stream records to many subscribers over QUIC",
+	root := newParentCommand("felix", "Stream records to many subscribers over QUIC",
 		`Felix streams records to many subscribers over QUIC. This binary contains the broker, a command-line client, demos
 and benchmarks.
 
@@ -80,8 +80,8 @@ the offset to resume from.`,
 	return root
 }
 
-// group returns a command that only contains subcommands.
-func group(use, short, long, example string) *cobra.Command {
+// newParentCommand returns a command that only contains subcommands.
+func newParentCommand(use, short, long, example string) *cobra.Command {
 	return asParent(&cobra.Command{Use: use, Short: short, Long: long, Example: example})
 }
 
@@ -102,8 +102,8 @@ func asParent(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// args wraps a cobra argument check so that it returns a usage error with the expected arguments.
-func args(check cobra.PositionalArgs) cobra.PositionalArgs {
+// checkArgs wraps a cobra argument check so that it returns a usage error with the expected arguments.
+func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
 			_, want, _ := strings.Cut(cmd.Use, " ")

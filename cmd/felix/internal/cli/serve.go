@@ -22,23 +22,23 @@ import (
 )
 
 type serveOptions struct {
-	config    string
-	dev       bool
-	data      string
-	listen    string
-	admin     string
-	adminTLS  bool
-	advertise string
-	keys      []string
-	certFile  string
-	keyFile   string
-	clientCA  string
-	clients   choice
-	logFormat choice
-	logLevel  choice
-	cluster   clusterOptions
-	relay     relayOptions
-	http      httpOptions
+	config     string
+	dev        bool
+	data       string
+	listen     string
+	admin      string
+	adminTLS   bool
+	advertise  string
+	keys       []string
+	certFile   string
+	keyFile    string
+	clientCA   string
+	clientAuth enumFlag
+	logFormat  enumFlag
+	logLevel   enumFlag
+	cluster    clusterOptions
+	relay      relayOptions
+	http       httpOptions
 }
 
 func (a *app) serveCommand() *cobra.Command {
@@ -64,7 +64,7 @@ Flags override the YAML file given with --config. See docs/reference/configurati
   felix serve --config broker.yaml --listen :6000
   felix serve --keys shop=shop.jwks --advertise b:5000 --join a:5002 --peer-ca ca.crt --peer-cert b.crt --peer-key b.key
   felix serve --keys shop=shop.jwks --listen :6000 --upstream a:5000,b:5000 --upstream-ca ca.crt --upstream-token shop=relay.token`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
 	o := serveFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -87,8 +87,8 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 // serveFlags registers the flags that configure a broker.
 func serveFlags(cmd *cobra.Command) *serveOptions {
 	o := &serveOptions{
-		clients:   choice{allowed: []string{"None", "Optional", "Required"}},
-		logFormat: newChoice("auto", "text", "json"), logLevel: newChoice("info", "debug", "warn", "error"),
+		clientAuth: enumFlag{allowed: []string{"None", "Optional", "Required"}},
+		logFormat:  newEnumFlag("auto", "text", "json"), logLevel: newEnumFlag("info", "debug", "warn", "error"),
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.config, "config", "", "YAML configuration file")
@@ -102,7 +102,7 @@ func serveFlags(cmd *cobra.Command) *serveOptions {
 	f.StringVar(&o.certFile, "tls-cert", "", "PEM file with the server certificate (default a self-signed certificate under --data)")
 	f.StringVar(&o.keyFile, "tls-key", "", "PEM file with the private key for --tls-cert")
 	f.StringVar(&o.clientCA, "tls-client-ca", "", "PEM file with the CA certificates that verify client certificates")
-	o.clients.register(cmd, "tls-client-auth", "", "client certificate policy (default \"Required\" with --tls-client-ca)")
+	o.clientAuth.register(cmd, "tls-client-auth", "", "client certificate policy (default \"Required\" with --tls-client-ca)")
 	o.http.register(cmd)
 	o.cluster.register(cmd)
 	o.relay.register(cmd)
@@ -144,7 +144,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 	cfg.TLS.CertFile = cmp.Or(o.certFile, cfg.TLS.CertFile)
 	cfg.TLS.KeyFile = cmp.Or(o.keyFile, cfg.TLS.KeyFile)
 	cfg.TLS.ClientCAFile = cmp.Or(o.clientCA, cfg.TLS.ClientCAFile)
-	cfg.TLS.ClientAuth = cmp.Or(o.clients.value, cfg.TLS.ClientAuth)
+	cfg.TLS.ClientAuth = cmp.Or(o.clientAuth.value, cfg.TLS.ClientAuth)
 	cfg.Admin.TLS = cfg.Admin.TLS || o.adminTLS
 	if o.admin == "none" {
 		cfg.Admin.Disabled = true
@@ -241,5 +241,5 @@ func (a *app) printDevInfo(b *broker.Broker, cfg broker.Config) {
 	}
 	fmt.Fprintf(a.env.Stdout, "%s\n\n%s\nToken with full access to tenant %s:\n\n%s\n\n", style.Bold("Felix is serving."), t, devTenant, token)
 	printConsoleLink(a.env.Stdout, file)
-	a.suggest(a.env.Stdout, style, file)
+	a.printSuggestions(a.env.Stdout, style, file)
 }

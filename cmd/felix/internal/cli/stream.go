@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) streamCommand() *cobra.Command {
-	cmd := group("stream", "Manage streams",
+	cmd := newParentCommand("stream", "Manage streams",
 		"Create, list, describe, update and delete streams through the admin API, or trim their shards.",
 		`  felix stream create orders --durability Durable --retain-bytes 10GiB
   felix stream list
@@ -41,7 +41,7 @@ with --durability:
   felix stream create shop/orders --shards 4 --retain-age 168h
   felix stream create ticks --durability Memory --tail-bytes 128MiB
   felix stream create events --durability Postgres --dsn-file /etc/felix/postgres/shop`,
-		Args: args(cobra.ExactArgs(1)),
+		Args: checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	s := newStreamFlags(cmd, true)
@@ -51,7 +51,7 @@ with --durability:
 			return usagef("--shards must be at least 1")
 		}
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-			name, err := q.name(args[0])
+			name, err := q.parseStreamName(args[0])
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ with --durability:
 			defer cancel()
 			st, created, err := q.CreateStream(ctx, s.spec(name), rand.Text())
 			if err != nil {
-				return fmt.Errorf("create %s: %w", showStream(name.Namespace, name.Stream), err)
+				return fmt.Errorf("create %s: %w", formatStream(name.Namespace, name.Stream), err)
 			}
 			if st.Spec.Database.DSNFile != "" && len(st.Shards) > 0 && st.Shards[0].Error != "" {
 				_, _ = fmt.Fprintf(a.env.Stderr, "warning: the stream is not usable yet: %q\n", problemOf(&st.Shards[0]))
@@ -71,7 +71,7 @@ with --durability:
 			if !created {
 				verb = "already exists with these settings:"
 			}
-			_, err = fmt.Fprintf(a.env.Stdout, "%s %s (%s, %s)\n", verb, showStream(name.Namespace, name.Stream),
+			_, err = fmt.Fprintf(a.env.Stdout, "%s %s (%s, %s)\n", verb, formatStream(name.Namespace, name.Stream),
 				st.Spec.Durability, term.Plural(len(st.Shards), "shard"))
 			return err
 		})
@@ -85,7 +85,7 @@ func (a *app) streamList() *cobra.Command {
 		Long: `List the streams that your token can see. RECORDS counts retained offsets, so it includes the control records that
 leader changes and trims write.`,
 		Example: "  felix stream list\n  felix stream list --namespace shop -o json",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	a.addConnectionFlags(cmd)
 	namespace := cmd.Flags().String("namespace", "", "list only streams in this namespace")
@@ -119,7 +119,7 @@ func (a *app) streamDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe STREAM", Aliases: []string{"get"}, Short: "Show a stream's settings and shards",
 		Example: "  felix stream describe orders\n  felix stream describe shop/orders -o yaml",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -141,18 +141,18 @@ func (a *app) streamUpdate() *cobra.Command {
 		Long: `Update a stream's settings while it is in use. Settings that you omit are unchanged. The shard count can only
 increase. The name, durability and routing are immutable.`,
 		Example: "  felix stream update orders --retain-bytes 50GiB --on-full CatchUp\n  felix stream update orders --shards 8",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
 	s := newStreamFlags(cmd, false)
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !s.changed() {
+		if !s.anyChanged() {
 			return usagef("specify at least one setting to update")
 		}
 		return a.withStream(cmd, args[0], func(ctx context.Context, q adminClient, before admin.Stream) error {
-			after, err := q.UpdateStream(ctx, before.Spec.Name, s.change(before.Spec))
+			after, err := q.UpdateStream(ctx, before.Spec.Name, s.updateRequest(before.Spec))
 			if err != nil {
 				return err
 			}
@@ -169,9 +169,9 @@ increase. The name, durability and routing are immutable.`,
 }
 
 // withStream fetches the stream that arg names and passes it to run. It prefixes errors with the command and stream.
-func (a *app) withStream(cmd *cobra.Command, arg string, then func(context.Context, adminClient, admin.Stream) error) error {
+func (a *app) withStream(cmd *cobra.Command, arg string, run func(context.Context, adminClient, admin.Stream) error) error {
 	return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
-		name, err := q.name(arg)
+		name, err := q.parseStreamName(arg)
 		if err != nil {
 			return err
 		}
@@ -179,10 +179,10 @@ func (a *app) withStream(cmd *cobra.Command, arg string, then func(context.Conte
 		defer cancel()
 		st, err := q.Stream(ctx, name)
 		if err == nil {
-			err = then(ctx, q, st)
+			err = run(ctx, q, st)
 		}
 		if err != nil {
-			return fmt.Errorf("%s %s: %w", cmd.Name(), showStream(name.Namespace, name.Stream), err)
+			return fmt.Errorf("%s %s: %w", cmd.Name(), formatStream(name.Namespace, name.Stream), err)
 		}
 		return nil
 	})
@@ -194,7 +194,7 @@ func (a *app) streamDelete() *cobra.Command {
 		Long: `Delete streams and all their records. Subscribers receive their remaining records before the subscription ends. A
 stream created later with the same name is a new stream and rejects the old offsets.`,
 		Example: "  felix stream delete orders\n  felix stream delete shop/a shop/b --if-exists",
-		Args:    args(cobra.MinimumNArgs(1)),
+		Args:    checkArgs(cobra.MinimumNArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 100)
@@ -203,7 +203,7 @@ stream created later with the same name is a new stream and rejects the old offs
 		return a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error {
 			names := make([]admin.Name, 0, len(args))
 			for _, arg := range args {
-				name, err := q.name(arg)
+				name, err := q.parseStreamName(arg)
 				if err != nil {
 					return err
 				}
@@ -213,7 +213,7 @@ stream created later with the same name is a new stream and rejects the old offs
 				ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 				err := q.DeleteStream(ctx, name)
 				cancel()
-				shown := showStream(name.Namespace, name.Stream)
+				shown := formatStream(name.Namespace, name.Stream)
 				if *ifExists && errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 					fmt.Fprintln(a.env.Stderr, "stream not found: "+shown)
 					continue

@@ -15,20 +15,20 @@ import (
 type streamFlags struct {
 	set        *pflag.FlagSet
 	shards     uint32
-	durability choice
-	routing    choice
-	maxBytes   size
+	durability enumFlag
+	routing    enumFlag
+	maxBytes   sizeFlag
 	maxAge     time.Duration
-	whenFull   choice
+	whenFull   enumFlag
 	entries    int
-	queueBytes size
-	onFull     choice
-	tailBytes  size
-	fsync      choice
+	queueBytes sizeFlag
+	onFull     enumFlag
+	tailBytes  sizeFlag
+	fsync      enumFlag
 	fsyncEvery time.Duration
 	dsnFile    string
 	dsnStream  string
-	codec      choice
+	codec      enumFlag
 }
 
 // Flag names.
@@ -55,12 +55,12 @@ var settableFlags = []string{
 func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	s := &streamFlags{
 		set:        cmd.Flags(),
-		durability: newChoice(string(catalog.Durable), string(catalog.Memory), string(catalog.Quorum), string(catalog.Postgres)),
-		codec:      newChoice(admin.CompressionNone, string(catalog.CompressionZstd)),
-		routing:    newChoice("modulo", "jump_hash"),
-		whenFull:   newChoice(admin.DropOldest, string(catalog.RejectNew)),
-		onFull:     newChoice(string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)),
-		fsync:      newChoice(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
+		durability: newEnumFlag(string(catalog.Durable), string(catalog.Memory), string(catalog.Quorum), string(catalog.Postgres)),
+		codec:      newEnumFlag(admin.CompressionNone, string(catalog.CompressionZstd)),
+		routing:    newEnumFlag("modulo", "jump_hash"),
+		whenFull:   newEnumFlag(admin.DropOldest, string(catalog.RejectNew)),
+		onFull:     newEnumFlag(string(catalog.DropNew), string(catalog.CatchUp), string(catalog.Block)),
+		fsync:      newEnumFlag(string(catalog.FsyncAlways), string(catalog.FsyncInterval)),
 	}
 	if create {
 		s.shards = 1
@@ -88,16 +88,16 @@ func newStreamFlags(cmd *cobra.Command, create bool) *streamFlags {
 	return s
 }
 
-func (s *streamFlags) given(name string) bool { return s.set.Changed(name) }
+func (s *streamFlags) isSet(name string) bool { return s.set.Changed(name) }
 
-// changed reports whether any updatable setting was given.
-func (s *streamFlags) changed() bool {
-	return slices.ContainsFunc(settableFlags, s.given)
+// anyChanged reports whether any updatable setting was given.
+func (s *streamFlags) anyChanged() bool {
+	return slices.ContainsFunc(settableFlags, s.isSet)
 }
 
 // orDefault returns the flag's value, or "" if it was not given, which selects the broker's default.
-func (s *streamFlags) orDefault(name string, c *choice) string {
-	if s.given(name) {
+func (s *streamFlags) orDefault(name string, c *enumFlag) string {
+	if s.isSet(name) {
 		return c.value
 	}
 	return ""
@@ -134,37 +134,37 @@ func (s *streamFlags) spec(name admin.Name) admin.StreamSpec {
 
 // updateRequest returns the change to send. The API replaces whole groups of settings, so a changed group takes its
 // omitted settings from before, the stream's current spec.
-func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
+func (s *streamFlags) updateRequest(before admin.StreamSpec) admin.StreamChange {
 	var c admin.StreamChange
-	if s.given(flagShards) {
+	if s.isSet(flagShards) {
 		c.Shards = &s.shards
 	}
 	retention, queue, fsync := before.Retention, before.Queue, before.Fsync
-	if s.given(flagMaxBytes) {
+	if s.isSet(flagMaxBytes) {
 		retention.MaxBytes = s.maxBytes.bytes
 	}
-	if s.given(flagMaxAge) {
+	if s.isSet(flagMaxAge) {
 		retention.MaxAge = admin.Duration(s.maxAge)
 	}
-	if s.given(flagWhenFull) {
+	if s.isSet(flagWhenFull) {
 		retention.OnFull = s.retentionOnFull()
 	}
-	if s.given(flagEntries) {
+	if s.isSet(flagEntries) {
 		queue.Entries = s.entries
 	}
-	if s.given(flagQueueBytes) {
+	if s.isSet(flagQueueBytes) {
 		queue.Bytes = s.queueBytes.bytes
 	}
-	if s.given(flagOnFull) {
+	if s.isSet(flagOnFull) {
 		queue.OnFull = s.onFull.value
 	}
-	if s.given(flagFsync) {
+	if s.isSet(flagFsync) {
 		fsync.Mode = s.fsync.value
 		if fsync.Mode != string(catalog.FsyncInterval) {
 			fsync.Every = 0 // the broker rejects an interval in any other mode
 		}
 	}
-	if s.given(flagFsyncEvery) {
+	if s.isSet(flagFsyncEvery) {
 		fsync.Every = admin.Duration(s.fsyncEvery)
 	}
 	if retention != before.Retention {
@@ -176,10 +176,10 @@ func (s *streamFlags) change(before admin.StreamSpec) admin.StreamChange {
 	if fsync != before.Fsync {
 		c.Fsync = &fsync
 	}
-	if s.given(flagCodec) && s.compression() != before.Compression {
+	if s.isSet(flagCodec) && s.compression() != before.Compression {
 		c.Compression = &s.codec.value
 	}
-	if s.given(flagTail) {
+	if s.isSet(flagTail) {
 		c.TailBytes = &s.tailBytes.bytes
 	}
 	return c

@@ -85,15 +85,15 @@ func TestStreamChange(t *testing.T) {
 			if err := cmd.ParseFlags(c.args); err != nil {
 				t.Fatal(err)
 			}
-			if !s.changed() {
+			if !s.anyChanged() {
 				t.Error("nothing was given")
 			}
-			if diff := cmp.Diff(s.change(before), c.want); diff != "" {
+			if diff := cmp.Diff(s.updateRequest(before), c.want); diff != "" {
 				t.Errorf("(-got +want)\n%s", diff)
 			}
 		})
 	}
-	if newStreamFlags(&cobra.Command{}, false).changed() {
+	if newStreamFlags(&cobra.Command{}, false).anyChanged() {
 		t.Error("something was given")
 	}
 }

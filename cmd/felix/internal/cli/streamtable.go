@@ -29,8 +29,8 @@ func streamTable(streams []admin.Stream) *term.Table {
 				problem = fmt.Sprintf("shard %d: %s", sh.Shard, sh.Error)
 			}
 		}
-		t.Row(showStream(s.Spec.Namespace, s.Spec.Stream), s.Spec.Durability, len(s.Shards), records, term.Bytes(bytes), readers,
-			cmp.Or(s.Spec.Queue.OnFull, "default"), age(s.CreatedAt), problem)
+		t.Row(formatStream(s.Spec.Namespace, s.Spec.Stream), s.Spec.Durability, len(s.Shards), records, term.Bytes(bytes), readers,
+			cmp.Or(s.Spec.Queue.OnFull, "default"), formatAge(s.CreatedAt), problem)
 	}
 	return t
 }
@@ -52,7 +52,7 @@ func describeStream(w io.Writer, s admin.Stream) error {
 	if s.Spec.Durability == string(catalog.Postgres) {
 		about.Row("database", fmt.Sprintf("stream %s, connection string in %s", s.Spec.Database.Stream, s.Spec.Database.DSNFile))
 	}
-	about.Row("created", fmt.Sprintf("%s (%s ago)", s.CreatedAt.Format(time.RFC3339), age(s.CreatedAt)))
+	about.Row("created", fmt.Sprintf("%s (%s ago)", s.CreatedAt.Format(time.RFC3339), formatAge(s.CreatedAt)))
 	about.Row("incarnation", s.Incarnation)
 	if err := about.Write(w); err != nil {
 		return err
@@ -95,7 +95,7 @@ func problemOf(s *admin.Shard) string {
 	return fmt.Sprintf("%s (%s)", s.Error, s.Detail)
 }
 
-const brokersDefault = "the broker's default"
+const brokerDefaultText = "the broker's default"
 
 func describeRetention(r admin.Retention) string {
 	bytes, age := "any size", "any age"
@@ -128,7 +128,7 @@ func describeQueue(q admin.Queue) string {
 func describeFsync(f admin.Fsync) string {
 	switch {
 	case f.Mode == "":
-		return brokersDefault
+		return brokerDefaultText
 	case f.Every > 0:
 		return fmt.Sprintf("%s, every %s", f.Mode, time.Duration(f.Every))
 	}
@@ -137,13 +137,13 @@ func describeFsync(f admin.Fsync) string {
 
 func sizeOrDefault(n int64) string {
 	if n <= 0 {
-		return brokersDefault
+		return brokerDefaultText
 	}
 	return term.Bytes(uint64(n))
 }
 
-// age formats the approximate time since an event.
-func age(since time.Time) string {
+// formatAge formats the approximate time since an event.
+func formatAge(since time.Time) string {
 	if since.IsZero() {
 		return "-"
 	}

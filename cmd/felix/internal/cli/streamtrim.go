@@ -18,7 +18,7 @@ one offset. A shard that holds atomic commits cannot be trimmed.
 
 The command uses the client port and requires permission stream.trim or stream.manage.`,
 		Example: "  felix stream trim orders --before 1000\n  felix stream trim shop/orders --shard 2 --before 1000 --expected-offset 1500",
-		Args:    args(cobra.ExactArgs(1)),
+		Args:    checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -49,7 +49,7 @@ func (a *app) trim(ctx context.Context, stream client.Stream, trim client.Trim, 
 		return err
 	}
 	defer func() { _ = c.Close() }() // no request is in flight
-	shown := showStream(stream.Namespace, stream.Name)
+	shown := formatStream(stream.Namespace, stream.Name)
 	if !shardGiven {
 		shards, err := c.Shards(ctx, stream)
 		if err != nil {

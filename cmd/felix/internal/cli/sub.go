@@ -50,7 +50,7 @@ Output formats:
   felix sub orders --since 10m
   felix sub orders --from 1200 --count 10 -o json
   felix sub orders --from earliest --to-end > all.txt # export and exit`,
-		Args: args(cobra.ExactArgs(1)),
+		Args: checkArgs(cobra.ExactArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -59,7 +59,7 @@ Output formats:
 	since := f.String("since", "", "start at a time: a duration before now, such as 10m, or an RFC 3339 time")
 	f.StringVar(&o.group, "group", "", "share the records with this consumer group, and acknowledge each after printing it")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
-	output := newChoice("text", "json", "raw")
+	output := newEnumFlag("text", "json", "raw")
 	output.register(cmd, "output", "o", "output format")
 	asJSON := f.Bool("json", false, "shorthand for --output json")
 	f.Uint64VarP(&o.count, "count", "n", 0, "exit after this many records (default no limit)")
@@ -144,7 +144,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	if err != nil || o.count == 0 || r.received >= o.count || ctx.Err() != nil {
 		return err
 	}
-	return &shortError{got: r.received, want: o.count, reason: r.ended}
+	return &shortReadError{got: r.received, want: o.count, reason: r.endReason}
 }
 
 // shardsToRead returns the shard that --shard selects, or else all of the stream's shards.
@@ -161,7 +161,7 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 		return nil, err
 	}
 	if all.Count > 1 && o.from != client.Latest() && o.from != client.Earliest() {
-		return nil, usagef("%s has %d shards with independent offsets: --from OFFSET requires --shard", showStream(stream.Namespace, stream.Name), all.Count)
+		return nil, usagef("%s has %d shards with independent offsets: --from OFFSET requires --shard", formatStream(stream.Namespace, stream.Name), all.Count)
 	}
 	shards := make([]uint32, max(all.Count, 1))
 	for i := range shards {

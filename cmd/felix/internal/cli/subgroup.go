@@ -35,8 +35,8 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	if r.opts.timeout > 0 {
-		r.idle = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
-		defer r.idle.Stop()
+		r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
+		defer r.idleTimer.Stop()
 	}
 	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", OnError: func(err error) {
 		r.mu.Lock()
@@ -57,12 +57,12 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	})
 	clear(r.next) // a group has no single next offset
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeNotFound {
-		return r.outcome(ctx, io.EOF)
+		return r.classifyEnd(ctx, io.EOF)
 	}
 	if err != nil {
 		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
 	}
-	return r.outcome(ctx, cmp.Or(stopped, ctx.Err()))
+	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 
 // reportRemoved prints a notice if the offsets that were skipped before a delivery include removed records.

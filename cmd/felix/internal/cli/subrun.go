@@ -23,35 +23,35 @@ var (
 	errIdle         = errors.New("timed out waiting for a record")
 )
 
-// shortError reports that the subscription ended before --count records arrived.
-type shortError struct {
+// shortReadError reports that the subscription ended before --count records arrived.
+type shortReadError struct {
 	got, want uint64
 	reason    string
 }
 
-func (e *shortError) Error() string {
+func (e *shortReadError) Error() string {
 	return fmt.Sprintf("read %d of %s: %s", e.got, term.Plural(e.want, "record"), e.reason)
 }
 
 // subRun is the state that the per-shard goroutines of one `felix sub` share.
 type subRun struct {
-	stream client.Stream
-	opts   *subOptions
-	style  term.Style
-	app    *app
-	begin  time.Time
-	ended  string // the reason that reading ended, for error messages
+	stream    client.Stream
+	opts      *subOptions
+	style     term.Style
+	app       *app
+	begin     time.Time
+	endReason string // the reason that reading ended, for error messages
 
-	mu       sync.Mutex // guards the remaining fields and orders writes to both outputs
-	out      *bufio.Writer
-	printer  printer
-	progress *term.Progress
-	history  uint64 // number of unread records below the live offsets
-	received uint64
-	bytes    uint64
-	gaps     uint64
-	next     map[uint32]uint64
-	idle     *time.Timer // nil without a timeout
+	mu               sync.Mutex // guards the remaining fields and orders writes to both outputs
+	out              *bufio.Writer
+	printer          printer
+	progress         *term.Progress
+	historyRemaining uint64 // number of unread records below the live offsets
+	received         uint64
+	bytes            uint64
+	gaps             uint64
+	next             map[uint32]uint64
+	idleTimer        *time.Timer // nil without a timeout
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
@@ -72,8 +72,8 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	if r.opts.timeout > 0 {
-		r.idle = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
-		defer r.idle.Stop()
+		r.idleTimer = time.AfterFunc(r.opts.timeout, func() { end(errIdle) })
+		defer r.idleTimer.Stop()
 	}
 	subs := make([]*client.Subscription, 0, len(shards))
 	defer func() {
@@ -84,7 +84,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	for _, shard := range shards {
 		s, err := r.subscribe(ctx, c, shard)
 		if err != nil {
-			return r.outcome(ctx, err)
+			return r.classifyEnd(ctx, err)
 		}
 		subs = append(subs, s)
 	}
@@ -94,13 +94,13 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 		group.Go(func() error { return r.readShard(groupCtx, s, shards[i]) })
 	}
 	if r.opts.shard < 0 && !r.opts.toEnd {
-		group.Go(func() error { return r.follow(groupCtx, c, group, uint32(len(shards))) })
+		group.Go(func() error { return r.followNewShards(groupCtx, c, group, uint32(len(shards))) })
 	}
-	return r.outcome(ctx, group.Wait())
+	return r.classifyEnd(ctx, group.Wait())
 }
 
-// follow starts a goroutine in group for each shard that is added to the stream.
-func (r *subRun) follow(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
+// followNewShards starts a goroutine in group for each shard that is added to the stream.
+func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
 	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
 			return nil // the broker has no sharded streams
@@ -123,25 +123,25 @@ func (r *subRun) follow(ctx context.Context, c *client.Client, group *errgroup.G
 	return nil
 }
 
-// outcome records why reading ended, and returns an error only if that was a failure.
-func (r *subRun) outcome(ctx context.Context, err error) error {
+// classifyEnd records why reading ended, and returns an error only if that was a failure.
+func (r *subRun) classifyEnd(ctx context.Context, err error) error {
 	cancelled := ctx.Err() != nil && errors.Is(err, context.Canceled) // Ctrl-C is the normal way to stop
 	switch cause := context.Cause(ctx); {
 	case err == nil:
-		r.ended = "reached the end of the stream"
+		r.endReason = "reached the end of the stream"
 	case errors.Is(err, errCountReached):
 	case errors.Is(err, io.EOF):
-		r.ended = "the stream was deleted"
-		r.notice("%s", r.ended)
+		r.endReason = "the stream was deleted"
+		r.notice("%s", r.endReason)
 	case errors.Is(cause, errIdle):
-		r.ended = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
+		r.endReason = fmt.Sprintf("no record received for %s", term.Duration(r.opts.timeout))
 	case cancelled:
-		r.ended = "interrupted"
+		r.endReason = "interrupted"
 	default:
 		return err
 	}
 	if r.opts.toEnd && err != nil && !errors.Is(err, errCountReached) {
-		return fmt.Errorf("did not reach the end of the stream: %s", r.ended)
+		return fmt.Errorf("did not reach the end of the stream: %s", r.endReason)
 	}
 	return nil
 }
@@ -176,16 +176,16 @@ func (r *subRun) startProgress(subs []*client.Subscription) {
 	exact := true
 	for _, s := range subs {
 		if s.HasOffsets() && s.LiveOffset() > s.StartOffset() {
-			r.history += s.LiveOffset() - s.StartOffset()
+			r.historyRemaining += s.LiveOffset() - s.StartOffset()
 			exact = exact && !seglog.MayHaveGap(s.StartOffset(), s.LiveOffset())
 		}
 	}
 	total := int64(-1)
 	if exact {
-		total = int64(r.history)
+		total = int64(r.historyRemaining)
 	}
 	r.progress = term.NewProgress(r.app.env.Stderr, "history", total)
-	if r.opts.quiet || r.history == 0 || term.IsTerminal(r.app.env.Stdout) {
+	if r.opts.quiet || r.historyRemaining == 0 || term.IsTerminal(r.app.env.Stdout) {
 		r.progress.Done()
 	}
 }
@@ -198,7 +198,7 @@ func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard ui
 			return err
 		}
 		if r.opts.toEnd {
-			events = below(events, live)
+			events = eventsBefore(events, live)
 		}
 		if err := r.printBatch(s, shard, events); err != nil {
 			return err
@@ -207,8 +207,8 @@ func (r *subRun) readShard(ctx context.Context, s *client.Subscription, shard ui
 	return nil
 }
 
-// below returns the events before the offset end.
-func below(events []client.Event, end uint64) []client.Event {
+// eventsBefore returns the events before the offset end.
+func eventsBefore(events []client.Event, end uint64) []client.Event {
 	for i, e := range events {
 		if e.HasOffset && e.Offset >= end {
 			return events[:i]
@@ -221,9 +221,9 @@ func below(events []client.Event, end uint64) []client.Event {
 func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []client.Event) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.idle != nil {
-		r.idle.Stop() // a blocked standard output is not an idle stream
-		defer r.idle.Reset(r.opts.timeout)
+	if r.idleTimer != nil {
+		r.idleTimer.Stop() // a blocked standard output is not an idle stream
+		defer r.idleTimer.Reset(r.opts.timeout)
 	}
 	printed, skipped := 0, uint64(0)
 	for _, e := range events {
@@ -245,10 +245,10 @@ func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []clien
 	if err := r.out.Flush(); err != nil {
 		return fmt.Errorf("standard output: %w", err)
 	}
-	if r.history > 0 {
-		n := min(uint64(printed), r.history)
+	if r.historyRemaining > 0 {
+		n := min(uint64(printed), r.historyRemaining)
 		r.progress.Add(int(n))
-		if r.history -= min(n+skipped, r.history); r.history == 0 || s.Position() >= s.LiveOffset() && len(r.next) == 1 {
+		if r.historyRemaining -= min(n+skipped, r.historyRemaining); r.historyRemaining == 0 || s.Position() >= s.LiveOffset() && len(r.next) == 1 {
 			r.progress.Done()
 		}
 	}
@@ -264,7 +264,7 @@ func (r *subRun) finish() {
 	}
 }
 
-func nextOffset(shard uint32, next uint64) string {
+func formatNextOffset(shard uint32, next uint64) string {
 	if shard > 0 {
 		return fmt.Sprintf(", next offset %d of shard %d", next, shard)
 	}
@@ -275,10 +275,10 @@ func (r *subRun) summary() string {
 	took := time.Since(r.begin)
 	var b strings.Builder
 	fmt.Fprintf(&b, "read %s (%s) from %s in %s", term.Plural(r.received, "record"), term.Bytes(r.bytes),
-		showStream(r.stream.Namespace, r.stream.Name), term.Duration(took))
+		formatStream(r.stream.Namespace, r.stream.Name), term.Duration(took))
 	if len(r.next) == 1 {
 		for shard, next := range r.next {
-			b.WriteString(nextOffset(shard, next))
+			b.WriteString(formatNextOffset(shard, next))
 		}
 	}
 	if r.gaps > 0 {

@@ -15,8 +15,8 @@ import (
 )
 
 type subsOptions struct {
-	output   *choice
-	sort     choice
+	output   *enumFlag
+	sort     enumFlag
 	limit    int
 	watch    bool
 	interval time.Duration
@@ -26,7 +26,7 @@ type subsOptions struct {
 }
 
 func (a *app) subsCommand() *cobra.Command {
-	o := &subsOptions{sort: newChoice(admin.SortLag, admin.SortID, admin.SortDropped)}
+	o := &subsOptions{sort: newEnumFlag(admin.SortLag, admin.SortID, admin.SortDropped)}
 	cmd := &cobra.Command{
 		Use:   "subs [STREAM]",
 		Short: "List subscribers and their lag",
@@ -46,7 +46,7 @@ To end b/42, pass --broker b --end 42.`,
   felix subs orders --watch
   felix subs --sort dropped -o json
   felix subs --end 42   # end a subscription but keep its connection open`,
-		Args: args(cobra.MaximumNArgs(1)),
+		Args: checkArgs(cobra.MaximumNArgs(1)),
 	}
 	a.addConnectionFlags(cmd)
 	a.completeStreams(cmd, 1)
@@ -72,7 +72,7 @@ To end b/42, pass --broker b --end 42.`,
 			}
 			query := admin.SubscriptionQuery{Sort: o.sort.value, Limit: o.limit, Cluster: !o.local}
 			if len(args) > 0 {
-				name, err := q.name(args[0])
+				name, err := q.parseStreamName(args[0])
 				if err != nil {
 					return err
 				}
@@ -121,8 +121,8 @@ func subscriptionID(node string, id uint64) string {
 	return path.Join(node, strconv.FormatUint(id, 10))
 }
 
-// missingBrokers returns a warning line if the list is incomplete.
-func missingBrokers(list admin.SubscriptionList) string {
+// missingBrokersWarning returns a warning line if the list is incomplete.
+func missingBrokersWarning(list admin.SubscriptionList) string {
 	if len(list.MissingBrokers) == 0 {
 		return ""
 	}
@@ -133,7 +133,7 @@ func (a *app) printSubscribers(o *subsOptions, list admin.SubscriptionList) erro
 	if o.output.value != "table" {
 		return printAs(a.env.Stdout, o.output.value, list, nil)
 	}
-	fmt.Fprint(a.env.Stderr, missingBrokers(list))
+	fmt.Fprint(a.env.Stderr, missingBrokersWarning(list))
 	if len(list.Subscriptions) == 0 {
 		fmt.Fprintln(a.env.Stderr, "no subscribers are visible to this token")
 		return nil
@@ -160,9 +160,9 @@ func subscriberTable(list admin.SubscriptionList, style term.Style) *term.Table 
 		if s.LagRecords > 0 && s.LagEntries == 0 {
 			batches, bytes = "-", "-"
 		}
-		t.Row(showStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(paintState(style, s.State)), s.LagRecords,
+		t.Row(formatStream(s.Namespace, s.Stream), s.Shard, subscriptionID(s.Node, s.ID), term.Painted(paintState(style, s.State)), s.LagRecords,
 			term.Painted(dropped), s.Principal, s.Remote,
-			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, age(s.Since))
+			batches, bytes, s.NextOffset, s.Delivered, s.OnFull, formatAge(s.Since))
 	}
 	return t
 }
@@ -190,9 +190,9 @@ func subscribersText(list admin.SubscriptionList, err error, at time.Time, width
 			fmt.Fprintf(&b, ", %d %s", n, paintState(style, state))
 		}
 	}
-	b.WriteString("\n" + missingBrokers(list) + "\n")
+	b.WriteString("\n" + missingBrokersWarning(list) + "\n")
 	if err != nil {
-		b.WriteString(style.Bad(describe(err)) + "\n\n")
+		b.WriteString(style.Bad(describeError(err)) + "\n\n")
 	}
 	if len(list.Subscriptions) > 0 {
 		b.WriteString(subscriberTable(list, style).Fit(width).String())

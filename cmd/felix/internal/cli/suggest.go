@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/cmd/felix/internal/term"
 )
 
-// suggest prints commands to try in the current directory.
-func (a *app) suggest(w io.Writer, style term.Style, contextFile string) {
+// printSuggestions prints commands to try in the current directory.
+func (a *app) printSuggestions(w io.Writer, style term.Style, contextFile string) {
 	context := ""
 	if filepath.Clean(contextFile) != settings.DevContext {
 		context = " --context " + contextFile

@@ -3,7 +3,7 @@ package cli
 import "github.com/spf13/cobra"
 
 func (a *app) tokenCommand() *cobra.Command {
-	cmd := group("token", "Create signing keys, and issue and inspect tokens",
+	cmd := newParentCommand("token", "Create signing keys, and issue and inspect tokens",
 		`Create signing keys, and issue and inspect tokens. These commands do not contact a broker.
 
 A token is a JWT with permissions and an expiry time, signed with a tenant's private key. Brokers verify it with the

@@ -32,7 +32,7 @@ func explainAuthError(s *settings.Settings, err error) error {
 
 // diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.
 func diagnoseToken(s *settings.Settings, now time.Time) string {
-	token, err := readToken(s.Token.Value)
+	token, err := parseTokenUnverified(s.Token.Value)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("the token (%s) is not a valid JWT", s.Token.From)

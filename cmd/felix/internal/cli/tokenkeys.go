@@ -17,7 +17,7 @@ func (a *app) tokenKeygen() *cobra.Command {
 		Long: `Generate an Ed25519 signing key and print its key ID. The private key file is readable only by its owner and is
 never overwritten. Use --jwks to also write the public key for brokers.`,
 		Example: "  felix token keygen --out shop.pem --jwks shop.jwks",
-		Args:    args(cobra.NoArgs),
+		Args:    checkArgs(cobra.NoArgs),
 	}
 	out := cmd.Flags().String("out", "", "output file for the private key (required)")
 	jwks := cmd.Flags().String("jwks", "", "output file for the public key, as a JWK set")
@@ -56,7 +56,7 @@ func (a *app) tokenJWKS() *cobra.Command {
 To rotate a key, configure brokers with a set that contains both keys and sign new tokens with the new key. Remove the
 old key after its tokens have expired.`,
 		Example: "  felix token jwks old.pem new.pem > shop.jwks",
-		Args:    args(cobra.MinimumNArgs(1)),
+		Args:    checkArgs(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, files []string) error {
 			keys := make([]auth.Key, 0, len(files))
 			for _, file := range files {

@@ -27,10 +27,10 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 		Example: `  felix token mint --subject alice
   felix token mint --key shop.pem --tenant shop --subject till-1 --publish orders --subscribe 'prices/*'
   felix token mint --perm 'stream.subscribe:stream:dev/default/*' --expires 10m`,
-		Args: args(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 	}
 	f := cmd.Flags()
-	key := f.String("key", devKey, "file with the private key")
+	key := f.String("key", devKeyPath, "file with the private key")
 	context := f.String("context", "", "context file of a development broker or cluster, whose key to use (env "+settings.EnvContext+")")
 	tenant := f.String("tenant", devTenant, "tenant that the token is for")
 	subject := f.String("subject", "cli", "subject of the token, shown in 'felix subs' and in broker logs")
@@ -52,12 +52,12 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 			streams []string
 		}{{auth.StreamPublish, *publish}, {auth.StreamSubscribe, *subscribe}, {auth.StreamManage, *manage}} {
 			for _, s := range granted.streams {
-				all = append(all, permission(granted.action, *tenant, s))
+				all = append(all, streamPermission(granted.action, *tenant, s))
 			}
 		}
 		if len(all) == 0 {
 			for _, action := range []auth.Action{auth.StreamPublish, auth.StreamSubscribe, auth.StreamManage} {
-				all = append(all, permission(action, *tenant, "*/*"))
+				all = append(all, streamPermission(action, *tenant, "*/*"))
 			}
 			for _, action := range []auth.Action{auth.CacheRead, auth.CacheWrite, auth.CacheManage} {
 				all = append(all, string(action)+":cache:"+*tenant+"/*/*")
@@ -69,7 +69,7 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 			}
 		}
 		if !f.Changed("key") {
-			*key = devKeyFor(cmp.Or(*context, strings.TrimSpace(a.env.Sources.Getenv(settings.EnvContext))))
+			*key = devKeyPathFor(cmp.Or(*context, strings.TrimSpace(a.env.Sources.Getenv(settings.EnvContext))))
 		}
 		signing, err := auth.LoadKey(vfs.OS, *key)
 		if err != nil {
@@ -86,9 +86,9 @@ current directory. If you pass --key, you must also pass --tenant, because a key
 	return cmd
 }
 
-// permission returns the permission for an action on the streams that match pattern. A pattern without a
+// streamPermission returns the permission for an action on the streams that match pattern. A pattern without a
 // namespace uses the default namespace.
-func permission(action auth.Action, tenant, pattern string) string {
+func streamPermission(action auth.Action, tenant, pattern string) string {
 	namespace, name, found := strings.Cut(pattern, "/")
 	if !found {
 		namespace, name = catalog.DefaultNamespace, pattern

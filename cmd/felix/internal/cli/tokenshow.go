@@ -46,9 +46,9 @@ connection settings (see 'felix context').
 
 The signature is verified only with --jwks. The command then fails if a broker with those keys would reject the token.`,
 		Example: "  felix token show\n  felix token show @token\n  felix token show \"$TOKEN\" --jwks shop.jwks",
-		Args:    args(cobra.MaximumNArgs(1)),
+		Args:    checkArgs(cobra.MaximumNArgs(1)),
 	}
-	a.conn.Register(cmd.Flags())
+	a.connFlags.Register(cmd.Flags())
 	jwks := cmd.Flags().String("jwks", "", "verify the token with the public keys in this file")
 	output := outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -56,7 +56,7 @@ The signature is verified only with --jwks. The command then fails if a broker w
 		if err != nil {
 			return err
 		}
-		shown, err := readToken(token)
+		shown, err := parseTokenUnverified(token)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ The signature is verified only with --jwks. The command then fails if a broker w
 func (a *app) tokenToShow(args []string) (string, error) {
 	switch {
 	case len(args) == 0:
-		s, err := a.resolve()
+		s, err := a.resolveSettings()
 		if err != nil {
 			return "", err
 		}
@@ -104,7 +104,7 @@ func (a *app) tokenToShow(args []string) (string, error) {
 	return args[0], nil
 }
 
-func readToken(token string) (shownToken, error) {
+func parseTokenUnverified(token string) (shownToken, error) {
 	var claims tokenClaims
 	parsed, _, err := jwt.NewParser().ParseUnverified(token, &claims)
 	if err != nil {

@@ -70,7 +70,7 @@ func TestIncompleteToEndFails(t *testing.T) {
 	for cause, err := range map[error]error{errIdle: context.Canceled, context.Canceled: context.Canceled, io.EOF: io.EOF} {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		cancel(cause)
-		if r.outcome(ctx, err) == nil {
+		if r.classifyEnd(ctx, err) == nil {
 			t.Errorf("%v: reported success", cause)
 		}
 	}

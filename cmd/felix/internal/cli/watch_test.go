@@ -68,7 +68,7 @@ func TestWatchModel(t *testing.T) {
 func TestWatchWithoutTerminal(t *testing.T) {
 	var out bytes.Buffer
 	a := &app{env: Env{Stdout: &out}}
-	output := newChoice("table", "json", "yaml")
+	output := newEnumFlag("table", "json", "yaml")
 	ctx, cancel := context.WithCancel(t.Context())
 	asked := 0
 	err := a.watchSubscribers(ctx, &subsOptions{output: &output, interval: time.Millisecond}, func(context.Context) (admin.SubscriptionList, error) {
