@@ -28,7 +28,6 @@ func WithPrincipal(ctx context.Context, p *auth.Principal) context.Context {
 type request struct {
 	service.Session
 	conn   *service.Conn
-	abort  context.CancelFunc
 	name   stream.Name
 	source service.Source // set unless the request is a publish
 }
@@ -47,8 +46,8 @@ func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Re
 	if token == "" && principal == nil {
 		return nil, newError(wire.CodeUnauthenticated, "", "the request has no token; send the header Authorization: Bearer TOKEN")
 	}
-	req := &request{abort: abort, name: stream.Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}}
-	if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, req); err != nil {
+	req := &request{name: stream.Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}}
+	if req.conn, err = h.svc.Connect(ctx, r.RemoteAddr, &requestTransport{ctx.Done(), abort}); err != nil {
 		return nil, err
 	}
 	req.Session = req.conn.NewSession()
@@ -117,17 +116,23 @@ func (r *request) shardCount() (int, error) {
 	return len(st.Places()), nil
 }
 
-// Shutdown implements service.Transport. A request ends by itself once its response is written.
-func (r *request) Shutdown(ctx context.Context) {
-	select {
-	case <-r.conn.Context().Done():
-	case <-ctx.Done():
-	}
-	r.abort()
-}
-
 // close waits for the request's subscriptions to end.
 func (r *request) close() {
 	r.Close()
 	r.conn.Close()
+}
+
+// requestTransport is the service.Transport of a request. The service may call it before Connect returns.
+type requestTransport struct {
+	done  <-chan struct{} // closed when the request has ended
+	abort context.CancelFunc
+}
+
+// Shutdown lets the request finish its response until ctx ends, and then aborts the request.
+func (t *requestTransport) Shutdown(ctx context.Context) {
+	select {
+	case <-t.done:
+	case <-ctx.Done():
+	}
+	t.abort()
 }
