@@ -94,7 +94,7 @@ func (b *Broker) openKubernetes() error {
 	}
 	api, err := kubeauth.Connect(kubeauth.Server{
 		URL: k.APIServer, CAFile: k.CAFile, TokenFile: k.TokenFile, DialTimeout: time.Duration(k.Timeout),
-		UserAgent: "felix/" + cmp.Or(b.cfg.Version, "unknown"),
+		UserAgent: "felix/" + cmp.Or(b.cfg.Version, "unknown"), Log: b.log,
 	})
 	if err != nil {
 		return fmt.Errorf("broker: auth: kubernetes: %w", err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -26,6 +27,8 @@ type Server struct {
 	DialTimeout time.Duration
 	// UserAgent identifies the broker in the API server's logs.
 	UserAgent string
+	// Log, if set, receives a failure to reload a TokenFile that the broker has to decode.
+	Log *slog.Logger
 }
 
 // The client-side rate limit for reviews. It is high because all clients authenticate at once when a broker starts. API
@@ -76,7 +79,7 @@ func (s Server) config() (*rest.Config, error) {
 	} else {
 		cfg = &rest.Config{Host: s.URL, BearerTokenFile: s.TokenFile}
 		cfg.CAFile = s.CAFile
-		if err := decodeFiles(cfg); err != nil {
+		if err := decodeFiles(cfg, s.Log); err != nil {
 			return nil, fmt.Errorf("kubeauth: API server: %w", err)
 		}
 	}

@@ -3,6 +3,7 @@ package kubeauth
 import (
 	"bytes"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 
@@ -14,7 +15,7 @@ import (
 
 // decodeFiles makes cfg work with a CA or token file that has a byte order mark or is in UTF-16. client-go keeps
 // reading all other files itself.
-func decodeFiles(cfg *rest.Config) error {
+func decodeFiles(cfg *rest.Config, log *slog.Logger) error {
 	ca, err := decodeIfNeeded(cfg.CAFile)
 	if err != nil {
 		return err
@@ -32,6 +33,10 @@ func decodeFiles(cfg *rest.Config) error {
 			return string(token), nil
 		}
 		return "", fmt.Errorf("token file %s is empty", path)
+	}, OnChange: func(_ string, err error) {
+		if err != nil && log != nil {
+			log.Error("Kubernetes token not reloaded, using the last valid token", slog.String("file", path), slog.Any("error", err))
+		}
 	}})
 	if err != nil {
 		return err

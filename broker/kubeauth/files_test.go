@@ -2,10 +2,12 @@ package kubeauth
 
 import (
 	"encoding/pem"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"k8s.io/client-go/rest"
@@ -25,11 +27,13 @@ func TestAPIServerFilesSavedOnWindows(t *testing.T) {
 		return path
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	cfg, err := Server{URL: server.URL, CAFile: save("ca", string(ca)), TokenFile: save("token", "first")}.config()
+	var logged strings.Builder
+	log := slog.New(slog.NewTextHandler(&logged, nil))
+	cfg, err := Server{URL: server.URL, CAFile: save("ca", string(ca)), TokenFile: save("token", "first"), Log: log}.config()
 	testkit.Must(t, err)
 	client, err := rest.HTTPClientFor(cfg)
 	testkit.Must(t, err)
-	for _, step := range [][2]string{{"first", "first"}, {"renewed", "renewed"}, {"", "renewed"}} {
+	for _, step := range [][2]string{{"first", "first"}, {"renewed", "renewed"}, {"", "renewed"}, {"", "renewed"}} {
 		save("token", step[0])
 		token := step[1]
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, server.URL, nil)
@@ -40,5 +44,8 @@ func TestAPIServerFilesSavedOnWindows(t *testing.T) {
 		if got := res.Header.Get("Received"); got != "Bearer "+token {
 			t.Errorf("got %q, want the token %q", got, token)
 		}
+	}
+	if n := strings.Count(logged.String(), "token not reloaded"); n != 1 {
+		t.Errorf("the unusable file was logged %d times:\n%s", n, logged.String())
 	}
 }
