@@ -204,7 +204,11 @@ func (c *Conn) pageBytes(piece int) int {
 
 // Start takes ownership of sub and writes its records to w, after any hello that the caller has written. The feeder's
 // goroutine calls end once, after it has closed sub and w.
+// If w has the method OmitNotices(), the feeder treats it as a Framer whose LastFrame returns NoFrame.
 func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(stream.End)) {
+	if _, ok := w.(interface{ OmitNotices() }); ok {
+		w = noticeFree{w}
+	}
 	l := e.pickLane(c, sub.ID())
 	f := &feeder{engine: e, lane: l, conn: c, sub: sub, w: w, end: end}
 	c.pages.subs.Add(1)

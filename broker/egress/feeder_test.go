@@ -66,3 +66,24 @@ func TestAFailedWriteOfAClosedShard(t *testing.T) {
 		})
 	}
 }
+
+type noticeFreeStream struct{ *fakeStream }
+
+func (noticeFreeStream) OmitNotices() {}
+
+func TestOmitNoticesSuppressesTheLastFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newFixture(t, Config{}, stream.Config{Queue: stream.Queue{Entries: 8}})
+		w := newFakeStream(100)
+		_, ended := x.run(t, noticeFreeStream{w})
+		for range 50 {
+			x.publish(t, 200)
+			synctest.Wait()
+		}
+		w.grant(1 << 30)
+		e := <-ended
+		if _, notice, rest := w.offsets(t); e.Reason != stream.EndLagged || notice != nil || rest != 0 || !w.fin {
+			t.Errorf("end %+v, notice %+v, rest %d, fin %v", e, notice, rest, w.fin)
+		}
+	})
+}

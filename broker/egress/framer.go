@@ -16,6 +16,18 @@ type Framer interface {
 	LastFrame(stream.End) wire.Message
 }
 
+// noticeFree adapts a Writer with the method OmitNotices to Framer.
+type noticeFree struct{ Writer }
+
+func (noticeFree) LastFrame(stream.End) wire.Message { return NoFrame }
+
+func (w noticeFree) Preamble() ([]byte, error) {
+	if framer, ok := w.Writer.(Framer); ok {
+		return framer.Preamble()
+	}
+	return nil, nil
+}
+
 // start is the first run of a feeder.
 func (f *feeder) start() {
 	for framer, more := f.w.(Framer); more; {
