@@ -107,7 +107,7 @@ func (h *handler) admit(req *request, p *service.Publish) (stream.Place, error) 
 		}
 		return nil, e
 	}
-	if e := req.CheckCredentials(); e != nil {
+	if e := req.CheckCredentials(); e != nil { // precedes the errors of the lookup
 		return nil, e
 	}
 	st, err := h.svc.Lookup(service.StreamTarget(req.name))

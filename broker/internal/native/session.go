@@ -46,7 +46,7 @@ type session struct {
 func newSession(c *Conn, in requestStream, out responseStream, id uint64) *session {
 	svc := c.Protocol.Service
 	s := &session{Session: c.NewSession(), svc: svc, conn: c, id: id, frames: frameio.NewReader(in, readBuffer)}
-	s.Interrupt = func() { in.CancelRead(0) }
+	s.Interrupt, s.ProtocolChecksCredentials = func() { in.CancelRead(0) }, true
 	if out != nil {
 		s.out = newResponseWriter(out, svc.MaxUnanswered, c.Protocol.AnswerTimeout, &svc.UnsentAcks, s.Interrupt)
 	}

@@ -46,7 +46,7 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 
 // register returns a subscription and its stream, or the error or redirect to respond with.
 func (s *session) register(m *wire.Subscribe, watch *service.Watch) (*service.Subscription, *stream.Stream, wire.Message) {
-	if s.svc.Draining() {
+	if s.svc.Draining() { // precedes authorization errors and redirects
 		return nil, nil, s.errorMessage(service.DrainingError())
 	}
 	src, e := s.OpenSource(m.Object())

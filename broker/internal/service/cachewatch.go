@@ -69,8 +69,8 @@ func (s *Session) NewWatch(m *wire.CacheWatch, size uint32, encode func(*wire.Ca
 }
 
 // registerChangeLog is register for a cache. w is nil if the client subscribed to the log itself.
-func (src *Source) registerChangeLog(at *Location, o stream.SubscribeOptions, w *Watch) (sub *Subscription, err error) {
-	f := wire.CacheFilter{Prefix: src.target.Key, Exact: !src.target.Prefix}
+func (a *readAccess) registerChangeLog(at *Location, o stream.SubscribeOptions, w *Watch) (sub *Subscription, err error) {
+	f := wire.CacheFilter{Prefix: a.target.Key, Exact: !a.target.Prefix}
 	if err := cache.Validate(f.Prefix, nil); err != nil {
 		return nil, err
 	}
@@ -79,21 +79,21 @@ func (src *Source) registerChangeLog(at *Location, o stream.SubscribeOptions, w 
 		o.Shape = cache.RecordShape{Filter: f}
 	}
 	if w == nil {
-		sub, err = src.register(at, o)
+		sub, err = a.register(at, o)
 	} else {
-		sub, err = w.register(src, at, o)
+		sub, err = w.register(a, at, o)
 	}
 	if err == nil {
-		src.conn.svc.caches.Pin(at.Shard, sub.StartOffset())
+		a.conn.svc.caches.Pin(at.Shard, sub.StartOffset())
 	}
 	return sub, err
 }
 
-func (w *Watch) register(src *Source, at *Location, o stream.SubscribeOptions) (*Subscription, error) {
+func (w *Watch) register(a *readAccess, at *Location, o stream.SubscribeOptions) (*Subscription, error) {
 	o.Shape, o.Deleted, o.Skips = cache.EventShape{Filter: w.scan.Filter}, false, false
 	w.Started.SubscriptionID = o.ID
 	if !w.retained {
-		sub, err := src.register(at, o)
+		sub, err := a.register(at, o)
 		if err == nil {
 			w.Started.ResumeOffset = sub.LiveOffset()
 		}
@@ -103,7 +103,7 @@ func (w *Watch) register(src *Source, at *Location, o stream.SubscribeOptions) (
 		}
 		w.Started.Resnapshot = true
 	}
-	page, err := w.readPage(src.conn.ctx)
+	page, err := w.readPage(a.conn.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (w *Watch) register(src *Source, at *Location, o stream.SubscribeOptions) (
 		w.Started.RetainedCount = new(page.Total)
 	}
 	w.Started.ResumeOffset, o.Start = page.Offset, wire.StartAt(page.Offset)
-	return src.register(at, o)
+	return a.register(at, o)
 }
 
 // readPage reads and encodes the snapshot's next page. A relay or proxy reads it from the leader.

@@ -65,6 +65,9 @@ func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 // pending, which may be nil, lists the batches that the call may join. Session.Wait.Deferred may empty it.
 func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	s, h := c.session, c.handler
+	if e := s.requireCredentials(); e != nil {
+		return nil, e
+	}
 	if c.svc.Draining() {
 		return nil, DrainingError()
 	}

@@ -40,8 +40,16 @@ func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	return nil
 }
 
-// CheckCredentials must precede each request. It returns an error if the session's token is no longer valid and has no
-// successor. Between two rounds of Service.CheckCredentials it costs one atomic load.
+// requireCredentials is the credential check with which each operation begins.
+func (s *Session) requireCredentials() *stream.Error {
+	if s.ProtocolChecksCredentials {
+		return nil
+	}
+	return s.CheckCredentials()
+}
+
+// CheckCredentials returns an error if the session's token is no longer valid and has no successor. Operations call it
+// themselves. Between two rounds of Service.CheckCredentials it costs one atomic load.
 func (s *Session) CheckCredentials() *stream.Error {
 	if s.credentialRound == s.svc.credentialRound.Load() {
 		return nil
@@ -50,18 +58,18 @@ func (s *Session) CheckCredentials() *stream.Error {
 }
 
 func (s *Session) recheckCredentials() *stream.Error {
-	s.credentialRound = s.svc.credentialRound.Load()
-	reason := s.principal.Ended()
-	if reason == "" {
-		return nil
-	}
-	if next := s.conn.successor(s.principal); next != nil {
+	round := s.svc.credentialRound.Load()
+	if reason := s.principal.Ended(); reason != "" {
+		next := s.conn.successor(s.principal)
+		if next == nil { // the session's round stays behind, so that the next request fails too
+			s.conn.reportEnded(s.principal, reason)
+			return credentialsEnded(reason)
+		}
 		s.principal, s.routes = next, routeCache{} // the new token may grant less
 		s.releaseGrants()
-		return nil
 	}
-	s.conn.reportEnded(s.principal, reason)
-	return credentialsEnded(reason)
+	s.credentialRound = round
+	return nil
 }
 
 func credentialsEnded(reason auth.Reason) *stream.Error {

@@ -66,6 +66,9 @@ func ignoreNotFound(err error) *stream.Error {
 // AuthorizeDescribe returns an error unless the session may learn whether a stream or change log exists. A principal
 // may describe everything in its home tenant, and elsewhere only streams that it may read or write.
 func (s *Session) AuthorizeDescribe(name stream.Name) *stream.Error {
+	if e := s.requireCredentials(); e != nil {
+		return e
+	}
 	if name.Tenant != s.principal.Tenant {
 		return forbiddenTenant()
 	}

@@ -8,6 +8,8 @@
 // # Invariants
 //
 //   - Every operation is authorized here, within the principal's own tenant, before its stream is looked up.
+//   - A session or source stops working when its token expires or its key is removed, unless the connection has a newer
+//     token for the same subject or Config.KeepExpiredSessions is set.
 //   - A tenant's limits cover all protocols together.
 //   - An external authorizer is called on subscribe, on a session's first publish to a stream, and in the background
 //     when a cached grant expires. Active clients continue while the authorizer is unavailable.

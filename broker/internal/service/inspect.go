@@ -20,6 +20,9 @@ const (
 // authorizeInspection returns the tenant that the session may inspect, or nil for all tenants. A token reaches only
 // its own tenant, because tenants sign their own tokens.
 func (s *Session) authorizeInspection(tenant *string) (*string, *stream.Error) {
+	if e := s.requireCredentials(); e != nil {
+		return nil, e
+	}
 	ctx, cancel := context.WithTimeout(s.conn.ctx, authorizerTimeout)
 	defer cancel()
 	switch d, err := s.principal.DecideNodeView(ctx); {

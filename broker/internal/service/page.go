@@ -21,11 +21,11 @@ type Page struct {
 	Next, End uint64
 }
 
-// Read passes a page of at most limit records to respond. The page is valid until respond returns. Like Subscribe, it
-// never redirects, and may return a *stream.CursorError.
+// Read passes a page of at most limit records to respond. The page is valid until respond returns. Like Subscribe, Read
+// checks the authorization again, never redirects, and may return a *stream.CursorError.
 func (src *Source) Read(index uint32, from wire.Start, limit int, respond func(*Page)) error {
-	svc := src.conn.svc
-	wait := WaitBudget{limit: svc.PublishIngressWait, canceled: src.conn.ctx.Done()}
+	svc := src.opened.conn.svc
+	wait := WaitBudget{limit: svc.PublishIngressWait, canceled: src.opened.conn.ctx.Done()}
 	defer wait.stop()
 	busy := svc.Overloaded("page_reads", "too many pages are being read")
 	if !svc.pages.acquire(pageBytes, &wait) {
@@ -58,7 +58,7 @@ func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, er
 	if page.Next >= page.End {
 		return page, nil
 	}
-	ctx, cancel := context.WithTimeout(src.conn.ctx, src.conn.svc.PrepareWait)
+	ctx, cancel := context.WithTimeout(src.opened.conn.ctx, src.opened.conn.svc.PrepareWait)
 	defer cancel()
 	// A new mirror is still receiving the newest records.
 	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {

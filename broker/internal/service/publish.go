@@ -53,6 +53,9 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if p.cost == 0 {
 		p.cost = frameCost(uint32(p.Records.Size() + len(p.Key)))
 	}
+	if e := s.requireCredentials(); e != nil {
+		return nil, e
+	}
 	if s.svc.Draining() {
 		return nil, DrainingError()
 	}

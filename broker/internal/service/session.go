@@ -19,6 +19,9 @@ var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream
 type Session struct {
 	// Offer lists the optional fields that the client understands. It must not change after the first request.
 	Offer wire.Offer
+	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request, to end the session
+	// on an error. Operations then skip their own check, which could fail just after the protocol's check has passed.
+	ProtocolChecksCredentials bool
 	// Wait limits how long the current request waits for capacity.
 	Wait WaitBudget
 	// Interrupt makes the read function of Receive fail. It may be called from any goroutine.

@@ -3,6 +3,8 @@ package service
 import (
 	"context"
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/egress"
@@ -12,47 +14,106 @@ import (
 
 // Source is a stream or a cache's change log that a principal is authorized to read. It outlives its session.
 type Source struct {
+	opened  readAccess
+	renewed atomic.Pointer[readAccess] // replaces opened after its token or decision has expired
+}
+
+// readAccess is a principal's authorization to read a target.
+type readAccess struct {
 	conn      *Conn
 	tenant    *tenant
 	principal *auth.Principal
 	target    wire.Target
 	decision  auth.Decision
+	round     uint64 // the credential round in which the principal was checked
 }
 
 // OpenSource authorizes subscriptions to a target and page reads from it.
 func (s *Session) OpenSource(target wire.Target) (Source, *stream.Error) {
+	if e := s.requireCredentials(); e != nil {
+		return Source{}, e
+	}
 	d, e := s.Authorize(readAction(&target), target)
 	if e != nil {
 		return Source{}, e
 	}
-	return Source{s.conn, s.tenant, s.principal, target, d}, nil
+	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound}}, nil
+}
+
+// access returns the most recent authorization.
+func (src *Source) access() *readAccess {
+	if a := src.renewed.Load(); a != nil {
+		return a
+	}
+	return &src.opened
+}
+
+// reauthorize returns an error if the source's token or permission has ended. It renews both by the rules of a started
+// subscription, so the source stays readable while an external authorizer is unavailable.
+func (src *Source) reauthorize() *stream.Error {
+	a := src.access()
+	c, principal := a.conn, a.principal
+	if a.round != c.svc.credentialRound.Load() {
+		if reason := principal.Ended(); reason != "" {
+			if principal = c.successor(principal); principal == nil {
+				c.reportEnded(a.principal, reason)
+				return credentialsEnded(reason)
+			}
+		}
+	}
+	if principal == a.principal && (a.decision.Until.IsZero() || time.Now().Before(a.decision.Until)) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, authorizerTimeout)
+	defer cancel()
+	next := *a
+	d, err := decideTarget(ctx, principal, readAction(&next.target), &next.target)
+	if err != nil {
+		d = auth.Decision{Allowed: true, Until: time.Now().Add(grantRefreshInterval)}
+	} else if !d.Allowed {
+		return a.notGrantedError()
+	}
+	next.principal, next.decision = principal, d
+	src.renewed.Store(&next)
+	return nil
 }
 
 // Stream returns the current state of the source's stream.
-func (src *Source) Stream() (*stream.Stream, error) { return src.conn.svc.Lookup(src.target) }
+func (src *Source) Stream() (*stream.Stream, error) {
+	return src.opened.conn.svc.Lookup(src.opened.target)
+}
 
 // RevokedError returns the cause of a subscription's stream.EndForbidden.
 func (src *Source) RevokedError() error {
-	if reason := src.principal.Ended(); reason != "" {
+	a := src.access()
+	if reason := a.principal.Ended(); reason != "" {
 		return credentialsEnded(reason)
 	}
-	return Errorf(wire.CodeForbidden, "%s on %s is no longer granted", readAction(&src.target), describeTarget(&src.target))
+	return a.notGrantedError()
+}
+
+func (a *readAccess) notGrantedError() *stream.Error {
+	return Errorf(wire.CodeForbidden, "%s on %s is no longer granted", readAction(&a.target), describeTarget(&a.target))
 }
 
 // Subscription is a cursor that counts against the limits of its connection and tenant. The caller must call either
 // Start or Cancel.
 type Subscription struct {
 	*stream.Subscription
-	Source // a copy; once started, its principal belongs to Service.CheckCredentials
+	readAccess // after Start, only Service.CheckCredentials may use the principal
 
 	egress *egress.Conn
 }
 
 // Subscribe is Register for clients that are never redirected. It uses a mirror if another broker leads the shard.
+// It first checks that the token and the permission are still valid.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
-	svc := src.conn.svc
-	if svc.Draining() {
+	svc := src.opened.conn.svc
+	if svc.Draining() { // precedes the errors of the lookup
 		return nil, DrainingError()
+	}
+	if e := src.reauthorize(); e != nil {
+		return nil, e
 	}
 	st, err := src.Stream()
 	if err != nil {
@@ -62,7 +123,7 @@ func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) 
 		svc.RefreshShards(st.Name)
 		return nil, notServedError(&stream.Elsewhere{Reason: wire.ReasonShardsMismatch})
 	}
-	at, err := src.conn.Resolve(st, index, func(string) bool { return true })
+	at, err := src.opened.conn.Resolve(st, index, func(string) bool { return true })
 	if err != nil {
 		return nil, err
 	}
@@ -76,24 +137,32 @@ func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) 
 	return sub, err
 }
 
-// Register subscribes to a local shard or mirror, and fills in the ID and the client's identity in o. w is nil unless
-// the request was a cache watch. The error may also be a *stream.CursorError or stream.ErrNotLeader.
+// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It fills in the ID
+// and the client's identity in o. w is nil unless the request was a cache watch. The error may also be a
+// *stream.CursorError or stream.ErrNotLeader.
 func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
-	o.ID, o.Conn = src.conn.svc.subscriptionIDs.Add(1), src.conn.Remote
-	o.Principal = principalLabel(src.principal.Tenant, src.principal.Subject)
-	if src.target.Cache {
-		return src.registerChangeLog(at, o, w)
+	a := src.access()
+	if a.conn.svc.Draining() {
+		return nil, DrainingError()
 	}
-	return src.register(at, o)
+	if t := logTarget(at.Stream.Name); authStream(&t) != authStream(&a.target) || t.Cache != a.target.Cache {
+		return nil, Errorf(wire.CodeForbidden, "the shard does not belong to %s", describeTarget(&a.target))
+	}
+	o.ID, o.Conn = a.conn.svc.subscriptionIDs.Add(1), a.conn.Remote
+	o.Principal = principalLabel(a.principal.Tenant, a.principal.Subject)
+	if a.target.Cache {
+		return a.registerChangeLog(at, o, w)
+	}
+	return a.register(at, o)
 }
 
-func (src *Source) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
-	c := src.conn
-	sub := &Subscription{Source: *src, egress: c.addSubscription()}
+func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscription, error) {
+	c := a.conn
+	sub := &Subscription{readAccess: *a, egress: c.addSubscription()}
 	if sub.egress == nil {
 		return nil, Errorf(wire.CodeLimitExceeded, "the connection has reached its limit of %d subscriptions", c.svc.MaxSubscriptions)
 	}
-	if e := src.tenant.addSubscription(c.svc); e != nil {
+	if e := a.tenant.addSubscription(c.svc); e != nil {
 		c.removeSubscription()
 		return nil, e
 	}
