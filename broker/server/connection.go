@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -130,6 +131,9 @@ func (c *connection) Shutdown(ctx context.Context) {
 	c.Flush(ctx)
 	c.close(closeShutdown, "broker shutting down")
 }
+
+// IsCancellation implements service.Transport. Only a client that cancels a stream causes a stream error.
+func (*connection) IsCancellation(err error) bool { return errors.As(err, new(*quic.StreamError)) }
 
 func (c *connection) close(code quic.ApplicationErrorCode, text string) {
 	if err := c.CloseWithError(code, text); err != nil {

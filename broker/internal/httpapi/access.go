@@ -51,7 +51,7 @@ func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Re
 		return nil, err
 	}
 	req.Session = req.conn.NewSession()
-	req.Offer.FeaturesHi = wire.FeatureHiRecordMetadata // a key is stored, not only used for routing
+	req.StoreKeys = true
 	e := req.authorize(principal, token, action)
 	if e == nil && subscribeOnly {
 		e = req.requireSubscribeOnly()
@@ -136,3 +136,6 @@ func (t *requestTransport) Shutdown(ctx context.Context) {
 	}
 	t.abort()
 }
+
+// IsCancellation returns false, because an HTTP client can end a subscription only with its whole request.
+func (*requestTransport) IsCancellation(error) bool { return false }

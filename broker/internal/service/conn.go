@@ -14,6 +14,8 @@ import (
 type Transport interface {
 	// Shutdown sends the buffered bytes until ctx ends, and then disconnects the client.
 	Shutdown(ctx context.Context)
+	// IsCancellation reports whether a write failed because the client cancelled the subscription, not the connection.
+	IsCancellation(err error) bool
 }
 
 // Conn is the scope of the per-connection limits and of token renewal: a transport connection, or one HTTP request.

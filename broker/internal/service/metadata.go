@@ -23,10 +23,10 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 // prepareMetadata validates the keys and headers of a publish, and adds its routing key and its
 // publisher. Publishes with only keys were valid before keys were stored, so they lose their keys
 // where a publish with headers is rejected.
-func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, subject string) *stream.Error {
+func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
 	// Other clients send a key only for routing, which must not make an upgrade irreversible.
-	requested := len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
+	requested := storeKeys || len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
 	if len(r.Meta) == 0 && p.Keyed && (p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
 		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
 	}

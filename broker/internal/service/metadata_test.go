@@ -27,7 +27,7 @@ func TestRoutingKeyIsStoredOnlyIfItIsEveryRecordsKey(t *testing.T) {
 		"idempotent batch of a relay":           {current, 2, true, false},
 	} {
 		p := &stream.Publish{Keyed: true, Key: []byte("k"), HasProducer: tt.idempotent, Records: wire.RecordsOf(make([][]byte, tt.records)...)}
-		if err := new(Service).prepareMetadata(p, tt.offer, ""); err != nil {
+		if err := new(Service).prepareMetadata(p, tt.offer, false, ""); err != nil {
 			t.Fatal(err)
 		}
 		attributes := p.Records.Meta.Reader(0)
@@ -46,7 +46,7 @@ func TestRoutingKeysOfOlderClientsDoNotFinalizeAnUpgrade(t *testing.T) {
 	}{
 		"older client":   {wire.Offer{Features: rust}, false},
 		"current client": {wire.Offer{Features: rust, FeaturesHi: wire.FeatureHiRecordMetadata}, true},
-		"HTTP":           {wire.Offer{FeaturesHi: wire.FeatureHiRecordMetadata}, true},
+		"HTTP":           {wire.Offer{}, true},
 	} {
 		s, gate := new(Service), capability.NewGate(capability.Latest)
 		s.Capabilities = gate
@@ -55,7 +55,7 @@ func TestRoutingKeysOfOlderClientsDoNotFinalizeAnUpgrade(t *testing.T) {
 			return nil
 		})
 		p := &stream.Publish{Keyed: true, Key: []byte("k"), Records: wire.RecordsOf([]byte("a"))}
-		err := s.prepareMetadata(p, tt.offer, "")
+		err := s.prepareMetadata(p, tt.offer, name == "HTTP", "")
 		if stored, finalized := len(p.Records.Meta) > 0, gate.Enabled(capability.RecordMetadata); err != nil || stored != tt.stored || finalized != tt.stored {
 			t.Errorf("%s: key stored %t, finalized %t, error %v", name, stored, finalized, err)
 		}

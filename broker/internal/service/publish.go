@@ -66,7 +66,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 	if e != nil {
 		return nil, e
 	}
-	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.principal.Subject); e != nil {
+	if e := s.svc.prepareMetadata(&p.Publish, s.Offer, s.StoreKeys, s.principal.Subject); e != nil {
 		return nil, e
 	}
 	if p.PinnedShards = p.Pin.Shards; p.Pin.Shards != 0 && p.Keyed && p.Shard == nil && !p.Pin.Fits(r.stream) {

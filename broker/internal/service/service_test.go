@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/auth"
 	"felix.dev/felix/broker/metrics"
@@ -98,11 +97,15 @@ func TestGrantsAreRefreshedWhenTheyExpire(t *testing.T) {
 	})
 }
 
+type cancellingTransport struct{ Transport }
+
+func (cancellingTransport) IsCancellation(err error) bool { return errors.Is(err, context.Canceled) }
+
 func TestClosedConnectionIsNotCountedAsACancellation(t *testing.T) {
-	c := &Conn{ctx: t.Context()} // a connection's streams end before its context does
+	c := &Conn{ctx: t.Context(), Transport: cancellingTransport{}} // a connection's streams end before its context does
 	for want, err := range map[metrics.EndReason]error{
-		metrics.EndClient:     fmt.Errorf("write: %w", &quic.StreamError{Remote: true}),
-		metrics.EndConnection: fmt.Errorf("write: %w", &quic.ApplicationError{Remote: true}),
+		metrics.EndClient:     fmt.Errorf("write: %w", context.Canceled),
+		metrics.EndConnection: fmt.Errorf("write: %w", net.ErrClosed),
 	} {
 		if got := c.endLabel(stream.End{Reason: stream.EndCancelled, Err: err}); got != want {
 			t.Errorf("%v: %s, want %s", err, got, want)

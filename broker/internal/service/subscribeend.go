@@ -3,11 +3,8 @@ package service
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"time"
-
-	"github.com/quic-go/quic-go"
 
 	"felix.dev/felix/broker/metrics"
 	"felix.dev/felix/broker/stream"
@@ -25,9 +22,8 @@ func (c *Conn) endLabel(end stream.End) metrics.EndReason {
 	if end.Reason != stream.EndCancelled {
 		return cmp.Or(endLabels[end.Reason], metrics.EndReason(end.Reason.String()))
 	}
-	// A connection's streams end just before its context does. Only a client that cancels the stream itself causes a
-	// stream error.
-	if c.ctx.Err() != nil || end.Err != nil && !errors.As(end.Err, new(*quic.StreamError)) {
+	// A connection's streams end just before its context does, so the context alone cannot distinguish the two cases.
+	if c.ctx.Err() != nil || end.Err != nil && !c.Transport.IsCancellation(end.Err) {
 		return metrics.EndConnection
 	}
 	return metrics.EndClient
