@@ -230,7 +230,7 @@ func tokens(t *testing.T, w *metricsTracker) {
 		t.Errorf("%v connections", now["felix_connections"])
 	}
 	// The reason is logged, but rate-limited.
-	if l := n.log.with("INFO token refused", "remote=127.0.0.1:", "reason="); len(l) == 0 || len(l) > 11 {
+	if l := n.log.with("INFO token rejected", "remote=127.0.0.1:", "reason="); len(l) == 0 || len(l) > 11 {
 		t.Errorf("the log says %q", l)
 	}
 

@@ -150,7 +150,7 @@ func (f *Forwarder) Stats() Stats {
 
 // logFailure logs a failed connection or connection attempt.
 func (f *Forwarder) logFailure(node string, err error, lost int) {
-	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unanswered", lost), slog.Any("error", err))
+	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unacknowledged", lost), slog.Any("error", err))
 }
 
 func (f *Forwarder) allLinks() []*link {

@@ -60,7 +60,7 @@ func (s *session) run() {
 	err := s.readFrames()
 	s.pin.stopWatching()
 	if end, ok := errors.AsType[*fatalError](err); ok {
-		s.svc.Log.Debug("stream refused", slog.String("remote", s.conn.Remote), slog.Uint64("stream", s.id), slog.Any("error", err))
+		s.svc.Log.Debug("stream ended with an error", slog.String("remote", s.conn.Remote), slog.Uint64("stream", s.id), slog.Any("error", err))
 		if s.Principal() == nil {
 			s.countRejection(end.cause.Code)
 		}

@@ -136,7 +136,7 @@ func (s *Service) Drain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, AckDrainTimeout)
 	defer cancel()
 	if !poll(ctx, func() bool { return s.UnsentAcks.Load() == 0 && s.Requests.InFlight.Idle() }) {
-		s.Log.Warn("clients did not read all publish acknowledgements", slog.Int64("answers", s.UnsentAcks.Load()))
+		s.Log.Warn("clients did not read all publish acknowledgements", slog.Int64("unsentAcks", s.UnsentAcks.Load()))
 	}
 	return nil
 }

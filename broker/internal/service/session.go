@@ -97,7 +97,7 @@ func (s *Session) tokenError(err error) *stream.Error {
 		return e
 	}
 	results.With(metrics.AuthResult(rejected.Reason)).Inc()
-	log.Info("token refused", slog.String("remote", s.conn.Remote), slog.String("reason", string(rejected.Reason)),
+	log.Info("token rejected", slog.String("remote", s.conn.Remote), slog.String("reason", string(rejected.Reason)),
 		slog.String("detail", Truncate(rejected.Error(), MaxErrorText)))
 	return &stream.Error{Code: wire.CodeUnauthenticated, Retry: wire.RetryFatal, Message: "auth failed", Err: err}
 }
