@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// Env has the command's standard streams. Sources.Getenv is required.
+// Env contains the command's standard streams and environment. Sources.Getenv is required.
 type Env = cli.Env
 
 // Run runs a command line that starts with pub, sub, cache or group, and may close c. It returns the exit status and the

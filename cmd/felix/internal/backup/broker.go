@@ -17,7 +17,7 @@ import (
 
 const (
 	requestTimeout = time.Minute
-	// retryFor outlasts an election or the restart of a broker.
+	// retryTimeout is long enough to outlast an election or a broker restart.
 	retryFor = 2 * time.Minute
 	// reportAfter is how long a request is retried before the user is notified.
 	reportAfter = 2 * time.Second
@@ -33,7 +33,8 @@ type Broker interface {
 
 var errNotReady = errors.New("the broker is not ready")
 
-// listStreams waits for a broker that is ready. Its first request is not retried, so a wrong address fails immediately.
+// listStreams waits until the broker is ready and returns its streams. The first request is not retried, so that a
+// wrong address fails immediately.
 func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 	reached := false
 	return retry(ctx, func(ctx context.Context) ([]admin.Stream, error) {
@@ -45,7 +46,7 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 		if reached = true; err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) { // a relay lists some streams, as if they had no logs
+		if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) { // a relay's list is incomplete and shows no logs
 			return nil, errors.New("the admin address belongs to a relay; use that of a broker")
 		}
 		for _, check := range readiness.Checks {
@@ -59,7 +60,8 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 
 type noticesKey struct{}
 
-// WithNotices returns a context whose operations pass warnings and the causes of delays to notify, from several goroutines.
+// WithNotices returns a context under which operations report warnings and the causes of delays to notify. notify may
+// be called concurrently.
 func WithNotices(ctx context.Context, notify func(text string)) context.Context {
 	return context.WithValue(ctx, noticesKey{}, notify)
 }

@@ -52,9 +52,9 @@ func (r *Repository) listChunks(ctx context.Context) (chunkIndex, error) {
 	return in, err
 }
 
-// find returns the position of an object, or -1, and whether the object has the expected size.
+// find returns the index of an object in chunks, or -1 if it is absent, and whether it has the expected size.
 func (in chunkIndex) find(o object) (i int, intact bool) {
-	sum, _ := parseDigest(o.SHA256) // validated with the manifest
+	sum, _ := parseDigest(o.SHA256) // already validated when the manifest was read
 	i, ok := slices.BinarySearchFunc(in.chunks, sum, func(c storedChunk, sum [sha256.Size]byte) int { return bytes.Compare(c.sum[:], sum[:]) })
 	if !ok {
 		return -1, false
@@ -62,7 +62,8 @@ func (in chunkIndex) find(o object) (i int, intact bool) {
 	return i, int64(in.chunks[i].size) == o.Bytes
 }
 
-// reusable reports whether a new backup can rely on a stored object. The readable copy of an archived one is temporary.
+// isReusable reports whether a new backup can reference a stored object. Archived objects do not qualify, because they
+// are at best temporarily readable.
 func (in chunkIndex) reusable(o object) bool {
 	i, intact := in.find(o)
 	return intact && !in.chunks[i].archived
@@ -88,7 +89,7 @@ func (in chunkIndex) checkObject(ctx context.Context, o object) error {
 	return r.Close()
 }
 
-// check calls checkObject for the objects of a stream, until one fails.
+// checkStream calls checkObject for each object of a stream and returns the first error.
 func (in chunkIndex) check(ctx context.Context, s *streamBackup) error {
 	for c := range s.chunks() {
 		if err := in.checkObject(ctx, c.object); err != nil {

@@ -30,13 +30,13 @@ type Created struct {
 	UploadedBytes int64 `json:"uploaded_bytes"`
 }
 
-// creation is a backup in progress.
+// backupRun is the state of a backup in progress.
 type creation struct {
 	*Repository
 
 	broker   Broker
-	stored   chunkIndex               // at the start; empty for a full backup
-	previous map[string][]shardBackup // by incarnation
+	stored   chunkIndex               // chunks that existed at the start; empty for a full backup
+	previous map[string][]shardBackup // shards of the previous backup, by incarnation
 	uploaded atomic.Int64
 }
 
@@ -121,7 +121,7 @@ func isLost(shard admin.Shard) bool {
 	return strings.Contains(shard.Error, "were lost with its broker's volume")
 }
 
-// copyStreams fills in the manifest's shards and removes the streams that were deleted meanwhile.
+// copyStreams copies every shard and records it in m. It removes from m the streams that are deleted during the copy.
 func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(workers)
@@ -159,7 +159,7 @@ func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 }
 
 func (c *creation) commit(ctx context.Context, m *manifest, l *lease) error {
-	c.stored, c.previous = chunkIndex{}, nil // their memory is needed now
+	c.stored, c.previous = chunkIndex{}, nil // free memory for encoding the manifest
 	data, err := m.encode()
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)

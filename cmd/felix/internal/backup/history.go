@@ -9,11 +9,11 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// loadHistory reads the earlier backups of this deployment, back to the newest one that has notes.
-// It sets c.previous, and returns the incarnations in those backups that have been deleted since.
+// loadHistory reads the earlier backups of this deployment, back to the newest one that has notes. It sets c.previous,
+// and returns the incarnations in those backups that have since been deleted.
 //
-// A backup belongs to this deployment if it shares an incarnation with streams or with a later such
-// backup. Unusable backups are ignored, so that they do not prevent the next one.
+// A backup belongs to this deployment if it shares an incarnation with streams or with a newer backup of this
+// deployment. Unusable backups are ignored, so that they cannot block a new backup.
 func (c *creation) loadHistory(ctx context.Context, streams []admin.Stream, full bool) (deleted []string, _ error) {
 	ids, err := c.ids(ctx)
 	if err != nil || len(streams) == 0 {

@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/cmd/felix/internal/objstore"
 )
 
-// A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune.
-// Each side writes its lease and then looks for the other's. At least one of them sees the other.
+// A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune. Each operation writes
+// its own lease and then lists the other kind, so at least one of them detects an overlap.
 const (
 	leaseFolder  = "leases"
 	createLease  = ".felix-create"
@@ -32,15 +32,15 @@ type lease struct {
 	*Repository
 
 	prefix, kind string
-	contended    bool         // a lease of the rival kind was active at the start
+	contended    bool         // a lease of the conflicting kind was active at the start
 	renewed      atomic.Int64 // Unix seconds, because the monotonic clock stops while a host sleeps
 	failure      atomic.Pointer[error]
 
-	// The previous object is retained, or a listing that overlaps a renewal could miss both.
+	// These are object keys. The previous object is kept, because a listing that overlaps a renewal could miss both.
 	previous, current, attempted string
 }
 
-// check returns an error unless the lease will outlast one more operation on the store.
+// checkValid returns an error unless the lease will outlast one more operation on the store.
 func (l *lease) check() error {
 	if l.Now().Sub(time.Unix(l.renewed.Load(), 0)) < leaseExpiry/2 {
 		return nil
@@ -58,7 +58,7 @@ func (l *lease) renew(ctx context.Context) error {
 		l.failure.Store(&err)
 		return err
 	}
-	if err := l.check(); err != nil { // a rival may have run meanwhile
+	if err := l.check(); err != nil { // if the lease lapsed during the write, a conflicting operation may have run
 		return err
 	}
 	l.failure.Store(nil)
@@ -68,7 +68,7 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
-// keep renews the lease until stop is closed, or until the lease expires, which it returns.
+// keepAlive renews the lease until stop is closed. It returns an error if the lease expires.
 func (l *lease) keep(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		select {
@@ -87,12 +87,13 @@ func (l *lease) remove(ctx context.Context, keys ...string) {
 	defer stop()
 	for _, key := range keys {
 		if key != "" {
-			_ = l.Store.Delete(ctx, key) // otherwise it expires
+			_ = l.Store.Delete(ctx, key) // if this fails, the lease expires on its own
 		}
 	}
 }
 
-// withLease runs do under a lease of one kind. It cancels do if the lease expires.
+// withLease runs do while holding a lease of the given kind, and cancels do if the lease expires. It sets
+// lease.contended if a lease of conflictingKind is active.
 func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(context.Context, *lease) error) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -106,7 +107,7 @@ func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(
 	defer abort()
 	defer func() {
 		cancel(nil)
-		// A renewal in flight gets time to finish, or the store could apply it after the removal.
+		// Let a renewal in flight finish. Otherwise the store could apply it after the removal.
 		defer time.AfterFunc(leaseRelease, abort).Stop()
 		renewer.Wait()
 		l.remove(ctx, l.previous, l.current, l.attempted)
@@ -121,7 +122,8 @@ func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(
 	return err
 }
 
-// hasRival compares leases with the caller's own, so that only the store's clock matters.
+// hasConflict reports whether a lease of conflictingKind is active, and deletes expired ones. It measures their age
+// against l's own object, so that only the store's clock matters.
 func (l *lease) hasRival(ctx context.Context, rival string) (bool, error) {
 	var leases []objstore.Info
 	if err := l.Store.List(ctx, leaseFolder, func(o objstore.Info) { leases = append(leases, o) }); err != nil {

@@ -45,10 +45,10 @@ type manifest struct {
 	notes *notes // nil if an earlier release wrote the manifest
 }
 
-// notes are optional facts about a backup. They are outside the body, in which earlier releases reject unknown fields.
+// notes contains optional metadata. It is stored outside the body, because older releases reject unknown body fields.
 type notes struct {
 	Streams map[string]streamNotes `json:"streams"` // by incarnation
-	// Deleted has the incarnations in preceding backups whose deletion the broker confirmed.
+	// Deleted lists the incarnations in earlier backups that the broker confirmed as deleted.
 	Deleted []string `json:"deleted,omitempty"`
 }
 
@@ -67,14 +67,14 @@ type streamBackup struct {
 type shardBackup struct {
 	First  uint64  `json:"first_offset"` // may lie inside the first chunk
 	Next   uint64  `json:"next_offset"`
-	Tail   string  `json:"tail,omitempty"` // see tailDigest
+	Tail   string  `json:"tail,omitempty"` // tailDigest of the last record
 	Chunks []chunk `json:"chunks,omitempty"`
-	// State is shard state that cannot be derived from the records, by kind. See stateKind.
-	// Objects of an unknown kind are verified and retained but not restored.
+	// State contains the shard state that cannot be derived from the records, keyed by stateKind. Objects of an unknown
+	// kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
 
-	earlier shardTable // of an earlier backup, if a restore has prepended that backup's chunks
-	// groupsFrom is that backup's copy of the shard, if its consumer groups replace the ones in State.
+	earlier shardTable // the earlier backup's table, if a restore prepended that backup's chunks
+	// groupsFrom is the earlier backup's copy of the shard, if its consumer groups replace those in State.
 	groupsFrom *shardBackup
 }
 
@@ -126,7 +126,7 @@ func (m *manifest) encode() ([]byte, error) {
 		return nil, err
 	}
 	data := file.Bytes()
-	end := len(data) - 1 // the encoder's newline
+	end := len(data) - 1 // exclude the encoder's trailing newline
 	copy(data[bytes.Index(data, []byte(placeholder)):], digest(data[start:end]))
 	if data[end] = '}'; len(data) > maxManifestBytes {
 		return nil, fmt.Errorf("the manifest exceeds %d bytes; back up the streams to several targets", maxManifestBytes)
@@ -156,7 +156,7 @@ func (s *streamBackup) chunks() iter.Seq[chunk] {
 // Summary describes a backup.
 type Summary struct {
 	ID string `json:"id"`
-	// Created is the start of the backup, which has every record acknowledged by then.
+	// Created is the time at which the backup started. The backup contains every record acknowledged by then.
 	Created time.Time `json:"created,omitzero"`
 	Streams int       `json:"streams"`
 	Records uint64    `json:"records"`

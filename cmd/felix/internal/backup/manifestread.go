@@ -17,13 +17,13 @@ import (
 // visitor receives the parts of a manifest as they are read, so that the manifest need not fit in
 // memory. The parts are not verified until the read has succeeded. The zero value retains everything.
 type visitor struct {
-	// chunk, if set, receives the chunks and state objects of a stream instead of its shards.
+	// chunk, if set, receives each chunk and state object, which are then not stored in the shard.
 	chunk func(chunk)
-	// stream, if set, receives each stream after its chunks, instead of the manifest.
+	// stream, if set, receives each stream after its chunks. The stream is then not stored in the manifest.
 	stream func(*streamBackup)
 }
 
-// decodeManifest reads and verifies a manifest. An error of r is returned unchanged.
+// decodeManifest reads and verifies a manifest. A read error from r is returned unchanged.
 func decodeManifest(r io.Reader, v visitor) (*manifest, error) {
 	source := &errorRecorder{Reader: r}
 	m, err := decodeEnvelope(source, v)
@@ -98,7 +98,7 @@ func readHeader(r io.Reader) (h header, _ io.Reader, _ error) {
 	return h, d.Buffered(), err
 }
 
-// errorRecorder separates the failures of the store from those of the decoder.
+// errorRecorder remembers a read error, so that store failures can be distinguished from decoding failures.
 type errorRecorder struct {
 	io.Reader
 	err error
@@ -149,7 +149,7 @@ type bodyDecoder struct {
 	visitor visitor
 }
 
-// each calls element for each element of an array or object. It accepts null.
+// decodeElements calls element for each element of an array or object. It treats null as empty.
 func (d bodyDecoder) each(open json.Delim, element func() error) error {
 	switch t, err := d.Token(); {
 	case err != nil || t == nil:
@@ -166,7 +166,7 @@ func (d bodyDecoder) each(open json.Delim, element func() error) error {
 	return err
 }
 
-// fields decodes an object. A field is a pointer, or a function that decodes one element of an array.
+// decodeFields decodes an object. fields maps each key to a pointer, or to a function that decodes one array element.
 func (d bodyDecoder) fields(fields map[json.Token]any) error {
 	return d.each('{', func() error {
 		key, err := d.Token()

@@ -22,9 +22,9 @@ type Pruned struct {
 	Kept       []string `json:"kept"`
 	Deleted    []string `json:"deleted"`
 	FreedBytes int64    `json:"freed_bytes"`
-	// LastCopies maps the backups that were retained only as last copies to the names of those streams.
+	// LastCopies maps each backup that was retained only because it has the last copy of some streams to their names.
 	LastCopies map[string][]string `json:"last_copies,omitempty"`
-	// Deferred reports that unused chunks were left because a backup is in progress.
+	// Deferred is set if unused chunks were not deleted because a backup is in progress.
 	Deferred bool `json:"deferred,omitempty"`
 }
 
@@ -45,13 +45,13 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 		if l.contended {
 			result.Deferred, result.FreedBytes, unused = true, 0, nil
 		}
-		for _, id := range slices.Backward(result.Deleted) { // a backup must outlive those whose deleted streams it records
+		for _, id := range slices.Backward(result.Deleted) { // oldest first, so that the record of a stream's deletion outlives its copies
 			if err := r.Store.Delete(ctx, manifestKey(id)); err != nil {
 				return err
 			}
 		}
 		for _, key := range unused {
-			if err := l.check(); err != nil { // a later backup may have reused the chunk
+			if err := l.check(); err != nil { // once the lease lapses, a new backup may reuse the chunk
 				return err
 			}
 			if err := r.Store.Delete(ctx, key); err != nil {
@@ -63,7 +63,7 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 	return result, err
 }
 
-// planPrune also returns the keys of the unused objects.
+// planPrune decides which backups to delete, and returns the keys of the objects that no retained backup uses.
 func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned, unused []string, _ error) {
 	ids, err := r.candidates(ctx, "")
 	if err != nil {
@@ -101,12 +101,12 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 	return plan, unused, nil
 }
 
-// usage is what a prune needs to know about a backup.
+// backupUsage describes the chunks and streams of one backup, for pruning.
 type usage struct {
-	*manifest // without streams
+	*manifest // Streams is not populated
 
-	chunks              []int32           // positions in the chunkIndex
-	intact              map[string]string // the names of the streams that have all objects, by incarnation
+	chunks              []int32           // indexes into chunkIndex.chunks
+	intact              map[string]string // names of the streams with no missing objects, by incarnation
 	hasRecords, lacking bool
 }
 
@@ -140,7 +140,7 @@ type retention struct {
 	covered     map[string]bool // incarnations that were deleted or are in a retained backup
 }
 
-// retains adds a backup to the plan. It must be called for each backup, newest first.
+// decide adds b to the plan and reports whether it is retained. It must be called for each backup, newest first.
 func (p *retention) retains(b *usage) bool {
 	// Scheduled backups of an emptied cluster must not displace the last useful one.
 	useful := b.hasRecords && !b.lacking

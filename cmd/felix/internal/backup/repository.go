@@ -26,7 +26,7 @@ const (
 	// chunkBytes is the size at which a chunk is closed.
 	chunkBytes    = 4 << 20
 	maxChunkBytes = chunkBytes + logpage.MaxBytes
-	// workers is the number of chunks in memory at a time.
+	// maxWorkers is the number of shards processed concurrently, which also limits the chunks in memory.
 	workers = 4
 )
 
@@ -39,7 +39,7 @@ var ErrNoBackups = errors.New("the target contains no Felix backups")
 type Repository struct {
 	Store objstore.Store
 	Now   func() time.Time
-	// Progress receives the number of records just processed, from several goroutines.
+	// Progress receives the number of records just processed. It may be called concurrently.
 	Progress func(records int)
 }
 
@@ -60,7 +60,7 @@ func (r *Repository) ids(ctx context.Context) ([]string, error) {
 	return ids, err
 }
 
-// candidates returns id if that backup exists, or all ids if id is empty. It returns at least one.
+// selectIDs returns id if that backup exists, or all ids if id is empty. It fails if the result would be empty.
 func (r *Repository) candidates(ctx context.Context, id string) ([]string, error) {
 	switch ids, err := r.ids(ctx); {
 	case err != nil:
@@ -91,7 +91,7 @@ func (r *Repository) manifest(ctx context.Context, id string, v visitor) (*manif
 	return m, nil
 }
 
-// unusable reports whether err describes a backup's objects, as opposed to a failure of the store.
+// isUnusable reports whether err is a problem with a backup's objects, as opposed to a failure of the store.
 func unusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrForeign) || errors.Is(err, ErrNewer) || errors.Is(err, objstore.ErrArchived)
 }

@@ -28,10 +28,10 @@ type Restored struct {
 // RestoredStream is the outcome for one stream.
 type RestoredStream struct {
 	Name string `json:"name"`
-	// Skipped reports that an unrelated stream with this name exists.
+	// Skipped is set if the stream was not restored because an unrelated stream has its name.
 	Skipped    bool   `json:"skipped,omitempty"`
 	Durability string `json:"durability,omitempty"`
-	// Records counts the records copied by this run. Expired of them exceed the stream's age limit.
+	// Records counts the records copied by this run, and Expired those among them that exceed the stream's age limit.
 	Records      int64  `json:"records"`
 	Expired      int64  `json:"expired,omitempty"`
 	ResumeOffset uint64 `json:"resume_offset,omitempty"`
@@ -41,7 +41,7 @@ type RestoredStream struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// restoration is the copy of one stream in progress.
+// streamRestorer restores the shards of one stream.
 type restoration struct {
 	*Repository
 
@@ -80,10 +80,10 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	if err != nil {
 		return Restored{}, err
 	}
-	// All streams are created first, so an interruption leaves each unfinished one marked as such
-	// and no application can take its name.
+	// Create all streams first, so that after an interruption each unfinished stream is marked as pending and no
+	// application can take its name.
 	streams := make([]admin.Stream, len(plan))
-	refused := make([]error, len(plan)) // these streams must not prevent the recovery of the others
+	refused := make([]error, len(plan)) // a rejected stream must not prevent restoring the others
 	for i := range plan {
 		if p := &plan[i]; !p.skip {
 			streams[i], err = retry(ctx, func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, p.request) })
@@ -98,7 +98,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			continue
 		}
 		w := &restoration{Repository: r, broker: b, stream: streams[i], until: o.Until}
-		if w.stream.Spec.CatalogName().IsCache() { // its changes cannot be undone
+		if w.stream.Spec.CatalogName().IsCache() { // a cache cannot be rewound
 			w.until = time.Time{}
 		}
 		if w.stream.Restore.Pending {
@@ -122,8 +122,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	return result, nil
 }
 
-// startAfterGap moves a first offset that is inside an offset gap to the end of that gap. Earlier releases stored such
-// an offset after a trim.
+// startAfterGap moves shard.First to the end of the offset gap that contains it, if there is one. Earlier releases
+// could store such an offset after a trim.
 func (r *Repository) startAfterGap(ctx context.Context, shard *shardBackup) error {
 	for _, c := range shard.Chunks {
 		if c.First < shard.First && shard.First < c.Next && seglog.MayHaveGap(c.First, c.Next) {
@@ -175,7 +175,7 @@ func (w *restoration) run(ctx context.Context, shards []shardBackup) error {
 	return nil
 }
 
-// copyShard imports the records that the shard lacks and returns its end.
+// copyShard imports the records that the shard lacks and returns the shard's next offset.
 func (w *restoration) copyShard(ctx context.Context, ref admin.ShardRef, shard *shardBackup) (uint64, error) {
 	next, err := w.send(ctx, ref, nil)
 	if err != nil {

@@ -16,14 +16,14 @@ var ErrExists = errors.New("a restore never overwrites a stream")
 
 // RestoreOptions configures a restore.
 type RestoreOptions struct {
-	// Backup is the id to restore. It defaults to the newest backup that has all of Streams.
-	// With Until, the default is to combine the backups before and after that time.
+	// Backup is the id to restore. It defaults to the newest backup that contains all of Streams. If Until is set, the
+	// default is to combine the backups before and after that time.
 	Backup string
 	// Streams defaults to all streams in the backup.
 	Streams []admin.Name
-	// As renames the only element of Streams.
+	// As is a new name for the stream. It requires exactly one element in Streams.
 	As admin.Name
-	// Until ends each shard before its first record with a later time.
+	// Until, if set, restores each shard only up to its first record with a later timestamp.
 	Until        time.Time
 	SkipExisting bool
 	NoOwner      bool
@@ -35,9 +35,9 @@ type source struct {
 	streamBackup
 	streamNotes
 
-	backup   string    // id
-	taken    time.Time // when that backup started
-	base     string    // id of an earlier backup that was merged into it
+	backup   string    // id of the backup that contains the data
+	taken    time.Time // start time of that backup
+	base     string    // id of an earlier backup that was merged in, if any
 	warnings []string
 }
 
@@ -45,14 +45,14 @@ func (s *source) warnf(format string, args ...any) {
 	s.warnings = append(s.warnings, fmt.Sprintf(format, args...))
 }
 
-// selection is the streams to restore, and the backup that was read first.
+// selection contains the streams to restore, and the id and start time of the first backup that was read.
 type selection struct {
 	id      string
 	created time.Time
 	streams []*source
 }
 
-// sources returns a backup's streams with the given names, or all if there are none.
+// readSources returns a backup's streams with the given names, or all its streams if names is empty.
 func (r *Repository) sources(ctx context.Context, id string, names []admin.Name) (m *manifest, sources []*source, err error) {
 	m, err = r.manifest(ctx, id, visitor{stream: func(s *streamBackup) {
 		if len(names) == 0 || slices.Contains(names, s.Spec.Name) {
@@ -79,7 +79,7 @@ func (r *Repository) choose(ctx context.Context, o *RestoreOptions) (selection, 
 	if err != nil {
 		return selection{}, err
 	}
-	missing := slices.Clone(o.Streams) // from every backup that was read
+	missing := slices.Clone(o.Streams) // requested streams not yet found in any backup
 	for _, id := range ids {
 		m, sources, err := r.sources(ctx, id, o.Streams)
 		if err != nil {
@@ -114,7 +114,7 @@ type streamRestore struct {
 	skip    bool
 }
 
-// planRestore checks every stream before the first one is created.
+// planRestore returns the restore request for each stream. It detects all conflicts before any stream is created.
 func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]streamRestore, error) {
 	if len(sel.streams) == 0 {
 		return nil, fmt.Errorf("backup %s contains no streams; select another with --backup", sel.id)

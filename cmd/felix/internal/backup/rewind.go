@@ -21,13 +21,13 @@ func (t shardTable) apply(c shardstate.Change) {
 	}
 }
 
-// commitFrom returns the offset of the newest commit, and whether there is one at or after offset.
+// commitAtOrAfter returns the offset of the newest commit, and whether it is at or after offset.
 func (t shardTable) commitFrom(offset uint64) (uint64, bool) {
 	c, ok := t[shardstate.KeyCommit]
 	return c.Version, ok && c.Version >= offset
 }
 
-// trimmedFrom reports whether the newest trim's own record is at or after offset.
+// trimmedAtOrAfter reports whether the control record of the newest trim is at or after offset.
 func (t shardTable) trimmedFrom(offset uint64) bool {
 	return t[shardstate.KeyControlRun].Version > offset || t[shardstate.KeyTrim].Version > offset
 }
@@ -35,7 +35,7 @@ func (t shardTable) trimmedFrom(offset uint64) bool {
 // trimmedTo reports whether a trim removed all records below offset.
 func (t shardTable) trimmedTo(offset uint64) bool { return t[shardstate.KeyTrim].Version >= offset }
 
-// readShardTable returns the table that starts the first page of a shard's state.
+// readShardTable returns a shard's TableShard entries, which are at the start of its first state page.
 func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (shardTable, error) {
 	table := make(shardTable)
 	o, ok := shard.State[stateKind(0)]
@@ -51,7 +51,7 @@ func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (sh
 	return table, err
 }
 
-// rewind undoes the commits at offset next and beyond, newest first, and the trims.
+// rewind undoes the commits and trims at or after offset next. Commits are undone newest first.
 func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shardBackup, next uint64) error {
 	for _, c := range slices.Backward(shard.Chunks) {
 		if _, ok := state.table.commitFrom(max(next, c.First)); !ok {

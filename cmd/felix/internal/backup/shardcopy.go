@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// smallChunk is the size below which a final chunk is rewritten with the records that follow
-	// it. Otherwise frequent backups would accumulate tiny chunks.
+	// smallChunkBytes is the size below which a final chunk is rewritten together with the records that follow it.
+	// Otherwise frequent backups would accumulate tiny chunks.
 	smallChunk = 256 << 10
-	// maxRestarts limits how often retention may overtake the copy of a shard.
+	// maxRestarts limits how often the copy of a shard restarts, for example because retention overtook it.
 	maxRestarts = 8
 )
 
@@ -25,7 +25,7 @@ type shardCopy struct {
 
 	ref      admin.ShardRef
 	result   shardBackup
-	open     chunk  // describes buf
+	open     chunk  // offsets and record count of the chunk in buf
 	buf      []byte // the chunk being filled
 	hasState bool
 }
@@ -42,7 +42,7 @@ func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
 	}
 	w.hasState = w.hasState || p.HasState
 	records, err := logpage.Parse(p.Records)
-	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside { // earlier releases report a trim into a gap
+	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside { // earlier releases can report an oldest offset inside a gap
 		rest, err := w.read(ctx, end)
 		rest.oldest = max(rest.oldest, end)
 		return rest, err
@@ -83,8 +83,8 @@ func (w *shardCopy) run(ctx context.Context) error {
 	}
 }
 
-// reuse starts from the previous backup's chunks if the shard still has that backup's last
-// record. A volume rollback keeps the incarnation but can assign its offsets to other records.
+// reusePrevious adopts the previous backup's chunks if the shard still contains that backup's last record. The check is
+// needed because a volume rollback keeps the incarnation but can assign the same offsets to other records.
 func (w *shardCopy) reuse(ctx context.Context) (unchanged bool, err error) {
 	shards := w.previous[w.ref.Incarnation]
 	if int(w.ref.Shard) >= len(shards) || len(shards[w.ref.Shard].Chunks) == 0 {

@@ -14,10 +14,10 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// stateHeader starts an object that holds a page of shard state.
+// stateHeader is the prefix of an object that contains a page of shard state.
 const stateHeader = "FELIXBST\x00\x01"
 
-// stateKind is the key of a page in shardBackup.State.
+// stateKind returns the key of a page in shardBackup.State.
 func stateKind(page int) string { return "tables/" + strconv.Itoa(page) }
 
 // hasUnknownState reports whether State contains anything but consecutive pages.
@@ -37,7 +37,7 @@ func (w *shardCopy) copyState(ctx context.Context) error {
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeConflict {
 			break
 		}
-		pages, end, err = w.uploadState(ctx) // the snapshot was lost with its leader
+		pages, end, err = w.uploadState(ctx) // a leader change invalidated the snapshot
 	}
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ type stateImport struct {
 	broker Broker
 	ref    admin.ShardRef
 	page   []byte
-	// table is sent last, because the broker removes records as soon as it receives a trim.
+	// table is buffered and sent last, because the broker removes records as soon as it receives a trim.
 	table shardTable
 }
 
@@ -162,7 +162,7 @@ func (s *stateImport) finish(ctx context.Context) error {
 
 func (s *stateImport) flush(ctx context.Context) error {
 	page := s.page
-	s.page = nil // a request that timed out may still read it
+	s.page = nil // do not reuse the buffer, which a timed-out request may still be reading
 	_, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return s.broker.ImportState(ctx, s.ref, page) })
 	return err
 }

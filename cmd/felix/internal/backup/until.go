@@ -14,11 +14,11 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// timeline has the copies of a stream name that surround the time of a restore. One of them may be nil.
+// timeline contains the backups of one stream name just before and just after the restore time. Either may be nil.
 type timeline struct{ before, after *source }
 
-// chooseUntil returns each stream as it was at o.Until. The first backup after that time has the
-// last records, but lacks whatever was trimmed or deleted after that time, so the preceding backup is read too.
+// selectUntil returns each stream as it was at o.Until. The first backup after that time has the latest records, but
+// lacks any that were trimmed or deleted since o.Until, so the preceding backup is read too.
 func (r *Repository) chooseUntil(ctx context.Context, o *RestoreOptions) (selection, error) {
 	ids, err := r.ids(ctx)
 	if err != nil || len(ids) == 0 {
@@ -58,8 +58,8 @@ func (r *Repository) chooseUntil(ctx context.Context, o *RestoreOptions) (select
 	return sel, nil
 }
 
-// fillTimelines reads the nearest backup on one side of the time. For streams that were requested
-// by name, it continues with more distant backups.
+// fillTimelines adds the streams of the nearest backup before or after o.Until to lines. ids is ordered nearest first.
+// It reads more distant backups only while a stream that was requested by name is missing.
 func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*timeline, ids []string, after bool, o *RestoreOptions, sel *selection) error {
 	lacking := func(name admin.Name) bool {
 		l := lines[name]
@@ -91,7 +91,7 @@ func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*ti
 	return nil
 }
 
-// streamAt returns the stream that had the name at o.Until, or nil if there was none.
+// streamAt returns the stream that had the timeline's name at o.Until, or nil if there was none.
 func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions) (*source, error) {
 	before, after := l.before, l.after
 	if before != nil && after != nil {
@@ -110,7 +110,7 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 	if before != nil && created {
 		return before.warnEnds("it was recreated after --until"), nil
 	}
-	// A restored stream has records from before its creation.
+	// Check the records too, because a stream that was itself restored has records older than its creation time.
 	hasRecords, err := r.hasRecordsBy(ctx, after.Shards, o.Until)
 	switch {
 	case err != nil:
@@ -123,7 +123,7 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 	return after, r.warnAlone(ctx, after, o.Until)
 }
 
-// warnAlone reports what a restore from one backup cannot provide.
+// warnSingleBackup adds warnings to s for the data that cannot be restored from its backup alone.
 func (r *Repository) warnAlone(ctx context.Context, s *source, until time.Time) error {
 	if !s.taken.After(until) {
 		return nil
@@ -144,7 +144,7 @@ func (r *Repository) warnAlone(ctx context.Context, s *source, until time.Time) 
 	return err
 }
 
-// warnTrimmed reports a shard whose only copy was trimmed after until.
+// warnTrimmed adds a warning to s if shard i lacks records because it was trimmed after until.
 func (r *Repository) warnTrimmed(ctx context.Context, s *source, i int, until time.Time) error {
 	shard := &s.Shards[i]
 	table, err := r.readShardTable(ctx, shard)
@@ -163,7 +163,7 @@ func (s *source) warnEnds(reason string) *source {
 	return s
 }
 
-// merge combines two copies of one incarnation.
+// merge combines the backups of one incarnation from before and after until.
 func (r *Repository) merge(ctx context.Context, before, after *source, until time.Time) (*source, error) {
 	after.base = before.backup
 	if added := after.Shards[min(len(before.Shards), len(after.Shards)):]; len(added) > 0 {
@@ -175,7 +175,7 @@ func (r *Repository) merge(ctx context.Context, before, after *source, until tim
 			after.Shards, after.Spec.Shards = after.Shards[:len(before.Shards)], before.Spec.Shards
 		}
 	}
-	// The time of a change is unknown, and a limit that was set after --until could remove the restored records.
+	// Use the higher limits, because a limit that was lowered after --until could remove the restored records.
 	if a, b := &after.Spec.Retention, before.Spec.Retention; a.MaxBytes != b.MaxBytes || a.MaxAge != b.MaxAge {
 		a.MaxBytes, a.MaxAge = higherLimit(a.MaxBytes, b.MaxBytes), higherLimit(a.MaxAge, b.MaxAge)
 		if a.MaxBytes == b.MaxBytes {
@@ -205,7 +205,7 @@ func higherLimit[T ~int64](a, b T) T {
 	return max(a, b)
 }
 
-// mergeShard changes a shard of after, so that it has the records that the shard had at until.
+// mergeShard modifies shard i of after, using the same shard of before, so that it has the records it had at until.
 func (r *Repository) mergeShard(ctx context.Context, before, after *source, i int, until time.Time) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.continues(ctx, a, b)
@@ -221,7 +221,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *source, i in
 		return err
 	}
 	switch {
-	case table.trimmedTo(b.First) && !table.trimmedFrom(end) && b.First > a.First: // the trim precedes until
+	case table.trimmedTo(b.First) && !table.trimmedFrom(end) && b.First > a.First: // the trim happened before until, so keep it
 	case continues:
 		if b.earlier, err = r.readShardTable(ctx, a); err == nil {
 			err = r.useEarlierGroups(ctx, before, after, i)
@@ -262,7 +262,7 @@ func (r *Repository) useEarlierGroups(ctx context.Context, before, after *source
 	return nil
 }
 
-// continues reports whether b's records follow those of a without a gap and without a volume rollback.
+// isContinuation reports whether b's records follow those of a without a gap and without a volume rollback.
 func (r *Repository) continues(ctx context.Context, a, b *shardBackup) (bool, error) {
 	if a.Next < b.start() || a.Next > b.Next {
 		return false, nil
@@ -276,7 +276,7 @@ func (r *Repository) continues(ctx context.Context, a, b *shardBackup) (bool, er
 	return got == want, cmp.Or(wantErr, err)
 }
 
-// fingerprint identifies the content of an offset in a chunk, however a replica grouped events into records.
+// fingerprint identifies the content at an offset in a chunk, regardless of how a replica grouped events into records.
 func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (string, error) {
 	records, err := r.readChunk(ctx, c)
 	if err == nil {
@@ -293,7 +293,7 @@ func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (s
 	return id, err
 }
 
-// endAt returns the offset that follows a shard's last record at until, and that record's time. The time is zero if there is no such record.
+// endAt returns the offset after the shard's last record at or before until, and that record's time, or zero if none.
 func (r *Repository) endAt(ctx context.Context, shard *shardBackup, until time.Time) (next uint64, last time.Time, _ error) {
 	next = shard.start()
 	for low, high := 0, len(shard.Chunks); low < high; {
@@ -312,7 +312,7 @@ func (r *Repository) endAt(ctx context.Context, shard *shardBackup, until time.T
 	return next, last, nil
 }
 
-// hasRecordsBy reports whether any of the shards starts at or before until.
+// hasRecordsBy reports whether any of the shards has a record with a timestamp at or before until.
 func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, until time.Time) (bool, error) {
 	for i := range shards {
 		if len(shards[i].Chunks) == 0 {
@@ -329,7 +329,7 @@ func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, unt
 	return false, nil
 }
 
-// recordsBy returns the records that precede the first one after until. A zero time selects all.
+// recordsUntil returns the prefix of records with timestamps at or before until, or all records if until is zero.
 func recordsBy(records []seglog.Record, until time.Time) []seglog.Record {
 	if i := slices.IndexFunc(records, func(r seglog.Record) bool { return !until.IsZero() && r.TimeMicros > until.UnixMicro() }); i >= 0 {
 		return records[:i]

@@ -51,7 +51,7 @@ func (r *Repository) Verify(ctx context.Context, id string) ([]Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	var verified sync.Map // chunks that need no second read
+	var verified sync.Map // chunks already verified through another backup
 	return summarize(ids, func(id string) (Summary, error) {
 		m, err := r.manifest(ctx, id, visitor{})
 		if err != nil {
@@ -96,7 +96,7 @@ func summarize(ids []string, check func(id string) (Summary, error)) ([]Summary,
 		switch {
 		case unusable(err):
 			sum.Error = err.Error()
-		case errors.Is(err, fs.ErrNotExist) && len(ids) > 1: // pruned meanwhile
+		case errors.Is(err, fs.ErrNotExist) && len(ids) > 1: // pruned since the listing
 			continue
 		case err != nil:
 			return nil, err

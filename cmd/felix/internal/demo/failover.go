@@ -23,8 +23,8 @@ type FailoverConfig struct {
 	Size int
 	// Binary is the path of the felix executable. It defaults to the running one.
 	Binary string
-	// Keep is a directory, possibly of an earlier cluster, in which the brokers' files are left. By default
-	// they are temporary.
+	// Keep is a directory in which the brokers' files are kept after the demo. It may contain an earlier cluster. By
+	// default the files are temporary.
 	Keep string
 	// Say, if set, receives progress messages.
 	Say func(format string, args ...any)

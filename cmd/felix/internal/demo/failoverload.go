@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// A publisher has at most window publishes in flight, and sends that many every burstInterval. Publishing at
+// A publisher has at most publishWindow publishes in flight, and sends that many every burstInterval. Publishing at
 // full speed would measure the host's load instead of the failover.
 const (
 	window        = 64
@@ -32,9 +32,9 @@ type seqPublisher struct {
 	// mu guards the remaining fields.
 	published, acked uint64
 	failed           uint64
-	// first is the time of the first acknowledgement of a record published after since.
+	// firstAckAt is the time of the first acknowledgement of a record published after since.
 	since, first time.Time
-	// last is the time of the latest acknowledgement, and longest is the longest interval between two.
+	// lastAckAt is the time of the latest acknowledgement, and longestPause the longest interval between two of them.
 	last    time.Time
 	longest time.Duration
 }

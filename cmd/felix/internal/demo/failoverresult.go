@@ -19,7 +19,7 @@ type FailoverResult struct {
 	Repeated     uint64          `json:"repeated"`
 	Readers      []CounterResult `json:"readers"`
 	Kills        []Kill          `json:"kills"`
-	LongestPause Millis          `json:"longest_pause_ms"` // between two acknowledgements of one publisher
+	LongestPause Millis          `json:"longest_pause_ms"` // longest time between two acknowledgements of one publisher
 	Claims       []Claim         `json:"claims"`
 }
 
@@ -37,7 +37,7 @@ type Kill struct {
 	Node     string `json:"node"`
 	Leader   string `json:"leader"` // the new leader
 	InFlight int    `json:"in_flight"`
-	NextAck  Millis `json:"next_ack_ms"` // from the kill to the first acknowledgement of a later publish
+	NextAck  Millis `json:"next_ack_ms"` // time from the kill to the first acknowledgement of a later publish
 }
 
 // result collects the counts and evaluates the checks.

@@ -40,7 +40,7 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 	return l
 }
 
-// finish stops publishing, waits up to within for outstanding acknowledgements and deliveries, and stops the load.
+// finish stops publishing, waits up to timeout for outstanding acknowledgements and deliveries, and stops the load.
 func (l *failoverLoad) finish(ctx context.Context, within time.Duration) {
 	limit := time.AfterFunc(within, func() { l.cancel(errLoadFinished) })
 	defer limit.Stop()

@@ -31,7 +31,7 @@ type PublisherResult struct {
 	Records     uint64   `json:"records"`
 	Bytes       uint64   `json:"bytes"`
 	Took        Millis   `json:"took_ms"`
-	LongestWait Millis   `json:"longest_wait_ms"` // for the acknowledgement of one batch
+	LongestWait Millis   `json:"longest_wait_ms"` // longest wait for the acknowledgement of one batch
 	Refused     uint64   `json:"refused"`         // batches that were rejected and retried
 	Reasons     []string `json:"reasons,omitempty"`
 }

@@ -95,7 +95,7 @@ func (c SlowConfig) Validate() error {
 	return errors.Join(errs...)
 }
 
-// minRecords returns the number of records that equals twice the data that can be in flight to a subscriber.
+// minRecords returns the number of records needed to publish twice the data that can be buffered for a subscriber.
 func minRecords(size int) int {
 	batch := batchRecords(size)
 	inFlight := max(queueBytes, queueBatches*batch*size) + stalledWindow + bufferSlack

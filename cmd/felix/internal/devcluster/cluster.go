@@ -34,8 +34,8 @@ type Config struct {
 	Dir string
 	// Brokers is the number of brokers. It defaults to 3.
 	Brokers int
-	// Port is the first broker's client port. Its admin and peer ports follow, and each further broker adds
-	// 10. It defaults to 5000, or to arbitrary free ports if any of those is in use.
+	// Port is the first broker's client port. Its admin and peer ports are Port+1 and Port+2, and each further broker
+	// adds 10. It defaults to 5000, or to arbitrary free ports if any of the default ports is in use.
 	Port int
 	// FreePorts selects arbitrary free ports instead.
 	FreePorts bool

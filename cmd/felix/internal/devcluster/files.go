@@ -25,8 +25,8 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	// Clients verify a broker's IP address as localhost. They trust a separate CA, so that a client-facing
-	// certificate cannot be used to join the cluster.
+	// Clients verify a broker's loopback address against the name localhost. They trust a separate CA, so that a
+	// client-facing certificate cannot be used to join the cluster.
 	serving, err := ensureCertificate(filepath.Join(c.Dir, "tls", "ca"), filepath.Join(c.Dir, "tls"), "localhost", now)
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func without(all []string, i int) []string {
 	return append(append([]string{}, all[:i]...), all[i+1:]...)
 }
 
-// signingKey reads the key in a file, or creates it.
+// loadOrCreateKey reads the signing key at path, and creates it if it does not exist.
 func signingKey(path string) (auth.SigningKey, error) {
 	key, err := auth.LoadKey(vfs.OS, path)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -148,7 +148,7 @@ func (c *Cluster) writeContext() error {
 	return vfs.WriteFileAtomic(vfs.OS, c.ContextFile, text, 0o600)
 }
 
-// DirOf returns the directory of the cluster that a context describes, if it describes one.
+// DirOf returns the cluster directory of a context file. The result is meaningful only if Prepare wrote that file.
 func DirOf(context settings.ContextFile) string { return filepath.Dir(filepath.Dir(context.CAFile)) }
 
 // CopyContext copies the context file to path and writes the token next to it, as a development broker does.

@@ -3,17 +3,17 @@ package gctune
 import "time"
 
 const (
-	// A heap shrinks below Go's default, down to minPercent, as long as collections stay quietInterval apart.
+	// GOGC is lowered, down to minPercent, as long as collections stay at least quietInterval apart.
 	quietInterval = 20 * time.Second
 	minPercent    = 25
 
 	defaultPercent = 100
-	// minHeap is the runtime's smallest heap goal at the default, which it also scales by the percentage.
+	// minHeap is the runtime's minimum heap goal at GOGC=100. The runtime scales it with GOGC.
 	minHeap = 4 << 20
 )
 
-// percent returns the GOGC value for a heap with live bytes, including stacks and globals, and an allocation rate in bytes
-// per second.
+// targetPercent returns the GOGC value to use. live is the live heap in bytes, including stacks and globals, and rate
+// is the allocation rate in bytes per second.
 func percent(live, rate float64) int {
 	live = max(live, minHeap)
 	return int(min(max(defaultPercent*rate*quietInterval.Seconds()/live, minPercent), defaultPercent))
@@ -25,8 +25,8 @@ func worthReleasing(live, resident float64, percent int) bool {
 	return percent < defaultPercent && resident > live*float64(defaultPercent+percent)/defaultPercent+minHeap
 }
 
-// worthChanging reports whether wanted is a return to the default or differs by more than a fifth. Each change briefly stops
-// the world.
+// worthChanging reports whether GOGC should change from current to wanted. Each change briefly stops the world, so only
+// a return to the default or a difference of more than 20% qualifies.
 func worthChanging(current, wanted int) bool {
 	return wanted != current && (wanted == defaultPercent || 5*max(current-wanted, wanted-current) > current)
 }

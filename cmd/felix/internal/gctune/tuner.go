@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// sampleInterval is the longest time between adjustments. Each collection also causes one, because the live heap changes then.
+// sampleInterval is the longest time between adjustments. GOGC is also adjusted after each collection.
 const sampleInterval = time.Second
 
 // Start adjusts the collector until stop is called. It does nothing if the GOGC environment variable is set.

@@ -56,8 +56,8 @@ func Lookup(ctx context.Context, dir, tokenFile string, log *slog.Logger) (strin
 	}, backoff.WithBackOff(backoff.NewConstantBackOff(pollInterval)), backoff.WithMaxElapsedTime(maxWait))
 }
 
-// nodeName reads the claim that Kubernetes 1.30 and later adds to a pod's token. The kubelet wrote the file, so the
-// signature needs no check.
+// nodeName returns the node name claim, which Kubernetes 1.30 and later adds to a pod's token. The signature is not
+// verified, because the kubelet wrote the file.
 func nodeName(tokenFile string) (string, error) {
 	token, err := os.ReadFile(tokenFile)
 	if err != nil {

@@ -21,8 +21,8 @@ const (
 	noCredentials     = "no S3 credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or configure a profile or role" //nolint:gosec // an error message
 )
 
-// findCredentials returns the credentials of the first source that is configured. If that source
-// fails, a later one would be another identity, so the failure is returned.
+// findCredentials returns the credentials of the first configured source. If that source fails, it returns the error
+// instead of falling back, because the next source could be a different identity.
 func findCredentials() (*credentials.Credentials, error) {
 	provider, source, err := selectProvider(os.Getenv)
 	if err != nil {
@@ -39,7 +39,7 @@ func findCredentials() (*credentials.Credentials, error) {
 	return creds, nil
 }
 
-// selectProvider returns a provider without querying it, and the prefix for its errors.
+// selectProvider returns the credential provider to use, without querying it, and a prefix for the provider's errors.
 func selectProvider(getenv func(string) string) (_ credentials.Provider, source string, _ error) {
 	if cmp.Or(getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_ACCESS_KEY"), getenv("AWS_SECRET_ACCESS_KEY"), getenv("AWS_SECRET_KEY")) != "" {
 		return &credentials.EnvAWS{}, "read AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", nil
@@ -61,7 +61,7 @@ func selectProvider(getenv func(string) string) (_ credentials.Provider, source 
 
 // profileProvider returns the provider of the selected profile, or nil if the profile specifies no identity.
 func profileProvider(getenv func(string) string) (provider credentials.Provider, _ error) {
-	home, _ := os.UserHomeDir() // without one, only explicit paths apply
+	home, _ := os.UserHomeDir() // without a home directory, only explicit paths apply
 	path := func(variable, name string) string {
 		if getenv(variable) != "" || home == "" {
 			return getenv(variable)

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// PartialSuffix ends the name of a file that an interrupted Put left in a directory.
+// PartialSuffix is the suffix of the temporary files that Put writes. An interrupted Put leaves such a file behind.
 const PartialSuffix = ".felix-partial"
 
 type directory string
@@ -66,7 +66,7 @@ func (d directory) List(ctx context.Context, folder string, visit func(Info)) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = dir.Close() }() // only read
+	defer func() { _ = dir.Close() }() // opened read-only
 	for ctx.Err() == nil {
 		names, err := dir.Readdirnames(1024)
 		if errors.Is(err, io.EOF) {
@@ -78,7 +78,7 @@ func (d directory) List(ctx context.Context, folder string, visit func(Info)) er
 		for _, name := range names {
 			key := folder + "/" + name
 			switch info, err := os.Stat(d.path(key)); {
-			case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+			case errors.Is(err, fs.ErrNotExist): // deleted since the directory was read
 			case err != nil:
 				return err
 			case info.Mode().IsRegular():

@@ -39,12 +39,13 @@ type bucket struct {
 	name, prefix string
 
 	client  atomic.Pointer[regionalClient]
-	reached atomic.Bool // the server has responded
+	reached atomic.Bool // whether the server has ever responded
 }
 
 type regionalClient struct {
 	*minio.Client
-	// uploads does not retry. The library would rewind a body that the transport may still be reading.
+	// uploadClient has retries disabled, because the library would rewind a body that the transport may still be
+	// reading.
 	uploads *minio.Client
 	region  string
 }
@@ -111,13 +112,13 @@ func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	err := b.retry(ctx, func(client *regionalClient) error {
-		// Content-MD5 is the integrity check that every S3 implementation supports. An interrupted
-		// multipart upload would leave parts that no listing shows.
+		// Content-MD5 is the integrity check that every S3 implementation supports. Multipart is disabled, because an
+		// interrupted upload would leave parts that no listing shows.
 		_, err := client.uploads.PutObject(ctx, b.name, b.prefix+key, bytes.NewReader(data), int64(len(data)),
 			minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true})
 		return err
 	})
-	// A bucket that forbids overwrites also rejects a repeated write of the same content.
+	// A bucket that forbids overwrites rejects a repeated write. That is a success if the stored content is identical.
 	if minio.ToErrorResponse(err).StatusCode != 0 && !transient(err) {
 		if stored, err := Get(ctx, b, key, int64(len(data))); err == nil && bytes.Equal(stored, data) {
 			return nil
@@ -137,7 +138,7 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(Info)) erro
 	}
 }
 
-// listFrom returns the last key that it visited. It does not retry after visiting one.
+// listFrom visits the objects that o selects and returns the last key visited. It retries only before the first object.
 func (b *bucket) listFrom(ctx context.Context, o minio.ListObjectsOptions, visit func(Info)) (last string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()

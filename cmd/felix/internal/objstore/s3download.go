@@ -8,7 +8,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// downloadAttempts limits consecutive connections that deliver nothing.
+// downloadAttempts is the maximum number of consecutive connections that may fail without delivering data.
 const downloadAttempts = 3
 
 // download reads an object. After a lost connection, which the library does not retry, it resumes at its offset.
@@ -82,7 +82,7 @@ func (d *download) Read(p []byte) (int, error) {
 
 func (d *download) Close() error {
 	if d.body != nil {
-		_ = d.body.Close() // only read
+		_ = d.body.Close() // a close error cannot affect the data read
 		d.body = nil
 	}
 	d.cancel()

@@ -16,10 +16,10 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// retryFor is the longest outage that an operation survives. The library gives up after a few seconds.
+// retryTimeout is the longest outage that an operation survives. The library's own retries last only a few seconds.
 const retryFor = 2 * time.Minute
 
-// reachWithin replaces retryFor until the server has responded once.
+// firstContactTimeout replaces retryTimeout until the server has responded once.
 const reachWithin = 2 * time.Second
 
 // retry repeats an idempotent request while its failure is transient. It switches to the bucket's
@@ -28,7 +28,7 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 	policy := backoff.NewExponentialBackOff()
 	policy.MaxInterval = 5 * time.Second
 	start := time.Now()
-	var last error // the server's, which a timeout must not hide
+	var last error // the last transient error, returned in place of a timeout
 	_, err := backoff.Retry(ctx, func() (_ struct{}, err error) {
 		client := b.client.Load()
 		err = request(client)
@@ -40,7 +40,7 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
 			b.reached.Store(true)
 		}
-		// A wrong endpoint fails without a long wait.
+		// Give up early if the server has never responded, because the endpoint is probably wrong.
 		if err != nil && (!b.reached.Load() && time.Since(start) > reachWithin || !transient(err) || ctx.Err() != nil) {
 			return struct{}{}, backoff.Permanent(err)
 		}

@@ -19,7 +19,7 @@ var (
 type Store interface {
 	// Put creates or replaces an object atomically.
 	Put(ctx context.Context, key string, data []byte) error
-	// Open returns a reader for an object, and the object's size. The error for a missing one is fs.ErrNotExist.
+	// Open returns a reader for an object, and the object's size. It returns fs.ErrNotExist if the object is missing.
 	Open(ctx context.Context, key string) (r io.ReadCloser, size int64, err error)
 	// List calls visit for each object in a folder, which need not exist.
 	List(ctx context.Context, folder string, visit func(Info)) error
@@ -33,8 +33,8 @@ type Store interface {
 type Info struct {
 	Key      string
 	Size     int64
-	Modified time.Time // by the store's clock
-	// Archived reports a storage class in which an object is readable only while it has a temporary copy.
+	Modified time.Time // according to the store's clock
+	// Archived is set for storage classes such as Glacier, whose objects are readable only while temporarily restored.
 	Archived bool
 }
 
@@ -50,7 +50,7 @@ func Open(target string, options S3Options) (Store, error) {
 	return directory(target), nil
 }
 
-// Get returns an object of at most limit bytes.
+// Get reads a whole object. It returns ErrTooLarge if the object exceeds limit bytes.
 func Get(ctx context.Context, s Store, key string, limit int64) ([]byte, error) {
 	r, size, err := s.Open(ctx, key)
 	if err != nil {

@@ -45,9 +45,9 @@ type Shard struct {
 	Incarnation string
 	Index       uint32
 	Dir         string
-	// Replicated reports that the inventory lists the log as a replica of a Quorum shard.
+	// Replicated is set if the inventory lists the log as a replica of a Quorum shard.
 	Replicated bool
-	// Stray reports that the catalog of a standalone broker does not list the log.
+	// Stray is set if the broker is standalone and its catalog does not list the log.
 	Stray bool
 	// Loss describes missing segments. It is nil if there are none.
 	Loss *inventory.LossError
@@ -112,7 +112,7 @@ func (d *DataDir) WAL() *wal.Log { return d.wal }
 // Close releases the write-ahead log.
 func (d *DataDir) Close() {
 	if d.wal != nil {
-		_ = d.wal.Close() // only read
+		_ = d.wal.Close() // opened read-only
 	}
 }
 
@@ -144,7 +144,7 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 	return c.State()
 }
 
-// checkInstance reports an instance file that does not belong to the member's data.
+// checkInstance records a fault if the instance file does not match the instance ID in cluster.json.
 func (d *DataDir) checkInstance() {
 	var member struct {
 		Instance string `json:"instance"`
@@ -158,7 +158,8 @@ func (d *DataDir) checkInstance() {
 	}
 }
 
-// expectedLogs returns the logs in the inventory, by relative path. Without one it uses the catalog, as a starting broker does.
+// expectedLogs returns the logs in the inventory, by relative path. Like a starting broker, it falls back to the
+// catalog if there is no inventory.
 func (d *DataDir) expectedLogs(state *catalog.State) (map[string]inventory.Log, error) {
 	logs, err := inventory.List(vfs.OS, d.root)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -208,7 +209,7 @@ func (d *DataDir) addShard(path string, state *catalog.State, logs map[string]in
 // write-ahead log or the state log. It omits trimmed records. It then reports any records that are
 // corrupt or missing.
 func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
-	state, _ := d.State(s) // the second scan of the state reports the error, after the records
+	state, _ := d.State(s) // scanState below reports any error, after the records are visited
 	trimmed := state.Trimmed()
 	var next uint64
 	track := func(r seglog.Record) error {
@@ -247,7 +248,7 @@ func (d *DataDir) scanState(s *Shard, redo func([]seglog.Record) error) (*shards
 	return statelog.Dir{FS: vfs.OS, Shard: s.Dir}.Scan(journal, redo)
 }
 
-// journal returns nil if the write-ahead log is unreadable.
+// journal returns the shard's journal with the given name suffix, or nil if the write-ahead log is unreadable.
 func (d *DataDir) journal(s *Shard, suffix string) (j seglog.Journal, err error) {
 	if d.wal != nil {
 		j, err = d.wal.Journal(fmt.Sprintf("shard/%s/%d%s", s.Incarnation, s.Index, suffix))
@@ -255,7 +256,7 @@ func (d *DataDir) journal(s *Shard, suffix string) (j seglog.Journal, err error)
 	return j, err
 }
 
-// scanLog returns the end of the segments.
+// scanLog visits the records in a shard's segments and journal, and returns the offset after the last one.
 func (d *DataDir) scanLog(s *Shard, visit func(seglog.Record) error) (uint64, error) {
 	journal, err := d.journal(s, "")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// readOnly behaves like a read-only mount, on which recovery postpones its repairs.
+// readOnlyFS behaves like a read-only mount, so that log recovery postpones its repairs.
 type readOnly struct{ vfs.FS }
 
 func (r readOnly) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {

@@ -18,12 +18,12 @@ type ContextFile struct {
 	Addr string `json:"addr,omitempty"`
 	// Admin is a comma-separated list of admin API addresses, each "host:port" or a URL.
 	Admin string `json:"admin,omitempty"`
-	// Tenant and Token are the credentials. A Token of "@FILE" names a file, with a path like CAFile's.
+	// Tenant and Token are the credentials. A Token of "@FILE" names a file, which is resolved like CAFile.
 	Tenant string `json:"tenant,omitempty"`
 	Token  string `json:"token,omitempty"`
 	// CAFile contains the trusted CA certificates. A relative path is resolved against the context file's directory.
 	CAFile string `json:"ca_file,omitempty"`
-	// CertFile and KeyFile are a client certificate and its key, with paths like CAFile's.
+	// CertFile and KeyFile are the paths of a client certificate and its key. They are resolved like CAFile.
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
 	// Transport is "quic", "tcp" or "auto".

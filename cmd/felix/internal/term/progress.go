@@ -46,7 +46,7 @@ func NewProgress(w io.Writer, label string, total int64) *Progress {
 	return newProgress(&lateWriter{w: w, from: time.Now().Add(progressDelay), now: time.Now}, label, total)
 }
 
-// NewLoggedProgress is NewProgress for unattended commands. Without a terminal, it prints a line every 10 s.
+// NewLoggedProgress is like NewProgress, but prints a line every 10 s if w is not a terminal, for unattended commands.
 func NewLoggedProgress(w io.Writer, label string) *Progress {
 	if IsTerminal(w) {
 		return NewProgress(w, label, -1)
