@@ -18,9 +18,9 @@ import (
 const (
 	requestTimeout = time.Minute
 	// retryTimeout is long enough to outlast an election or a broker restart.
-	retryFor = 2 * time.Minute
-	// reportAfter is how long a request is retried before the user is notified.
-	reportAfter = 2 * time.Second
+	retryTimeout = 2 * time.Minute
+	// retryNoticeDelay is how long a request is retried before the user is notified.
+	retryNoticeDelay = 2 * time.Second
 )
 
 // Broker is the part of the admin API that backups use.
@@ -78,27 +78,27 @@ func retry[T any](ctx context.Context, request func(context.Context) (T, error))
 	policy.InitialInterval, policy.MaxInterval = 50*time.Millisecond, 2*time.Second
 	began, reported := time.Now(), false
 	report := func(err error, _ time.Duration) {
-		if !reported && time.Since(began) >= reportAfter {
+		if !reported && time.Since(began) >= retryNoticeDelay {
 			reported = true
-			noticef(ctx, "retrying for up to %s: %v", retryFor, err)
+			noticef(ctx, "retrying for up to %s: %v", retryTimeout, err)
 		}
 	}
 	v, err := backoff.Retry(ctx, func() (T, error) {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		v, err := request(ctx)
-		if err != nil && !transient(err) {
+		if err != nil && !isTransient(err) {
 			err = backoff.Permanent(err)
 		}
 		return v, err
-	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryFor), backoff.WithNotify(report))
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryTimeout), backoff.WithNotify(report))
 	if e, ok := errors.AsType[*admin.Error](err); ok && strings.HasPrefix(e.Message, "no such path") {
 		err = fmt.Errorf("the broker does not support backups and must be upgraded: %w", err)
 	}
 	return v, err
 }
 
-func transient(err error) bool {
+func isTransient(err error) bool {
 	if e, ok := errors.AsType[*admin.Error](err); ok {
 		return e.Retry != admin.RetryFatal
 	}
@@ -106,7 +106,7 @@ func transient(err error) bool {
 	return network || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNotReady)
 }
 
-func streamDeleted(err error) bool {
+func isStreamDeleted(err error) bool {
 	e, ok := errors.AsType[*admin.Error](err)
 	return ok && e.Detail != nil && e.Detail.Reason == admin.ReasonStreamDeleted
 }

@@ -64,7 +64,7 @@ func (in chunkIndex) find(o object) (i int, intact bool) {
 
 // isReusable reports whether a new backup can reference a stored object. Archived objects do not qualify, because they
 // are at best temporarily readable.
-func (in chunkIndex) reusable(o object) bool {
+func (in chunkIndex) isReusable(o object) bool {
 	i, intact := in.find(o)
 	return intact && !in.chunks[i].archived
 }
@@ -73,14 +73,14 @@ func (in chunkIndex) reusable(o object) bool {
 func (in chunkIndex) checkObject(ctx context.Context, o object) error {
 	i, intact := in.find(o)
 	if !intact {
-		return errMissing(o)
+		return missingObjectError(o)
 	}
 	if !in.chunks[i].archived {
 		return nil
 	}
 	r, _, err := in.store.Open(ctx, o.key())
 	if errors.Is(err, fs.ErrNotExist) {
-		return errMissing(o)
+		return missingObjectError(o)
 	}
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (in chunkIndex) checkObject(ctx context.Context, o object) error {
 }
 
 // checkStream calls checkObject for each object of a stream and returns the first error.
-func (in chunkIndex) check(ctx context.Context, s *streamBackup) error {
+func (in chunkIndex) checkStream(ctx context.Context, s *streamBackup) error {
 	for c := range s.chunks() {
 		if err := in.checkObject(ctx, c.object); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Spec.Name, err)
@@ -99,6 +99,6 @@ func (in chunkIndex) check(ctx context.Context, s *streamBackup) error {
 	return nil
 }
 
-func errMissing(o object) error {
+func missingObjectError(o object) error {
 	return fmt.Errorf("%w: %s is missing or has the wrong size", ErrCorrupt, o.key())
 }

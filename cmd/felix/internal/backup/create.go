@@ -31,7 +31,7 @@ type Created struct {
 }
 
 // backupRun is the state of a backup in progress.
-type creation struct {
+type backupRun struct {
 	*Repository
 
 	broker   Broker
@@ -62,8 +62,8 @@ func (r *Repository) Create(ctx context.Context, b Broker, o CreateOptions) (Cre
 			m.notes.Streams[st.Incarnation] = streamNotes{Created: st.CreatedAt, FirstOffset: st.FirstOffset}
 		}
 	}
-	c := &creation{Repository: r, broker: b}
-	err = r.withLease(ctx, createLease, pruneLease, func(ctx context.Context, l *lease) (err error) {
+	c := &backupRun{Repository: r, broker: b}
+	err = r.withLease(ctx, createLeaseSuffix, pruneLeaseSuffix, func(ctx context.Context, l *lease) (err error) {
 		if l.contended {
 			return fmt.Errorf("the target is being pruned; try again when that ends, or %s after it was killed", leaseExpiry)
 		}
@@ -122,20 +122,20 @@ func isLost(shard admin.Shard) bool {
 }
 
 // copyStreams copies every shard and records it in m. It removes from m the streams that are deleted during the copy.
-func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
+func (c *backupRun) copyStreams(ctx context.Context, m *manifest) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(workers)
+	g.SetLimit(maxWorkers)
 	var deleted sync.Map
 	for i := range m.Streams {
 		s := &m.Streams[i]
 		for j := range s.Shards {
 			g.Go(func() error {
-				w := shardCopy{creation: c, ref: admin.ShardRef{Name: s.Spec.Name, Incarnation: s.Incarnation, Shard: uint32(j)}}
+				w := shardCopy{backupRun: c, ref: admin.ShardRef{Name: s.Spec.Name, Incarnation: s.Incarnation, Shard: uint32(j)}}
 				err := w.run(ctx)
 				if err == nil && w.hasState {
 					err = w.copyState(ctx)
 				}
-				if streamDeleted(err) {
+				if isStreamDeleted(err) {
 					deleted.Store(s.Incarnation, true)
 					return nil
 				}
@@ -158,7 +158,7 @@ func (c *creation) copyStreams(ctx context.Context, m *manifest) error {
 	return err
 }
 
-func (c *creation) commit(ctx context.Context, m *manifest, l *lease) error {
+func (c *backupRun) commit(ctx context.Context, m *manifest, l *lease) error {
 	c.stored, c.previous = chunkIndex{}, nil // free memory for encoding the manifest
 	data, err := m.encode()
 	if err != nil {
@@ -169,11 +169,11 @@ func (c *creation) commit(ctx context.Context, m *manifest, l *lease) error {
 		return err
 	}
 	for i := range m.Streams {
-		if err := stored.check(ctx, &m.Streams[i]); err != nil {
+		if err := stored.checkStream(ctx, &m.Streams[i]); err != nil {
 			return err
 		}
 	}
-	if err := l.check(); err != nil {
+	if err := l.checkValid(); err != nil {
 		return err
 	}
 	c.uploaded.Add(int64(len(data)))

@@ -38,7 +38,7 @@ func TestBackupAfterVolumeRollbackDoesNotMixHistories(t *testing.T) {
 	d.stop()
 	testkit.Must(t, os.CopyFS(data+".snapshot", os.DirFS(data)))
 	d.start()
-	d.publish("orders", 2, smallChunk)
+	d.publish("orders", 2, smallChunkBytes)
 	r.create(d)
 	d.stop()
 	testkit.Must(t, errors.Join(os.RemoveAll(data), os.Rename(data+".snapshot", data)))

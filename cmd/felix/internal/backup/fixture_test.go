@@ -153,9 +153,9 @@ func (d *deployment) events(stream string) (events []event) {
 	st, err := d.Stream(t.Context(), named(stream))
 	testkit.Must(t, err)
 	for shard := range st.Spec.Shards {
-		w := shardCopy{creation: &creation{broker: d}, ref: admin.ShardRef{Name: named(stream), Incarnation: st.Incarnation, Shard: shard}}
+		w := shardCopy{backupRun: &backupRun{broker: d}, ref: admin.ShardRef{Name: named(stream), Incarnation: st.Incarnation, Shard: shard}}
 		for from, more := uint64(0), true; more; {
-			p, err := w.read(t.Context(), from)
+			p, err := w.readPage(t.Context(), from)
 			testkit.Must(t, err)
 			for _, r := range p.records {
 				payloads, err := logpage.Events(&r)

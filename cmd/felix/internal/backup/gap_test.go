@@ -40,7 +40,7 @@ func TestEarlierReleaseTrimmedIntoGap(t *testing.T) {
 	}
 
 	// An incremental backup of that release starts inside the gap.
-	m, err := r.manifest(t.Context(), r.create(d).ID, visitor{})
+	m, err := r.readManifest(t.Context(), r.create(d).ID, visitor{})
 	testkit.Must(t, err)
 	m.Streams[slices.IndexFunc(m.Streams, func(s streamBackup) bool { return s.Spec.Name == named("orders") })].Shards[0].First = 11
 	data, err := m.encode()

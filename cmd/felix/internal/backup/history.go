@@ -14,8 +14,8 @@ import (
 //
 // A backup belongs to this deployment if it shares an incarnation with streams or with a newer backup of this
 // deployment. Unusable backups are ignored, so that they cannot block a new backup.
-func (c *creation) loadHistory(ctx context.Context, streams []admin.Stream, full bool) (deleted []string, _ error) {
-	ids, err := c.ids(ctx)
+func (c *backupRun) loadHistory(ctx context.Context, streams []admin.Stream, full bool) (deleted []string, _ error) {
+	ids, err := c.listIDs(ctx)
 	if err != nil || len(streams) == 0 {
 		return nil, err
 	}
@@ -28,8 +28,8 @@ func (c *creation) loadHistory(ctx context.Context, streams []admin.Stream, full
 		if full || c.previous != nil {
 			v.chunk = func(chunk) {}
 		}
-		m, err := c.manifest(ctx, id, v)
-		if unusable(err) || errors.Is(err, fs.ErrNotExist) {
+		m, err := c.readManifest(ctx, id, v)
+		if isUnusable(err) || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
@@ -71,7 +71,7 @@ func (c *creation) loadHistory(ctx context.Context, streams []admin.Stream, full
 func confirmDeleted(ctx context.Context, b Broker, ref admin.ShardRef) (bool, error) {
 	_, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return b.ReadLog(ctx, ref, 0) })
 	if e, ok := errors.AsType[*admin.Error](err); err == nil || ok && e.Retry == admin.RetryFatal {
-		return streamDeleted(err), nil
+		return isStreamDeleted(err), nil
 	}
 	return false, fmt.Errorf("check whether stream %s was deleted: %w", ref.Name, err)
 }

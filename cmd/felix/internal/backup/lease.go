@@ -17,12 +17,12 @@ import (
 // A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune. Each operation writes
 // its own lease and then lists the other kind, so at least one of them detects an overlap.
 const (
-	leaseFolder  = "leases"
-	createLease  = ".felix-create"
-	pruneLease   = ".felix-prune"
-	leaseRenewal = time.Minute
-	leaseExpiry  = 10 * time.Minute
-	leaseRelease = 10 * time.Second
+	leaseFolder          = "leases"
+	createLeaseSuffix    = ".felix-create"
+	pruneLeaseSuffix     = ".felix-prune"
+	leaseRenewalInterval = time.Minute
+	leaseExpiry          = 10 * time.Minute
+	leaseReleaseTimeout  = 10 * time.Second
 )
 
 var errLeaseExpired = errors.New("the lease on the target expired, because the command was suspended or the store stalled; repeat the command")
@@ -33,19 +33,19 @@ type lease struct {
 
 	prefix, kind string
 	contended    bool         // a lease of the conflicting kind was active at the start
-	renewed      atomic.Int64 // Unix seconds, because the monotonic clock stops while a host sleeps
-	failure      atomic.Pointer[error]
+	renewedAt    atomic.Int64 // Unix seconds, because the monotonic clock stops while a host sleeps
+	renewErr     atomic.Pointer[error]
 
 	// These are object keys. The previous object is kept, because a listing that overlaps a renewal could miss both.
 	previous, current, attempted string
 }
 
 // checkValid returns an error unless the lease will outlast one more operation on the store.
-func (l *lease) check() error {
-	if l.Now().Sub(time.Unix(l.renewed.Load(), 0)) < leaseExpiry/2 {
+func (l *lease) checkValid() error {
+	if l.Now().Sub(time.Unix(l.renewedAt.Load(), 0)) < leaseExpiry/2 {
 		return nil
 	}
-	if failure := l.failure.Load(); failure != nil {
+	if failure := l.renewErr.Load(); failure != nil {
 		return fmt.Errorf("renew the lease: %w; %w", *failure, errLeaseExpired)
 	}
 	return errLeaseExpired
@@ -55,35 +55,35 @@ func (l *lease) renew(ctx context.Context) error {
 	began := l.Now()
 	l.attempted = l.prefix + rand.Text()[:8] + l.kind
 	if err := l.Store.Put(ctx, l.attempted, []byte(began.UTC().Format(time.RFC3339))); err != nil {
-		l.failure.Store(&err)
+		l.renewErr.Store(&err)
 		return err
 	}
-	if err := l.check(); err != nil { // if the lease lapsed during the write, a conflicting operation may have run
+	if err := l.checkValid(); err != nil { // if the lease lapsed during the write, a conflicting operation may have run
 		return err
 	}
-	l.failure.Store(nil)
-	l.renewed.Store(began.Unix())
-	l.remove(ctx, l.previous)
+	l.renewErr.Store(nil)
+	l.renewedAt.Store(began.Unix())
+	l.deleteKeys(ctx, l.previous)
 	l.previous, l.current, l.attempted = l.current, l.attempted, ""
 	return nil
 }
 
 // keepAlive renews the lease until stop is closed. It returns an error if the lease expires.
-func (l *lease) keep(ctx context.Context, stop <-chan struct{}) error {
+func (l *lease) keepAlive(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		select {
 		case <-stop:
 			return nil
-		case <-time.After(leaseRenewal):
-			if l.renew(ctx) != nil && l.check() != nil {
-				return l.check()
+		case <-time.After(leaseRenewalInterval):
+			if l.renew(ctx) != nil && l.checkValid() != nil {
+				return l.checkValid()
 			}
 		}
 	}
 }
 
-func (l *lease) remove(ctx context.Context, keys ...string) {
-	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaseRelease)
+func (l *lease) deleteKeys(ctx context.Context, keys ...string) {
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaseReleaseTimeout)
 	defer stop()
 	for _, key := range keys {
 		if key != "" {
@@ -94,11 +94,11 @@ func (l *lease) remove(ctx context.Context, keys ...string) {
 
 // withLease runs do while holding a lease of the given kind, and cancels do if the lease expires. It sets
 // lease.contended if a lease of conflictingKind is active.
-func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(context.Context, *lease) error) (err error) {
+func (r *Repository) withLease(ctx context.Context, kind, conflictingKind string, do func(context.Context, *lease) error) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	l := &lease{Repository: r, prefix: leaseFolder + "/" + rand.Text(), kind: kind}
-	l.renewed.Store(r.Now().Unix())
+	l.renewedAt.Store(r.Now().Unix())
 	if err := l.renew(ctx); err != nil {
 		return err
 	}
@@ -108,12 +108,12 @@ func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(
 	defer func() {
 		cancel(nil)
 		// Let a renewal in flight finish. Otherwise the store could apply it after the removal.
-		defer time.AfterFunc(leaseRelease, abort).Stop()
+		defer time.AfterFunc(leaseReleaseTimeout, abort).Stop()
 		renewer.Wait()
-		l.remove(ctx, l.previous, l.current, l.attempted)
+		l.deleteKeys(ctx, l.previous, l.current, l.attempted)
 	}()
-	renewer.Go(func() { cancel(l.keep(renewing, ctx.Done())) })
-	if l.contended, err = l.hasRival(ctx, rival); err != nil {
+	renewer.Go(func() { cancel(l.keepAlive(renewing, ctx.Done())) })
+	if l.contended, err = l.hasConflict(ctx, conflictingKind); err != nil {
 		return err
 	}
 	if err = do(ctx, l); err != nil && ctx.Err() != nil {
@@ -124,7 +124,7 @@ func (r *Repository) withLease(ctx context.Context, kind, rival string, do func(
 
 // hasConflict reports whether a lease of conflictingKind is active, and deletes expired ones. It measures their age
 // against l's own object, so that only the store's clock matters.
-func (l *lease) hasRival(ctx context.Context, rival string) (bool, error) {
+func (l *lease) hasConflict(ctx context.Context, conflictingKind string) (bool, error) {
 	var leases []objstore.Info
 	if err := l.Store.List(ctx, leaseFolder, func(o objstore.Info) { leases = append(leases, o) }); err != nil {
 		return false, err
@@ -134,13 +134,13 @@ func (l *lease) hasRival(ctx context.Context, rival string) (bool, error) {
 		return false, fmt.Errorf("the store does not list %s* after writing it; backups require consistent listings", l.prefix)
 	}
 	for _, o := range leases {
-		if !strings.HasSuffix(o.Key, rival) {
+		if !strings.HasSuffix(o.Key, conflictingKind) {
 			continue
 		}
 		if leases[i].Modified.Sub(o.Modified) < leaseExpiry {
 			return true, nil
 		}
-		l.remove(ctx, o.Key)
+		l.deleteKeys(ctx, o.Key)
 	}
 	return false, nil
 }

@@ -73,13 +73,13 @@ type shardBackup struct {
 	// kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
 
-	earlier shardTable // the earlier backup's table, if a restore prepended that backup's chunks
+	earlierTable shardTable // the earlier backup's table, if a restore prepended that backup's chunks
 	// groupsFrom is the earlier backup's copy of the shard, if its consumer groups replace those in State.
 	groupsFrom *shardBackup
 }
 
-// start returns the first offset that the chunks contain.
-func (s *shardBackup) start() uint64 {
+// chunksStart returns the first offset that the chunks contain.
+func (s *shardBackup) chunksStart() uint64 {
 	if len(s.Chunks) == 0 {
 		return s.First
 	}

@@ -46,7 +46,7 @@ func decodeEnvelope(r io.Reader, v visitor) (*manifest, error) {
 	m, sum := new(manifest), &bodyHash{hash: sha256.New()}
 	d := bodyDecoder{Decoder: json.NewDecoder(io.TeeReader(rest, sum)), visitor: v}
 	d.DisallowUnknownFields() // a restore must not drop a stream setting silently
-	decodeErr := d.manifest(m)
+	decodeErr := d.decodeBody(m)
 	if _, err := io.Copy(sum, rest); err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ type bodyDecoder struct {
 }
 
 // decodeElements calls element for each element of an array or object. It treats null as empty.
-func (d bodyDecoder) each(open json.Delim, element func() error) error {
+func (d bodyDecoder) decodeElements(open json.Delim, element func() error) error {
 	switch t, err := d.Token(); {
 	case err != nil || t == nil:
 		return err
@@ -167,8 +167,8 @@ func (d bodyDecoder) each(open json.Delim, element func() error) error {
 }
 
 // decodeFields decodes an object. fields maps each key to a pointer, or to a function that decodes one array element.
-func (d bodyDecoder) fields(fields map[json.Token]any) error {
-	return d.each('{', func() error {
+func (d bodyDecoder) decodeFields(fields map[json.Token]any) error {
+	return d.decodeElements('{', func() error {
 		key, err := d.Token()
 		if err != nil {
 			return err
@@ -177,18 +177,18 @@ func (d bodyDecoder) fields(fields map[json.Token]any) error {
 		case nil:
 			return fmt.Errorf("unknown field %.40q", key)
 		case func() error:
-			return d.each('[', field)
+			return d.decodeElements('[', field)
 		default:
 			return d.Decode(field)
 		}
 	})
 }
 
-func (d bodyDecoder) manifest(m *manifest) error {
+func (d bodyDecoder) decodeBody(m *manifest) error {
 	seen := make(map[admin.Name]bool)
-	return d.fields(map[json.Token]any{"id": &m.ID, "created": &m.Created, "streams": func() error {
+	return d.decodeFields(map[json.Token]any{"id": &m.ID, "created": &m.Created, "streams": func() error {
 		var s streamBackup
-		if err := d.stream(&s); err != nil {
+		if err := d.decodeStream(&s); err != nil {
 			return fmt.Errorf("stream %s: %w", s.Spec.Name, err)
 		}
 		if seen[s.Spec.Name] {
@@ -203,10 +203,10 @@ func (d bodyDecoder) manifest(m *manifest) error {
 	}})
 }
 
-func (d bodyDecoder) stream(s *streamBackup) error {
-	err := d.fields(map[json.Token]any{"spec": &s.Spec, "incarnation": &s.Incarnation, "highest_offset": &s.Highest, "shards": func() error {
+func (d bodyDecoder) decodeStream(s *streamBackup) error {
+	err := d.decodeFields(map[json.Token]any{"spec": &s.Spec, "incarnation": &s.Incarnation, "highest_offset": &s.Highest, "shards": func() error {
 		var shard shardBackup
-		if err := d.shard(&shard); err != nil {
+		if err := d.decodeShard(&shard); err != nil {
 			return fmt.Errorf("shard %d: %w", len(s.Shards), err)
 		}
 		s.Shards = append(s.Shards, shard)
@@ -224,9 +224,9 @@ func (d bodyDecoder) stream(s *streamBackup) error {
 	return nil
 }
 
-func (d bodyDecoder) shard(s *shardBackup) error {
+func (d bodyDecoder) decodeShard(s *shardBackup) error {
 	var last chunk
-	err := d.fields(map[json.Token]any{"first_offset": &s.First, "next_offset": &s.Next, "tail": &s.Tail, "state": &s.State, "chunks": func() error {
+	err := d.decodeFields(map[json.Token]any{"first_offset": &s.First, "next_offset": &s.Next, "tail": &s.Tail, "state": &s.State, "chunks": func() error {
 		var c chunk
 		if err := d.Decode(&c); err != nil {
 			return err

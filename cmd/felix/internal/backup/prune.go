@@ -30,14 +30,14 @@ type Pruned struct {
 
 // Prune deletes old backups and the chunks that no remaining backup uses.
 func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, err error) {
-	if _, err := r.candidates(ctx, ""); err != nil {
+	if _, err := r.selectIDs(ctx, ""); err != nil {
 		return result, err
 	}
 	if o.DryRun {
 		result, _, err = r.planPrune(ctx, o)
 		return result, err
 	}
-	err = r.withLease(ctx, pruneLease, createLease, func(ctx context.Context, l *lease) error {
+	err = r.withLease(ctx, pruneLeaseSuffix, createLeaseSuffix, func(ctx context.Context, l *lease) error {
 		var unused []string
 		if result, unused, err = r.planPrune(ctx, o); err != nil {
 			return err
@@ -51,7 +51,7 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 			}
 		}
 		for _, key := range unused {
-			if err := l.check(); err != nil { // once the lease lapses, a new backup may reuse the chunk
+			if err := l.checkValid(); err != nil { // once the lease lapses, a new backup may reuse the chunk
 				return err
 			}
 			if err := r.Store.Delete(ctx, key); err != nil {
@@ -65,7 +65,7 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 
 // planPrune decides which backups to delete, and returns the keys of the objects that no retained backup uses.
 func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned, unused []string, _ error) {
-	ids, err := r.candidates(ctx, "")
+	ids, err := r.selectIDs(ctx, "")
 	if err != nil {
 		return plan, nil, err
 	}
@@ -73,7 +73,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 	if err != nil {
 		return plan, nil, err
 	}
-	policy := retention{
+	policy := prunePlanner{
 		PruneOptions: o, now: r.Now(), covered: make(map[string]bool),
 		plan: Pruned{Kept: []string{}, Deleted: []string{}, LastCopies: make(map[string][]string)},
 	}
@@ -83,7 +83,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 		if err != nil {
 			return plan, nil, fmt.Errorf("nothing was deleted, because the chunks of one backup are unknown: %w", err)
 		}
-		if policy.retains(b) {
+		if policy.decide(b) {
 			for _, i := range b.chunks {
 				used[i] = true
 			}
@@ -102,17 +102,17 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 }
 
 // backupUsage describes the chunks and streams of one backup, for pruning.
-type usage struct {
+type backupUsage struct {
 	*manifest // Streams is not populated
 
-	chunks              []int32           // indexes into chunkIndex.chunks
-	intact              map[string]string // names of the streams with no missing objects, by incarnation
-	hasRecords, lacking bool
+	chunks                 []int32           // indexes into chunkIndex.chunks
+	intactStreams          map[string]string // names of the streams with no missing objects, by incarnation
+	hasRecords, incomplete bool
 }
 
-func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex) (_ *usage, err error) {
-	b, lacking := &usage{intact: make(map[string]string)}, false
-	b.manifest, err = r.manifest(ctx, id, visitor{
+func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex) (_ *backupUsage, err error) {
+	b, lacking := &backupUsage{intactStreams: make(map[string]string)}, false
+	b.manifest, err = r.readManifest(ctx, id, visitor{
 		chunk: func(c chunk) {
 			i, intact := stored.find(c.object)
 			if i >= 0 {
@@ -122,31 +122,31 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 		},
 		stream: func(s *streamBackup) {
 			if !lacking {
-				b.intact[s.Incarnation] = s.Spec.String()
+				b.intactStreams[s.Incarnation] = s.Spec.String()
 			}
-			b.lacking, lacking = b.lacking || lacking, false
+			b.incomplete, lacking = b.incomplete || lacking, false
 		},
 	})
 	return b, err
 }
 
-// retention decides which backups to retain.
-type retention struct {
+// prunePlanner decides which backups to retain.
+type prunePlanner struct {
 	PruneOptions
 
-	now         time.Time
-	plan        Pruned
-	keptRecords bool
-	covered     map[string]bool // incarnations that were deleted or are in a retained backup
+	now                   time.Time
+	plan                  Pruned
+	keptBackupWithRecords bool
+	covered               map[string]bool // incarnations that were deleted or are in a retained backup
 }
 
 // decide adds b to the plan and reports whether it is retained. It must be called for each backup, newest first.
-func (p *retention) retains(b *usage) bool {
+func (p *prunePlanner) decide(b *backupUsage) bool {
 	// Scheduled backups of an emptied cluster must not displace the last useful one.
-	useful := b.hasRecords && !b.lacking
-	keep := len(p.plan.Kept) < max(p.Keep, 1) || p.KeepWithin > 0 && p.now.Sub(b.Created) < p.KeepWithin || useful && !p.keptRecords
+	useful := b.hasRecords && !b.incomplete
+	keep := len(p.plan.Kept) < max(p.Keep, 1) || p.KeepWithin > 0 && p.now.Sub(b.Created) < p.KeepWithin || useful && !p.keptBackupWithRecords
 	if !keep && !p.DeleteLastCopies {
-		for incarnation, name := range b.intact {
+		for incarnation, name := range b.intactStreams {
 			if !p.covered[incarnation] {
 				p.plan.LastCopies[b.ID], keep = append(p.plan.LastCopies[b.ID], name), true
 			}
@@ -162,9 +162,9 @@ func (p *retention) retains(b *usage) bool {
 		p.plan.Deleted = append(p.plan.Deleted, b.ID)
 		return false
 	}
-	for incarnation := range b.intact {
+	for incarnation := range b.intactStreams {
 		p.covered[incarnation] = true
 	}
-	p.plan.Kept, p.keptRecords = append(p.plan.Kept, b.ID), p.keptRecords || useful
+	p.plan.Kept, p.keptBackupWithRecords = append(p.plan.Kept, b.ID), p.keptBackupWithRecords || useful
 	return true
 }

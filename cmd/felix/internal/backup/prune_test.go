@@ -57,7 +57,7 @@ func TestPruneAndCreateExcludeEachOther(t *testing.T) {
 		t.Errorf("pruned %+v: %v", pruned, err)
 	}
 
-	lease := filepath.Join(r.target, leaseFolder, "killed"+pruneLease)
+	lease := filepath.Join(r.target, leaseFolder, "killed"+pruneLeaseSuffix)
 	testkit.Must(t, os.WriteFile(lease, nil, 0o600))
 	if _, err := r.Create(t.Context(), d, CreateOptions{}); err == nil {
 		t.Error("a backup ran during a prune")

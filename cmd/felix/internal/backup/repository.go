@@ -27,7 +27,7 @@ const (
 	chunkBytes    = 4 << 20
 	maxChunkBytes = chunkBytes + logpage.MaxBytes
 	// maxWorkers is the number of shards processed concurrently, which also limits the chunks in memory.
-	workers = 4
+	maxWorkers = 4
 )
 
 var manifestKeyPattern = regexp.MustCompile(`^` + manifestFolder + `/(\d{8}T\d{6}\.\d{3}Z-[a-z0-9]{6})\.json$`)
@@ -47,8 +47,8 @@ func manifestKey(id string) string { return manifestFolder + "/" + id + ".json" 
 
 func (o object) key() string { return chunkFolder + "/" + o.SHA256 + chunkSuffix }
 
-// ids returns the ids of the backups, newest first.
-func (r *Repository) ids(ctx context.Context) ([]string, error) {
+// listIDs returns the ids of the backups, newest first.
+func (r *Repository) listIDs(ctx context.Context) ([]string, error) {
 	var ids []string
 	err := r.Store.List(ctx, manifestFolder, func(o objstore.Info) {
 		if m := manifestKeyPattern.FindStringSubmatch(o.Key); m != nil {
@@ -61,8 +61,8 @@ func (r *Repository) ids(ctx context.Context) ([]string, error) {
 }
 
 // selectIDs returns id if that backup exists, or all ids if id is empty. It fails if the result would be empty.
-func (r *Repository) candidates(ctx context.Context, id string) ([]string, error) {
-	switch ids, err := r.ids(ctx); {
+func (r *Repository) selectIDs(ctx context.Context, id string) ([]string, error) {
+	switch ids, err := r.listIDs(ctx); {
 	case err != nil:
 		return nil, err
 	case len(ids) == 0:
@@ -75,7 +75,7 @@ func (r *Repository) candidates(ctx context.Context, id string) ([]string, error
 	return []string{id}, nil
 }
 
-func (r *Repository) manifest(ctx context.Context, id string, v visitor) (*manifest, error) {
+func (r *Repository) readManifest(ctx context.Context, id string, v visitor) (*manifest, error) {
 	file, _, err := r.Store.Open(ctx, manifestKey(id))
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (r *Repository) manifest(ctx context.Context, id string, v visitor) (*manif
 }
 
 // isUnusable reports whether err is a problem with a backup's objects, as opposed to a failure of the store.
-func unusable(err error) bool {
+func isUnusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrForeign) || errors.Is(err, ErrNewer) || errors.Is(err, objstore.ErrArchived)
 }
 
@@ -100,7 +100,7 @@ func (r *Repository) readObject(ctx context.Context, o object) ([]byte, error) {
 	data, err := objstore.Get(ctx, r.Store, o.key(), o.Bytes)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, objstore.ErrTooLarge):
-		return nil, errMissing(o)
+		return nil, missingObjectError(o)
 	case err != nil:
 		return nil, err
 	case digest(data) != o.SHA256:

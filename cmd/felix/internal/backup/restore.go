@@ -42,7 +42,7 @@ type RestoredStream struct {
 }
 
 // streamRestorer restores the shards of one stream.
-type restoration struct {
+type streamRestorer struct {
 	*Repository
 
 	broker           Broker
@@ -54,7 +54,7 @@ type restoration struct {
 // Restore creates streams from a backup. Repeating it continues an interrupted restore.
 // With ErrPartial, it also returns the result for the streams that were not rejected.
 func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (Restored, error) {
-	sel, err := r.choose(ctx, &o)
+	sel, err := r.selectSources(ctx, &o)
 	if err != nil {
 		return Restored{}, err
 	}
@@ -63,7 +63,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		return Restored{}, err
 	}
 	for _, s := range sel.streams {
-		if err := stored.check(ctx, &s.streamBackup); err != nil {
+		if err := stored.checkStream(ctx, &s.streamBackup); err != nil {
 			return Restored{}, err
 		}
 		for i := range s.Shards {
@@ -97,7 +97,7 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 		if refused[i] != nil {
 			continue
 		}
-		w := &restoration{Repository: r, broker: b, stream: streams[i], until: o.Until}
+		w := &streamRestorer{Repository: r, broker: b, stream: streams[i], until: o.Until}
 		if w.stream.Spec.CatalogName().IsCache() { // a cache cannot be rewound
 			w.until = time.Time{}
 		}
@@ -151,11 +151,11 @@ func firstOffsetRejection(p *streamRestore, err error) error {
 	return nil
 }
 
-func (w *restoration) run(ctx context.Context, shards []shardBackup) error {
+func (w *streamRestorer) run(ctx context.Context, shards []shardBackup) error {
 	name := w.stream.Spec.Name
 	finish := admin.FinishRestoreRequest{Incarnation: w.stream.Incarnation, NextOffsets: make([]uint64, len(shards))}
 	g, shardCtx := errgroup.WithContext(ctx)
-	g.SetLimit(workers)
+	g.SetLimit(maxWorkers)
 	for i := range shards {
 		g.Go(func() (err error) {
 			ref := admin.ShardRef{Name: name, Incarnation: w.stream.Incarnation, Shard: uint32(i)}
@@ -176,8 +176,8 @@ func (w *restoration) run(ctx context.Context, shards []shardBackup) error {
 }
 
 // copyShard imports the records that the shard lacks and returns the shard's next offset.
-func (w *restoration) copyShard(ctx context.Context, ref admin.ShardRef, shard *shardBackup) (uint64, error) {
-	next, err := w.send(ctx, ref, nil)
+func (w *streamRestorer) copyShard(ctx context.Context, ref admin.ShardRef, shard *shardBackup) (uint64, error) {
+	next, err := w.importRecords(ctx, ref, nil)
 	if err != nil {
 		return 0, err
 	}
@@ -193,11 +193,11 @@ func (w *restoration) copyShard(ctx context.Context, ref admin.ShardRef, shard *
 			return 0, err
 		}
 		all := len(records)
-		records = recordsBy(records, w.until)
+		records = recordsUntil(records, w.until)
 		late := len(records) < all
 		for len(records) > 0 {
 			n := logpage.Fit(records)
-			if next, err = w.send(ctx, ref, records[:n]); err != nil {
+			if next, err = w.importRecords(ctx, ref, records[:n]); err != nil {
 				return 0, err
 			}
 			records = records[n:]
@@ -209,7 +209,7 @@ func (w *restoration) copyShard(ctx context.Context, ref admin.ShardRef, shard *
 	return next, nil
 }
 
-func (w *restoration) send(ctx context.Context, ref admin.ShardRef, records []seglog.Record) (next uint64, err error) {
+func (w *streamRestorer) importRecords(ctx context.Context, ref admin.ShardRef, records []seglog.Record) (next uint64, err error) {
 	body := logpage.Append(nil, records...)
 	result, err := retry(ctx, func(ctx context.Context) (admin.ImportResult, error) { return w.broker.ImportLog(ctx, ref, body) })
 	if err != nil {

@@ -30,18 +30,18 @@ type RestoreOptions struct {
 	NoRetention  bool
 }
 
-// source is the data from which one stream is restored.
-type source struct {
+// restoreSource is the data from which one stream is restored.
+type restoreSource struct {
 	streamBackup
 	streamNotes
 
-	backup   string    // id of the backup that contains the data
-	taken    time.Time // start time of that backup
-	base     string    // id of an earlier backup that was merged in, if any
-	warnings []string
+	backup     string    // id of the backup that contains the data
+	backupTime time.Time // start time of that backup
+	baseBackup string    // id of an earlier backup that was merged in, if any
+	warnings   []string
 }
 
-func (s *source) warnf(format string, args ...any) {
+func (s *restoreSource) warnf(format string, args ...any) {
 	s.warnings = append(s.warnings, fmt.Sprintf(format, args...))
 }
 
@@ -49,51 +49,51 @@ func (s *source) warnf(format string, args ...any) {
 type selection struct {
 	id      string
 	created time.Time
-	streams []*source
+	streams []*restoreSource
 }
 
 // readSources returns a backup's streams with the given names, or all its streams if names is empty.
-func (r *Repository) sources(ctx context.Context, id string, names []admin.Name) (m *manifest, sources []*source, err error) {
-	m, err = r.manifest(ctx, id, visitor{stream: func(s *streamBackup) {
+func (r *Repository) readSources(ctx context.Context, id string, names []admin.Name) (m *manifest, sources []*restoreSource, err error) {
+	m, err = r.readManifest(ctx, id, visitor{stream: func(s *streamBackup) {
 		if len(names) == 0 || slices.Contains(names, s.Spec.Name) {
-			sources = append(sources, &source{streamBackup: *s, backup: id})
+			sources = append(sources, &restoreSource{streamBackup: *s, backup: id})
 		}
 	}})
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, s := range sources {
-		if s.taken = m.Created; m.notes != nil {
+		if s.backupTime = m.Created; m.notes != nil {
 			s.streamNotes = m.notes.Streams[s.Incarnation]
 		}
 	}
 	return m, sources, nil
 }
 
-// choose returns the streams to restore. It never falls back silently from an unreadable backup to an older one.
-func (r *Repository) choose(ctx context.Context, o *RestoreOptions) (selection, error) {
+// selectSources returns the streams to restore. It never falls back silently from an unreadable backup to an older one.
+func (r *Repository) selectSources(ctx context.Context, o *RestoreOptions) (selection, error) {
 	if o.Backup == "" && !o.Until.IsZero() {
-		return r.chooseUntil(ctx, o)
+		return r.selectUntil(ctx, o)
 	}
-	ids, err := r.candidates(ctx, o.Backup)
+	ids, err := r.selectIDs(ctx, o.Backup)
 	if err != nil {
 		return selection{}, err
 	}
 	missing := slices.Clone(o.Streams) // requested streams not yet found in any backup
 	for _, id := range ids {
-		m, sources, err := r.sources(ctx, id, o.Streams)
+		m, sources, err := r.readSources(ctx, id, o.Streams)
 		if err != nil {
 			return selection{}, err
 		}
 		contains := func(n admin.Name) bool {
-			return slices.ContainsFunc(sources, func(s *source) bool { return s.Spec.Name == n })
+			return slices.ContainsFunc(sources, func(s *restoreSource) bool { return s.Spec.Name == n })
 		}
 		missing = slices.DeleteFunc(missing, contains)
 		if slices.ContainsFunc(o.Streams, func(n admin.Name) bool { return !contains(n) }) {
 			continue
 		}
 		for i := 0; err == nil && !o.Until.IsZero() && i < len(sources); i++ {
-			err = r.warnAlone(ctx, sources[i], o.Until)
+			err = r.warnSingleBackup(ctx, sources[i], o.Until)
 		}
 		return selection{id: id, created: m.Created, streams: sources}, err
 	}
@@ -108,7 +108,7 @@ func (r *Repository) choose(ctx context.Context, o *RestoreOptions) (selection, 
 
 // streamRestore is the plan for one stream.
 type streamRestore struct {
-	*source
+	*restoreSource
 
 	request admin.RestoreRequest
 	skip    bool
@@ -129,7 +129,7 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 		if slices.ContainsFunc(s.Shards, func(shard shardBackup) bool { return shard.hasUnknownState() }) {
 			return nil, fmt.Errorf("%w: stream %s has shard state of an unknown kind", ErrNewer, s.Spec.Name)
 		}
-		p.source, p.request = s, restoreRequest(s, o)
+		p.restoreSource, p.request = s, restoreRequest(s, o)
 		name := p.request.Spec.Name
 		if name.IsCache() != s.Spec.IsCache() {
 			return nil, fmt.Errorf("cannot restore %s as %s; write a cache as cache~NAME", s.Spec.CatalogName().Describe(), name.CatalogName().Describe())
@@ -152,10 +152,10 @@ func planRestore(sel selection, existing []admin.Stream, o *RestoreOptions) ([]s
 	return plan, nil
 }
 
-func restoreRequest(s *source, o *RestoreOptions) admin.RestoreRequest {
+func restoreRequest(s *restoreSource, o *RestoreOptions) admin.RestoreRequest {
 	req := admin.RestoreRequest{Spec: s.Spec, Source: s.backup, HighestOffset: s.Highest}
-	if s.base != "" {
-		req.Source += " and " + s.base
+	if s.baseBackup != "" {
+		req.Source += " and " + s.baseBackup
 	}
 	if o.As != (admin.Name{}) {
 		req.Source += " stream " + s.Spec.String()

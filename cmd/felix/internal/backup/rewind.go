@@ -22,13 +22,13 @@ func (t shardTable) apply(c shardstate.Change) {
 }
 
 // commitAtOrAfter returns the offset of the newest commit, and whether it is at or after offset.
-func (t shardTable) commitFrom(offset uint64) (uint64, bool) {
+func (t shardTable) commitAtOrAfter(offset uint64) (uint64, bool) {
 	c, ok := t[shardstate.KeyCommit]
 	return c.Version, ok && c.Version >= offset
 }
 
 // trimmedAtOrAfter reports whether the control record of the newest trim is at or after offset.
-func (t shardTable) trimmedFrom(offset uint64) bool {
+func (t shardTable) trimmedAtOrAfter(offset uint64) bool {
 	return t[shardstate.KeyControlRun].Version > offset || t[shardstate.KeyTrim].Version > offset
 }
 
@@ -54,7 +54,7 @@ func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (sh
 // rewind undoes the commits and trims at or after offset next. Commits are undone newest first.
 func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shardBackup, next uint64) error {
 	for _, c := range slices.Backward(shard.Chunks) {
-		if _, ok := state.table.commitFrom(max(next, c.First)); !ok {
+		if _, ok := state.table.commitAtOrAfter(max(next, c.First)); !ok {
 			continue
 		}
 		records, err := r.readChunk(ctx, c)
@@ -65,7 +65,7 @@ func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shar
 		if err != nil {
 			return err
 		}
-		for last, ok := state.table.commitFrom(next); ok && undo[last] != nil; last, ok = state.table.commitFrom(next) {
+		for last, ok := state.table.commitAtOrAfter(next); ok && undo[last] != nil; last, ok = state.table.commitAtOrAfter(next) {
 			changes, err := shardstate.ParseChanges(undo[last])
 			if err != nil {
 				return fmt.Errorf("%w: the commit at offset %d: %w", ErrCorrupt, last, err)
@@ -76,13 +76,13 @@ func (r *Repository) rewind(ctx context.Context, state *stateImport, shard *shar
 			undo[last] = nil
 		}
 	}
-	if last, ok := state.table.commitFrom(next); ok {
+	if last, ok := state.table.commitAtOrAfter(next); ok {
 		return fmt.Errorf("the commit at offset %d replaced too much state to be undone; use a later --until or an earlier --backup", last)
 	}
-	if state.table.trimmedFrom(next) {
+	if state.table.trimmedAtOrAfter(next) {
 		for _, key := range []string{shardstate.KeyTrim, shardstate.KeyControlRun} {
 			delete(state.table, key)
-			if c, ok := shard.earlier[key]; ok && !shard.earlier.trimmedFrom(next) {
+			if c, ok := shard.earlierTable[key]; ok && !shard.earlierTable.trimmedAtOrAfter(next) {
 				state.table.apply(c)
 			}
 		}

@@ -14,20 +14,20 @@ import (
 const (
 	// smallChunkBytes is the size below which a final chunk is rewritten together with the records that follow it.
 	// Otherwise frequent backups would accumulate tiny chunks.
-	smallChunk = 256 << 10
+	smallChunkBytes = 256 << 10
 	// maxRestarts limits how often the copy of a shard restarts, for example because retention overtook it.
 	maxRestarts = 8
 )
 
 // shardCopy backs up one shard.
 type shardCopy struct {
-	*creation
+	*backupRun
 
-	ref      admin.ShardRef
-	result   shardBackup
-	open     chunk  // offsets and record count of the chunk in buf
-	buf      []byte // the chunk being filled
-	hasState bool
+	ref       admin.ShardRef
+	result    shardBackup
+	openChunk chunk  // offsets and record count of the chunk in buf
+	buf       []byte // the chunk being filled
+	hasState  bool
 }
 
 type page struct {
@@ -35,7 +35,7 @@ type page struct {
 	records      []seglog.Record
 }
 
-func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
+func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	p, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return w.broker.ReadLog(ctx, w.ref, from) })
 	if err != nil {
 		return page{}, err
@@ -43,7 +43,7 @@ func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
 	w.hasState = w.hasState || p.HasState
 	records, err := logpage.Parse(p.Records)
 	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside { // earlier releases can report an oldest offset inside a gap
-		rest, err := w.read(ctx, end)
+		rest, err := w.readPage(ctx, end)
 		rest.oldest = max(rest.oldest, end)
 		return rest, err
 	}
@@ -52,12 +52,12 @@ func (w *shardCopy) read(ctx context.Context, from uint64) (page, error) {
 
 // run copies the shard up to the committed mark that its first read reports.
 func (w *shardCopy) run(ctx context.Context) error {
-	if unchanged, err := w.reuse(ctx); err != nil || unchanged {
+	if unchanged, err := w.reusePrevious(ctx); err != nil || unchanged {
 		return err
 	}
 	var end uint64
 	for restarts := 0; ; {
-		p, err := w.read(ctx, w.result.Next)
+		p, err := w.readPage(ctx, w.result.Next)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func (w *shardCopy) run(ctx context.Context) error {
 		if w.result.Next < end {
 			// A committed mark never lies inside a record.
 			records := slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })
-			if err := w.add(ctx, records); err != nil {
+			if err := w.appendRecords(ctx, records); err != nil {
 				return err
 			}
 		}
@@ -85,13 +85,13 @@ func (w *shardCopy) run(ctx context.Context) error {
 
 // reusePrevious adopts the previous backup's chunks if the shard still contains that backup's last record. The check is
 // needed because a volume rollback keeps the incarnation but can assign the same offsets to other records.
-func (w *shardCopy) reuse(ctx context.Context) (unchanged bool, err error) {
+func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err error) {
 	shards := w.previous[w.ref.Incarnation]
 	if int(w.ref.Shard) >= len(shards) || len(shards[w.ref.Shard].Chunks) == 0 {
 		return false, nil
 	}
 	old := shards[w.ref.Shard]
-	p, err := w.read(ctx, old.Next-1)
+	p, err := w.readPage(ctx, old.Next-1)
 	if err != nil || len(p.records) == 0 {
 		return false, err
 	}
@@ -103,10 +103,10 @@ func (w *shardCopy) reuse(ctx context.Context) (unchanged bool, err error) {
 		return false, nil
 	}
 	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })
-	if i := slices.IndexFunc(chunks, func(c chunk) bool { return !w.stored.reusable(c.object) }); i >= 0 {
+	if i := slices.IndexFunc(chunks, func(c chunk) bool { return !w.stored.isReusable(c.object) }); i >= 0 {
 		chunks = chunks[:i]
 	}
-	if n := len(chunks); n > 0 && p.next > old.Next && chunks[n-1].Bytes < smallChunk {
+	if n := len(chunks); n > 0 && p.next > old.Next && chunks[n-1].Bytes < smallChunkBytes {
 		chunks = chunks[:n-1]
 	}
 	if len(chunks) == 0 {
@@ -124,16 +124,16 @@ func tailDigest(r seglog.Record) (string, error) {
 	return digest(logpage.Append(nil, last...)), err
 }
 
-func (w *shardCopy) add(ctx context.Context, records []seglog.Record) (err error) {
+func (w *shardCopy) appendRecords(ctx context.Context, records []seglog.Record) (err error) {
 	if len(records) == 0 || records[0].Base != w.result.Next {
 		return fmt.Errorf("the log changed during the backup and does not continue at offset %d", w.result.Next)
 	}
 	for _, r := range records {
 		if len(w.buf) == 0 {
-			w.buf, w.open = append(w.buf, chunkHeader...), chunk{First: r.Base}
+			w.buf, w.openChunk = append(w.buf, chunkHeader...), chunk{First: r.Base}
 		}
 		w.buf = logpage.Append(w.buf, r)
-		w.open.Records += uint64(countEvents(r))
+		w.openChunk.Records += uint64(countEvents(r))
 		w.result.Next = r.Next()
 		if len(w.buf) >= chunkBytes {
 			if err := w.flush(ctx); err != nil {
@@ -154,15 +154,15 @@ func (w *shardCopy) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.open.object, w.open.Next = o, w.result.Next
-	w.result.Chunks, w.buf = append(w.result.Chunks, w.open), w.buf[:0]
+	w.openChunk.object, w.openChunk.Next = o, w.result.Next
+	w.result.Chunks, w.buf = append(w.result.Chunks, w.openChunk), w.buf[:0]
 	return nil
 }
 
 // upload stores an object unless the target already has a readable copy.
 func (w *shardCopy) upload(ctx context.Context, data []byte) (object, error) {
 	o := object{SHA256: digest(data), Bytes: int64(len(data))}
-	if w.stored.reusable(o) {
+	if w.stored.isReusable(o) {
 		return o, nil
 	}
 	w.uploaded.Add(o.Bytes)

@@ -46,13 +46,13 @@ func (w *shardCopy) copyState(ctx context.Context) error {
 		return fmt.Errorf("the log changed during the backup and now ends at offset %d", end)
 	}
 	for w.result.Next < end {
-		p, err := w.read(ctx, w.result.Next)
+		p, err := w.readPage(ctx, w.result.Next)
 		if err != nil {
 			return err
 		}
 		if first := min(p.oldest, end); first > w.result.Next { // the records copied so far have expired
 			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
-		} else if err := w.add(ctx, slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })); err != nil {
+		} else if err := w.appendRecords(ctx, slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func isGroupState(c shardstate.Change) bool {
 }
 
 // restoreState imports the state of a shard whose restored records end at next.
-func (w *restoration) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
+func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
 	if len(shard.State) == 0 || next > shard.Next { // an earlier run has finished the shard
 		return nil
 	}

@@ -104,7 +104,7 @@ func TestRestoresShardState(t *testing.T) {
 		d.wantState(o.As.Stream, want)
 	}
 
-	ids, err := r.ids(t.Context())
+	ids, err := r.listIDs(t.Context())
 	testkit.Must(t, err)
 	cluster := deploy(t, 3)
 	r.restore(asQuorum{cluster}, RestoreOptions{Backup: ids[1]})

@@ -15,12 +15,12 @@ import (
 )
 
 // timeline contains the backups of one stream name just before and just after the restore time. Either may be nil.
-type timeline struct{ before, after *source }
+type timeline struct{ before, after *restoreSource }
 
 // selectUntil returns each stream as it was at o.Until. The first backup after that time has the latest records, but
 // lacks any that were trimmed or deleted since o.Until, so the preceding backup is read too.
-func (r *Repository) chooseUntil(ctx context.Context, o *RestoreOptions) (selection, error) {
-	ids, err := r.ids(ctx)
+func (r *Repository) selectUntil(ctx context.Context, o *RestoreOptions) (selection, error) {
+	ids, err := r.listIDs(ctx)
 	if err != nil || len(ids) == 0 {
 		return selection{}, cmp.Or(err, ErrNoBackups)
 	}
@@ -72,7 +72,7 @@ func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*ti
 		if i > 0 && !slices.ContainsFunc(o.Streams, lacking) {
 			break
 		}
-		m, sources, err := r.sources(ctx, id, o.Streams)
+		m, sources, err := r.readSources(ctx, id, o.Streams)
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (r *Repository) fillTimelines(ctx context.Context, lines map[admin.Name]*ti
 }
 
 // streamAt returns the stream that had the timeline's name at o.Until, or nil if there was none.
-func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions) (*source, error) {
+func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions) (*restoreSource, error) {
 	before, after := l.before, l.after
 	if before != nil && after != nil {
 		before.Highest = max(before.Highest, after.Highest)
@@ -100,15 +100,15 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 	}
 	switch {
 	case after == nil:
-		return before.warnEnds("no later backup contains it"), nil
+		return before.warnRestoredAsOfBackup("no later backup contains it"), nil
 	case before != nil && before.Incarnation == after.Incarnation && after.Spec.IsCache():
-		return before.warnEnds("the changes to a cache cannot be undone"), nil
+		return before.warnRestoredAsOfBackup("the changes to a cache cannot be undone"), nil
 	case before != nil && before.Incarnation == after.Incarnation:
 		return r.merge(ctx, before, after, o.Until)
 	}
 	created := after.Created.After(o.Until) // false if the backup has no notes
 	if before != nil && created {
-		return before.warnEnds("it was recreated after --until"), nil
+		return before.warnRestoredAsOfBackup("it was recreated after --until"), nil
 	}
 	// Check the records too, because a stream that was itself restored has records older than its creation time.
 	hasRecords, err := r.hasRecordsBy(ctx, after.Shards, o.Until)
@@ -116,16 +116,16 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 	case err != nil:
 		return nil, err
 	case !hasRecords && before != nil && after.Created.IsZero():
-		return before.warnEnds("it was recreated"), nil
+		return before.warnRestoredAsOfBackup("it was recreated"), nil
 	case !hasRecords && created && len(o.Streams) == 0:
 		return nil, nil
 	}
-	return after, r.warnAlone(ctx, after, o.Until)
+	return after, r.warnSingleBackup(ctx, after, o.Until)
 }
 
 // warnSingleBackup adds warnings to s for the data that cannot be restored from its backup alone.
-func (r *Repository) warnAlone(ctx context.Context, s *source, until time.Time) error {
-	if !s.taken.After(until) {
+func (r *Repository) warnSingleBackup(ctx context.Context, s *restoreSource, until time.Time) error {
+	if !s.backupTime.After(until) {
 		return nil
 	}
 	if s.Spec.IsCache() {
@@ -145,27 +145,27 @@ func (r *Repository) warnAlone(ctx context.Context, s *source, until time.Time) 
 }
 
 // warnTrimmed adds a warning to s if shard i lacks records because it was trimmed after until.
-func (r *Repository) warnTrimmed(ctx context.Context, s *source, i int, until time.Time) error {
+func (r *Repository) warnTrimmed(ctx context.Context, s *restoreSource, i int, until time.Time) error {
 	shard := &s.Shards[i]
 	table, err := r.readShardTable(ctx, shard)
-	if err != nil || !table.trimmedFrom(shard.First) {
+	if err != nil || !table.trimmedAtOrAfter(shard.First) {
 		return err
 	}
 	end, _, err := r.endAt(ctx, shard, until)
-	if err == nil && table.trimmedFrom(end) {
+	if err == nil && table.trimmedAtOrAfter(end) {
 		s.warnf("shard %d lacks the records below offset %d, because it was trimmed between --until and backup %s", i, shard.First, s.backup)
 	}
 	return err
 }
 
-func (s *source) warnEnds(reason string) *source {
+func (s *restoreSource) warnRestoredAsOfBackup(reason string) *restoreSource {
 	s.warnf("restored as of backup %s, without any changes between that backup and --until, because %s", s.backup, reason)
 	return s
 }
 
 // merge combines the backups of one incarnation from before and after until.
-func (r *Repository) merge(ctx context.Context, before, after *source, until time.Time) (*source, error) {
-	after.base = before.backup
+func (r *Repository) merge(ctx context.Context, before, after *restoreSource, until time.Time) (*restoreSource, error) {
+	after.baseBackup = before.backup
 	if added := after.Shards[min(len(before.Shards), len(after.Shards)):]; len(added) > 0 {
 		used, err := r.hasRecordsBy(ctx, added, until)
 		if err != nil {
@@ -206,9 +206,9 @@ func higherLimit[T ~int64](a, b T) T {
 }
 
 // mergeShard modifies shard i of after, using the same shard of before, so that it has the records it had at until.
-func (r *Repository) mergeShard(ctx context.Context, before, after *source, i int, until time.Time) (err error) {
+func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
-	continues, err := r.continues(ctx, a, b)
+	continues, err := r.isContinuation(ctx, a, b)
 	if err != nil || continues && b.First <= a.First {
 		return err
 	}
@@ -221,14 +221,14 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *source, i in
 		return err
 	}
 	switch {
-	case table.trimmedTo(b.First) && !table.trimmedFrom(end) && b.First > a.First: // the trim happened before until, so keep it
+	case table.trimmedTo(b.First) && !table.trimmedAtOrAfter(end) && b.First > a.First: // the trim happened before until, so keep it
 	case continues:
-		if b.earlier, err = r.readShardTable(ctx, a); err == nil {
+		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
 			err = r.useEarlierGroups(ctx, before, after, i)
 		}
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
 		b.First, b.Chunks = a.First, append(older, b.Chunks...)
-	case endTime.Before(before.taken):
+	case endTime.Before(before.backupTime):
 		after.warnf("shard %d was restored as of backup %s, because backup %s does not continue at offset %d", i, before.backup, after.backup, a.Next)
 		*b = *a
 	case a.Next > a.First:
@@ -242,7 +242,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *source, i in
 
 // useEarlierGroups selects the earlier backup's consumer groups for a shard that regains removed records. The later
 // backup's groups may have skipped those records, and do not record whether they acknowledged them.
-func (r *Repository) useEarlierGroups(ctx context.Context, before, after *source, i int) error {
+func (r *Repository) useEarlierGroups(ctx context.Context, before, after *restoreSource, i int) error {
 	warning := fmt.Sprintf("its consumer groups were restored as of backup %s, so that they receive the records that were removed later; "+
 		"a newer group starts at the oldest record; to skip records, use 'felix group seek'", before.backup)
 	for _, shard := range []*shardBackup{&before.Shards[i], &after.Shards[i]} {
@@ -263,8 +263,8 @@ func (r *Repository) useEarlierGroups(ctx context.Context, before, after *source
 }
 
 // isContinuation reports whether b's records follow those of a without a gap and without a volume rollback.
-func (r *Repository) continues(ctx context.Context, a, b *shardBackup) (bool, error) {
-	if a.Next < b.start() || a.Next > b.Next {
+func (r *Repository) isContinuation(ctx context.Context, a, b *shardBackup) (bool, error) {
+	if a.Next < b.chunksStart() || a.Next > b.Next {
 		return false, nil
 	}
 	i := slices.IndexFunc(b.Chunks, func(c chunk) bool { return c.First < a.Next && a.Next <= c.Next })
@@ -295,14 +295,14 @@ func (r *Repository) fingerprint(ctx context.Context, c chunk, offset uint64) (s
 
 // endAt returns the offset after the shard's last record at or before until, and that record's time, or zero if none.
 func (r *Repository) endAt(ctx context.Context, shard *shardBackup, until time.Time) (next uint64, last time.Time, _ error) {
-	next = shard.start()
+	next = shard.chunksStart()
 	for low, high := 0, len(shard.Chunks); low < high; {
 		middle := (low + high) / 2
 		records, err := r.readChunk(ctx, shard.Chunks[middle])
 		if err != nil {
 			return 0, last, err
 		}
-		if records = recordsBy(records, until); len(records) == 0 {
+		if records = recordsUntil(records, until); len(records) == 0 {
 			high = middle
 			continue
 		}
@@ -322,7 +322,7 @@ func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, unt
 		if err == nil {
 			records, err = seglog.RecordsFrom(records, shards[i].First)
 		}
-		if err != nil || len(recordsBy(records, until)) > 0 {
+		if err != nil || len(recordsUntil(records, until)) > 0 {
 			return err == nil, err
 		}
 	}
@@ -330,7 +330,7 @@ func (r *Repository) hasRecordsBy(ctx context.Context, shards []shardBackup, unt
 }
 
 // recordsUntil returns the prefix of records with timestamps at or before until, or all records if until is zero.
-func recordsBy(records []seglog.Record, until time.Time) []seglog.Record {
+func recordsUntil(records []seglog.Record, until time.Time) []seglog.Record {
 	if i := slices.IndexFunc(records, func(r seglog.Record) bool { return !until.IsZero() && r.TimeMicros > until.UnixMicro() }); i >= 0 {
 		return records[:i]
 	}

@@ -13,7 +13,7 @@ import (
 
 // List describes all backups, oldest first. It checks that their chunks exist and are not archived.
 func (r *Repository) List(ctx context.Context) ([]Summary, error) {
-	ids, err := r.ids(ctx)
+	ids, err := r.listIDs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 	return summarize(ids, func(id string) (Summary, error) {
 		var problem, streamProblem error
 		sum := Summary{ID: id}
-		m, err := r.manifest(ctx, id, visitor{
+		m, err := r.readManifest(ctx, id, visitor{
 			chunk: func(c chunk) {
 				if sum.add(c); problem == nil {
 					problem = stored.checkObject(ctx, c.object)
@@ -47,18 +47,18 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 // Verify reads every record of one backup, or of all if id is empty. The summaries report the
 // backups that cannot be restored, and the error reports a failure of the store.
 func (r *Repository) Verify(ctx context.Context, id string) ([]Summary, error) {
-	ids, err := r.candidates(ctx, id)
+	ids, err := r.selectIDs(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	var verified sync.Map // chunks already verified through another backup
 	return summarize(ids, func(id string) (Summary, error) {
-		m, err := r.manifest(ctx, id, visitor{})
+		m, err := r.readManifest(ctx, id, visitor{})
 		if err != nil {
 			return Summary{ID: id}, err
 		}
 		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(workers)
+		g.SetLimit(maxWorkers)
 		for i := range m.Streams {
 			s := &m.Streams[i]
 			for j := range s.Shards {
@@ -94,7 +94,7 @@ func summarize(ids []string, check func(id string) (Summary, error)) ([]Summary,
 	for _, id := range slices.Backward(ids) {
 		sum, err := check(id)
 		switch {
-		case unusable(err):
+		case isUnusable(err):
 			sum.Error = err.Error()
 		case errors.Is(err, fs.ErrNotExist) && len(ids) > 1: // pruned since the listing
 			continue

@@ -92,19 +92,19 @@ func FuzzManifest(f *testing.F) {
 	f.Add([]byte(`{"id":"x","streams":[{"spec":{"tenant":"a","namespace":"b","stream":"c","shards":1,"durability":"Durable"},` +
 		`"shards":[{"next_offset":2,"chunks":[{"sha256":"` + digest(nil) + `","next_offset":2}]}]}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if _, err := decodeManifest(bytes.NewReader(body), visitor{}); err != nil && !unusable(err) {
+		if _, err := decodeManifest(bytes.NewReader(body), visitor{}); err != nil && !isUnusable(err) {
 			t.Errorf("unclassified error for the envelope: %v", err)
 		}
 		m, err := decodeManifest(bytes.NewReader(withEnvelope(body)), visitor{})
 		if err != nil {
-			if !unusable(err) {
+			if !isUnusable(err) {
 				t.Errorf("unclassified error: %v", err)
 			}
 			return
 		}
 		var sel selection
 		for _, s := range m.Streams {
-			sel.streams = append(sel.streams, &source{streamBackup: s})
+			sel.streams = append(sel.streams, &restoreSource{streamBackup: s})
 		}
 		if plan, err := planRestore(sel, nil, &RestoreOptions{}); err == nil && len(plan) != len(m.Streams) {
 			t.Errorf("planned %d of %d streams", len(plan), len(m.Streams))
@@ -136,7 +136,7 @@ func TestStoreFailureInManifestIsNotCorruption(t *testing.T) {
 	for n := range golden {
 		_, err := decodeManifest(io.MultiReader(bytes.NewReader(golden[:n]), iotest.ErrReader(errStore)), visitor{})
 		_, truncatedErr := decodeManifest(bytes.NewReader(golden[:n]), visitor{})
-		if !errors.Is(err, errStore) || unusable(err) || !errors.Is(truncatedErr, ErrCorrupt) {
+		if !errors.Is(err, errStore) || isUnusable(err) || !errors.Is(truncatedErr, ErrCorrupt) {
 			t.Fatalf("after %d bytes: a failure gives %v, and the end of the file gives %v", n, err, truncatedErr)
 		}
 	}

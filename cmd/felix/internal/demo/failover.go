@@ -34,8 +34,8 @@ type FailoverConfig struct {
 
 // Time limits of the failover demo.
 const (
-	// perKill is the minimum time per kill, which covers normal operation, the outage and the restart.
-	perKill = 8 * time.Second
+	// minTimePerKill is the minimum time per kill, which covers normal operation, the outage and the restart.
+	minTimePerKill = 8 * time.Second
 	// maxOutage is the time within which acknowledgements must resume. The design target is two seconds.
 	maxOutage = 10 * time.Second
 	// settleTimeout limits each wait for the cluster, such as for outstanding records after publishing stops.
@@ -70,11 +70,11 @@ func (c FailoverConfig) Validate() error {
 	if c.Brokers < 3 {
 		errs = append(errs, fmt.Errorf("%d brokers: failover requires at least 3", c.Brokers))
 	}
-	if c.Kills < 1 || c.For < time.Duration(c.Kills)*perKill {
-		errs = append(errs, fmt.Errorf("%d kills in %v: expected at least one kill and %v per kill", c.Kills, c.For, perKill))
+	if c.Kills < 1 || c.For < time.Duration(c.Kills)*minTimePerKill {
+		errs = append(errs, fmt.Errorf("%d kills in %v: expected at least one kill and %v per kill", c.Kills, c.For, minTimePerKill))
 	}
-	if c.Size < 2*minSize || c.Size > batchBytes {
-		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, 2*minSize, batchBytes))
+	if c.Size < 2*minRecordSize || c.Size > batchBytes {
+		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, 2*minRecordSize, batchBytes))
 	}
 	return errors.Join(errs...)
 }
@@ -158,7 +158,7 @@ func (f *failover) run(ctx context.Context) error {
 			return fmt.Errorf("read through broker %s: %w", b.Name, err)
 		}
 		reading, stop := context.WithTimeout(ctx, settleTimeout)
-		err := again.readTo(reading, f.publishers)
+		err := again.readUntilCaughtUp(reading, f.publishers)
 		stop()
 		again.close()
 		if err != nil && ctx.Err() != nil {
@@ -216,7 +216,7 @@ func (f *failover) killLeaders(ctx context.Context) error {
 		if err := pause(ctx, part/4); err != nil {
 			return err
 		}
-		leader, err := f.leader(ctx)
+		leader, err := f.awaitLeader(ctx)
 		if err != nil {
 			return err
 		}
@@ -224,12 +224,12 @@ func (f *failover) killLeaders(ctx context.Context) error {
 		f.cfg.Say("killing the leader, broker %s, with %d publishes in flight", leader.Name, k.InFlight)
 		at := time.Now()
 		leader.Kill()
-		next, err := f.nextAck(ctx, at)
+		next, err := f.awaitNextAck(ctx, at)
 		if err != nil {
 			return err
 		}
 		k.NextAck = Millis(next)
-		k.Leader = f.newLeader(ctx, leader.Name)
+		k.Leader = f.awaitNewLeader(ctx, leader.Name)
 		f.kills = append(f.kills, k)
 		f.cfg.Say("acknowledgements resumed after %v; the new leader is broker %s", next.Round(time.Millisecond), k.Leader)
 		if err := pause(ctx, part/8); err != nil {

@@ -18,9 +18,9 @@ func (plainStyle) Dim(s string) string  { return s }
 
 // numbered returns the payload of a publisher's nth record.
 func numbered(source, n uint64) []byte {
-	b := make([]byte, 2*minSize)
+	b := make([]byte, 2*minRecordSize)
 	binary.BigEndian.PutUint64(b, source)
-	binary.BigEndian.PutUint64(b[minSize:], n)
+	binary.BigEndian.PutUint64(b[minRecordSize:], n)
 	return b
 }
 
@@ -46,8 +46,8 @@ func TestCounter(t *testing.T) {
 			for _, r := range tt.records {
 				c.observe(r)
 			}
-			if c.lost() != tt.lost || c.repeated != tt.repeated || c.caughtUp(publishers) != tt.complete {
-				t.Errorf("lost %d, repeated %d, complete %v; want %d, %d, %v", c.lost(), c.repeated, c.caughtUp(publishers), tt.lost, tt.repeated, tt.complete)
+			if c.lost() != tt.lost || c.duplicates != tt.repeated || c.caughtUp(publishers) != tt.complete {
+				t.Errorf("lost %d, repeated %d, complete %v; want %d, %d, %v", c.lost(), c.duplicates, c.caughtUp(publishers), tt.lost, tt.repeated, tt.complete)
 			}
 		})
 	}

@@ -14,7 +14,7 @@ import (
 // A publisher has at most publishWindow publishes in flight, and sends that many every burstInterval. Publishing at
 // full speed would measure the host's load instead of the failover.
 const (
-	window        = 64
+	publishWindow = 64
 	burstInterval = 50 * time.Millisecond
 )
 
@@ -33,14 +33,14 @@ type seqPublisher struct {
 	published, acked uint64
 	failed           uint64
 	// firstAckAt is the time of the first acknowledgement of a record published after since.
-	since, first time.Time
+	since, firstAckAt time.Time
 	// lastAckAt is the time of the latest acknowledgement, and longestPause the longest interval between two of them.
-	last    time.Time
-	longest time.Duration
+	lastAckAt    time.Time
+	longestPause time.Duration
 }
 
 func (p *seqPublisher) open(c *client.Client, stream client.Stream) (err error) {
-	p.pub, err = c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1, MaxInflight: window})
+	p.pub, err = c.NewPublisher(stream, client.PublisherConfig{Idempotent: true, MaxBatchRecords: 1, MaxInflight: publishWindow})
 	return err
 }
 
@@ -52,7 +52,7 @@ type inflightRecord struct {
 
 // run publishes until stop is closed, and then waits for all acknowledgements.
 func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
-	inflight := make(chan inflightRecord, 2*window)
+	inflight := make(chan inflightRecord, 2*publishWindow)
 	var acks sync.WaitGroup
 	acks.Go(func() { p.countAcks(ctx, inflight) })
 	defer acks.Wait()
@@ -61,7 +61,7 @@ func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
 	defer tick.Stop()
 	payload := make([]byte, p.size)
 	for n := uint64(1); ; n++ {
-		if n%window == 1 {
+		if n%publishWindow == 1 {
 			select {
 			case <-tick.C:
 			case <-stop:
@@ -71,7 +71,7 @@ func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
 			}
 		}
 		binary.BigEndian.PutUint64(payload, uint64(p.source))
-		binary.BigEndian.PutUint64(payload[minSize:], n)
+		binary.BigEndian.PutUint64(payload[minRecordSize:], n)
 		pending, err := p.pub.Publish(ctx, client.Message{Payload: payload})
 		if err != nil {
 			if ctx.Err() != nil {
@@ -96,12 +96,12 @@ func (p *seqPublisher) countAcks(ctx context.Context, inflight <-chan inflightRe
 			p.failed++
 		} else {
 			p.acked++
-			if !p.last.IsZero() {
-				p.longest = max(p.longest, now.Sub(p.last))
+			if !p.lastAckAt.IsZero() {
+				p.longestPause = max(p.longestPause, now.Sub(p.lastAckAt))
 			}
-			p.last = now
-			if p.first.IsZero() && s.at.After(p.since) {
-				p.first = now
+			p.lastAckAt = now
+			if p.firstAckAt.IsZero() && s.at.After(p.since) {
+				p.firstAckAt = now
 			}
 		}
 		p.mu.Unlock()
@@ -114,12 +114,12 @@ func (p *seqPublisher) ackedSince(at time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.since.Equal(at) {
-		p.since, p.first = at, time.Time{}
+		p.since, p.firstAckAt = at, time.Time{}
 	}
-	if p.first.IsZero() {
+	if p.firstAckAt.IsZero() {
 		return 0
 	}
-	return p.first.Sub(at)
+	return p.firstAckAt.Sub(at)
 }
 
 func (p *seqPublisher) outstanding() int {
@@ -131,7 +131,7 @@ func (p *seqPublisher) outstanding() int {
 func (p *seqPublisher) counts() (published, acked, failed uint64, longest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.published, p.acked, p.failed, p.longest
+	return p.published, p.acked, p.failed, p.longestPause
 }
 
 // seqChecker subscribes to the stream and counts duplicated, reordered and missing records.
@@ -142,9 +142,9 @@ type seqChecker struct {
 
 	mu sync.Mutex
 	// mu guards the remaining fields.
-	next                        map[uint32]uint64 // next expected number of each source; absent means 1
-	received, repeated, missing uint64
-	resumes                     int
+	next                          map[uint32]uint64 // next expected number of each source; absent means 1
+	received, duplicates, missing uint64
+	resumes                       int
 }
 
 func (c *seqChecker) subscribe(ctx context.Context, from *client.Client, stream client.Stream) (err error) {
@@ -162,8 +162,8 @@ func (c *seqChecker) subscribe(ctx context.Context, from *client.Client, stream 
 
 func (c *seqChecker) close() { _ = c.sub.Close() } // Close never fails
 
-// readTo reads until it has received every acknowledged record or ctx ends.
-func (c *seqChecker) readTo(ctx context.Context, publishers []*seqPublisher) error {
+// readUntilCaughtUp reads until it has received every acknowledged record or ctx ends.
+func (c *seqChecker) readUntilCaughtUp(ctx context.Context, publishers []*seqPublisher) error {
 	for !c.caughtUp(publishers) {
 		events, err := c.sub.NextBatch(ctx)
 		if err != nil {
@@ -180,14 +180,14 @@ func (c *seqChecker) readTo(ctx context.Context, publishers []*seqPublisher) err
 
 // observe counts one record. The caller holds mu.
 func (c *seqChecker) observe(payload []byte) {
-	if len(payload) < 2*minSize {
+	if len(payload) < 2*minRecordSize {
 		return
 	}
-	source, n := uint32(binary.BigEndian.Uint64(payload)), binary.BigEndian.Uint64(payload[minSize:])
+	source, n := uint32(binary.BigEndian.Uint64(payload)), binary.BigEndian.Uint64(payload[minRecordSize:])
 	due := max(c.next[source], 1)
 	c.received++
 	if n < due {
-		c.repeated++
+		c.duplicates++
 		return
 	}
 	c.missing += n - due

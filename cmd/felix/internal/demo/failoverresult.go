@@ -53,7 +53,7 @@ func (f *failover) result() FailoverResult {
 	for _, c := range append(append([]*seqChecker{}, f.subscribers...), f.rereaders...) {
 		one := CounterResult{Name: c.name, Lost: c.lost()}
 		c.mu.Lock()
-		one.Delivered, one.Repeated, one.Moves = c.received, c.repeated, c.resumes
+		one.Delivered, one.Repeated, one.Moves = c.received, c.duplicates, c.resumes
 		c.mu.Unlock()
 		r.Readers = append(r.Readers, one)
 		r.Lost, r.Repeated = max(r.Lost, one.Lost), max(r.Repeated, one.Repeated)

@@ -29,8 +29,8 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 	for _, r := range readers {
 		l.reading.Go(func() {
 			for ctx.Err() == nil {
-				// readTo returns whenever the subscriber has caught up.
-				if err := r.readTo(ctx, publishers); err != nil && ctx.Err() == nil {
+				// readUntilCaughtUp returns whenever the subscriber has caught up.
+				if err := r.readUntilCaughtUp(ctx, publishers); err != nil && ctx.Err() == nil {
 					cancel(err)
 				}
 				_ = pause(ctx, time.Millisecond) // the loop condition checks ctx
@@ -41,12 +41,12 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 }
 
 // finish stops publishing, waits up to timeout for outstanding acknowledgements and deliveries, and stops the load.
-func (l *failoverLoad) finish(ctx context.Context, within time.Duration) {
-	limit := time.AfterFunc(within, func() { l.cancel(errLoadFinished) })
+func (l *failoverLoad) finish(ctx context.Context, timeout time.Duration) {
+	limit := time.AfterFunc(timeout, func() { l.cancel(errLoadFinished) })
 	defer limit.Stop()
 	close(l.stop)
 	l.publishing.Wait()
-	deadline := time.Now().Add(within)
+	deadline := time.Now().Add(timeout)
 	for _, r := range l.subscribers {
 		for !r.caughtUp(l.publishers) && time.Now().Before(deadline) && pause(ctx, 5*time.Millisecond) == nil {
 			continue

@@ -10,12 +10,12 @@ import (
 	"felix.dev/felix/cmd/felix/internal/devcluster"
 )
 
-// leader polls until it finds a running broker that leads the stream.
-func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
+// awaitLeader polls until it finds a running broker that leads the stream.
+func (f *failover) awaitLeader(ctx context.Context) (*devcluster.Broker, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for {
-		owner, err := f.owner(ctx)
+		owner, err := f.queryOwner(ctx)
 		if b := f.cluster.Broker(owner.NodeID); err == nil && b != nil && b.Running() {
 			return b, nil
 		}
@@ -25,8 +25,8 @@ func (f *failover) leader(ctx context.Context) (*devcluster.Broker, error) {
 	}
 }
 
-// owner asks each running broker in turn for the stream's leader.
-func (f *failover) owner(ctx context.Context) (client.ShardOwner, error) {
+// queryOwner asks each running broker in turn for the stream's leader.
+func (f *failover) queryOwner(ctx context.Context) (client.ShardOwner, error) {
 	var errs []error
 	for i, c := range f.clients {
 		if !f.cluster.Brokers[i].Running() {
@@ -43,12 +43,12 @@ func (f *failover) owner(ctx context.Context) (client.ShardOwner, error) {
 	return client.ShardOwner{}, errors.Join(errs...)
 }
 
-// newLeader returns the name of the leader that replaced old, or "?" after a timeout.
-func (f *failover) newLeader(ctx context.Context, old string) string {
+// awaitNewLeader returns the name of the leader that replaced old, or "?" after a timeout.
+func (f *failover) awaitNewLeader(ctx context.Context, old string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for {
-		if owner, err := f.owner(ctx); err == nil && owner.NodeID != old {
+		if owner, err := f.queryOwner(ctx); err == nil && owner.NodeID != old {
 			return owner.NodeID
 		}
 		if pause(ctx, 20*time.Millisecond) != nil {
@@ -57,9 +57,9 @@ func (f *failover) newLeader(ctx context.Context, old string) string {
 	}
 }
 
-// nextAck waits until every publisher has an acknowledgement for a record published after at. It returns the shortest
+// awaitNextAck waits until every publisher has an acknowledgement for a record published after at. It returns the shortest
 // such delay, which is the stream's outage. The longer ones can include reconnecting to another broker.
-func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, error) {
+func (f *failover) awaitNextAck(ctx context.Context, at time.Time) (time.Duration, error) {
 	limit := time.NewTimer(settleTimeout)
 	defer limit.Stop()
 	tick := time.NewTicker(time.Millisecond)
@@ -91,7 +91,7 @@ func (f *failover) nextAck(ctx context.Context, at time.Time) (time.Duration, er
 // awaitFullWindow waits briefly for a full window of publishes in flight, so that the kill interrupts them. It
 // returns their number.
 func (f *failover) awaitFullWindow(ctx context.Context) int {
-	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < window; {
+	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < publishWindow; {
 		if pause(ctx, 100*time.Microsecond) != nil {
 			break
 		}

@@ -187,8 +187,8 @@ func (d *postgresDemo) awaitListener(ctx context.Context) error {
 	}
 }
 
-// order inserts an order and appends its event in one transaction.
-func (d *postgresDemo) order(ctx context.Context, id int, item, endStatement string, settings ...string) (committed time.Time, err error) {
+// placeOrder inserts an order and appends its event in one transaction.
+func (d *postgresDemo) placeOrder(ctx context.Context, id int, item, endStatement string, settings ...string) (committed time.Time, err error) {
 	tx, err := d.db.Begin(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
@@ -217,8 +217,8 @@ func (d *postgresDemo) order(ctx context.Context, id int, item, endStatement str
 	return begin, tx.Commit(ctx)
 }
 
-// expect verifies that every subscriber receives the next record, and prints it.
-func (d *postgresDemo) expect(ctx context.Context, since time.Time, via string) error {
+// expectRecord verifies that every subscriber receives the next record, and prints it.
+func (d *postgresDemo) expectRecord(ctx context.Context, since time.Time, via string) error {
 	ctx, cancel := context.WithTimeout(ctx, postgresTimeout)
 	defer cancel()
 	for i, sub := range d.subscribers {
@@ -237,15 +237,15 @@ func (d *postgresDemo) expect(ctx context.Context, since time.Time, via string) 
 }
 
 func (d *postgresDemo) showCommit(ctx context.Context) error {
-	since, err := d.order(ctx, 1, "a lamp", "COMMIT")
+	since, err := d.placeOrder(ctx, 1, "a lamp", "COMMIT")
 	if err != nil {
 		return err
 	}
-	return d.expect(ctx, since, "via NOTIFY")
+	return d.expectRecord(ctx, since, "via NOTIFY")
 }
 
 func (d *postgresDemo) showRollback(ctx context.Context) error {
-	if _, err := d.order(ctx, 2, "a mistake", "ROLLBACK"); err != nil {
+	if _, err := d.placeOrder(ctx, 2, "a mistake", "ROLLBACK"); err != nil {
 		return err
 	}
 	wait, cancel := context.WithTimeout(ctx, d.Poll+d.Poll/2)
@@ -254,11 +254,11 @@ func (d *postgresDemo) showRollback(ctx context.Context) error {
 		return fmt.Errorf("demo: received offset %d from a rolled-back transaction", e.Offset)
 	}
 	d.printDim("nothing is delivered, even after a poll; the next transaction reuses the offset")
-	since, err := d.order(ctx, 2, "a table", "COMMIT")
+	since, err := d.placeOrder(ctx, 2, "a table", "COMMIT")
 	if err != nil {
 		return err
 	}
-	return d.expect(ctx, since, "via NOTIFY")
+	return d.expectRecord(ctx, since, "via NOTIFY")
 }
 
 // blockConnections makes the database reject new connections, so that the listener cannot reconnect. It
@@ -294,11 +294,11 @@ func (d *postgresDemo) showListenerLoss(ctx context.Context) error {
 		return fmt.Errorf("demo: %w", err)
 	}
 	d.printLine("\n%s", d.Style.Bold("terminated the broker's LISTEN connection; the next commit sends no notification"))
-	since, err := d.order(ctx, 3, "a chair", "COMMIT", "SET LOCAL felix.notify = off")
+	since, err := d.placeOrder(ctx, 3, "a chair", "COMMIT", "SET LOCAL felix.notify = off")
 	if err != nil {
 		return err
 	}
-	if err := d.expect(ctx, since, via); err != nil {
+	if err := d.expectRecord(ctx, since, via); err != nil {
 		return err
 	}
 	if err := open(); err != nil {

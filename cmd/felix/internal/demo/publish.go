@@ -9,21 +9,21 @@ import (
 	"felix.dev/felix/client"
 )
 
-// minSize is the size of a record's sequence number, and so the smallest record size.
-const minSize = 8
+// minRecordSize is the size of a record's sequence number, and so the smallest record size.
+const minRecordSize = 8
 
 // publisher publishes numbered records one batch at a time, and retries those with a retryable error.
 type publisher struct {
 	records, size int
 	logf          func(format string, args ...any)
 
-	took    time.Duration
-	longest time.Duration     // longest wait for a batch's acknowledgement
-	refused map[string]uint64 // number of rejected batches, by reason
+	elapsed     time.Duration
+	longestWait time.Duration     // longest wait for a batch's acknowledgement
+	rejections  map[string]uint64 // number of rejected batches, by reason
 }
 
 func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Stream) error {
-	p.refused = map[string]uint64{}
+	p.rejections = map[string]uint64{}
 	batch := batchRecords(p.size)
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{
 		// Each full batch is sent immediately as one publish. Only the last one lingers.
@@ -40,18 +40,18 @@ func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Str
 			numbers = append(numbers, n)
 		}
 		for len(numbers) > 0 {
-			if numbers, err = p.batch(ctx, pub, numbers); err != nil {
+			if numbers, err = p.publishBatch(ctx, pub, numbers); err != nil {
 				return err
 			}
 		}
 	}
-	p.took = time.Since(begin)
+	p.elapsed = time.Since(begin)
 	return nil
 }
 
-// batch publishes the numbered records and returns those to retry, after waiting for the delay that the broker
+// publishBatch publishes the numbered records and returns those to retry, after waiting for the delay that the broker
 // requested.
-func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []int) (again []int, err error) {
+func (p *publisher) publishBatch(ctx context.Context, pub *client.Publisher, numbers []int) (again []int, err error) {
 	begin := time.Now()
 	payload := make([]byte, p.size)
 	pending := make([]*client.Pending, len(numbers))
@@ -69,7 +69,7 @@ func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []
 		case err == nil:
 		case errors.As(err, &refused) && errors.Is(err, client.ErrRetryable):
 			if len(again) == 0 {
-				p.refused[refused.Reason]++
+				p.rejections[refused.Reason]++
 				p.logf("publish rejected, retrying: %s", refused.Reason)
 			}
 			again = append(again, numbers[i])
@@ -78,7 +78,7 @@ func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []
 			return nil, err
 		}
 	}
-	p.longest = max(p.longest, time.Since(begin))
+	p.longestWait = max(p.longestWait, time.Since(begin))
 	if pause > 0 {
 		timer := time.NewTimer(pause)
 		defer timer.Stop()
@@ -92,8 +92,8 @@ func (p *publisher) batch(ctx context.Context, pub *client.Publisher, numbers []
 }
 
 func (p *publisher) result() PublisherResult {
-	r := PublisherResult{Records: uint64(p.records), Bytes: uint64(p.records) * uint64(p.size), Took: Millis(p.took), LongestWait: Millis(p.longest)}
-	for reason, n := range p.refused {
+	r := PublisherResult{Records: uint64(p.records), Bytes: uint64(p.records) * uint64(p.size), Took: Millis(p.elapsed), LongestWait: Millis(p.longestWait)}
+	for reason, n := range p.rejections {
 		r.Refused += n
 		r.Reasons = append(r.Reasons, reason)
 	}

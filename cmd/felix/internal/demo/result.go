@@ -99,14 +99,14 @@ func (r *Result) check() {
 		claim(time.Duration(r.Publisher.LongestWait) >= publishWait*9/10, "the stalled subscriber blocked the publisher")
 		claim(r.Publisher.Refused > 0 && slices.Equal(r.Publisher.Reasons, []string{"subscriber_blocking"}), "publishes were rejected with reason subscriber_blocking")
 		claim(time.Duration(r.Publisher.Took) >= blockTimeout*9/10, "the publisher was blocked until the block timeout expired")
-		r.claimExactEnd(claim, stalled)
+		r.checkResumeOffset(claim, stalled)
 	case catalog.DropNew:
 		claim(r.Publisher.Refused == 0, "no publish was rejected")
-		r.claimExactEnd(claim, stalled)
+		r.checkResumeOffset(claim, stalled)
 	}
 }
 
-func (r *Result) claimExactEnd(claim func(bool, string, ...any), stalled ReaderResult) {
+func (r *Result) checkResumeOffset(claim func(bool, string, ...any), stalled ReaderResult) {
 	ended := len(stalled.Lagged) == 1
 	claim(ended, "the stalled subscriber was disconnected for lag exactly once")
 	claim(ended && stalled.Lagged[0].ResumeFrom == stalled.Lagged[0].FirstMissing && stalled.Lagged[0].ReadBefore < stalled.Expected,

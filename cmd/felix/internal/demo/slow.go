@@ -34,8 +34,8 @@ const (
 	blockTimeout = 3 * time.Second
 	publishWait  = 400 * time.Millisecond
 
-	// beforeStall is the number of records that the stalled subscriber reads first, to show that it was healthy.
-	beforeStall = 32
+	// recordsBeforeStall is the number of records that the stalled subscriber reads first, to show that it was healthy.
+	recordsBeforeStall = 32
 )
 
 // Policies returns the overflow policies in display order.
@@ -84,8 +84,8 @@ func (c SlowConfig) Validate() error {
 			errs = append(errs, fmt.Errorf("policy %q: expected one of %v", p, Policies()))
 		}
 	}
-	if c.Size < minSize || c.Size > batchBytes {
-		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, minSize, batchBytes))
+	if c.Size < minRecordSize || c.Size > batchBytes {
+		errs = append(errs, fmt.Errorf("records of %d bytes: expected %d to %d", c.Size, minRecordSize, batchBytes))
 	} else if c.Records < minRecords(c.Size) {
 		errs = append(errs, fmt.Errorf("%d records of %d bytes do not exceed all windows and buffers: at least %d are needed", c.Records, c.Size, minRecords(c.Size)))
 	}
@@ -167,7 +167,7 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 	readers := []*subscriber{
 		{name: "healthy subscriber 1", client: fast},
 		{name: "healthy subscriber 2", client: fast},
-		{name: "stalled subscriber", client: slow, stallAfter: beforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
+		{name: "stalled subscriber", client: slow, stallAfter: recordsBeforeStall, stalled: make(chan struct{}), release: make(chan struct{})},
 	}
 	stalled := readers[2]
 	for _, rd := range readers {
@@ -178,7 +178,7 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 		defer rd.close()
 	}
 
-	cfg.Say("%s: publishing %d records of %d bytes to three subscribers; one stalls after %d", policy, cfg.Records, cfg.Size, beforeStall)
+	cfg.Say("%s: publishing %d records of %d bytes to three subscribers; one stalls after %d", policy, cfg.Records, cfg.Size, recordsBeforeStall)
 	group, ctx := errgroup.WithContext(ctx)
 	for _, rd := range readers {
 		group.Go(func() error {

@@ -23,13 +23,13 @@ type subscriber struct {
 	stalled    chan struct{}
 	release    chan struct{}
 
-	sub      *client.Subscription
-	next     uint64 // next expected offset
-	seen     []bool // indexed by record number
-	received uint64
-	gaps     uint64 // number of missed offsets
-	repeats  uint64
-	lagged   []Lag
+	sub        *client.Subscription
+	next       uint64 // next expected offset
+	seen       []bool // indexed by record number
+	received   uint64
+	gaps       uint64 // number of missed offsets
+	duplicates uint64
+	lagged     []Lag
 }
 
 func (r *subscriber) subscribe(ctx context.Context, from client.Start) error {
@@ -70,7 +70,7 @@ func (r *subscriber) run(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("after %d of %d records: %w", r.received, r.want, err)
 		default:
-			if err := r.count(event); err != nil {
+			if err := r.countEvent(event); err != nil {
 				return err
 			}
 		}
@@ -78,14 +78,14 @@ func (r *subscriber) run(ctx context.Context) error {
 	return nil
 }
 
-func (r *subscriber) count(e client.Event) error {
+func (r *subscriber) countEvent(e client.Event) error {
 	switch {
 	case !e.HasOffset:
 		return errors.New("received a record without an offset")
 	case e.Offset > r.next:
 		r.gaps += e.Offset - r.next
 	case e.Offset < r.next:
-		r.repeats++
+		r.duplicates++
 	}
 	r.next = max(r.next, e.Offset+1)
 	number := binary.BigEndian.Uint64(e.Payload)
@@ -93,7 +93,7 @@ func (r *subscriber) count(e client.Event) error {
 		return fmt.Errorf("offset %d contains record %d, which was never published", e.Offset, number)
 	}
 	if r.seen[number] {
-		r.repeats++
+		r.duplicates++
 		return nil
 	}
 	r.seen[number] = true
@@ -102,5 +102,5 @@ func (r *subscriber) count(e client.Event) error {
 }
 
 func (r *subscriber) result() ReaderResult {
-	return ReaderResult{Name: r.name, Received: r.received, Expected: r.want, Gaps: r.gaps, Repeats: r.repeats, Lagged: r.lagged}
+	return ReaderResult{Name: r.name, Received: r.received, Expected: r.want, Gaps: r.gaps, Repeats: r.duplicates, Lagged: r.lagged}
 }

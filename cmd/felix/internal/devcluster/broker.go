@@ -95,7 +95,7 @@ func (r *process) hasExited() bool {
 	}
 }
 
-func (b *Broker) current() *process {
+func (b *Broker) currentProcess() *process {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.proc
@@ -106,7 +106,7 @@ var closedChan = func() chan struct{} { c := make(chan struct{}); close(c); retu
 
 // Exited returns a channel that is closed when the current process has exited, or immediately if there is none.
 func (b *Broker) Exited() <-chan struct{} {
-	if r := b.current(); r != nil {
+	if r := b.currentProcess(); r != nil {
 		return r.exited
 	}
 	return closedChan
@@ -114,13 +114,13 @@ func (b *Broker) Exited() <-chan struct{} {
 
 // Running reports whether the broker's process is running.
 func (b *Broker) Running() bool {
-	r := b.current()
+	r := b.currentProcess()
 	return r != nil && !r.hasExited()
 }
 
 // Pid returns the process ID, or 0 if the broker is not running.
 func (b *Broker) Pid() int {
-	if r := b.current(); r != nil && !r.hasExited() {
+	if r := b.currentProcess(); r != nil && !r.hasExited() {
 		return r.cmd.Process.Pid
 	}
 	return 0
@@ -128,7 +128,7 @@ func (b *Broker) Pid() int {
 
 // ExitErr returns the error with which the last process exited. It is nil after a clean exit or while running.
 func (b *Broker) ExitErr() error {
-	if r := b.current(); r != nil && r.hasExited() {
+	if r := b.currentProcess(); r != nil && r.hasExited() {
 		return r.err
 	}
 	return nil
@@ -163,7 +163,7 @@ func (b *Broker) Ready(ctx context.Context) error {
 
 // Signal sends a signal, such as SIGSTOP or SIGCONT, to the process.
 func (b *Broker) Signal(s syscall.Signal) error {
-	r := b.current()
+	r := b.currentProcess()
 	if r == nil || r.hasExited() {
 		return fmt.Errorf("broker %s: %w", b.Name, os.ErrProcessDone)
 	}
@@ -172,7 +172,7 @@ func (b *Broker) Signal(s syscall.Signal) error {
 
 // Kill sends SIGKILL and waits for the process to exit. It does nothing if the broker is not running.
 func (b *Broker) Kill() {
-	if r := b.current(); r != nil {
+	if r := b.currentProcess(); r != nil {
 		_ = r.cmd.Process.Kill() // fails if the process has already exited
 		<-r.exited
 	}
@@ -181,7 +181,7 @@ func (b *Broker) Kill() {
 // Terminate sends SIGTERM and waits for the process to exit, killing it if ctx ends first. It returns an error
 // unless the exit was clean.
 func (b *Broker) Terminate(ctx context.Context) error {
-	r := b.current()
+	r := b.currentProcess()
 	if r == nil || r.hasExited() {
 		return nil
 	}

@@ -63,7 +63,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("port %d: expected 1 to %d", c.Port, 65535-10*maxBrokers))
 	}
 	if c.HTTP != nil {
-		if _, _, err := splitHTTP(c.HTTP.Listen); err != nil {
+		if _, _, err := splitHTTPAddr(c.HTTP.Listen); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -111,7 +111,7 @@ func Prepare(ctx context.Context, cfg Config) (*Cluster, error) {
 	if err := chooseHTTP(cfg.HTTP, c.Brokers); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
-	if err := c.write(&cfg, time.Now()); err != nil {
+	if err := c.writeFiles(&cfg, time.Now()); err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	return c, nil

@@ -19,8 +19,8 @@ import (
 
 const tokenLifetime = 30 * 24 * time.Hour
 
-// write creates any missing keys and certificates, and rewrites all configuration files.
-func (c *Cluster) write(cfg *Config, now time.Time) error {
+// writeFiles creates any missing keys and certificates, and rewrites all configuration files.
+func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 	jwks, err := c.writeKeys(cfg.SharedKey, now)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (c *Cluster) write(cfg *Config, now time.Time) error {
 			Admin: broker.Admin{Listen: b.Admin},
 			Auth:  broker.Auth{Keys: map[string]string{Tenant: jwks}, SystemTenant: Tenant},
 			Cluster: &broker.Cluster{
-				Listen: b.Peer, Advertise: b.Peer, Join: without(peers, i), Found: i == 0,
+				Listen: b.Peer, Advertise: b.Peer, Join: withoutIndex(peers, i), Found: i == 0,
 				CAFile: files.CA, CertFile: files.Cert, KeyFile: files.Key,
 			},
 		}
@@ -77,12 +77,12 @@ func ensureCertificate(ca, dir, name string, now time.Time) (pki.Paths, error) {
 	return files, pki.Issue(ca, dir, name, now)
 }
 
-func without(all []string, i int) []string {
+func withoutIndex(all []string, i int) []string {
 	return append(append([]string{}, all[:i]...), all[i+1:]...)
 }
 
 // loadOrCreateKey reads the signing key at path, and creates it if it does not exist.
-func signingKey(path string) (auth.SigningKey, error) {
+func loadOrCreateKey(path string) (auth.SigningKey, error) {
 	key, err := auth.LoadKey(vfs.OS, path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return key, err
@@ -98,13 +98,13 @@ func signingKey(path string) (auth.SigningKey, error) {
 
 // writeKeys creates the cluster's signing key and a token. It returns the file with the keys that brokers trust.
 func (c *Cluster) writeKeys(sharedKey string, now time.Time) (jwks string, err error) {
-	key, err := signingKey(filepath.Join(c.Dir, "key.pem"))
+	key, err := loadOrCreateKey(filepath.Join(c.Dir, "key.pem"))
 	if err != nil {
 		return "", err
 	}
 	trusted := []auth.Key{key.Public()}
 	if sharedKey != "" {
-		shared, err := signingKey(sharedKey)
+		shared, err := loadOrCreateKey(sharedKey)
 		if err != nil {
 			return "", err
 		}

@@ -11,16 +11,16 @@ import (
 	"felix.dev/felix/internal/freeport"
 )
 
-const host = "127.0.0.1"
+const loopbackHost = "127.0.0.1"
 
-var listen net.ListenConfig
+var listenConfig net.ListenConfig
 
 // choosePorts assigns the client, admin and peer addresses of every broker.
 func choosePorts(ctx context.Context, cfg *Config, brokers []*Broker) error {
 	if !cfg.FreePorts {
 		first := cmp.Or(cfg.Port, defaultPort)
 		for i, b := range brokers {
-			at := func(n int) string { return net.JoinHostPort(host, strconv.Itoa(first+10*i+n)) }
+			at := func(n int) string { return net.JoinHostPort(loopbackHost, strconv.Itoa(first+10*i+n)) }
 			b.Addr, b.Admin, b.Peer = at(0), at(1), at(2)
 		}
 		err := checkPortsFree(ctx, brokers)
@@ -45,7 +45,7 @@ func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 	if first == nil {
 		return nil
 	}
-	name, base, err := splitHTTP(first.Listen)
+	name, base, err := splitHTTPAddr(first.Listen)
 	if err != nil {
 		return err
 	}
@@ -66,26 +66,26 @@ func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 	return nil
 }
 
-func splitHTTP(addr string) (string, int, error) {
+func splitHTTPAddr(addr string) (string, int, error) {
 	const maxPort = 65535 - 10*maxBrokers
 	name, text, _ := net.SplitHostPort(addr) // an error leaves the port empty
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 0 || port > maxPort {
 		return "", 0, fmt.Errorf("HTTP address %q: expected HOST:PORT or :PORT, with a port of up to %d", addr, maxPort)
 	}
-	return cmp.Or(name, host), port, nil
+	return cmp.Or(name, loopbackHost), port, nil
 }
 
 // checkPortsFree returns an error if any of the brokers' addresses is in use.
 func checkPortsFree(ctx context.Context, brokers []*Broker) error {
 	for _, b := range brokers {
-		c, err := listen.ListenPacket(ctx, "udp", b.Addr)
+		c, err := listenConfig.ListenPacket(ctx, "udp", b.Addr)
 		if err != nil {
 			return fmt.Errorf("broker %s: %w", b.Name, err)
 		}
 		_ = c.Close()
 		for _, addr := range []string{b.Admin, b.Peer} {
-			l, err := listen.Listen(ctx, "tcp", addr)
+			l, err := listenConfig.Listen(ctx, "tcp", addr)
 			if err != nil {
 				return fmt.Errorf("broker %s: %w", b.Name, err)
 			}

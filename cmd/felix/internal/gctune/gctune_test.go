@@ -20,7 +20,7 @@ func TestPercentFollowsTheAllocationRate(t *testing.T) {
 		{"busy", 400 * mib, 500 * mib, defaultPercent},
 		{"before the first collection", 0, mib, defaultPercent},
 	} {
-		if got := percent(c.live, c.rate); got != c.want {
+		if got := targetPercent(c.live, c.rate); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -43,7 +43,7 @@ func TestLoadAlwaysRestoresTheDefault(t *testing.T) {
 	}
 }
 
-func gogc() int { return int(sum("/gc/gogc:percent")) }
+func gogc() int { return int(sumMetrics("/gc/gogc:percent")) }
 
 var garbage []byte
 

@@ -14,7 +14,7 @@ const (
 
 // targetPercent returns the GOGC value to use. live is the live heap in bytes, including stacks and globals, and rate
 // is the allocation rate in bytes per second.
-func percent(live, rate float64) int {
+func targetPercent(live, rate float64) int {
 	live = max(live, minHeap)
 	return int(min(max(defaultPercent*rate*quietInterval.Seconds()/live, minPercent), defaultPercent))
 }

@@ -33,7 +33,7 @@ func run(ctx context.Context) {
 	defer ticker.Stop()
 	collected := nextCollection()
 	var released time.Time
-	for current, last := defaultPercent, measure(); ; {
+	for current, last := defaultPercent, readSample(); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -42,9 +42,9 @@ func run(ctx context.Context) {
 			collected = nextCollection()
 			ticker.Reset(sampleInterval)
 		}
-		now := measure()
+		now := readSample()
 		rate := (now.allocated - last.allocated) / max(now.at.Sub(last.at), time.Millisecond).Seconds()
-		if wanted := percent(now.live, rate); worthChanging(current, wanted) {
+		if wanted := targetPercent(now.live, rate); worthChanging(current, wanted) {
 			current = wanted
 			debug.SetGCPercent(wanted)
 		}
@@ -68,16 +68,16 @@ type sample struct {
 	allocated, live, resident float64
 }
 
-func measure() sample {
+func readSample() sample {
 	return sample{
 		at:        time.Now(),
-		allocated: sum("/gc/heap/allocs:bytes"),
-		live:      sum("/gc/heap/live:bytes", "/gc/scan/stack:bytes", "/gc/scan/globals:bytes"),
-		resident:  sum("/memory/classes/heap/objects:bytes", "/memory/classes/heap/free:bytes"),
+		allocated: sumMetrics("/gc/heap/allocs:bytes"),
+		live:      sumMetrics("/gc/heap/live:bytes", "/gc/scan/stack:bytes", "/gc/scan/globals:bytes"),
+		resident:  sumMetrics("/memory/classes/heap/objects:bytes", "/memory/classes/heap/free:bytes"),
 	}
 }
 
-func sum(names ...string) (total float64) {
+func sumMetrics(names ...string) (total float64) {
 	samples := make([]metrics.Sample, len(names))
 	for i, name := range names {
 		samples[i].Name = name

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	credentialTimeout = 10 * time.Second
-	noCredentials     = "no S3 credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or configure a profile or role" //nolint:gosec // an error message
+	credentialTimeout    = 10 * time.Second
+	noCredentialsMessage = "no S3 credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or configure a profile or role" //nolint:gosec // an error message
 )
 
 // findCredentials returns the credentials of the first configured source. If that source fails, it returns the error
@@ -54,9 +54,9 @@ func selectProvider(getenv func(string) string) (_ credentials.Provider, source 
 	// The library's IAM provider ignores AWS_EC2_METADATA_DISABLED.
 	workload := cmp.Or(webIdentity, getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
 	if workload == "" && strings.EqualFold(getenv("AWS_EC2_METADATA_DISABLED"), "true") {
-		return nil, "", errors.New(noCredentials)
+		return nil, "", errors.New(noCredentialsMessage)
 	}
-	return &credentials.IAM{Client: &http.Client{Timeout: credentialTimeout}}, noCredentials, nil
+	return &credentials.IAM{Client: &http.Client{Timeout: credentialTimeout}}, noCredentialsMessage, nil
 }
 
 // profileProvider returns the provider of the selected profile, or nil if the profile specifies no identity.
@@ -70,23 +70,23 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 	}
 	name := cmp.Or(getenv("AWS_PROFILE"), "default")
 	keys, config := path("AWS_SHARED_CREDENTIALS_FILE", "credentials"), path("AWS_CONFIG_FILE", "config")
-	places := []*credentials.FileAWSCredentials{{Filename: keys, Profile: name}, {Filename: config, Profile: "profile " + name}}
+	candidates := []*credentials.FileAWSCredentials{{Filename: keys, Profile: name}, {Filename: config, Profile: "profile " + name}}
 	exists := name == "default"
 	if exists {
-		places = append(places, &credentials.FileAWSCredentials{Filename: config, Profile: name})
+		candidates = append(candidates, &credentials.FileAWSCredentials{Filename: config, Profile: name})
 	}
-	for _, place := range places {
-		file, err := ini.LoadSources(ini.LoadOptions{SkipUnrecognizableLines: true}, place.Filename)
+	for _, candidate := range candidates {
+		file, err := ini.LoadSources(ini.LoadOptions{SkipUnrecognizableLines: true}, candidate.Filename)
 		// A container's home directory is often unusable, which matters only if the user selected the profile or the file.
-		selected := getenv("AWS_PROFILE") != "" || place.Filename == getenv("AWS_SHARED_CREDENTIALS_FILE") || place.Filename == getenv("AWS_CONFIG_FILE")
+		selected := getenv("AWS_PROFILE") != "" || candidate.Filename == getenv("AWS_SHARED_CREDENTIALS_FILE") || candidate.Filename == getenv("AWS_CONFIG_FILE")
 		if errors.Is(err, fs.ErrNotExist) || !selected && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR)) {
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read AWS profile %q: %w", name, err)
 		}
-		exists = exists || file.HasSection(place.Profile)
-		has := file.Section(place.Profile).HasKey
+		exists = exists || file.HasSection(candidate.Profile)
+		has := file.Section(candidate.Profile).HasKey
 		for _, setting := range []string{"role_arn", "sso_session", "sso_account_id", "login_session"} {
 			// Tools such as credential helpers store the keys of an SSO profile in the credentials file.
 			if has(setting) && (provider == nil || setting == "role_arn") {
@@ -95,7 +95,7 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 			}
 		}
 		if provider == nil && (has("aws_access_key_id") || has("credential_process")) {
-			provider = place
+			provider = candidate
 		}
 	}
 	if !exists {

@@ -38,16 +38,16 @@ type bucket struct {
 	transport    *http.Transport
 	name, prefix string
 
-	client  atomic.Pointer[regionalClient]
-	reached atomic.Bool // whether the server has ever responded
+	client       atomic.Pointer[regionalClient]
+	hasResponded atomic.Bool // whether the server has ever responded
 }
 
 type regionalClient struct {
 	*minio.Client
 	// uploadClient has retries disabled, because the library would rewind a body that the transport may still be
 	// reading.
-	uploads *minio.Client
-	region  string
+	uploadClient *minio.Client
+	region       string
 }
 
 func openS3(location string, o S3Options) (Store, error) {
@@ -114,17 +114,17 @@ func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
 	err := b.retry(ctx, func(client *regionalClient) error {
 		// Content-MD5 is the integrity check that every S3 implementation supports. Multipart is disabled, because an
 		// interrupted upload would leave parts that no listing shows.
-		_, err := client.uploads.PutObject(ctx, b.name, b.prefix+key, bytes.NewReader(data), int64(len(data)),
+		_, err := client.uploadClient.PutObject(ctx, b.name, b.prefix+key, bytes.NewReader(data), int64(len(data)),
 			minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true})
 		return err
 	})
 	// A bucket that forbids overwrites rejects a repeated write. That is a success if the stored content is identical.
-	if minio.ToErrorResponse(err).StatusCode != 0 && !transient(err) {
+	if minio.ToErrorResponse(err).StatusCode != 0 && !isTransient(err) {
 		if stored, err := Get(ctx, b, key, int64(len(data))); err == nil && bytes.Equal(stored, data) {
 			return nil
 		}
 	}
-	return b.explain("write", key, err)
+	return b.wrapError("write", key, err)
 }
 
 func (b *bucket) List(ctx context.Context, folder string, visit func(Info)) error {
@@ -132,7 +132,7 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(Info)) erro
 	for {
 		last, err := b.listFrom(ctx, o, visit)
 		if err == nil || last == "" {
-			return b.explain("list", folder, err)
+			return b.wrapError("list", folder, err)
 		}
 		o.StartAfter = last
 	}
@@ -165,7 +165,7 @@ func (b *bucket) listFrom(ctx context.Context, o minio.ListObjectsOptions, visit
 func (b *bucket) Delete(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
-	err := b.explain("delete", key, b.retry(ctx, func(client *regionalClient) error {
+	err := b.wrapError("delete", key, b.retry(ctx, func(client *regionalClient) error {
 		return client.RemoveObject(ctx, b.name, b.prefix+key, minio.RemoveObjectOptions{})
 	}))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,21 +14,21 @@ const downloadAttempts = 3
 // download reads an object. After a lost connection, which the library does not retry, it resumes at its offset.
 type download struct {
 	connect      func() error
-	explain      func(error) error
+	wrapError    func(error) error
 	body         io.ReadCloser
 	cancel       context.CancelFunc
 	offset, size int64
 }
 
 func (b *bucket) Open(ctx context.Context, key string) (io.ReadCloser, int64, error) {
-	d := &download{explain: func(err error) error { return b.explain("read", key, err) }}
+	d := &download{wrapError: func(err error) error { return b.wrapError("read", key, err) }}
 	d.connect = func() error {
 		ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 		d.cancel = cancel
 		return b.retry(ctx, func(client *regionalClient) error { return d.request(ctx, client.Client, b.name, b.prefix+key) })
 	}
 	if err := d.connect(); err != nil {
-		return nil, 0, errors.Join(d.explain(err), d.Close())
+		return nil, 0, errors.Join(d.wrapError(err), d.Close())
 	}
 	return d, d.size, nil
 }
@@ -63,7 +63,7 @@ func (d *download) Read(p []byte) (int, error) {
 	for attempt := 1; d.offset < d.size; attempt++ {
 		if d.body == nil {
 			if err := d.connect(); err != nil {
-				return 0, errors.Join(d.explain(err), d.Close())
+				return 0, errors.Join(d.wrapError(err), d.Close())
 			}
 		}
 		n, err := d.body.Read(p)
@@ -74,7 +74,7 @@ func (d *download) Read(p []byte) (int, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if _ = d.Close(); attempt == downloadAttempts {
-			return 0, d.explain(err)
+			return 0, d.wrapError(err)
 		}
 	}
 	return 0, io.EOF

@@ -17,10 +17,10 @@ import (
 )
 
 // retryTimeout is the longest outage that an operation survives. The library's own retries last only a few seconds.
-const retryFor = 2 * time.Minute
+const retryTimeout = 2 * time.Minute
 
 // firstContactTimeout replaces retryTimeout until the server has responded once.
-const reachWithin = 2 * time.Second
+const firstContactTimeout = 2 * time.Second
 
 // retry repeats an idempotent request while its failure is transient. It switches to the bucket's
 // region if the server names another one.
@@ -38,22 +38,22 @@ func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error)
 			}
 		}
 		if err == nil || minio.ToErrorResponse(err).StatusCode != 0 {
-			b.reached.Store(true)
+			b.hasResponded.Store(true)
 		}
 		// Give up early if the server has never responded, because the endpoint is probably wrong.
-		if err != nil && (!b.reached.Load() && time.Since(start) > reachWithin || !transient(err) || ctx.Err() != nil) {
+		if err != nil && (!b.hasResponded.Load() && time.Since(start) > firstContactTimeout || !isTransient(err) || ctx.Err() != nil) {
 			return struct{}{}, backoff.Permanent(err)
 		}
 		last = err
 		return struct{}{}, err
-	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryFor))
+	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(retryTimeout))
 	if last != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return last
 	}
 	return err
 }
 
-func transient(err error) bool {
+func isTransient(err error) bool {
 	if e := minio.ToErrorResponse(err); e.StatusCode != 0 {
 		return e.Code == "RequestTimeout" || slices.Contains([]int{
 			http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusInternalServerError,
@@ -64,8 +64,8 @@ func transient(err error) bool {
 	return network || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// explain adds the operation, the server's error code and any remedy to err.
-func (b *bucket) explain(op, key string, err error) error {
+// wrapError adds the operation, the server's error code and any remedy to err.
+func (b *bucket) wrapError(op, key string, err error) error {
 	if err == nil {
 		return nil
 	}

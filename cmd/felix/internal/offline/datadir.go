@@ -96,12 +96,12 @@ func Open(root string) (*DataDir, error) {
 }
 
 func (d *DataDir) openWAL() {
-	w, recovery, err := wal.Open(wal.Config{FS: readOnly{vfs.OS}, Dir: filepath.Join(d.root, "wal")})
+	w, recovery, err := wal.Open(wal.Config{FS: readOnlyFS{vfs.OS}, Dir: filepath.Join(d.root, "wal")})
 	d.wal = w
-	d.fault("wal", err)
+	d.addFault("wal", err)
 	for _, store := range recovery.Entries {
 		if dir := strings.Replace(store, "raft/", "raft/g", 1); !exists(d.root, dir, "stable.bolt") && !exists(d.root, dir+".removed") {
-			d.fault(dir+"/stable.bolt", errors.New("missing, but the write-ahead log has entries of this Raft group"))
+			d.addFault(dir+"/stable.bolt", errors.New("missing, but the write-ahead log has entries of this Raft group"))
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (d *DataDir) Close() {
 	}
 }
 
-func (d *DataDir) fault(name string, err error) {
+func (d *DataDir) addFault(name string, err error) {
 	if err != nil {
 		d.Faults = append(d.Faults, Fault{Path: filepath.Join(d.root, name), Err: err})
 	}
@@ -130,15 +130,15 @@ func (d *DataDir) readCatalog(hasLogs bool) *catalog.State {
 	if exists(d.root, "cluster.json") || exists(d.root, "raft", "g0") {
 		for _, name := range []string{"cluster.json", "instance", "raft/g0", "wal"} {
 			if hasLogs && !exists(d.root, name) {
-				d.fault(name, errors.New("missing from the data directory of a cluster member"))
+				d.addFault(name, errors.New("missing from the data directory of a cluster member"))
 			}
 		}
 		d.checkInstance()
 		return nil
 	}
-	c, err := catalog.Open(catalog.Config{FS: readOnly{vfs.OS}, Path: filepath.Join(d.root, "catalog.json"), MustExist: hasLogs})
+	c, err := catalog.Open(catalog.Config{FS: readOnlyFS{vfs.OS}, Path: filepath.Join(d.root, "catalog.json"), MustExist: hasLogs})
 	if err != nil {
-		d.fault("catalog.json", err)
+		d.addFault("catalog.json", err)
 		return nil
 	}
 	return c.State()
@@ -154,7 +154,7 @@ func (d *DataDir) checkInstance() {
 		return
 	}
 	if id, err := vfs.ReadFile(vfs.OS, filepath.Join(d.root, "instance")); err == nil && strings.TrimSpace(string(id)) != member.Instance {
-		d.fault("instance", fmt.Errorf("the file was removed or replaced: the data belongs to instance %q", member.Instance))
+		d.addFault("instance", fmt.Errorf("the file was removed or replaced: the data belongs to instance %q", member.Instance))
 	}
 }
 

@@ -83,7 +83,7 @@ func SystemSources() Sources {
 	return Sources{Getenv: os.Getenv, UserConfig: user}
 }
 
-func (s Sources) candidates() []string {
+func (s Sources) defaultContextFiles() []string {
 	found := []string{filepath.Join(s.Dir, DevContext)}
 	if s.UserConfig != "" {
 		found = append(found, filepath.Join(s.UserConfig, "felix", "context.yaml"))

@@ -66,7 +66,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	}
 	var searched []string
 	if path == "" {
-		searched = src.candidates()
+		searched = src.defaultContextFiles()
 		path = findContextFile(searched)
 		// A container under an arbitrary UID may be denied access to /data. If an address is given, assume no context
 		// file.

@@ -16,20 +16,20 @@ const progressDelay = time.Second
 type Progress struct {
 	mu  sync.Mutex
 	bar *progressbar.ProgressBar // nil after Done or without a terminal
-	out *lateWriter
+	out *delayedWriter
 	log func(n int) // replaces the bar if there is no terminal; may be nil
 }
 
-// lateWriter discards writes before a given time. The bar can then run from the start, which keeps its rate
+// delayedWriter discards writes before a given time. The bar can then run from the start, which keeps its rate
 // accurate, and become visible later.
-type lateWriter struct {
+type delayedWriter struct {
 	w       io.Writer
 	from    time.Time
 	now     func() time.Time
 	written bool
 }
 
-func (l *lateWriter) Write(p []byte) (int, error) {
+func (l *delayedWriter) Write(p []byte) (int, error) {
 	if l.now().Before(l.from) {
 		return len(p), nil
 	}
@@ -43,7 +43,7 @@ func NewProgress(w io.Writer, label string, total int64) *Progress {
 	if !IsTerminal(w) {
 		return &Progress{}
 	}
-	return newProgress(&lateWriter{w: w, from: time.Now().Add(progressDelay), now: time.Now}, label, total)
+	return newProgress(&delayedWriter{w: w, from: time.Now().Add(progressDelay), now: time.Now}, label, total)
 }
 
 // NewLoggedProgress is like NewProgress, but prints a line every 10 s if w is not a terminal, for unattended commands.
@@ -60,7 +60,7 @@ func NewLoggedProgress(w io.Writer, label string) *Progress {
 	}}
 }
 
-func newProgress(out *lateWriter, label string, total int64) *Progress {
+func newProgress(out *delayedWriter, label string, total int64) *Progress {
 	return &Progress{out: out, bar: progressbar.NewOptions64(total,
 		progressbar.OptionSetWriter(out), progressbar.OptionSetDescription(label), progressbar.OptionShowIts(),
 		progressbar.OptionShowCount(), progressbar.OptionSetItsString("records"), progressbar.OptionThrottle(100*time.Millisecond),

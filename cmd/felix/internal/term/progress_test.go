@@ -17,7 +17,7 @@ func TestProgress(t *testing.T) {
 	}
 
 	now := time.Now()
-	late := &lateWriter{w: &out, from: now.Add(progressDelay), now: func() time.Time { return now }}
+	late := &delayedWriter{w: &out, from: now.Add(progressDelay), now: func() time.Time { return now }}
 	p = newProgress(late, "reading", 100) // as if the output were a terminal
 	p.Add(20)
 	if out.Len() > 0 {

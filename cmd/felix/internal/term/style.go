@@ -7,18 +7,18 @@ import (
 )
 
 // Style colours text for one writer. The zero value leaves text unchanged.
-type Style struct{ on bool }
+type Style struct{ colour bool }
 
 // NewStyle returns the style for w. It uses colours on a terminal, unless NO_COLOR is set or TERM is "dumb".
 func NewStyle(w io.Writer, getenv func(string) string) Style {
-	return Style{on: IsTerminal(w) && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb"}
+	return Style{colour: IsTerminal(w) && getenv("NO_COLOR") == "" && getenv("TERM") != "dumb"}
 }
 
 // Colours reports whether the style uses colours.
-func (s Style) Colours() bool { return s.on }
+func (s Style) Colours() bool { return s.colour }
 
 func (s Style) paint(c text.Color, t string) string {
-	if !s.on || t == "" {
+	if !s.colour || t == "" {
 		return t
 	}
 	return c.EscapeSeq() + t + text.Reset.EscapeSeq()

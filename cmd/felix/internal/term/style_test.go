@@ -10,7 +10,7 @@ func TestStyle(t *testing.T) {
 	if got := plain.Good("ok") + plain.Series(7, "x"); plain.Colours() || got != "okx" {
 		t.Errorf("a buffer got escape sequences: %q", got)
 	}
-	coloured := Style{on: true}
+	coloured := Style{colour: true}
 	if got, want := coloured.Bad("no"), "\x1b[31mno\x1b[0m"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

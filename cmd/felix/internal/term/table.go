@@ -39,8 +39,8 @@ func NewTable(columns ...string) *Table {
 	return t
 }
 
-// empty reports whether a column is empty in every row.
-func (t *Table) empty(column int) bool {
+// isColumnEmpty reports whether a column is empty in every row.
+func (t *Table) isColumnEmpty(column int) bool {
 	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != "" })
 }
 
@@ -85,7 +85,7 @@ func (t *Table) String() string {
 	})
 	config := slices.Clone(t.config)
 	for _, column := range t.optional {
-		if t.empty(column) {
+		if t.isColumnEmpty(column) {
 			config = append(config, table.ColumnConfig{Number: column + 1, Hidden: true})
 		}
 	}

@@ -37,7 +37,7 @@ func TestOptionalColumn(t *testing.T) {
 }
 
 func TestTableWithoutHeaderKeepsColours(t *testing.T) {
-	dim := Style{on: true}.Dim("hint")
+	dim := Style{colour: true}.Dim("hint")
 	table := NewTable()
 	table.Row("  a\x1b", Painted(dim))
 	if got, want := table.String(), `  a\x1b   `+dim+"\n"; got != want {
