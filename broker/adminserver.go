@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// openHealth runs before the slow steps, so that liveness probes pass during recovery.
+// openHealth starts the health server. It runs before the slow steps, so that liveness probes pass during recovery.
 func (b *Broker) openHealth(ctx context.Context) (err error) {
 	if b.cfg.Health.Listen == "" {
 		return nil
@@ -30,7 +30,7 @@ func (b *Broker) openHealth(ctx context.Context) (err error) {
 	return err
 }
 
-// openAdmin runs before the broker joins its cluster, so that it can report why it is waiting.
+// openAdmin starts the admin server before the broker joins its cluster, so that it can report why the broker waits.
 func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	b.opened.Store(true)
 	if b.cfg.Admin.Disabled {
@@ -65,7 +65,7 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	return err
 }
 
-// adminTLS returns nil for plain HTTP. Each handshake verifies the client against the current CA file.
+// adminTLS returns the admin server's TLS configuration, or nil for plain HTTP. Handshakes use the current CA file.
 func (b *Broker) adminTLS() (*tls.Config, error) {
 	if !b.cfg.Admin.TLS {
 		return nil, nil //nolint:nilnil // documented: plain HTTP
@@ -149,13 +149,13 @@ func (b *Broker) metricsState() metrics.State {
 	return st
 }
 
-// probe returns the sampled part of the broker's node information.
+// sampleNodeInfo returns the broker's current readiness, certificates, disk usage and shard health.
 func (b *Broker) probe() admin.BrokerFacts {
 	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.check().Ready
 		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
-		out.Shards = adminapi.ShardHealth(b.streams) // after Ready, so that a ready broker's count is complete
+		out.Shards = adminapi.ShardHealth(b.streams) // counted after Ready is read, so that a ready broker's count is complete
 	}
 	return out
 }

@@ -30,8 +30,8 @@ type OIDCRule = oidc.Rule
 type Kubernetes struct {
 	// Audience is the audience that tokens must have. Required. The operator sets it to felix.dev/NAMESPACE/NAME.
 	Audience string `json:"audience,omitempty"`
-	// Broker is the FelixBroker, as NAMESPACE/NAME, against which cluster-wide permissions are checked. It defaults to
-	// the one that an audience in the operator's format names.
+	// Broker is the FelixBroker, as NAMESPACE/NAME, against which cluster-wide permissions are checked. If Audience has
+	// the operator's format, Broker defaults to the FelixBroker that it names.
 	Broker string `json:"broker,omitempty"`
 	// APIServer is the URL of the API server, CAFile contains its CA certificates, and TokenFile contains the broker's
 	// own token. They default to the pod's in-cluster configuration.
@@ -153,7 +153,7 @@ func (b *Broker) cacheObject(ctx context.Context, tenant, namespace, name string
 	return b.streamObject(ctx, tenant, namespace, catalog.CacheName(tenant, namespace, name).Stream)
 }
 
-// keys combines the key files with the key of development mode.
+// keySource combines the key files with the signing key of development mode.
 type keys struct {
 	files *auth.FileKeys // nil without auth.keys
 	dev   *auth.KeySet   // nil outside development mode

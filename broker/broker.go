@@ -60,7 +60,7 @@ type Broker struct {
 
 	capabilities      *capability.Gate   // nil on a relay
 	upgrades          admin.Upgrades     // nil on a relay
-	standaloneVersion capability.Version // of the standalone data found at the start; 0 if there was none
+	standaloneVersion capability.Version // version of the standalone data at start-up; 0 if none
 
 	admin, health         net.Listener // nil if disabled
 	stopAdmin, stopHealth context.CancelFunc

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// certificateWarningPeriod is how long before its certificate expires a broker starts to warn.
+// certificateWarningPeriod is how long before a certificate expires the broker starts to warn about it.
 const certificateWarningPeriod = 21 * 24 * time.Hour
 
 func (b *Broker) openCertificate(context.Context) error {

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// sharesClientPort reports whether one of the broker's other TCP listeners has the port number of the client port. That
-// listener keeps the port. A failed bind does not always reveal the conflict: macOS lets a specific address take
-// connections from a wildcard one.
+// sharesClientPort reports whether another TCP listener of the broker is configured with the client port, in which case
+// clients are served over QUIC only. A bind error does not always reveal the conflict, because macOS lets a listener on
+// a specific address take connections from a wildcard listener.
 func (c *Config) sharesClientPort() bool {
 	host, port, _ := net.SplitHostPort(c.Listen) // a malformed address fails validation
 	others := []string{c.Health.Listen}

@@ -12,7 +12,7 @@ import (
 // clockStopWait limits the wait for the clock's last write, which a hung disk may block.
 const clockStopWait = time.Second
 
-// openClock starts the clock that dates and expires records.
+// openClock starts the clock that timestamps and expires records.
 func (b *Broker) openClock(ctx context.Context) error {
 	if b.cfg.Now != nil {
 		b.clock = wallclock.Open(wallclock.Config{Host: b.cfg.Now, Trusted: true, Log: b.log})
@@ -42,8 +42,8 @@ func (b *Broker) openClock(ctx context.Context) error {
 	return nil
 }
 
-// clockCheck returns the check of a clock that has a problem. The broker stays ready, because it may own the only copy
-// of a shard.
+// clockCheck returns the clock's readiness check, and whether the clock has a problem. The broker stays ready, because
+// it may own the only copy of a shard.
 func (b *Broker) clockCheck() (_ admin.Check, ok bool) {
 	r := b.clock.Reading()
 	return admin.Check{Name: "clock", Ready: true, Message: r.Describe()}, r.Problem != ""

@@ -94,8 +94,8 @@ func (c *Cluster) bootstraps(node string) bool {
 	return c.Found || len(c.Join) == 0 || c.Founder != "" && c.Founder == node
 }
 
-// settings returns the settings of a new cluster. It omits the default number of voters, so that earlier releases can
-// read them.
+// settings returns the settings of a new cluster. It leaves Voters at zero if it has the default value, so that earlier
+// releases can read the settings.
 func (c *Cluster) settings() catalog.Settings {
 	s := catalog.Settings{Groups: uint32(c.Groups), Replicas: c.Replicas, Voters: c.Voters}
 	if s.Voters == defaultVoters {

@@ -73,10 +73,10 @@ type Config struct {
 	// eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables the reserve.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
-	// FS is the file system for logs. If it is nil, they are stored with the rest of the data directory.
+	// FS is the file system for logs. It defaults to Volume, which stores the rest of the data directory.
 	FS vfs.FS `json:"-"`
-	// Network, Volume and Tuning are for Felix's own simulations. Leave them unset. Network replaces the operating system's
-	// sockets. Volume holds the data directory, except development files and a generated certificate, and is the default of FS.
+	// Network, Volume and Tuning are used by Felix's own simulations. Leave them unset. Network replaces the operating
+	// system's sockets. Volume stores the data directory, except development files and a generated certificate.
 	Network network.Host     `json:"-"`
 	Volume  vfs.FS           `json:"-"`
 	Tuning  tuning.Overrides `json:"-"`
@@ -193,7 +193,7 @@ type Egress struct {
 	FlushDelay Duration `json:"-"`
 }
 
-// flushDelay applies the default. The operator relies on it being the same as FelixBroker's.
+// flushDelay returns the effective flush delay. The operator relies on the default matching that of a FelixBroker.
 func (e *Egress) flushDelay() time.Duration {
 	if e.FlushDelay != 0 {
 		return time.Duration(e.FlushDelay)
@@ -388,9 +388,9 @@ func (c *Config) validateAddresses() error {
 
 // Postgres configures streams stored in PostgreSQL.
 type Postgres struct {
-	// Dir has a directory for each tenant, with the DSN files that streams of the tenant may name,
-	// and no others. Empty: a stream names any file by its absolute path, so that any user who may
-	// create streams can use every database that this broker has a file for.
+	// Dir contains one directory of DSN files for each tenant, and a stream may name only its tenant's files. If Dir is
+	// empty, a stream may name any absolute path, so any user who can create streams can use every database for which
+	// this broker has a file.
 	Dir string `json:"dir,omitempty"`
 	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
 	// TENANT.NAME, with any dots in the tenant doubled (false).

@@ -41,7 +41,7 @@ func normalizeSetting(field, text string) (string, error) {
 	if allowed := enumSettings[field]; allowed != nil && text != "" {
 		return parse.Enum(text, allowed...)
 	}
-	if field == "auth.oidc.rules.group" && text == "" { // as an unset template variable leaves it
+	if field == "auth.oidc.rules.group" && text == "" { // an unset template variable yields ""
 		return "", errors.New("expected a group name; to grant the permissions regardless of group, remove the field")
 	}
 	if !pathSetting.MatchString(field) {
@@ -60,7 +60,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// keepJoinedName restores the name under which a member joined when "node_id: no" was read as "false".
+// restoreJoinedNodeID keeps the node id under which a member joined if an earlier release coerced it, as "no" to
+// "false".
 func (c *Config) keepJoinedName() {
 	former := yamlfile.Coerced(c.NodeID)
 	if c.Cluster == nil || former == c.NodeID {

@@ -61,7 +61,7 @@ func devToken(key auth.SigningKey, now time.Time) (string, error) {
 	})
 }
 
-// writeDev writes the token and the context file. The listeners must be open, so that their addresses are known.
+// writeDevFiles writes the token and the context file. The listeners must be open, so that their addresses are known.
 func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
 	token, err := devToken(key, time.Now())
 	if err != nil {

@@ -47,13 +47,13 @@ type member struct {
 	node      *quorum.Node
 	cluster   *cluster.Cluster
 	forward   *route.Forwarder
-	mirrors   *relay.Relay // of proxied shards
+	mirrors   *relay.Relay // mirrors the shards that this broker proxies
 	replicas  *raft.Backend
 	transfers *transfer.Service
 
 	consistency *consistency.Service
 
-	removedData atomic.Int64       // see checkRemovedData
+	removedData atomic.Int64       // updated by scanQuarantine
 	caughtUp    atomic.Bool        // has been in sync since it started
 	stop        context.CancelFunc // nil before start
 	tasks       sync.WaitGroup
@@ -131,7 +131,7 @@ func (b *Broker) raftState() func(path string) (quorum.StateStore, error) {
 	return quorum.FileState(b.cfg.FS)
 }
 
-// listen opens the peer listener. Connections wait until start.
+// listen opens the peer listener. Incoming connections are not served until start is called.
 func (m *member) listen(ctx context.Context, book *cluster.Book) error {
 	b, cfg := m.b, m.b.cfg.Cluster
 	var err error
@@ -180,7 +180,7 @@ func (m *member) openForwarding() error {
 	return err
 }
 
-// start joins the cluster and serves its catalog, however long that takes.
+// start joins the cluster and opens the catalog's streams. It has no timeout of its own.
 func (m *member) start(ctx context.Context) error {
 	b := m.b
 	m.warnAboutRemovedData()
@@ -263,7 +263,7 @@ func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m
 
 func (m *member) checks() []admin.Check { return []admin.Check{m.check()} }
 
-// check holds back a rolling restart until the group leaders report this broker in sync. The
+// clusterCheck reports not ready until the group leaders report this broker in sync, which paces a rolling restart. The
 // broker then stays ready, so that one impaired group does not take the others out of service.
 func (m *member) check() admin.Check {
 	c := admin.Check{Name: "cluster", Ready: true}
@@ -312,7 +312,7 @@ func (m *member) close(ctx context.Context) error {
 func (b *Broker) standaloneCatalog() (*catalog.State, error) {
 	switch _, err := b.cfg.Volume.Stat(b.cfg.path(datadir.CatalogFile)); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil //nolint:nilnil // documented
+		return nil, nil //nolint:nilnil // nil means that there is no catalog to import
 	case err != nil:
 		return nil, fmt.Errorf("broker: catalog: %w", err)
 	}

@@ -15,7 +15,7 @@ import (
 const (
 	// proxyProtocol is the target in the hello of a peer.KindProxy connection.
 	proxyProtocol = "1"
-	// proxyRingShare divides a relay's memory limit for tail rings, because a broker also has its own shards.
+	// proxyRingDivisor reduces the proxy's tail ring memory below a relay's default, because a broker has shards too.
 	proxyRingShare = 4
 )
 

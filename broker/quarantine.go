@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// checkRemovedData counts the directories of this broker's removed instances that have records, and returns them.
+// scanQuarantine returns the quarantined directories that contain records, and updates quarantinedDirCount.
 func (m *member) checkRemovedData() ([]string, error) {
 	dirs, err := datadir.QuarantinedWithRecords(m.b.cfg.Volume, m.b.cfg.DataDir)
 	if err == nil {

@@ -18,7 +18,7 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// recoverShardTimeout includes the time that the shard's group needs to replay its log.
+// recoverShardTimeout limits the recovery of one shard, including the replay of its group's log.
 const recoverShardTimeout = 2 * time.Minute
 
 // Recovery requests the forced recovery of a cluster that has lost its majority. Every broker can
@@ -87,7 +87,7 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 				continue
 			}
 			err := m.skipShardOffsets(ctx, e, shard)
-			if errors.Is(err, raft.ErrSealed) { // only the group received the deletion
+			if errors.Is(err, raft.ErrSealed) { // the group sealed the shard, but the catalog lost the deletion
 				if err = m.finishDeletion(ctx, e); err == nil {
 					break
 				}
@@ -132,7 +132,7 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 		return nil
 	}
 	_, err := st.Shard.Archive.Import(ctx, gap(st.Shard.Mark()))            // syncs in every fsync mode
-	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // it accepts no publishes either
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // a corrupt shard rejects publishes too
 		log.Error("a Durable shard is corrupt and was not recovered", "error", err)
 		return nil
 	}

@@ -151,7 +151,7 @@ func (b *Broker) reclaimWAL(pins map[string]uint64) {
 	}
 }
 
-// openDatabases creates the connection pools' registry. It does not connect.
+// openDatabases creates the registry of PostgreSQL connection pools. It does not connect to any database.
 func (b *Broker) openDatabases(context.Context) error {
 	c := &b.cfg.Postgres
 	b.databases = pglog.New(pglog.Config{

@@ -25,7 +25,7 @@ func (b *Broker) checkVersion() (err error) {
 		if errors.Is(err, &cluster.Error{Code: cluster.CodeVersion}) {
 			return err
 		}
-		if err == nil { // a corrupt file may be due for quarantine, and is reported later otherwise
+		if err == nil { // a corrupt file is quarantined or reported later
 			finalized = capability.Version(book.Finalized())
 		}
 	}
@@ -40,8 +40,8 @@ func (b *Broker) checkVersion() (err error) {
 	return nil
 }
 
-// restoreVersion enables the version that a standalone broker's data has. A new deployment starts finalized. It reports
-// whether the version is stored, which a full disk can prevent.
+// restoreVersion enables the format version of a standalone broker's data, or the newest version in a new deployment.
+// It reports whether the version was stored, which a full disk can prevent.
 func (b *Broker) restoreVersion(store *metadata.File) (stored bool) {
 	gate := b.capabilities
 	gate.OnImplicit(func() error {

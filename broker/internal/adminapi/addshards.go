@@ -20,10 +20,10 @@ import (
 
 const (
 	methodFence = "shard.fence.v1"
-	// fenceWait limits the checks of all shards. It covers an election.
+	// fenceTimeout limits the time to fence all shards. It is long enough for a leader election.
 	fenceWait  = 5 * time.Second
 	fenceRetry = 100 * time.Millisecond
-	// addShardsTimeout limits the checks and the update. fenceFor also lets the other brokers learn of the update.
+	// addShardsTimeout limits fencing and the update. A fence lasts longer, so that other brokers learn of the update.
 	addShardsTimeout = 20 * time.Second
 	fenceFor         = 30 * time.Second
 	fencesAtOnce     = 16
@@ -81,7 +81,7 @@ func (a Streams) mayHaveCommits(e *catalog.Entry) bool {
 		(a.Peers == nil || a.Peers.Cluster.Serves(capability.ShardState))
 }
 
-// fenceAll returns nil if no shard has commit state or accepts any before the stream has count shards.
+// fenceAll makes every shard reject commits until the stream has count shards. It fails if a shard has commit state.
 func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) error {
 	return a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
 		for {
@@ -168,8 +168,8 @@ func (a Streams) fence(ctx context.Context, req fenceRequest) (hasState bool, er
 	return hasState, err
 }
 
-// exportsCommitState checks a shard on a broker that is too old to fence commits. The state map is on the first page of
-// the shard's state, because only the few keys of TableShard precede it.
+// hasCommitState checks a shard on a broker whose release cannot fence commits. Any commit state is on the first page
+// of the shard's state, because only the few keys of TableShard precede it.
 func (a Streams) exportsCommitState(ctx context.Context, shard logRequest) (bool, error) {
 	shard.Op = opReadState
 	page, err := Backups{a}.route(ctx, shard)

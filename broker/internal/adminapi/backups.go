@@ -118,7 +118,7 @@ func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.F
 	return streamView(s), nil
 }
 
-// request validates a reference to a shard's log.
+// newLogRequest validates a shard reference and returns the request for op on that shard's log.
 func (a Backups) request(ctx context.Context, shard admin.ShardRef, op logOp) (logRequest, error) {
 	s, err := a.incarnation(ctx, shard.Name, shard.Incarnation)
 	if err != nil {
@@ -130,8 +130,8 @@ func (a Backups) request(ctx context.Context, shard admin.ShardRef, op logOp) (l
 	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard}, nil
 }
 
-// incarnation returns one incarnation of a stream. A backup omits deleted streams, so a broker
-// that is merely behind must not report a deletion.
+// lookupIncarnation returns one incarnation of a stream. A backup omits deleted streams, so a broker whose catalog is
+// merely behind must not report a deletion.
 func (a Backups) incarnation(ctx context.Context, name admin.Name, id string) (*registry.Stream, error) {
 	if id == "" {
 		return nil, fatal(admin.CodeInvalidRequest, "the stream's incarnation is required")

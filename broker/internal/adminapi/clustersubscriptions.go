@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// The calls are described in docs/internals/formats/subscriptions.md.
+// These peer calls are described in docs/internals/formats/subscriptions.md.
 const (
 	methodSubscribedStreams = "subscriptions.v1.streams"
 	methodListSubscriptions = "subscriptions.v1.list"

@@ -25,7 +25,7 @@ const (
 	maxGroupRows = 1024
 )
 
-// shardGroups is the report of one shard.
+// shardGroups is the progress of the consumer groups on one shard.
 type shardGroups struct {
 	Groups map[string]admin.ConsumerGroupShard `json:"groups,omitempty"`
 	// New is the progress of a group that has not polled the shard yet.
@@ -42,7 +42,7 @@ func (s *Peers) registerGroups(streams *registry.Registry) {
 	})
 }
 
-// reportGroups returns the reports of a prefix of keys, with nil for a shard that is unavailable here.
+// reportGroups returns one report per key, or nil for a shard that is unavailable here. It stops at maxGroupRows.
 func reportGroups(ctx context.Context, streams *registry.Registry, node string, keys []route.Key) (out []*shardGroups) {
 	for rows := 0; len(out) < len(keys) && rows < maxGroupRows; rows++ {
 		key := keys[len(out)]

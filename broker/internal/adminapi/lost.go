@@ -9,7 +9,7 @@ import (
 // maxLostStreams limits the size of a cluster status.
 const maxLostStreams = 100
 
-// lostStreams returns the names of the first streams that have a lost shard.
+// lostStreams returns the names of up to maxLostStreams streams that have a lost shard.
 func lostStreams(st *catalog.State) (names []string) {
 	for e := range st.All() {
 		for shard := range e.Spec.Shards {

@@ -34,7 +34,7 @@ type shardStatus struct {
 	admin.Shard
 }
 
-// Register reports the shards that this broker serves to its peers.
+// Register installs the handlers through which peers query and operate on the shards that this broker serves.
 func (s *Peers) Register(streams *registry.Registry) {
 	s.registerLogs(streams)
 	s.registerGroups(streams)
@@ -56,7 +56,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 	})
 }
 
-// complete fills in the status of shards that other brokers serve.
+// fillRemoteStatus fills in the status of shards that other brokers serve.
 func (s *Peers) complete(ctx context.Context, streams []admin.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

@@ -30,12 +30,12 @@ const (
 type logOp string
 
 const (
-	opRead   logOp = "read"   // from Offset
-	opImport logOp = "import" // Records
-	opFinish logOp = "finish" // the shard must have reached Offset
+	opRead   logOp = "read"   // read records from Offset
+	opImport logOp = "import" // append Records
+	opFinish logOp = "finish" // check that the shard has reached Offset, and finish its restore
 
-	opReadState   logOp = "read_state"   // at Cursor
-	opImportState logOp = "import_state" // the entries in Records
+	opReadState   logOp = "read_state"   // read the page of state at Cursor
+	opImportState logOp = "import_state" // load the state entries in Records
 )
 
 // logRequest is an idempotent operation on a shard's log, run by the broker that serves the shard.
@@ -68,7 +68,7 @@ func (s *Peers) registerLogs(streams *registry.Registry) {
 	})
 }
 
-// route runs a request here or on the broker that serves the shard.
+// dispatch runs a request locally or on the broker that serves the shard.
 func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
@@ -178,7 +178,7 @@ func readLog(s *backend.Shard, from uint64) (logResponse, error) {
 	return resp, err
 }
 
-// logError classifies a failure. Most are transient, and every request is safe to repeat.
+// logError converts err to an admin API error. Unknown errors are retryable, because every request is idempotent.
 func logError(err error) *admin.Error {
 	if e, ok := errors.AsType[*admin.Error](adminError(err)); ok {
 		return e

@@ -118,7 +118,7 @@ func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin
 	return a.updatedView(ctx, v), nil
 }
 
-// updatedView is view, but gives other brokers a moment to open added shards or to elect their leaders.
+// updatedView is like view, but waits up to openWait for other brokers to open added shards or elect their leaders.
 func (a Streams) updatedView(ctx context.Context, s *registry.Stream) admin.Stream {
 	for deadline := time.Now().Add(openWait); ; {
 		out := a.view(ctx, s)

@@ -1,5 +1,5 @@
-// Package backend defines how the reconciler drives the storage of a stream, and contains
-// what the implementations share: shard settings, log health and problem reports.
+// Package backend defines how the reconciler drives the storage of a stream. It also contains the shard settings, log
+// health tracking and problem reports that the implementations share.
 //
 // The implementations are in the subpackages local (Memory and Durable), raft (Quorum),
 // postgres and relay. Every broker opens a [Stream] for every stream that it knows, even

@@ -27,7 +27,7 @@ type Health struct {
 	mu      sync.Mutex
 	corrupt *Problem      // the first corruption found
 	passed  func() bool   // reports whether the corrupt record has been removed; nil if only a repair helps
-	oldest  func() uint64 // of the open log
+	oldest  func() uint64 // returns the oldest offset of the open log
 }
 
 type writeFailure struct {

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/inventory"
 )
 
-// CheckInventory reports files that were removed from a log. It returns an error if opening the
-// log could reuse offsets. A replica cannot, because its group knows where it ends.
+// CheckInventory logs or returns an error if files were removed from a log. It returns the error if opening the log
+// could reuse offsets. A replica never reuses offsets, because its Raft group records where the log ends.
 func (h *Health) CheckInventory(l inventory.Log) error {
 	err := l.Check()
 	if loss, ok := errors.AsType[*inventory.LossError](err); ok && (l.Replicated || !loss.EndLost) {

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/inventory"
 )
 
-// Problem tells an operator why a shard is impaired and what to do.
+// Problem describes why a shard is impaired and how an operator can fix it.
 type Problem struct {
 	Kind    metrics.Problem
 	Summary string

@@ -102,8 +102,8 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	return cfg, nil
 }
 
-// CopyConfig is LogConfig for records ordered elsewhere. The log syncs and trims only on
-// request. Call SetRetention after opening it, which determines the segment size.
+// CopyConfig is LogConfig for a log that copies records ordered elsewhere. Such a log syncs and trims only on request.
+// The caller must call SetRetention on the open log, because the limits determine the segment size.
 func (env *Env) CopyConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	cfg, err := env.LogConfig(e, i)
 	cfg.Fsync, cfg.FsyncEvery, cfg.MaxBytes, cfg.MaxAge = seglog.FsyncManual, 0, 0, 0

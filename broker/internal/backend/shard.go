@@ -60,7 +60,7 @@ func (s *Shard) Counts() Counts {
 	return Counts{Records: s.Earlier.Records + records, Dropped: s.Earlier.Dropped + info.Dropped}
 }
 
-// Problem returns what needs an operator's attention, or nil. info is the result of Info.
+// Problem returns the shard's current problem, or nil if there is none. info is the result of Info.
 func (s *Shard) Problem(info *stream.ShardInfo) *Problem {
 	switch {
 	case info.Err != nil:

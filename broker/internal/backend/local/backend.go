@@ -88,7 +88,7 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	if err := k.Close(ctx, stream.EndShutdown); err != nil {
 		return err
 	}
-	// An earlier call may have timed out in Close. A poisoned log acknowledges nothing more.
+	// An earlier call may have timed out in Close, leaving writes in flight. A poisoned log never acknowledges them.
 	if k.Written() > k.Mark() && k.Info().Err == nil {
 		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
 	}

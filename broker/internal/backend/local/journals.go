@@ -34,7 +34,7 @@ type Journals struct {
 	uses map[string]*journalUse // by key
 }
 
-// journalUse attaches a journal to an open log.
+// attachedJournal is a journal that is attached to an open log.
 type journalUse struct {
 	*wal.Journal
 
@@ -54,7 +54,7 @@ func journalKey(e *catalog.Entry, shard int) string {
 	return journalPrefix + e.Incarnation + "/" + strconv.Itoa(shard)
 }
 
-// use attaches a shard's journal until end is called.
+// attachShard attaches a shard's journal until detach is called.
 func (j *Journals) use(e *catalog.Entry, shard int) (*journalUse, error) {
 	return j.attach(journalKey(e, shard))
 }
@@ -73,14 +73,14 @@ func (j *Journals) attach(key string) (*journalUse, error) {
 	return u, nil
 }
 
-// opened makes the log available for checkpoints.
+// setLog makes the log available for checkpoints.
 func (u *journalUse) opened(l *seglog.Log) {
 	u.of.mu.Lock()
 	defer u.of.mu.Unlock()
 	u.log = l
 }
 
-// end detaches the journal.
+// detach removes the journal from the set of attached journals.
 func (u *journalUse) end() {
 	u.of.mu.Lock()
 	defer u.of.mu.Unlock()
@@ -89,7 +89,7 @@ func (u *journalUse) end() {
 	}
 }
 
-// user returns the log attached to a journal, or busy if the log is being opened.
+// attachedLog returns the log attached to a journal, or nil. busy reports that the log is still being opened.
 func (j *Journals) user(key string) (l *seglog.Log, busy bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -159,7 +159,7 @@ func (j *Journals) relieveOne(key string) error {
 	return own.Carry()
 }
 
-// deleted reports whether the directory of a journal's stream has been removed.
+// streamDeleted reports whether the directory of a journal's stream has been removed.
 func (j *Journals) deleted(key string) (bool, error) {
 	incarnation, _, _ := strings.Cut(strings.TrimPrefix(key, journalPrefix), "/")
 	dirs, err := datadir.FindStream(j.volume, j.dataDir, incarnation)

@@ -25,7 +25,7 @@ type Shard struct {
 	// Epoch is the owner epoch in which the shard was opened.
 	Epoch uint64
 
-	spec   catalog.StreamSpec // in effect
+	spec   catalog.StreamSpec // the settings in effect
 	fenced atomic.Bool        // rejects writes because it is being moved, deleted or closed
 }
 
@@ -139,8 +139,8 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 	return nil
 }
 
-// finalizeFormatsOf finalizes the version Implicit on a standalone broker whose log already uses its formats. Release
-// eedd0898 writes them without changing the stored version.
+// finalizeFormatsOf finalizes capability.Implicit on a standalone broker if the shard's log already uses that version's
+// formats. Release eedd0898 writes those formats without changing the stored version.
 func (b *Backend) finalizeFormatsOf(k *Shard) {
 	l := k.Segments
 	if b.cfg.Node != "" || !l.Requires(seglog.FeatureMetadata) && !l.Requires(seglog.FeatureState) && !l.Punched() {
@@ -151,8 +151,8 @@ func (b *Backend) finalizeFormatsOf(k *Shard) {
 	}
 }
 
-// admittingLog rejects appends while only reserved disk space is left. It admits offset
-// gaps, because a forced recovery must finish before users can free space.
+// spaceCheckedLog rejects appends while only reserved disk space is left. It admits offset gaps, because a forced
+// recovery must finish before users can free space.
 type admittingLog struct {
 	stream.Log
 

@@ -20,7 +20,7 @@ type statefulLog struct {
 
 var _ stream.StateLog = (*statefulLog)(nil)
 
-// stateJournal reports its appends as state writes. Releasing them takes only a sync of the state log.
+// stateJournal accounts for its appends as state writes, which a sync of the state log is enough to release.
 type stateJournal struct{ *journalUse }
 
 func (j stateJournal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {

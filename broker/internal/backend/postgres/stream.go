@@ -13,10 +13,10 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// leaderSealWait is how long a cluster member leaves the final offset of a deleted stream to the metadata leader.
+// leaderSealWait is how long other brokers wait for the metadata leader to report a deleted stream's final offset.
 const leaderSealWait = 5 * time.Second
 
-// errLeaderSeals has the reconciler call Seal again.
+// errAwaitingLeaderSeal causes the reconciler to call Seal again.
 var errLeaderSeals = errors.New("waiting for the metadata leader to report the stream's final offset")
 
 // databaseStream implements backend.Stream.
@@ -25,7 +25,7 @@ type databaseStream struct {
 
 	shard   atomic.Pointer[shard]
 	problem atomic.Pointer[backend.Problem] // why shard is nil
-	spec    catalog.StreamSpec              // in effect
+	spec    catalog.StreamSpec              // the settings in effect
 	sealed  time.Time                       // zero until the first Seal
 	ends    []catalog.ShardEnd              // nil until Seal has queried the database
 }

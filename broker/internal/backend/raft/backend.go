@@ -68,7 +68,7 @@ func (b *Backend) Open(e *catalog.Entry) backend.Stream {
 	return s
 }
 
-// leading returns a group if this broker serves as its leader, or nil.
+// ledGroup returns the group if this broker is serving as its leader, and nil otherwise.
 func (b *Backend) leading(id uint32) *group {
 	if g := b.groups[id].Load(); g != nil && g.Serving() {
 		return g
@@ -171,7 +171,7 @@ func (b *Backend) peers(group uint32) (nodes []string) {
 	return nodes
 }
 
-// redirect returns where subscribers find a new leader, or nil if it has no client address.
+// redirect returns the redirect to a new leader for subscribers, or nil if the leader has no client address.
 func (b *Backend) redirect(node string, term uint64) *stream.Moved {
 	leader, _ := b.cfg.Store.State().Broker(node)
 	if leader.Client == "" {

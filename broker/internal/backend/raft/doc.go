@@ -2,6 +2,6 @@
 // only a group's leader acts on a catalog change: it proposes the change, and every replica
 // applies it from the group's log.
 //
-// A new leader has the group's streams reconciled again, because its predecessor may have
-// left changes unfinished. [Backend.Run] does that, and drops the shards of deleted streams.
+// A new leader requeues the group's streams, because its predecessor may have left changes unfinished. [Backend.Run]
+// requeues them, and also drops the shards of deleted streams.
 package raft

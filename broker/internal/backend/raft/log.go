@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// logState is what the backend tracks for an open replica log.
+// logState is the backend's state for an open replica log.
 type logState struct {
 	segments *seglog.Log
 	health   *backend.Health

@@ -27,8 +27,8 @@ func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
 	return stream.DiskFull(datadir.ErrFull)
 }
 
-// AdmitEntry implements quorum.NodeConfig.Admit. A replica in a full minority falls behind
-// before it consumes the space that the metadata group needs.
+// AdmitEntry implements quorum.NodeConfig.Admit. It rejects entries with records when disk space is low, so that the
+// replica falls behind instead of consuming the space that the metadata group needs.
 func (b *Backend) AdmitEntry(id uint32, data []byte) error {
 	if id != catalog.MetadataGroup && b.cfg.Reserve.Low() && replica.CarriesRecords(data) {
 		return fmt.Errorf("%w: %w", wal.ErrDiskFull, datadir.ErrFull)

@@ -27,7 +27,7 @@ func shardKey(e *catalog.Entry, shard int) replica.ShardKey {
 	return replica.ShardKey(backend.Key(e, shard))
 }
 
-// eachLed calls f concurrently for the shards that this broker leads, except those whose final offset is known.
+// eachLedShard calls f concurrently for the shards that this broker leads, except those whose final offset is known.
 func (s *quorumStream) eachLed(ctx context.Context, e *catalog.Entry, f func(g *group, shard int) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(proposalConcurrency)

@@ -31,15 +31,15 @@ type Upstream struct {
 	streams map[catalog.Name]*snapshot
 }
 
-// snapshot is an open upstream stream at one shard count.
+// snapshot is an immutable view of an open upstream stream. It is replaced when the stream gains shards.
 type snapshot struct {
 	source *relay.Stream
 	entry  catalog.Entry
 	shards []backend.Status
 }
 
-// New returns an Upstream. It calls reconcile after each change, and relies on the change
-// being served when reconcile returns.
+// New returns an Upstream. It calls reconcile after each change to a stream. reconcile must not return until the broker
+// serves the change.
 func New(cfg relay.Config, reconcile func(catalog.Name)) (*Upstream, error) {
 	u := &Upstream{reconcile: reconcile, streams: make(map[catalog.Name]*snapshot)}
 	cfg.Gone, cfg.Grown = u.update, u.update
@@ -48,7 +48,7 @@ func New(cfg relay.Config, reconcile func(catalog.Name)) (*Upstream, error) {
 	return u, err
 }
 
-// Request opens a stream upstream and has it served.
+// Request opens a stream upstream and adds it to the streams that the relay serves.
 func (u *Upstream) Request(name stream.Name) error {
 	ctx, cancel := context.WithTimeout(context.Background(), OpenTimeout)
 	defer cancel()
