@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// adminRecords serves the HTTP data API on the admin port, for the console.
-func (b *Broker) adminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
+// serveAdminRecords serves the HTTP data API on the admin port, for the console.
+func (b *Broker) serveAdminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
 	clientAuth, err := b.cfg.TLS.clientAuth()
 	switch {
 	case err != nil:

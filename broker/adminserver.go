@@ -32,7 +32,7 @@ func (b *Broker) openHealth(ctx context.Context) (err error) {
 
 // openAdmin starts the admin server before the broker joins its cluster, so that it can report why the broker waits.
 func (b *Broker) openAdmin(ctx context.Context) (err error) {
-	b.opened.Store(true)
+	b.checksInitialized.Store(true)
 	if b.cfg.Admin.Disabled {
 		return nil
 	}
@@ -43,13 +43,13 @@ func (b *Broker) openAdmin(ctx context.Context) (err error) {
 		return err
 	}
 	api := b.api
-	api.Loading = func() bool { return !b.loaded.Load() }
+	api.Loading = func() bool { return !b.streamsLoaded.Load() }
 	cfg := admin.Config{
 		Streams: api, Subscriptions: api, Cluster: b.mode.clusterAPI(), Upgrades: b.upgrades,
 		Authorizer: admin.TokenAuthorizer{Verifier: b.tokenVerifier(verifier), SystemTenant: b.cfg.Auth.SystemTenant},
 		Gatherer:   b.cfg.Registry, Readiness: b.readiness, Log: b.log,
 	}
-	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.adminRecords
+	cfg.Console, cfg.Records = http.HandlerFunc(console.Serve), b.serveAdminRecords
 	if b.cfg.Relay == nil {
 		cfg.ConsumerGroups = api
 		cfg.Backups = adminapi.Backups{Streams: api}
@@ -112,7 +112,7 @@ func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Co
 // readiness returns the checks of /readyz.
 func (b *Broker) readiness(context.Context) []admin.Check {
 	serving := admin.Check{Name: "serving", Ready: b.serving.Load()}
-	if !b.opened.Load() {
+	if !b.checksInitialized.Load() {
 		serving.Message = "starting: recovering data from disk"
 		return []admin.Check{serving}
 	}
@@ -150,10 +150,10 @@ func (b *Broker) metricsState() metrics.State {
 }
 
 // sampleNodeInfo returns the broker's current readiness, certificates, disk usage and shard health.
-func (b *Broker) probe() admin.BrokerFacts {
+func (b *Broker) sampleNodeInfo() admin.BrokerFacts {
 	out := admin.BrokerFacts{Ready: b.serving.Load(), Certificates: b.certificates()}
 	if m := b.member; m != nil {
-		out.Ready = out.Ready && m.check().Ready
+		out.Ready = out.Ready && m.clusterCheck().Ready
 		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
 		out.Shards = adminapi.ShardHealth(b.streams) // counted after Ready is read, so that a ready broker's count is complete
 	}

@@ -154,13 +154,13 @@ func (b *Broker) cacheObject(ctx context.Context, tenant, namespace, name string
 }
 
 // keySource combines the key files with the signing key of development mode.
-type keys struct {
+type keySource struct {
 	files *auth.FileKeys // nil without auth.keys
 	dev   *auth.KeySet   // nil outside development mode
 }
 
 // KeySet implements auth.KeySource.
-func (k keys) KeySet(tenant string) (*auth.KeySet, error) {
+func (k keySource) KeySet(tenant string) (*auth.KeySet, error) {
 	switch {
 	case k.dev != nil && tenant == devTenant:
 		return k.dev, nil
@@ -188,7 +188,7 @@ func (b *Broker) openAuth(context.Context) error {
 		}
 	}
 	if b.cfg.Dev {
-		key, err := devKey(b.cfg.path(datadir.DevDir))
+		key, err := loadDevKey(b.cfg.path(datadir.DevDir))
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ type Broker struct {
 	lock       *datadir.Lock // nil without a data directory
 	reserve    *datadir.Reserve
 	clock      *wallclock.Clock
-	keys       keys
+	keys       keySource
 	verifier   *auth.Verifier
 	kubernetes *kubernetesAuth // nil without auth.kubernetes
 	oidc       *oidc.Verifier  // nil without auth.oidc
@@ -69,15 +69,15 @@ type Broker struct {
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
 	tasks                 sync.WaitGroup    // the HTTP servers and the goroutine that watches for server failure
 
-	loaded       atomic.Bool // the streams of the catalog are known
-	opened       atomic.Bool // the fields that readiness reads are initialized
-	serving      atomic.Bool
-	shutdownOnce iolock.Once
-	shutdownErr  error         // guarded by shutdownOnce
-	stopped      chan struct{} // closed when Shutdown has stopped all components
-	failOnce     sync.Once
-	failed       chan struct{} // closed at the first fatal error
-	failure      error         // set before failed is closed
+	streamsLoaded     atomic.Bool // the streams of the catalog are known
+	checksInitialized atomic.Bool // the fields that readiness reads are initialized
+	serving           atomic.Bool
+	shutdownOnce      iolock.Once
+	shutdownErr       error         // guarded by shutdownOnce
+	stopped           chan struct{} // closed when Shutdown has stopped all components
+	failOnce          sync.Once
+	failed            chan struct{} // closed at the first fatal error
+	failure           error         // set before failed is closed
 }
 
 // Addr returns the address that clients connect to.

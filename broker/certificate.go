@@ -114,8 +114,8 @@ func (b *Broker) certificates() []admin.Certificate {
 	}
 	out := []admin.Certificate{served}
 	if m := b.member; m != nil {
-		peer := admin.Certificate{Name: "peer", Trusts: m.files.Trusts()}
-		if c, err := m.files.Certificate(); err == nil && c.Leaf != nil {
+		peer := admin.Certificate{Name: "peer", Trusts: m.certFiles.Trusts()}
+		if c, err := m.certFiles.Certificate(); err == nil && c.Leaf != nil {
 			peer.Serial, peer.NotAfter = pki.Serial(c.Leaf), c.Leaf.NotAfter
 		}
 		out = append(out, peer)

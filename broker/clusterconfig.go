@@ -68,8 +68,8 @@ const (
 	minTimeout = Duration(100 * time.Millisecond)
 )
 
-// nodeName matches a valid node id. It is a DNS label, because node ids appear in addresses and other names.
-var nodeName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+// nodeIDPattern matches a valid node id. It is a DNS label, because node ids appear in addresses and other names.
+var nodeIDPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (c *Cluster) setDefaults(advertise string) {
 	c.Listen = cmp.Or(c.Listen, ":5002")
@@ -89,8 +89,8 @@ func (c *Cluster) setDefaults(advertise string) {
 	}
 }
 
-// bootstraps reports whether the given node should bootstrap the cluster if none exists.
-func (c *Cluster) bootstraps(node string) bool {
+// shouldBootstrap reports whether the given node should bootstrap the cluster if none exists.
+func (c *Cluster) shouldBootstrap(node string) bool {
 	return c.Found || len(c.Join) == 0 || c.Founder != "" && c.Founder == node
 }
 
@@ -117,7 +117,7 @@ func (c *Cluster) validate(parent *Config) error {
 	if parent.DataDir == "" {
 		fail("data_dir is required in a cluster")
 	}
-	if !nodeName.MatchString(parent.NodeID) {
+	if !nodeIDPattern.MatchString(parent.NodeID) {
 		fail("node_id %q: must be at most 63 lowercase letters, digits and dashes", parent.NodeID)
 	}
 	if parent.Advertise == "" {
@@ -136,7 +136,7 @@ func (c *Cluster) validate(parent *Config) error {
 			fail("join %q: must be host:port", addr)
 		}
 	}
-	if r := c.Recover; r != nil && (r.Cluster == "" || !nodeName.MatchString(r.Survivor)) {
+	if r := c.Recover; r != nil && (r.Cluster == "" || !nodeIDPattern.MatchString(r.Survivor)) {
 		fail("recover requires cluster, the id of the cluster, and survivor, the node id of a broker")
 	}
 	if c.Founder != "" && (c.Found || len(c.Join) == 0) {

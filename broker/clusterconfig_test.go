@@ -21,7 +21,7 @@ func TestFounder(t *testing.T) {
 		{Cluster{Join: join, Founder: "a"}, "b", false},
 		{Cluster{Join: join, Founder: "a"}, "", false},
 	} {
-		if got := tc.cluster.bootstraps(tc.node); got != tc.want {
+		if got := tc.cluster.shouldBootstrap(tc.node); got != tc.want {
 			t.Errorf("%+v as %q: got %v", tc.cluster, tc.node, got)
 		}
 	}

@@ -34,7 +34,7 @@ var (
 		"egress.lane_policy":       {"Auto", "SubscriberIDHash", "ConnectionIDHash", "RoundRobinPin"},
 		"relay.upstream.transport": {"auto", "quic", "tcp"},
 	}
-	pathSetting = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
+	pathSettingPattern = regexp.MustCompile(`[._](file|dir)$|^(auth\.keys|relay\.upstream\.tokens)\.`)
 )
 
 func normalizeSetting(field, text string) (string, error) {
@@ -44,7 +44,7 @@ func normalizeSetting(field, text string) (string, error) {
 	if field == "auth.oidc.rules.group" && text == "" { // an unset template variable yields ""
 		return "", errors.New("expected a group name; to grant the permissions regardless of group, remove the field")
 	}
-	if !pathSetting.MatchString(field) {
+	if !pathSettingPattern.MatchString(field) {
 		return text, nil
 	}
 	if field == "data_dir" && !exists(text) {
@@ -62,7 +62,7 @@ func exists(path string) bool {
 
 // restoreJoinedNodeID keeps the node id under which a member joined if an earlier release coerced it, as "no" to
 // "false".
-func (c *Config) keepJoinedName() {
+func (c *Config) restoreJoinedNodeID() {
 	former := yamlfile.Coerced(c.NodeID)
 	if c.Cluster == nil || former == c.NodeID {
 		return

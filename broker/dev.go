@@ -33,8 +33,8 @@ type devContext struct {
 	CAFile string `json:"ca_file"`
 }
 
-// devKey loads the signing key of development mode, generating it on first use.
-func devKey(dir string) (auth.SigningKey, error) {
+// loadDevKey loads the signing key of development mode, generating it on first use.
+func loadDevKey(dir string) (auth.SigningKey, error) {
 	path := filepath.Join(dir, "key.pem")
 	key, err := auth.LoadKey(vfs.OS, path)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +62,7 @@ func devToken(key auth.SigningKey, now time.Time) (string, error) {
 }
 
 // writeDevFiles writes the token and the context file. The listeners must be open, so that their addresses are known.
-func (b *Broker) writeDev(key auth.SigningKey, caFile string) error {
+func (b *Broker) writeDevFiles(key auth.SigningKey, caFile string) error {
 	token, err := devToken(key, time.Now())
 	if err != nil {
 		return err
@@ -127,5 +127,5 @@ func (b *Broker) openDev(ctx context.Context) error {
 	if err := b.createDevStream(ctx); err != nil {
 		return err
 	}
-	return b.writeDev(*b.devKey, b.caFile)
+	return b.writeDevFiles(*b.devKey, b.caFile)
 }

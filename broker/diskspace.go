@@ -45,7 +45,7 @@ func (b *Broker) watchDisk(ctx context.Context) error {
 			if b.reserve.Full() && b.serving.Load() && reclaiming.CompareAndSwap(false, true) {
 				tasks.Go(func() {
 					defer reclaiming.Store(false)
-					b.reclaim(ctx)
+					b.reclaimDiskSpace(ctx)
 				})
 			}
 		})
@@ -57,8 +57,8 @@ func (b *Broker) watchDisk(ctx context.Context) error {
 	return nil
 }
 
-// reclaim moves leadership off a broker with a full disk and frees the space that it no longer needs.
-func (b *Broker) reclaim(ctx context.Context) {
+// reclaimDiskSpace moves leadership off a broker with a full disk and frees the space that it no longer needs.
+func (b *Broker) reclaimDiskSpace(ctx context.Context) {
 	if b.member != nil {
 		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 		defer cancel()

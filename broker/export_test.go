@@ -29,7 +29,7 @@ type DevContextFile = devContext
 func (b *Broker) API() adminapi.Streams             { return b.api }
 func (b *Broker) Cluster() *cluster.Cluster         { return b.member.cluster }
 func (b *Broker) ClusterAPI() admin.Cluster         { return b.mode.clusterAPI() }
-func (b *Broker) ClusterCheck() admin.Check         { return b.member.check() }
+func (b *Broker) ClusterCheck() admin.Check         { return b.member.clusterCheck() }
 func (b *Broker) Config() *Config                   { return &b.cfg }
 func (b *Broker) Consistency() *consistency.Service { return b.member.consistency }
 func (b *Broker) DevKeys() *auth.KeySet             { return b.keys.dev }
@@ -49,7 +49,7 @@ func (b *Broker) KeySet(tenant string) (*auth.KeySet, error)  { return b.keys.Ke
 func (b *Broker) Readiness(ctx context.Context) []admin.Check { return b.readiness(ctx) }
 
 func (b *Broker) AdminRecords(w http.ResponseWriter, r *http.Request, operator bool) error {
-	return b.adminRecords(w, r, operator)
+	return b.serveAdminRecords(w, r, operator)
 }
 
 func (b *Broker) StreamObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {

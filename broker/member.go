@@ -42,21 +42,21 @@ var errQuarantine = errors.New("at its next start this broker quarantines its ol
 type member struct {
 	b         *Broker
 	self      quorum.Server
-	files     *pki.Files
+	certFiles *pki.Files
 	peers     *peer.Transport
 	node      *quorum.Node
 	cluster   *cluster.Cluster
-	forward   *route.Forwarder
+	forwarder *route.Forwarder
 	mirrors   *relay.Relay // mirrors the shards that this broker proxies
 	replicas  *raft.Backend
 	transfers *transfer.Service
 
 	consistency *consistency.Service
 
-	removedData atomic.Int64       // updated by scanQuarantine
-	caughtUp    atomic.Bool        // has been in sync since it started
-	stop        context.CancelFunc // nil before start
-	tasks       sync.WaitGroup
+	quarantinedDirCount atomic.Int64       // updated by scanQuarantine
+	caughtUp            atomic.Bool        // has been in sync since it started
+	stop                context.CancelFunc // nil before start
+	tasks               sync.WaitGroup
 }
 
 func (m *member) open(ctx context.Context) error {
@@ -81,7 +81,7 @@ func (m *member) open(ctx context.Context) error {
 	m.openBackends(store, imported)
 	m.node, err = quorum.NewNode(quorum.NodeConfig{
 		Self: m.self, Dir: b.cfg.path(datadir.RaftDir), FS: b.cfg.FS, WAL: b.wal, Peer: m.peers, Log: b.log,
-		State: b.raftState(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
+		State: b.raftStateOpener(), Admit: m.replicas.AdmitEntry, Metrics: raft.QuorumMetrics(&b.metrics.Quorum),
 		SnapshotEntries: b.cfg.Tuning.SnapshotEntries, TrailingBytes: b.cfg.Tuning.TrailingBytes,
 		Timings: quorum.Timings{
 			Heartbeat: time.Duration(cfg.Heartbeat), Election: time.Duration(cfg.Election), Lease: time.Duration(cfg.Lease),
@@ -99,7 +99,7 @@ func (m *member) open(ctx context.Context) error {
 	settings := cfg.settings()
 	settings.MaxStreams = b.cfg.Limits.MaxStreams
 	m.cluster, err = cluster.New(cluster.Config{
-		Self: m.self, Book: book, Found: cfg.bootstraps(m.self.Node), Join: cfg.Join, Import: imported,
+		Self: m.self, Book: book, Found: cfg.shouldBootstrap(m.self.Node), Join: cfg.Join, Import: imported,
 		ImportVersion: b.standaloneVersion, Capabilities: b.capabilities,
 		Broker: catalog.Broker{
 			Peer: b.advertisedPeer(), Client: b.cfg.Advertise, Admin: b.advertisedAdmin(), Zone: cfg.Zone, Version: b.cfg.Version,
@@ -123,8 +123,8 @@ func (m *member) open(ctx context.Context) error {
 	return nil
 }
 
-// raftState returns the store for Raft terms and votes, or nil for bbolt, which needs the operating system's files.
-func (b *Broker) raftState() func(path string) (quorum.StateStore, error) {
+// raftStateOpener returns the store for Raft terms and votes, or nil for bbolt, which needs the operating system's files.
+func (b *Broker) raftStateOpener() func(path string) (quorum.StateStore, error) {
 	if b.cfg.Volume == vfs.OS {
 		return nil
 	}
@@ -135,12 +135,12 @@ func (b *Broker) raftState() func(path string) (quorum.StateStore, error) {
 func (m *member) listen(ctx context.Context, book *cluster.Book) error {
 	b, cfg := m.b, m.b.cfg.Cluster
 	var err error
-	m.files, err = pki.Open(pki.Paths{CA: cfg.CAFile, Cert: cfg.CertFile, Key: cfg.KeyFile}, b.log)
+	m.certFiles, err = pki.Open(pki.Paths{CA: cfg.CAFile, Cert: cfg.CertFile, Key: cfg.KeyFile}, b.log)
 	if err != nil {
 		return err
 	}
 	m.peers, err = peer.Listen(ctx, peer.Config{
-		NodeID: m.self.Node, Cluster: book.Cluster, Listen: cfg.Listen, Certificate: m.files.Certificate, CAs: m.files.CAs,
+		NodeID: m.self.Node, Cluster: book.Cluster, Listen: cfg.Listen, Certificate: m.certFiles.Certificate, CAs: m.certFiles.CAs,
 		Resolve: book.Resolve, DialNet: cfg.DialNet, Network: b.cfg.Network, MaxCallBytes: 2 * wire.MaxPayload, Log: b.log,
 	})
 	return err
@@ -176,14 +176,14 @@ func (m *member) openForwarding() error {
 		return err
 	}
 	m.peers.Handle(peer.KindForward, func(ctx context.Context, c *peer.Conn) { receiver.Serve(ctx, c) })
-	m.forward, err = route.NewForwarder(route.Config{Self: m.self.Node, Table: b.streams, Dial: m.dialer(peer.KindForward), Metrics: b.metrics, Log: b.log})
+	m.forwarder, err = route.NewForwarder(route.Config{Self: m.self.Node, Table: b.streams, Dial: m.dialer(peer.KindForward), Metrics: b.metrics, Log: b.log})
 	return err
 }
 
 // start joins the cluster and opens the catalog's streams. It has no timeout of its own.
 func (m *member) start(ctx context.Context) error {
 	b := m.b
-	m.warnAboutRemovedData()
+	m.warnAboutQuarantine()
 	b.nodeInfo.Start()
 	m.peers.Serve()
 	if err := m.cluster.Start(ctx); err != nil {
@@ -201,15 +201,15 @@ func (m *member) start(ctx context.Context) error {
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	m.stop = stop
 	m.tasks.Go(func() { m.replicas.Run(running, b.streams.Requeue) })
-	m.tasks.Go(func() { m.watch(running) })
+	m.tasks.Go(func() { m.watchCluster(running) })
 	if err := m.cluster.FinishRecovery(ctx, m.skipLostOffsets); err != nil {
 		return err
 	}
 	return b.metrics.CollectCluster(m.clusterMetrics)
 }
 
-// watch passes leader changes to the routing table and fatal cluster errors to the broker.
-func (m *member) watch(ctx context.Context) {
+// watchCluster passes leader changes to the routing table and fatal cluster errors to the broker.
+func (m *member) watchCluster(ctx context.Context) {
 	for {
 		changed := m.cluster.LeadersChanged()
 		m.b.env.Routes.Notify()
@@ -232,7 +232,7 @@ func (m *member) tombstoned(incarnation string) bool {
 }
 
 // Forwarder implements registry.Cluster.
-func (m *member) Forwarder() *route.Forwarder { return m.forward }
+func (m *member) Forwarder() *route.Forwarder { return m.forwarder }
 
 // Propagate implements registry.Cluster.
 func (m *member) Propagate(ctx context.Context) { m.cluster.Spread(ctx) }
@@ -261,11 +261,11 @@ func (m *member) configureServer(cfg *server.Config) {
 
 func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m.cluster} }
 
-func (m *member) checks() []admin.Check { return []admin.Check{m.check()} }
+func (m *member) checks() []admin.Check { return []admin.Check{m.clusterCheck()} }
 
 // clusterCheck reports not ready until the group leaders report this broker in sync, which paces a rolling restart. The
 // broker then stays ready, so that one impaired group does not take the others out of service.
-func (m *member) check() admin.Check {
+func (m *member) clusterCheck() admin.Check {
 	c := admin.Check{Name: "cluster", Ready: true}
 	problems := m.cluster.Lacks()
 	if len(problems) == 0 {
@@ -288,8 +288,8 @@ func (m *member) drain(ctx context.Context) error {
 	if m.cluster != nil {
 		errs = append(errs, m.cluster.Close(ctx))
 	}
-	if m.forward != nil {
-		errs = append(errs, m.forward.Close(ctx))
+	if m.forwarder != nil {
+		errs = append(errs, m.forwarder.Close(ctx))
 	}
 	return errors.Join(errs...)
 }

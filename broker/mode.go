@@ -75,7 +75,7 @@ func (b *Broker) openRegistry(cfg registry.Config) {
 	cfg.Routes, cfg.DiskFull, cfg.Log = b.env.Routes, b.reserve.Full, b.log
 	b.streams = registry.New(cfg)
 	b.api.Registry, b.api.Capabilities = b.streams, b.capabilities
-	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.probe)
+	b.nodeInfo = nodeinfo.New(b.streams, b.metrics, b.sampleNodeInfo)
 }
 
 // standalone is the mode of a broker that stores its catalog in a file.

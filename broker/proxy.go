@@ -16,7 +16,7 @@ const (
 	// proxyProtocol is the target in the hello of a peer.KindProxy connection.
 	proxyProtocol = "1"
 	// proxyRingDivisor reduces the proxy's tail ring memory below a relay's default, because a broker has shards too.
-	proxyRingShare = 4
+	proxyRingDivisor = 4
 )
 
 // proxy is a relay whose upstream is the broker's own cluster. It implements server.Proxy.
@@ -47,7 +47,7 @@ func (m *member) openProxy() (err error) {
 		},
 		// Mirrors are looked up for each subscription, so there is nothing to invalidate.
 		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
-		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingShare, MaxStreams: b.cfg.Limits.MaxStreams,
+		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
 		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),
 	})
 	b.api.Proxy = m.mirrors

@@ -11,16 +11,16 @@ import (
 )
 
 // scanQuarantine returns the quarantined directories that contain records, and updates quarantinedDirCount.
-func (m *member) checkRemovedData() ([]string, error) {
+func (m *member) scanQuarantine() ([]string, error) {
 	dirs, err := datadir.QuarantinedWithRecords(m.b.cfg.Volume, m.b.cfg.DataDir)
 	if err == nil {
-		m.removedData.Store(int64(len(dirs)))
+		m.quarantinedDirCount.Store(int64(len(dirs)))
 	}
 	return dirs, err
 }
 
-func (m *member) warnAboutRemovedData() {
-	if dirs, err := m.checkRemovedData(); err != nil || len(dirs) > 0 {
+func (m *member) warnAboutQuarantine() {
+	if dirs, err := m.scanQuarantine(); err != nil || len(dirs) > 0 {
 		m.b.log.Warn("the quarantined data of a removed instance may be the only copy of some records: "+
 			"read it with 'felix export', and delete it with 'felix cluster delete-quarantine'", slog.Any("directories", dirs), slog.Any("error", err))
 	}
@@ -28,16 +28,16 @@ func (m *member) warnAboutRemovedData() {
 
 // deleteQuarantined deletes the data of diverged replicas and of removed instances.
 func (m *member) deleteQuarantined() error {
-	dirs, err := m.checkRemovedData()
+	dirs, err := m.scanQuarantine()
 	for _, dir := range dirs {
 		err = errors.Join(err, vfs.RemoveAll(m.b.cfg.Volume, dir))
 	}
-	_, recount := m.checkRemovedData()
+	_, recount := m.scanQuarantine()
 	return errors.Join(err, recount, m.node.DeleteQuarantined())
 }
 
 func (m *member) clusterMetrics() metrics.ClusterState {
 	s := adminapi.Cluster{Cluster: m.cluster}.Metrics()
-	s.RemovedData = int(m.removedData.Load())
+	s.RemovedData = int(m.quarantinedDirCount.Load())
 	return s
 }

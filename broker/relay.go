@@ -32,7 +32,7 @@ func (r *relayMode) open(ctx context.Context) (err error) {
 	shard := b.cfg.shardConfig()
 	shard.Clock = b.clock
 	r.upstream, err = relaybackend.New(relay.Config{
-		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.client(tenant, &b.cfg) },
+		Client: func(tenant string) (client.Config, error) { return cfg.Upstream.clientConfig(tenant, &b.cfg) },
 		Self:   r.id, Shard: shard,
 		IdleTimeout: time.Duration(cfg.IdleTimeout), HistoryReaders: cfg.HistoryReaders, Backfill: cfg.Backfill, RingBytes: cfg.RingBytes,
 		MaxStreams: b.cfg.Limits.MaxStreams, Metrics: b.metrics, Log: b.log,

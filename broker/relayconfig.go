@@ -93,7 +93,7 @@ func (r *Relay) validate(c *Config) error {
 	}
 	if err := u.Transport.Validate(); err != nil {
 		fail("upstream: %w", err)
-	} else if cfg, err := u.client("tenant", c); err == nil {
+	} else if cfg, err := u.clientConfig("tenant", c); err == nil {
 		if err := cfg.Validate(); err != nil {
 			fail("upstream: %w", err)
 		}
@@ -117,8 +117,8 @@ func (r *Relay) validate(c *Config) error {
 
 var errNoToken = errors.New("the relay has no token for the tenant")
 
-// client returns the configuration of the upstream client for a tenant.
-func (u *Upstream) client(tenant string, c *Config) (client.Config, error) {
+// clientConfig returns the configuration of the upstream client for a tenant.
+func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error) {
 	file := u.TokenFile
 	if tenantFile := u.Tokens[tenant]; tenantFile != "" {
 		file = tenantFile

@@ -44,7 +44,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	cfg.keepJoinedName()
+	cfg.restoreJoinedNodeID()
 	cfg.Log = loglimit.New(cfg.Log)
 	if cfg.Log.Enabled(ctx, slog.LevelDebug) {
 		text, err := yaml.Marshal(cfg.Effective())
@@ -53,7 +53,7 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{cfg: cfg, log: cfg.Log, stopped: make(chan struct{}), failed: make(chan struct{}), stopAdmin: func() {}, stopHealth: func() {}}
 	b.chooseMode()
 	for _, step := range []func(context.Context) error{
-		b.openData, b.openClock, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
+		b.openDataDir, b.openClock, b.openMetrics, b.openHealth, b.openAuth, b.openCertificate, b.openWAL, b.openDatabases,
 		b.openEnv, b.mode.open, b.watchDisk, b.openAdmin, b.loadStreams, b.openServer, b.serveProxies, b.openDev,
 	} {
 		if err := step(ctx); err != nil {
@@ -70,11 +70,11 @@ func start(ctx context.Context, cfg Config) (*Broker, error) {
 
 func (b *Broker) loadStreams(ctx context.Context) error {
 	err := b.mode.start(ctx)
-	b.loaded.Store(err == nil)
+	b.streamsLoaded.Store(err == nil)
 	return err
 }
 
-func (b *Broker) openData(context.Context) (err error) {
+func (b *Broker) openDataDir(context.Context) (err error) {
 	if b.cfg.DataDir == "" {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (b *Broker) openWAL(context.Context) error {
 	}
 	l, recovery, err := wal.Open(wal.Config{
 		FS: b.cfg.FS, Dir: b.cfg.path(datadir.WALDir), FileBytes: b.cfg.Tuning.WALFileBytes, MaxBytes: b.cfg.Tuning.WALMaxBytes,
-		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.walSynced, Log: b.log,
+		Pressure: b.relieveWAL, Reclaim: b.reclaimWAL, Synced: b.observeWALSync, Log: b.log,
 	})
 	if err != nil {
 		if _, corrupt := errors.AsType[*wal.CorruptionError](err); corrupt {
@@ -125,7 +125,7 @@ func (b *Broker) openWAL(context.Context) error {
 	return nil
 }
 
-func (b *Broker) walSynced(took time.Duration, _ error) {
+func (b *Broker) observeWALSync(took time.Duration, _ error) {
 	b.metrics.Log.WALSync.Observe(took.Seconds())
 }
 

@@ -21,12 +21,12 @@ import (
 const (
 	methodFence = "shard.fence.v1"
 	// fenceTimeout limits the time to fence all shards. It is long enough for a leader election.
-	fenceWait  = 5 * time.Second
-	fenceRetry = 100 * time.Millisecond
+	fenceTimeout       = 5 * time.Second
+	fenceRetryInterval = 100 * time.Millisecond
 	// addShardsTimeout limits fencing and the update. A fence lasts longer, so that other brokers learn of the update.
 	addShardsTimeout = 20 * time.Second
-	fenceFor         = 30 * time.Second
-	fencesAtOnce     = 16
+	fenceDuration    = 30 * time.Second
+	fenceConcurrency = 16
 )
 
 // update changes a stream. It refuses to add shards to a stream with commit state, because entities would be routed to
@@ -88,15 +88,15 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) e
 			hasState, err := a.fence(ctx, fenceRequest{logRequest: shard, Count: count})
 			switch {
 			case err == nil && hasState:
-				return fatal(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
+				return fatalError(admin.CodeRefused, "cannot add shards to stream %s: shard %d holds commit state, which would not move with its entities; "+
 					"delete its state keys first, or create another stream", e.Spec.Name, shard.Shard)
 			case err == nil:
 				return nil
 			}
 			select {
-			case <-time.After(fenceRetry):
+			case <-time.After(fenceRetryInterval):
 			case <-ctx.Done():
-				return unavailable("cannot add shards to stream %s until shard %d has been checked for commit state: %v", e.Spec.Name, shard.Shard, err)
+				return unavailableError("cannot add shards to stream %s until shard %d has been checked for commit state: %v", e.Spec.Name, shard.Shard, err)
 			}
 		}
 	})
@@ -111,10 +111,10 @@ func (a Streams) unfenceAll(ctx context.Context, e *catalog.Entry, count uint32)
 
 // eachShard calls f for each shard that is not lost, and returns the first error.
 func (a Streams) eachShard(ctx context.Context, e *catalog.Entry, f func(context.Context, logRequest) error) error {
-	ctx, cancel := context.WithTimeout(ctx, fenceWait)
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(fencesAtOnce)
+	g.SetLimit(fenceConcurrency)
 	for i := range e.Spec.Shards {
 		if a.Peers == nil || !a.Peers.Cluster.State().ShardLost(e, i) {
 			g.Go(func() error {
@@ -134,14 +134,14 @@ type fenceRequest struct {
 }
 
 func (req *fenceRequest) run(ctx context.Context, streams *registry.Registry) (hasState bool, err error) {
-	switch _, st := req.find(streams); {
+	switch _, st := req.findShard(streams); {
 	case st.Route.Local == nil:
 		return false, errors.New("the shard has no available leader or owner")
 	case req.Release:
 		st.Route.Local.UnfenceCommits(req.Count)
 		return false, nil
 	default:
-		return st.Route.Local.FenceCommits(ctx, req.Count, fenceFor)
+		return st.Route.Local.FenceCommits(ctx, req.Count, fenceDuration)
 	}
 }
 
@@ -157,22 +157,22 @@ func (s *Peers) registerFences(streams *registry.Registry) {
 
 // fence runs a request here or on the broker that serves the shard.
 func (a Streams) fence(ctx context.Context, req fenceRequest) (hasState bool, err error) {
-	_, st := req.find(a.Registry)
+	_, st := req.findShard(a.Registry)
 	if a.Peers == nil || st.Route.Node == "" {
 		return req.run(ctx, a.Registry)
 	}
 	err = a.Peers.Transport.Call(ctx, st.Route.Node, methodFence, req, &hasState)
 	if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod && !req.Release {
-		return a.exportsCommitState(ctx, req.logRequest)
+		return a.hasCommitState(ctx, req.logRequest)
 	}
 	return hasState, err
 }
 
 // hasCommitState checks a shard on a broker whose release cannot fence commits. Any commit state is on the first page
 // of the shard's state, because only the few keys of TableShard precede it.
-func (a Streams) exportsCommitState(ctx context.Context, shard logRequest) (bool, error) {
+func (a Streams) hasCommitState(ctx context.Context, shard logRequest) (bool, error) {
 	shard.Op = opReadState
-	page, err := Backups{a}.route(ctx, shard)
+	page, err := Backups{a}.dispatch(ctx, shard)
 	if err != nil {
 		return false, err
 	}

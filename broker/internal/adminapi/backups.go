@@ -18,23 +18,23 @@ type Backups struct{ Streams }
 
 // ReadLog implements admin.Backups.
 func (a Backups) ReadLog(ctx context.Context, shard admin.ShardRef, from uint64) (admin.LogPage, error) {
-	req, err := a.request(ctx, shard, opRead)
+	req, err := a.newLogRequest(ctx, shard, opRead)
 	if err != nil {
 		return admin.LogPage{}, err
 	}
 	req.Offset = from
-	resp, err := a.route(ctx, req)
+	resp, err := a.dispatch(ctx, req)
 	return admin.LogPage{OldestOffset: resp.Oldest, NextOffset: resp.Next, Records: resp.Records, HasState: resp.State}, err
 }
 
 // ImportLog implements admin.Backups.
 func (a Backups) ImportLog(ctx context.Context, shard admin.ShardRef, records []byte) (admin.ImportResult, error) {
-	req, err := a.request(ctx, shard, opImport)
+	req, err := a.newLogRequest(ctx, shard, opImport)
 	if err != nil {
 		return admin.ImportResult{}, err
 	}
 	req.Records = records
-	resp, err := a.route(ctx, req)
+	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
 
@@ -45,7 +45,7 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 		return admin.Stream{}, err
 	}
 	if req.HighestOffset > math.MaxInt64 {
-		return admin.Stream{}, fatal(admin.CodeInvalidRequest, "highest_offset %d is out of range", req.HighestOffset)
+		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "highest_offset %d is out of range", req.HighestOffset)
 	}
 	if a.Peers == nil && spec.Durability == catalog.Quorum {
 		spec.Durability = catalog.Durable
@@ -70,7 +70,7 @@ func (a Backups) BeginRestore(ctx context.Context, req admin.RestoreRequest) (ad
 // offset. That offset selects both the stream's records and its state in the database.
 func (a Backups) checkDatabaseStream(ctx context.Context, name catalog.Name, firstOffsets []uint64) error {
 	if len(firstOffsets) > 1 {
-		return fatal(admin.CodeInvalidRequest, "got %d first offsets for a Postgres stream", len(firstOffsets))
+		return fatalError(admin.CodeInvalidRequest, "got %d first offsets for a Postgres stream", len(firstOffsets))
 	}
 	if a.Peers != nil {
 		ctx, cancel := context.WithTimeout(ctx, logTimeout)
@@ -87,27 +87,27 @@ func (a Backups) checkDatabaseStream(ctx context.Context, name catalog.Name, fir
 	if first < original {
 		cause = "because it had been recreated, so it would include older records and lack its consumer groups and commit values"
 	}
-	err := fatal(admin.CodeConflict, "Postgres stream %s would begin at offset %d instead of %d, %s", name, first, original, cause)
+	err := fatalError(admin.CodeConflict, "Postgres stream %s would begin at offset %d instead of %d, %s", name, first, original, cause)
 	err.Detail = &admin.Detail{Reason: admin.ReasonFirstOffset}
 	return err
 }
 
 // FinishRestore implements admin.Backups.
 func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.FinishRestoreRequest) (admin.Stream, error) {
-	s, err := a.incarnation(ctx, name, req.Incarnation)
+	s, err := a.lookupIncarnation(ctx, name, req.Incarnation)
 	if err != nil {
 		return admin.Stream{}, err
 	}
 	switch e := s.Entry; {
 	case e.Restore == catalog.Restore{}:
-		return admin.Stream{}, notRestoring(e)
+		return admin.Stream{}, notRestoringError(e)
 	case !e.Restore.Pending:
 		return streamView(s), nil
 	case len(req.NextOffsets) != int(e.Spec.Shards):
-		return admin.Stream{}, fatal(admin.CodeInvalidRequest, "got %d next offsets for %d shards", len(req.NextOffsets), e.Spec.Shards)
+		return admin.Stream{}, fatalError(admin.CodeInvalidRequest, "got %d next offsets for %d shards", len(req.NextOffsets), e.Spec.Shards)
 	}
 	for i, next := range req.NextOffsets {
-		if _, err := a.route(ctx, logRequest{Op: opFinish, Name: name, Incarnation: req.Incarnation, Shard: uint32(i), Offset: next}); err != nil {
+		if _, err := a.dispatch(ctx, logRequest{Op: opFinish, Name: name, Incarnation: req.Incarnation, Shard: uint32(i), Offset: next}); err != nil {
 			return admin.Stream{}, err
 		}
 	}
@@ -119,22 +119,22 @@ func (a Backups) FinishRestore(ctx context.Context, name admin.Name, req admin.F
 }
 
 // newLogRequest validates a shard reference and returns the request for op on that shard's log.
-func (a Backups) request(ctx context.Context, shard admin.ShardRef, op logOp) (logRequest, error) {
-	s, err := a.incarnation(ctx, shard.Name, shard.Incarnation)
+func (a Backups) newLogRequest(ctx context.Context, shard admin.ShardRef, op logOp) (logRequest, error) {
+	s, err := a.lookupIncarnation(ctx, shard.Name, shard.Incarnation)
 	if err != nil {
 		return logRequest{}, err
 	}
 	if spec := &s.Entry.Spec; shard.Shard >= spec.Shards || spec.Durability != catalog.Durable && spec.Durability != catalog.Quorum {
-		return logRequest{}, fatal(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
+		return logRequest{}, fatalError(admin.CodeInvalidRequest, "%s stream %s has no log for shard %d", spec.Durability, shard.Name, shard.Shard)
 	}
 	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard}, nil
 }
 
 // lookupIncarnation returns one incarnation of a stream. A backup omits deleted streams, so a broker whose catalog is
 // merely behind must not report a deletion.
-func (a Backups) incarnation(ctx context.Context, name admin.Name, id string) (*registry.Stream, error) {
+func (a Backups) lookupIncarnation(ctx context.Context, name admin.Name, id string) (*registry.Stream, error) {
 	if id == "" {
-		return nil, fatal(admin.CodeInvalidRequest, "the stream's incarnation is required")
+		return nil, fatalError(admin.CodeInvalidRequest, "the stream's incarnation is required")
 	}
 	if s := a.Registry.Get(name.CatalogName()); s != nil && s.Entry.Incarnation == id && !s.Entry.Deleting {
 		return s, nil
@@ -146,22 +146,22 @@ func (a Backups) incarnation(ctx context.Context, name admin.Name, id string) (*
 			return nil, adminError(err)
 		}
 		if e := a.Peers.Cluster.State().Lookup(name.CatalogName()); e != nil && e.Incarnation == id && !e.Deleting {
-			return nil, unavailable("this broker has not opened stream %s yet", name)
+			return nil, unavailableError("this broker has not opened stream %s yet", name)
 		}
 	}
-	err := fatal(admin.CodeNotFound, "stream %s was deleted", name)
+	err := fatalError(admin.CodeNotFound, "stream %s was deleted", name)
 	err.Detail = &admin.Detail{Reason: admin.ReasonStreamDeleted}
 	return nil, err
 }
 
-func fatal(code admin.Code, format string, args ...any) *admin.Error {
+func fatalError(code admin.Code, format string, args ...any) *admin.Error {
 	return &admin.Error{Code: code, Retry: admin.RetryFatal, Message: fmt.Sprintf(format, args...)}
 }
 
-func unavailable(format string, args ...any) *admin.Error {
+func unavailableError(format string, args ...any) *admin.Error {
 	return &admin.Error{Code: admin.CodeShardUnavailable, Retry: admin.RetryAfter, Message: fmt.Sprintf(format, args...)}
 }
 
-func notRestoring(e *catalog.Entry) *admin.Error {
-	return fatal(admin.CodeConflict, "stream %s is not being restored", e.Spec.Name)
+func notRestoringError(e *catalog.Entry) *admin.Error {
+	return fatalError(admin.CodeConflict, "stream %s is not being restored", e.Spec.Name)
 }

@@ -154,9 +154,9 @@ func (c ClusterSubscriptions) subscribedStreams(ctx context.Context, nodes []str
 // End ends a subscription of an allowed stream on one broker.
 func (c ClusterSubscriptions) End(ctx context.Context, node string, id uint64, allowed admin.StreamFilter) (admin.Subscription, error) {
 	if _, ok := c.Streams.Peers.Cluster.State().Broker(node); !ok {
-		return admin.Subscription{}, noSubscription(id)
+		return admin.Subscription{}, noSubscriptionError(id)
 	}
-	unreachable := unavailable("broker %s is unreachable or runs an older release", node)
+	unreachable := unavailableError("broker %s is unreachable or runs an older release", node)
 	subscribed, err := c.call(ctx, node, methodSubscribedStreams, subscriptionsRequest{})
 	if err != nil {
 		return admin.Subscription{}, unreachable
@@ -170,7 +170,7 @@ func (c ClusterSubscriptions) End(ctx context.Context, node string, id uint64, a
 		return admin.Subscription{}, unreachable
 	}
 	if len(ended.Subscriptions) == 0 {
-		return admin.Subscription{}, noSubscription(id)
+		return admin.Subscription{}, noSubscriptionError(id)
 	}
 	return ended.Subscriptions[0], nil
 }

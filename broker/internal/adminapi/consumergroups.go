@@ -154,13 +154,13 @@ func (s *Peers) queryGroups(ctx context.Context, node string, keys []route.Key) 
 	return all
 }
 
-func mergeGroups(of admin.Name, shards []*shardGroups) (out []admin.ConsumerGroup) {
+func mergeGroups(streamName admin.Name, shards []*shardGroups) (out []admin.ConsumerGroup) {
 	names := make(map[string]admin.ConsumerGroupShard)
 	for _, k := range shards {
 		maps.Copy(names, k.Groups)
 	}
 	for name := range names {
-		g := admin.ConsumerGroup{Name: of, Group: name}
+		g := admin.ConsumerGroup{Name: streamName, Group: name}
 		for _, k := range shards {
 			row, polled := k.Groups[name]
 			if !polled {

@@ -16,7 +16,7 @@ func (a Streams) InspectSubscriptions() (all []stream.SubscriptionInfo) {
 		if v.Entry.Spec.Name.IsCache() {
 			continue
 		}
-		for _, k := range subscribable(v, a.Proxy) {
+		for _, k := range subscribableShards(v, a.Proxy) {
 			all = append(all, k.Subscriptions()...)
 		}
 	}

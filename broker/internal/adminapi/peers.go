@@ -57,7 +57,7 @@ func (s *Peers) Register(streams *registry.Registry) {
 }
 
 // fillRemoteStatus fills in the status of shards that other brokers serve.
-func (s *Peers) complete(ctx context.Context, streams []admin.Stream) {
+func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	defer s.addReplicas(streams)
@@ -80,13 +80,13 @@ func (s *Peers) complete(ctx context.Context, streams []admin.Stream) {
 	}
 	var wg sync.WaitGroup
 	for node, keys := range byNode {
-		wg.Go(func() { s.query(ctx, node, keys, at) }) // the goroutines write disjoint shards
+		wg.Go(func() { s.queryStatus(ctx, node, keys, at) }) // the goroutines write disjoint shards
 	}
 	wg.Wait()
 }
 
-// query fetches the status of shards from one broker.
-func (s *Peers) query(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
+// queryStatus fetches the status of shards from one broker.
+func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
 	for len(keys) > 0 {
 		page := keys[:min(len(keys), maxShardsPerCall)]
 		keys = keys[len(page):]

@@ -69,7 +69,7 @@ func (s *Peers) registerLogs(streams *registry.Registry) {
 }
 
 // dispatch runs a request locally or on the broker that serves the shard.
-func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, err error) {
+func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	if !a.Capabilities.Enabled(capability.RecordMetadata) && hasMetadata(req.Records) {
@@ -77,13 +77,13 @@ func (a Backups) route(ctx context.Context, req logRequest) (resp logResponse, e
 			return resp, adminError(err)
 		}
 	}
-	if _, st := req.find(a.Registry); a.Peers == nil || st.Route.Node == "" {
+	if _, st := req.findShard(a.Registry); a.Peers == nil || st.Route.Node == "" {
 		resp = req.run(ctx, a.Registry)
 	} else if err := a.Peers.Transport.Call(ctx, st.Route.Node, methodLog, req, &resp); err != nil {
 		if e, ok := errors.AsType[*peer.Error](err); ok && e.Code == peer.CodeUnknownMethod {
-			return resp, unavailable("broker %s is starting or runs a release without backups", st.Route.Node)
+			return resp, unavailableError("broker %s is starting or runs a release without backups", st.Route.Node)
 		}
-		return resp, unavailable("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
+		return resp, unavailableError("broker %s, which serves the shard, did not respond: %v", st.Route.Node, err)
 	}
 	if resp.Error != nil {
 		return resp, resp.Error
@@ -96,7 +96,7 @@ func hasMetadata(page []byte) bool {
 	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
 }
 
-func (req *logRequest) find(streams *registry.Registry) (*catalog.Entry, backend.Status) {
+func (req *logRequest) findShard(streams *registry.Registry) (*catalog.Entry, backend.Status) {
 	s := streams.Get(req.Name.CatalogName())
 	if s == nil || s.Entry.Incarnation != req.Incarnation || req.Shard >= s.Entry.Spec.Shards {
 		return nil, backend.Status{}
@@ -106,13 +106,13 @@ func (req *logRequest) find(streams *registry.Registry) (*catalog.Entry, backend
 
 func (req *logRequest) run(ctx context.Context, streams *registry.Registry) (resp logResponse) {
 	var err error
-	switch e, st := req.find(streams); {
+	switch e, st := req.findShard(streams); {
 	case st.Problem != nil:
-		err = fatal(admin.CodeStorage, "%s", st.Problem)
+		err = fatalError(admin.CodeStorage, "%s", st.Problem)
 	case st.Route.Local == nil || st.Shard.Archive == nil:
-		err = unavailable("the shard has no available leader or owner")
+		err = unavailableError("the shard has no available leader or owner")
 	case (req.Op == opRead || req.Op == opReadState) && e.Restore.Pending:
-		err = unavailable("the restore of the stream is incomplete")
+		err = unavailableError("the restore of the stream is incomplete")
 	case req.Op == opRead:
 		resp, err = readLog(st.Shard, req.Offset)
 	case req.Op == opReadState:
@@ -135,9 +135,9 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now tim
 	resume := e.Restore.ResumeOffset
 	switch {
 	case !e.Restore.Pending && (req.Op != opFinish || resume == 0):
-		return stream.Import{}, notRestoring(e)
+		return stream.Import{}, notRestoringError(e)
 	case req.Op == opFinish && mark < req.Offset:
-		return stream.Import{}, fatal(admin.CodeConflict, "shard %d ends at offset %d instead of %d", req.Shard, mark, req.Offset)
+		return stream.Import{}, fatalError(admin.CodeConflict, "shard %d ends at offset %d instead of %d", req.Shard, mark, req.Offset)
 	case req.Op == opFinish:
 		return stream.Import{SkipTo: resume, TimeMicros: now.UnixMicro()}, nil
 	}
@@ -150,11 +150,11 @@ func (req *logRequest) toImport(e *catalog.Entry, gaps int, mark uint64, now tim
 			continue
 		}
 		if gaps++; gaps > maxGaps {
-			return stream.Import{}, fatal(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
+			return stream.Import{}, fatalError(admin.CodeInvalidRequest, "a shard cannot import more than %d offset gaps", maxGaps)
 		}
 	}
 	if err != nil {
-		return stream.Import{}, fatal(admin.CodeInvalidRequest, "%v", err)
+		return stream.Import{}, fatalError(admin.CodeInvalidRequest, "%v", err)
 	}
 	return stream.Import{Records: records}, nil
 }
@@ -184,10 +184,10 @@ func logError(err error) *admin.Error {
 		return e
 	}
 	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt {
-		return fatal(admin.CodeStorage, "%v", err)
+		return fatalError(admin.CodeStorage, "%v", err)
 	}
 	if errors.Is(err, stream.ErrImportOffset) {
-		return fatal(admin.CodeConflict, "%v", err)
+		return fatalError(admin.CodeConflict, "%v", err)
 	}
-	return unavailable("%v", err)
+	return unavailableError("%v", err)
 }

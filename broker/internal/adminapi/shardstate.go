@@ -17,18 +17,18 @@ var _ admin.StateBackups = Backups{}
 
 // ReadState implements admin.StateBackups.
 func (a Backups) ReadState(ctx context.Context, shard admin.ShardRef, cursor string) (admin.StatePage, error) {
-	req, err := a.request(ctx, shard, opReadState)
+	req, err := a.newLogRequest(ctx, shard, opReadState)
 	if err != nil {
 		return admin.StatePage{}, err
 	}
 	req.Cursor = cursor
-	resp, err := a.route(ctx, req)
+	resp, err := a.dispatch(ctx, req)
 	return admin.StatePage{NextOffset: resp.Next, Entries: resp.Records, Cursor: resp.Cursor}, err
 }
 
 // ImportState implements admin.StateBackups.
 func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries []byte) (admin.ImportResult, error) {
-	req, err := a.request(ctx, shard, opImportState)
+	req, err := a.newLogRequest(ctx, shard, opImportState)
 	if err != nil {
 		return admin.ImportResult{}, err
 	}
@@ -36,25 +36,25 @@ func (a Backups) ImportState(ctx context.Context, shard admin.ShardRef, entries 
 		return admin.ImportResult{}, adminError(err)
 	}
 	req.Records = entries
-	resp, err := a.route(ctx, req)
+	resp, err := a.dispatch(ctx, req)
 	return admin.ImportResult{NextOffset: resp.Next}, err
 }
 
 func readState(ctx context.Context, s *backend.Shard, cursor string) (logResponse, error) {
 	page, err := s.Exports.Read(ctx, s.Shard, cursor)
 	if errors.Is(err, shardstate.ErrCursor) {
-		err = fatal(admin.CodeConflict, "%v", err)
+		err = fatalError(admin.CodeConflict, "%v", err)
 	}
 	return logResponse{Next: page.Next, Records: page.Entries, Cursor: page.Cursor}, err
 }
 
 func importState(ctx context.Context, e *catalog.Entry, s *backend.Shard, entries []byte) (logResponse, error) {
 	if !e.Restore.Pending {
-		return logResponse{}, notRestoring(e)
+		return logResponse{}, notRestoringError(e)
 	}
 	_, err := s.Execute(ctx, shardstate.Command{Machine: shardstate.MachineLoad, Data: entries})
 	if rejected, ok := errors.AsType[*stream.Error](err); errors.Is(err, shardstate.ErrCorrupt) || ok && rejected.Code == wire.CodeLimitExceeded {
-		err = fatal(admin.CodeInvalidRequest, "%v", err)
+		err = fatalError(admin.CodeInvalidRequest, "%v", err)
 	}
 	return logResponse{Next: s.Mark()}, err
 }

@@ -18,8 +18,8 @@ import (
 
 // The response to an update waits up to openWait for the status of shards that are still opening.
 const (
-	openWait = 2 * time.Second
-	openPoll = 20 * time.Millisecond
+	openWait         = 2 * time.Second
+	openPollInterval = 20 * time.Millisecond
 )
 
 // Streams implements admin.Streams and admin.Subscriptions.
@@ -38,7 +38,7 @@ type Streams struct {
 // requireCatalog keeps a starting broker from reporting that existing streams are missing.
 func (a Streams) requireCatalog() error {
 	if a.Loading != nil && a.Loading() {
-		return unavailable("the broker is starting and has not loaded its streams yet")
+		return unavailableError("the broker is starting and has not loaded its streams yet")
 	}
 	return nil
 }
@@ -53,17 +53,17 @@ func (a Streams) lookup(name catalog.Name) (*registry.Stream, error) {
 	return nil, metadata.NotFound(name)
 }
 
-func (a Streams) complete(ctx context.Context, streams []admin.Stream) {
+func (a Streams) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	if a.Peers != nil {
 		markLost(a.Peers.Cluster.State(), streams)
-		a.Peers.complete(ctx, streams)
+		a.Peers.fillRemoteStatus(ctx, streams)
 	}
 }
 
 // view describes a stream, including the shards that other brokers serve.
 func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
 	out := []admin.Stream{streamView(s)}
-	a.complete(ctx, out)
+	a.fillRemoteStatus(ctx, out)
 	return out[0]
 }
 
@@ -86,7 +86,7 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 	for _, v := range all {
 		out = append(out, streamView(v))
 	}
-	a.complete(ctx, out)
+	a.fillRemoteStatus(ctx, out)
 	return out, nil
 }
 
@@ -127,7 +127,7 @@ func (a Streams) updatedView(ctx context.Context, s *registry.Stream) admin.Stre
 			return out
 		}
 		select {
-		case <-time.After(openPoll):
+		case <-time.After(openPollInterval):
 		case <-ctx.Done():
 			return out
 		}

@@ -11,12 +11,12 @@ import (
 )
 
 // Subscriptions returns the subscriptions of a stream, or of all streams if the name is zero.
-func (a Streams) Subscriptions(_ context.Context, of admin.Name) ([]admin.Subscription, error) {
+func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subscription, error) {
 	var all []*registry.Stream
-	if of == (admin.Name{}) {
+	if name == (admin.Name{}) {
 		all = a.Registry.List()
 	} else {
-		v, err := a.lookup(of.CatalogName())
+		v, err := a.lookup(name.CatalogName())
 		if err != nil {
 			return nil, err
 		}
@@ -24,7 +24,7 @@ func (a Streams) Subscriptions(_ context.Context, of admin.Name) ([]admin.Subscr
 	}
 	var out []admin.Subscription
 	for _, v := range all {
-		for _, k := range subscribable(v, a.Proxy) {
+		for _, k := range subscribableShards(v, a.Proxy) {
 			for _, i := range k.Subscriptions() {
 				out = append(out, subscriptionView(&i))
 			}
@@ -44,23 +44,23 @@ func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscriptio
 			return all[i], nil
 		}
 	}
-	return admin.Subscription{}, noSubscription(id)
+	return admin.Subscription{}, noSubscriptionError(id)
 }
 
 // EndSubscription ends a subscription. Its client may resubscribe.
 func (a Streams) EndSubscription(_ context.Context, id uint64) error {
 	for _, v := range a.Registry.List() {
-		for _, k := range subscribable(v, a.Proxy) {
+		for _, k := range subscribableShards(v, a.Proxy) {
 			if k.End(id) {
 				return nil
 			}
 		}
 	}
-	return noSubscription(id)
+	return noSubscriptionError(id)
 }
 
-// subscribable returns a stream's local shards and the mirrors of its proxied shards.
-func subscribable(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shard) {
+// subscribableShards returns a stream's local shards and the mirrors of its proxied shards.
+func subscribableShards(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shard) {
 	for _, k := range v.LocalShards() {
 		shards = append(shards, k.Shard)
 	}
@@ -70,7 +70,7 @@ func subscribable(v *registry.Stream, proxy *relay.Relay) (shards []*stream.Shar
 	return shards
 }
 
-func noSubscription(id uint64) error {
+func noSubscriptionError(id uint64) error {
 	return &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("there is no subscription %d", id)}
 }
 

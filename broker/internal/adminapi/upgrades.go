@@ -12,7 +12,7 @@ import (
 func (a Cluster) FormatVersions(ctx context.Context) (admin.FormatVersions, error) {
 	s := a.Cluster.Status(ctx)
 	if s.Cluster == "" {
-		return admin.FormatVersions{}, unavailable("the broker has not joined its cluster yet")
+		return admin.FormatVersions{}, unavailableError("the broker has not joined its cluster yet")
 	}
 	return admin.FormatVersions(s.Versions), nil
 }

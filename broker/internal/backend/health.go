@@ -20,14 +20,14 @@ type Health struct {
 	// Log is labelled with the stream and shard.
 	Log *slog.Logger
 
-	m       *metrics.Metrics
+	metrics *metrics.Metrics
 	reserve *datadir.Reserve
 	failure atomic.Pointer[writeFailure] // set while the last write failed without effect
 
-	mu      sync.Mutex
-	corrupt *Problem      // the first corruption found
-	passed  func() bool   // reports whether the corrupt record has been removed; nil if only a repair helps
-	oldest  func() uint64 // returns the oldest offset of the open log
+	mu                sync.Mutex
+	corrupt           *Problem      // the first corruption found
+	corruptionTrimmed func() bool   // reports whether the corrupt record has been removed; nil if only a repair helps
+	oldest            func() uint64 // returns the oldest offset of the open log
 }
 
 type writeFailure struct {
@@ -63,7 +63,7 @@ func (h *Health) CheckSpace() error {
 	if !h.reserve.Full() {
 		return nil
 	}
-	h.m.Log.Errors.With(metrics.LogErrorKind(metrics.ProblemFull)).Inc()
+	h.metrics.Log.Errors.With(metrics.LogErrorKind(metrics.ProblemFull)).Inc()
 	h.WriteFailed(errReserveInUse)
 	return errReserveInUse
 }
@@ -87,14 +87,14 @@ func (h *Health) WriteError() error {
 	return nil
 }
 
-func (h *Health) foundCorruption(err error, closed bool) {
-	h.m.Log.Errors.With(metrics.LogCorruption).Inc()
+func (h *Health) recordCorruption(err error, closed bool) {
+	h.metrics.Log.Errors.With(metrics.LogCorruption).Inc()
 	h.mu.Lock()
 	first := h.corrupt == nil
 	if first {
-		h.corrupt, h.passed = corruptionProblem(err, closed), nil
+		h.corrupt, h.corruptionTrimmed = corruptionProblem(err, closed), nil
 		if c, ok := errors.AsType[*seglog.CorruptionError](err); ok && !closed && h.oldest != nil {
-			h.passed = func() bool { return h.oldest() > c.Offset }
+			h.corruptionTrimmed = func() bool { return h.oldest() > c.Offset }
 		}
 	}
 	h.mu.Unlock()
@@ -116,7 +116,7 @@ func (h *Health) problem() *Problem {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.corrupt != nil && h.passed != nil && h.passed() {
+	if h.corrupt != nil && h.corruptionTrimmed != nil && h.corruptionTrimmed() {
 		h.corrupt = nil
 	}
 	return h.corrupt
@@ -124,12 +124,12 @@ func (h *Health) problem() *Problem {
 
 // OpenLog opens a segment log and records the outcome of its recovery. A corrupt log opens for reading.
 func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
-	cfg.Synced = func(took time.Duration, _ error) { h.m.Log.Sync.Observe(took.Seconds()) }
-	cfg.Trimmed = func(segments int) { h.m.Log.Trimmed.Add(float64(segments)) }
+	cfg.Synced = func(took time.Duration, _ error) { h.metrics.Log.Sync.Observe(took.Seconds()) }
+	cfg.Trimmed = func(segments int) { h.metrics.Log.Trimmed.Add(float64(segments)) }
 	if committed := cfg.Committed; committed != nil {
 		cfg.Committed = func(next uint64, err error) {
 			if err != nil {
-				h.m.Log.Errors.With(metrics.LogPoisoned).Inc()
+				h.metrics.Log.Errors.With(metrics.LogPoisoned).Inc()
 			}
 			committed(next, err)
 		}
@@ -139,7 +139,7 @@ func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	case err != nil:
 		return nil, err
 	case recovery.Corruption != nil:
-		h.foundCorruption(recovery.Corruption, true)
+		h.recordCorruption(recovery.Corruption, true)
 	case recovery.ReadOnly != nil: // the next append retries
 		h.WriteFailed(recovery.ReadOnly)
 	}
@@ -152,25 +152,25 @@ func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 // CheckHeaders records a corrupt segment header of l before a subscriber reaches it.
 func (h *Health) CheckHeaders(l *seglog.Log) {
 	if err := l.CorruptHeader(); err != nil && h.problem() == nil {
-		h.foundCorruption(err, false)
+		h.recordCorruption(err, false)
 	}
 }
 
 // Monitor returns l with its appends and reads reported to h. closed, if set, runs after Close.
 func (h *Health) Monitor(l *seglog.Log, closed func()) stream.Log {
-	return monitoredLog{Log: stream.Segments(l), health: h, closed: closed}
+	return monitoredLog{Log: stream.Segments(l), health: h, onClose: closed}
 }
 
 type monitoredLog struct {
 	stream.Log
-	health *Health
-	closed func()
+	health  *Health
+	onClose func()
 }
 
 // Close implements stream.Log.
 func (w monitoredLog) Close() error {
-	if w.closed != nil {
-		defer w.closed()
+	if w.onClose != nil {
+		defer w.onClose()
 	}
 	return w.Log.Close()
 }
@@ -187,11 +187,11 @@ func (h *Health) Appended(err error) {
 	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
 	switch {
 	case err == nil:
-		h.m.Log.Appends.Inc()
+		h.metrics.Log.Appends.Inc()
 		h.WriteSucceeded()
 	case corrupt, errors.Is(err, seglog.ErrPoisoned), errors.Is(err, seglog.ErrClosed): // reported elsewhere
 	default:
-		h.m.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
+		h.metrics.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
 		h.WriteFailed(err)
 	}
 }
@@ -210,7 +210,7 @@ type monitoredReader struct {
 func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	page, err := r.Reader.Read(limit, maxBytes, buf)
 	if err == nil {
-		r.health.m.Egress.LogReads.Inc()
+		r.health.metrics.Egress.LogReads.Inc()
 		return page, nil
 	}
 	_, tooOld := errors.AsType[*seglog.TooOldError](err)
@@ -218,9 +218,9 @@ func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	switch {
 	case tooOld, errors.Is(err, seglog.ErrClosed): // not a log failure
 	case corrupt:
-		r.health.foundCorruption(err, false)
+		r.health.recordCorruption(err, false)
 	default:
-		r.health.m.Log.Errors.With(metrics.LogRead).Inc()
+		r.health.metrics.Log.Errors.With(metrics.LogRead).Inc()
 	}
 	return page, err
 }

@@ -25,7 +25,7 @@ func (p *Problem) Advice() string { return p.Summary + ": " + p.Remedy }
 // String returns the advice and the underlying error.
 func (p *Problem) String() string { return fmt.Sprintf("%s (%v)", p.Advice(), p.Err) }
 
-const inspectLogs = "stop the broker and run 'felix inspect' on its data directory; see docs/operations/troubleshooting.md"
+const inspectRemedy = "stop the broker and run 'felix inspect' on its data directory; see docs/operations/troubleshooting.md"
 
 // OpenProblem describes a shard that failed to open.
 func OpenProblem(shard int, err error) *Problem {
@@ -37,7 +37,7 @@ func OpenProblem(shard int, err error) *Problem {
 	}
 	return &Problem{
 		Kind: metrics.ProblemUnavailable, Summary: fmt.Sprintf("shard %d cannot be opened, the stream is unavailable to clients", shard),
-		Remedy: inspectLogs, Err: err,
+		Remedy: inspectRemedy, Err: err,
 	}
 }
 
@@ -45,7 +45,7 @@ func OpenProblem(shard int, err error) *Problem {
 func corruptionProblem(err error, closed bool) *Problem {
 	p := &Problem{
 		Kind: metrics.ProblemDamaged, Summary: "acknowledged records are corrupt, subscriptions end when they reach them",
-		Remedy: inspectLogs, Err: err,
+		Remedy: inspectRemedy, Err: err,
 	}
 	if closed {
 		p.Summary = "acknowledged records are corrupt, subscriptions end when they reach them and publishes are rejected"

@@ -41,7 +41,7 @@ type Env struct {
 
 // NewHealth returns the health tracker for a shard.
 func (env *Env) NewHealth(e *catalog.Entry, shard int) *Health {
-	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), m: env.Metrics, reserve: env.Reserve}
+	return &Health{Log: env.Log.With(slog.String("stream", e.Spec.Name.String()), slog.Int("shard", shard)), metrics: env.Metrics, reserve: env.Reserve}
 }
 
 // ShardConfig combines a stream's settings with the defaults.

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-const subscriberPoll = 5 * time.Millisecond
+const subscriberPollInterval = 5 * time.Millisecond
 
 // Shard is a shard that is open on this broker.
 type Shard struct {
@@ -76,7 +76,7 @@ func (s *Shard) Problem(info *stream.ShardInfo) *Problem {
 // Release closes the shard, waits until its subscribers have left or ctx ends, and closes its log.
 func (s *Shard) Release(ctx context.Context, reason stream.EndReason) error {
 	err := s.Close(ctx, reason)
-	tick := time.NewTicker(subscriberPoll)
+	tick := time.NewTicker(subscriberPollInterval)
 	defer tick.Stop()
 	for s.Info().Subscriptions > 0 && ctx.Err() == nil {
 		<-tick.C

@@ -28,24 +28,24 @@ type Journals struct {
 	dataDir string
 	log     *slog.Logger
 
-	carrying iolock.Mutex // serializes moving, dropping and attaching journals
+	attachMu iolock.Mutex // serializes moving, dropping and attaching journals
 
-	mu   sync.Mutex
-	uses map[string]*journalUse // by key
+	mu       sync.Mutex
+	attached map[string]*attachedJournal // by key
 }
 
 // attachedJournal is a journal that is attached to an open log.
-type journalUse struct {
+type attachedJournal struct {
 	*wal.Journal
 
-	of  *Journals
-	key string
-	log *seglog.Log // nil while it is being opened; guarded by Journals.mu
+	journals *Journals
+	key      string
+	log      *seglog.Log // nil while it is being opened; guarded by Journals.mu
 }
 
 // NewJournals returns the journals in w.
 func NewJournals(w *wal.Log, volume vfs.FS, dataDir string, log *slog.Logger) *Journals {
-	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, uses: make(map[string]*journalUse)}
+	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, attached: make(map[string]*attachedJournal)}
 }
 
 const journalPrefix = "shard/"
@@ -55,45 +55,45 @@ func journalKey(e *catalog.Entry, shard int) string {
 }
 
 // attachShard attaches a shard's journal until detach is called.
-func (j *Journals) use(e *catalog.Entry, shard int) (*journalUse, error) {
+func (j *Journals) attachShard(e *catalog.Entry, shard int) (*attachedJournal, error) {
 	return j.attach(journalKey(e, shard))
 }
 
-func (j *Journals) attach(key string) (*journalUse, error) {
-	u := &journalUse{of: j, key: key}
-	j.carrying.Lock()
-	defer j.carrying.Unlock()
+func (j *Journals) attach(key string) (*attachedJournal, error) {
+	u := &attachedJournal{journals: j, key: key}
+	j.attachMu.Lock()
+	defer j.attachMu.Unlock()
 	var err error
 	if u.Journal, err = j.wal.Journal(u.key); err != nil {
 		return nil, err
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.uses[u.key] = u
+	j.attached[u.key] = u
 	return u, nil
 }
 
 // setLog makes the log available for checkpoints.
-func (u *journalUse) opened(l *seglog.Log) {
-	u.of.mu.Lock()
-	defer u.of.mu.Unlock()
+func (u *attachedJournal) setLog(l *seglog.Log) {
+	u.journals.mu.Lock()
+	defer u.journals.mu.Unlock()
 	u.log = l
 }
 
 // detach removes the journal from the set of attached journals.
-func (u *journalUse) end() {
-	u.of.mu.Lock()
-	defer u.of.mu.Unlock()
-	if u.of.uses[u.key] == u {
-		delete(u.of.uses, u.key)
+func (u *attachedJournal) detach() {
+	u.journals.mu.Lock()
+	defer u.journals.mu.Unlock()
+	if u.journals.attached[u.key] == u {
+		delete(u.journals.attached, u.key)
 	}
 }
 
 // attachedLog returns the log attached to a journal, or nil. busy reports that the log is still being opened.
-func (j *Journals) user(key string) (l *seglog.Log, busy bool) {
+func (j *Journals) attachedLog(key string) (l *seglog.Log, busy bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	u := j.uses[key]
+	u := j.attached[key]
 	if u == nil {
 		return nil, false
 	}
@@ -128,7 +128,7 @@ func (j *Journals) Relieve(keys []string) {
 }
 
 func (j *Journals) relieveOne(key string) error {
-	l, _ := j.user(key)
+	l, _ := j.attachedLog(key)
 	if l != nil {
 		err := l.Checkpoint()
 		if err == nil || errors.Is(err, seglog.ErrClosed) || errors.Is(err, seglog.ErrDiskFull) || errors.Is(err, seglog.ErrReadOnly) ||
@@ -137,9 +137,9 @@ func (j *Journals) relieveOne(key string) error {
 		}
 	}
 	// The log is corrupt or closed, so the records must stay in the write-ahead log.
-	j.carrying.Lock()
-	defer j.carrying.Unlock()
-	if now, busy := j.user(key); busy || now != l {
+	j.attachMu.Lock()
+	defer j.attachMu.Unlock()
+	if now, busy := j.attachedLog(key); busy || now != l {
 		return nil // a newly opened log takes the records
 	}
 	own, err := j.wal.Journal(key)
@@ -147,7 +147,7 @@ func (j *Journals) relieveOne(key string) error {
 		return err
 	}
 	if l == nil {
-		gone, err := j.deleted(key)
+		gone, err := j.streamDeleted(key)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (j *Journals) relieveOne(key string) error {
 }
 
 // streamDeleted reports whether the directory of a journal's stream has been removed.
-func (j *Journals) deleted(key string) (bool, error) {
+func (j *Journals) streamDeleted(key string) (bool, error) {
 	incarnation, _, _ := strings.Cut(strings.TrimPrefix(key, journalPrefix), "/")
 	dirs, err := datadir.FindStream(j.volume, j.dataDir, incarnation)
 	return err == nil && len(dirs) == 0, err

@@ -68,19 +68,19 @@ func openShardLog(t testing.TB, fsys vfs.FS, j *Journals, i int) *shardLog {
 		},
 	}
 	var err error
-	var use *journalUse
+	var use *attachedJournal
 	s.closed = func() {}
 	if j != nil {
-		if use, err = j.use(&s.entry, 0); err != nil {
+		if use, err = j.attachShard(&s.entry, 0); err != nil {
 			t.Fatal(err)
 		}
-		cfg.Journal, s.closed = use, use.end
+		cfg.Journal, s.closed = use, use.detach
 	}
 	if s.Log, s.recovery, err = seglog.Open(cfg); err != nil {
 		t.Fatal(err)
 	}
 	if use != nil {
-		use.opened(s.Log)
+		use.setLog(s.Log)
 	}
 	return s
 }

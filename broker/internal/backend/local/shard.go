@@ -108,30 +108,30 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 		}
 	}
 	k.Shard.Shard, err = stream.Open(cfg, func(h stream.Hooks) (stream.Log, error) {
-		journal, err := b.cfg.Journals.use(e, i)
+		journal, err := b.cfg.Journals.attachShard(e, i)
 		if err != nil {
 			return nil, err
 		}
 		logCfg.Journal, logCfg.Committed, logCfg.OnRecover = journal, h.Committed, h.OnRecover
 		logCfg.RestoreState, logCfg.SnapshotState = h.RestoreState, h.SnapshotState
 		if k.Segments, err = k.Health.OpenLog(logCfg); err != nil {
-			journal.end()
+			journal.detach()
 			return nil, err
 		}
-		journal.opened(k.Segments)
+		journal.setLog(k.Segments)
 		k.Health.CheckHeaders(k.Segments)
 		b.finalizeFormatsOf(k)
 		k.Health.InventoryUpdated(listed.Opened())
 		closed := sync.OnceFunc(func() {
-			journal.end()
+			journal.detach()
 			k.Health.InventoryUpdated(b.cfg.RecordClosed(listed))
 		})
-		return b.withState(admittingLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k.Segments)
+		return b.withState(spaceCheckedLog{k.Health.Monitor(k.Segments, closed), k.Health}, e, i, k.Segments)
 	})
 	if err != nil {
 		return err
 	}
-	k.retain(&e.Spec)
+	k.applyRetention(&e.Spec)
 	if transferred { // the log stays open, because the destination may fetch again
 		k.fenced.Store(true)
 		return k.Close(context.Background(), stream.EndShutdown)
@@ -153,13 +153,13 @@ func (b *Backend) finalizeFormatsOf(k *Shard) {
 
 // spaceCheckedLog rejects appends while only reserved disk space is left. It admits offset gaps, because a forced
 // recovery must finish before users can free space.
-type admittingLog struct {
+type spaceCheckedLog struct {
 	stream.Log
 
 	health *backend.Health
 }
 
-func (l admittingLog) Append(records []seglog.Record) error {
+func (l spaceCheckedLog) Append(records []seglog.Record) error {
 	if slices.ContainsFunc(records, func(r seglog.Record) bool { return r.Kind != seglog.KindGap }) {
 		if err := l.health.CheckSpace(); err != nil {
 			return err
@@ -181,7 +181,7 @@ func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
 		return err
 	}
 	if k.Segments != nil {
-		k.retain(&e.Spec)
+		k.applyRetention(&e.Spec)
 		cfg, err := b.cfg.LogConfig(e, i)
 		if err != nil {
 			return err
@@ -194,7 +194,7 @@ func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
 	return nil
 }
 
-func (k *Shard) retain(spec *catalog.StreamSpec) {
+func (k *Shard) applyRetention(spec *catalog.StreamSpec) {
 	k.Retain(k.Segments, backend.ShardRetention(spec), func(err error) {
 		k.Health.Log.Warn("failed to apply retention; retrying periodically", slog.Any("error", err))
 	})

@@ -12,7 +12,7 @@ import (
 
 // statefulLog adds a Durable shard's state to its log.
 type statefulLog struct {
-	admittingLog
+	spaceCheckedLog
 	state     *statelog.Log
 	recovered *shardstate.State
 	detach    func()
@@ -21,10 +21,10 @@ type statefulLog struct {
 var _ stream.StateLog = (*statefulLog)(nil)
 
 // stateJournal accounts for its appends as state writes, which a sync of the state log is enough to release.
-type stateJournal struct{ *journalUse }
+type stateJournal struct{ *attachedJournal }
 
 func (j stateJournal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
-	taken := j.journalUse.Append(from, next, data, done)
+	taken := j.attachedJournal.Append(from, next, data, done)
 	if taken {
 		j.NoteState(len(data), 0)
 	}
@@ -35,10 +35,10 @@ func (j stateJournal) Append(from, next uint64, data []byte, done func(from, nex
 func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ statelog.Config, detach func(), _ error) {
 	logCfg, err := b.cfg.LogConfig(e, i)
 	key := journalKey(e, i) + "/" + statelog.DirName
-	var journal *journalUse
+	var journal *attachedJournal
 	detach = func() {
 		if journal != nil {
-			journal.end()
+			journal.detach()
 		}
 	}
 	open := func(cfg seglog.Config, fresh bool) (l *seglog.Log, err error) {
@@ -53,7 +53,7 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 			detach()
 			return nil, err
 		}
-		journal.opened(l)
+		journal.setLog(l)
 		return l, nil
 	}
 	return statelog.Config{
@@ -63,9 +63,9 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 }
 
 // withState recovers the state of an open log. After an error the log is closed.
-func (b *Backend) withState(log admittingLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
+func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, records)
-	l := &statefulLog{admittingLog: log, detach: detach}
+	l := &statefulLog{spaceCheckedLog: log, detach: detach}
 	if err == nil {
 		l.state, l.recovered, err = statelog.Open(cfg)
 	}
@@ -107,10 +107,10 @@ func (l *statefulLog) Append(records []seglog.Record) error {
 	if err := l.state.Settle(); err != nil {
 		return err
 	}
-	return l.admittingLog.Append(records)
+	return l.spaceCheckedLog.Append(records)
 }
 
 func (l *statefulLog) Close() error {
 	defer l.detach()
-	return errors.Join(l.state.Close(), l.admittingLog.Close())
+	return errors.Join(l.state.Close(), l.spaceCheckedLog.Close())
 }

@@ -36,10 +36,10 @@ type view struct {
 
 // slot is the state of a shard that survives reopening it.
 type slot struct {
-	shard   atomic.Pointer[Shard]
-	problem atomic.Pointer[backend.Problem] // why the last open failed
-	opened  bool
-	counts  backend.Counts
+	shard        atomic.Pointer[Shard]
+	problem      atomic.Pointer[backend.Problem] // why the last open failed
+	openedBefore bool
+	counts       backend.Counts
 }
 
 // eachSlot calls f concurrently for all shards and returns the first error.
@@ -92,14 +92,14 @@ func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i in
 		sl.problem.Store(nil)
 		return nil
 	}
-	k, err := s.openShard(e, i, sl.opened)
+	k, err := s.openShard(e, i, sl.openedBefore)
 	if err != nil {
 		if last := sl.problem.Swap(backend.OpenProblem(i, err)); last == nil || last.Err.Error() != err.Error() {
 			s.cfg.Log.Error("shard cannot be served", slog.String("stream", e.Spec.Name.String()), slog.Int("shard", i), slog.Any("error", err))
 		}
 		return backend.NotReady(fmt.Sprintf("shard %d of the stream cannot be opened", i), err)
 	}
-	k.Earlier, sl.opened = sl.counts, true
+	k.Earlier, sl.openedBefore = sl.counts, true
 	sl.shard.Store(k)
 	sl.problem.Store(nil)
 	return nil

@@ -18,7 +18,7 @@ import (
 type shard struct {
 	*pglog.Log
 
-	open atomic.Pointer[backend.Shard] // nil until the database is reached
+	opened atomic.Pointer[backend.Shard] // nil until the database is reached
 }
 
 // settings returns the part of a stream's configuration that can change.
@@ -40,7 +40,7 @@ func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, err
 	cfg.Opened = func() {
 		<-assigned
 		s := d.Shard()
-		d.open.Store(&backend.Shard{Shard: s, Remote: d, OpenedAt: s.Mark(), Earlier: earlier})
+		d.opened.Store(&backend.Shard{Shard: s, Remote: d, OpenedAt: s.Mark(), Earlier: earlier})
 		b.Env.Routes.Notify()
 	}
 	d.Log = b.Databases.Open(cfg)
@@ -49,7 +49,7 @@ func (b *Backend) connect(e *catalog.Entry, earlier backend.Counts) (*shard, err
 
 // Here implements stream.Place.
 func (d *shard) Here() (*stream.Shard, *stream.Elsewhere) {
-	if k := d.open.Load(); k != nil {
+	if k := d.opened.Load(); k != nil {
 		return k.Shard, nil
 	}
 	return nil, &stream.Elsewhere{Reason: stream.ReasonNotReady}
@@ -57,7 +57,7 @@ func (d *shard) Here() (*stream.Shard, *stream.Elsewhere) {
 
 // Publish implements stream.Place.
 func (d *shard) Publish(p *stream.Publish) {
-	if k := d.open.Load(); k != nil {
+	if k := d.opened.Load(); k != nil {
 		k.Publish(p)
 		return
 	}
@@ -73,7 +73,7 @@ func (d *shard) Generation() uint64 { return 0 }
 // drain stops following the database and closes the shard. Subscribers can finish reading.
 func (d *shard) drain(ctx context.Context, reason stream.EndReason) error {
 	d.Stop()
-	if k := d.open.Load(); k != nil {
+	if k := d.opened.Load(); k != nil {
 		return k.Close(ctx, reason)
 	}
 	return nil
@@ -82,7 +82,7 @@ func (d *shard) drain(ctx context.Context, reason stream.EndReason) error {
 // release closes the shard and, once its subscribers have left or ctx ends, the log.
 func (d *shard) release(ctx context.Context, reason stream.EndReason) error {
 	d.Stop()
-	if k := d.open.Load(); k != nil {
+	if k := d.opened.Load(); k != nil {
 		return k.Release(ctx, reason)
 	}
 	return d.Close()

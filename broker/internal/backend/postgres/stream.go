@@ -17,27 +17,27 @@ import (
 const leaderSealWait = 5 * time.Second
 
 // errAwaitingLeaderSeal causes the reconciler to call Seal again.
-var errLeaderSeals = errors.New("waiting for the metadata leader to report the stream's final offset")
+var errAwaitingLeaderSeal = errors.New("waiting for the metadata leader to report the stream's final offset")
 
 // databaseStream implements backend.Stream.
 type databaseStream struct {
 	*Backend
 
-	shard   atomic.Pointer[shard]
-	problem atomic.Pointer[backend.Problem] // why shard is nil
-	spec    catalog.StreamSpec              // the settings in effect
-	sealed  time.Time                       // zero until the first Seal
-	ends    []catalog.ShardEnd              // nil until Seal has queried the database
+	shard    atomic.Pointer[shard]
+	problem  atomic.Pointer[backend.Problem] // why shard is nil
+	spec     catalog.StreamSpec              // the settings in effect
+	sealedAt time.Time                       // zero until the first Seal
+	ends     []catalog.ShardEnd              // nil until Seal has queried the database
 }
 
 // Configure implements backend.Stream.
 func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error {
 	var counts backend.Counts
 	if d := s.shard.Load(); d != nil {
-		if e.Deleting || s.sealed.IsZero() && s.spec == e.Spec {
+		if e.Deleting || s.sealedAt.IsZero() && s.spec == e.Spec {
 			return nil
 		}
-		if s.sealed.IsZero() {
+		if s.sealedAt.IsZero() {
 			err := d.Configure(s.settings(&e.Spec))
 			if err == nil {
 				s.spec = e.Spec
@@ -52,7 +52,7 @@ func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error 
 		if err := d.release(ctx, stream.EndShutdown); err != nil {
 			s.Env.Log.Warn("failed to close shard", slog.String("stream", e.Spec.Name.String()), slog.Any("error", err))
 		}
-		if k := d.open.Load(); k != nil {
+		if k := d.opened.Load(); k != nil {
 			counts = k.Counts()
 		}
 	}
@@ -63,7 +63,7 @@ func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error 
 		}
 		return backend.NotReady("the stream's database cannot be opened", err)
 	}
-	s.spec, s.sealed, s.ends = e.Spec, time.Time{}, nil
+	s.spec, s.sealedAt, s.ends = e.Spec, time.Time{}, nil
 	s.shard.Store(d)
 	return nil
 }
@@ -75,7 +75,7 @@ func (s *databaseStream) Status(int) backend.Status {
 	if d == nil {
 		return backend.Status{Problem: s.problem.Load(), Route: notReady}
 	}
-	if k := d.open.Load(); k != nil {
+	if k := d.opened.Load(); k != nil {
 		return backend.Status{Shard: k, Handle: d, Route: route.State{Local: k.Shard}}
 	}
 	return backend.Status{Problem: d.Problem(), Handle: d, Route: notReady}
@@ -91,8 +91,8 @@ func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.
 	case d == nil:
 		return []catalog.ShardEnd{{End: backend.UnknownEnd(e, 0)}}, nil
 	}
-	if s.sealed.IsZero() {
-		s.sealed = time.Now()
+	if s.sealedAt.IsZero() {
+		s.sealedAt = time.Now()
 	}
 	drain, cancelDrain := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancelDrain()
@@ -102,8 +102,8 @@ func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.
 	if s.ends != nil {
 		return s.ends, nil
 	}
-	if leads := s.Env.LeadsMetadata; leads != nil && !leads() && time.Since(s.sealed) < leaderSealWait {
-		return nil, errLeaderSeals
+	if leads := s.Env.LeadsMetadata; leads != nil && !leads() && time.Since(s.sealedAt) < leaderSealWait {
+		return nil, errAwaitingLeaderSeal
 	}
 	query, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
 	defer cancel()

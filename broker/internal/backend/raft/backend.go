@@ -35,24 +35,24 @@ type Backend struct {
 	cfg    Config
 	groups [catalog.MaxGroups + 1]atomic.Pointer[group]
 	logs   sync.Map      // replica.ShardKey to *logState
-	work   notify.Signal // wakes Run
+	wake   notify.Signal // wakes Run
 
-	mu      sync.Mutex
-	open    map[string]bool             // incarnations between Open and Delete
-	orphans map[replica.ShardKey]uint32 // shards without an open stream, and their groups
+	mu               sync.Mutex
+	openIncarnations map[string]bool             // incarnations between Open and Delete
+	orphans          map[replica.ShardKey]uint32 // shards without an open stream, and their groups
 }
 
 // group is the local replica of a Raft group.
 type group struct {
 	*replica.Group
 
-	resynced atomic.Bool               // its streams were requeued since leadership last changed
-	timedOut atomic.Pointer[time.Time] // when a proposal last timed out
+	resynced    atomic.Bool               // its streams were requeued since leadership last changed
+	lastTimeout atomic.Pointer[time.Time] // when a proposal last timed out
 }
 
 // New returns a Backend.
 func New(cfg Config) *Backend {
-	return &Backend{cfg: cfg, open: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
+	return &Backend{cfg: cfg, openIncarnations: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
 }
 
 // Validate implements backend.Backend. A cluster member can serve every valid Quorum spec.
@@ -64,12 +64,12 @@ func (b *Backend) Open(e *catalog.Entry) backend.Stream {
 	s.entry.Store(e)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.open[e.Incarnation] = true
+	b.openIncarnations[e.Incarnation] = true
 	return s
 }
 
 // ledGroup returns the group if this broker is serving as its leader, and nil otherwise.
-func (b *Backend) leading(id uint32) *group {
+func (b *Backend) ledGroup(id uint32) *group {
 	if g := b.groups[id].Load(); g != nil && g.Serving() {
 		return g
 	}
@@ -100,7 +100,7 @@ func (b *Backend) NewMachine(id uint32) (quorum.Machine, func(quorum.Leadership)
 	return g.Group, func(l quorum.Leadership) {
 		g.OnLeader(l)
 		g.resynced.Store(false)
-		b.work.Notify()
+		b.wake.Notify()
 	}, nil
 }
 
@@ -109,7 +109,7 @@ func (b *Backend) groupChanged(g *group) {
 	if !g.Serving() {
 		g.resynced.Store(false)
 	} else if !g.resynced.Load() {
-		b.work.Notify()
+		b.wake.Notify()
 	}
 }
 
@@ -139,7 +139,7 @@ func (b *Backend) Stopped(ctx context.Context, id uint32, removed bool) error {
 		return nil
 	}
 	// An earlier process may have closed the replica, so the catalog supplies the list of shards.
-	for e, shard := range b.assigned(id) {
+	for e, shard := range b.assignedShards(id) {
 		if err := b.removeShardDir(datadir.ShardDir(b.cfg.DataDir, e, shard)); err != nil {
 			return err
 		}
@@ -147,8 +147,8 @@ func (b *Backend) Stopped(ctx context.Context, id uint32, removed bool) error {
 	return nil
 }
 
-// assigned yields the shards that the catalog assigns to a group. It scans all streams.
-func (b *Backend) assigned(id uint32) iter.Seq2[*catalog.Entry, int] {
+// assignedShards yields the shards that the catalog assigns to a group. It scans all streams.
+func (b *Backend) assignedShards(id uint32) iter.Seq2[*catalog.Entry, int] {
 	return func(yield func(*catalog.Entry, int) bool) {
 		for e := range b.cfg.Store.State().All() {
 			for shard, p := range e.Places {

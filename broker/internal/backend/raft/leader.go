@@ -25,9 +25,9 @@ const (
 // requeue schedules a reconcile of a stream.
 func (b *Backend) Run(ctx context.Context, requeue func(catalog.Name)) {
 	for ctx.Err() == nil {
-		work := b.work.Next()
+		work := b.wake.Next()
 		for id := range uint32(len(b.groups)) {
-			if g := b.leading(id); g != nil && !g.resynced.Swap(true) {
+			if g := b.ledGroup(id); g != nil && !g.resynced.Swap(true) {
 				b.resync(id, g, requeue)
 			}
 		}
@@ -44,14 +44,14 @@ func (b *Backend) Run(ctx context.Context, requeue func(catalog.Name)) {
 }
 
 func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
-	for e := range b.assigned(id) {
+	for e := range b.assignedShards(id) {
 		requeue(e.Spec.Name)
 	}
 	shards := g.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range shards {
-		if key := shards[i].Key; !b.open[key.Incarnation] {
+		if key := shards[i].Key; !b.openIncarnations[key.Incarnation] {
 			b.orphans[key] = id
 		}
 	}
@@ -61,14 +61,16 @@ func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
 // An orphan without a tombstone is retained, because this broker's catalog may be behind.
 func (b *Backend) dropOrphans(ctx context.Context) (again bool) {
 	b.mu.Lock()
-	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool { return b.open[key.Incarnation] || b.leading(id) == nil })
+	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool {
+		return b.openIncarnations[key.Incarnation] || b.ledGroup(id) == nil
+	})
 	orphans := maps.Clone(b.orphans)
 	b.mu.Unlock()
 
 	var drops errgroup.Group
 	drops.SetLimit(proposalConcurrency)
 	for key, id := range orphans {
-		g := b.leading(id)
+		g := b.ledGroup(id)
 		if g == nil || !b.cfg.Store.State().Buried(key.Incarnation) {
 			continue
 		}
@@ -91,14 +93,14 @@ var errGroupStalled = errors.New("broker: a recent proposal to the group timed o
 // propose runs do with a deadline. It fails immediately for a short time after a timeout, so
 // that a stalled group does not occupy all of the reconciler's workers.
 func (g *group) propose(ctx context.Context, do func(context.Context) error) error {
-	if at := g.timedOut.Load(); at != nil && time.Since(*at) < retryInterval {
+	if at := g.lastTimeout.Load(); at != nil && time.Since(*at) < retryInterval {
 		return errGroupStalled
 	}
 	ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 	defer cancel()
 	err := do(ctx)
 	if err != nil && ctx.Err() != nil {
-		g.timedOut.Store(new(time.Now()))
+		g.lastTimeout.Store(new(time.Now()))
 	}
 	return err
 }

@@ -26,7 +26,7 @@ func (b *Backend) Replica(id uint32) *replica.Group {
 // quarantineLogs implements replica.Config.QuarantineLogs. It adds the shards that the catalog
 // assigns to the group, because an interrupted catch-up leaves logs that the replica does not list.
 func (b *Backend) quarantineLogs(id uint32, to string, keys []replica.ShardKey) error {
-	for e, shard := range b.assigned(id) {
+	for e, shard := range b.assignedShards(id) {
 		keys = append(keys, replica.ShardKey{Incarnation: e.Incarnation, Shard: uint32(shard)})
 	}
 	shards := make(map[string][]uint32)

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-const adoptPageBytes = 1 << 20
+const recoveryPageBytes = 1 << 20
 
 // ErrSealed is returned by SkipOffsets for a shard that was sealed for deletion.
 var ErrSealed = errors.New("the shard is sealed")
@@ -25,7 +25,7 @@ func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, 
 	// has not reached. The gap must follow them.
 	for err == nil {
 		var ahead stream.Import
-		if ahead.Records, err = g.Records(key, end, adoptPageBytes); len(ahead.Records) == 0 {
+		if ahead.Records, err = g.Records(key, end, recoveryPageBytes); len(ahead.Records) == 0 {
 			break
 		}
 		end, err = g.Import(ctx, key, ahead)
@@ -44,7 +44,7 @@ func (b *Backend) awaitShard(ctx context.Context, e *catalog.Entry, shard int) (
 	id := e.Places[shard].Group
 	for {
 		changed := b.cfg.Routes.Next()
-		if g = b.leading(id); g != nil {
+		if g = b.ledGroup(id); g != nil {
 			if s, ok := g.Shard(shardKey(e, shard)); ok {
 				return g, s.Mark(), nil
 			}

@@ -28,11 +28,11 @@ func shardKey(e *catalog.Entry, shard int) replica.ShardKey {
 }
 
 // eachLedShard calls f concurrently for the shards that this broker leads, except those whose final offset is known.
-func (s *quorumStream) eachLed(ctx context.Context, e *catalog.Entry, f func(g *group, shard int) error) error {
+func (s *quorumStream) eachLedShard(ctx context.Context, e *catalog.Entry, f func(g *group, shard int) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(proposalConcurrency)
 	for shard, p := range e.Places {
-		if g := s.leading(p.Group); g != nil && !backend.EndReported(e, shard) {
+		if g := s.ledGroup(p.Group); g != nil && !backend.EndReported(e, shard) {
 			calls.Go(func() error { return f(g, shard) })
 		}
 	}
@@ -55,7 +55,7 @@ func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
 		defer cancel()
 		return s.cfg.Store.Cluster.Sync(ctx)
 	})
-	return s.eachLed(ctx, e, func(g *group, shard int) error {
+	return s.eachLedShard(ctx, e, func(g *group, shard int) error {
 		key := shardKey(e, shard)
 		current, exists := g.Spec(key)
 		if exists && (e.Deleting || bytes.Equal(current, spec)) {
@@ -104,7 +104,7 @@ func (s *quorumStream) Status(shard int) (st backend.Status) {
 // Seal implements backend.Stream.
 func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catalog.ShardEnd, err error) {
 	sealed := make(chan catalog.ShardEnd, len(e.Places))
-	err = s.eachLed(ctx, e, func(g *group, shard int) error {
+	err = s.eachLedShard(ctx, e, func(g *group, shard int) error {
 		return g.propose(ctx, func(ctx context.Context) error {
 			end, err := g.Seal(ctx, shardKey(e, shard))
 			if err == nil {
@@ -124,12 +124,12 @@ func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catal
 func (s *quorumStream) Delete(context.Context) error {
 	e := s.entry.Load()
 	s.mu.Lock()
-	delete(s.open, e.Incarnation)
+	delete(s.openIncarnations, e.Incarnation)
 	for shard, p := range e.Places {
 		s.orphans[shardKey(e, shard)] = p.Group
 	}
 	s.mu.Unlock()
-	s.work.Notify()
+	s.wake.Notify()
 	return nil
 }
 

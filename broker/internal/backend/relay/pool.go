@@ -42,7 +42,7 @@ func NewPool(self wire.Broker, addrs []string, srv string, log *slog.Logger) *Po
 	if srv != "" {
 		ctx, stop := context.WithCancel(context.Background())
 		p.stop = stop
-		p.tasks.Go(func() { p.resolve(ctx, srv) })
+		p.tasks.Go(func() { p.resolveLoop(ctx, srv) })
 	}
 	return p
 }
@@ -62,8 +62,8 @@ func sameAddr(a, b string) bool {
 	return errA == nil && errB == nil && ap == bp && (ah == bh || strings.HasPrefix(ah, bh+".") || strings.HasPrefix(bh, ah+"."))
 }
 
-// resolve looks up name periodically. A failed lookup leaves the addresses unchanged.
-func (p *Pool) resolve(ctx context.Context, name string) {
+// resolveLoop looks up name periodically. A failed lookup leaves the addresses unchanged.
+func (p *Pool) resolveLoop(ctx context.Context, name string) {
 	tick := time.NewTicker(resolveInterval)
 	defer tick.Stop()
 	for {
