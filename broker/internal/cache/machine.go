@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// expireBatch is the most keys that one command expires. Replicas must agree on it.
+// expireBatch is the maximum number of keys that one command expires. It must be the same on all replicas.
 const expireBatch = 1024
 
 var machine = shardstate.Register(shardstate.MachineCache, apply)

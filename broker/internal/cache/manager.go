@@ -16,13 +16,13 @@ import (
 
 const (
 	tickEvery = time.Second
-	// pinBytes limits the changes that a shard retains for readers beyond its history. It also
-	// limits the overwritten values that snapshots keep in memory. It exceeds twice the lag limit,
-	// because a watch learns that it lagged only after it has read up to that limit.
+	// pinBytes limits the changes that a shard retains for slow readers, and the overwritten values that snapshots keep
+	// in memory. It exceeds twice a watch's lag limit, because a watch is notified that it lagged only after it has
+	// read up to that limit.
 	pinBytes = 256 << 20
 	// pinTicks is the minimum time for which a watch's position is retained, so that it can resume.
 	pinTicks = 10
-	// A shard holds up to maxSnapshots for scans of several pages, each for snapshotTicks after its last use.
+	// A shard retains up to maxSnapshots for multi-page scans, each for snapshotTicks after its last use.
 	maxSnapshots  = 256
 	snapshotTicks = 60
 
@@ -37,9 +37,9 @@ type Manager struct {
 	ticks  uint64
 }
 
-// shardReaders is a shard's volatile state.
+// shardReaders is the in-memory state of a shard's watches and scans.
 type shardReaders struct {
-	seen      uint64               // tick
+	seen      uint64               // tick of the last access
 	pins      [2]uint64            // lowest offset in use in this and the previous period of pinTicks
 	snapshots map[uint64]*snapshot // by offset
 	expiring  atomic.Bool
@@ -48,14 +48,14 @@ type shardReaders struct {
 type snapshot struct {
 	state    *shardstate.State
 	scans    int
-	used     uint64 // tick
+	used     uint64 // tick of the last use
 	appended uint64 // Shard.AppendedBytes when it was taken
 }
 
 // Now returns a shard's time in Unix milliseconds.
 func Now(shard *stream.Shard) uint64 { return uint64(max(shard.Now().UnixMilli(), 1)) }
 
-// readers requires mu.
+// readers returns a shard's reader state, creating it if necessary. The caller holds mu.
 func (m *Manager) readers(shard *stream.Shard) *shardReaders {
 	r := m.shards[shard]
 	if r == nil {
@@ -69,7 +69,7 @@ func (m *Manager) readers(shard *stream.Shard) *shardReaders {
 	return r
 }
 
-// Pin delays the compaction of changes from offset on, until the next tick finds their reader.
+// Pin prevents the compaction of changes from offset on, until a tick finds the subscription that reads them.
 func (m *Manager) Pin(shard *stream.Shard, offset uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

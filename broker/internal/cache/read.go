@@ -36,7 +36,7 @@ func Usage(s *shardstate.State) (keys int, bytes int64) {
 		s.Bytes(shardstate.TableCache) + s.Bytes(shardstate.TableCacheExpiry) + s.Bytes(shardstate.TableCounters)
 }
 
-// cutUint64 tolerates short input, because a restore can load any table contents.
+// cutUint64 splits off a big-endian uint64. It tolerates short input, because a restore can load arbitrary values.
 func cutUint64(b []byte) (n uint64, rest []byte) {
 	if len(b) < 8 {
 		return 0, b

@@ -16,7 +16,7 @@ import (
 // Op is the kind of a write. The values are part of the stored format.
 type Op uint8
 
-// The operations.
+// The write operations. Only the Manager issues opExpire.
 const (
 	Put Op = iota + 1
 	PutIfAbsent
@@ -65,7 +65,7 @@ func reject(code wire.Code, reason, format string, args ...any) error {
 	return &stream.Error{Code: code, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// Execute commits a validated write to a shard that may hold maxBytes.
+// Execute commits a validated write to a shard whose size limit is maxBytes.
 func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64) (Result, error) {
 	v, err := shard.Execute(ctx, w.Command(maxBytes))
 	result, _ := v.(Result)

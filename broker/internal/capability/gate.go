@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Gate holds a broker's supported version and its deployment's finalized version. A nil Gate, which a relay has, passes
-// every Enabled and Require.
+// Gate stores a broker's supported version and its deployment's finalized version. A nil Gate, as on a relay, enables
+// every capability.
 type Gate struct {
 	supported Version
 	finalized atomic.Int64
@@ -71,7 +71,7 @@ const Reason = "not_finalized"
 type NotFinalizedError struct {
 	Capability Capability
 	Finalized  Version
-	// Cause is why the version could not be finalized implicitly. It is nil if the version requires the command.
+	// Cause is the error of the implicit finalization. It is nil if the version must be finalized explicitly.
 	Cause error
 }
 

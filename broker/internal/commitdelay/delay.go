@@ -5,21 +5,21 @@ import "time"
 const (
 	// Max is the longest delay.
 	Max = 8 * time.Millisecond
-	// maxRounds limits a delay relative to the duration of the previous commit.
+	// maxRounds limits a delay to this multiple of the previous commit's duration.
 	maxRounds = 3
-	// minRound is the duration below which a commit is too cheap to wait for.
+	// minRound is the commit duration below which a delay is not worthwhile.
 	minRound = 100 * time.Microsecond
 	// maxMisses limits the backoff to 510 commits, which keeps failed delays out of the 99th percentile of latency.
 	maxMisses = 9
-	// A delay has gathered all publishers if its commit has this many times the records that arrive during the commit.
+	// A delay succeeded if its commit has at least gatheredRatio times as many records as arrive during that commit.
 	gatheredRatio = 8
 )
 
 // Commit describes a finished commit.
 type Commit struct {
-	// Round is the time from its start until it was durable.
+	// Round is the time from the start of the commit until it was durable.
 	Round time.Duration
-	// Publishes and Records are its size.
+	// Publishes and Records count the publishes and records in the commit.
 	Publishes, Records int
 	// Queued is the number of records that wait for the next commit.
 	Queued int
@@ -29,8 +29,8 @@ type Commit struct {
 type Delay struct {
 	awaited      int // records that have not arrived yet; 0 if there is no delay
 	brief, until time.Time
-	unproven     bool // the last delay completed after brief
-	retried      bool // the one before did too, without gathering all publishers
+	unproven     bool // the last delay completed after earlyDeadline, so review must evaluate it
+	retried      bool // the delay before it also completed late, without gathering all publishers
 	misses, skip int
 }
 
@@ -52,8 +52,8 @@ func (d *Delay) Begin(now time.Time, c Commit) time.Duration {
 	return limit
 }
 
-// review judges a long delay in hindsight. Paced publishers complete one too, but they keep publishing during its commit.
-// Gathering several sets of publishers can take two delays.
+// review evaluates a delay that completed late, using the commit c that followed it. Rate-limited publishers also
+// complete such a delay, but keep publishing during c. Gathering several sets of publishers can take two delays.
 func (d *Delay) review(c Commit) {
 	d.unproven = false
 	switch {
@@ -77,7 +77,7 @@ func (d *Delay) Update(now time.Time, records int) {
 		d.miss()
 	case records < d.awaited:
 		d.awaited -= records
-	case now.Before(d.brief): // paced publishers need a whole round for that many records
+	case now.Before(d.brief): // rate-limited publishers could not send that many so soon
 		d.hit()
 	default:
 		d.awaited, d.unproven = 0, true

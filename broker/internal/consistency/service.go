@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/replica"
 )
 
-// Peer methods. A change to their messages or to the digest needs a new name.
+// Names of the peer methods. A change to a method's messages or to the digest requires a new name.
 const (
 	methodHistory = "consistency.history"
 	methodDigest  = "consistency.digest"
@@ -36,7 +36,7 @@ type Config struct {
 	Peers   *peer.Transport
 	Node    *quorum.Node
 	Catalog func() *catalog.State
-	Replica func(group uint32) *replica.Group // nil result: not on this broker
+	Replica func(group uint32) *replica.Group // returns nil if this broker has no replica
 	// DeleteQuarantined deletes this broker's quarantined data.
 	DeleteQuarantined func() error
 }

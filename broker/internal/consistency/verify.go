@@ -69,7 +69,7 @@ func shardsOf(st *catalog.State, group uint32) (shards []shardRange) {
 	return shards
 }
 
-// resume removes the ranges before a cursor.
+// skipToCursor removes the ranges before a cursor.
 func resume(shards []shardRange, cursor string) ([]shardRange, error) {
 	if cursor == "" {
 		return shards, nil
@@ -97,7 +97,7 @@ type verification struct {
 	result admin.Verification
 }
 
-// gather calls all replicas in parallel. It returns those that responded, and their responses.
+// callReplicas calls all replicas in parallel. It returns the nodes that responded, and their responses.
 func gather[Q, R any](ctx context.Context, v *verification, subject string, call method[Q, R], request Q) (nodes []string, responses []R) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -117,7 +117,7 @@ func gather[Q, R any](ctx context.Context, v *verification, subject string, call
 	return nodes, responses
 }
 
-// compareHistories also excludes unreachable replicas from the rest of the request.
+// compareHistories records conflicting Raft histories, and excludes unreachable replicas from the rest of the request.
 func (v *verification) compareHistories(ctx context.Context) {
 	var histories []lineage.History
 	v.nodes, histories = gather(ctx, v, "replica", func(ctx context.Context, node string, group uint32) (lineage.History, error) {
@@ -150,7 +150,7 @@ func (v *verification) compareRecords(ctx context.Context, shards []shardRange, 
 	return ctx.Err()
 }
 
-// step compares the next part of a shard, and reports whether the shard is finished.
+// compareNextRange compares the next part of a shard, and reports whether the shard is finished.
 func (v *verification) step(ctx context.Context, r *shardRange) (finished bool) {
 	name := fmt.Sprintf("%s shard %d", r.stream, r.Shard)
 	nodes, digests := gather(ctx, v, name, v.digest, r.digestRequest)
@@ -193,7 +193,7 @@ func (v *verification) compareState(ctx context.Context, name string, shard dige
 	}
 }
 
-// agreeing formats the sets of nodes that have equal digests.
+// groupByDigest formats the sets of nodes that have equal digests.
 func agreeing(nodes []string, digests []replica.Digest) (sets []string) {
 	bySum := map[uint64][]string{}
 	for i, d := range digests {

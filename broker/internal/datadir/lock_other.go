@@ -4,6 +4,5 @@ package datadir
 
 import "os"
 
-// lockFile trusts the operator where the system has no lock that ends with its
-// process.
+// lockFile does nothing, because this platform has no lock that is released when the process exits.
 func lockFile(*os.File) error { return nil }

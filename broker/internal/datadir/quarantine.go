@@ -111,7 +111,7 @@ func mayHaveRecords(fsys vfs.FS, dataDir string) bool {
 	})
 }
 
-// mayHaveLog is false for a Memory shard, and for the copy that a transferred Durable shard leaves behind.
+// mayHaveLog reports whether a shard directory is unreadable or has a log that was not transferred to another broker.
 func mayHaveLog(fsys vfs.FS, shard string) bool {
 	files, err := fsys.ReadDir(shard)
 	isMarker := func(f fs.DirEntry) bool { return f.Name() == servedMarker || f.Name() == transferMarkerFile }

@@ -19,9 +19,9 @@ import (
 const (
 	// reservePoll is how often free space is checked.
 	reservePoll = time.Second
-	// maxVolumeShare limits the reserve to this fraction of the volume.
+	// maxVolumeDivisor limits the reserve to one eighth of the volume.
 	maxVolumeShare = 8
-	// drawAttempts limits the retries of one operation, because other writers can take the released space.
+	// maxReleaseAttempts limits the retries of one operation, because other writers can take the released space.
 	drawAttempts = 4
 )
 
@@ -49,7 +49,7 @@ type Reserve struct {
 	filled chan struct{} // wakes Run when the disk becomes full
 
 	mu   iolock.Mutex // serializes resizing
-	file vfs.File     // nil until it could be created
+	file vfs.File     // nil until the file has been created
 }
 
 type usageReporter interface {
@@ -64,9 +64,8 @@ func UsageOf(fsys vfs.FS) func(dir string) (total, free int64, err error) {
 	return Usage
 }
 
-// OpenReserve reserves up to size bytes in dir. It returns nil if size is not positive or the
-// file system does not report its usage. A file system other than vfs.OS does so with a method
-// like [Usage].
+// OpenReserve reserves up to size bytes in dir. It returns nil if size is not positive or the file system does not
+// report its usage. A file system other than vfs.OS reports usage through a method with the signature of [Usage].
 func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve {
 	r := &Reserve{fs: fsys, dir: dir, usage: UsageOf(fsys), log: log, filled: make(chan struct{}, 1)}
 	if _, ok := fsys.(usageReporter); !ok && fsys != vfs.OS {
@@ -81,7 +80,7 @@ func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve
 	return r
 }
 
-// step is the margin released with each draw. It also serves writers that bypass FS.
+// margin returns the extra space that each release frees. Writers that bypass FS rely on it.
 func (r *Reserve) step() int64 { return r.target / 64 }
 
 // Full reports whether new records must be rejected.
@@ -110,7 +109,7 @@ func (r *Reserve) Run(ctx context.Context, changed func()) {
 	}
 }
 
-// check grows the reserve into free space and updates Full.
+// refill grows the reserve into free space and updates Full.
 func (r *Reserve) check() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -170,7 +169,7 @@ func (r *Reserve) resize(size int64) error {
 	return nil
 }
 
-// allocate gives f disk blocks from one position to another.
+// allocate allocates disk blocks for the byte range [from, to) of f.
 func allocate(f vfs.File, from, to int64) error {
 	if err := fallocate(f, from, to-from); !errors.Is(err, errors.ErrUnsupported) {
 		return err

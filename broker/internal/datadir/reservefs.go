@@ -52,7 +52,7 @@ func (f reserveFS) Rename(oldName, newName string) error {
 	return f.r.Do(func() error { return f.FS.Rename(oldName, newName) })
 }
 
-// reserveFile does not retry Datasync, because a failed flush may have discarded data.
+// reserveFile retries writes with reserved space. It does not retry Datasync, because a failed flush may lose data.
 type reserveFile struct {
 	vfs.File
 

@@ -15,7 +15,7 @@ import (
 const baselineMarker = "unfinalized"
 
 // StandaloneVersion returns the finalized version of a standalone broker's data, or 0 if the directory is new. Call it
-// before the start creates any file. It writes nothing.
+// before start-up creates any file. It writes nothing.
 //
 // Releases up to eedd0898 stored no version. Of those, only eedd0898 created the inventory.
 func StandaloneVersion(volume, logs vfs.FS, dir string) (capability.Version, error) {

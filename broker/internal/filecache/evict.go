@@ -16,7 +16,7 @@ const (
 	cleanSweeps = 2
 	dirtySweeps = 15
 
-	// While every descriptor is in the middle of an operation, the next caller polls.
+	// While all descriptors are busy, a caller that needs one polls at this interval until the timeout.
 	busyPoll    = time.Millisecond
 	busyTimeout = 10 * time.Second
 )
@@ -80,8 +80,8 @@ func (c *FS) release() {
 	c.inUse--
 }
 
-// pick selects a file to evict by the second-chance algorithm and returns it locked. It
-// returns nil if all files are busy.
+// pickVictim selects a file to evict by the second-chance algorithm and returns it locked. It returns nil if all files
+// are busy.
 func (c *FS) pick() *file {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +100,7 @@ func fileAt(e *list.Element) *file {
 	return e.Value.(*file) //nolint:errcheck // the list holds nothing else
 }
 
-// closeIdle is one sweep.
+// closeIdle closes the descriptors of idle files and schedules the next sweep.
 func (c *FS) closeIdle() {
 	var idle []*file
 	c.mu.Lock()

@@ -14,18 +14,18 @@ import (
 type file struct {
 	cache *FS
 	name  string
-	flag  int // for reopening
+	flag  int // open flags for reopening the file
 
 	idle     atomic.Int32  // sweeps since the last use
 	writes   atomic.Uint64 // completed modifications
-	synced   atomic.Uint64 // writes at the start of the last Datasync
+	synced   atomic.Uint64 // value of writes at the start of the last Datasync
 	unlinked atomic.Bool
 	element  *list.Element // in cache.open while handle is set; guarded by cache.mu
 
 	mu      iolock.RWMutex // held shared during operations on handle
 	handle  vfs.File
 	path    string
-	syncErr error // of the sync before an eviction
+	syncErr error // error of the sync before an eviction
 	closed  bool
 }
 
@@ -72,7 +72,7 @@ func (f *file) evict() {
 	defer f.mu.Unlock()
 	if f.dirty() && f.syncErr == nil {
 		if err := f.sync(); err != nil {
-			// Not wrapped: after a failed sync, ENOSPC must not pass for a write that can be retried.
+			// The error is not wrapped, so that ENOSPC from a failed sync is not mistaken for a retryable write error.
 			f.syncErr = errors.New("filecache: sync before closing an idle descriptor: " + err.Error())
 		}
 	}
@@ -84,7 +84,7 @@ func (f *file) sync() error {
 	return f.handle.Datasync()
 }
 
-// use calls op while the file has a descriptor.
+// withHandle calls op while the file has a descriptor.
 func (f *file) use(op func() error) error {
 	if f.idle.Load() != 0 {
 		f.idle.Store(0)
@@ -108,7 +108,7 @@ func (f *file) use(op func() error) error {
 	return op()
 }
 
-// modify is use for an operation that must be synced.
+// modify is like withHandle, for an operation that makes the file dirty.
 func (f *file) modify(op func() error) error {
 	return f.use(func() error {
 		if f.syncErr != nil {

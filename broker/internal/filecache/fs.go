@@ -27,7 +27,7 @@ type FS struct {
 
 	mu     sync.Mutex
 	inUse  int                // descriptors that are open or being opened; at most limit
-	open   list.List          // of *file with a descriptor, the next to consider for eviction first
+	open   list.List          // each *file that has a descriptor, in eviction order
 	byName map[string][]*file // files that can reopen
 	sweep  *time.Timer        // nil unless a sweep is scheduled or running
 }
@@ -92,7 +92,7 @@ func (c *FS) Rename(oldName, newName string) error {
 	moved := slices.Clone(c.byName[oldName])
 	c.mu.Unlock()
 	for _, f := range moved {
-		f.mu.Lock() // so that it does not reopen in between
+		f.mu.Lock() // prevents a reopen during the rename
 	}
 	defer func() {
 		for _, f := range moved {
@@ -115,7 +115,7 @@ func (c *FS) Rename(oldName, newName string) error {
 	return nil
 }
 
-// unlink keeps the files of a name from reopening. The caller holds mu.
+// unlink prevents the open files with this name from reopening. The caller holds mu.
 func (c *FS) unlink(name string) {
 	for _, f := range c.byName[name] {
 		f.unlinked.Store(true)

@@ -13,7 +13,7 @@ import (
 // commitTimeout limits one batch of requests.
 const commitTimeout = 5 * time.Second
 
-// scratch recycles the memory of decoded groups.
+// groupPool recycles the memory of decoded groups.
 var scratch sync.Pool
 
 // Coordinator serves the group requests of a broker. The zero value is ready to use. Callers limit the requests in flight.
@@ -27,7 +27,7 @@ type queueKey struct {
 	name  string
 }
 
-// queue orders the requests of one group. It exists while there are any.
+// queue orders the requests of one group. It exists only while the group has requests in flight.
 type queue struct {
 	queueKey
 	users int           // guarded by Coordinator.mu
@@ -91,8 +91,8 @@ func (q *queue) nextChange() <-chan struct{} {
 	return q.changed
 }
 
-// do commits an operation, and waits for its batch even if ctx ends.
-// One of the waiting callers runs each batch for all of them.
+// submit commits an operation, and waits for its batch even if ctx ends. One of the waiting callers runs each batch on
+// behalf of the others.
 func (q *queue) do(ctx context.Context, op *operation) error {
 	op.done = make(chan struct{})
 	q.mu.Lock()

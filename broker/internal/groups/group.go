@@ -7,11 +7,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// status is the state of an open record. The values are stored.
+// status is the state of a record that is delivered but not finished, called an open record. The values are stored.
 type status uint8
 
 const (
-	owed     status = iota // available to the next poll
+	owed     status = iota // ready for the next poll
 	claimed                // held by a consumer until the deadline
 	delayed                // unavailable until the deadline
 	reserved               // claimed, and due for redelivery to its owner's connection
@@ -26,7 +26,7 @@ type delivery struct {
 	status   status
 	redriven bool
 	attempts uint32
-	deadline uint64 // Unix milliseconds; 0 if owed
+	deadline uint64 // Unix milliseconds; 0 if the status is available
 	skipped  uint64 // offsets before this one that were finished without a delivery
 	owner    owner
 }
@@ -45,12 +45,12 @@ type group struct {
 	exists   bool
 	next     uint64   // the first offset that was never delivered
 	skipped  uint64   // delivery.skipped for the next new record
-	open     []entry  // ascending
-	dead     []uint64 // ascending
+	open     []entry  // the open records, ordered by offset
+	dead     []uint64 // offsets of the dead letters, ascending
 	reclaims []owner  // the last connection on which each member reclaimed, oldest first
 }
 
-// moment is the time and the shard's bounds at which requests are applied.
+// shardView is the time and the shard's offset range at which requests are applied.
 type moment struct {
 	now          uint64 // Unix milliseconds
 	oldest, tail uint64
@@ -130,7 +130,7 @@ func (g *group) seek(at moment, start wire.Start, ifNew bool) (offset uint64, mo
 			return 0, false, invalid("offset %d is outside the shard's range, %d to %d", offset, at.oldest, at.tail)
 		}
 	}
-	// A redriven record is no longer listed, so dropping it here would lose it.
+	// A redriven record is no longer in the dead-letter list, so dropping it here would lose it.
 	g.open = slices.DeleteFunc(g.open, func(e entry) bool { return !e.redriven || e.offset >= offset })
 	for i := range g.open {
 		g.open[i].delivery = delivery{redriven: true}

@@ -15,13 +15,13 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// sharedRecheck is how often a waiting poll looks for records that were returned through another broker.
+// sharedPollInterval is how often a waiting poll of a Postgres stream checks for changes made through other brokers.
 const sharedRecheck = time.Second
 
 // Client describes the sender of a poll.
 type Client struct {
 	Subject string
-	// Connection is higher for a newer connection.
+	// Connection identifies the client's connection. Newer connections have higher values.
 	Connection uint64
 	Offer      wire.Offer
 	// Reserve accounts for the memory of records before they are claimed.
@@ -137,7 +137,7 @@ func (r pollRequest) read(ctx context.Context, o stream.ReadOptions) ([]wire.Gro
 	if err != nil || len(page) == 0 {
 		return nil, next, err
 	}
-	// Clients with the extension choose metadata for each poll.
+	// Clients with FeatureHiGroupBatch request metadata in each poll. Other clients negotiate it for the connection.
 	times, publishers := r.Metadata, r.Metadata
 	if !r.Offer.FeaturesHi.Has(wire.FeatureHiGroupBatch) {
 		times, publishers = r.Offer.Features.Has(wire.FeatureRecordTimestamps), r.Offer.Features.Has(wire.FeatureGroupPublisher)

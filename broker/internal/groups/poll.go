@@ -18,7 +18,7 @@ type poll struct {
 	maxAttempts  uint32
 	maxRecords   int
 	maxBytes     int
-	size         func(*wire.GroupRecord) int // in the response
+	size         func(*wire.GroupRecord) int // returns a record's size in the response
 
 	records []wire.GroupRecord
 	bytes   int
@@ -28,7 +28,7 @@ type poll struct {
 // maxRecordSize is the size of the largest record that fits in a response.
 const maxRecordSize = wire.MaxRecord - 256
 
-// poll claims reserved, then owed, then new records. After a read error, p.records are still claimed.
+// poll claims reserved, then available, then new records. After a read error, p.records are still claimed.
 func (g *group) poll(at moment, p *poll) error {
 	if !g.exists {
 		g.exists, g.next = true, at.oldest

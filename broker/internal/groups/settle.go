@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// delivered returns the open record at offset, nil if it is finished, or an error if it was never delivered.
+// findDelivered returns the open record at offset, nil if it is finished, or an error if it was never delivered.
 func (g *group) delivered(at moment, offset uint64) (*entry, error) {
 	switch {
 	case offset < g.next:
@@ -17,7 +17,7 @@ func (g *group) delivered(at moment, offset uint64) (*entry, error) {
 	return nil, staleClaim(offset, wire.RetryNow)
 }
 
-// claim returns the record at offset if the claim of that delivery is still running, or nil.
+// findClaim returns the record at offset if it is still claimed by the given delivery attempt, and nil otherwise.
 func (g *group) claim(offset uint64, attempts uint32) *entry {
 	if e := g.find(offset); e != nil && e.attempts == attempts && (e.status == claimed || e.status == reserved) {
 		return e
@@ -118,7 +118,7 @@ func validateRanges(ranges []wire.GroupRange) error {
 	return nil
 }
 
-// moveToDeadLetters lists and finishes a record. It reports false if the list is full.
+// moveToDeadLetters adds a record to the dead-letter list and finishes it. It reports false if the list is full.
 func (g *group) moveToDeadLetters(e *entry) bool {
 	if i, listed := slices.BinarySearch(g.dead, e.offset); !listed {
 		if len(g.dead) >= maxDeadLetters {

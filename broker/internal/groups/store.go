@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// stored is the encoded state of a group. It is zero if the group does not exist. The dead letters are separate because
-// they rarely change.
+// encodedGroup is the stored state of a group. It is zero if the group does not exist. The dead letters are separate
+// because they rarely change.
 type stored struct{ progress, dead []byte }
 
 func (s stored) equal(o stored) bool {

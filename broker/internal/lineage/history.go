@@ -47,9 +47,9 @@ func (h History) Prefix(index, term uint64) []Term {
 	return slices.Clone(h.through(index))
 }
 
-// Accepts reports whether a replica with history h may vote for or follow a server with
-// the other history. Without a rollback it rejects only servers that cannot reach a
-// majority. Uncommitted entries that Raft can replace are no obstacle.
+// Accepts reports whether a replica with history h may vote for or follow a server with the other history. Unless a
+// volume was rolled back, it rejects only servers that could not win an election anyway. It ignores differences in
+// uncommitted entries that Raft can replace.
 func (h History) Accepts(other History) bool {
 	return other.Last >= h.Commit && !differAt(h, other, h.Commit) && !reuseTerm(h, other)
 }
@@ -65,8 +65,8 @@ func differAt(a, b History, index uint64) bool {
 	return knownA && knownB && (x.Number != y.Number || x.ID != y.ID)
 }
 
-// reuseTerm reports whether two leaders had the same term. Raft would treat their entries as
-// equal, so it cannot repair this even if the entries are uncommitted.
+// haveDuplicateTerm reports whether two different leaders had the same term. Raft would treat their entries as equal,
+// so it cannot repair this even if the entries are uncommitted.
 func reuseTerm(a, b History) bool {
 	for x, y := a.Terms, b.Terms; len(x) > 0 && len(y) > 0; {
 		switch {

@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// limitLines is how many lines with the same message are logged in a window.
+	// maxLinesPerWindow is how many lines with the same message are logged in a window.
 	limitLines  = 20
 	limitWindow = time.Minute
-	// limitMessages limits the tracked messages. It exceeds the number in the program.
+	// maxMessages limits the tracked messages. It exceeds the number of distinct log messages in the program.
 	limitMessages = 1000
 )
 
@@ -56,7 +56,7 @@ func (l handler) Handle(ctx context.Context, r slog.Record) error {
 	return l.Handler.Handle(ctx, r)
 }
 
-// pass reports whether a line may be logged, and returns the attributes to add to it.
+// allow reports whether a line may be logged, and returns the attributes to add to it.
 func (w *windows) pass(message string) ([]slog.Attr, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -28,7 +28,7 @@ type File struct {
 	deletions map[catalog.Name]*deletion
 }
 
-// deletion is a deletion that waits for the stream's final offsets.
+// deletion is a stream deletion that is waiting for the shards' final offsets.
 type deletion struct {
 	done chan struct{}
 	err  error // set before done is closed
@@ -71,7 +71,7 @@ func (f *File) Lookup(name catalog.Name) *catalog.Entry {
 	return &deleting
 }
 
-// change runs apply under mu, after any deletion of the stream has finished.
+// applyChange runs apply under mu, after any deletion of the stream has finished.
 func (f *File) change(ctx context.Context, name catalog.Name, apply func() error) error {
 	f.mu.Lock()
 	for d := f.deletions[name]; d != nil; d = f.deletions[name] {

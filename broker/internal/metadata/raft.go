@@ -23,11 +23,11 @@ var errBootstrapping = &cluster.Error{Code: cluster.CodeNoLeader, Message: "this
 
 // Raft is the Store of a cluster member.
 type Raft struct {
-	// Cluster must be set before the first call. It is created after the store, because its
-	// callbacks refer to the store's users.
+	// Cluster must be set before any method is called. It cannot be set at construction, because the cluster's
+	// callbacks need the registry and the backends, which in turn need this store.
 	Cluster *cluster.Cluster
 
-	reported *catalog.State // as of the previous Changes
+	reported *catalog.State // the catalog at the previous call of Changes
 }
 
 // State returns this broker's copy of the catalog.

@@ -64,7 +64,7 @@ func (c *Collector) Start() {
 	}()
 }
 
-// Stop ends the sampling. It abandons a sample that a hung disk blocks for a second.
+// Stop ends the sampling. It waits at most one second for a sample in progress, which a hung disk may block.
 func (c *Collector) Stop() {
 	if c.stop == nil {
 		return

@@ -4,5 +4,5 @@ package nodeinfo
 
 import "time"
 
-// cpuTime is not known here.
+// cpuTime returns 0, because this platform does not report CPU time.
 func cpuTime() time.Duration { return 0 }

@@ -38,7 +38,7 @@ func (c chain) VerifyBearer(ctx context.Context, token string) (*auth.Principal,
 	return p, explain(err, mismatch)
 }
 
-// find returns the first entry that the token's unverified claims match, or else the closest mismatch.
+// findIssuer returns the first issuer that the token's unverified claims match, or else the reason that none does.
 func (c chain) find(token string, acceptTenant func(string) bool) (*Issuer, auth.Reason) {
 	claims, ok := auth.Peek(token)
 	if !ok || claims.Issuer == auth.Issuer {
@@ -64,7 +64,7 @@ func unverifiedClaims(token string) map[string]any {
 	return claims
 }
 
-// explain replaces a rejection by the verifier of signed tokens, which would mislead for a token of another issuer.
+// refineRejection replaces the reason in err with mismatch if the token was rejected only for having another issuer.
 func explain(err error, mismatch auth.Reason) error {
 	e, ok := errors.AsType[*auth.Error](err)
 	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {

@@ -17,7 +17,7 @@ func claim(claims map[string]any, name string) any {
 		if name != "scope" && name != "scp" {
 			return v
 		}
-		var scopes []any // RFC 6749 separates them with spaces
+		var scopes []any // RFC 6749 separates scopes with spaces
 		for scope := range strings.FieldsSeq(strings.Join(texts(v), " ")) {
 			scopes = append(scopes, scope)
 		}

@@ -92,7 +92,7 @@ func (c *Issuer) problems() []error {
 	return errs
 }
 
-// conflict rejects entries that one token would match equally. Admin API requests name no tenant to tell them apart.
+// checkConflict rejects an entry that could match the same token as an earlier one. Admin API requests name no tenant.
 func (c *Issuer) conflict(earlier []Issuer) error {
 	for i := range earlier {
 		switch other := &earlier[i]; {

@@ -25,7 +25,7 @@ type keySet struct {
 
 type keyState struct {
 	keys []key // from the last successful fetch
-	err  error // of the last fetch
+	err  error // error of the last fetch
 }
 
 func newKeySet(e endpoint) *keySet {

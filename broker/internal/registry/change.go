@@ -8,13 +8,13 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 )
 
-// A stored change takes effect eventually. These limit how long its caller waits for that.
+// These timeouts limit how long a caller waits for a stored change to take effect. The change itself is not undone.
 const (
 	clusterWait  = 10 * time.Second
 	databaseWait = 5 * time.Second
 )
 
-// change runs an administrative operation, which a shutdown cancels and waits for.
+// runChange runs an administrative operation. A shutdown cancels the operation and waits for it.
 func (r *Registry) change(ctx context.Context, do func(context.Context) error) error {
 	r.changing.RLock()
 	defer r.changing.RUnlock()
@@ -81,8 +81,8 @@ func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.C
 	})
 }
 
-// await waits for a stored change to take effect. Outside a cluster it returns the error of
-// the reconcile. In a cluster, a committed change succeeds even if this broker is behind.
+// awaitChange waits for a stored change to take effect. Outside a cluster it returns the error of the reconcile. In a
+// cluster, a committed change succeeds even if this broker is behind.
 func (r *Registry) await(ctx context.Context, e *catalog.Entry) (*Stream, error) {
 	name, limit := e.Spec.Name, clusterWait
 	if r.cfg.Cluster == nil {

@@ -49,7 +49,7 @@ func (t *task) finish(err error) {
 	close(t.done)
 }
 
-// wait returns an error only if ctx ends before the task.
+// wait blocks until the task finishes. It returns an error only if ctx ends first.
 func (t *task) wait(ctx context.Context) error {
 	select {
 	case <-t.done:
@@ -63,7 +63,7 @@ func newQueue(run func(catalog.Name) error) *queue {
 	return &queue{run: run, items: make(map[catalog.Name]*item)}
 }
 
-// add returns a task for name that has not started before the call.
+// add schedules a reconcile of name and returns its task, which had not started before the call.
 func (q *queue) add(name catalog.Name) *task {
 	t := &task{done: make(chan struct{})}
 	q.mu.Lock()

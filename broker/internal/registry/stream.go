@@ -18,7 +18,7 @@ type Stream struct {
 
 	backend backend.Stream   // nil if the stream has not been reconciled yet
 	serving *stream.Stream   // nil if Rejection is set
-	problem *backend.Problem // makes the whole stream unavailable
+	problem *backend.Problem // if set, the whole stream is unavailable
 }
 
 // Status describes a shard.

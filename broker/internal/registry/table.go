@@ -51,7 +51,7 @@ func notFound(what string) error {
 	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + what}
 }
 
-// Entry is Stream for a name that may also be a cache's entry.
+// Entry is like Stream, but also accepts the catalog name of a cache.
 func (r *Registry) Entry(name stream.Name) (*stream.Stream, error) {
 	v := r.Get(catalog.Name(name))
 	switch {

@@ -35,7 +35,7 @@ func (ws *streamWatchers) watch(name stream.Name, changed func(*stream.Stream)) 
 	}
 }
 
-// replaced reports that the registry now serves next instead of previous, which may be nil.
+// notifyReplaced notifies the watchers that the registry now serves next instead of previous, which may be nil.
 func (ws *streamWatchers) replaced(previous, next *Stream) {
 	if next.serving == nil || previous != nil && previous.serving == next.serving {
 		return

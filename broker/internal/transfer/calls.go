@@ -19,7 +19,7 @@ type pageRequest struct {
 	Shard       uint32 `json:"shard"`
 	Epoch       uint64 `json:"epoch"`
 	From        uint64 `json:"from"`
-	// State reports that the destination copies shard state.
+	// State is set if the destination's release can store shard state. Otherwise a shard with state is not moved.
 	State bool `json:"state,omitempty"`
 }
 

@@ -21,13 +21,13 @@ import (
 
 const (
 	pageBytes = 512 << 10
-	// fenceLag is how many offsets the copy may lag when the owner is fenced.
+	// maxFenceLag is the maximum number of offsets by which the copy may lag when the owner is fenced.
 	fenceLag = 1024
-	// noRecords is an offset that requests only a shard's range.
+	// noRecords is a start offset that requests a shard's offset range without any records.
 	noRecords = math.MaxUint64
 )
 
-// Service is both ends of shard transfers on one broker.
+// Service implements both the source and the destination side of shard transfers on one broker.
 type Service struct {
 	Env      *backend.Env
 	Peers    *peer.Transport
@@ -53,7 +53,7 @@ func (s *Service) pull(ctx context.Context, m *cluster.ShardMove) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }() // only read from
+	defer func() { _ = conn.Close() }() // no data is lost if closing fails
 	src := &source{peers: s.Peers, move: m, conn: conn}
 	bounds, err := src.read(ctx, noRecords)
 	if err != nil {
@@ -167,7 +167,7 @@ func appendPage(log *seglog.Log, page replica.Page) error {
 	if page.Oldest > log.Next() { // retention has overtaken the copy
 		return log.Reset(page.Oldest)
 	}
-	if end, inside := seglog.GapEnd(page.Records, log.Next()); inside { // earlier releases report a trim into a gap
+	if end, inside := seglog.GapEnd(page.Records, log.Next()); inside { // an owner of an earlier release can be trimmed mid-gap
 		return log.Reset(end)
 	}
 	records, err := seglog.RecordsFrom(page.Records, log.Next())

@@ -17,14 +17,14 @@ const (
 	updateEvery = time.Second
 	// readingLifetime is the time for which a peer's reading counts as a vote.
 	readingLifetime = time.Minute
-	// maxRoundTrip limits the error of a peer's reading.
+	// maxRoundTrip is the longest round trip whose reading is accurate enough to use.
 	maxRoundTrip = 2 * measuringError
 )
 
 // Config configures a Clock.
 type Config struct {
-	// Host is the host's clock. It defaults to time.Now. If its results have a monotonic reading, that measures elapsed
-	// time, so a test can advance both readings to let time pass.
+	// Host is the host's clock. It defaults to time.Now. If its results have a monotonic reading, the Clock uses it to
+	// measure elapsed time, so a test can advance both readings to simulate the passage of time.
 	Host func() time.Time
 	// Trusted makes the clock return Host's results unchecked. It then stores nothing, ignores its peers and calls Host
 	// only in Now and Cutoff.
@@ -40,7 +40,7 @@ type Config struct {
 // Clock is a broker's time.
 type Clock struct {
 	cfg       Config
-	origin    time.Time // of elapsed time
+	origin    time.Time // the instant from which elapsed time is measured
 	monotonic bool      // origin is a result of cfg.Host
 	current   atomic.Pointer[snapshot]
 
@@ -56,13 +56,13 @@ type snapshot struct {
 
 	at    time.Duration // elapsed time of the update
 	slept time.Duration // total time for which the host was suspended, which the monotonic clock omits
-	// lastSlept is the result of Config.slept up to which slept counts.
+	// lastSlept is the value of Config.slept that is already included in slept.
 	lastSlept time.Duration
 }
 
-// sleptSince returns how much of total, a result of Config.slept, the snapshot does not include.
+// sleptSince returns the suspended time that the snapshot does not include yet. total is a result of Config.slept.
 func (s *snapshot) sleptSince(total time.Duration) time.Duration {
-	if more := total - s.lastSlept; more > time.Second { // less is the error of two readings
+	if more := total - s.lastSlept; more > time.Second { // a smaller difference is measurement noise
 		return more
 	}
 	return 0
@@ -132,7 +132,7 @@ func (c *Clock) now() (s *snapshot, now, host time.Time) {
 	return s, now, host
 }
 
-// Now returns the broker's time. It has no monotonic reading, so it is not for intervals.
+// Now returns the broker's time. It has no monotonic reading, so do not use it to measure intervals.
 func (c *Clock) Now() time.Time {
 	_, now, _ := c.now()
 	return now
@@ -176,7 +176,7 @@ func (r *Reading) Describe() string {
 	return ""
 }
 
-// BeginServing must be called before the clock dates records. From then on, it remembers its steps.
+// BeginServing must be called before the clock timestamps records. From then on, the clock records its steps.
 func (c *Clock) BeginServing() { c.update(func(s *snapshot) { s.serving = true }) }
 
 // SetPeers names the other brokers of the cluster.
@@ -214,7 +214,7 @@ func (c *Clock) ObservedWithin(node string, d time.Duration) bool {
 	return p != nil && p.answered && c.current.Load().at-p.at < d
 }
 
-// LearnSteps protects the records that a peer dated before its steps.
+// LearnSteps stores a peer's clock steps, so that records that the peer timestamped before them do not expire early.
 func (c *Clock) LearnSteps(node string, steps []Step) {
 	if len(steps) == 0 || slices.Equal(steps, c.current.Load().PeerSteps[node]) {
 		return
@@ -272,7 +272,7 @@ func (c *Clock) update(change func(*snapshot)) {
 	}
 }
 
-// logDelays logs the forward steps that are not among the known ones. broker names the broker that took them.
+// logForwardSteps logs the forward steps that are not in known. broker is the broker whose clock stepped.
 func logDelays(log *slog.Logger, known, steps []Step, broker string) {
 	for _, step := range steps {
 		if step.By > 0 && !slices.ContainsFunc(known, func(k Step) bool { return k.At.Equal(step.At) }) {

@@ -57,7 +57,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// limitExpiry decides how far expiry may proceed.
+// limitExpiry restricts expiry while the time is in doubt. Unless a majority agrees on a time (hasMajority), expiry
+// follows the earliest broker in e. It is suspended before any peer has responded and while the host's clock is skewed.
 func (s *state) limitExpiry(e evidence, backed bool) {
 	var lag time.Duration
 	for _, t := range e.times {
@@ -65,7 +66,7 @@ func (s *state) limitExpiry(e evidence, backed bool) {
 			lag = max(lag, s.Time.Sub(t))
 		}
 	}
-	if by := s.lag - lag; by > Tolerance && s.serving { // the earliest broker may have dated records
+	if by := s.lag - lag; by > Tolerance && s.serving { // that broker may have timestamped records
 		s.Steps = addStep(s.Steps, Step{At: s.Time, By: by})
 	}
 	s.lag = lag

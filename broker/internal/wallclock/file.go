@@ -49,7 +49,7 @@ func (c *Clock) load() (s state, ok bool) {
 	return s, err == nil
 }
 
-// saveIfDue does not retry a failed write before the next one is due.
+// saveIfDue stores the state if the file is outdated. A failed write is not retried until the next one is due.
 func (c *Clock) saveIfDue() {
 	s := c.current.Load()
 	if c.cfg.Path == "" || c.saved != nil && !s.outdates(c.saved) {

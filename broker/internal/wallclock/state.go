@@ -8,17 +8,18 @@ import (
 const (
 	// Tolerance is the largest difference between two clocks that agree.
 	Tolerance = 15 * time.Second
-	// recovered is the tolerance for a host clock that was wrong. It is lower, so that leadership does not flap.
+	// recoveryTolerance applies to a host clock that was wrong. It is below Tolerance, so that leadership does not
+	// flap.
 	recovered = 10 * time.Second
-	// measuringError is the difference from the other brokers that is not worth correcting.
+	// measurementError is the largest difference from the other brokers that is left uncorrected.
 	measuringError = 2 * time.Second
 	// Hold is the time for which a jump must last before the broker accepts it.
 	Hold = time.Hour
-	// longDowntime is the downtime above which the host's clock may be wrong instead.
+	// longDowntime is the apparent downtime above which the broker suspects that the host's clock is wrong.
 	longDowntime = time.Hour
 )
 
-// Problem names what is wrong with a broker's clock. It is empty if nothing is.
+// Problem identifies the fault of a broker's clock. It is empty if there is none.
 type Problem string
 
 // The problems. The values are sent to peers and are metric labels.
@@ -40,13 +41,14 @@ type Reading struct {
 	Host time.Time `json:"host"` // the host's wall clock
 	// Confirmed is set once other brokers have agreed with Time since the broker started.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Estimated is set if Time only continues from the last run, because Host was behind that at the start.
+	// Estimated is set if Time continues from the last run's stored time, because Host was behind that time at
+	// start-up.
 	Estimated bool    `json:"estimated,omitempty"`
 	Problem   Problem `json:"problem,omitempty"`
 	Steps     []Step  `json:"steps,omitempty"`
 }
 
-// evidence is what a broker knows about the clocks at one moment.
+// evidence is the readings of the host's and the peers' clocks at one moment.
 type evidence struct {
 	host time.Time
 	// voters counts this broker and all others, except those that are known to report no clock.
@@ -61,7 +63,8 @@ type state struct {
 	Time time.Time `json:"time"`
 	// Offset is the host's clock minus Time. It is 0 while the broker follows that clock.
 	Offset time.Duration `json:"offset,omitempty"`
-	// Jump is the difference between the majority of the hosts' clocks and the brokers' time. It has lasted for Held.
+	// Jump is the difference between the majority of the hosts' clocks and the brokers' time. It has lasted for
+	// JumpAge.
 	Jump time.Duration `json:"jump,omitempty"`
 	Held time.Duration `json:"held,omitempty"`
 	// Gap is an apparent downtime that nothing has confirmed. It ended GapAge ago.
@@ -71,10 +74,10 @@ type state struct {
 	Steps     []Step            `json:"steps,omitempty"`
 	PeerSteps map[string][]Step `json:"peer_steps,omitempty"`
 
-	serving              bool // records may have been dated by Time
-	confirmed, estimated bool // see Reading
+	serving              bool // records may have been timestamped with Time
+	confirmed, estimated bool // reported as the Reading fields of the same names
 	problem              Problem
-	lag                  time.Duration // of the earliest broker, while no time has a majority
+	lag                  time.Duration // how far the earliest broker is behind, while no time has a majority
 	suspended            bool          // expiry stays at suspendedAt
 	suspendedAt          time.Time
 }
@@ -104,7 +107,7 @@ func (s *state) resume(host time.Time) {
 	}
 }
 
-// consider adopts t if the broker has been uncertain of its time since it started, and t is plausible.
+// adoptIfPlausible adopts t if the broker has been uncertain of its time since it started, and t is plausible.
 func (s *state) consider(t time.Time) {
 	by := t.Sub(s.Time)
 	switch {
@@ -211,7 +214,7 @@ func (s *state) clusterTime(e evidence) (_ time.Time, ok bool) {
 	return majority(measured, max(e.voters, 2))
 }
 
-// hold reports whether the same jump has lasted for Hold.
+// trackJump updates Jump and JumpAge, and reports whether the same jump has lasted for Hold.
 func (s *state) hold(elapsed, jump time.Duration, jumped bool) bool {
 	switch {
 	case !jumped:
