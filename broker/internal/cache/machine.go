@@ -22,8 +22,8 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 	var result Result
 	switch c.op {
 	case Add:
-		result, err = add(tx, string(c.change.Key), int64(c.operand))
-	case expire:
+		result, err = addToCounter(tx, string(c.change.Key), int64(c.operand))
+	case opExpire:
 		removeExpired(tx, now)
 	case Put:
 		result = put(tx, string(c.change.Key), &c, now)
@@ -31,7 +31,7 @@ func apply(tx *shardstate.Tx, data []byte) (any, error) {
 		result = writeIf(tx, &c, now)
 	}
 	if tx.Size() > max(before, c.maxBytes) {
-		return nil, reject(wire.CodeLimitExceeded, wire.ReasonCacheFull,
+		return nil, rejectionError(wire.CodeLimitExceeded, wire.ReasonCacheFull,
 			"the write would exceed the cache's size limit of %d bytes per shard; delete keys or raise the limit", c.maxBytes)
 	}
 	return result, err
@@ -93,11 +93,11 @@ func removeExpired(tx *shardstate.Tx, now uint64) {
 	}
 }
 
-func add(tx *shardstate.Tx, key string, delta int64) (Result, error) {
+func addToCounter(tx *shardstate.Tx, key string, delta int64) (Result, error) {
 	old, _ := Counter(tx.State, key)
 	sum := old + delta
 	if (sum < old) != (delta < 0) {
-		return Result{}, reject(wire.CodeInvalidRequest, wire.ReasonCounterOverflow, "adding %d would overflow the 64-bit counter", delta)
+		return Result{}, rejectionError(wire.CodeInvalidRequest, wire.ReasonCounterOverflow, "adding %d would overflow the 64-bit counter", delta)
 	}
 	tx.Put(shardstate.TableCounters, key, binary.BigEndian.AppendUint64(nil, uint64(sum)), 0)
 	return Result{Applied: true, Sum: sum}, nil

@@ -93,7 +93,7 @@ func TestExpiry(t *testing.T) {
 	}
 	f.expect(t, Write{Op: PutIfVersion, Key: "retaken", Operand: 2}, Result{})
 	f.expect(t, Write{Op: PutIfAbsent, Key: "retaken"}, applied(5))
-	f.expect(t, Write{Op: expire}, Result{})
+	f.expect(t, Write{Op: opExpire}, Result{})
 	deleted := string(wire.AppendCacheChange(nil, wire.CacheChange{Deleted: true, Key: []byte("expires")}))
 	if keys, _ := Usage(f.state); keys != 3 || !cmp.Equal(f.log[6:], []string{deleted}) {
 		t.Errorf("%d keys remain after the changes %q", keys, f.log[6:])
@@ -120,7 +120,7 @@ func TestCounterOverflow(t *testing.T) {
 }
 
 func FuzzCommand(f *testing.F) {
-	for op := Put; op <= expire; op++ {
+	for op := Put; op <= opExpire; op++ {
 		f.Add(Write{Op: op, Key: "k", TTLMillis: new(uint64)}.Command(1 << 10).Data)
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -128,7 +128,7 @@ func FuzzCommand(f *testing.F) {
 		x.run(Write{Op: Put, Key: "k", TTLMillis: new(uint64(1))}.Command(x.maxBytes))
 		x.run(shardstate.Command{Machine: machine, Appends: true, Data: data})
 		expiring := 0
-		for e := range matching(x.state, wire.CacheFilter{}, wire.CacheCursor{}) {
+		for e := range matchingEntries(x.state, wire.CacheFilter{}, wire.CacheCursor{}) {
 			expiring += int(min(e.ExpiresAtMillis, 1))
 		}
 		if indexed := x.state.Len(shardstate.TableCacheExpiry); indexed != expiring {

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	tickEvery = time.Second
+	tickInterval = time.Second
 	// pinBytes limits the changes that a shard retains for slow readers, and the overwritten values that snapshots keep
 	// in memory. It exceeds twice a watch's lag limit, because a watch is notified that it lagged only after it has
 	// read up to that limit.
@@ -39,17 +39,17 @@ type Manager struct {
 
 // shardReaders is the in-memory state of a shard's watches and scans.
 type shardReaders struct {
-	seen      uint64               // tick of the last access
-	pins      [2]uint64            // lowest offset in use in this and the previous period of pinTicks
-	snapshots map[uint64]*snapshot // by offset
-	expiring  atomic.Bool
+	lastUsedTick uint64               // tick of the last access
+	pins         [2]uint64            // lowest offset in use in this and the previous period of pinTicks
+	snapshots    map[uint64]*snapshot // by offset
+	expiring     atomic.Bool
 }
 
 type snapshot struct {
-	state    *shardstate.State
-	scans    int
-	used     uint64 // tick of the last use
-	appended uint64 // Shard.AppendedBytes when it was taken
+	state         *shardstate.State
+	activeScans   int
+	lastUsedTick  uint64 // tick of the last use
+	appendedBytes uint64 // Shard.AppendedBytes when it was taken
 }
 
 // Now returns a shard's time in Unix milliseconds.
@@ -65,7 +65,7 @@ func (m *Manager) readers(shard *stream.Shard) *shardReaders {
 		r = &shardReaders{pins: [2]uint64{unpinned, unpinned}, snapshots: make(map[uint64]*snapshot)}
 		m.shards[shard] = r
 	}
-	r.seen = m.ticks
+	r.lastUsedTick = m.ticks
 	return r
 }
 
@@ -83,7 +83,7 @@ func (r *shardReaders) pin(shard *stream.Shard, offset uint64) {
 
 // Run maintains the broker's cache shards until ctx ends.
 func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
-	ticker := time.NewTicker(tickEvery)
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	var expirations sync.WaitGroup
 	defer expirations.Wait()
@@ -102,7 +102,7 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 			}
 		}
 		m.mu.Lock()
-		maps.DeleteFunc(m.shards, func(_ *stream.Shard, r *shardReaders) bool { return r.seen+1 < m.ticks })
+		maps.DeleteFunc(m.shards, func(_ *stream.Shard, r *shardReaders) bool { return r.lastUsedTick+1 < m.ticks })
 		m.ticks++
 		m.mu.Unlock()
 	}
@@ -115,7 +115,7 @@ func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
 	defer m.mu.Unlock()
 	r := m.readers(shard)
 	for offset, s := range r.snapshots {
-		if m.ticks-s.used > snapshotTicks || shard.AppendedBytes()-s.appended > pinBytes {
+		if m.ticks-s.lastUsedTick > snapshotTicks || shard.AppendedBytes()-s.appendedBytes > pinBytes {
 			delete(r.snapshots, offset)
 		} else {
 			lowest = min(lowest, offset)
@@ -139,7 +139,7 @@ func expireAll(ctx context.Context, shard *stream.Shard) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for ctx.Err() == nil && expiryDue(shard) {
-		if _, err := (Write{Op: expire}).Execute(ctx, shard, 0); err != nil {
+		if _, err := (Write{Op: opExpire}).Execute(ctx, shard, 0); err != nil {
 			return
 		}
 	}
@@ -156,7 +156,7 @@ func (m *Manager) Scan(ctx context.Context, shard *stream.Shard, f wire.CacheFil
 	}
 	at := wire.CacheCursor{Offset: view.Next, AtMillis: Now(shard)}
 	page := readPage(view.State, f, at)
-	for range matching(view.State, f, at) {
+	for range matchingEntries(view.State, f, at) {
 		page.Total++
 	}
 	m.mu.Lock()
@@ -170,14 +170,14 @@ func (m *Manager) Scan(ctx context.Context, shard *stream.Shard, f wire.CacheFil
 	if s == nil {
 		if len(r.snapshots) >= maxSnapshots {
 			return nil, &stream.Error{
-				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: tickEvery, Reason: "cache_snapshots",
+				Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: tickInterval, Reason: "cache_snapshots",
 				Message: "too many snapshots of the shard are being read",
 			}
 		}
-		s = &snapshot{state: view.State, appended: shard.AppendedBytes()}
+		s = &snapshot{state: view.State, appendedBytes: shard.AppendedBytes()}
 		r.snapshots[at.Offset] = s
 	}
-	s.scans, s.used = s.scans+1, m.ticks
+	s.activeScans, s.lastUsedTick = s.activeScans+1, m.ticks
 	return page, nil
 }
 
@@ -195,8 +195,8 @@ func (m *Manager) continueScan(shard *stream.Shard, view shardstate.View, f wire
 	page := readPage(s.state, f, at)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.used = m.ticks; page.Next == nil {
-		if s.scans--; s.scans == 0 {
+	if s.lastUsedTick = m.ticks; page.Next == nil {
+		if s.activeScans--; s.activeScans == 0 {
 			delete(r.snapshots, at.Offset)
 		}
 	}

@@ -63,8 +63,8 @@ func firstExpired(s *shardstate.State, now uint64) (string, bool) {
 	return "", false
 }
 
-// matching yields the unexpired entries that f selects, from a cursor on.
-func matching(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) iter.Seq[wire.CacheEvent] {
+// matchingEntries yields the unexpired entries that f selects, from a cursor on.
+func matchingEntries(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) iter.Seq[wire.CacheEvent] {
 	return func(yield func(wire.CacheEvent) bool) {
 		for key, stored := range s.From(shardstate.TableCache, max(at.Key, f.Prefix)) {
 			if e := eventOf(key, stored); !f.Matches([]byte(key)) || !expired(e.ExpiresAtMillis, at.AtMillis) && !yield(e) {
@@ -76,7 +76,7 @@ func matching(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) iter
 
 func readPage(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) *wire.CachePage {
 	page, size := &wire.CachePage{Offset: at.Offset}, 0
-	for e := range matching(s, f, at) {
+	for e := range matchingEntries(s, f, at) {
 		if len(page.Entries) == pageEntries || size >= pageBytes {
 			page.Next = &wire.CacheCursor{Offset: at.Offset, AtMillis: at.AtMillis, Key: e.Key}
 			break

@@ -24,7 +24,7 @@ const (
 	Delete
 	DeleteIfVersion
 	Add
-	expire
+	opExpire
 )
 
 // Write is a change to a key or a counter.
@@ -52,16 +52,16 @@ type Result struct {
 func Validate(key string, value []byte) error {
 	switch {
 	case len(key) > wire.MaxCacheKey:
-		return reject(wire.CodeLimitExceeded, wire.ReasonCacheKeyTooLarge, "the key has %d bytes; the limit is %d", len(key), wire.MaxCacheKey)
+		return rejectionError(wire.CodeLimitExceeded, wire.ReasonCacheKeyTooLarge, "the key has %d bytes; the limit is %d", len(key), wire.MaxCacheKey)
 	case len(value) > wire.MaxCacheValue:
-		return reject(wire.CodeLimitExceeded, wire.ReasonCacheValueTooLarge, "the value has %d bytes; the limit is %d", len(value), wire.MaxCacheValue)
+		return rejectionError(wire.CodeLimitExceeded, wire.ReasonCacheValueTooLarge, "the value has %d bytes; the limit is %d", len(value), wire.MaxCacheValue)
 	case !utf8.ValidString(key):
-		return reject(wire.CodeInvalidRequest, "", "the key is not valid UTF-8")
+		return rejectionError(wire.CodeInvalidRequest, "", "the key is not valid UTF-8")
 	}
 	return nil
 }
 
-func reject(code wire.Code, reason, format string, args ...any) error {
+func rejectionError(code wire.Code, reason, format string, args ...any) error {
 	return &stream.Error{Code: code, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -98,7 +98,7 @@ type command struct {
 var errMalformed = errors.New("cache: malformed command")
 
 func parseCommand(b []byte) (c command, err error) {
-	if len(b) < commandHeader || Op(b[0]) < Put || Op(b[0]) > expire {
+	if len(b) < commandHeader || Op(b[0]) < Put || Op(b[0]) > opExpire {
 		return c, errMalformed
 	}
 	c = command{op: Op(b[0]), operand: binary.BigEndian.Uint64(b[1:]), maxBytes: int64(binary.BigEndian.Uint64(b[9:])), record: b[commandHeader:]}

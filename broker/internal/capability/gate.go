@@ -8,9 +8,9 @@ import (
 // Gate stores a broker's supported version and its deployment's finalized version. A nil Gate, as on a relay, enables
 // every capability.
 type Gate struct {
-	supported Version
-	finalized atomic.Int64
-	implicit  func() error
+	supported        Version
+	finalized        atomic.Int64
+	finalizeImplicit func() error
 }
 
 // NewGate returns a gate that is finalized at Baseline.
@@ -22,7 +22,7 @@ func NewGate(supported Version) *Gate {
 
 // OnImplicit sets the function with which Require finalizes the version Implicit. The function may wait for the local
 // disk, but not for the network. Call OnImplicit before the gate is shared.
-func (g *Gate) OnImplicit(finalize func() error) { g.implicit = finalize }
+func (g *Gate) OnImplicit(finalize func() error) { g.finalizeImplicit = finalize }
 
 // Supported returns the highest version that this broker can read and write.
 func (g *Gate) Supported() Version { return g.supported }
@@ -47,8 +47,8 @@ func (g *Gate) Require(c Capability) error {
 		return nil
 	}
 	var cause error
-	if c.Version() <= Implicit && g.implicit != nil {
-		if cause = g.implicit(); cause == nil {
+	if c.Version() <= Implicit && g.finalizeImplicit != nil {
+		if cause = g.finalizeImplicit(); cause == nil {
 			return nil
 		}
 	}

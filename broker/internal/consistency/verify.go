@@ -20,8 +20,8 @@ import (
 
 // A request returns a cursor after this much time, or this many differences and skipped shards.
 const (
-	pageTime     = 2 * time.Second
-	pageFindings = 100
+	maxPageDuration = 2 * time.Second
+	maxPageFindings = 100
 )
 
 // shardRange is the part of a shard that remains to be compared. To is 0 until the replicas
@@ -43,7 +43,7 @@ func (s *Service) VerifyGroup(ctx context.Context, group uint32, cursor string) 
 	if !ok {
 		return admin.Verification{}, &admin.Error{Code: admin.CodeNotFound, Retry: admin.RetryFatal, Message: fmt.Sprintf("the cluster has no group %d", group)}
 	}
-	shards, err := resume(shardsOf(st, group), cursor)
+	shards, err := skipToCursor(shardsOf(st, group), cursor)
 	if err != nil {
 		return admin.Verification{}, &admin.Error{Code: admin.CodeInvalidRequest, Retry: admin.RetryFatal, Message: "cursor is not from a previous response"}
 	}
@@ -53,7 +53,7 @@ func (s *Service) VerifyGroup(ctx context.Context, group uint32, cursor string) 
 	}
 	slices.Sort(v.nodes)
 	v.compareHistories(ctx)
-	err = v.compareRecords(ctx, shards, time.Now().Add(pageTime))
+	err = v.compareRecords(ctx, shards, time.Now().Add(maxPageDuration))
 	return v.result, err
 }
 
@@ -70,7 +70,7 @@ func shardsOf(st *catalog.State, group uint32) (shards []shardRange) {
 }
 
 // skipToCursor removes the ranges before a cursor.
-func resume(shards []shardRange, cursor string) ([]shardRange, error) {
+func skipToCursor(shards []shardRange, cursor string) ([]shardRange, error) {
 	if cursor == "" {
 		return shards, nil
 	}
@@ -98,7 +98,7 @@ type verification struct {
 }
 
 // callReplicas calls all replicas in parallel. It returns the nodes that responded, and their responses.
-func gather[Q, R any](ctx context.Context, v *verification, subject string, call method[Q, R], request Q) (nodes []string, responses []R) {
+func callReplicas[Q, R any](ctx context.Context, v *verification, subject string, call method[Q, R], request Q) (nodes []string, responses []R) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	all, errs := make([]R, len(v.nodes)), make([]error, len(v.nodes))
@@ -120,7 +120,7 @@ func gather[Q, R any](ctx context.Context, v *verification, subject string, call
 // compareHistories records conflicting Raft histories, and excludes unreachable replicas from the rest of the request.
 func (v *verification) compareHistories(ctx context.Context) {
 	var histories []lineage.History
-	v.nodes, histories = gather(ctx, v, "replica", func(ctx context.Context, node string, group uint32) (lineage.History, error) {
+	v.nodes, histories = callReplicas(ctx, v, "replica", func(ctx context.Context, node string, group uint32) (lineage.History, error) {
 		b, err := v.history(ctx, node, group)
 		if err != nil {
 			return lineage.History{}, err
@@ -138,10 +138,10 @@ func (v *verification) compareHistories(ctx context.Context) {
 
 func (v *verification) compareRecords(ctx context.Context, shards []shardRange, until time.Time) error {
 	for len(shards) > 0 && ctx.Err() == nil {
-		if v.step(ctx, &shards[0]) {
+		if v.compareNextRange(ctx, &shards[0]) {
 			shards = shards[1:]
 		}
-		if len(shards) > 0 && (time.Now().After(until) || len(v.result.Differences)+len(v.result.Skipped) >= pageFindings) {
+		if len(shards) > 0 && (time.Now().After(until) || len(v.result.Differences)+len(v.result.Skipped) >= maxPageFindings) {
 			text, err := json.Marshal(shards[0])
 			v.result.Cursor = base64.RawURLEncoding.EncodeToString(text)
 			return err
@@ -151,14 +151,14 @@ func (v *verification) compareRecords(ctx context.Context, shards []shardRange, 
 }
 
 // compareNextRange compares the next part of a shard, and reports whether the shard is finished.
-func (v *verification) step(ctx context.Context, r *shardRange) (finished bool) {
+func (v *verification) compareNextRange(ctx context.Context, r *shardRange) (finished bool) {
 	name := fmt.Sprintf("%s shard %d", r.stream, r.Shard)
-	nodes, digests := gather(ctx, v, name, v.digest, r.digestRequest)
+	nodes, digests := callReplicas(ctx, v, name, v.digest, r.digestRequest)
 	oldest, end := uint64(0), uint64(math.MaxUint64)
 	for _, d := range digests {
 		oldest, end = max(oldest, d.Oldest), min(end, d.End)
 	}
-	switch sets := agreeing(nodes, digests); {
+	switch sets := groupByDigest(nodes, digests); {
 	case len(sets) == 0:
 		return true
 	case r.To == 0:
@@ -180,7 +180,7 @@ func (v *verification) step(ctx context.Context, r *shardRange) (finished bool) 
 }
 
 func (v *verification) compareState(ctx context.Context, name string, shard digestRequest) {
-	nodes, digests := gather(ctx, v, "state of "+name, v.state, shard)
+	nodes, digests := callReplicas(ctx, v, "state of "+name, v.state, shard)
 	for i := range digests {
 		for k := range i {
 			switch equal, ok := digests[k].Compare(digests[i]); {
@@ -194,7 +194,7 @@ func (v *verification) compareState(ctx context.Context, name string, shard dige
 }
 
 // groupByDigest formats the sets of nodes that have equal digests.
-func agreeing(nodes []string, digests []replica.Digest) (sets []string) {
+func groupByDigest(nodes []string, digests []replica.Digest) (sets []string) {
 	bySum := map[uint64][]string{}
 	for i, d := range digests {
 		bySum[d.Sum] = append(bySum[d.Sum], nodes[i])

@@ -54,7 +54,7 @@ func TestCompareRecords(t *testing.T) {
 				},
 			}}
 			for more := true; more; more = v.result.Cursor != "" {
-				shards, err := resume([]shardRange{{stream: "s"}, {digestRequest{Shard: 1}, "s"}}, v.result.Cursor)
+				shards, err := skipToCursor([]shardRange{{stream: "s"}, {digestRequest{Shard: 1}, "s"}}, v.result.Cursor)
 				v.result.Cursor = ""
 				if err := errors.Join(err, v.compareRecords(t.Context(), shards, time.Time{})); err != nil {
 					t.Fatal(err)
@@ -85,7 +85,7 @@ func TestCompareHistories(t *testing.T) {
 
 func TestInvalidCursor(t *testing.T) {
 	for _, cursor := range []string{"?", "AAAA"} {
-		if _, err := resume(nil, cursor); err == nil {
+		if _, err := skipToCursor(nil, cursor); err == nil {
 			t.Errorf("cursor %q was accepted", cursor)
 		}
 	}

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// reservePoll is how often free space is checked.
-	reservePoll = time.Second
+	// reservePollInterval is how often free space is checked.
+	reservePollInterval = time.Second
 	// maxVolumeDivisor limits the reserve to one eighth of the volume.
-	maxVolumeShare = 8
+	maxVolumeDivisor = 8
 	// maxReleaseAttempts limits the retries of one operation, because other writers can take the released space.
-	drawAttempts = 4
+	maxReleaseAttempts = 4
 )
 
 // ErrFull rejects new records while the reserve is in use. It matches syscall.ENOSPC.
@@ -38,15 +38,15 @@ var ErrFull = fmt.Errorf("only reserved disk space is left: %w", syscall.ENOSPC)
 //
 // A nil Reserve holds nothing and never reports a full disk.
 type Reserve struct {
-	fs     vfs.FS
-	dir    string
-	usage  func(dir string) (total, free int64, err error)
-	target int64
-	log    *slog.Logger
+	fs          vfs.FS
+	dir         string
+	usage       func(dir string) (total, free int64, err error)
+	targetBytes int64
+	log         *slog.Logger
 
-	full   atomic.Bool
-	held   atomic.Int64
-	filled chan struct{} // wakes Run when the disk becomes full
+	full          atomic.Bool
+	reservedBytes atomic.Int64
+	becameFull    chan struct{} // wakes Run when the disk becomes full
 
 	mu   iolock.Mutex // serializes resizing
 	file vfs.File     // nil until the file has been created
@@ -67,41 +67,41 @@ func UsageOf(fsys vfs.FS) func(dir string) (total, free int64, err error) {
 // OpenReserve reserves up to size bytes in dir. It returns nil if size is not positive or the file system does not
 // report its usage. A file system other than vfs.OS reports usage through a method with the signature of [Usage].
 func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve {
-	r := &Reserve{fs: fsys, dir: dir, usage: UsageOf(fsys), log: log, filled: make(chan struct{}, 1)}
+	r := &Reserve{fs: fsys, dir: dir, usage: UsageOf(fsys), log: log, becameFull: make(chan struct{}, 1)}
 	if _, ok := fsys.(usageReporter); !ok && fsys != vfs.OS {
 		return nil
 	}
 	total, _, err := r.usage(dir)
-	if r.target = min(size, total/maxVolumeShare); err != nil || r.target <= 0 {
+	if r.targetBytes = min(size, total/maxVolumeDivisor); err != nil || r.targetBytes <= 0 {
 		_ = fsys.Remove(filepath.Join(dir, ReserveFile)) // left by an earlier configuration, if it exists
 		return nil
 	}
-	r.check()
+	r.refill()
 	return r
 }
 
 // margin returns the extra space that each release frees. Writers that bypass FS rely on it.
-func (r *Reserve) step() int64 { return r.target / 64 }
+func (r *Reserve) margin() int64 { return r.targetBytes / 64 }
 
 // Full reports whether new records must be rejected.
 func (r *Reserve) Full() bool { return r != nil && r.full.Load() }
 
 // Low reports whether replicated records have used up their share of the reserve.
-func (r *Reserve) Low() bool { return r.Full() && r.held.Load() < r.target/2 }
+func (r *Reserve) Low() bool { return r.Full() && r.reservedBytes.Load() < r.targetBytes/2 }
 
 // Run refills the reserve until ctx ends. It calls changed when Full changes, and periodically while the disk is full.
 func (r *Reserve) Run(ctx context.Context, changed func()) {
-	tick := time.NewTicker(reservePoll)
+	tick := time.NewTicker(reservePollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.filled:
+		case <-r.becameFull:
 			changed()
 		case <-tick.C:
 			wasFull := r.Full()
-			r.check()
+			r.refill()
 			if wasFull {
 				changed()
 			}
@@ -110,25 +110,25 @@ func (r *Reserve) Run(ctx context.Context, changed func()) {
 }
 
 // refill grows the reserve into free space and updates Full.
-func (r *Reserve) check() {
+func (r *Reserve) refill() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, free, err := r.usage(r.dir)
 	if err == nil {
 		err = r.open()
 	}
-	if grow := min(r.target-r.held.Load(), free-r.step()); err == nil && grow > 0 {
-		err = r.resize(r.held.Load() + grow)
+	if grow := min(r.targetBytes-r.reservedBytes.Load(), free-r.margin()); err == nil && grow > 0 {
+		err = r.resize(r.reservedBytes.Load() + grow)
 		free -= grow
 	}
 	switch {
 	case err != nil && !vfs.IsFull(err): // writes report this error themselves
 		r.log.Debug("failed to maintain the disk reserve", slog.Any("error", err))
-	case free < r.step() && !r.Full():
-		r.release(r.step(), 0)
-	case r.held.Load() < r.target:
+	case free < r.margin() && !r.Full():
+		r.release(r.margin(), 0)
+	case r.reservedBytes.Load() < r.targetBytes:
 		r.setFull()
-	case free >= r.target/8 && r.full.Swap(false): // the margin prevents flapping
+	case free >= r.targetBytes/8 && r.full.Swap(false): // the margin prevents flapping
 		r.log.Info("disk has free space again, accepting records")
 	}
 }
@@ -146,16 +146,16 @@ func (r *Reserve) open() error {
 		return errors.Join(err, f.Close())
 	}
 	r.file = f
-	r.held.Store(size)
-	if size > r.target {
-		return r.resize(r.target)
+	r.reservedBytes.Store(size)
+	if size > r.targetBytes {
+		return r.resize(r.targetBytes)
 	}
 	_ = fallocate(f, 0, size) // best effort: a copy of the directory may have made the file sparse
 	return nil
 }
 
 func (r *Reserve) resize(size int64) error {
-	if held := r.held.Load(); size > held {
+	if held := r.reservedBytes.Load(); size > held {
 		if err := allocate(r.file, held, size); err != nil {
 			return errors.Join(err, r.file.Truncate(held))
 		}
@@ -165,7 +165,7 @@ func (r *Reserve) resize(size int64) error {
 		}
 		_ = r.file.Datasync() // some file systems reuse blocks only after a journal commit
 	}
-	r.held.Store(size)
+	r.reservedBytes.Store(size)
 	return nil
 }
 
@@ -190,7 +190,7 @@ func (r *Reserve) setFull() {
 	}
 	r.log.Warn("disk is full, rejecting new records: delete streams, reduce retention or expand the volume", slog.String("dir", r.dir))
 	select {
-	case r.filled <- struct{}{}:
+	case r.becameFull <- struct{}{}:
 	default:
 	}
 }
@@ -198,17 +198,17 @@ func (r *Reserve) setFull() {
 // release frees up to n bytes, retains at least floor, and reports whether it freed any. The caller holds mu.
 func (r *Reserve) release(n, floor int64) bool {
 	r.setFull()
-	held := r.held.Load()
+	held := r.reservedBytes.Load()
 	return held > floor && r.resize(max(held-n, floor)) == nil
 }
 
 // retry runs op, which writes about n bytes, and releases space for it if the disk is full.
 func (r *Reserve) retry(n, floor int64, op func() error) error {
 	err := op()
-	for attempt := 0; err != nil && vfs.IsFull(err) && attempt < drawAttempts; attempt++ {
+	for attempt := 0; err != nil && vfs.IsFull(err) && attempt < maxReleaseAttempts; attempt++ {
 		r.mu.Lock()
 		err = op() // a concurrent operation may have released enough
-		released := vfs.IsFull(err) && r.release(n+r.step()<<attempt, floor)
+		released := vfs.IsFull(err) && r.release(n+r.margin()<<attempt, floor)
 		if released {
 			err = op()
 		}

@@ -21,8 +21,8 @@ func reserveFixture(t *testing.T) (*Reserve, *testdisk.Disk) {
 	testkit.Must(t, disk.MkdirAll(filepath.Join(disk.Dir, StreamsDir), dirPerm))
 	r := OpenReserve(disk, disk.Dir, testReserve, slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { testkit.Must(t, r.Close()) })
-	if r.Full() || r.held.Load() != testReserve {
-		t.Fatalf("full %v, holding %d", r.Full(), r.held.Load())
+	if r.Full() || r.reservedBytes.Load() != testReserve {
+		t.Fatalf("full %v, holding %d", r.Full(), r.reservedBytes.Load())
 	}
 	return r, disk
 }
@@ -44,13 +44,13 @@ func TestShardLogsLeaveReserveForMetadata(t *testing.T) {
 	}
 	testkit.Must(t, write(CatalogFile))
 
-	disk.SetFree(testReserve - r.held.Load() + r.step())
-	if r.check(); !r.Full() || r.Low() {
+	disk.SetFree(testReserve - r.reservedBytes.Load() + r.margin())
+	if r.refill(); !r.Full() || r.Low() {
 		t.Errorf("refilled without a margin: full %v, low %v", r.Full(), r.Low())
 	}
 	disk.SetFree(testReserve)
-	if r.check(); r.Full() || r.held.Load() != testReserve {
-		t.Errorf("with free space: full %v, holding %d", r.Full(), r.held.Load())
+	if r.refill(); r.Full() || r.reservedBytes.Load() != testReserve {
+		t.Errorf("with free space: full %v, holding %d", r.Full(), r.reservedBytes.Load())
 	}
 }
 
@@ -58,8 +58,8 @@ func TestPreallocationDoesNotUseReserve(t *testing.T) {
 	r, disk := reserveFixture(t)
 	disk.SetFree(0)
 	err := vfs.WriteFileUnsynced(r.FS(disk), filepath.Join(disk.Dir, "zeros"), make([]byte, 4096), 0o600)
-	if !vfs.IsFull(err) || r.held.Load() != testReserve {
-		t.Errorf("got %v, holding %d", err, r.held.Load())
+	if !vfs.IsFull(err) || r.reservedBytes.Load() != testReserve {
+		t.Errorf("got %v, holding %d", err, r.reservedBytes.Load())
 	}
 }
 
@@ -67,10 +67,10 @@ func TestOtherWritersCannotDrainReserve(t *testing.T) {
 	r, disk := reserveFixture(t)
 	for range 100 {
 		disk.SetFree(0)
-		r.check()
+		r.refill()
 	}
-	if !r.Full() || r.held.Load() != testReserve-r.step() {
-		t.Errorf("full %v, holding %d", r.Full(), r.held.Load())
+	if !r.Full() || r.reservedBytes.Load() != testReserve-r.margin() {
+		t.Errorf("full %v, holding %d", r.Full(), r.reservedBytes.Load())
 	}
 }
 

@@ -14,20 +14,20 @@ func (r *Reserve) FS(fsys vfs.FS) vfs.FS {
 	if r == nil {
 		return fsys
 	}
-	return reserveFS{FS: fsys, r: r, streams: filepath.Join(r.dir, StreamsDir) + string(filepath.Separator)}
+	return reserveFS{FS: fsys, r: r, streamsPrefix: filepath.Join(r.dir, StreamsDir) + string(filepath.Separator)}
 }
 
 type reserveFS struct {
 	vfs.FS
 
-	r       *Reserve
-	streams string
+	r             *Reserve
+	streamsPrefix string
 }
 
 // floor returns how much of the reserve a write to name must leave.
 func (f reserveFS) floor(name string) int64 {
-	if strings.HasPrefix(name, f.streams) {
-		return f.r.target / 4
+	if strings.HasPrefix(name, f.streamsPrefix) {
+		return f.r.targetBytes / 4
 	}
 	return 0
 }
@@ -66,7 +66,7 @@ func (f *reserveFile) WriteAt(b []byte, off int64) (written int, err error) {
 			return written, err
 		}
 	}
-	if f.preallocates(b, off) {
+	if f.isPreallocation(b, off) {
 		return written, &fs.PathError{Op: "write", Path: f.Name(), Err: ErrFull}
 	}
 	err = f.r.retry(int64(len(b)), f.floor, func() error {
@@ -77,9 +77,9 @@ func (f *reserveFile) WriteAt(b []byte, off int64) (written int, err error) {
 	return written, err
 }
 
-// preallocates reports whether a write only extends the file with zeros. Logs do that as an
+// isPreallocation reports whether a write only extends the file with zeros. Logs do that as an
 // optimization, which must not consume the reserve.
-func (f *reserveFile) preallocates(b []byte, off int64) bool {
+func (f *reserveFile) isPreallocation(b []byte, off int64) bool {
 	if len(b) == 0 || len(bytes.TrimLeft(b, "\x00")) > 0 {
 		return false
 	}

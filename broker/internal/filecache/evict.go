@@ -17,8 +17,8 @@ const (
 	dirtySweeps = 15
 
 	// While all descriptors are busy, a caller that needs one polls at this interval until the timeout.
-	busyPoll    = time.Millisecond
-	busyTimeout = 10 * time.Second
+	busyPollInterval = time.Millisecond
+	busyTimeout      = 10 * time.Second
 )
 
 // acquire reserves a descriptor and calls open, which uses it. If the process has none left,
@@ -33,7 +33,7 @@ func (c *FS) acquire(name string, open func() error) error {
 	}
 	err := open()
 	for tries := 0; vfs.IsOutOfDescriptors(err) && tries < c.limit; tries++ {
-		if victim = c.pick(); victim == nil {
+		if victim = c.pickVictim(); victim == nil {
 			break
 		}
 		victim.evict()
@@ -50,16 +50,16 @@ func (c *FS) acquire(name string, open func() error) error {
 // inherits by evicting it. ok is false after busyTimeout.
 func (c *FS) reserve() (victim *file, ok bool) {
 	deadline := time.Now().Add(busyTimeout)
-	c.queue.Lock()
-	defer c.queue.Unlock()
+	c.waitMu.Lock()
+	defer c.waitMu.Unlock()
 	for !c.reserveFree() {
-		if victim = c.pick(); victim != nil {
+		if victim = c.pickVictim(); victim != nil {
 			break
 		}
 		if time.Now().After(deadline) {
 			return nil, false
 		}
-		time.Sleep(busyPoll)
+		time.Sleep(busyPollInterval)
 	}
 	return victim, true
 }
@@ -82,14 +82,14 @@ func (c *FS) release() {
 
 // pickVictim selects a file to evict by the second-chance algorithm and returns it locked. It returns nil if all files
 // are busy.
-func (c *FS) pick() *file {
+func (c *FS) pickVictim() *file {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := c.open.Len()
 	for i := range 2 * n {
 		f := fileAt(c.open.Front())
 		c.open.MoveToBack(f.element)
-		if recent := f.idle.CompareAndSwap(0, 1); (!recent || i >= n) && f.mu.TryLock() {
+		if recent := f.idleSweeps.CompareAndSwap(0, 1); (!recent || i >= n) && f.mu.TryLock() {
 			return f
 		}
 	}
@@ -106,13 +106,13 @@ func (c *FS) closeIdle() {
 	c.mu.Lock()
 	for e := c.open.Front(); e != nil; e = e.Next() {
 		f := fileAt(e)
-		if n := f.idle.Add(1); n >= dirtySweeps || n >= cleanSweeps && !f.dirty() {
+		if n := f.idleSweeps.Add(1); n >= dirtySweeps || n >= cleanSweeps && !f.dirty() {
 			idle = append(idle, f)
 		}
 	}
 	c.mu.Unlock()
 	for _, f := range idle {
-		if f.idle.Load() < cleanSweeps || !f.mu.TryLock() {
+		if f.idleSweeps.Load() < cleanSweeps || !f.mu.TryLock() {
 			continue
 		}
 		if f.handle == nil {
@@ -124,16 +124,16 @@ func (c *FS) closeIdle() {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sweep = nil
+	c.sweepTimer = nil
 	c.scheduleSweep()
 }
 
 // scheduleSweep keeps the timer running exactly while descriptors are open. The caller holds mu.
 func (c *FS) scheduleSweep() {
 	switch {
-	case c.sweep == nil && c.open.Len() > 0:
-		c.sweep = time.AfterFunc(sweepInterval, c.closeIdle)
-	case c.sweep != nil && c.open.Len() == 0 && c.sweep.Stop():
-		c.sweep = nil
+	case c.sweepTimer == nil && c.open.Len() > 0:
+		c.sweepTimer = time.AfterFunc(sweepInterval, c.closeIdle)
+	case c.sweepTimer != nil && c.open.Len() == 0 && c.sweepTimer.Stop():
+		c.sweepTimer = nil
 	}
 }

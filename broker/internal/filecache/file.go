@@ -16,11 +16,11 @@ type file struct {
 	name  string
 	flag  int // open flags for reopening the file
 
-	idle     atomic.Int32  // sweeps since the last use
-	writes   atomic.Uint64 // completed modifications
-	synced   atomic.Uint64 // value of writes at the start of the last Datasync
-	unlinked atomic.Bool
-	element  *list.Element // in cache.open while handle is set; guarded by cache.mu
+	idleSweeps   atomic.Int32  // sweeps since the last use
+	writes       atomic.Uint64 // completed modifications
+	syncedWrites atomic.Uint64 // value of writes at the start of the last Datasync
+	unlinked     atomic.Bool
+	element      *list.Element // in cache.open while handle is set; guarded by cache.mu
 
 	mu      iolock.RWMutex // held shared during operations on handle
 	handle  vfs.File
@@ -29,7 +29,7 @@ type file struct {
 	closed  bool
 }
 
-func (f *file) dirty() bool { return f.writes.Load() != f.synced.Load() }
+func (f *file) dirty() bool { return f.writes.Load() != f.syncedWrites.Load() }
 
 // attach opens the descriptor. The caller holds mu.
 func (f *file) attach(flag int, perm fs.FileMode) error {
@@ -80,14 +80,14 @@ func (f *file) evict() {
 }
 
 func (f *file) sync() error {
-	defer f.synced.Store(f.writes.Load())
+	defer f.syncedWrites.Store(f.writes.Load())
 	return f.handle.Datasync()
 }
 
 // withHandle calls op while the file has a descriptor.
-func (f *file) use(op func() error) error {
-	if f.idle.Load() != 0 {
-		f.idle.Store(0)
+func (f *file) withHandle(op func() error) error {
+	if f.idleSweeps.Load() != 0 {
+		f.idleSweeps.Store(0)
 	}
 	f.mu.RLock()
 	if f.handle != nil {
@@ -110,7 +110,7 @@ func (f *file) use(op func() error) error {
 
 // modify is like withHandle, for an operation that makes the file dirty.
 func (f *file) modify(op func() error) error {
-	return f.use(func() error {
+	return f.withHandle(func() error {
 		if f.syncErr != nil {
 			return f.syncErr
 		}
@@ -126,7 +126,7 @@ func (f *file) closedError(op string) error {
 func (f *file) Name() string { return f.name }
 
 func (f *file) ReadAt(b []byte, offset int64) (n int, err error) {
-	err = f.use(func() error {
+	err = f.withHandle(func() error {
 		n, err = f.handle.ReadAt(b, offset)
 		return err
 	})
@@ -142,7 +142,7 @@ func (f *file) WriteAt(b []byte, offset int64) (n int, err error) {
 }
 
 func (f *file) Size() (size int64, err error) {
-	err = f.use(func() error {
+	err = f.withHandle(func() error {
 		size, err = f.handle.Size()
 		return err
 	})

@@ -22,14 +22,14 @@ func DefaultLimit() int { return processLimit() / 4 }
 type FS struct {
 	vfs.FS
 
-	limit int
-	queue iolock.Mutex // held by the one caller that waits for a descriptor
+	limit  int
+	waitMu iolock.Mutex // held by the one caller that waits for a descriptor
 
-	mu     sync.Mutex
-	inUse  int                // descriptors that are open or being opened; at most limit
-	open   list.List          // each *file that has a descriptor, in eviction order
-	byName map[string][]*file // files that can reopen
-	sweep  *time.Timer        // nil unless a sweep is scheduled or running
+	mu         sync.Mutex
+	inUse      int                // descriptors that are open or being opened; at most limit
+	open       list.List          // each *file that has a descriptor, in eviction order
+	byName     map[string][]*file // files that can reopen
+	sweepTimer *time.Timer        // nil unless a sweep is scheduled or running
 }
 
 // New returns a view of fsys that has at most limit descriptors open.

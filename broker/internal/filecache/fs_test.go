@@ -147,8 +147,8 @@ func TestReplacedFileIsNotReopened(t *testing.T) {
 		}
 		check(t, f.Close())
 	}
-	if cache.inUse != 0 || len(cache.byName) != 0 || cache.sweep != nil {
-		t.Errorf("left over: %d reservations, names %v, timer %v", cache.inUse, cache.byName, cache.sweep != nil)
+	if cache.inUse != 0 || len(cache.byName) != 0 || cache.sweepTimer != nil {
+		t.Errorf("left over: %d reservations, names %v, timer %v", cache.inUse, cache.byName, cache.sweepTimer != nil)
 	}
 }
 

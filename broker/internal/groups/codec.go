@@ -16,9 +16,9 @@ const redrivenFlag = 4
 var errCorrupt = errors.New("groups: the stored state is corrupt")
 
 // encode returns the stored form of g, which is zero if the group does not exist.
-func (g *group) encode() stored {
+func (g *group) encode() encodedGroup {
 	if !g.exists {
-		return stored{}
+		return encodedGroup{}
 	}
 	b := appendUvarints([]byte{formatVersion}, g.next, g.skipped, uint64(len(g.open)))
 	var end uint64
@@ -40,10 +40,10 @@ func (g *group) encode() stored {
 	}
 	var dead []byte
 	end = 0
-	for _, offset := range g.dead {
+	for _, offset := range g.deadLetters {
 		dead, end = appendUvarints(dead, offset-end), offset+1
 	}
-	return stored{progress: b, dead: dead}
+	return encodedGroup{progress: b, deadLetters: dead}
 }
 
 func appendUvarints(b []byte, values ...uint64) []byte {
@@ -59,7 +59,7 @@ type decoder struct {
 	failed bool
 }
 
-func (d *decoder) upTo(limit uint64) uint64 {
+func (d *decoder) readAtMost(limit uint64) uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 || v > limit {
 		d.rest, d.failed = nil, true
@@ -69,10 +69,10 @@ func (d *decoder) upTo(limit uint64) uint64 {
 	return v
 }
 
-func (d *decoder) uint64() uint64 { return d.upTo(math.MaxUint64) }
+func (d *decoder) uint64() uint64 { return d.readAtMost(math.MaxUint64) }
 
 // decode replaces g with a stored group and reuses its memory.
-func (g *group) decode(s stored) error {
+func (g *group) decode(s encodedGroup) error {
 	b := s.progress
 	*g = group{exists: len(b) > 0, open: g.open[:0]}
 	if !g.exists {
@@ -83,28 +83,28 @@ func (g *group) decode(s stored) error {
 	}
 	d := decoder{rest: b[1:]}
 	g.next, g.skipped = d.uint64(), d.uint64()
-	left, end := d.upTo(maxOpen), uint64(0)
+	left, end := d.readAtMost(maxOpen), uint64(0)
 	g.open = slices.Grow(g.open, int(left))
 	for left > 0 && !d.failed {
-		first := end + d.upTo(g.next-end)
-		n, flags := d.upTo(min(left, g.next-first)), d.upTo(redrivenFlag|uint64(reserved))
+		first := end + d.readAtMost(g.next-end)
+		n, flags := d.readAtMost(min(left, g.next-first)), d.readAtMost(redrivenFlag|uint64(reserved))
 		state := delivery{
 			status: status(flags &^ redrivenFlag), redriven: flags&redrivenFlag != 0,
-			attempts: uint32(d.upTo(math.MaxUint32)), deadline: d.uint64(), skipped: d.uint64(), owner: owner{d.uint64(), d.uint64()},
+			attempts: uint32(d.readAtMost(math.MaxUint32)), deadline: d.uint64(), skipped: d.uint64(), owner: owner{d.uint64(), d.uint64()},
 		}
 		for i := range n {
 			g.open = append(g.open, entry{first + i, state})
 		}
 		left, end = left-n, first+n
 	}
-	for range d.upTo(maxReclaims) {
+	for range d.readAtMost(maxReclaims) {
 		g.reclaims = append(g.reclaims, owner{d.uint64(), d.uint64()})
 	}
 	d.failed = d.failed || len(d.rest) > 0
-	for d.rest, end = s.dead, 0; len(d.rest) > 0 && len(g.dead) < maxDeadLetters; {
+	for d.rest, end = s.deadLetters, 0; len(d.rest) > 0 && len(g.deadLetters) < maxDeadLetters; {
 		offset := end + d.uint64()
 		d.failed = d.failed || offset < end || offset == math.MaxUint64
-		g.dead, end = append(g.dead, offset), offset+1
+		g.deadLetters, end = append(g.deadLetters, offset), offset+1
 	}
 	if d.failed || len(d.rest) > 0 {
 		return errCorrupt

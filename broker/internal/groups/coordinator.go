@@ -14,7 +14,7 @@ import (
 const commitTimeout = 5 * time.Second
 
 // groupPool recycles the memory of decoded groups.
-var scratch sync.Pool
+var groupPool sync.Pool
 
 // Coordinator serves the group requests of a broker. The zero value is ready to use. Callers limit the requests in flight.
 type Coordinator struct {
@@ -30,8 +30,8 @@ type queueKey struct {
 // queue orders the requests of one group. It exists only while the group has requests in flight.
 type queue struct {
 	queueKey
-	users int           // guarded by Coordinator.mu
-	turn  chan struct{} // capacity 1; full while a batch runs
+	refs      int           // guarded by Coordinator.mu
+	batchSlot chan struct{} // capacity 1; full while a batch runs
 
 	mu      sync.Mutex
 	pending []*operation
@@ -40,13 +40,13 @@ type queue struct {
 
 // operation is a queued request. apply may run more than once, and only its last run counts.
 type operation struct {
-	apply func(ctx context.Context, g *group, at moment) error
-	poll  bool
-	err   error
-	done  chan struct{}
+	apply  func(ctx context.Context, g *group, at shardView) error
+	isPoll bool
+	err    error
+	done   chan struct{}
 }
 
-func (c *Coordinator) join(shard *stream.Shard, name string) *queue {
+func (c *Coordinator) acquireQueue(shard *stream.Shard, name string) *queue {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := queueKey{shard, name}
@@ -55,18 +55,18 @@ func (c *Coordinator) join(shard *stream.Shard, name string) *queue {
 		if c.queues == nil {
 			c.queues = make(map[queueKey]*queue)
 		}
-		q = &queue{queueKey: key, turn: make(chan struct{}, 1)}
+		q = &queue{queueKey: key, batchSlot: make(chan struct{}, 1)}
 		c.queues[key] = q
 		shard.Watch(q)
 	}
-	q.users++
+	q.refs++
 	return q
 }
 
-func (c *Coordinator) leave(q *queue) {
+func (c *Coordinator) releaseQueue(q *queue) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if q.users--; q.users == 0 {
+	if q.refs--; q.refs == 0 {
 		delete(c.queues, q.queueKey)
 		q.shard.Unwatch(q)
 	}
@@ -93,7 +93,7 @@ func (q *queue) nextChange() <-chan struct{} {
 
 // submit commits an operation, and waits for its batch even if ctx ends. One of the waiting callers runs each batch on
 // behalf of the others.
-func (q *queue) do(ctx context.Context, op *operation) error {
+func (q *queue) submit(ctx context.Context, op *operation) error {
 	op.done = make(chan struct{})
 	q.mu.Lock()
 	q.pending = append(q.pending, op)
@@ -101,9 +101,9 @@ func (q *queue) do(ctx context.Context, op *operation) error {
 	select {
 	case <-op.done:
 		return op.err
-	case q.turn <- struct{}{}:
+	case q.batchSlot <- struct{}{}:
 	}
-	defer func() { <-q.turn }()
+	defer func() { <-q.batchSlot }()
 	var batch []*operation
 	q.mu.Lock()
 	if slices.Contains(q.pending, op) {
@@ -119,12 +119,12 @@ func (q *queue) do(ctx context.Context, op *operation) error {
 func (q *queue) commit(ctx context.Context, batch []*operation) {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	g, ok := scratch.Get().(*group)
+	g, ok := groupPool.Get().(*group)
 	if !ok {
 		g = new(group)
 	}
-	defer scratch.Put(g)
-	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.poll }) // a poll that returns records also writes
+	defer groupPool.Put(g)
+	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.isPoll }) // a poll that returns records also writes
 	wake := false
 	err := update(ctx, q.shard, onlyPolls, func(view shardstate.View, now time.Time) *shardstate.Command {
 		at, err := g.load(q.shard, view, q.name, now)

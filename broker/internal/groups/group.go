@@ -11,11 +11,11 @@ import (
 type status uint8
 
 const (
-	owed     status = iota // ready for the next poll
-	claimed                // held by a consumer until the deadline
-	delayed                // unavailable until the deadline
-	reserved               // claimed, and due for redelivery to its owner's connection
-	finished               // awaits removal from group.open; never stored
+	available status = iota // ready for the next poll
+	claimed                 // held by a consumer until the deadline
+	delayed                 // unavailable until the deadline
+	reserved                // claimed, and due for redelivery to its owner's connection
+	finished                // awaits removal from group.open; never stored
 )
 
 // owner identifies a named consumer on one connection. It is zero for an anonymous consumer.
@@ -42,16 +42,16 @@ type entry struct {
 
 // group is the state of a consumer group on one shard.
 type group struct {
-	exists   bool
-	next     uint64   // the first offset that was never delivered
-	skipped  uint64   // delivery.skipped for the next new record
-	open     []entry  // the open records, ordered by offset
-	dead     []uint64 // offsets of the dead letters, ascending
-	reclaims []owner  // the last connection on which each member reclaimed, oldest first
+	exists      bool
+	next        uint64   // the first offset that was never delivered
+	skipped     uint64   // delivery.skipped for the next new record
+	open        []entry  // the open records, ordered by offset
+	deadLetters []uint64 // offsets of the dead letters, ascending
+	reclaims    []owner  // the last connection on which each member reclaimed, oldest first
 }
 
 // shardView is the time and the shard's offset range at which requests are applied.
-type moment struct {
+type shardView struct {
 	now          uint64 // Unix milliseconds
 	oldest, tail uint64
 	// between counts the offsets in a range, excluding the gaps that a restore left.
@@ -75,12 +75,12 @@ func (g *group) compact() {
 }
 
 // advance expires claims and delays, and finishes the unclaimed records that retention has removed.
-func (g *group) advance(at moment) {
+func (g *group) advance(at shardView) {
 	var lost uint64
 	for i := range g.open {
 		e := &g.open[i]
 		if e.deadline <= at.now {
-			e.set(owed, 0)
+			e.set(available, 0)
 		}
 		switch {
 		case e.offset < at.oldest && e.status != claimed:
@@ -88,7 +88,7 @@ func (g *group) advance(at moment) {
 			if !e.redriven {
 				lost += 1 + e.skipped
 			}
-		case e.status == owed:
+		case e.status == available:
 			e.skipped, lost = e.skipped+lost, 0
 		}
 	}
@@ -116,7 +116,7 @@ func (g *group) cursor() uint64 {
 	return g.next
 }
 
-func (g *group) seek(at moment, start wire.Start, ifNew bool) (offset uint64, moved bool, err error) {
+func (g *group) seek(at shardView, start wire.Start, ifNew bool) (offset uint64, moved bool, err error) {
 	if ifNew && g.exists {
 		return g.cursor(), false, nil
 	}
@@ -127,7 +127,7 @@ func (g *group) seek(at moment, start wire.Start, ifNew bool) (offset uint64, mo
 		offset = at.tail
 	case wire.StartOffset:
 		if offset = start.Offset; offset < at.oldest || offset > at.tail {
-			return 0, false, invalid("offset %d is outside the shard's range, %d to %d", offset, at.oldest, at.tail)
+			return 0, false, invalidError("offset %d is outside the shard's range, %d to %d", offset, at.oldest, at.tail)
 		}
 	}
 	// A redriven record is no longer in the dead-letter list, so dropping it here would lose it.
@@ -139,14 +139,14 @@ func (g *group) seek(at moment, start wire.Start, ifNew bool) (offset uint64, mo
 	return offset, true, nil
 }
 
-func (g *group) describe(at moment) *wire.GroupInfo {
-	info := &wire.GroupInfo{Tail: at.tail, DeadLetters: uint64(len(g.dead))}
+func (g *group) describe(at shardView) *wire.GroupInfo {
+	info := &wire.GroupInfo{Tail: at.tail, DeadLetters: uint64(len(g.deadLetters))}
 	info.Lag = uint64(len(g.open)) + at.between(max(g.next, at.oldest), at.tail)
 	if g.exists {
 		info.Committed = new(g.cursor())
 	}
 	for i := range g.open {
-		if g.open[i].status == owed {
+		if g.open[i].status == available {
 			info.Owed++
 		} else {
 			info.InFlight++
@@ -156,8 +156,8 @@ func (g *group) describe(at moment) *wire.GroupInfo {
 }
 
 // deliverable reports whether a poll could claim a record.
-func (g *group) deliverable(at moment) bool {
-	return g.next < at.tail && len(g.open) < maxOpen || slices.ContainsFunc(g.open, func(e entry) bool { return e.status == owed })
+func (g *group) deliverable(at shardView) bool {
+	return g.next < at.tail && len(g.open) < maxOpen || slices.ContainsFunc(g.open, func(e entry) bool { return e.status == available })
 }
 
 // nextDeadline returns the time at which the first claim or delay ends, or 0 if there is none.

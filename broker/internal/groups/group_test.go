@@ -15,15 +15,15 @@ import (
 
 // fixture applies each request to the stored form of a group, as the coordinator does.
 type fixture struct {
-	moment
+	shardView
 	t       *testing.T
-	stored  stored
+	stored  encodedGroup
 	records []uint64       // the offsets that have a record
 	sizes   map[uint64]int // 0 by default
 }
 
 func newFixture(t *testing.T, records int) *fixture {
-	f := &fixture{t: t, moment: moment{now: 1, between: func(from, to uint64) uint64 { return to - min(from, to) }}}
+	f := &fixture{t: t, shardView: shardView{now: 1, between: func(from, to uint64) uint64 { return to - min(from, to) }}}
 	f.publish(records)
 	return f
 }
@@ -47,7 +47,7 @@ func (f *fixture) read(from, end uint64, maxRecords, _ int) (page []wire.GroupRe
 func (f *fixture) change(apply func(*group)) {
 	var g group
 	testkit.Must(f.t, g.decode(f.stored))
-	g.advance(f.moment)
+	g.advance(f.shardView)
 	apply(&g)
 	g.compact()
 	f.stored = g.encode()
@@ -60,14 +60,14 @@ func (f *fixture) pollAs(o owner, n int) []wire.GroupRecord {
 		read: f.read, owner: o, reclaim: o != owner{}, visibilityMS: testVisibility, maxAttempts: defaultAttempts,
 		maxRecords: n, maxBytes: maxPollBytes, size: func(r *wire.GroupRecord) int { return f.sizes[r.Offset] },
 	}
-	f.change(func(g *group) { testkit.Must(f.t, g.poll(f.moment, &p)) })
+	f.change(func(g *group) { testkit.Must(f.t, g.poll(f.shardView, &p)) })
 	return p.records
 }
 
 func (f *fixture) poll(n int) []wire.GroupRecord { return f.pollAs(owner{}, n) }
 
 func (f *fixture) serve(m wire.Message) (response wire.Message, err error) {
-	f.change(func(g *group) { response, err = g.serve(f.moment, m) })
+	f.change(func(g *group) { response, err = g.serve(f.shardView, m) })
 	return response, err
 }
 
@@ -231,7 +231,7 @@ func goldenGroup() group {
 	held := delivery{status: claimed, attempts: 2, deadline: 100, owner: owner{7, 8}}
 	return group{
 		exists: true, next: 9, skipped: 1, open: []entry{{1, delivery{redriven: true}}, {5, held}, {6, held}},
-		dead: []uint64{0, 3}, reclaims: []owner{{7, 8}},
+		deadLetters: []uint64{0, 3}, reclaims: []owner{{7, 8}},
 	}
 }
 
@@ -250,10 +250,10 @@ func TestStoredFormatVersion1(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	g := goldenGroup()
-	f.Add(g.encode().progress, g.encode().dead)
+	f.Add(g.encode().progress, g.encode().deadLetters)
 	f.Fuzz(func(t *testing.T, progress, dead []byte) {
 		var first, second group
-		if first.decode(stored{progress, dead}) != nil {
+		if first.decode(encodedGroup{progress, dead}) != nil {
 			return
 		}
 		if err := second.decode(first.encode()); err != nil || !reflect.DeepEqual(first, second) {

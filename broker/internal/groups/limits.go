@@ -28,21 +28,21 @@ const (
 	maxPollBytes     = 4 << 20
 )
 
-func exceeded(reason, format string, args ...any) *stream.Error {
+func limitError(reason, format string, args ...any) *stream.Error {
 	return &stream.Error{Code: wire.CodeLimitExceeded, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-func invalid(format string, args ...any) *stream.Error {
+func invalidError(format string, args ...any) *stream.Error {
 	return &stream.Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: fmt.Sprintf(format, args...)}
 }
 
-func staleClaim(offset uint64, retry wire.Retry) *stream.Error {
+func staleClaimError(offset uint64, retry wire.Retry) *stream.Error {
 	return &stream.Error{Code: wire.CodeStaleClaim, Retry: retry, Message: fmt.Sprintf("the group has no such claim on offset %d", offset)}
 }
 
 func validateName(name string) error {
 	if name == "" || len(name) > maxNameBytes || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
-		return invalid("a group name must have 1 to %d bytes of UTF-8 without control characters", maxNameBytes)
+		return invalidError("a group name must have 1 to %d bytes of UTF-8 without control characters", maxNameBytes)
 	}
 	return nil
 }

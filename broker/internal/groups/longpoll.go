@@ -16,7 +16,7 @@ import (
 )
 
 // sharedPollInterval is how often a waiting poll of a Postgres stream checks for changes made through other brokers.
-const sharedRecheck = time.Second
+const sharedPollInterval = time.Second
 
 // Client describes the sender of a poll.
 type Client struct {
@@ -34,10 +34,10 @@ func (c *Coordinator) Poll(ctx context.Context, shard *stream.Shard, m *wire.Gro
 		return nil, err
 	}
 	if m.Consumer != nil && (*m.Consumer == "" || len(*m.Consumer) > maxConsumerBytes) {
-		return nil, invalid("a consumer name must have 1 to %d bytes", maxConsumerBytes)
+		return nil, invalidError("a consumer name must have 1 to %d bytes", maxConsumerBytes)
 	}
-	r := pollRequest{c.join(shard, m.Group), m, from}
-	defer c.leave(r.queue)
+	r := pollRequest{c.acquireQueue(shard, m.Group), m, from}
+	defer c.releaseQueue(r.queue)
 	timeout := time.After(m.Target().Wait)
 	for waited := false; ; waited = true {
 		changed := r.nextChange()
@@ -69,9 +69,9 @@ type pollRequest struct {
 func (r pollRequest) attempt(ctx context.Context) (records []wire.GroupRecord, recheck time.Duration, err error) {
 	recheck = maxVisibility
 	if sharedStore(r.shard) != nil {
-		recheck = time.Until(time.Now().Add(sharedRecheck).Truncate(sharedRecheck)) // aligned, so that polls share a transaction
+		recheck = time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)) // aligned, so that polls share a transaction
 	}
-	err = r.do(ctx, &operation{poll: true, apply: func(batch context.Context, g *group, at moment) error {
+	err = r.submit(ctx, &operation{isPoll: true, apply: func(batch context.Context, g *group, at shardView) error {
 		p := r.newPoll(batch)
 		if ctx.Err() != nil {
 			p.maxRecords = 0

@@ -19,20 +19,20 @@ const (
 	replaceAll      = 2
 )
 
-func replaceCommand(old *shardstate.State, name string, next stored) *shardstate.Command {
+func replaceCommand(old *shardstate.State, name string, next encodedGroup) *shardstate.Command {
 	kind := uint64(replaceAll)
-	if dead, _ := old.Get(shardstate.TableDeadLetters, name); bytes.Equal(dead.Value, next.dead) {
-		kind, next.dead = replaceProgress, nil
+	if dead, _ := old.Get(shardstate.TableDeadLetters, name); bytes.Equal(dead.Value, next.deadLetters) {
+		kind, next.deadLetters = replaceProgress, nil
 	}
 	progress, _ := old.Get(shardstate.TableGroups, name)
 	header := appendUvarints(nil, kind, progress.Version, uint64(len(name)), uint64(len(next.progress)))
-	return &shardstate.Command{Machine: machine, Data: slices.Concat(header, []byte(name), next.progress, next.dead)}
+	return &shardstate.Command{Machine: machine, Data: slices.Concat(header, []byte(name), next.progress, next.deadLetters)}
 }
 
 // replace is a compare-and-swap of one group. Replicas do not interpret the value, so delivery rules can change between releases.
 func replace(tx *shardstate.Tx, data []byte) (any, error) {
 	d := decoder{rest: data}
-	kind, version, nameLen, progressLen := d.upTo(replaceAll), d.uint64(), d.upTo(maxNameBytes), d.upTo(uint64(len(data)))
+	kind, version, nameLen, progressLen := d.readAtMost(replaceAll), d.uint64(), d.readAtMost(maxNameBytes), d.readAtMost(uint64(len(data)))
 	if d.failed || kind == 0 || nameLen+progressLen > uint64(len(d.rest)) {
 		return nil, errors.New("groups: malformed command")
 	}
@@ -42,7 +42,7 @@ func replace(tx *shardstate.Tx, data []byte) (any, error) {
 		return nil, errConflict
 	}
 	if !exists && tx.Len(shardstate.TableGroups) >= maxGroups {
-		return nil, exceeded("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
+		return nil, limitError("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
 	}
 	version = max(version, tx.Revision()) + 1 // a recreated group does not reuse versions
 	set := func(table shardstate.Table, value []byte) {

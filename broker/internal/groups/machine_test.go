@@ -20,7 +20,7 @@ func TestReplaceRejectsOutdatedCommandsAndExcessGroups(t *testing.T) {
 	value := new(goldenGroup()).encode()
 	testkit.Must(t, run(replaceCommand(state, "g", value)))
 	outdated := replaceCommand(state, "g", value)
-	testkit.Must(t, run(replaceCommand(state, "g", stored{})))
+	testkit.Must(t, run(replaceCommand(state, "g", encodedGroup{})))
 	if state.Size() != 0 {
 		t.Errorf("a deleted group left %d bytes", state.Size())
 	}

@@ -29,7 +29,7 @@ type poll struct {
 const maxRecordSize = wire.MaxRecord - 256
 
 // poll claims reserved, then available, then new records. After a read error, p.records are still claimed.
-func (g *group) poll(at moment, p *poll) error {
+func (g *group) poll(at shardView, p *poll) error {
 	if !g.exists {
 		g.exists, g.next = true, at.oldest
 	}
@@ -40,7 +40,7 @@ func (g *group) poll(at moment, p *poll) error {
 	if err := g.redeliver(at, p, func(e *entry) bool { return e.status == reserved && e.owner == p.owner }); err != nil {
 		return err
 	}
-	if err := g.redeliver(at, p, func(e *entry) bool { return e.status == owed }); err != nil {
+	if err := g.redeliver(at, p, func(e *entry) bool { return e.status == available }); err != nil {
 		return err
 	}
 	g.compact()
@@ -64,7 +64,7 @@ func (g *group) reclaim(o owner) {
 }
 
 // redeliver claims the open records that are due, with one read for each run of consecutive offsets.
-func (g *group) redeliver(at moment, p *poll, due func(*entry) bool) error {
+func (g *group) redeliver(at shardView, p *poll, due func(*entry) bool) error {
 	for i := range g.open {
 		if e := &g.open[i]; due(e) && e.attempts >= p.maxAttempts {
 			g.moveToDeadLetters(e) // if the list is full, the record is delivered again
@@ -98,7 +98,7 @@ func (g *group) redeliver(at moment, p *poll, due func(*entry) bool) error {
 	return nil
 }
 
-func (g *group) deliverNew(at moment, p *poll) error {
+func (g *group) deliverNew(at shardView, p *poll) error {
 	for !p.full && g.next < at.tail && len(g.open) < maxOpen {
 		records, next, err := p.read(g.next, at.tail, min(p.maxRecords-len(p.records), maxOpen-len(g.open)), p.maxBytes-p.bytes)
 		if err != nil || next <= g.next {
@@ -122,7 +122,7 @@ func (g *group) deliverNew(at moment, p *poll) error {
 }
 
 // deliver claims a record, or dead-letters it if no response can carry it. It reports false if this response is full.
-func (g *group) deliver(at moment, p *poll, e *entry, r *wire.GroupRecord) bool {
+func (g *group) deliver(at shardView, p *poll, e *entry, r *wire.GroupRecord) bool {
 	size := p.size(r)
 	switch {
 	case size > maxRecordSize:

@@ -14,10 +14,10 @@ func (c *Coordinator) Serve(ctx context.Context, shard *stream.Shard, request wi
 	if err := validateName(name); err != nil {
 		return nil, err
 	}
-	q := c.join(shard, name)
-	defer c.leave(q)
+	q := c.acquireQueue(shard, name)
+	defer c.releaseQueue(q)
 	var response wire.Message
-	err := q.do(ctx, &operation{apply: func(_ context.Context, g *group, at moment) (err error) {
+	err := q.submit(ctx, &operation{apply: func(_ context.Context, g *group, at shardView) (err error) {
 		response, err = g.serve(at, request)
 		return err
 	}})
@@ -31,7 +31,7 @@ func (c *Coordinator) Serve(ctx context.Context, shard *stream.Shard, request wi
 }
 
 // serve applies a request. After an error, g is unchanged and the response is meaningless.
-func (g *group) serve(at moment, request wire.Message) (wire.Message, error) {
+func (g *group) serve(at shardView, request wire.Message) (wire.Message, error) {
 	switch m := request.(type) {
 	case *wire.GroupAck:
 		return &wire.CacheOK{RequestID: m.RequestID}, g.ack(at, m.Offset)
@@ -49,7 +49,7 @@ func (g *group) serve(at moment, request wire.Message) (wire.Message, error) {
 	case *wire.GroupRedrive:
 		return &wire.CacheOK{RequestID: m.RequestID}, g.redrive(m.Offset)
 	case *wire.GroupDeadLetters:
-		return &wire.GroupDeadLetterList{RequestID: m.RequestID, Offsets: slices.Clone(g.dead)}, nil
+		return &wire.GroupDeadLetterList{RequestID: m.RequestID, Offsets: slices.Clone(g.deadLetters)}, nil
 	case *wire.GroupSeek:
 		offset, moved, err := g.seek(at, m.Start, m.IfNew)
 		return &wire.GroupPosition{RequestID: m.RequestID, Offset: offset, Moved: moved}, err
@@ -62,5 +62,5 @@ func (g *group) serve(at moment, request wire.Message) (wire.Message, error) {
 		*g = group{}
 		return &wire.GroupDeleted{RequestID: m.RequestID, Existed: existed}, nil
 	}
-	return nil, invalid("%s is not a consumer group request", request.MessageType())
+	return nil, invalidError("%s is not a consumer group request", request.MessageType())
 }

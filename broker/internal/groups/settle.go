@@ -7,53 +7,53 @@ import (
 )
 
 // findDelivered returns the open record at offset, nil if it is finished, or an error if it was never delivered.
-func (g *group) delivered(at moment, offset uint64) (*entry, error) {
+func (g *group) findDelivered(at shardView, offset uint64) (*entry, error) {
 	switch {
 	case offset < g.next:
 		return g.find(offset), nil
 	case offset >= at.tail:
-		return nil, invalid("offset %d is not below the end of the shard, %d", offset, at.tail)
+		return nil, invalidError("offset %d is not below the end of the shard, %d", offset, at.tail)
 	}
-	return nil, staleClaim(offset, wire.RetryNow)
+	return nil, staleClaimError(offset, wire.RetryNow)
 }
 
 // findClaim returns the record at offset if it is still claimed by the given delivery attempt, and nil otherwise.
-func (g *group) claim(offset uint64, attempts uint32) *entry {
+func (g *group) findClaim(offset uint64, attempts uint32) *entry {
 	if e := g.find(offset); e != nil && e.attempts == attempts && (e.status == claimed || e.status == reserved) {
 		return e
 	}
 	return nil
 }
 
-func (g *group) ack(at moment, offset uint64) error {
-	e, err := g.delivered(at, offset)
+func (g *group) ack(at shardView, offset uint64) error {
+	e, err := g.findDelivered(at, offset)
 	if e != nil {
 		e.status = finished
 	}
 	return err
 }
 
-func (g *group) nack(at moment, offset uint64, attempts uint32, delayMS uint64) error {
-	e, err := g.delivered(at, offset)
+func (g *group) nack(at shardView, offset uint64, attempts uint32, delayMS uint64) error {
+	e, err := g.findDelivered(at, offset)
 	switch {
-	case attempts != 0 && g.claim(offset, attempts) == nil:
-		return staleClaim(offset, wire.RetryFatal)
+	case attempts != 0 && g.findClaim(offset, attempts) == nil:
+		return staleClaimError(offset, wire.RetryFatal)
 	case e == nil:
 	case delayMS == 0:
-		e.set(owed, 0)
+		e.set(available, 0)
 	default:
 		e.set(delayed, at.now+clampMillis(delayMS))
 	}
 	return err
 }
 
-func (g *group) extend(at moment, offset uint64, attempts uint32, ms uint64) error {
+func (g *group) extend(at shardView, offset uint64, attempts uint32, ms uint64) error {
 	if ms == 0 {
-		return invalid("extend_ms must be positive")
+		return invalidError("extend_ms must be positive")
 	}
-	e := g.claim(offset, attempts)
+	e := g.findClaim(offset, attempts)
 	if e == nil {
-		return staleClaim(offset, wire.RetryFatal)
+		return staleClaimError(offset, wire.RetryFatal)
 	}
 	e.deadline = at.now + clampMillis(ms)
 	return nil
@@ -61,17 +61,17 @@ func (g *group) extend(at moment, offset uint64, attempts uint32, ms uint64) err
 
 // release returns a record that its consumer did not start to process. The delivery does not count.
 func (g *group) release(offset uint64, attempts uint32) error {
-	e := g.claim(offset, attempts)
+	e := g.findClaim(offset, attempts)
 	if e == nil {
-		return staleClaim(offset, wire.RetryFatal)
+		return staleClaimError(offset, wire.RetryFatal)
 	}
-	e.set(owed, 0)
+	e.set(available, 0)
 	e.attempts--
 	return nil
 }
 
 // settle applies a batch and returns the offsets whose claims were stale.
-func (g *group) settle(at moment, ranges []wire.GroupRange) (stale []uint64, err error) {
+func (g *group) settle(at shardView, ranges []wire.GroupRange) (stale []uint64, err error) {
 	if err := validateRanges(ranges); err != nil {
 		return nil, err
 	}
@@ -102,59 +102,59 @@ func validateRanges(ranges []wire.GroupRange) error {
 		case wire.GroupActionAck, wire.GroupActionNack, wire.GroupActionRelease:
 		case wire.GroupActionExtend:
 			if r.Millis == 0 {
-				return invalid("ms must be positive to extend a claim")
+				return invalidError("ms must be positive to extend a claim")
 			}
 		default:
-			return invalid("unknown action %.32q", r.Action)
+			return invalidError("unknown action %.32q", r.Action)
 		}
 		if r.Offset+uint64(r.Count) <= r.Offset {
-			return invalid("the range at offset %d is empty or overflows", r.Offset)
+			return invalidError("the range at offset %d is empty or overflows", r.Offset)
 		}
 		total += uint64(r.Count)
 	}
 	if total > wire.MaxGroupBatch {
-		return exceeded("batch_too_large", "the request settles %d records, the limit is %d", total, wire.MaxGroupBatch)
+		return limitError("batch_too_large", "the request settles %d records, the limit is %d", total, wire.MaxGroupBatch)
 	}
 	return nil
 }
 
 // moveToDeadLetters adds a record to the dead-letter list and finishes it. It reports false if the list is full.
 func (g *group) moveToDeadLetters(e *entry) bool {
-	if i, listed := slices.BinarySearch(g.dead, e.offset); !listed {
-		if len(g.dead) >= maxDeadLetters {
+	if i, listed := slices.BinarySearch(g.deadLetters, e.offset); !listed {
+		if len(g.deadLetters) >= maxDeadLetters {
 			return false
 		}
-		g.dead = slices.Insert(g.dead, i, e.offset)
+		g.deadLetters = slices.Insert(g.deadLetters, i, e.offset)
 	}
 	e.status = finished
 	return true
 }
 
-func (g *group) deadLetter(at moment, offset uint64) error {
-	e, err := g.delivered(at, offset)
+func (g *group) deadLetter(at shardView, offset uint64) error {
+	e, err := g.findDelivered(at, offset)
 	switch {
 	case err != nil:
 		return err
 	case e == nil:
-		return invalid("offset %d is already finished", offset)
+		return invalidError("offset %d is already finished", offset)
 	case !g.moveToDeadLetters(e):
-		return exceeded("too_many_dead_letters", "the group has %d dead letters; redrive or discard some first", maxDeadLetters)
+		return limitError("too_many_dead_letters", "the group has %d dead letters; redrive or discard some first", maxDeadLetters)
 	}
 	return nil
 }
 
 func (g *group) discard(offset uint64) error {
-	i, listed := slices.BinarySearch(g.dead, offset)
+	i, listed := slices.BinarySearch(g.deadLetters, offset)
 	if !listed {
-		return invalid("offset %d is not a dead letter", offset)
+		return invalidError("offset %d is not a dead letter", offset)
 	}
-	g.dead = slices.Delete(g.dead, i, i+1)
+	g.deadLetters = slices.Delete(g.deadLetters, i, i+1)
 	return nil
 }
 
 func (g *group) redrive(offset uint64) error {
 	if len(g.open) >= maxOpen {
-		return exceeded("too_many_unacknowledged", "the group has %d unacknowledged records; consume some first", maxOpen)
+		return limitError("too_many_unacknowledged", "the group has %d unacknowledged records; consume some first", maxOpen)
 	}
 	if err := g.discard(offset); err != nil {
 		return err

@@ -13,18 +13,18 @@ import (
 
 // encodedGroup is the stored state of a group. It is zero if the group does not exist. The dead letters are separate
 // because they rarely change.
-type stored struct{ progress, dead []byte }
+type encodedGroup struct{ progress, deadLetters []byte }
 
-func (s stored) equal(o stored) bool {
-	return bytes.Equal(s.progress, o.progress) && bytes.Equal(s.dead, o.dead)
+func (s encodedGroup) equal(o encodedGroup) bool {
+	return bytes.Equal(s.progress, o.progress) && bytes.Equal(s.deadLetters, o.deadLetters)
 }
 
 // load reads a group from a view and advances it to now.
-func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now time.Time) (moment, error) {
+func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now time.Time) (shardView, error) {
 	progress, _ := view.Get(shardstate.TableGroups, name)
 	dead, _ := view.Get(shardstate.TableDeadLetters, name)
-	at := moment{now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, between: shard.Between}
-	if err := g.decode(stored{progress.Value, dead.Value}); err != nil {
+	at := shardView{now: uint64(now.UnixMilli()), oldest: min(shard.Oldest(), view.Next), tail: view.Next, between: shard.Between}
+	if err := g.decode(encodedGroup{progress.Value, dead.Value}); err != nil {
 		return at, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: err.Error()}
 	}
 	g.advance(at)

@@ -27,14 +27,14 @@ type History struct {
 
 // At returns the term of an entry, or false if it is unknown.
 func (h History) At(index uint64) (Term, bool) {
-	terms := h.through(index)
+	terms := h.termsThrough(index)
 	if len(terms) == 0 || index > h.Last {
 		return Term{}, false
 	}
 	return terms[len(terms)-1], true
 }
 
-func (h History) through(index uint64) []Term {
+func (h History) termsThrough(index uint64) []Term {
 	return h.Terms[:sort.Search(len(h.Terms), func(i int) bool { return h.Terms[i].Start > index })]
 }
 
@@ -44,19 +44,19 @@ func (h History) Prefix(index, term uint64) []Term {
 	if t, ok := h.At(index); !ok || t.Number != term {
 		return nil
 	}
-	return slices.Clone(h.through(index))
+	return slices.Clone(h.termsThrough(index))
 }
 
 // Accepts reports whether a replica with history h may vote for or follow a server with the other history. Unless a
 // volume was rolled back, it rejects only servers that could not win an election anyway. It ignores differences in
 // uncommitted entries that Raft can replace.
 func (h History) Accepts(other History) bool {
-	return other.Last >= h.Commit && !differAt(h, other, h.Commit) && !reuseTerm(h, other)
+	return other.Last >= h.Commit && !differAt(h, other, h.Commit) && !haveDuplicateTerm(h, other)
 }
 
 // Forked reports whether two histories prove a rollback. They may be sampled at different times.
 func Forked(a, b History) bool {
-	return differAt(a, b, min(a.Commit, b.Commit)) || reuseTerm(a, b)
+	return differAt(a, b, min(a.Commit, b.Commit)) || haveDuplicateTerm(a, b)
 }
 
 func differAt(a, b History, index uint64) bool {
@@ -67,7 +67,7 @@ func differAt(a, b History, index uint64) bool {
 
 // haveDuplicateTerm reports whether two different leaders had the same term. Raft would treat their entries as equal,
 // so it cannot repair this even if the entries are uncommitted.
-func reuseTerm(a, b History) bool {
+func haveDuplicateTerm(a, b History) bool {
 	for x, y := a.Terms, b.Terms; len(x) > 0 && len(y) > 0; {
 		switch {
 		case x[0].Number < y[0].Number:

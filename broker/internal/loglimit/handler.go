@@ -9,10 +9,10 @@ import (
 
 const (
 	// maxLinesPerWindow is how many lines with the same message are logged in a window.
-	limitLines  = 20
-	limitWindow = time.Minute
+	maxLinesPerWindow = 20
+	windowLength      = time.Minute
 	// maxMessages limits the tracked messages. It exceeds the number of distinct log messages in the program.
-	limitMessages = 1000
+	maxMessages = 1000
 )
 
 // New returns a rate-limited logger that writes to log.
@@ -26,18 +26,18 @@ type handler struct {
 type windows struct {
 	now func() time.Time
 
-	mu   sync.Mutex
-	seen map[string]*window
+	mu        sync.Mutex
+	byMessage map[string]*window
 }
 
 type window struct {
-	until   time.Time
-	lines   int
-	leftOut int
+	until        time.Time
+	lines        int
+	droppedLines int
 }
 
 func newHandler(h slog.Handler) handler {
-	return handler{h, &windows{now: time.Now, seen: make(map[string]*window)}}
+	return handler{h, &windows{now: time.Now, byMessage: make(map[string]*window)}}
 }
 
 // Handle implements slog.Handler.
@@ -45,7 +45,7 @@ func (l handler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelInfo {
 		return l.Handler.Handle(ctx, r)
 	}
-	attrs, ok := l.pass(r.Message)
+	attrs, ok := l.allow(r.Message)
 	if !ok {
 		return nil
 	}
@@ -57,31 +57,31 @@ func (l handler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // allow reports whether a line may be logged, and returns the attributes to add to it.
-func (w *windows) pass(message string) ([]slog.Attr, bool) {
+func (w *windows) allow(message string) ([]slog.Attr, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
-	s := w.seen[message]
+	s := w.byMessage[message]
 	if s == nil {
-		if len(w.seen) >= limitMessages {
-			clear(w.seen)
+		if len(w.byMessage) >= maxMessages {
+			clear(w.byMessage)
 		}
 		s = &window{}
-		w.seen[message] = s
+		w.byMessage[message] = s
 	}
 	var attrs []slog.Attr
 	if !now.Before(s.until) {
-		if s.leftOut > 0 {
-			attrs = append(attrs, slog.Int("leftOutBefore", s.leftOut))
+		if s.droppedLines > 0 {
+			attrs = append(attrs, slog.Int("leftOutBefore", s.droppedLines))
 		}
-		*s = window{until: now.Add(limitWindow)}
+		*s = window{until: now.Add(windowLength)}
 	}
 	s.lines++
 	switch {
-	case s.lines > limitLines:
-		s.leftOut++
+	case s.lines > maxLinesPerWindow:
+		s.droppedLines++
 		return nil, false
-	case s.lines == limitLines:
+	case s.lines == maxLinesPerWindow:
 		attrs = append(attrs, slog.Time("moreLeftOutUntil", s.until))
 	}
 	return attrs, true

@@ -24,16 +24,16 @@ func TestLogLimit(t *testing.T) {
 		lines := func(what string) int { return strings.Count(out.String(), what) }
 		storm()
 		log.Error("something else")
-		if n := lines("token refused"); n != limitLines {
-			t.Errorf("%d lines of the storm, want %d", n, limitLines)
+		if n := lines("token refused"); n != maxLinesPerWindow {
+			t.Errorf("%d lines of the storm, want %d", n, maxLinesPerWindow)
 		}
 		if lines("something else") != 1 || lines("detail") != 100 || lines("moreLeftOutUntil") != 1 {
 			t.Errorf("the rest:\n%s", out.String())
 		}
 		out.Reset()
-		time.Sleep(limitWindow)
+		time.Sleep(windowLength)
 		storm()
-		if n := lines("token refused"); n != limitLines || lines("leftOutBefore=80") != 1 {
+		if n := lines("token refused"); n != maxLinesPerWindow || lines("leftOutBefore=80") != 1 {
 			t.Errorf("%d lines of the next storm:\n%s", n, out.String())
 		}
 	})
@@ -42,10 +42,10 @@ func TestLogLimit(t *testing.T) {
 // What is remembered is bounded, even if messages are not constants.
 func TestLogLimitIsBounded(t *testing.T) {
 	l := newHandler(slog.DiscardHandler)
-	for i := range 3 * limitMessages {
-		l.pass(fmt.Sprint(i))
+	for i := range 3 * maxMessages {
+		l.allow(fmt.Sprint(i))
 	}
-	if n := len(l.seen); n > limitMessages {
+	if n := len(l.byMessage); n > maxMessages {
 		t.Errorf("%d messages are remembered", n)
 	}
 }

@@ -72,7 +72,7 @@ func (f *File) Lookup(name catalog.Name) *catalog.Entry {
 }
 
 // applyChange runs apply under mu, after any deletion of the stream has finished.
-func (f *File) change(ctx context.Context, name catalog.Name, apply func() error) error {
+func (f *File) applyChange(ctx context.Context, name catalog.Name, apply func() error) error {
 	f.mu.Lock()
 	for d := f.deletions[name]; d != nil; d = f.deletions[name] {
 		f.mu.Unlock()
@@ -102,7 +102,7 @@ func (d *deletion) wait(ctx context.Context) error {
 func (f *File) Create(ctx context.Context, cmd catalog.CreateStream) (*catalog.Entry, bool, error) {
 	var e catalog.Entry
 	var created bool
-	err := f.change(ctx, cmd.Spec.Name, func() (err error) {
+	err := f.applyChange(ctx, cmd.Spec.Name, func() (err error) {
 		if err := f.gate.Require(catalog.Requires(cmd)); err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (f *File) Create(ctx context.Context, cmd catalog.CreateStream) (*catalog.E
 // Update implements Store.
 func (f *File) Update(ctx context.Context, name catalog.Name, change catalog.Change) (*catalog.Entry, error) {
 	var e catalog.Entry
-	err := f.change(ctx, name, func() (err error) {
+	err := f.applyChange(ctx, name, func() (err error) {
 		current := f.State().Lookup(name)
 		if current == nil {
 			return NotFound(name)
@@ -135,7 +135,7 @@ func (f *File) Update(ctx context.Context, name catalog.Name, change catalog.Cha
 // Delete implements Store.
 func (f *File) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
 	d := &deletion{done: make(chan struct{})}
-	err := f.change(ctx, name, func() error {
+	err := f.applyChange(ctx, name, func() error {
 		e := f.State().Lookup(name)
 		if e == nil {
 			return NotFound(name)

@@ -9,12 +9,12 @@ import (
 
 // checkChange rejects a change that would make a RejectNew stream full.
 func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
-	keep := spec.Retention
+	retention := spec.Retention
 	if c.Retention != nil {
-		keep = *c.Retention
+		retention = *c.Retention
 	}
-	if c.Shards != nil && *c.Shards > spec.Shards && keep.OnFull == catalog.RejectNew &&
-		backend.PerShard(keep.MaxBytes, *c.Shards) < backend.PerShard(spec.Retention.MaxBytes, spec.Shards) {
+	if c.Shards != nil && *c.Shards > spec.Shards && retention.OnFull == catalog.RejectNew &&
+		backend.PerShard(retention.MaxBytes, *c.Shards) < backend.PerShard(spec.Retention.MaxBytes, spec.Shards) {
 		return &catalog.InvalidError{
 			Name: spec.Name, Err: fmt.Errorf("%d shards would each have less capacity than the current %d and could reject new records: "+
 				"increase the retention size along with the shard count",

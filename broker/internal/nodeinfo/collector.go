@@ -21,12 +21,12 @@ type Collector struct {
 	probe   func() admin.BrokerFacts
 	started time.Time
 
-	clients    atomic.Pointer[clients] // nil until the broker accepts clients
-	last       atomic.Pointer[sample]
+	clients    atomic.Pointer[clientSources] // nil until the broker accepts clients
+	lastSample atomic.Pointer[sample]
 	stop, done chan struct{} // nil before Start
 }
 
-type clients struct {
+type clientSources struct {
 	server *server.Server
 	egress *egress.Engine
 }
@@ -39,12 +39,14 @@ type sample struct {
 // New returns a Collector. probe returns readiness, disk and certificates, and may block.
 func New(streams *registry.Registry, m *metrics.Metrics, probe func() admin.BrokerFacts) *Collector {
 	c := &Collector{streams: streams, metrics: m, probe: probe, started: time.Now()}
-	c.last.Store(&sample{})
+	c.lastSample.Store(&sample{})
 	return c
 }
 
 // SetServer adds client connections and load to the reports.
-func (c *Collector) SetServer(s *server.Server, e *egress.Engine) { c.clients.Store(&clients{s, e}) }
+func (c *Collector) SetServer(s *server.Server, e *egress.Engine) {
+	c.clients.Store(&clientSources{s, e})
+}
 
 // Start samples periodically until Stop.
 func (c *Collector) Start() {
@@ -78,7 +80,7 @@ func (c *Collector) Stop() {
 
 // Sample refreshes the sampled values.
 func (c *Collector) Sample() {
-	c.last.Store(&sample{info: c.probe(), queueFill: c.queueFill()})
+	c.lastSample.Store(&sample{info: c.probe(), queueFill: c.queueFill()})
 }
 
 // queueFill returns the mean fill of the subscribers' queues. It visits the shards only if a client is connected.
@@ -98,7 +100,7 @@ func (c *Collector) queueFill() float64 {
 
 // Report returns the last sample with current counters.
 func (c *Collector) Report() admin.BrokerFacts {
-	last := c.last.Load()
+	last := c.lastSample.Load()
 	out := last.info
 	out.Started = c.started
 	if k := c.clients.Load(); k != nil {

@@ -20,26 +20,26 @@ type chain struct {
 
 // Verify implements auth.TokenVerifier.
 func (c chain) Verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
-	issuer, mismatch := c.find(token, func(t string) bool { return t == tenant })
+	issuer, mismatch := c.findIssuer(token, func(t string) bool { return t == tenant })
 	if issuer != nil {
 		return c.oidc.verify(ctx, issuer, token)
 	}
 	p, err := c.next.Verify(ctx, tenant, token)
-	return p, explain(err, mismatch)
+	return p, refineRejection(err, mismatch)
 }
 
 // VerifyBearer implements auth.TokenVerifier. The token's audience selects the tenant.
 func (c chain) VerifyBearer(ctx context.Context, token string) (*auth.Principal, error) {
-	issuer, mismatch := c.find(token, func(string) bool { return true })
+	issuer, mismatch := c.findIssuer(token, func(string) bool { return true })
 	if issuer != nil {
 		return c.oidc.verify(ctx, issuer, token)
 	}
 	p, err := c.next.VerifyBearer(ctx, token)
-	return p, explain(err, mismatch)
+	return p, refineRejection(err, mismatch)
 }
 
 // findIssuer returns the first issuer that the token's unverified claims match, or else the reason that none does.
-func (c chain) find(token string, acceptTenant func(string) bool) (*Issuer, auth.Reason) {
+func (c chain) findIssuer(token string, acceptTenant func(string) bool) (*Issuer, auth.Reason) {
 	claims, ok := auth.Peek(token)
 	if !ok || claims.Issuer == auth.Issuer {
 		return nil, ""
@@ -65,7 +65,7 @@ func unverifiedClaims(token string) map[string]any {
 }
 
 // refineRejection replaces the reason in err with mismatch if the token was rejected only for having another issuer.
-func explain(err error, mismatch auth.Reason) error {
+func refineRejection(err error, mismatch auth.Reason) error {
 	e, ok := errors.AsType[*auth.Error](err)
 	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {
 		return &auth.Error{Reason: mismatch}

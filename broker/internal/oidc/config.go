@@ -52,7 +52,7 @@ func Validate(issuers []Issuer) error {
 	var errs []error
 	for i := range issuers {
 		c := &issuers[i]
-		for _, err := range append(c.problems(), c.conflict(issuers[:i])) {
+		for _, err := range append(c.problems(), c.checkConflict(issuers[:i])) {
 			if err != nil {
 				errs = append(errs, fmt.Errorf("auth.oidc[%d]: %w", i, err))
 			}
@@ -93,7 +93,7 @@ func (c *Issuer) problems() []error {
 }
 
 // checkConflict rejects an entry that could match the same token as an earlier one. Admin API requests name no tenant.
-func (c *Issuer) conflict(earlier []Issuer) error {
+func (c *Issuer) checkConflict(earlier []Issuer) error {
 	for i := range earlier {
 		switch other := &earlier[i]; {
 		case other.Issuer != c.Issuer:

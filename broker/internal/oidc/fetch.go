@@ -28,7 +28,7 @@ type endpoint struct{ issuer, jwksURL, ca, caFile string }
 func (e endpoint) fetch(ctx context.Context) ([]key, []skippedKey, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	client, err := e.client()
+	client, err := e.newClient()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,7 +46,7 @@ func (e endpoint) fetch(ctx context.Context) ([]key, []skippedKey, error) {
 	return parseKeys(body)
 }
 
-func (e endpoint) client() (*http.Client, error) {
+func (e endpoint) newClient() (*http.Client, error) {
 	conf, pem := &tls.Config{MinVersion: tls.VersionTLS12}, []byte(e.ca)
 	if e.caFile != "" {
 		var err error
@@ -72,11 +72,11 @@ func (e endpoint) client() (*http.Client, error) {
 }
 
 // checkReferral validates a URL that a server supplied. An HTTPS server cannot refer to plain HTTP, even on loopback.
-func checkReferral(what, from, to string) error {
+func checkReferral(field, from, to string) error {
 	if strings.HasPrefix(from, "https:") && !strings.HasPrefix(to, "https:") {
-		return fmt.Errorf("%s %q must be an HTTPS URL", what, to)
+		return fmt.Errorf("%s %q must be an HTTPS URL", field, to)
 	}
-	return checkURL(what, to)
+	return checkURL(field, to)
 }
 
 func (e endpoint) discover(ctx context.Context, client *http.Client) (string, error) {

@@ -19,8 +19,8 @@ type keySet struct {
 	endpoint
 	state atomic.Pointer[keyState]
 	// nextFetch is closed when the next fetch that starts has finished. A fetch in progress may predate a new key.
-	nextFetch atomic.Pointer[chan struct{}]
-	wanted    chan struct{} // capacity 1; requests a fetch
+	nextFetch     atomic.Pointer[chan struct{}]
+	fetchRequests chan struct{} // capacity 1; requests a fetch
 }
 
 type keyState struct {
@@ -29,7 +29,7 @@ type keyState struct {
 }
 
 func newKeySet(e endpoint) *keySet {
-	s := &keySet{endpoint: e, wanted: make(chan struct{}, 1)}
+	s := &keySet{endpoint: e, fetchRequests: make(chan struct{}, 1)}
 	s.state.Store(&keyState{err: errors.New("keys have not been fetched yet")})
 	s.nextFetch.Store(new(make(chan struct{})))
 	return s
@@ -58,7 +58,7 @@ func (s *keySet) run(ctx context.Context, cfg *Config) {
 		}
 		s.state.Store(&keyState{keys, err})
 		close(*done)
-		if !sleep(ctx, cfg.MinInterval, nil) || !sleep(ctx, wait-cfg.MinInterval, s.wanted) {
+		if !sleep(ctx, cfg.MinInterval, nil) || !sleep(ctx, wait-cfg.MinInterval, s.fetchRequests) {
 			return
 		}
 	}
@@ -92,7 +92,7 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 func (s *keySet) refresh(ctx context.Context) error {
 	done := s.nextFetch.Load()
 	select {
-	case s.wanted <- struct{}{}:
+	case s.fetchRequests <- struct{}{}:
 	default:
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshWait)

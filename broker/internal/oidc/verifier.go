@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// skew is the clock difference that expiry checks tolerate.
-const skew = time.Minute
+// clockSkew is the clock difference that expiry checks tolerate.
+const clockSkew = time.Minute
 
 // algorithms are the accepted signature algorithms. All are asymmetric.
 var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
@@ -84,7 +84,7 @@ func (v *Verifier) Problems() (problems []string) {
 func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.Principal, error) {
 	claims := jwt.MapClaims{}
 	parser := jwt.NewParser(jwt.WithJSONNumber(), jwt.WithValidMethods(algorithms), jwt.WithIssuer(c.Issuer),
-		jwt.WithExpirationRequired(), jwt.WithLeeway(skew), jwt.WithTimeFunc(v.cfg.Now))
+		jwt.WithExpirationRequired(), jwt.WithLeeway(clockSkew), jwt.WithTimeFunc(v.cfg.Now))
 	set := v.sets[c.endpoint()]
 	var signer key
 	_, err := parser.ParseWithClaims(token, claims, func(t *jwt.Token) (_ any, err error) {
@@ -95,7 +95,7 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 		return signer.public, err
 	})
 	if err != nil {
-		return nil, classify(err)
+		return nil, classifyError(err)
 	}
 	if !c.hasAudience(claims) {
 		return nil, &auth.Error{Reason: auth.ReasonAudience}
@@ -112,7 +112,7 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 	p := auth.NewPrincipal(subject, c.Tenant, permissions)
 	p.Expires = expires.Time
 	return p.WithLifetime(auth.Lifetime{
-		Until: p.Expires.Add(skew), Now: v.cfg.Now, KeyTrusted: func() bool { return set.contains(signer.thumbprint) },
+		Until: p.Expires.Add(clockSkew), Now: v.cfg.Now, KeyTrusted: func() bool { return set.contains(signer.thumbprint) },
 	}), nil
 }
 
@@ -136,7 +136,7 @@ func findSigner(ctx context.Context, set *keySet, t *jwt.Token) (key, error) {
 	}
 }
 
-func classify(err error) error {
+func classifyError(err error) error {
 	if e, ok := errors.AsType[*auth.Error](err); ok {
 		return e
 	}

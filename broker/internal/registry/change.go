@@ -15,9 +15,9 @@ const (
 )
 
 // runChange runs an administrative operation. A shutdown cancels the operation and waits for it.
-func (r *Registry) change(ctx context.Context, do func(context.Context) error) error {
-	r.changing.RLock()
-	defer r.changing.RUnlock()
+func (r *Registry) runChange(ctx context.Context, do func(context.Context) error) error {
+	r.changeMu.RLock()
+	defer r.changeMu.RUnlock()
 	if r.ctx.Err() != nil {
 		return ErrClosed
 	}
@@ -48,10 +48,10 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 			return nil, false, &catalog.InvalidError{Name: spec.Name, Err: err}
 		}
 	}
-	err = r.change(ctx, func(ctx context.Context) (err error) {
+	err = r.runChange(ctx, func(ctx context.Context) (err error) {
 		var e *catalog.Entry
 		if e, created, err = r.cfg.Store.Create(ctx, cmd); err == nil {
-			s, err = r.await(ctx, e)
+			s, err = r.awaitChange(ctx, e)
 		}
 		return err
 	})
@@ -60,10 +60,10 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 
 // Update changes a stream and waits until the change is in effect.
 func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
-	err = r.change(ctx, func(ctx context.Context) error {
+	err = r.runChange(ctx, func(ctx context.Context) error {
 		e, err := r.cfg.Store.Update(ctx, name, change)
 		if err == nil {
-			s, err = r.await(ctx, e)
+			s, err = r.awaitChange(ctx, e)
 		}
 		return err
 	})
@@ -72,7 +72,7 @@ func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog
 
 // Delete deletes a stream. Its data is removed once its subscribers have finished.
 func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
-	return r.change(ctx, func(ctx context.Context) error {
+	return r.runChange(ctx, func(ctx context.Context) error {
 		err := r.cfg.Store.Delete(ctx, name, only)
 		if r.Get(name) != nil && (err == nil || r.cfg.Cluster == nil) {
 			_ = r.Reconcile(ctx, name) // removes the stream, or serves it again; a failure is retried
@@ -83,7 +83,7 @@ func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.C
 
 // awaitChange waits for a stored change to take effect. Outside a cluster it returns the error of the reconcile. In a
 // cluster, a committed change succeeds even if this broker is behind.
-func (r *Registry) await(ctx context.Context, e *catalog.Entry) (*Stream, error) {
+func (r *Registry) awaitChange(ctx context.Context, e *catalog.Entry) (*Stream, error) {
 	name, limit := e.Spec.Name, clusterWait
 	if r.cfg.Cluster == nil {
 		if err := r.Reconcile(ctx, name); err != nil {

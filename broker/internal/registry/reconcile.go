@@ -51,7 +51,7 @@ func (r *Registry) reconcile(name catalog.Name) error {
 		return next.backend.Configure(r.ctx, desired)
 	case r.cfg.Cluster != nil:
 		// The forwarder holds publishes until a shard is ready, so routing need not wait for the backend.
-		next.serve(r.forwardedHandles(desired))
+		next.setHandles(r.forwardedHandles(desired))
 		r.publish(current, next)
 		defer r.cfg.Routes.Notify()
 		return next.backend.Configure(r.ctx, desired)
@@ -94,7 +94,7 @@ func (r *Registry) publish(previous, next *Stream) {
 	if previous == nil || previous.serving != next.serving || previous.Entry != next.Entry {
 		r.generation.Add(1)
 	}
-	r.watchers.replaced(previous, next)
+	r.watchers.notifyReplaced(previous, next)
 	r.cfg.Routes.Notify()
 }
 

@@ -64,9 +64,9 @@ type Registry struct {
 	generation    atomic.Uint64
 	watchers      streamWatchers
 
-	feed     sync.Mutex      // held from reading the store's changes until they are queued
+	feedMu   sync.Mutex      // held from reading the store's changes until they are queued
 	started  chan struct{}   // closed by Start
-	changing iolock.RWMutex  // read-locked during Create, Update and Delete, so that Drain can wait for them
+	changeMu iolock.RWMutex  // read-locked during Create, Update and Delete, so that Drain can wait for them
 	ctx      context.Context // the registry's lifetime
 	stop     context.CancelFunc
 	tasks    sync.WaitGroup
@@ -110,8 +110,8 @@ func (r *Registry) awaitStart(ctx context.Context) error {
 }
 
 func (r *Registry) queueChanges() (next <-chan struct{}) {
-	r.feed.Lock()
-	defer r.feed.Unlock()
+	r.feedMu.Lock()
+	defer r.feedMu.Unlock()
 	names, next := r.cfg.Store.Changes()
 	for _, name := range names {
 		r.queue.add(name)
@@ -151,9 +151,9 @@ func (r *Registry) Reconcile(ctx context.Context, name catalog.Name) error {
 // Drain stops reconciling and drains all streams.
 func (r *Registry) Drain(ctx context.Context) error {
 	r.stop()
-	r.changing.Lock()
+	r.changeMu.Lock()
 	r.queue.close()
-	r.changing.Unlock()
+	r.changeMu.Unlock()
 	var g errgroup.Group
 	for s := range r.All() {
 		g.Go(func() error { return s.backend.Drain(ctx) })

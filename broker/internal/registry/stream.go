@@ -50,8 +50,8 @@ func (s *Stream) routable() bool {
 	return true
 }
 
-// serve sets the shard handles. If they are unchanged, client sessions see no change.
-func (s *Stream) serve(handles []stream.Place) {
+// setHandles sets the shard handles. If they are unchanged, client sessions see no change.
+func (s *Stream) setHandles(handles []stream.Place) {
 	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
@@ -67,9 +67,9 @@ func (s *Stream) serveDirectly(configureErr error) {
 	missing := slices.Index(handles, nil)
 	switch {
 	case missing < 0:
-		s.serve(handles)
+		s.setHandles(handles)
 	case s.serving != nil && missing >= len(s.serving.Places()): // only added shards failed
-		s.serve(handles[:len(s.serving.Places())])
+		s.setHandles(handles[:len(s.serving.Places())])
 	default:
 		s.serving, s.problem = nil, s.backend.Status(missing).Problem
 		if !errors.As(configureErr, &s.Rejection) {

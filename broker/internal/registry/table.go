@@ -47,8 +47,8 @@ func (r *Registry) Stream(name stream.Name) (*stream.Stream, error) {
 	return r.Entry(name)
 }
 
-func notFound(what string) error {
-	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + what}
+func notFound(subject string) error {
+	return &stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "there is no " + subject}
 }
 
 // Entry is like Stream, but also accepts the catalog name of a cache.

@@ -13,11 +13,11 @@ import (
 
 // source is the destination's connection to a shard's owner.
 type source struct {
-	peers  *peer.Transport
-	move   *cluster.ShardMove
-	conn   net.Conn
-	legacy bool // the owner supports only methodPage
-	state  bool // the last call reported that the shard has state
+	peers    *peer.Transport
+	move     *cluster.ShardMove
+	conn     net.Conn
+	legacy   bool // the owner supports only methodPage
+	hasState bool // the last call reported that the shard has state
 }
 
 func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
@@ -40,13 +40,13 @@ func (s *source) call(ctx context.Context, method string, from uint64) (replica.
 	m := s.move
 	var response pageResponse
 	err := s.peers.Call(ctx, m.From, method, pageRequest{Incarnation: m.Entry.Incarnation, Shard: m.Shard, Epoch: m.Epoch, From: from, State: true}, &response)
-	s.state = response.State
+	s.hasState = response.State
 	return response.page(), err
 }
 
 // readState returns the state of the fenced shard.
 func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
-	if !s.state {
+	if !s.hasState {
 		return new(shardstate.State), nil
 	}
 	return replica.FetchOwnedState(ctx, s.conn, replica.ShardKey{Incarnation: s.move.Entry.Incarnation, Shard: s.move.Shard})

@@ -22,7 +22,7 @@ import (
 const (
 	pageBytes = 512 << 10
 	// maxFenceLag is the maximum number of offsets by which the copy may lag when the owner is fenced.
-	fenceLag = 1024
+	maxFenceLag = 1024
 	// noRecords is a start offset that requests a shard's offset range without any records.
 	noRecords = math.MaxUint64
 )
@@ -146,7 +146,7 @@ func (s *Service) copyShard(ctx context.Context, src *source, log *seglog.Log) e
 		if pages%256 == 0 {
 			s.Env.Log.Info("shard migration to this broker is in progress", slog.String("from", src.move.From), slog.Uint64("offset", log.Next()), slog.Uint64("of", page.Next))
 		}
-		if page.Next > log.Next()+fenceLag {
+		if page.Next > log.Next()+maxFenceLag {
 			continue
 		}
 		end, err := src.fence(ctx)

@@ -13,8 +13,8 @@ type Cache[K comparable, V any] struct {
 }
 
 type entry[V any] struct {
-	value V
-	until time.Time
+	value     V
+	expiresAt time.Time
 }
 
 // New returns a cache of at most size entries. If size is not positive, the cache stores nothing.
@@ -25,7 +25,7 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 
 // Get returns the value for key unless it has expired.
 func (c *Cache[K, V]) Get(key K, now time.Time) (value V, ok bool) {
-	if e, ok := c.lru.Get(key); ok && now.Before(e.until) {
+	if e, ok := c.lru.Get(key); ok && now.Before(e.expiresAt) {
 		return e.value, true
 	}
 	c.lru.Remove(key)

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	updateEvery = time.Second
+	updateInterval = time.Second
 	// readingLifetime is the time for which a peer's reading counts as a vote.
 	readingLifetime = time.Minute
 	// maxRoundTrip is the longest round trip whose reading is accurate enough to use.
-	maxRoundTrip = 2 * measuringError
+	maxRoundTrip = 2 * measurementError
 )
 
 // Config configures a Clock.
@@ -70,9 +70,9 @@ func (s *snapshot) sleptSince(total time.Duration) time.Duration {
 
 // peer is the last reading of another broker.
 type peer struct {
-	answered bool
-	reading  *Reading // nil if the peer reports no clock
-	at       time.Duration
+	responded bool
+	reading   *Reading // nil if the peer reports no clock
+	readAt    time.Duration
 }
 
 // Open returns a clock that continues from its file. It ignores a file that cannot be read.
@@ -201,7 +201,7 @@ func (c *Clock) Observe(node string, r *Reading, roundTrip time.Duration) {
 	c.update(func(s *snapshot) {
 		if p := c.peers[node]; p != nil {
 			_, elapsed := c.read(s.slept)
-			*p = peer{answered: true, reading: r, at: elapsed - roundTrip/2}
+			*p = peer{responded: true, reading: r, readAt: elapsed - roundTrip/2}
 		}
 	})
 }
@@ -211,7 +211,7 @@ func (c *Clock) ObservedWithin(node string, d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.peers[node]
-	return p != nil && p.answered && c.current.Load().at-p.at < d
+	return p != nil && p.responded && c.current.Load().at-p.readAt < d
 }
 
 // LearnSteps stores a peer's clock steps, so that records that the peer timestamped before them do not expire early.
@@ -242,14 +242,14 @@ func (c *Clock) update(change func(*snapshot)) {
 	e := evidence{voters: 1}
 	e.host, next.at = c.read(next.slept)
 	for _, p := range c.peers {
-		if !p.answered || p.reading != nil {
+		if !p.responded || p.reading != nil {
 			e.voters++
 		}
-		e.heard = e.heard || p.answered
+		e.anyPeerResponded = e.anyPeerResponded || p.responded
 		if p.reading == nil {
 			continue
 		}
-		r, age := *p.reading, next.at-p.at
+		r, age := *p.reading, next.at-p.readAt
 		r.Time, r.Host = r.Time.Add(age), r.Host.Add(age)
 		if e.times = append(e.times, r.Time); age < readingLifetime {
 			e.peers = append(e.peers, r)
@@ -259,9 +259,9 @@ func (c *Clock) update(change func(*snapshot)) {
 	c.current.Store(&next)
 	c.mu.Unlock()
 
-	logDelays(c.cfg.Log, before.Steps, next.Steps, "self")
+	logForwardSteps(c.cfg.Log, before.Steps, next.Steps, "self")
 	for node, steps := range next.PeerSteps {
-		logDelays(c.cfg.Log, before.PeerSteps[node], steps, node)
+		logForwardSteps(c.cfg.Log, before.PeerSteps[node], steps, node)
 	}
 	switch r := (Reading{Time: next.Time, Host: e.host, Problem: next.problem}); next.problem {
 	case before.problem:
@@ -273,7 +273,7 @@ func (c *Clock) update(change func(*snapshot)) {
 }
 
 // logForwardSteps logs the forward steps that are not in known. broker is the broker whose clock stepped.
-func logDelays(log *slog.Logger, known, steps []Step, broker string) {
+func logForwardSteps(log *slog.Logger, known, steps []Step, broker string) {
 	for _, step := range steps {
 		if step.By > 0 && !slices.ContainsFunc(known, func(k Step) bool { return k.At.Equal(step.At) }) {
 			log.Warn("a broker's time stepped forward; age retention is delayed for up to one age limit, so streams may use more disk space",
@@ -284,7 +284,7 @@ func logDelays(log *slog.Logger, known, steps []Step, broker string) {
 
 // Run updates and stores the clock until ctx ends.
 func (c *Clock) Run(ctx context.Context) {
-	ticker := time.NewTicker(updateEvery)
+	ticker := time.NewTicker(updateInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
 		select {

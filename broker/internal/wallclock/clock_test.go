@@ -335,7 +335,7 @@ func TestReadsVersion1(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := decode(data)
-	if err != nil || s.Time.Unix() != 946684800 || s.Offset != time.Minute || s.Jump != time.Minute || s.Held != time.Second ||
+	if err != nil || s.Time.Unix() != 946684800 || s.Offset != time.Minute || s.Jump != time.Minute || s.JumpAge != time.Second ||
 		s.Gap != 2*time.Hour || s.GapAge != time.Second || len(s.Steps) != 1 || len(s.PeerSteps["n2"]) != 1 {
 		t.Errorf("decoded %+v, %v", s, err)
 	}

@@ -59,10 +59,10 @@ func earlier(a, b time.Time) time.Time {
 
 // limitExpiry restricts expiry while the time is in doubt. Unless a majority agrees on a time (hasMajority), expiry
 // follows the earliest broker in e. It is suspended before any peer has responded and while the host's clock is skewed.
-func (s *state) limitExpiry(e evidence, backed bool) {
+func (s *state) limitExpiry(e evidence, hasMajority bool) {
 	var lag time.Duration
 	for _, t := range e.times {
-		if !backed && !agree(t, s.Time) {
+		if !hasMajority && !agree(t, s.Time) {
 			lag = max(lag, s.Time.Sub(t))
 		}
 	}
@@ -71,7 +71,7 @@ func (s *state) limitExpiry(e evidence, backed bool) {
 	}
 	s.lag = lag
 
-	unchecked := !backed && e.voters > 1 && !e.heard
+	unchecked := !hasMajority && e.voters > 1 && !e.anyPeerResponded
 	switch {
 	case unchecked:
 		s.suspendedAt = time.Time{}

@@ -14,8 +14,8 @@ import (
 const (
 	fileVersion = 1
 	// The file is written when the state changes, and otherwise at these intervals.
-	saveEvery          = 5 * time.Minute
-	saveUncertainEvery = time.Minute
+	saveInterval          = 5 * time.Minute
+	uncertainSaveInterval = time.Minute
 )
 
 // file is the stored form of the state. See docs/internals/formats/clock.md.
@@ -52,7 +52,7 @@ func (c *Clock) load() (s state, ok bool) {
 // saveIfDue stores the state if the file is outdated. A failed write is not retried until the next one is due.
 func (c *Clock) saveIfDue() {
 	s := c.current.Load()
-	if c.cfg.Path == "" || c.saved != nil && !s.outdates(c.saved) {
+	if c.cfg.Path == "" || c.saved != nil && !s.needsSaveSince(c.saved) {
 		return
 	}
 	c.saved = s
@@ -65,10 +65,10 @@ func (c *Clock) saveIfDue() {
 	}
 }
 
-func (s *snapshot) outdates(saved *snapshot) bool {
-	every, elapsed := saveEvery, s.at-saved.at
-	if s.Held > 0 || s.Gap > 0 {
-		every = saveUncertainEvery
+func (s *snapshot) needsSaveSince(saved *snapshot) bool {
+	every, elapsed := saveInterval, s.at-saved.at
+	if s.JumpAge > 0 || s.Gap > 0 {
+		every = uncertainSaveInterval
 	}
 	return elapsed >= every || !agree(s.Time, saved.Time.Add(elapsed)) || (s.Offset-saved.Offset).Abs() > Tolerance || s.Gap != saved.Gap ||
 		!slices.Equal(s.Steps, saved.Steps) || !maps.EqualFunc(s.PeerSteps, saved.PeerSteps, slices.Equal)

@@ -10,9 +10,9 @@ const (
 	Tolerance = 15 * time.Second
 	// recoveryTolerance applies to a host clock that was wrong. It is below Tolerance, so that leadership does not
 	// flap.
-	recovered = 10 * time.Second
+	recoveryTolerance = 10 * time.Second
 	// measurementError is the largest difference from the other brokers that is left uncorrected.
-	measuringError = 2 * time.Second
+	measurementError = 2 * time.Second
 	// Hold is the time for which a jump must last before the broker accepts it.
 	Hold = time.Hour
 	// longDowntime is the apparent downtime above which the broker suspects that the host's clock is wrong.
@@ -52,10 +52,10 @@ type Reading struct {
 type evidence struct {
 	host time.Time
 	// voters counts this broker and all others, except those that are known to report no clock.
-	voters int
-	heard  bool        // a peer has responded
-	peers  []Reading   // recent readings, advanced to this moment
-	times  []time.Time // the Time of every peer that ever reported one, advanced to this moment
+	voters           int
+	anyPeerResponded bool        // a peer has responded
+	peers            []Reading   // recent readings, advanced to this moment
+	times            []time.Time // the Time of every peer that ever reported one, advanced to this moment
 }
 
 // state decides the broker's time. The exported fields are stored.
@@ -65,8 +65,8 @@ type state struct {
 	Offset time.Duration `json:"offset,omitempty"`
 	// Jump is the difference between the majority of the hosts' clocks and the brokers' time. It has lasted for
 	// JumpAge.
-	Jump time.Duration `json:"jump,omitempty"`
-	Held time.Duration `json:"held,omitempty"`
+	Jump    time.Duration `json:"jump,omitempty"`
+	JumpAge time.Duration `json:"held,omitempty"`
 	// Gap is an apparent downtime that nothing has confirmed. It ended GapAge ago.
 	Gap    time.Duration `json:"gap,omitempty"`
 	GapAge time.Duration `json:"gap_age,omitempty"`
@@ -103,12 +103,12 @@ func majority(times []time.Time, voters int) (time.Time, bool) {
 func (s *state) resume(host time.Time) {
 	s.estimated = true
 	if s.Offset > 0 { // the host's clock is probably still ahead
-		s.consider(host.Add(-s.Offset))
+		s.adoptIfPlausible(host.Add(-s.Offset))
 	}
 }
 
 // adoptIfPlausible adopts t if the broker has been uncertain of its time since it started, and t is plausible.
-func (s *state) consider(t time.Time) {
+func (s *state) adoptIfPlausible(t time.Time) {
 	by := t.Sub(s.Time)
 	switch {
 	case s.estimated && by > longDowntime && !s.serving:
@@ -142,49 +142,49 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 	if s.GapAge += elapsed; s.Gap == 0 || s.GapAge >= Hold {
 		s.Gap, s.GapAge = 0, 0
 	}
-	s.consider(e.host)
+	s.adoptIfPlausible(e.host)
 
 	hosts := []time.Time{e.host}
 	for i := range e.peers {
 		hosts = append(hosts, e.peers[i].Host)
 	}
 	hostsTime, hostsAgree := majority(hosts, e.voters)
-	agreed, backed := s.clusterTime(e)
-	if !backed {
+	agreed, hasMajority := s.clusterTime(e)
+	if !hasMajority {
 		for i := range e.peers {
 			if !e.peers[i].Estimated {
-				s.consider(e.peers[i].Time)
+				s.adoptIfPlausible(e.peers[i].Time)
 			}
 		}
 		agreed = s.Time
 		// The hosts settle a tie, as after one of two virtual machines was paused.
 		if hostsAgree && slices.ContainsFunc(e.peers, func(p Reading) bool { return agree(p.Time, hostsTime) }) {
-			agreed, backed = hostsTime, true
+			agreed, hasMajority = hostsTime, true
 		}
 	}
 
 	limit := Tolerance
 	if s.Offset != 0 {
-		limit = recovered
+		limit = recoveryTolerance
 	}
-	if jump := hostsTime.Sub(agreed); s.hold(elapsed, jump, hostsAgree && jump.Abs() > limit) {
+	if jump := hostsTime.Sub(agreed); s.trackJump(elapsed, jump, hostsAgree && jump.Abs() > limit) {
 		agreed, s.estimated = hostsTime, false
 	}
 	wrong := e.host.Sub(agreed).Abs() > limit
 	switch {
 	case !wrong:
 		s.moveTo(e.host)
-	case s.Time.Sub(agreed).Abs() > measuringError:
+	case s.Time.Sub(agreed).Abs() > measurementError:
 		s.moveTo(agreed)
 	}
 	s.Offset = e.host.Sub(s.Time)
-	if backed {
+	if hasMajority {
 		s.confirmed, s.estimated, s.Gap = true, false, 0
 	}
 
-	disputed := !backed && slices.ContainsFunc(e.times, func(t time.Time) bool { return !agree(t, s.Time) })
+	disputed := !hasMajority && slices.ContainsFunc(e.times, func(t time.Time) bool { return !agree(t, s.Time) })
 	switch {
-	case wrong && backed && (s.Jump == 0 || !agree(e.host, hostsTime)):
+	case wrong && hasMajority && (s.Jump == 0 || !agree(e.host, hostsTime)):
 		s.problem = Skewed
 	case wrong:
 		s.problem = Jumped
@@ -193,7 +193,7 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 	default:
 		s.problem = ""
 	}
-	s.limitExpiry(e, backed)
+	s.limitExpiry(e, hasMajority)
 }
 
 // clusterTime returns the time that the brokers agree on. Confirmed times outrank the others, so that brokers that
@@ -215,14 +215,14 @@ func (s *state) clusterTime(e evidence) (_ time.Time, ok bool) {
 }
 
 // trackJump updates Jump and JumpAge, and reports whether the same jump has lasted for Hold.
-func (s *state) hold(elapsed, jump time.Duration, jumped bool) bool {
+func (s *state) trackJump(elapsed, jump time.Duration, jumped bool) bool {
 	switch {
 	case !jumped:
-		s.Jump, s.Held = 0, 0
+		s.Jump, s.JumpAge = 0, 0
 	case (jump - s.Jump).Abs() > Tolerance:
-		s.Jump, s.Held = jump, 0
+		s.Jump, s.JumpAge = jump, 0
 	default:
-		s.Held += elapsed
+		s.JumpAge += elapsed
 	}
-	return s.Held >= Hold
+	return s.JumpAge >= Hold
 }
