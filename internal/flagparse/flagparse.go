@@ -14,13 +14,13 @@ import (
 	"felix.dev/felix/internal/parse"
 )
 
-// Flags that are declared with a plain integer or string type but take a size or a directory to write to.
+// These flags have a plain integer or string type, but their values are sizes or output directories.
 var (
 	sizeFlags      = []string{"size", "volume", "window"}
 	directoryFlags = []string{"data", "dir", "out"}
 )
 
-// parseFlag sets a flag to text as package parse reads it. pflag alone accepts only Go's syntax.
+// parseFlag parses text with package parse and stores the result in value. pflag itself accepts only Go's syntax.
 func parseFlag(name string, value pflag.Value, text string) error {
 	var parsed any
 	var err error
@@ -79,7 +79,7 @@ func ApplySet(flags *pflag.FlagSet) {
 			f.Value = parsedFlag{f.Value, f.Name}
 		}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // the form of a zero default that pflag omits from help for any type
+			f.DefValue = "0" // pflag omits the default "0" from help for any flag type
 		}
 	})
 }

@@ -18,7 +18,7 @@ const Flags = wire.FlagEvents | wire.FlagEventsLegacy
 const (
 	// prefixLen covers the original frame's flags and payload length.
 	prefixLen = 6
-	// A frame is sent as it is unless it has minPayload bytes and shrinks by 1/minSaving.
+	// A frame is compressed only if it has at least minPayload bytes and shrinks by at least 1/minSavingDivisor.
 	minPayload = 256
 	minSaving  = 8
 	window     = 1 << 20

@@ -22,12 +22,12 @@ var logPattern = regexp.MustCompile(`^streams(?:/\w[\w.~-]*){3}/[0-9a-f]{32}/(?:
 // IsLogPath reports whether a path relative to a data directory has the form of a shard's log.
 func IsLogPath(rel string) bool { return logPattern.MatchString(filepath.ToSlash(rel)) }
 
-// Entry describes a log as the broker last saw it.
+// Entry is the recorded state of a log.
 type Entry struct {
 	Version    int    `json:"version"`
 	Path       string `json:"path"`
 	Replicated bool   `json:"replicated,omitempty"`
-	// First is valid if Closed is set. Retention removes segments while a log is open.
+	// First is valid only if Closed is set, because retention removes segments while a log is open.
 	Closed bool   `json:"closed,omitempty"`
 	First  uint64 `json:"first_segment,omitempty"`
 	Last   uint64 `json:"last_segment,omitempty"`
@@ -127,7 +127,7 @@ func (l Log) Closed() error { return l.record(true) }
 
 func (l Log) record(closed bool) error {
 	found, err := seglog.Survey(l.FS, l.Dir)
-	if found.Segments == 0 { // created on a full disk
+	if found.Segments == 0 { // a full disk prevented the first segment
 		return err
 	}
 	var e Entry
@@ -139,7 +139,7 @@ func (l Log) record(closed bool) error {
 	}
 	old, err := read(l.FS, l.file())
 	if err == nil && (old.Path == "" || e.Last > old.Last) {
-		// A failed or interrupted roll leaves a segment whose name a power failure can still remove.
+		// A failed or interrupted roll can leave a segment whose directory entry is not durable yet.
 		err = l.FS.SyncDir(l.Dir)
 	}
 	if err != nil {

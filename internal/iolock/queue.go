@@ -12,7 +12,7 @@ type queue struct{ state atomic.Pointer[queueState] }
 type queueState struct {
 	mu            sync.Mutex
 	changed       sync.Cond
-	next, serving uint64 // tickets
+	next, serving uint64 // the next ticket to issue, and the ticket whose turn it is
 	readers       int
 	writer        bool
 }

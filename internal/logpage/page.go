@@ -14,9 +14,9 @@ const (
 	producerLen  = 8 + 8
 	flagProducer = 1
 
-	// TargetBytes is the size of a page, unless its only record is larger.
+	// TargetBytes is the maximum size of a page, unless its only record is larger.
 	TargetBytes = 1 << 20
-	// MaxBytes is the size of a page with the largest record.
+	// MaxBytes is the size of a page that contains one record of the maximum size.
 	MaxBytes = headerLen + producerLen + wire.HeaderLen + wire.MaxPayload
 )
 

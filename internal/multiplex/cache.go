@@ -2,13 +2,14 @@ package multiplex
 
 import "felix.dev/felix/broker/wire"
 
-// Cache gets and puts are small and frequent, so reflection would be much of their cost. These functions produce the same
-// bytes and values as the CBOR library, which handles every other message and every other layout of these.
+// Cache gets and puts are small and frequent, so reflection would dominate their cost. The functions in this file
+// encode and decode them directly, with the same results as the CBOR library, which handles all other messages and
+// layouts.
 
-// maxReusedNames limits the bytes that a Decoder retains.
+// maxReusedNameBytes limits the total size of the names that a Decoder retains for reuse.
 const maxReusedNames = 1 << 10
 
-// appendCacheMessage reports false, and returns dst unchanged, for other messages.
+// appendCacheMessage encodes a cache get or put, or its response. For other messages it returns dst and false.
 func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 	w := beginMap(dst)
 	switch m := message.(type) {
@@ -40,7 +41,7 @@ func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 	return w.b, true
 }
 
-// decodeCacheMessage returns nil for other types, other layouts and invalid input.
+// decodeCacheMessage decodes a cache get or put, or its response. It returns nil for other or invalid input.
 func (d *Decoder) decodeCacheMessage(typ, body []byte) (m wire.Message) {
 	r := readMap(body)
 	switch string(typ) {

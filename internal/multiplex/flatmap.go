@@ -57,7 +57,7 @@ func (w *mapWriter) uint(name string, v uint64) {
 	w.head(majorUint, v)
 }
 
-// optional omits the field if v is nil.
+// optionalUint appends an integer field, unless v is nil.
 func (w *mapWriter) optional(name string, v *uint64) {
 	if v != nil {
 		w.uint(name, *v)
@@ -80,10 +80,10 @@ func (w *mapWriter) bytes(name string, v []byte) {
 	w.b = append(w.b, v...)
 }
 
-// mapReader reads what a mapWriter wrote, in the same order. A field that is absent or null has its zero value.
+// mapReader reads a mapWriter's fields in the order written. A field that is absent or null has its zero value.
 type mapReader struct {
 	b      []byte
-	fields uint64 // not read yet
+	fields uint64 // number of fields not read yet
 	failed bool
 }
 
@@ -118,7 +118,7 @@ func (r *mapReader) head(major byte) (n uint64) {
 	return n
 }
 
-// has consumes the next field's name if it matches, and reports whether a value other than null follows.
+// consumeName consumes the next field's name if it matches, and reports whether a value other than null follows.
 func (r *mapReader) has(name string) bool {
 	end := 1 + len(name)
 	if r.fields == 0 || len(r.b) <= end || r.b[0] != majorText|byte(len(name)) || string(r.b[1:end]) != name {

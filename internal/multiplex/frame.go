@@ -19,7 +19,7 @@ const (
 	flagProxy  = 1
 	flagOrigin = 2
 
-	// maxRequestList limits the elements of a list in a request, because an empty element takes one byte to send.
+	// maxRequestList limits the length of lists in a request, because one byte of input can allocate a whole element.
 	maxRequestList  = 16384
 	maxResponseList = 1 << 20
 )

@@ -44,7 +44,7 @@ type Value[T any] struct {
 	loaded bool          // a load has succeeded
 	valid  [][]byte      // the contents that the value was parsed from
 	latest [][]byte      // the contents at the last check, valid or not
-	stable []fs.FileInfo // the metadata of valid, or nil if the next check must read the files
+	stable []fs.FileInfo // the files' metadata when valid was read; nil if the next check must read them
 }
 
 type state[T any] struct {
@@ -83,7 +83,7 @@ func Open[T any](cfg Config[T]) (*Value[T], error) {
 func (v *Value[T]) Get() T {
 	if v.cfg.Interval == 0 {
 		_ = v.Reload() // reported through OnChange and Err
-	} else if v.cfg.Now().Sub(*v.checked.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs: a clock can step back
+	} else if v.cfg.Now().Sub(*v.checked.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs allows for a clock that steps back
 		defer v.mu.Unlock()
 		v.check()
 	}

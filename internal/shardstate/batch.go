@@ -26,7 +26,7 @@ type Change struct {
 	Deleted bool
 }
 
-// Input is what a store decides for a command.
+// Input is the context that a store supplies to a command.
 type Input struct {
 	Next       uint64 // the shard's next offset
 	TimeMicros int64
@@ -35,7 +35,7 @@ type Input struct {
 	StartsGeneration bool
 }
 
-// Outcome is the effect of a command. With Err, the command had no effect.
+// Outcome is the effect of a command. If Err is set, the command had no effect.
 type Outcome struct {
 	Result any
 	Err    error
@@ -56,7 +56,7 @@ type Batch struct {
 
 var batches = sync.Pool{New: func() any { return new(Batch) }}
 
-// Release does not keep a batch whose buffers exceed these sizes.
+// Release does not recycle a batch whose buffers exceed these sizes.
 const (
 	keptChanges     = 1 << 10
 	keptRecordBytes = 256 << 10

@@ -30,7 +30,7 @@ type export struct {
 	timer *time.Timer
 }
 
-// ExportPage is a page of encoded changes. Next is that of the View, and Cursor is empty on the last page.
+// ExportPage is a page of encoded changes. Next is the snapshot's View.Next. Cursor is empty on the last page.
 type ExportPage struct {
 	Entries []byte
 	Next    uint64

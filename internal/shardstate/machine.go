@@ -8,7 +8,7 @@ import (
 // MachineID identifies a machine in Raft entries. The values are part of the stored format.
 type MachineID uint8
 
-// The machines.
+// The IDs of the state machines.
 const (
 	MachineLoad      MachineID = 1
 	MachineCommit    MachineID = 2

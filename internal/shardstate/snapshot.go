@@ -19,7 +19,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot is a state with the position of its store.
+// Snapshot pairs a State with the log position from which its store resumes replay.
 type Snapshot struct {
 	State *State
 	// Position is opaque to this package.

@@ -13,7 +13,7 @@ import (
 // Table identifies a key space. The values are part of the stored format.
 type Table uint8
 
-// The tables.
+// The tables of a shard's state.
 const (
 	TableShard       Table = 0 // the newest trim and commit
 	TableCommits     Table = 1
@@ -27,7 +27,7 @@ const (
 	Tables Table = 8
 )
 
-// The keys of TableShard.
+// The keys of the entries in TableShard.
 const (
 	// KeyCommit has the offset of the newest commit as its version.
 	KeyCommit = "commit"

@@ -16,7 +16,7 @@ type Tx struct {
 
 	batch    *Batch
 	in       Input
-	replaced []*stored // by each change
+	replaced []*stored // the previous entry for each change; nil if there was none
 	records  wire.Records
 	control  bool
 }
@@ -49,7 +49,7 @@ func (tx *Tx) Delete(t Table, key string) bool {
 	return old != nil
 }
 
-// Apply is Put or Delete.
+// Apply performs a change by calling Put or Delete.
 func (tx *Tx) Apply(c Change) {
 	if c.Deleted {
 		tx.Delete(c.Table, c.Key)

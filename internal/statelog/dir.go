@@ -72,7 +72,7 @@ func (d Dir) read(decode func(io.Reader) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer func() { _ = f.Close() }() // the file was only read
 	if err := decode(io.NewSectionReader(f, 0, math.MaxInt64)); err != nil {
 		return fmt.Errorf("%s: %w", d.snapshotPath(), err)
 	}

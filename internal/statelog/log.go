@@ -19,10 +19,10 @@ type Log struct {
 	mu        iolock.Mutex // serializes Commit, Settle and Close
 	log       *seglog.Log
 	unsaved   int64 // bytes logged since the last snapshot began
-	failure   error // permanent
+	failure   error // once set, all later commits fail with it
 	unsettled atomic.Bool
 
-	flushed chan struct{} // capacity 1
+	flushed chan struct{} // signals that the log has flushed; capacity 1
 	saving  atomic.Bool
 	tasks   sync.WaitGroup
 }
@@ -106,8 +106,8 @@ func (l *Log) notePoison(err error) {
 	}
 }
 
-// Settle cancels the entry of a failed commit, if that is still due. It must succeed before other
-// records are appended to the shard's log, because they take the offsets of that entry.
+// Settle writes the pending cancellation of a failed commit, if there is one. It must succeed before other records are
+// appended to the shard's log, because they reuse the offsets of the failed commit.
 func (l *Log) Settle() error {
 	if !l.unsettled.Load() {
 		return nil

@@ -19,9 +19,10 @@ type Config struct {
 	Incarnation [16]byte
 	// Records is the shard's open log.
 	Records *seglog.Log
-	// Open opens the segments, and may add a journal. With fresh, it must discard the journal's contents.
+	// Open opens the state log's segments, and may add a journal. If fresh is set, it must discard the journal's
+	// contents.
 	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
-	// SegmentBytes is also the least amount of log between two snapshots. The default and maximum is 2 MiB.
+	// SegmentBytes is the segment size, and the minimum logged between two snapshots. The default and maximum is 2 MiB.
 	SegmentBytes int64
 	Log          *slog.Logger
 }
@@ -104,8 +105,8 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 	}, fresh)
 }
 
-// create prepares the first commit. It does not repeat the removal after a failure to write the
-// marker, which may exist nevertheless.
+// ensureCreated creates the state files and the feature marker before the first commit. A retry after a failed marker
+// write does not recreate the files, because the marker may exist despite the error.
 func (l *Log) create() (err error) {
 	if l.log == nil {
 		if l.log, err = l.reset(nil); vfs.IsFull(err) {

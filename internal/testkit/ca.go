@@ -21,7 +21,7 @@ type CA struct {
 	root tls.Certificate
 }
 
-// NewCA generates a CA. Between CAs with equal names, a TLS client offers a certificate of the wrong one.
+// NewCA generates a CA. Give each CA its own name, because a TLS client selects its certificate by the CA's name.
 func NewCA(t testing.TB, name string) *CA {
 	t.Helper()
 	ca := &CA{t: t}

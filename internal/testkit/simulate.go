@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// frozenAfter is the real time for which a simulated clock may stand still. It only turns a hang into a failure.
+// frozenClockTimeout is the real time for which a simulated clock may stand still before the test fails.
 const frozenAfter = 3 * time.Minute
 
 func init() { iolock.Simulate() }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Timeout limits a wait for something that must happen. It only turns a hang into a failure and is no speed target.
+// Timeout limits a wait for an expected event. It turns a hang into a failure, and is not a performance target.
 const Timeout = 2 * time.Minute
 
 var errFalse = errors.New("the condition is still false")
@@ -57,7 +57,7 @@ func Eventually(t testing.TB, what string, ok func() bool, diagnostics ...func()
 	}
 }
 
-// pollUntilTimeout does not use the test's context, which is already cancelled while cleanup functions run.
+// pollUntilTimeout polls for up to Timeout. It avoids the test's context, which is cancelled before cleanups run.
 func pollUntilTimeout(interval time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()

@@ -11,7 +11,7 @@ type PeerDialer struct {
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 }
 
-// peerPort gives a node id the form of an address.
+// peerPort is a placeholder port that turns a node id into a valid host:port.
 const peerPort = ":1"
 
 // PeerAddr returns the address that identifies a broker on peer connections. Advertised addresses need not be unique.

@@ -1,3 +1,3 @@
-// Package tuning has the settings that only a simulation changes. Small storage limits make snapshots, compaction and
-// catch-up happen after kilobytes instead of megabytes.
+// Package tuning defines the settings that only a simulation changes. Small storage limits trigger snapshots,
+// compaction and catch-up after kilobytes instead of megabytes.
 package tuning

@@ -2,8 +2,8 @@ package yamlfile
 
 import "sigs.k8s.io/yaml"
 
-// Coerced returns the string that YAML 1.1 typing makes of unquoted text, such as "false" for "no" and "7" for "007".
-// Release bd82a1b read strings this way, so stored data may carry such names.
+// Coerced returns the string to which YAML 1.1 typing converts unquoted text, such as "false" for "no" and "7" for
+// "007". Release bd82a1b read strings this way, so stored data may carry such names.
 func Coerced(text string) string {
 	var typed struct{ V any }
 	var coerced struct{ V string }

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// document returns the root of the only non-empty document in data, or nil if there is none.
+// parseDocument returns the root of the only non-empty document in data, or nil if there is none.
 func document(data []byte) (root *yaml.Node, err error) {
 	for i, line := range lineEnd.Split(string(data), -1) {
 		if !utf8.ValidString(line) {

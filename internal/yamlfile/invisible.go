@@ -9,21 +9,21 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// invisible is a class of the characters that look like a space, or like nothing, and are ordinary text to YAML.
+// invisible is a regexp class of the blank or zero-width characters that YAML treats as ordinary text.
 const invisible = `\x{a0}\x{1680}\x{2000}-\x{200b}\x{202f}\x{205f}\x{2060}\x{3000}\x{feff}`
 
 var (
 	lineEnd = regexp.MustCompile(`\r\n|\r|\n`)
 	// indentation matches the blanks at the start of a line.
 	indentation = regexp.MustCompile(`^[ \t` + invisible + `]+`)
-	// separator matches the blanks behind a colon, comma or dash.
+	// separator matches the blanks after a colon, comma or dash.
 	separator = regexp.MustCompile(`[:,-] *[` + invisible + `]+`)
 	unusual   = regexp.MustCompile(`[\t` + invisible + `]`)
 	atEdge    = regexp.MustCompile(`^[` + invisible + `]|[` + invisible + `]$`)
 )
 
-// explainInvisible returns an error that names a tab or an invisible character if that is the cause of err, and
-// otherwise err. They are the cause if decode has another result once they are replaced by spaces.
+// explainInvisible returns an error that names a tab or an invisible character if one caused err, and otherwise err. It
+// finds out by decoding again with those characters replaced by spaces.
 func explainInvisible(data []byte, err error, decode func([]byte) error) error {
 	var cause error
 	lines := lineEnd.Split(string(data), -1)

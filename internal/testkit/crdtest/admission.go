@@ -27,7 +27,7 @@ type Admission struct {
 
 const bases = "../../config/crd/bases"
 
-// What the API server lets rules cost: one, and all of an object.
+// The API server's CEL cost limits, for one rule and for all rules of an object.
 const (
 	callLimit  = 1_000_000
 	costBudget = 10_000_000
@@ -67,9 +67,9 @@ func Load(t *testing.T, plural string) *Admission {
 func (a *Admission) Errors(ctx context.Context, object, old map[string]any) field.ErrorList {
 	errs := validation.ValidateCustomResource(nil, object, a.values)
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, a.Structural, object)...)
-	// As the server does it: rules are not asked about values of a wrong type, or of unbounded length.
+	// Like the API server, skip the CEL rules if a value is missing, too long or of the wrong type.
 	for _, err := range errs {
-		switch err.Type { //nolint:exhaustive // The others do not keep rules from being asked.
+		switch err.Type { //nolint:exhaustive // other errors do not prevent evaluating the rules
 		case field.ErrorTypeRequired, field.ErrorTypeTooLong, field.ErrorTypeTooMany, field.ErrorTypeTypeInvalid:
 			return errs
 		}
@@ -97,7 +97,7 @@ func Parse(t *testing.T, text string) map[string]any {
 	if err := yaml.Unmarshal([]byte(text), &object); err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	// The decoder of the server has integers for integers.
+	// The API server decodes whole numbers as int64, not float64.
 	object, ok := whole(object).(map[string]any)
 	if !ok {
 		t.Fatal("not an object")

@@ -119,7 +119,7 @@ func mutateObject(r *rand.Rand, s *schema.Structural, required []string, value a
 	return fields
 }
 
-// size returns the number of fields in a schema.
+// fieldCount returns the number of fields in a schema.
 func size(s schema.Structural) int {
 	if s.Items != nil {
 		return size(*s.Items)

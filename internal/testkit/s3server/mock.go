@@ -14,11 +14,11 @@ import (
 	"time"
 )
 
-// mockPage is small, so that listings have several pages.
+// mockPageSize is small, so that listings have several pages.
 const mockPage = 2
 
-// Mock is a bucket in memory. It does not check signatures. Its clock is that of each request, and
-// it closes every connection, so a client in simulated time can use a Mock that was started outside.
+// Mock is an in-memory bucket that does not check signatures. It takes the time from each request and closes every
+// connection, so a client in simulated time can use a Mock that was started outside the simulation.
 type Mock struct {
 	mu        sync.Mutex
 	objects   map[string]*mockObject

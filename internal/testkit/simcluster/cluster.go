@@ -48,7 +48,7 @@ type Cluster struct {
 	seed  uint64
 	dir   string
 	nodes []*Node
-	tasks sync.WaitGroup // of all processes
+	tasks sync.WaitGroup // the goroutines of all processes
 }
 
 // New returns a cluster without nodes. It stops all nodes when the test ends.
@@ -131,7 +131,7 @@ func (c *Cluster) add(name string, mode func(*broker.Config), change []func(*bro
 		DataDir: DataDir, NodeID: name, Listen: addr, Advertise: addr, Admin: broker.Admin{Listen: c.Net.FreeAddr(name)},
 		Auth: broker.Auth{Keys: map[string]string{Tenant: c.path("keys.jwks")}, SystemTenant: Tenant},
 		TLS:  broker.TLS{CertFile: served.Cert, KeyFile: served.Key},
-		// The disks are in memory.
+		// Small sizes save memory, because the disks are simulated.
 		Streams: broker.StreamDefaults{SegmentBytes: 1 << 20}, DiskReserveBytes: 1 << 20,
 	}}
 	mode(&n.Config)

@@ -32,7 +32,7 @@ func newLog(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(&end, options))
 }
 
-// tail retains at least the last shownBytes that were written.
+// tailBuffer retains at least the last shownBytes that were written.
 type tail []byte
 
 func (t *tail) Write(p []byte) (int, error) {
@@ -43,7 +43,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// until returns a logger that discards its records once ended is true.
+// logUntil returns a logger that discards its records once ended is true.
 func until(log *slog.Logger, ended *atomic.Bool) *slog.Logger {
 	return slog.New(gatedHandler{log.Handler(), ended})
 }

@@ -32,16 +32,16 @@ type Node struct {
 	process atomic.Pointer[process] // nil while the node is down
 }
 
-// process is the time from a start of a node to its stop or kill.
+// process is one run of a node, from its start until it is stopped or killed.
 type process struct {
 	host    *simnet.Host
 	cancel  context.CancelFunc
 	killed  atomic.Bool
-	broker  atomic.Pointer[broker.Broker] // nil unless it serves
+	broker  atomic.Pointer[broker.Broker] // nil unless the broker is serving
 	exit    atomic.Pointer[error]         // why the broker last exited
 	started chan struct{}                 // closed after the first attempt to start
 	done    chan struct{}
-	err     error // of the last shutdown; set before done is closed
+	err     error // error of the last shutdown; set before done is closed
 }
 
 // Start starts the broker and waits until it serves. The broker is not restarted if it exits.
@@ -185,7 +185,7 @@ func (n *Node) abandon(p *process, contents *faultfs.FS) {
 	}
 }
 
-// SnapshotVolume returns what a power loss would leave on the disk.
+// SnapshotVolume returns the contents that the disk would have after a power loss.
 func (n *Node) SnapshotVolume() *faultfs.FS {
 	return n.disk.CrashImage(faultfs.Random, n.c.seed+n.boots)
 }
@@ -212,7 +212,7 @@ func (n *Node) Disk() *simdisk.Disk { return n.disk }
 // Running reports whether the node was started and has not been stopped or killed.
 func (n *Node) Running() bool { return n.process.Load() != nil }
 
-// Broker returns the broker, or nil unless it serves.
+// Broker returns the broker, or nil if it is not serving.
 func (n *Node) Broker() *broker.Broker {
 	if p := n.process.Load(); p != nil {
 		return p.broker.Load()

@@ -17,7 +17,7 @@ const windowBytes = 512 << 10
 // segment is one write, or the end of the connection if data is nil.
 type segment struct {
 	data []byte
-	at   time.Time // of arrival
+	at   time.Time // arrival time
 }
 
 // conn is one end of a TCP connection. Network.mu guards it.
@@ -144,7 +144,7 @@ func (c *conn) fail(err error) {
 	}
 }
 
-// watchPath starts or stops the user timeout.
+// updateUserTimeout runs the user timeout while the path is broken, and stops it otherwise.
 func (c *conn) watchPath() {
 	broken := c.err == nil && c.userTimeout > 0 && (c.blocked() || c.peer.blocked())
 	switch {

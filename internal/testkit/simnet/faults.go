@@ -65,10 +65,10 @@ func (n *Network) Reset(a, b string) {
 	n.between(a, b, func(c *conn) { c.fail(syscall.ECONNRESET) })
 }
 
-// Strand permanently stalls the existing TCP connections between a and b, as a firewall does that has lost its state.
+// Strand permanently stalls the existing TCP connections between a and b, like a firewall that has lost its state.
 func (n *Network) Strand(a, b string) { n.between(a, b, func(c *conn) { c.stranded = true }) }
 
-// between calls f for both ends of each connection.
+// eachConnBetween calls f for both ends of each connection between a and b.
 func (n *Network) between(a, b string, f func(*conn)) {
 	n.change(func() {
 		for c := range n.conns {
@@ -89,7 +89,7 @@ func (n *Network) set(change func(*rule), links ...link) {
 	})
 }
 
-// change runs f with mu held, and applies the result to dials and connections.
+// applyChange runs f with mu held, and applies the result to dials and connections.
 func (n *Network) change(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -105,7 +105,7 @@ func (n *Network) applyRules() {
 	}
 }
 
-// cut reports whether nothing passes a link. The caller holds mu.
+// isCut reports whether a link drops all traffic. The caller holds mu.
 func (n *Network) cut(l link) bool {
 	down := func(name string) bool { return n.isolated[name] || n.hosts[name] != nil && n.hosts[name].off }
 	return l.from != l.to && (n.links[l].cut || down(l.from) || down(l.to))

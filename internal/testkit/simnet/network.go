@@ -21,7 +21,7 @@ var loopback = net.IPv4(127, 0, 0, 1)
 type Network struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
-	changed   signal // of a rule
+	changed   signal // notified when a rule changes
 	hosts     map[string]*Host
 	links     map[link]rule
 	isolated  map[string]bool

@@ -16,7 +16,7 @@ const socketBytes = 8 << 20
 type datagram struct {
 	data []byte
 	from net.Addr
-	at   time.Time // of arrival
+	at   time.Time // arrival time
 }
 
 // packetConn is a UDP socket. Network.mu guards it.

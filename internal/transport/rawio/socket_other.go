@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Writer accepts nothing on this platform, so every write uses the connection's own method.
+// Writer is a stub on this platform, so every write falls back to the connection's own Write.
 type Writer struct{}
 
 // Init does nothing.

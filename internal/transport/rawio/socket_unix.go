@@ -55,7 +55,7 @@ type reader struct {
 	err     error
 }
 
-// NewReader returns the cheapest way to read conn.
+// NewReader returns a reader that uses conn's file descriptor directly, or conn itself if it has none.
 func NewReader(conn net.Conn) io.Reader {
 	r := &reader{raw: rawSocket(conn)}
 	if r.raw == nil {
@@ -85,7 +85,7 @@ func (r *reader) Read(p []byte) (int, error) {
 	return r.n, nil
 }
 
-// rawSocket returns nil if the connection has no file descriptor.
+// rawSocket returns the connection's syscall.RawConn, or nil if it has no file descriptor.
 func rawSocket(conn net.Conn) syscall.RawConn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

@@ -29,8 +29,8 @@ type Conn struct {
 	flushers sync.WaitGroup
 	pings    atomic.Uint64
 
-	// turn holds a token while no stream is sending. Channel waiters are served in order, so streams share a congested
-	// connection round-robin.
+	// turn is the right to send, and holds a token while no stream is sending. Channel waiters are served in order, so
+	// streams share a congested connection round-robin.
 	turn signal
 	// sendMu keeps frames in order from the time that they leave the queue. It is acquired before mu.
 	sendMu sync.Mutex
@@ -38,7 +38,7 @@ type Conn struct {
 	mu         sync.Mutex // also guards the streams' state
 	err        error
 	streams    map[uint32]*stream
-	nextID     [idStep]uint32          // by the two low bits
+	nextID     [idStep]uint32          // next stream ID, indexed by initiator and kind
 	handler    transport.StreamHandler // nil until HandleStreams
 	kinds      [2]streamKind
 	queue      []byte // encoded frames that precede the next write

@@ -64,7 +64,7 @@ func kindOf(id uint32) uint32      { return id >> 1 & 1 }
 // settings is the first message in each direction.
 type settings struct {
 	streamWindow, connWindow int64
-	streams                  [2]int64 // by kind
+	streams                  [2]int64 // stream limits, indexed by kind
 	heartbeatMillis          int64
 }
 

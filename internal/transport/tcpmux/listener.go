@@ -14,7 +14,7 @@ import (
 
 const (
 	handshakeTimeout = 5 * time.Second
-	// acceptRetry is the pause after a failed accept, which usually means that file descriptors have run out.
+	// acceptRetryDelay is the pause after a failed accept, which usually means that file descriptors have run out.
 	acceptRetry = 50 * time.Millisecond
 )
 
@@ -62,7 +62,7 @@ func (l *Listener) run() {
 	}
 }
 
-// screen runs on the accept loop, so that rejected sockets do not accumulate.
+// admitConn admits or closes a socket. It runs on the accept loop, so that rejected sockets do not accumulate.
 func (l *Listener) screen(raw net.Conn) {
 	ctx, release := context.WithCancel(context.Background())
 	if l.admit != nil {

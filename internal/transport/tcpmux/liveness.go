@@ -4,8 +4,8 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// checkIdle runs on the idle timer. TCP's own keep-alive does not suffice: a proxy, or the kernel of a frozen process,
-// responds to it.
+// checkIdle pings a silent peer, and closes the connection after IdleTimeout. TCP keep-alive does not suffice, because
+// a proxy or the kernel of a frozen process responds to it.
 func (c *Conn) checkIdle() {
 	idle := c.socket.since(&c.socket.lastRead)
 	if idle >= c.cfg.IdleTimeout {
@@ -25,7 +25,7 @@ func (c *Conn) checkIdle() {
 	}
 }
 
-// sendLiveness sends a PING or PONG, unless there is a backlog, which has the same effect when it arrives.
+// sendLiveness sends a PING or PONG. It sends nothing if there is a backlog, whose arrival also proves liveness.
 func (c *Conn) sendLiveness(typ frameType) {
 	if !c.socket.congested.Load() {
 		c.mu.Lock()

@@ -15,7 +15,7 @@ type PushConn struct {
 	socket *socket // nil until Detach
 }
 
-// Detach must not be called concurrently with Write.
+// Detach switches the connection to non-blocking writes. It must not be called concurrently with Write.
 func (c *PushConn) Detach() { c.socket = newSocket(c.Conn) }
 
 func (c *PushConn) Write(p []byte) (int, error) {

@@ -116,7 +116,7 @@ func (c *Conn) handleControl(h header) error {
 	case frameOpen:
 		return c.handleOpen(h.id)
 	case frameConnCredit:
-		return addCredit(&c.sendCredit, h.value, c.socket.drained) // the stream that has the turn waits there
+		return addCredit(&c.sendCredit, h.value, c.socket.drained) // the stream that has the turn waits on drained
 	case frameOpenCredit:
 		if h.id > uni {
 			return violation("unknown stream kind %d", h.id)
@@ -162,7 +162,8 @@ func (c *Conn) handleStreamControl(h header, validDirection bool) error {
 	return nil
 }
 
-// addCredit wakes the waiter only if it had no credit: a stream that is waiting for the turn would lose its position.
+// addCredit adds n to a balance. It wakes the waiter only if the balance was 0, because waking a stream that is waiting
+// for the turn would cost it its position in the queue.
 func addCredit(balance *int64, n uint32, waiter signal) error {
 	if *balance == 0 {
 		waiter.notify()

@@ -101,7 +101,7 @@ func (s *stream) TryWriteAll(p []byte) error {
 	return nil
 }
 
-// batch queues p if other streams are likely to write next, and reports whether it did.
+// tryBatch queues p if other streams are likely to write next, and reports whether it did.
 func (s *stream) batch(p []byte) (bool, error) {
 	c := s.conn
 	c.mu.Lock()

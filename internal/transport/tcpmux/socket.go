@@ -34,11 +34,11 @@ type socket struct {
 	congested           atomic.Bool // there is a backlog, or a write failed; changed under mu
 	corked              atomic.Bool // Write collects TLS records for one system call
 	bytesSent, reads    atomic.Uint64
-	lastRead, lastWrite atomic.Int64 // age of the socket at that time
+	lastRead, lastWrite atomic.Int64 // socket age at the last read and write
 	draining            sync.WaitGroup
 
 	mu  sync.Mutex
-	out *[]byte // nil if empty
+	out *[]byte // bytes not yet passed to the kernel; nil if there are none
 	err error
 }
 
@@ -91,7 +91,7 @@ func (s *socket) uncork() {
 	s.flush()
 }
 
-// flush passes out to the kernel, or the remainder to a goroutine. The caller holds mu.
+// flush writes the pending bytes without blocking, and starts a goroutine for any remainder. The caller holds mu.
 func (s *socket) flush() {
 	if s.out == nil || s.congested.Load() {
 		return
@@ -136,7 +136,7 @@ func (s *socket) fail(err error) {
 	}
 }
 
-// expire makes reads and writes fail after d.
+// expireAfter makes reads and writes fail after d.
 func (s *socket) expire(d time.Duration) {
 	_ = s.SetDeadline(time.Now().Add(d)) // fails only on a closed socket
 }

@@ -25,8 +25,8 @@ func (s signal) poll() bool {
 
 func expired(deadline time.Time) bool { return !deadline.IsZero() && time.Until(deadline) <= 0 }
 
-// await blocks until changed or event is notified or the deadline passes, and reports whether it was event. Event may
-// be nil, and the deadline zero.
+// await blocks until changed or event is notified or the deadline passes, and reports whether event was notified. event
+// may be nil, and the deadline may be zero.
 func await(changed, event signal, deadline time.Time) bool {
 	var timeout <-chan time.Time
 	if !deadline.IsZero() {

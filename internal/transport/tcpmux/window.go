@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// slowGrant is the time since the last grant after which a stream's reader counts as slow.
+// slowReaderThreshold is the time since the last credit grant after which a stream's reader counts as slow.
 const slowGrant = 100 * time.Millisecond
 
 // window is the receiver's flow-control state for a stream or a connection. credit + unread <= size.
@@ -37,8 +37,8 @@ func (w *window) grant() uint32 {
 	return uint32(n)
 }
 
-// updateWindow grants connection credit once the peer has used half of the free space, however little the stalled
-// streams leave. It first grows the window if unread data or streamWindow exceeds half of it. The caller holds mu.
+// updateWindow grants connection credit once the peer has used half of the free space, even if stalled streams leave
+// little free. It first grows the window if unread data or streamWindow exceeds half its size. The caller holds mu.
 func (c *Conn) updateWindow(streamWindow int64) {
 	w := &c.window
 	delta := min(w.size, min(c.cfg.MaxConnWindow, maxCredit)-w.size)
@@ -52,7 +52,7 @@ func (c *Conn) updateWindow(streamWindow int64) {
 	}
 }
 
-// consumed returns the credit for n bytes that were read or discarded. The stream's window doubles if the application
+// returnCredit frees the credit of n bytes that were read or discarded. The stream's window doubles if the application
 // read half of it within two round trips, because the window then limits throughput. The caller holds mu.
 func (s *stream) consumed(n int64) {
 	c, w := s.conn, &s.window
