@@ -19,15 +19,15 @@ const (
 	// prefixLen covers the original frame's flags and payload length.
 	prefixLen = 6
 	// A frame is compressed only if it has at least minPayload bytes and shrinks by at least 1/minSavingDivisor.
-	minPayload = 256
-	minSaving  = 8
-	window     = 1 << 20
+	minPayload       = 256
+	minSavingDivisor = 8
+	windowBytes      = 1 << 20
 )
 
 var (
 	encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
 		// TLS already protects the frame's integrity.
-		return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(window))
+		return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(windowBytes))
 	})
 	decoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(wire.MaxPayload), zstd.WithDecodeAllCapLimit(true))
@@ -72,7 +72,7 @@ func appendFrame(dst []byte, enc *zstd.Encoder, h wire.Header, frame []byte) []b
 	dst = binary.BigEndian.AppendUint32(dst, h.Length)
 	dst = enc.EncodeAll(frame[wire.HeaderLen:], dst)
 	size := len(dst) - start
-	if size > len(frame)-len(frame)/minSaving {
+	if size > len(frame)-len(frame)/minSavingDivisor {
 		return append(dst[:start], frame...)
 	}
 	wire.AppendHeader(dst[:start], Flags, size-wire.HeaderLen)

@@ -24,7 +24,7 @@ func compress(t testing.TB, frames []byte) []byte {
 }
 
 func TestRoundTrip(t *testing.T) {
-	for _, size := range []int{minPayload, 70_000, window + 1, wire.MaxPayload} {
+	for _, size := range []int{minPayload, 70_000, windowBytes + 1, wire.MaxPayload} {
 		payload := bytes.Repeat([]byte("ab"), size)[:size]
 		frame := compress(t, frameOf(payload))
 		if h, err := wire.ParseHeader(frame); err != nil || h.Flags != Flags || int(h.Length) != len(frame)-wire.HeaderLen {

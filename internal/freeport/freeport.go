@@ -10,28 +10,28 @@ import (
 	"syscall"
 )
 
-// Ports come from [first, first+count). A UDP socket bound to port+count locks a port across processes, and the kernel
-// releases that lock when the process exits.
+// Ports come from [firstPort, firstPort+portCount). A UDP socket bound to port+portCount locks a port across
+// processes, and the kernel releases that lock when the process exits.
 const (
-	first = 10_000
-	count = 11_000
+	firstPort = 10_000
+	portCount = 11_000
 )
 
 // locks keeps the lock sockets reachable, so that the garbage collector does not close them.
-var locks [count]atomic.Pointer[net.UDPConn]
+var locks [portCount]atomic.Pointer[net.UDPConn]
 
 // Reserve returns a loopback address that is free for both UDP and TCP. It uses one file descriptor until the process exits.
 func Reserve() (netip.AddrPort, error) {
 	// A random start avoids the ports that an exited process wrote into configuration files.
-	return reserveFrom(rand.IntN(count)) //nolint:gosec // not a secret
+	return reserveFrom(rand.IntN(portCount)) //nolint:gosec // not a secret
 }
 
 func reserveFrom(start int) (netip.AddrPort, error) {
 	var err error
-	for n := range count {
-		i := (start + n) % count
+	for n := range portCount {
+		i := (start + n) % portCount
 		if err = reserve(i); err == nil {
-			return loopback(first + i), nil
+			return loopback(firstPort + i), nil
 		}
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			break
@@ -41,11 +41,11 @@ func reserveFrom(start int) (netip.AddrPort, error) {
 }
 
 func reserve(i int) error {
-	lock, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(loopback(first+count+i)))
+	lock, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(loopback(firstPort+portCount+i)))
 	if err != nil {
 		return err
 	}
-	if err := probe(loopback(first + i)); err != nil {
+	if err := probe(loopback(firstPort + i)); err != nil {
 		return errors.Join(err, lock.Close())
 	}
 	locks[i].Store(lock)

@@ -12,7 +12,7 @@ func TestReservedPortIsBindableAndNotReissued(t *testing.T) {
 		t.Fatal(err)
 	}
 	runtime.GC()
-	if next, err := reserveFrom(int(addr.Port()) - first); err != nil || next == addr {
+	if next, err := reserveFrom(int(addr.Port()) - firstPort); err != nil || next == addr {
 		t.Errorf("second reservation from %v = %v, %v; want another port", addr, next, err)
 	}
 	if err := probe(addr); err != nil {
@@ -30,7 +30,7 @@ func TestPortOfAnotherProgramIsSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	i := int(addr.Port()) - first
+	i := int(addr.Port()) - firstPort
 	locks[i].Load().Close()
 	if next, err := reserveFrom(i); err != nil || next == addr {
 		t.Errorf("reservation from %v = %v, %v; want another port", addr, next, err)

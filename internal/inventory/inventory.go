@@ -54,22 +54,22 @@ type Log struct {
 	Replicated bool
 }
 
-func (l Log) root() string { return filepath.Join(l.Dir, "../../../../../..") }
+func (l Log) dataDir() string { return filepath.Join(l.Dir, "../../../../../..") }
 
-func (l Log) file() string {
-	return filepath.Join(l.root(), Dir, filepath.Base(filepath.Dir(l.Dir))+"-"+filepath.Base(l.Dir))
+func (l Log) entryPath() string {
+	return filepath.Join(l.dataDir(), Dir, filepath.Base(filepath.Dir(l.Dir))+"-"+filepath.Base(l.Dir))
 }
 
-// read returns the zero Entry for a file that is missing, torn or of another version.
-func read(fsys vfs.FS, file string) (Entry, error) {
+// readEntry returns the zero Entry for a file that is missing, torn or of another version.
+func readEntry(fsys vfs.FS, file string) (Entry, error) {
 	data, err := vfs.ReadFile(fsys, file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Entry{}, err
 	}
-	return parse(data), nil
+	return parseEntry(data), nil
 }
 
-func parse(data []byte) (e Entry) {
+func parseEntry(data []byte) (e Entry) {
 	if json.Unmarshal(data, &e) != nil || e.Version != version || !IsLogPath(e.Path) {
 		return Entry{}
 	}
@@ -84,11 +84,11 @@ func List(fsys vfs.FS, dataDir string) ([]Log, error) {
 		if !f.Type().IsRegular() {
 			continue
 		}
-		e, err := read(fsys, filepath.Join(dataDir, Dir, f.Name()))
+		e, err := readEntry(fsys, filepath.Join(dataDir, Dir, f.Name()))
 		if err != nil {
 			return nil, err
 		}
-		if l := (Log{FS: fsys, Dir: filepath.Join(dataDir, e.Path), Replicated: e.Replicated}); e.Path != "" && filepath.Base(l.file()) == f.Name() {
+		if l := (Log{FS: fsys, Dir: filepath.Join(dataDir, e.Path), Replicated: e.Replicated}); e.Path != "" && filepath.Base(l.entryPath()) == f.Name() {
 			logs = append(logs, l)
 		}
 	}
@@ -98,7 +98,7 @@ func List(fsys vfs.FS, dataDir string) ([]Log, error) {
 // Check returns a *LossError if the log, which is not open, has lost segments at either end.
 // Opening the log detects those in between.
 func (l Log) Check() error {
-	e, err := read(l.FS, l.file())
+	e, err := readEntry(l.FS, l.entryPath())
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (l Log) record(closed bool) error {
 	if closed && found.Segments > 1 {
 		e.Closed, e.First = true, found.First
 	}
-	old, err := read(l.FS, l.file())
+	old, err := readEntry(l.FS, l.entryPath())
 	if err == nil && (old.Path == "" || e.Last > old.Last) {
 		// A failed or interrupted roll can leave a segment whose directory entry is not durable yet.
 		err = l.FS.SyncDir(l.Dir)
@@ -152,12 +152,12 @@ func (l Log) record(closed bool) error {
 func (l Log) Expect() error { return l.write(Entry{}) }
 
 func (l Log) write(e Entry) error {
-	rel, err := filepath.Rel(l.root(), l.Dir)
+	rel, err := filepath.Rel(l.dataDir(), l.Dir)
 	if err != nil {
 		return err
 	}
 	e.Version, e.Path, e.Replicated = version, filepath.ToSlash(rel), l.Replicated
-	old, err := read(l.FS, l.file())
+	old, err := readEntry(l.FS, l.entryPath())
 	if err != nil || old == e {
 		return err
 	}
@@ -165,22 +165,22 @@ func (l Log) write(e Entry) error {
 	if err != nil {
 		return err
 	}
-	if err := l.FS.MkdirAll(filepath.Dir(l.file()), 0o750); err != nil {
+	if err := l.FS.MkdirAll(filepath.Dir(l.entryPath()), 0o750); err != nil {
 		return err
 	}
 	if old.Closed || old.Last > e.Last { // the old entry would cause a false report after a power failure
-		return vfs.WriteFileAtomic(l.FS, l.file(), data, 0o640)
+		return vfs.WriteFileAtomic(l.FS, l.entryPath(), data, 0o640)
 	}
-	return vfs.WriteFileUnsynced(l.FS, l.file(), data, 0o640)
+	return vfs.WriteFileUnsynced(l.FS, l.entryPath(), data, 0o640)
 }
 
 // Forget removes the entry of a log that is about to be deleted or is no longer needed.
 func (l Log) Forget() error {
-	switch err := l.FS.Remove(l.file()); {
+	switch err := l.FS.Remove(l.entryPath()); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
 	}
-	return l.FS.SyncDir(filepath.Dir(l.file()))
+	return l.FS.SyncDir(filepath.Dir(l.entryPath()))
 }

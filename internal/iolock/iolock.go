@@ -10,7 +10,7 @@ func Simulate() { simulated = true }
 // Mutex is a sync.Mutex that may be held across I/O.
 type Mutex struct {
 	plain sync.Mutex
-	queue queue
+	queue fifoLock
 }
 
 // Lock locks m.
@@ -42,7 +42,7 @@ func (m *Mutex) Unlock() {
 // RWMutex is a sync.RWMutex that may be held across I/O.
 type RWMutex struct {
 	plain sync.RWMutex
-	queue queue
+	queue fifoLock
 }
 
 // Lock locks m for writing.

@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// queue is a reader-writer lock that serves callers in order. It allocates its state on first use, so that it costs one
+// fifoLock is a reader-writer lock that serves callers in order. It allocates its state on first use, so that it costs one
 // word outside a simulation.
-type queue struct{ state atomic.Pointer[queueState] }
+type fifoLock struct{ state atomic.Pointer[fifoState] }
 
-type queueState struct {
+type fifoState struct {
 	mu            sync.Mutex
 	changed       sync.Cond
 	next, serving uint64 // the next ticket to issue, and the ticket whose turn it is
@@ -17,9 +17,9 @@ type queueState struct {
 	writer        bool
 }
 
-func (q *queue) lock() *queueState {
+func (q *fifoLock) lock() *fifoState {
 	if q.state.Load() == nil {
-		s := new(queueState)
+		s := new(fifoState)
 		s.changed.L = &s.mu
 		q.state.CompareAndSwap(nil, s)
 	}
@@ -28,7 +28,7 @@ func (q *queue) lock() *queueState {
 	return s
 }
 
-func (q *queue) acquire(exclusive, wait bool) bool {
+func (q *fifoLock) acquire(exclusive, wait bool) bool {
 	s := q.lock()
 	defer s.mu.Unlock()
 	ticket := s.next
@@ -47,7 +47,7 @@ func (q *queue) acquire(exclusive, wait bool) bool {
 	return true
 }
 
-func (q *queue) release(exclusive bool) {
+func (q *fifoLock) release(exclusive bool) {
 	s := q.lock()
 	defer s.mu.Unlock()
 	switch {

@@ -60,7 +60,7 @@ func Append(b []byte, records ...seglog.Record) []byte {
 func Parse(b []byte) ([]seglog.Record, error) {
 	var records []seglog.Record
 	for len(b) > 0 {
-		r, rest, err := cut(b)
+		r, rest, err := cutRecord(b)
 		if err == nil {
 			err = validate(&r)
 		}
@@ -86,7 +86,7 @@ func Events(r *seglog.Record) (wire.Records, error) {
 	return wire.FrameRecords(r.Frame)
 }
 
-func cut(b []byte) (r seglog.Record, rest []byte, err error) {
+func cutRecord(b []byte) (r seglog.Record, rest []byte, err error) {
 	if len(b) < headerLen {
 		return r, nil, errTruncated
 	}

@@ -7,7 +7,7 @@ import "felix.dev/felix/broker/wire"
 // layouts.
 
 // maxReusedNameBytes limits the total size of the names that a Decoder retains for reuse.
-const maxReusedNames = 1 << 10
+const maxReusedNameBytes = 1 << 10
 
 // appendCacheMessage encodes a cache get or put, or its response. For other messages it returns dst and false.
 func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
@@ -15,26 +15,26 @@ func appendCacheMessage(dst []byte, message wire.Message) ([]byte, bool) {
 	switch m := message.(type) {
 	case *wire.CacheGet:
 		w.cacheKey(&m.CacheRef, m.Key)
-		w.optional("request_id", m.RequestID)
+		w.optionalUint("request_id", m.RequestID)
 	case *wire.CachePut:
 		w.cacheKey(&m.CacheRef, m.Key)
 		w.bytes("value", m.Value)
-		w.optional("request_id", m.RequestID)
+		w.optionalUint("request_id", m.RequestID)
 		if m.TTLMillis == nil {
 			w.null("ttl_ms")
 		}
-		w.optional("ttl_ms", m.TTLMillis)
+		w.optionalUint("ttl_ms", m.TTLMillis)
 	case *wire.CacheValue:
 		w.cacheKey(&m.CacheRef, m.Key)
 		w.bytes("value", m.Value)
-		w.optional("version", m.Version)
+		w.optionalUint("version", m.Version)
 		if m.ExpiresAtMillis != 0 {
 			w.uint("expires_at_millis", m.ExpiresAtMillis)
 		}
-		w.optional("request_id", m.RequestID)
+		w.optionalUint("request_id", m.RequestID)
 	case *wire.CacheOK:
 		w.uint("request_id", m.RequestID)
-		w.optional("version", m.Version)
+		w.optionalUint("version", m.Version)
 	default:
 		return dst, false
 	}
@@ -46,19 +46,19 @@ func (d *Decoder) decodeCacheMessage(typ, body []byte) (m wire.Message) {
 	r := readMap(body)
 	switch string(typ) {
 	case "cache_get":
-		m = &wire.CacheGet{CacheRef: d.cacheRef(&r), Key: r.text("key", ""), RequestID: r.optional("request_id")}
+		m = &wire.CacheGet{CacheRef: d.cacheRef(&r), Key: r.text("key", ""), RequestID: r.optionalUint("request_id")}
 	case "cache_put":
 		m = &wire.CachePut{
 			CacheRef: d.cacheRef(&r), Key: r.text("key", ""), Value: r.bytes("value"),
-			RequestID: r.optional("request_id"), TTLMillis: r.optional("ttl_ms"),
+			RequestID: r.optionalUint("request_id"), TTLMillis: r.optionalUint("ttl_ms"),
 		}
 	case "cache_value":
 		m = &wire.CacheValue{
 			CacheRef: d.cacheRef(&r), Key: r.text("key", ""), Value: r.bytes("value"),
-			Version: r.optional("version"), ExpiresAtMillis: r.uint("expires_at_millis"), RequestID: r.optional("request_id"),
+			Version: r.optionalUint("version"), ExpiresAtMillis: r.uint("expires_at_millis"), RequestID: r.optionalUint("request_id"),
 		}
 	case "cache_ok":
-		m = &wire.CacheOK{RequestID: r.uint("request_id"), Version: r.optional("version")}
+		m = &wire.CacheOK{RequestID: r.uint("request_id"), Version: r.optionalUint("version")}
 	}
 	if !r.complete() {
 		return nil
@@ -76,7 +76,7 @@ func (w *mapWriter) cacheKey(ref *wire.CacheRef, key string) {
 func (d *Decoder) cacheRef(r *mapReader) wire.CacheRef {
 	last := d.lastCache
 	ref := wire.CacheRef{TenantID: r.text("tenant_id", last.TenantID), Namespace: r.text("namespace", last.Namespace), Cache: r.text("cache", last.Cache)}
-	if !r.failed && len(ref.TenantID)+len(ref.Namespace)+len(ref.Cache) <= maxReusedNames {
+	if !r.failed && len(ref.TenantID)+len(ref.Namespace)+len(ref.Cache) <= maxReusedNameBytes {
 		d.lastCache = ref
 	}
 	return ref

@@ -96,7 +96,7 @@ func FuzzDecodeCacheMessage(f *testing.F) {
 			return
 		}
 		want := wire.NewMessage(typ)
-		err := requests.Unmarshal(body, want)
+		err := requestDecMode.Unmarshal(body, want)
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%v: -library +got:\n%s", err, diff)
 		}

@@ -27,12 +27,12 @@ type mapWriter struct {
 
 func beginMap(dst []byte) mapWriter { return mapWriter{append(dst, majorMap), len(dst)} }
 
-func (w *mapWriter) name(name string) {
+func (w *mapWriter) appendName(name string) {
 	w.b[w.start]++
 	w.b = append(append(w.b, majorText|byte(len(name))), name...)
 }
 
-func (w *mapWriter) head(major byte, n uint64) {
+func (w *mapWriter) appendHead(major byte, n uint64) {
 	switch {
 	case n < maxImmediate:
 		w.b = append(w.b, major|byte(n))
@@ -48,25 +48,25 @@ func (w *mapWriter) head(major byte, n uint64) {
 }
 
 func (w *mapWriter) null(name string) {
-	w.name(name)
+	w.appendName(name)
 	w.b = append(w.b, null)
 }
 
 func (w *mapWriter) uint(name string, v uint64) {
-	w.name(name)
-	w.head(majorUint, v)
+	w.appendName(name)
+	w.appendHead(majorUint, v)
 }
 
 // optionalUint appends an integer field, unless v is nil.
-func (w *mapWriter) optional(name string, v *uint64) {
+func (w *mapWriter) optionalUint(name string, v *uint64) {
 	if v != nil {
 		w.uint(name, *v)
 	}
 }
 
 func (w *mapWriter) text(name, v string) {
-	w.name(name)
-	w.head(majorText, uint64(len(v)))
+	w.appendName(name)
+	w.appendHead(majorText, uint64(len(v)))
 	w.b = append(w.b, v...)
 }
 
@@ -75,26 +75,26 @@ func (w *mapWriter) bytes(name string, v []byte) {
 		w.null(name)
 		return
 	}
-	w.name(name)
-	w.head(majorBytes, uint64(len(v)))
+	w.appendName(name)
+	w.appendHead(majorBytes, uint64(len(v)))
 	w.b = append(w.b, v...)
 }
 
 // mapReader reads a mapWriter's fields in the order written. A field that is absent or null has its zero value.
 type mapReader struct {
-	b      []byte
-	fields uint64 // number of fields not read yet
-	failed bool
+	b          []byte
+	fieldsLeft uint64 // number of fields not read yet
+	failed     bool
 }
 
 func readMap(b []byte) mapReader {
 	r := mapReader{b: b}
-	r.fields = r.head(majorMap)
+	r.fieldsLeft = r.readHead(majorMap)
 	return r
 }
 
 // complete reports whether the reads so far were valid and consumed the whole input.
-func (r *mapReader) complete() bool { return !r.failed && r.fields == 0 && len(r.b) == 0 }
+func (r *mapReader) complete() bool { return !r.failed && r.fieldsLeft == 0 && len(r.b) == 0 }
 
 func (r *mapReader) take(n uint64) (b []byte) {
 	if r.failed = r.failed || n > uint64(len(r.b)); !r.failed {
@@ -103,7 +103,7 @@ func (r *mapReader) take(n uint64) (b []byte) {
 	return b
 }
 
-func (r *mapReader) head(major byte) (n uint64) {
+func (r *mapReader) readHead(major byte) (n uint64) {
 	if len(r.b) == 0 || r.b[0]&majorMask != major || r.b[0]&^majorMask > maxImmediate+3 {
 		r.failed = true
 		return 0
@@ -119,12 +119,12 @@ func (r *mapReader) head(major byte) (n uint64) {
 }
 
 // consumeName consumes the next field's name if it matches, and reports whether a value other than null follows.
-func (r *mapReader) has(name string) bool {
+func (r *mapReader) consumeName(name string) bool {
 	end := 1 + len(name)
-	if r.fields == 0 || len(r.b) <= end || r.b[0] != majorText|byte(len(name)) || string(r.b[1:end]) != name {
+	if r.fieldsLeft == 0 || len(r.b) <= end || r.b[0] != majorText|byte(len(name)) || string(r.b[1:end]) != name {
 		return false
 	}
-	r.fields--
+	r.fieldsLeft--
 	if r.b = r.b[end:]; r.b[0] == null {
 		r.b = r.b[1:]
 		return false
@@ -133,25 +133,25 @@ func (r *mapReader) has(name string) bool {
 }
 
 func (r *mapReader) uint(name string) uint64 {
-	if !r.has(name) {
+	if !r.consumeName(name) {
 		return 0
 	}
-	return r.head(majorUint)
+	return r.readHead(majorUint)
 }
 
-func (r *mapReader) optional(name string) *uint64 {
-	if !r.has(name) {
+func (r *mapReader) optionalUint(name string) *uint64 {
+	if !r.consumeName(name) {
 		return nil
 	}
-	return new(r.head(majorUint))
+	return new(r.readHead(majorUint))
 }
 
 // text reads a text field. It does not allocate if the value equals likely, which must be valid UTF-8.
 func (r *mapReader) text(name, likely string) string {
-	if !r.has(name) {
+	if !r.consumeName(name) {
 		return ""
 	}
-	b := r.take(r.head(majorText))
+	b := r.take(r.readHead(majorText))
 	if string(b) == likely {
 		return likely
 	}
@@ -160,8 +160,8 @@ func (r *mapReader) text(name, likely string) string {
 }
 
 func (r *mapReader) bytes(name string) []byte {
-	if !r.has(name) {
+	if !r.consumeName(name) {
 		return nil
 	}
-	return append([]byte{}, r.take(r.head(majorBytes))...)
+	return append([]byte{}, r.take(r.readHead(majorBytes))...)
 }

@@ -28,9 +28,9 @@ const (
 var ErrTooLarge = errors.New("the message exceeds the frame limit of 16 MiB")
 
 var (
-	encoder   = must(cbor.EncOptions{OmitEmpty: cbor.OmitEmptyGoValue}.UserBufferEncMode())
-	requests  = must(cbor.DecOptions{MaxArrayElements: maxRequestList, TagsMd: cbor.TagsForbidden}.DecMode())
-	responses = must(cbor.DecOptions{MaxArrayElements: maxResponseList, TagsMd: cbor.TagsForbidden, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
+	encoder         = must(cbor.EncOptions{OmitEmpty: cbor.OmitEmptyGoValue}.UserBufferEncMode())
+	requestDecMode  = must(cbor.DecOptions{MaxArrayElements: maxRequestList, TagsMd: cbor.TagsForbidden}.DecMode())
+	responseDecMode = must(cbor.DecOptions{MaxArrayElements: maxResponseList, TagsMd: cbor.TagsForbidden, UTF8: cbor.UTF8DecodeInvalid}.DecMode())
 )
 
 func must[T any](mode T, err error) T {
@@ -105,10 +105,10 @@ type Decoder struct {
 
 // Request decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. The ID is also
 // returned with an error, if it could be read.
-func (d *Decoder) Request(payload []byte) (Frame, error) { return d.decode(payload, requests) }
+func (d *Decoder) Request(payload []byte) (Frame, error) { return d.decode(payload, requestDecMode) }
 
 // Response decodes a broker's frame.
-func (d *Decoder) Response(payload []byte) (Frame, error) { return d.decode(payload, responses) }
+func (d *Decoder) Response(payload []byte) (Frame, error) { return d.decode(payload, responseDecMode) }
 
 func (d *Decoder) decode(payload []byte, mode cbor.DecMode) (f Frame, err error) {
 	if !IsFrame(payload) {
@@ -143,7 +143,7 @@ func (d *Decoder) decodeMessage(typ, body []byte, mode cbor.DecMode) (wire.Messa
 		m = wire.NewMessage(string(typ))
 	}
 	switch _, isRequest := m.(wire.ShardRequest); {
-	case m == nil, mode == requests && !isRequest:
+	case m == nil, mode == requestDecMode && !isRequest:
 		return &wire.Unknown{Type: string(typ)}, nil
 	case decoded:
 		return m, nil

@@ -17,9 +17,9 @@ var (
 	errSize    = errors.New("expected a size such as 65536, 64KiB or 1.5GiB")
 
 	leadingZeros = regexp.MustCompile(`^([+-]?)0[0_]*([0-9])`)
-	// thousands matches a number whose point may be a thousands separator, as in German.
-	thousands  = regexp.MustCompile(`^([+-]?[1-9][0-9]{0,2})\.([0-9]{3})$`)
-	sizeSuffix = regexp.MustCompile(`\s*(?:([kmgt])(ib|i|b)?|b)$`)
+	// ambiguousThousands matches a number whose point may be a thousands separator, as in German.
+	ambiguousThousands = regexp.MustCompile(`^([+-]?[1-9][0-9]{0,2})\.([0-9]{3})$`)
+	sizeSuffix         = regexp.MustCompile(`\s*(?:([kmgt])(ib|i|b)?|b)$`)
 )
 
 // Int parses an integer such as 1000, 1_000, 1e3 or 0x3e8. A leading zero does not select octal.
@@ -40,7 +40,7 @@ func Int(text string) (int64, error) {
 }
 
 func checkThousands(text string) error {
-	if m := thousands.FindStringSubmatch(text); m != nil {
+	if m := ambiguousThousands.FindStringSubmatch(text); m != nil {
 		return fmt.Errorf("%s %w: write %s%s or %s, without a point", text, ErrAmbiguous, m[1], m[2], m[1])
 	}
 	return nil

@@ -36,15 +36,15 @@ type Config[T any] struct {
 
 // Value is the last valid value of a set of files. It is safe for concurrent use.
 type Value[T any] struct {
-	cfg     Config[T]
-	state   atomic.Pointer[state[T]]
-	checked atomic.Pointer[time.Time] // time of the last check
+	cfg       Config[T]
+	state     atomic.Pointer[state[T]]
+	lastCheck atomic.Pointer[time.Time] // time of the last check
 
-	mu     iolock.Mutex  // serializes checks and guards the fields below
-	loaded bool          // a load has succeeded
-	valid  [][]byte      // the contents that the value was parsed from
-	latest [][]byte      // the contents at the last check, valid or not
-	stable []fs.FileInfo // the files' metadata when valid was read; nil if the next check must read them
+	mu             iolock.Mutex  // serializes checks and guards the fields below
+	loaded         bool          // a load has succeeded
+	validContents  [][]byte      // the contents that the value was parsed from
+	latestContents [][]byte      // the contents at the last check, valid or not
+	validInfos     []fs.FileInfo // metadata for validContents; nil if the next check must read the files
 }
 
 type state[T any] struct {
@@ -65,7 +65,7 @@ func New[T any](cfg Config[T]) *Value[T] {
 	}
 	v := &Value[T]{cfg: cfg}
 	v.state.Store(new(state[T]))
-	v.checked.Store(new(time.Time))
+	v.lastCheck.Store(new(time.Time))
 	return v
 }
 
@@ -83,7 +83,7 @@ func Open[T any](cfg Config[T]) (*Value[T], error) {
 func (v *Value[T]) Get() T {
 	if v.cfg.Interval == 0 {
 		_ = v.Reload() // reported through OnChange and Err
-	} else if v.cfg.Now().Sub(*v.checked.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs allows for a clock that steps back
+	} else if v.cfg.Now().Sub(*v.lastCheck.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs allows for a clock that steps back
 		defer v.mu.Unlock()
 		v.check()
 	}
@@ -104,10 +104,10 @@ func (v *Value[T]) Err() error { return v.state.Load().err }
 // check loads the files if they may have changed, and reports the result if it is new. The caller holds mu.
 func (v *Value[T]) check() {
 	now := v.cfg.Now()
-	v.checked.Store(&now)
+	v.lastCheck.Store(&now)
 	// Stat precedes Read, so that the next check detects a change between the two.
 	infos, err := v.stat()
-	if err == nil && v.stable != nil && slices.EqualFunc(infos, v.stable, sameMetadata) {
+	if err == nil && v.validInfos != nil && slices.EqualFunc(infos, v.validInfos, sameMetadata) {
 		return
 	}
 	var contents [][]byte
@@ -116,21 +116,21 @@ func (v *Value[T]) check() {
 	}
 	prev := v.state.Load()
 	next := &state[T]{prev.value, err}
-	if err == nil && (!v.loaded || !slices.EqualFunc(contents, v.valid, bytes.Equal)) {
+	if err == nil && (!v.loaded || !slices.EqualFunc(contents, v.validContents, bytes.Equal)) {
 		var value T
 		if value, next.err = v.cfg.Parse(contents); next.err == nil {
-			next.value, v.valid = value, contents
+			next.value, v.validContents = value, contents
 		}
 	}
 	v.state.Store(next)
-	changed := !slices.EqualFunc(contents, v.latest, bytes.Equal) || message(next.err) != message(prev.err)
+	changed := !slices.EqualFunc(contents, v.latestContents, bytes.Equal) || errorText(next.err) != errorText(prev.err)
 	if changed && v.loaded && v.cfg.OnChange != nil {
 		v.cfg.OnChange(next.value, next.err)
 	}
-	v.loaded, v.latest, v.stable = v.loaded || next.err == nil, contents, nil
+	v.loaded, v.latestContents, v.validInfos = v.loaded || next.err == nil, contents, nil
 	recent := func(info fs.FileInfo) bool { return now.Sub(info.ModTime()) <= mtimeResolution }
 	if next.err == nil && !slices.ContainsFunc(infos, recent) {
-		v.stable = infos
+		v.validInfos = infos
 	}
 }
 
@@ -150,7 +150,7 @@ func sameMetadata(a, b fs.FileInfo) bool {
 	return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
 }
 
-func message(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

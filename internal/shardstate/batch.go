@@ -54,17 +54,17 @@ type Batch struct {
 	tx      Tx
 }
 
-var batches = sync.Pool{New: func() any { return new(Batch) }}
+var batchPool = sync.Pool{New: func() any { return new(Batch) }}
 
 // Release does not recycle a batch whose buffers exceed these sizes.
 const (
-	keptChanges     = 1 << 10
-	keptRecordBytes = 256 << 10
+	maxPooledChanges     = 1 << 10
+	maxPooledRecordBytes = 256 << 10
 )
 
 // Begin starts a batch. Batches of related states must not be used concurrently.
 func (s *State) Begin() *Batch {
-	b := batches.Get().(*Batch) //nolint:errcheck // the pool holds nothing else
+	b := batchPool.Get().(*Batch) //nolint:errcheck // the pool holds nothing else
 	b.state = new(State)
 	if s != nil {
 		*b.state = *s
@@ -107,7 +107,7 @@ func (b *Batch) Load(c Change) {
 	if c.Deleted {
 		b.set(c.Table, c.Key, nil)
 	} else {
-		b.set(c.Table, c.Key, newStored(c.Table, c.Key, c.Entry))
+		b.set(c.Table, c.Key, newHashedEntry(c.Table, c.Key, c.Entry))
 	}
 }
 
@@ -119,24 +119,24 @@ func (b *Batch) Finish() *State { return b.state }
 
 // Release lets a later batch reuse the memory of b, its changes and its records. The finished state remains valid.
 func (b *Batch) Release() {
-	if cap(b.changes) > keptChanges || cap(b.records) > keptRecordBytes {
+	if cap(b.changes) > maxPooledChanges || cap(b.records) > maxPooledRecordBytes {
 		return
 	}
 	clear(b.changes[:cap(b.changes)])
 	*b = Batch{changes: b.changes[:0], records: b.records[:0]}
-	batches.Put(b)
+	batchPool.Put(b)
 }
 
-func newStored(t Table, key string, e Entry) *stored {
+func newHashedEntry(t Table, key string, e Entry) *hashedEntry {
 	e.Value = append(make([]byte, 0, len(e.Value)), e.Value...)
-	return &stored{e, hashEntry(t, key, e)}
+	return &hashedEntry{e, hashEntry(t, key, e)}
 }
 
 // set replaces an entry and returns the previous one. Nil is an absent entry.
-func (b *Batch) set(id Table, key string, e *stored) (old *stored) {
+func (b *Batch) set(id Table, key string, e *hashedEntry) (old *hashedEntry) {
 	t := &b.state.tables[id]
 	if t.tree == nil {
-		t.tree = btree.NewMap[string, *stored](treeDegree)
+		t.tree = btree.NewMap[string, *hashedEntry](treeDegree)
 	} else if !b.copied[id] {
 		t.tree = t.tree.Copy()
 	}

@@ -11,8 +11,8 @@ import (
 
 const (
 	// maxExports limits retained snapshots, each of which can keep a whole earlier state in memory.
-	maxExports = 2
-	exportIdle = 2 * time.Minute
+	maxExports        = 2
+	exportIdleTimeout = 2 * time.Minute
 )
 
 // ErrCursor reports a cursor whose snapshot is no longer retained.
@@ -20,8 +20,8 @@ var ErrCursor = errors.New("the snapshot of the shard's state has expired; read 
 
 // Exports serves consistent snapshots of one store in pages. The zero value is ready for use.
 type Exports struct {
-	mu   sync.Mutex
-	open []*export // oldest first
+	mu       sync.Mutex
+	retained []*export // oldest first
 }
 
 type export struct {
@@ -48,11 +48,11 @@ func (x *Exports) Read(ctx context.Context, store Store, cursor string) (ExportP
 	defer x.mu.Unlock()
 	e := &export{view: view}
 	if cursor != "" {
-		i := slices.IndexFunc(x.open, func(e *export) bool { return e.pages[cursor] != "" })
+		i := slices.IndexFunc(x.retained, func(e *export) bool { return e.pages[cursor] != "" })
 		if i < 0 {
 			return ExportPage{}, ErrCursor
 		}
-		e = x.open[i]
+		e = x.retained[i]
 		x.release(e)
 	}
 	entries, position := e.view.Page(nil, e.pages[cursor])
@@ -65,11 +65,11 @@ func (x *Exports) Read(ctx context.Context, store Store, cursor string) (ExportP
 }
 
 func (x *Exports) retain(e *export) {
-	if len(x.open) == maxExports {
-		x.release(x.open[0])
+	if len(x.retained) == maxExports {
+		x.release(x.retained[0])
 	}
-	x.open = append(x.open, e)
-	e.timer = time.AfterFunc(exportIdle, func() {
+	x.retained = append(x.retained, e)
+	e.timer = time.AfterFunc(exportIdleTimeout, func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		x.release(e)
@@ -78,5 +78,5 @@ func (x *Exports) retain(e *export) {
 
 func (x *Exports) release(e *export) {
 	e.timer.Stop()
-	x.open = slices.DeleteFunc(x.open, func(other *export) bool { return other == e })
+	x.retained = slices.DeleteFunc(x.retained, func(other *export) bool { return other == e })
 }

@@ -66,13 +66,13 @@ type Entry struct {
 	Version uint64
 }
 
-type stored struct {
+type hashedEntry struct {
 	Entry
 	hash uint64
 }
 
 type table struct {
-	tree  *btree.Map[string, *stored] // nil if it was never written
+	tree  *btree.Map[string, *hashedEntry] // nil if it was never written
 	bytes int64
 }
 
@@ -110,7 +110,7 @@ func (s *State) Trimmed() uint64 {
 func (s *State) From(t Table, first string) iter.Seq2[string, Entry] {
 	return func(yield func(string, Entry) bool) {
 		if tree := s.table(t).tree; tree != nil {
-			tree.Ascend(first, func(key string, e *stored) bool { return yield(key, e.Entry) })
+			tree.Ascend(first, func(key string, e *hashedEntry) bool { return yield(key, e.Entry) })
 		}
 	}
 }

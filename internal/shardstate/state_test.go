@@ -176,7 +176,7 @@ func TestExportReadsOneSnapshotUntilItExpires(t *testing.T) {
 				t.Fatalf("%d bytes at offset %d, %v", len(page.Entries), page.Next, err)
 			}
 		}
-		time.Sleep(2 * exportIdle)
+		time.Sleep(2 * exportIdleTimeout)
 		if _, err := x.Read(t.Context(), fixedStore{}, page.Cursor); !errors.Is(err, ErrCursor) {
 			t.Errorf("idle cursor: %v", err)
 		}

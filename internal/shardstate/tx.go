@@ -16,7 +16,7 @@ type Tx struct {
 
 	batch    *Batch
 	in       Input
-	replaced []*stored // the previous entry for each change; nil if there was none
+	replaced []*hashedEntry // the previous entry for each change; nil if there was none
 	records  wire.Records
 	control  bool
 }
@@ -29,7 +29,7 @@ func (tx *Tx) Next() uint64 { return tx.in.Next + uint64(tx.records.Count) }
 
 // Put sets a key and returns the entry that it replaced, whose value is nil if there was none. It copies value.
 func (tx *Tx) Put(t Table, key string, value []byte, version uint64) (replaced Entry) {
-	e := newStored(t, key, Entry{value, version})
+	e := newHashedEntry(t, key, Entry{value, version})
 	old := tx.batch.set(t, key, e)
 	tx.replaced = append(tx.replaced, old)
 	tx.batch.changes = append(tx.batch.changes, Change{Table: t, Key: key, Entry: e.Entry})

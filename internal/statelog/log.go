@@ -16,15 +16,15 @@ import (
 type Log struct {
 	cfg Config
 
-	mu        iolock.Mutex // serializes Commit, Settle and Close
-	log       *seglog.Log
-	unsaved   int64 // bytes logged since the last snapshot began
-	failure   error // once set, all later commits fail with it
-	unsettled atomic.Bool
+	mu                 iolock.Mutex // serializes Commit, Settle and Close
+	log                *seglog.Log
+	bytesSinceSnapshot int64 // bytes logged since the last snapshot began
+	failure            error // once set, all later commits fail with it
+	needsSettle        atomic.Bool
 
-	flushed chan struct{} // signals that the log has flushed; capacity 1
-	saving  atomic.Bool
-	tasks   sync.WaitGroup
+	flushed            chan struct{} // signals that the log has flushed; capacity 1
+	snapshotInProgress atomic.Bool
+	tasks              sync.WaitGroup
 }
 
 // ErrInDoubt reports a failed commit that takes effect if the broker restarts before Settle succeeds.
@@ -36,7 +36,7 @@ var ErrInDoubt = errors.New("statelog: a failed write could not be cancelled")
 func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.prepare(mark); err != nil {
+	if err := l.prepareCommit(mark); err != nil {
 		return err
 	}
 	if err := l.write(&entry{state.Revision(), changes, records}); err != nil {
@@ -44,19 +44,19 @@ func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, recor
 	}
 	if len(records) > 0 {
 		if err := l.cfg.Records.AppendLogged(records); err != nil {
-			l.notePoison(err)
-			l.unsettled.Store(true)
+			l.recordIfPoisoned(err)
+			l.needsSettle.Store(true)
 			if cancelErr := l.settle(); cancelErr != nil {
 				return errors.Join(ErrInDoubt, err, cancelErr)
 			}
 			return err
 		}
 	}
-	if l.unsaved >= max(l.cfg.SegmentBytes, state.Size()) && !l.saving.Swap(true) {
-		l.unsaved = 0
+	if l.bytesSinceSnapshot >= max(l.cfg.SegmentBytes, state.Size()) && !l.snapshotInProgress.Swap(true) {
+		l.bytesSinceSnapshot = 0
 		next := l.log.Next()
 		l.tasks.Go(func() {
-			defer l.saving.Store(false)
+			defer l.snapshotInProgress.Store(false)
 			if err := l.compact(state, next); err != nil {
 				l.cfg.Log.Warn("failed to snapshot the shard's state; retrying after further writes", "dir", l.cfg.Shard, "err", err)
 			}
@@ -65,11 +65,11 @@ func (l *Log) Commit(state *shardstate.State, changes []shardstate.Change, recor
 	return nil
 }
 
-func (l *Log) prepare(mark uint64) error {
+func (l *Log) prepareCommit(mark uint64) error {
 	if err := errors.Join(l.settle(), l.cfg.Records.Err()); err != nil {
 		return err
 	}
-	if err := l.create(); err != nil {
+	if err := l.ensureCreated(); err != nil {
 		return err
 	}
 	// With fsync Interval, a power failure must not leave state that refers to lost records.
@@ -86,7 +86,7 @@ func (l *Log) write(e *entry) error {
 	buf := entryBuffers.Get().(*[]byte) //nolint:errcheck // the pool holds nothing else
 	*buf = e.append((*buf)[:0])
 	before := l.log.Stats().AppendedBytes
-	err := l.log.Append(fragments(*buf, l.log.Next()))
+	err := l.log.Append(splitFragments(*buf, l.log.Next()))
 	if cap(*buf) <= fragmentBytes {
 		entryBuffers.Put(buf)
 	}
@@ -94,22 +94,22 @@ func (l *Log) write(e *entry) error {
 		<-l.flushed
 		err = l.log.Err()
 	}
-	l.unsaved += l.log.Stats().AppendedBytes - before
-	l.notePoison(err)
+	l.bytesSinceSnapshot += l.log.Stats().AppendedBytes - before
+	l.recordIfPoisoned(err)
 	return err
 }
 
-func (l *Log) notePoison(err error) {
+func (l *Log) recordIfPoisoned(err error) {
 	if errors.Is(err, seglog.ErrPoisoned) {
 		l.failure = err
-		l.unsettled.Store(true)
+		l.needsSettle.Store(true)
 	}
 }
 
 // Settle writes the pending cancellation of a failed commit, if there is one. It must succeed before other records are
 // appended to the shard's log, because they reuse the offsets of the failed commit.
 func (l *Log) Settle() error {
-	if !l.unsettled.Load() {
+	if !l.needsSettle.Load() {
 		return nil
 	}
 	l.mu.Lock()
@@ -118,13 +118,13 @@ func (l *Log) Settle() error {
 }
 
 func (l *Log) settle() error {
-	if l.failure != nil || !l.unsettled.Load() {
+	if l.failure != nil || !l.needsSettle.Load() {
 		return l.failure
 	}
 	if err := l.write(&entry{}); err != nil {
 		return fmt.Errorf("statelog: cancel a failed write: %w", err)
 	}
-	l.unsettled.Store(false)
+	l.needsSettle.Store(false)
 	return nil
 }
 
@@ -133,7 +133,7 @@ func (l *Log) compact(state *shardstate.State, next uint64) error {
 	if err := l.cfg.Records.Sync(); err != nil { // the entries may be the only durable copy of records
 		return err
 	}
-	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: position(next)}); err != nil {
+	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: encodePosition(next)}); err != nil {
 		return err
 	}
 	l.log.DiscardBefore(next)

@@ -68,7 +68,7 @@ func (l *Log) recover() (*shardstate.State, error) {
 		if len(records) == 0 {
 			return nil, fmt.Errorf("record %d of the state log: %w", r.next, cmp.Or(err, shardstate.ErrCorrupt))
 		}
-		l.unsaved += int64(len(page))
+		l.bytesSinceSnapshot += int64(len(page))
 		for _, record := range records {
 			if err := r.add(record); err != nil {
 				return nil, err
@@ -107,7 +107,7 @@ func (l *Log) openSegments(fresh bool) (*seglog.Log, error) {
 
 // ensureCreated creates the state files and the feature marker before the first commit. A retry after a failed marker
 // write does not recreate the files, because the marker may exist despite the error.
-func (l *Log) create() (err error) {
+func (l *Log) ensureCreated() (err error) {
 	if l.log == nil {
 		if l.log, err = l.reset(nil); vfs.IsFull(err) {
 			return fmt.Errorf("%w: %w", seglog.ErrDiskFull, err)
@@ -123,7 +123,7 @@ func (l *Log) reset(state *shardstate.State) (*seglog.Log, error) {
 	if err := l.cfg.Remove(); err != nil {
 		return nil, err
 	}
-	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: position(0)}); err != nil {
+	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: encodePosition(0)}); err != nil {
 		return nil, err
 	}
 	log, err := l.openSegments(true)
@@ -146,5 +146,5 @@ func Install(cfg Config, state *shardstate.State) (err error) {
 	if l.log, err = l.reset(state); err != nil {
 		return err
 	}
-	return errors.Join(l.create(), l.Close())
+	return errors.Join(l.ensureCreated(), l.Close())
 }

@@ -20,7 +20,7 @@ type replay struct {
 	redo    func([]seglog.Record) error
 }
 
-func position(next uint64) []byte { return binary.BigEndian.AppendUint64(nil, next) }
+func encodePosition(next uint64) []byte { return binary.BigEndian.AppendUint64(nil, next) }
 
 func (d Dir) startReplay(redo func([]seglog.Record) error) (*replay, error) {
 	s, err := d.Load()

@@ -24,7 +24,7 @@ func TestEntryFormat(t *testing.T) {
 func TestReplayDropsIncompleteAndCancelledEntries(t *testing.T) {
 	r := replay{batch: new(shardstate.State).Begin(), redo: func([]seglog.Record) error { return nil }}
 	write := func(b []byte, lost int) {
-		records := fragments(b, r.next)
+		records := splitFragments(b, r.next)
 		for _, record := range records[:len(records)-lost] {
 			testkit.Must(t, r.add(record))
 		}

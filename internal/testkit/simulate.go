@@ -15,7 +15,7 @@ import (
 )
 
 // frozenClockTimeout is the real time for which a simulated clock may stand still before the test fails.
-const frozenAfter = 3 * time.Minute
+const frozenClockTimeout = 3 * time.Minute
 
 func init() { iolock.Simulate() }
 
@@ -56,7 +56,7 @@ func watchClock(ctx context.Context, test string, ticks *atomic.Int64) {
 	for last := int64(-1); ticks.Load() != last; {
 		last = ticks.Load()
 		select {
-		case <-time.After(frozenAfter):
+		case <-time.After(frozenClockTimeout):
 		case <-ctx.Done():
 			return
 		}

@@ -10,7 +10,7 @@ import (
 // Timeout limits a wait for an expected event. It turns a hang into a failure, and is not a performance target.
 const Timeout = 2 * time.Minute
 
-var errFalse = errors.New("the condition is still false")
+var errConditionFalse = errors.New("the condition is still false")
 
 // Poll calls check every interval until it returns nil or ctx ends. It returns the last error that check returned
 // before ctx ended, because a later one usually reports only the cancellation.
@@ -45,7 +45,7 @@ func Eventually(t testing.TB, what string, ok func() bool, diagnostics ...func()
 	t.Helper()
 	err := pollUntilTimeout(4*time.Millisecond, func(context.Context) error {
 		if !ok() {
-			return errFalse
+			return errConditionFalse
 		}
 		return nil
 	})

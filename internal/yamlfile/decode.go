@@ -22,27 +22,27 @@ type Normalizer func(field, text string) (string, error)
 // accepts size units.
 func Decode(data []byte, out any, normalize Normalizer) error {
 	d, v := decoder{normalize}, reflect.ValueOf(out).Elem()
-	if err := d.file(data, v); err != nil {
-		return explainInvisible(data, err, func(data []byte) error { return d.file(data, reflect.New(v.Type()).Elem()) })
+	if err := d.decodeFile(data, v); err != nil {
+		return explainInvisible(data, err, func(data []byte) error { return d.decodeFile(data, reflect.New(v.Type()).Elem()) })
 	}
 	return nil
 }
 
 type decoder struct{ normalize Normalizer }
 
-func (d decoder) file(data []byte, v reflect.Value) error {
-	root, err := document(data)
+func (d decoder) decodeFile(data []byte, v reflect.Value) error {
+	root, err := parseDocument(data)
 	if root == nil {
 		return err
 	}
-	return d.value(root, v, "")
+	return d.decodeValue(root, v, "")
 }
 
 func errorAt(n *yaml.Node, field string, err error) error {
 	return fmt.Errorf("line %d: %s: %w", n.Line, cmp.Or(field, "top level"), err)
 }
 
-func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
+func (d decoder) decodeValue(n *yaml.Node, v reflect.Value, field string) error {
 	n = cmp.Or(n.Alias, n)
 	_, isText := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr())
 	switch kind := v.Kind(); {
@@ -56,16 +56,16 @@ func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
 	case isText:
 	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		return d.value(n, v.Elem(), field)
+		return d.decodeValue(n, v.Elem(), field)
 	case kind == reflect.Struct, kind == reflect.Map:
-		return d.mapping(n, v, field)
+		return d.decodeMapping(n, v, field)
 	case kind == reflect.Slice:
-		return d.list(n, v, field)
+		return d.decodeList(n, v, field)
 	}
 	if n.Kind != yaml.ScalarNode {
 		return errorAt(n, field, errors.New("expected a single value"))
 	}
-	if err := d.scalar(n, v, field); err != nil {
+	if err := d.decodeScalar(n, v, field); err != nil {
 		return errorAt(n, field, err)
 	}
 	if v.Kind() == reflect.String {
@@ -74,19 +74,19 @@ func (d decoder) value(n *yaml.Node, v reflect.Value, field string) error {
 	return nil
 }
 
-func (d decoder) list(n *yaml.Node, v reflect.Value, field string) error {
+func (d decoder) decodeList(n *yaml.Node, v reflect.Value, field string) error {
 	if n.Kind != yaml.SequenceNode {
 		return errorAt(n, field, errors.New("expected a list such as [a, b]"))
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
 	var errs []error
 	for i, item := range n.Content {
-		errs = append(errs, d.value(item, v.Index(i), field))
+		errs = append(errs, d.decodeValue(item, v.Index(i), field))
 	}
 	return errors.Join(errs...)
 }
 
-func (d decoder) mapping(n *yaml.Node, v reflect.Value, field string) error {
+func (d decoder) decodeMapping(n *yaml.Node, v reflect.Value, field string) error {
 	var entries map[string]yaml.Node // the library resolves merge keys
 	if n.Decode(&entries) != nil {
 		return errorAt(n, field, errors.New(`expected "name: value" pairs`))
@@ -101,10 +101,10 @@ func (d decoder) mapping(n *yaml.Node, v reflect.Value, field string) error {
 			errs = append(errs, err)
 		} else if v.Kind() == reflect.Map {
 			element := reflect.New(v.Type().Elem()).Elem()
-			errs = append(errs, d.value(&entry, element, field+"."+key))
+			errs = append(errs, d.decodeValue(&entry, element, field+"."+key))
 			v.SetMapIndex(reflect.ValueOf(key).Convert(v.Type().Key()), element)
 		} else if target, ok := structField(v, key); ok {
-			errs = append(errs, d.value(&entry, target, strings.TrimPrefix(field+"."+strings.ToLower(key), ".")))
+			errs = append(errs, d.decodeValue(&entry, target, strings.TrimPrefix(field+"."+strings.ToLower(key), ".")))
 		} else {
 			errs = append(errs, errorAt(keyNode(n, key), field, fmt.Errorf("unknown field %q", key)))
 		}
@@ -132,7 +132,7 @@ func structField(v reflect.Value, key string) (reflect.Value, bool) {
 	return reflect.Value{}, false
 }
 
-func (d decoder) scalar(n *yaml.Node, v reflect.Value, field string) error {
+func (d decoder) decodeScalar(n *yaml.Node, v reflect.Value, field string) error {
 	if u, ok := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr()); ok {
 		return u.UnmarshalText([]byte(n.Value))
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // parseDocument returns the root of the only non-empty document in data, or nil if there is none.
-func document(data []byte) (root *yaml.Node, err error) {
+func parseDocument(data []byte) (root *yaml.Node, err error) {
 	for i, line := range lineEnd.Split(string(data), -1) {
 		if !utf8.ValidString(line) {
 			return nil, fmt.Errorf("line %d: the encoding is not UTF-8 (probably Windows-1252 or Latin-1); save the file as UTF-8", i+1)

@@ -17,9 +17,9 @@ var (
 	// indentation matches the blanks at the start of a line.
 	indentation = regexp.MustCompile(`^[ \t` + invisible + `]+`)
 	// separator matches the blanks after a colon, comma or dash.
-	separator = regexp.MustCompile(`[:,-] *[` + invisible + `]+`)
-	unusual   = regexp.MustCompile(`[\t` + invisible + `]`)
-	atEdge    = regexp.MustCompile(`^[` + invisible + `]|[` + invisible + `]$`)
+	separator       = regexp.MustCompile(`[:,-] *[` + invisible + `]+`)
+	tabOrInvisible  = regexp.MustCompile(`[\t` + invisible + `]`)
+	invisibleAtEdge = regexp.MustCompile(`^[` + invisible + `]|[` + invisible + `]$`)
 )
 
 // explainInvisible returns an error that names a tab or an invisible character if one caused err, and otherwise err. It
@@ -32,10 +32,10 @@ func explainInvisible(data []byte, err error, decode func([]byte) error) error {
 			continue
 		}
 		replace := func(blanks string) string {
-			if found := unusual.FindString(blanks); found != "" && cause == nil {
-				cause = fmt.Errorf("line %d: %s is used in place of a space; replace it with spaces", i+1, describe(found))
+			if found := tabOrInvisible.FindString(blanks); found != "" && cause == nil {
+				cause = fmt.Errorf("line %d: %s is used in place of a space; replace it with spaces", i+1, describeCharacter(found))
 			}
-			return unusual.ReplaceAllString(blanks, " ")
+			return tabOrInvisible.ReplaceAllString(blanks, " ")
 		}
 		lines[i] = separator.ReplaceAllStringFunc(indentation.ReplaceAllStringFunc(lines[i], replace), replace)
 	}
@@ -51,13 +51,13 @@ func explainInvisible(data []byte, err error, decode func([]byte) error) error {
 // checkEdges rejects unquoted text that starts or ends with an invisible character. YAML would keep it as part of a
 // name or path.
 func checkEdges(n *yaml.Node, text string) error {
-	if found := atEdge.FindString(text); found != "" && n.Style == 0 {
-		return fmt.Errorf("line %d: %s starts or ends the text %q; remove it, or quote the text", n.Line, describe(found), text)
+	if found := invisibleAtEdge.FindString(text); found != "" && n.Style == 0 {
+		return fmt.Errorf("line %d: %s starts or ends the text %q; remove it, or quote the text", n.Line, describeCharacter(found), text)
 	}
 	return nil
 }
 
-func describe(character string) string {
+func describeCharacter(character string) string {
 	switch r, _ := utf8.DecodeRuneInString(character); r {
 	case '\t':
 		return "a tab"

@@ -19,24 +19,24 @@ import (
 
 // Admission defaults and validates objects of one kind.
 type Admission struct {
-	CRD        *apiextensions.CustomResourceDefinition
-	Structural *schema.Structural
-	values     validation.SchemaValidator
-	rules      *cel.Validator
+	CRD             *apiextensions.CustomResourceDefinition
+	Structural      *schema.Structural
+	schemaValidator validation.SchemaValidator
+	celValidator    *cel.Validator
 }
 
-const bases = "../../config/crd/bases"
+const crdDir = "../../config/crd/bases"
 
 // The API server's CEL cost limits, for one rule and for all rules of an object.
 const (
-	callLimit  = 1_000_000
-	costBudget = 10_000_000
+	perRuleCostLimit = 1_000_000
+	costBudget       = 10_000_000
 )
 
 // Load reads the generated CRD of a resource.
 func Load(t *testing.T, plural string) *Admission {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(bases, "felix.dev_"+plural+".yaml"))
+	text, err := os.ReadFile(filepath.Join(crdDir, "felix.dev_"+plural+".yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,16 +56,16 @@ func Load(t *testing.T, plural string) *Admission {
 	if a.Structural, err = schema.NewStructural(props.OpenAPIV3Schema); err != nil {
 		t.Fatal(err)
 	}
-	if a.values, _, err = validation.NewSchemaValidator(props.OpenAPIV3Schema); err != nil {
+	if a.schemaValidator, _, err = validation.NewSchemaValidator(props.OpenAPIV3Schema); err != nil {
 		t.Fatal(err)
 	}
-	a.rules = cel.NewValidator(a.Structural, true, callLimit)
+	a.celValidator = cel.NewValidator(a.Structural, true, perRuleCostLimit)
 	return a
 }
 
 // Errors validates the creation of object or, if old is not nil, an update.
 func (a *Admission) Errors(ctx context.Context, object, old map[string]any) field.ErrorList {
-	errs := validation.ValidateCustomResource(nil, object, a.values)
+	errs := validation.ValidateCustomResource(nil, object, a.schemaValidator)
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, a.Structural, object)...)
 	// Like the API server, skip the CEL rules if a value is missing, too long or of the wrong type.
 	for _, err := range errs {
@@ -78,7 +78,7 @@ func (a *Admission) Errors(ctx context.Context, object, old map[string]any) fiel
 	if old != nil {
 		before = old
 	}
-	broken, _ := a.rules.Validate(ctx, nil, a.Structural, object, before, costBudget)
+	broken, _ := a.celValidator.Validate(ctx, nil, a.Structural, object, before, costBudget)
 	return append(errs, broken...)
 }
 
@@ -98,14 +98,14 @@ func Parse(t *testing.T, text string) map[string]any {
 		t.Fatalf("%v in\n%s", err, text)
 	}
 	// The API server decodes whole numbers as int64, not float64.
-	object, ok := whole(object).(map[string]any)
+	object, ok := floatsToInts(object).(map[string]any)
 	if !ok {
 		t.Fatal("not an object")
 	}
 	return object
 }
 
-func whole(value any) any {
+func floatsToInts(value any) any {
 	switch v := value.(type) {
 	case float64:
 		if v == float64(int64(v)) {
@@ -113,11 +113,11 @@ func whole(value any) any {
 		}
 	case map[string]any:
 		for name := range v {
-			v[name] = whole(v[name])
+			v[name] = floatsToInts(v[name])
 		}
 	case []any:
 		for i := range v {
-			v[i] = whole(v[i])
+			v[i] = floatsToInts(v[i])
 		}
 	}
 	return value

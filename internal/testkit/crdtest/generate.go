@@ -107,7 +107,7 @@ func mutateObject(r *rand.Rand, s *schema.Structural, required []string, value a
 	// Weight each field by its size, so that deeply nested fields are changed as often as others.
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
-		names = append(names, slices.Repeat([]string{name}, size(s.Properties[name]))...)
+		names = append(names, slices.Repeat([]string{name}, fieldCount(s.Properties[name]))...)
 	}
 	switch {
 	case len(names) == 0:
@@ -120,13 +120,13 @@ func mutateObject(r *rand.Rand, s *schema.Structural, required []string, value a
 }
 
 // fieldCount returns the number of fields in a schema.
-func size(s schema.Structural) int {
+func fieldCount(s schema.Structural) int {
 	if s.Items != nil {
-		return size(*s.Items)
+		return fieldCount(*s.Items)
 	}
 	n := 1
 	for name := range s.Properties {
-		n += size(s.Properties[name])
+		n += fieldCount(s.Properties[name])
 	}
 	return n
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // mockPageSize is small, so that listings have several pages.
-const mockPage = 2
+const mockPageSize = 2
 
 // Mock is an in-memory bucket that does not check signatures. It takes the time from each request and closes every
 // connection, so a client in simulated time can use a Mock that was started outside the simulation.
@@ -139,7 +139,7 @@ func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(key, q.Get("prefix")) || key <= max(q.Get("start-after"), q.Get("continuation-token")) {
 			continue
 		}
-		if page.IsTruncated = len(page.Contents) == mockPage; page.IsTruncated {
+		if page.IsTruncated = len(page.Contents) == mockPageSize; page.IsTruncated {
 			break
 		}
 		page.Contents, page.NextContinuationToken = append(page.Contents, m.objects[key]), key

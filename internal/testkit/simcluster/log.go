@@ -22,7 +22,7 @@ func newLog(t testing.TB) *slog.Logger {
 	if os.Getenv("FELIX_TEST_LOG") != "" {
 		return slog.New(slog.NewTextHandler(t.Output(), options))
 	}
-	var end tail // the handler serializes writes
+	var end tailBuffer // the handler serializes writes
 	t.Cleanup(func() {
 		if t.Failed() {
 			_, lines, _ := bytes.Cut(end[max(len(end)-shownBytes, 0):], []byte("\n"))
@@ -33,9 +33,9 @@ func newLog(t testing.TB) *slog.Logger {
 }
 
 // tailBuffer retains at least the last shownBytes that were written.
-type tail []byte
+type tailBuffer []byte
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	if len(*t) > 2*shownBytes {
 		*t = append((*t)[:0], (*t)[len(*t)-shownBytes:]...)
 	}
@@ -44,7 +44,7 @@ func (t *tail) Write(p []byte) (int, error) {
 }
 
 // logUntil returns a logger that discards its records once ended is true.
-func until(log *slog.Logger, ended *atomic.Bool) *slog.Logger {
+func logUntil(log *slog.Logger, ended *atomic.Bool) *slog.Logger {
 	return slog.New(gatedHandler{log.Handler(), ended})
 }
 

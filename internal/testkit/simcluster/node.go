@@ -25,11 +25,11 @@ type Node struct {
 	// Config applies from the next start. The node sets Network, Volume, Now and, if it is nil, Log.
 	Config broker.Config
 
-	c       *Cluster
-	disk    *simdisk.Disk
-	skew    atomic.Int64
-	boots   uint64
-	process atomic.Pointer[process] // nil while the node is down
+	c         *Cluster
+	disk      *simdisk.Disk
+	skew      atomic.Int64
+	bootCount uint64
+	process   atomic.Pointer[process] // nil while the node is down
 }
 
 // process is one run of a node, from its start until it is stopped or killed.
@@ -38,7 +38,7 @@ type process struct {
 	cancel  context.CancelFunc
 	killed  atomic.Bool
 	broker  atomic.Pointer[broker.Broker] // nil unless the broker is serving
-	exit    atomic.Pointer[error]         // why the broker last exited
+	exitErr atomic.Pointer[error]         // why the broker last exited
 	started chan struct{}                 // closed after the first attempt to start
 	done    chan struct{}
 	err     error // error of the last shutdown; set before done is closed
@@ -79,7 +79,7 @@ func (n *Node) boot(restart bool) *process {
 	if n.Running() {
 		panic("simcluster: " + n.Name + " is already running")
 	}
-	n.boots++
+	n.bootCount++
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{host: n.c.Net.Host(n.Name), cancel: cancel, started: make(chan struct{}), done: make(chan struct{})}
 	cfg := n.Config
@@ -89,7 +89,7 @@ func (n *Node) boot(restart bool) *process {
 	}
 	cfg.Network, cfg.Volume, cfg.Tuning.HostClock = p.host, n.disk, n.Now
 	if cfg.Log == nil {
-		cfg.Log = until(n.c.Log.With("at", n.Name), &p.killed)
+		cfg.Log = logUntil(n.c.Log.With("at", n.Name), &p.killed)
 	}
 	n.process.Store(p)
 	n.c.tasks.Go(func() {
@@ -111,7 +111,7 @@ func (n *Node) boot(restart bool) *process {
 func (p *process) run(ctx context.Context, cfg *broker.Config, started func()) {
 	exited := func(err error) {
 		cfg.Log.Error("broker exited", "error", err)
-		p.exit.Store(&err)
+		p.exitErr.Store(&err)
 	}
 	b, err := broker.Start(ctx, *cfg)
 	if err != nil {
@@ -164,7 +164,7 @@ func (n *Node) TryStop() error {
 func (n *Node) Kill() {
 	if p := n.process.Swap(nil); p != nil {
 		p.host.Kill()
-		n.abandon(p, n.disk.Clone(n.c.seed+n.boots))
+		n.abandon(p, n.disk.Clone(n.c.seed+n.bootCount))
 	}
 }
 
@@ -187,7 +187,7 @@ func (n *Node) abandon(p *process, contents *faultfs.FS) {
 
 // SnapshotVolume returns the contents that the disk would have after a power loss.
 func (n *Node) SnapshotVolume() *faultfs.FS {
-	return n.disk.CrashImage(faultfs.Random, n.c.seed+n.boots)
+	return n.disk.CrashImage(faultfs.Random, n.c.seed+n.bootCount)
 }
 
 // RestoreVolume kills the broker and replaces its disk with a copy of a snapshot.
@@ -222,8 +222,8 @@ func (n *Node) Broker() *broker.Broker {
 
 // Err returns why the running node's broker last exited or failed to start, or nil.
 func (n *Node) Err() error {
-	if p := n.process.Load(); p != nil && p.exit.Load() != nil {
-		return *p.exit.Load()
+	if p := n.process.Load(); p != nil && p.exitErr.Load() != nil {
+		return *p.exitErr.Load()
 	}
 	return nil
 }

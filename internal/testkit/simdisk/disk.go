@@ -40,7 +40,7 @@ func (d *Disk) With(contents *faultfs.FS) *Disk {
 	next := Of(contents)
 	next.latency.Store(d.latency.Load())
 	if capacity := d.capacity.Load(); capacity != Capacity {
-		next.limit(capacity)
+		next.setCapacity(capacity)
 	}
 	return next
 }
@@ -49,9 +49,9 @@ func (d *Disk) With(contents *faultfs.FS) *Disk {
 func (d *Disk) SetSyncLatency(latency time.Duration) { d.latency.Store(int64(latency)) }
 
 // SetFree sets the free space, as if another program had used the rest.
-func (d *Disk) SetFree(bytes int64) { d.limit(d.Used() + bytes) }
+func (d *Disk) SetFree(bytes int64) { d.setCapacity(d.Used() + bytes) }
 
-func (d *Disk) limit(capacity int64) {
+func (d *Disk) setCapacity(capacity int64) {
 	d.capacity.Store(capacity)
 	d.SetSpace(capacity)
 }
@@ -68,11 +68,11 @@ func (d *Disk) Usage(string) (total, free int64, err error) {
 	return Capacity, max(d.capacity.Load()-d.Used(), 0), nil
 }
 
-func (d *Disk) delay() { time.Sleep(time.Duration(d.latency.Load())) }
+func (d *Disk) sleepForSync() { time.Sleep(time.Duration(d.latency.Load())) }
 
 // SyncDir implements vfs.FS.
 func (d *Disk) SyncDir(name string) error {
-	d.delay()
+	d.sleepForSync()
 	return d.FS.SyncDir(name)
 }
 
@@ -92,7 +92,7 @@ type file struct {
 }
 
 func (f file) Datasync() error {
-	f.disk.delay()
+	f.disk.sleepForSync()
 	return f.File.Datasync()
 }
 

@@ -35,8 +35,8 @@ type conn struct {
 	readDeadline, writeDeadline time.Time
 	readable, writable          signal
 
-	userTimeout time.Duration
-	unreachable *time.Timer // runs while the path is broken
+	userTimeout      time.Duration
+	userTimeoutTimer *time.Timer // runs while the path is broken
 }
 
 var _ network.UserTimeout = (*conn)(nil)
@@ -44,7 +44,7 @@ var _ network.UserTimeout = (*conn)(nil)
 func (c *conn) outbound() link { return link{c.host.name, c.peer.host.name} }
 
 // blocked reports whether this end's segments cannot reach the peer.
-func (c *conn) blocked() bool { return c.stranded || c.host.n.cut(c.outbound()) }
+func (c *conn) blocked() bool { return c.stranded || c.host.n.isCut(c.outbound()) }
 
 func (c *conn) wake() {
 	c.readable.notify()
@@ -135,7 +135,7 @@ func (c *conn) fail(err error) {
 	delay, _ := c.host.n.transit(c.outbound())
 	c.err, c.endedAt = err, time.Now().Add(delay)
 	c.send(segment{at: c.endedAt})
-	c.watchPath()
+	c.updateUserTimeout()
 	c.wake()
 	c.peer.wake()
 	if c.peer.err != nil {
@@ -145,25 +145,25 @@ func (c *conn) fail(err error) {
 }
 
 // updateUserTimeout runs the user timeout while the path is broken, and stops it otherwise.
-func (c *conn) watchPath() {
+func (c *conn) updateUserTimeout() {
 	broken := c.err == nil && c.userTimeout > 0 && (c.blocked() || c.peer.blocked())
 	switch {
-	case broken && c.unreachable == nil:
-		c.unreachable = time.AfterFunc(c.userTimeout, func() { c.update(func() { c.fail(syscall.ETIMEDOUT) }) })
-	case !broken && c.unreachable != nil:
-		c.unreachable.Stop()
-		c.unreachable = nil
+	case broken && c.userTimeoutTimer == nil:
+		c.userTimeoutTimer = time.AfterFunc(c.userTimeout, func() { c.withLock(func() { c.fail(syscall.ETIMEDOUT) }) })
+	case !broken && c.userTimeoutTimer != nil:
+		c.userTimeoutTimer.Stop()
+		c.userTimeoutTimer = nil
 	}
 }
 
-func (c *conn) update(f func()) {
+func (c *conn) withLock(f func()) {
 	c.host.n.mu.Lock()
 	defer c.host.n.mu.Unlock()
 	f()
 }
 
 func (c *conn) Close() error {
-	c.update(func() {
+	c.withLock(func() {
 		c.fail(net.ErrClosed)
 		c.err = net.ErrClosed
 	})
@@ -171,9 +171,9 @@ func (c *conn) Close() error {
 }
 
 func (c *conn) SetUserTimeout(d time.Duration) {
-	c.update(func() {
+	c.withLock(func() {
 		c.userTimeout = d
-		c.watchPath()
+		c.updateUserTimeout()
 	})
 }
 
@@ -186,7 +186,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.update(func() {
+	c.withLock(func() {
 		c.readDeadline = t
 		c.readable.notify()
 	})
@@ -194,7 +194,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.update(func() {
+	c.withLock(func() {
 		c.writeDeadline = t
 		c.writable.notify()
 	})

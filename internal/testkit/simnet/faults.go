@@ -12,15 +12,19 @@ type link struct{ from, to string }
 type rule struct {
 	cut           bool
 	delay, jitter time.Duration
-	oneIn         int
+	lossOneIn     int
 	maxDatagram   int
 }
 
 // Cut blocks both directions between a and b.
-func (n *Network) Cut(a, b string) { n.set(func(r *rule) { r.cut = true }, link{a, b}, link{b, a}) }
+func (n *Network) Cut(a, b string) {
+	n.updateRules(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
+}
 
 // CutOneWay blocks one direction. A TCP handshake needs both.
-func (n *Network) CutOneWay(from, to string) { n.set(func(r *rule) { r.cut = true }, link{from, to}) }
+func (n *Network) CutOneWay(from, to string) {
+	n.updateRules(func(r *rule) { r.cut = true }, link{from, to})
+}
 
 // Partition cuts the links between hosts of different groups.
 func (n *Network) Partition(groups ...[]string) {
@@ -35,42 +39,44 @@ func (n *Network) Partition(groups ...[]string) {
 
 // Delay adds a delay and a random part of jitter to one direction. Jitter reorders datagrams.
 func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
-	n.set(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
+	n.updateRules(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }
 
 // Flaky makes one in oneIn writes between a and b fail: a datagram is lost, and a TCP connection is reset. 0 means none.
 func (n *Network) Flaky(a, b string, oneIn int) {
-	n.set(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.lossOneIn = oneIn }, link{a, b}, link{b, a})
 }
 
 // Heal removes the faults of the link between a and b. It does not end an isolation.
-func (n *Network) Heal(a, b string) { n.set(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a}) }
+func (n *Network) Heal(a, b string) {
+	n.updateRules(func(r *rule) { *r = rule{} }, link{a, b}, link{b, a})
+}
 
 // HealAll removes the faults of all links and ends all isolations.
 func (n *Network) HealAll() {
-	n.change(func() {
+	n.applyChange(func() {
 		clear(n.links)
 		clear(n.isolated)
 	})
 }
 
 // Isolate cuts a host off from all others.
-func (n *Network) Isolate(name string) { n.change(func() { n.isolated[name] = true }) }
+func (n *Network) Isolate(name string) { n.applyChange(func() { n.isolated[name] = true }) }
 
 // Rejoin ends Isolate.
-func (n *Network) Rejoin(name string) { n.change(func() { delete(n.isolated, name) }) }
+func (n *Network) Rejoin(name string) { n.applyChange(func() { delete(n.isolated, name) }) }
 
 // Reset resets the TCP connections between a and b.
 func (n *Network) Reset(a, b string) {
-	n.between(a, b, func(c *conn) { c.fail(syscall.ECONNRESET) })
+	n.eachConnBetween(a, b, func(c *conn) { c.fail(syscall.ECONNRESET) })
 }
 
 // Strand permanently stalls the existing TCP connections between a and b, like a firewall that has lost its state.
-func (n *Network) Strand(a, b string) { n.between(a, b, func(c *conn) { c.stranded = true }) }
+func (n *Network) Strand(a, b string) { n.eachConnBetween(a, b, func(c *conn) { c.stranded = true }) }
 
 // eachConnBetween calls f for both ends of each connection between a and b.
-func (n *Network) between(a, b string, f func(*conn)) {
-	n.change(func() {
+func (n *Network) eachConnBetween(a, b string, f func(*conn)) {
+	n.applyChange(func() {
 		for c := range n.conns {
 			if l := c.outbound(); l == (link{a, b}) || l == (link{b, a}) {
 				f(c)
@@ -79,8 +85,8 @@ func (n *Network) between(a, b string, f func(*conn)) {
 	})
 }
 
-func (n *Network) set(change func(*rule), links ...link) {
-	n.change(func() {
+func (n *Network) updateRules(change func(*rule), links ...link) {
+	n.applyChange(func() {
 		for _, l := range links {
 			r := n.links[l]
 			change(&r)
@@ -90,7 +96,7 @@ func (n *Network) set(change func(*rule), links ...link) {
 }
 
 // applyChange runs f with mu held, and applies the result to dials and connections.
-func (n *Network) change(f func()) {
+func (n *Network) applyChange(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f()
@@ -100,14 +106,14 @@ func (n *Network) change(f func()) {
 func (n *Network) applyRules() {
 	n.changed.notify()
 	for c := range n.conns {
-		c.watchPath()
+		c.updateUserTimeout()
 		c.wake()
 	}
 }
 
 // isCut reports whether a link drops all traffic. The caller holds mu.
-func (n *Network) cut(l link) bool {
-	down := func(name string) bool { return n.isolated[name] || n.hosts[name] != nil && n.hosts[name].off }
+func (n *Network) isCut(l link) bool {
+	down := func(name string) bool { return n.isolated[name] || n.hosts[name] != nil && n.hosts[name].poweredOff }
 	return l.from != l.to && (n.links[l].cut || down(l.from) || down(l.to))
 }
 
@@ -118,5 +124,5 @@ func (n *Network) transit(l link) (delay time.Duration, lost bool) {
 	if r.jitter > 0 {
 		delay += time.Duration(n.rand.Int64N(int64(r.jitter)))
 	}
-	return delay, r.oneIn > 0 && n.rand.IntN(r.oneIn) == 0
+	return delay, r.lossOneIn > 0 && n.rand.IntN(r.lossOneIn) == 0
 }

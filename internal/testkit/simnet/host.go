@@ -13,10 +13,10 @@ import (
 
 // Host is one process on a named host.
 type Host struct {
-	n    *Network
-	name string
-	dead bool // the process has ended
-	off  bool // the host has no power
+	n          *Network
+	name       string
+	dead       bool // the process has ended
+	poweredOff bool // the host has no power
 }
 
 var _ network.Host = (*Host)(nil)
@@ -36,26 +36,26 @@ func (n *Network) Host(name string) *Host {
 func (n *Network) FreeAddr(name string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return net.JoinHostPort(loopback.String(), strconv.Itoa(n.allocate(name)))
+	return net.JoinHostPort(loopback.String(), strconv.Itoa(n.allocatePort(name)))
 }
 
 // Kill closes the process's sockets as the kernel would. The process cannot use the network again.
-func (h *Host) Kill() { h.n.change(h.end) }
+func (h *Host) Kill() { h.n.applyChange(h.terminate) }
 
 // PowerOff is like Kill, but data in flight is lost, and peers get no response until the host starts again.
 func (h *Host) PowerOff() {
-	h.n.change(func() {
-		h.off = true
+	h.n.applyChange(func() {
+		h.poweredOff = true
 		for c := range h.n.conns {
 			if c.host == h {
 				c.peer.in = slices.DeleteFunc(c.peer.in, func(s segment) bool { return s.at.After(time.Now()) })
 			}
 		}
-		h.end()
+		h.terminate()
 	})
 }
 
-func (h *Host) end() {
+func (h *Host) terminate() {
 	h.dead = true
 	for _, l := range h.n.listeners {
 		if l.host == h {
@@ -82,7 +82,7 @@ func (h *Host) bind(protocol, addr string, taken func(port int) bool) (int, erro
 	case h.dead:
 		err = syscall.ENETDOWN
 	case port == 0:
-		port = h.n.allocate(h.name)
+		port = h.n.allocatePort(h.name)
 	case taken(port):
 		err = syscall.EADDRINUSE
 	}
@@ -114,7 +114,7 @@ func (h *Host) DialContext(ctx context.Context, protocol, addr string) (net.Conn
 	for ctx.Err() == nil {
 		there, back := link{h.name, n.owners[port]}, link{n.owners[port], h.name}
 		switch {
-		case h.dead, n.cut(there), n.cut(back):
+		case h.dead, n.isCut(there), n.isCut(back):
 			connected = time.Time{}
 		case connected.IsZero():
 			connected = time.Now().Add(2*Latency + n.links[there].delay + n.links[back].delay)

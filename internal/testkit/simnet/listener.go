@@ -30,7 +30,7 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 // connect returns the dialer's end of a new connection. The caller holds mu.
 func (l *listener) connect(from *Host) *conn {
 	n := from.n
-	dialer := &conn{host: from, addr: &net.TCPAddr{IP: loopback, Port: n.allocate(from.name)}}
+	dialer := &conn{host: from, addr: &net.TCPAddr{IP: loopback, Port: n.allocatePort(from.name)}}
 	dialer.peer = &conn{host: l.host, addr: l.addr, peer: dialer}
 	n.conns[dialer], n.conns[dialer.peer] = struct{}{}, struct{}{}
 	l.backlog = append(l.backlog, dialer.peer)

@@ -8,14 +8,14 @@ import (
 
 // LimitDatagrams drops datagrams between a and b whose payload exceeds size. 0 means no limit.
 func (n *Network) LimitDatagrams(a, b string, size int) {
-	n.set(func(r *rule) { r.maxDatagram = size }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.maxDatagram = size }, link{a, b}, link{b, a})
 }
 
 // Oversized returns the number of datagrams that LimitDatagrams has dropped.
 func (n *Network) Oversized() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.oversized
+	return n.oversizedCount
 }
 
 // dropOversized reports whether a datagram is too large for a link, and counts it. The caller holds mu.
@@ -23,13 +23,13 @@ func (n *Network) dropOversized(l link, size int) bool {
 	if limit := n.links[l].maxDatagram; limit == 0 || size <= limit {
 		return false
 	}
-	n.oversized++
+	n.oversizedCount++
 	return true
 }
 
 // EnableMTUDiscovery lets quic-go grow its packets on sockets that are opened later. quic-go then logs a warning about
 // buffer sizes, unless QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING is true.
-func (n *Network) EnableMTUDiscovery() { n.change(func() { n.probeMTU = true }) }
+func (n *Network) EnableMTUDiscovery() { n.applyChange(func() { n.probeMTU = true }) }
 
 func (n *Network) withMTUDiscovery(c *packetConn) net.PacketConn {
 	n.mu.Lock()

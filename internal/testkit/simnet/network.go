@@ -19,19 +19,19 @@ var loopback = net.IPv4(127, 0, 0, 1)
 
 // Network connects hosts.
 type Network struct {
-	mu        sync.Mutex
-	rand      *rand.Rand
-	changed   signal // notified when a rule changes
-	hosts     map[string]*Host
-	links     map[link]rule
-	isolated  map[string]bool
-	lastPort  int
-	owners    map[int]string // host name by port, also after the socket has closed
-	listeners map[int]*listener
-	sockets   map[int]*packetConn
-	conns     map[*conn]struct{}
-	probeMTU  bool
-	oversized int
+	mu             sync.Mutex
+	rand           *rand.Rand
+	changed        signal // notified when a rule changes
+	hosts          map[string]*Host
+	links          map[link]rule
+	isolated       map[string]bool
+	lastPort       int
+	owners         map[int]string // host name by port, also after the socket has closed
+	listeners      map[int]*listener
+	sockets        map[int]*packetConn
+	conns          map[*conn]struct{}
+	probeMTU       bool
+	oversizedCount int
 }
 
 // New returns a network without faults. The seed determines jitter and losses.
@@ -43,8 +43,8 @@ func New(seed uint64) *Network {
 	}
 }
 
-// allocate returns an unused port. The caller holds mu.
-func (n *Network) allocate(owner string) int {
+// allocatePort returns an unused port. The caller holds mu.
+func (n *Network) allocatePort(owner string) int {
 	for n.lastPort++; n.owners[n.lastPort] != ""; {
 		n.lastPort++
 	}

@@ -99,20 +99,20 @@ func (c *packetConn) WriteTo(p []byte, to net.Addr) (int, error) {
 	}
 	there := link{c.host.name, n.owners[addr.Port]}
 	delay, lost := n.transit(there)
-	delay += noise()
+	delay += delayNoise()
 	switch receiver := n.sockets[addr.Port]; {
-	case lost || n.cut(there) || n.dropOversized(there, len(p)):
+	case lost || n.isCut(there) || n.dropOversized(there, len(p)):
 	case receiver != nil:
 		receiver.receive(datagram{bytes.Clone(p), c.addr, time.Now().Add(delay)})
-	case c.remote != nil && !n.cut(link{there.to, there.from}):
+	case c.remote != nil && !n.isCut(link{there.to, there.from}):
 		c.receive(datagram{at: time.Now().Add(2 * delay)})
 	}
 	return len(p), nil
 }
 
-// noise returns a delay of under 64 microseconds that is the same for all datagrams of a burst. A round-trip time that
+// delayNoise returns a delay of under 64 microseconds that is the same for all datagrams of a burst. A round-trip time that
 // never changes would look like a lost path to udp.PathWatch.
-func noise() time.Duration {
+func delayNoise() time.Duration {
 	const goldenRatio = 0x9e3779b97f4a7c15
 	return time.Duration(uint64(time.Now().UnixNano())*goldenRatio>>58) * time.Microsecond
 }

@@ -24,7 +24,7 @@ func (r *Reader) Next() (Event, error) {
 	var kind string
 	var data []string
 	for {
-		line, err := r.line()
+		line, err := r.readLine()
 		if err != nil {
 			return Event{}, err
 		}
@@ -44,7 +44,7 @@ func (r *Reader) Next() (Event, error) {
 	}
 }
 
-func (r *Reader) line() (string, error) {
+func (r *Reader) readLine() (string, error) {
 	var line []byte
 	for {
 		c, err := r.in.ReadByte()

@@ -12,8 +12,8 @@ type chunk struct {
 }
 
 var (
-	chunks      pool[chunk]
-	records     pool[[recordBytes]byte]
+	chunkPool   pool[chunk]
+	recordPool  pool[[recordBytes]byte]
 	sendBuffers pool[[]byte]
 )
 
@@ -25,10 +25,10 @@ type byteQueue struct {
 func (q *byteQueue) write(p []byte) {
 	for len(p) > 0 {
 		if q.head == nil {
-			q.head = chunks.get()
+			q.head = chunkPool.get()
 			q.tail = q.head
 		} else if q.tail.end == chunkBytes {
-			q.tail.next = chunks.get()
+			q.tail.next = chunkPool.get()
 			q.tail = q.tail.next
 		}
 		n := copy(q.tail.data[q.tail.end:], p)
@@ -46,7 +46,7 @@ func (q *byteQueue) read(p []byte) int {
 		if c.start += n; c.start == c.end {
 			q.head = c.next
 			c.next, c.start, c.end = nil, 0, 0
-			chunks.Put(c)
+			chunkPool.Put(c)
 		}
 	}
 	if q.head == nil {

@@ -45,7 +45,7 @@ type Conn struct {
 	flushing   bool   // a goroutine is about to send queue
 	sendCredit int64
 	window     window
-	idle       *time.Timer
+	idleTimer  *time.Timer
 }
 
 func newConn(ctx context.Context, raw net.Conn, side uint32, cfg *Config) *Conn {
@@ -66,7 +66,7 @@ func (c *Conn) start(peer settings, closed func()) {
 	for kind, limit := range c.cfg.settings().streams {
 		c.kinds[kind] = streamKind{credit: peer.streams[kind], peerCredit: limit, openable: newSignal(), acceptable: newSignal()}
 	}
-	c.idle = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
+	c.idleTimer = time.AfterFunc(c.cfg.KeepAlive, c.checkIdle)
 	go func() {
 		c.fail(c.readFrames(), nil)
 		c.socket.shutdown()
@@ -86,7 +86,7 @@ func (c *Conn) fail(err error, lastFrame []byte) bool {
 	c.err = err
 	c.queue = append(c.queue, lastFrame...)
 	c.cancel(err)
-	c.idle.Stop()
+	c.idleTimer.Stop()
 	for _, s := range c.streams {
 		s.endSend(err)
 		s.abortReceive(err)
@@ -97,11 +97,11 @@ func (c *Conn) fail(err error, lastFrame []byte) bool {
 
 // CloseWithError implements transport.Conn. It does not block; Done reports when the socket is closed.
 func (c *Conn) CloseWithError(code quic.ApplicationErrorCode, reason string) error {
-	reason = reason[:min(len(reason), maxReason)]
+	reason = reason[:min(len(reason), maxReasonBytes)]
 	frame := append(header{frameClose, uint32(code), uint32(len(reason))}.append(nil), reason...)
 	if c.fail(&quic.ApplicationError{ErrorCode: code, ErrorMessage: reason}, frame) {
 		c.flush()
-		c.socket.expire(linger)
+		c.socket.expireAfter(lingerTimeout)
 	}
 	return nil
 }
@@ -160,11 +160,11 @@ func (c *Conn) transmit(queued []byte, id uint32, data []byte) {
 	c.encrypt(queued)
 	if len(data) > 0 {
 		// Only the first TLS record is copied, to join it with the header.
-		record := records.get()
+		record := recordPool.get()
 		header{frameData, id, uint32(len(data))}.append(record[:0])
 		n := copy(record[headerLen:], data)
 		c.encrypt(record[:headerLen+n])
-		records.Put(record)
+		recordPool.Put(record)
 		c.encrypt(data[n:])
 	}
 	c.socket.uncork()

@@ -28,9 +28,9 @@ const (
 	headerLen   = 9
 	settingsLen = 40
 	// recordBytes is the plaintext size of a full TLS record.
-	recordBytes = 16 << 10
-	maxData     = 128 << 10
-	maxReason   = 1 << 10
+	recordBytes    = 16 << 10
+	maxDataBytes   = 128 << 10
+	maxReasonBytes = 1 << 10
 	// maxCredit limits every setting and credit balance, which rules out overflow.
 	maxCredit = 1 << 42
 )
@@ -92,13 +92,13 @@ func parseSettings(b *[settingsLen]byte) (settings, error) {
 	for i, field := range s.fields() {
 		v := binary.BigEndian.Uint64(b[8*i:])
 		if v > maxCredit {
-			return settings{}, violation("setting %d is out of range: %d", i, v)
+			return settings{}, protocolViolation("setting %d is out of range: %d", i, v)
 		}
 		*field = int64(v)
 	}
 	return s, nil
 }
 
-func violation(format string, args ...any) error {
+func protocolViolation(format string, args ...any) error {
 	return &quic.TransportError{ErrorCode: quic.ProtocolViolation, ErrorMessage: fmt.Sprintf(format, args...)}
 }

@@ -43,7 +43,7 @@ func tinyConfig() *Config {
 func encode(frames []header) []byte {
 	var b []byte
 	for _, h := range frames {
-		if b = h.append(b); h.typ == frameData && h.value <= maxData {
+		if b = h.append(b); h.typ == frameData && h.value <= maxDataBytes {
 			b = append(b, make([]byte, h.value)...)
 		}
 	}
@@ -61,10 +61,10 @@ var violations = map[string][]header{
 	"invalid stream 2":             {{frameOpen, 2, 0}, {frameStop, 2, 0}},
 	"invalid stream 4":             {{frameFin, 4, 0}},
 	"frame of 0 bytes":             {{frameData, 0, 0}},
-	"frame of 131073 bytes":        {{frameData, 0, maxData + 1}},
+	"frame of 131073 bytes":        {{frameData, 0, maxDataBytes + 1}},
 	"credit of stream 0":           {{frameOpen, 0, 0}, {frameData, 0, 17}},
 	"connection's credit":          {{frameOpen, 0, 0}, {frameOpen, 4, 0}, {frameData, 0, 16}, {frameData, 4, 9}},
-	"CLOSE reason":                 {{frameClose, 0, maxReason + 1}},
+	"CLOSE reason":                 {{frameClose, 0, maxReasonBytes + 1}},
 	"credit exceeds":               slices.Repeat([]header{{frameConnCredit, 0, math.MaxUint32}}, 1025),
 }
 

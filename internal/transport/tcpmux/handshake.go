@@ -74,7 +74,7 @@ func withProtocol(base *tls.Config) *tls.Config {
 // handshake returns the peer's settings. It closes the connection if it fails.
 func (c *Conn) handshake(ctx context.Context, secure io.ReadWriter) (settings, error) {
 	c.secure = secure
-	stop := context.AfterFunc(ctx, func() { c.socket.expire(0) })
+	stop := context.AfterFunc(ctx, func() { c.socket.expireAfter(0) })
 	peer, err := exchangeSettings(ctx, secure, c.cfg.settings())
 	if !stop() {
 		err = context.Cause(ctx)

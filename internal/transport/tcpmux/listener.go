@@ -15,7 +15,7 @@ import (
 const (
 	handshakeTimeout = 5 * time.Second
 	// acceptRetryDelay is the pause after a failed accept, which usually means that file descriptors have run out.
-	acceptRetry = 50 * time.Millisecond
+	acceptRetryDelay = 50 * time.Millisecond
 )
 
 // AdmitFunc accepts or rejects a connection before its handshake. ctx ends when the socket is closed. The returned
@@ -55,15 +55,15 @@ func (l *Listener) run() {
 				reported = time.Now()
 				l.cfg.OnAcceptError(err)
 			}
-			time.Sleep(acceptRetry)
+			time.Sleep(acceptRetryDelay)
 		default:
-			l.screen(raw)
+			l.admitConn(raw)
 		}
 	}
 }
 
 // admitConn admits or closes a socket. It runs on the accept loop, so that rejected sockets do not accumulate.
-func (l *Listener) screen(raw net.Conn) {
+func (l *Listener) admitConn(raw net.Conn) {
 	ctx, release := context.WithCancel(context.Background())
 	if l.admit != nil {
 		var err error

@@ -10,7 +10,7 @@ func (c *Conn) checkIdle() {
 	idle := c.socket.since(&c.socket.lastRead)
 	if idle >= c.cfg.IdleTimeout {
 		c.fail(&quic.IdleTimeoutError{}, nil)
-		c.socket.expire(0)
+		c.socket.expireAfter(0)
 		return
 	}
 	next := c.cfg.KeepAlive - idle
@@ -21,7 +21,7 @@ func (c *Conn) checkIdle() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.idle.Reset(min(next, c.cfg.IdleTimeout-idle))
+		c.idleTimer.Reset(min(next, c.cfg.IdleTimeout-idle))
 	}
 }
 

@@ -17,7 +17,9 @@ func (e *lostError) Error() string { return "TCP connection lost: " + e.cause.Er
 // Is matches net.ErrClosed, like quic-go's connection errors.
 func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
 
-func (c *Conn) lost(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
+func (c *Conn) connectionLostError(err error) error {
+	return &lostError{cmp.Or(c.socket.writeError(), err)}
+}
 
 // readFrames dispatches frames until the socket fails or the peer closes. After a local close it discards them.
 func (c *Conn) readFrames() error {
@@ -25,7 +27,7 @@ func (c *Conn) readFrames() error {
 	for {
 		_, err := io.ReadFull(c.secure, buf[:])
 		if err != nil {
-			return c.lost(err)
+			return c.connectionLostError(err)
 		}
 		switch h := parseHeader(&buf); h.typ {
 		case frameData:
@@ -48,15 +50,15 @@ func (c *Conn) readFrames() error {
 }
 
 func (c *Conn) readData(h header) error {
-	if h.value == 0 || h.value > maxData {
-		return violation("DATA frame of %d bytes", h.value)
+	if h.value == 0 || h.value > maxDataBytes {
+		return protocolViolation("DATA frame of %d bytes", h.value)
 	}
-	record := records.get()
-	defer records.Put(record)
+	record := recordPool.get()
+	defer recordPool.Put(record)
 	for left := int(h.value); left > 0; {
 		n, err := io.ReadAtLeast(c.secure, record[:min(left, recordBytes)], 1)
 		if err != nil {
-			return c.lost(err)
+			return c.connectionLostError(err)
 		}
 		left -= n
 		if err := c.deliver(h.id, record[:n]); err != nil {
@@ -78,13 +80,13 @@ func (c *Conn) deliver(id uint32, p []byte) error {
 	n := int64(len(p))
 	switch s := c.streams[id]; {
 	case !c.wasOpened(id) || !c.receivesOn(id):
-		return violation("DATA frame on invalid stream %d", id)
+		return protocolViolation("DATA frame on invalid stream %d", id)
 	case !c.window.receive(n):
-		return violation("DATA frame exceeds the connection's credit")
+		return protocolViolation("DATA frame exceeds the connection's credit")
 	case s == nil || s.readErr != nil: // sent before the peer received STOP
 		c.window.unread -= n
 	case !s.window.receive(n):
-		return violation("DATA frame exceeds the credit of stream %d", id)
+		return protocolViolation("DATA frame exceeds the credit of stream %d", id)
 	default:
 		s.buffer.write(p)
 		s.readable.notify()
@@ -96,12 +98,12 @@ func (c *Conn) deliver(id uint32, p []byte) error {
 func (c *Conn) wasOpened(id uint32) bool { return id < c.nextID[id%idStep] }
 
 func (c *Conn) readClose(h header) error {
-	if h.value > maxReason {
-		return violation("CLOSE reason of %d bytes", h.value)
+	if h.value > maxReasonBytes {
+		return protocolViolation("CLOSE reason of %d bytes", h.value)
 	}
 	reason := make([]byte, h.value)
 	if _, err := io.ReadFull(c.secure, reason); err != nil {
-		return c.lost(err)
+		return c.connectionLostError(err)
 	}
 	return &quic.ApplicationError{Remote: true, ErrorCode: quic.ApplicationErrorCode(h.id), ErrorMessage: string(reason)}
 }
@@ -119,7 +121,7 @@ func (c *Conn) handleControl(h header) error {
 		return addCredit(&c.sendCredit, h.value, c.socket.drained) // the stream that has the turn waits on drained
 	case frameOpenCredit:
 		if h.id > uni {
-			return violation("unknown stream kind %d", h.id)
+			return protocolViolation("unknown stream kind %d", h.id)
 		}
 		return addCredit(&c.kinds[h.id].credit, h.value, c.kinds[h.id].openable)
 	case frameFin, frameReset:
@@ -127,17 +129,17 @@ func (c *Conn) handleControl(h header) error {
 	case frameStop, frameStreamCredit:
 		return c.handleStreamControl(h, c.sendsOn(h.id))
 	default:
-		return violation("unknown frame type %d", h.typ)
+		return protocolViolation("unknown frame type %d", h.typ)
 	}
 }
 
 func (c *Conn) handleOpen(id uint32) error {
 	k := &c.kinds[kindOf(id)]
 	if initiatorOf(id) == c.side || id != c.nextID[id%idStep] || id > maxID {
-		return violation("stream %d opened out of order", id)
+		return protocolViolation("stream %d opened out of order", id)
 	}
 	if k.peerCredit <= 0 {
-		return violation("stream %d exceeds the stream limit", id)
+		return protocolViolation("stream %d exceeds the stream limit", id)
 	}
 	k.peerCredit--
 	k.incoming = append(k.incoming, c.newStream(id))
@@ -148,7 +150,7 @@ func (c *Conn) handleOpen(id uint32) error {
 func (c *Conn) handleStreamControl(h header, validDirection bool) error {
 	switch s := c.streams[h.id]; {
 	case !validDirection || !c.wasOpened(h.id):
-		return violation("frame type %d on invalid stream %d", h.typ, h.id)
+		return protocolViolation("frame type %d on invalid stream %d", h.typ, h.id)
 	case s == nil: // retired while the frame was in flight
 	case h.typ == frameFin:
 		s.endReceive(io.EOF)
@@ -169,7 +171,7 @@ func addCredit(balance *int64, n uint32, waiter signal) error {
 		waiter.notify()
 	}
 	if *balance += int64(n); *balance > maxCredit {
-		return violation("credit exceeds %d", int64(maxCredit))
+		return protocolViolation("credit exceeds %d", int64(maxCredit))
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (s *stream) Read(p []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		case s.window.unread > 0 || len(p) == 0:
 			n := s.buffer.read(p)
-			s.consumed(int64(n))
+			s.returnCredit(int64(n))
 			return n, nil
 		}
 		c.mu.Unlock()
@@ -67,7 +67,7 @@ func (s *stream) endReceive(err error) {
 // discard drops the buffered data and makes reads return err. The caller holds mu.
 func (s *stream) discard(err error) {
 	s.readErr, s.buffer = err, byteQueue{}
-	s.consumed(s.window.unread)
+	s.returnCredit(s.window.unread)
 	s.readable.notify()
 }
 

@@ -76,7 +76,7 @@ func (s *stream) send(p []byte, atLeast int) int {
 // reserve takes credit for between atLeast and atMost bytes, or returns 0. The caller holds mu.
 func (s *stream) reserve(atLeast, atMost int) int {
 	c := s.conn
-	n := min(int64(atMost), s.sendCredit, c.sendCredit, maxData)
+	n := min(int64(atMost), s.sendCredit, c.sendCredit, maxDataBytes)
 	if n < int64(atLeast) || s.writeErr != nil || c.socket.congested.Load() {
 		return 0
 	}
@@ -92,7 +92,7 @@ func (s *stream) TryWriteAll(p []byte) error {
 		return quic.ErrWouldBlock
 	}
 	defer c.turn.notify()
-	if queued, err := s.batch(p); queued || err != nil {
+	if queued, err := s.tryBatch(p); queued || err != nil {
 		return err
 	}
 	if s.send(p, len(p)) < len(p) {
@@ -102,7 +102,7 @@ func (s *stream) TryWriteAll(p []byte) error {
 }
 
 // tryBatch queues p if other streams are likely to write next, and reports whether it did.
-func (s *stream) batch(p []byte) (bool, error) {
+func (s *stream) tryBatch(p []byte) (bool, error) {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()

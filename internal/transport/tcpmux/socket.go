@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// maxBacklog limits the bytes that wait for the kernel. Data uses at most maxData of it, so only a peer that
+	// maxBacklog limits the bytes that wait for the kernel. Data uses at most maxDataBytes of it, so only a peer that
 	// provokes control frames without reading them reaches the limit.
 	maxBacklog = 1 << 20
-	// linger is how long a closing connection waits for the peer to close. Closing a socket while the peer still sends
+	// lingerTimeout is how long a closing connection waits for the peer to close. Closing a socket while the peer still sends
 	// resets it, which discards unsent data and the reason for closing.
-	linger = 250 * time.Millisecond
+	lingerTimeout = 250 * time.Millisecond
 )
 
 var errBacklog = errors.New("the peer does not read control frames")
@@ -26,10 +26,10 @@ var errBacklog = errors.New("the peer does not read control frames")
 // that the kernel does not accept form a backlog, which a temporary goroutine sends.
 type socket struct {
 	net.Conn
-	direct  rawio.Writer
-	reader  io.Reader
-	drained signal // notified when congested becomes false
-	opened  time.Time
+	direct   rawio.Writer
+	reader   io.Reader
+	drained  signal // notified when congested becomes false
+	openedAt time.Time
 
 	congested           atomic.Bool // there is a backlog, or a write failed; changed under mu
 	corked              atomic.Bool // Write collects TLS records for one system call
@@ -37,19 +37,19 @@ type socket struct {
 	lastRead, lastWrite atomic.Int64 // socket age at the last read and write
 	draining            sync.WaitGroup
 
-	mu  sync.Mutex
-	out *[]byte // bytes not yet passed to the kernel; nil if there are none
-	err error
+	mu      sync.Mutex
+	pending *[]byte // bytes not yet passed to the kernel; nil if there are none
+	err     error
 }
 
 func newSocket(conn net.Conn) *socket {
-	s := &socket{Conn: conn, reader: rawio.NewReader(conn), drained: newSignal(), opened: time.Now()}
+	s := &socket{Conn: conn, reader: rawio.NewReader(conn), drained: newSignal(), openedAt: time.Now()}
 	s.direct.Init(conn)
-	s.direct.LimitUnsent(maxData) // otherwise a busy stream queues megabytes in the kernel ahead of the other streams
+	s.direct.LimitUnsent(maxDataBytes) // otherwise a busy stream queues megabytes in the kernel ahead of the other streams
 	return s
 }
 
-func (s *socket) age() time.Duration { return time.Since(s.opened) }
+func (s *socket) age() time.Duration { return time.Since(s.openedAt) }
 
 func (s *socket) since(event *atomic.Int64) time.Duration {
 	return s.age() - time.Duration(event.Load())
@@ -67,17 +67,17 @@ func (s *socket) Read(p []byte) (int, error) {
 func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.out != nil && len(*s.out)+len(p) > maxBacklog {
+	if s.pending != nil && len(*s.pending)+len(p) > maxBacklog {
 		s.fail(errBacklog)
 	}
 	if s.err != nil {
 		return 0, s.err
 	}
-	if s.out == nil {
-		s.out = sendBuffers.get()
-		*s.out = (*s.out)[:0]
+	if s.pending == nil {
+		s.pending = sendBuffers.get()
+		*s.pending = (*s.pending)[:0]
 	}
-	*s.out = append(*s.out, p...)
+	*s.pending = append(*s.pending, p...)
 	if !s.corked.Load() {
 		s.flush()
 	}
@@ -93,11 +93,11 @@ func (s *socket) uncork() {
 
 // flush writes the pending bytes without blocking, and starts a goroutine for any remainder. The caller holds mu.
 func (s *socket) flush() {
-	if s.out == nil || s.congested.Load() {
+	if s.pending == nil || s.congested.Load() {
 		return
 	}
-	buf := s.out
-	s.out = nil
+	buf := s.pending
+	s.pending = nil
 	s.lastWrite.Store(int64(s.age()))
 	n := s.direct.TryWrite(*buf)
 	s.bytesSent.Add(uint64(n))
@@ -119,7 +119,7 @@ func (s *socket) drain(buf *[]byte, offset int) {
 		if err != nil {
 			s.fail(err)
 		}
-		buf, offset, s.out = s.out, 0, nil
+		buf, offset, s.pending = s.pending, 0, nil
 		s.congested.Store(buf != nil || s.err != nil)
 		s.mu.Unlock()
 	}
@@ -130,14 +130,14 @@ func (s *socket) drain(buf *[]byte, offset int) {
 // holds mu.
 func (s *socket) fail(err error) {
 	if s.err == nil {
-		s.err, s.out = err, nil
+		s.err, s.pending = err, nil
 		s.congested.Store(true)
-		s.expire(linger)
+		s.expireAfter(lingerTimeout)
 	}
 }
 
 // expireAfter makes reads and writes fail after d.
-func (s *socket) expire(d time.Duration) {
+func (s *socket) expireAfter(d time.Duration) {
 	_ = s.SetDeadline(time.Now().Add(d)) // fails only on a closed socket
 }
 

@@ -125,7 +125,7 @@ func TestStalledStreamsBlockNoOther(t *testing.T) {
 			go func() { _, _ = w.Write([]byte{1}) }() // blocks until the connection closes
 		}
 		synctest.Wait()
-		if server.socket.out != nil || len(server.queue) > 0 {
+		if server.socket.pending != nil || len(server.queue) > 0 {
 			t.Error("the sender buffers data for stalled streams")
 		}
 		w, r := streamPair(t, server, client)

@@ -37,7 +37,7 @@ type stream struct {
 	readDone     bool  // the application has seen readErr or cancelled
 	buffer       byteQueue
 	window       window
-	granted      time.Duration // age of the socket at the last grant of credit
+	lastGrant    time.Duration // age of the socket at the last grant of credit
 }
 
 // newStream registers the next stream of its initiator and kind. The caller holds mu.

@@ -6,7 +6,7 @@ import (
 )
 
 // slowReaderThreshold is the time since the last credit grant after which a stream's reader counts as slow.
-const slowGrant = 100 * time.Millisecond
+const slowReaderThreshold = 100 * time.Millisecond
 
 // window is the receiver's flow-control state for a stream or a connection. credit + unread <= size.
 type window struct {
@@ -54,16 +54,16 @@ func (c *Conn) updateWindow(streamWindow int64) {
 
 // returnCredit frees the credit of n bytes that were read or discarded. The stream's window doubles if the application
 // read half of it within two round trips, because the window then limits throughput. The caller holds mu.
-func (s *stream) consumed(n int64) {
+func (s *stream) returnCredit(n int64) {
 	c, w := s.conn, &s.window
 	w.unread -= n
 	c.window.unread -= n
 	if s.creditDue() {
 		now := c.socket.age()
-		if now-s.granted < 2*c.rtt {
+		if now-s.lastGrant < 2*c.rtt {
 			w.size = max(w.size, min(2*w.size, c.cfg.MaxStreamWindow, c.window.size))
 		}
-		s.granted = now
+		s.lastGrant = now
 		c.enqueue(frameStreamCredit, s.id, w.grant())
 	}
 	c.updateWindow(w.size)
@@ -73,5 +73,5 @@ func (s *stream) consumed(n int64) {
 // A slow reader grants a quarter, as in quic-go, so that a write deadline tolerates the same rate on both transports.
 func (s *stream) creditDue() bool {
 	quarters := 4 * s.window.ungranted() / s.window.size
-	return s.readErr == nil && (quarters >= 2 || quarters == 1 && s.conn.socket.age()-s.granted >= slowGrant)
+	return s.readErr == nil && (quarters >= 2 || quarters == 1 && s.conn.socket.age()-s.lastGrant >= slowReaderThreshold)
 }
