@@ -31,8 +31,7 @@ type Config struct {
 	// DataDir is the directory for all persistent state. If it is empty, the broker stores nothing and cannot create
 	// Durable streams (none; in development mode "./data").
 	DataDir string `json:"data_dir,omitempty"`
-	// Listen is the UDP and TCP address for clients (":5000"; in development mode
-	// "127.0.0.1:5000").
+	// Listen is the UDP and TCP address for clients (":5000"; in development mode "127.0.0.1:5000").
 	Listen string `json:"listen,omitempty"`
 	// Advertise is the host:port that the broker reports to clients as its address (none).
 	Advertise string `json:"advertise,omitempty"`

@@ -60,8 +60,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// restoreJoinedNodeID keeps the node id under which a member joined if an earlier release coerced it, as "no" to
-// "false".
+// restoreJoinedNodeID keeps a member's stored node id if an earlier release coerced it, as from "no" to "false".
 func (c *Config) restoreJoinedNodeID() {
 	former := yamlfile.Coerced(c.NodeID)
 	if c.Cluster == nil || former == c.NodeID {

@@ -126,8 +126,7 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
 		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
-		// These are shorter than a client's defaults, so that the relay responds before the downstream client times
-		// out.
+		// These are shorter than a client's defaults, so that the relay responds before its own clients time out.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}
 	if file == "" {

@@ -2,9 +2,8 @@ package multiplex
 
 import "felix.dev/felix/broker/wire"
 
-// Cache gets and puts are small and frequent, so reflection would dominate their cost. The functions in this file
-// encode and decode them directly, with the same results as the CBOR library, which handles all other messages and
-// layouts.
+// Cache gets and puts are small and frequent, so reflection would dominate their cost. This file encodes and decodes
+// them directly, with the same results as the CBOR library, which handles all other messages and layouts.
 
 // maxReusedNameBytes limits the total size of the names that a Decoder retains for reuse.
 const maxReusedNameBytes = 1 << 10

@@ -19,8 +19,7 @@ type Config struct {
 	Incarnation [16]byte
 	// Records is the shard's open log.
 	Records *seglog.Log
-	// Open opens the state log's segments, and may add a journal. If fresh is set, it must discard the journal's
-	// contents.
+	// Open opens the state log, and may add a journal. If fresh is set, it must discard the journal's contents.
 	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
 	// SegmentBytes is the segment size, and the minimum logged between two snapshots. The default and maximum is 2 MiB.
 	SegmentBytes int64

@@ -6,8 +6,7 @@ import (
 	"strconv"
 )
 
-// Cases returns the number of random cases that a test runs: soak if FELIX_SOAK is set, as in `make soak`, and usual
-// otherwise.
+// Cases returns the number of random cases to run: soak if FELIX_SOAK is set, as in `make soak`, and otherwise usual.
 func Cases[N ~int | ~uint64](usual, soak N) N {
 	if soaking() {
 		return soak

@@ -40,8 +40,7 @@ type Conn interface {
 	BytesSent() uint64
 }
 
-// StreamHandler receives a stream; out is nil if the stream is unidirectional. It must not block, and may be called
-// concurrently.
+// StreamHandler receives a stream; out is nil if it is unidirectional. Calls may be concurrent and must not block.
 type StreamHandler func(in ReceiveStream, out SendStream)
 
 // State describes an established connection.

@@ -14,8 +14,7 @@
 //	dev/                  key, token and context file for development mode
 //	streams/<tenant>/<namespace>/<stream>/<incarnation>/<shard>/   shard log
 //
-// The write-ahead log can hold acknowledged records that are not yet durable in the shard
-// logs.
+// The write-ahead log can hold acknowledged records that are not yet durable in the shard logs.
 //
 // A stream's directory is removed only after the catalog has a tombstone for the stream.
 // Other data unknown to the catalog is reported and left in place.

@@ -18,7 +18,7 @@ func claim(claims map[string]any, name string) any {
 			return v
 		}
 		var scopes []any // RFC 6749 separates scopes with spaces
-		for scope := range strings.FieldsSeq(strings.Join(stringValues(v), " ")) {
+		for scope := range strings.FieldsSeq(strings.Join(asStrings(v), " ")) {
 			scopes = append(scopes, scope)
 		}
 		return scopes
@@ -32,9 +32,7 @@ func claim(claims map[string]any, name string) any {
 }
 
 // claimValues returns a claim's value, or the elements of an array, as text.
-func claimValues(claims map[string]any, name string) []string {
-	return stringValues(claim(claims, name))
-}
+func claimValues(claims map[string]any, name string) []string { return asStrings(claim(claims, name)) }
 
 // groupsOf is like claimValues, but also accepts an object with a key for each group. A key counts if its value is true
 // or a non-empty object or array, so that {"admin": false} grants nothing.
@@ -42,7 +40,7 @@ func groupsOf(claims map[string]any, name string) (groups []string) {
 	value := claim(claims, name)
 	object, ok := value.(map[string]any)
 	if !ok {
-		return stringValues(value)
+		return asStrings(value)
 	}
 	for group, v := range object {
 		enabled, _ := v.(bool)
@@ -55,7 +53,7 @@ func groupsOf(claims map[string]any, name string) (groups []string) {
 	return groups
 }
 
-func stringValues(v any) (out []string) {
+func asStrings(v any) (out []string) {
 	list, ok := v.([]any)
 	if !ok {
 		list = []any{v}

@@ -8,8 +8,7 @@ import (
 const (
 	// Tolerance is the largest difference between two clocks that agree.
 	Tolerance = 15 * time.Second
-	// recoveryTolerance applies to a host clock that was wrong. It is below Tolerance, so that leadership does not
-	// flap.
+	// recoveryTolerance replaces Tolerance after a host clock was wrong. It is lower, so leadership does not flap.
 	recoveryTolerance = 10 * time.Second
 	// measurementError is the largest difference from the other brokers that is left uncorrected.
 	measurementError = 2 * time.Second
@@ -41,8 +40,7 @@ type Reading struct {
 	Host time.Time `json:"host"` // the host's wall clock
 	// Confirmed is set once other brokers have agreed with Time since the broker started.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Estimated is set if Time continues from the last run's stored time, because Host was behind that time at
-	// start-up.
+	// Estimated is set if Time continues from the stored time, because Host was behind it at start-up.
 	Estimated bool    `json:"estimated,omitempty"`
 	Problem   Problem `json:"problem,omitempty"`
 	Steps     []Step  `json:"steps,omitempty"`
@@ -63,8 +61,7 @@ type state struct {
 	Time time.Time `json:"time"`
 	// Offset is the host's clock minus Time. It is 0 while the broker follows that clock.
 	Offset time.Duration `json:"offset,omitempty"`
-	// Jump is the difference between the majority of the hosts' clocks and the brokers' time. It has lasted for
-	// JumpAge.
+	// Jump is the offset of the majority of the hosts' clocks from the brokers' time. It has lasted for JumpAge.
 	Jump    time.Duration `json:"jump,omitempty"`
 	JumpAge time.Duration `json:"held,omitempty"`
 	// Gap is an apparent downtime that nothing has confirmed. It ended GapAge ago.

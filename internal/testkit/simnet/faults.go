@@ -17,14 +17,12 @@ type rule struct {
 }
 
 // Cut blocks both directions between a and b.
-func (n *Network) Cut(a, b string) {
-	n.updateRules(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
-}
+func (n *Network) Cut(a, b string) { n.updateRules(cutLink, link{a, b}, link{b, a}) }
+
+func cutLink(r *rule) { r.cut = true }
 
 // CutOneWay blocks one direction. A TCP handshake needs both.
-func (n *Network) CutOneWay(from, to string) {
-	n.updateRules(func(r *rule) { r.cut = true }, link{from, to})
-}
+func (n *Network) CutOneWay(from, to string) { n.updateRules(cutLink, link{from, to}) }
 
 // Partition cuts the links between hosts of different groups.
 func (n *Network) Partition(groups ...[]string) {

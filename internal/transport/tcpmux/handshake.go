@@ -53,8 +53,7 @@ func multiplex(ctx context.Context, secured net.Conn, side uint32, cfg *Config) 
 	return c, nil
 }
 
-// withProtocol returns a copy of base with the settings that this transport requires. They also apply to the result of
-// GetConfigForClient.
+// withProtocol returns a copy of base with this transport's settings, also applied to GetConfigForClient's result.
 func withProtocol(base *tls.Config) *tls.Config {
 	conf := base.Clone()
 	conf.MinVersion, conf.NextProtos = tls.VersionTLS13, []string{ALPN}

@@ -17,9 +17,7 @@ func (e *lostError) Error() string { return "TCP connection lost: " + e.cause.Er
 // Is matches net.ErrClosed, like quic-go's connection errors.
 func (e *lostError) Is(target error) bool { return target == net.ErrClosed }
 
-func (c *Conn) connectionLostError(err error) error {
-	return &lostError{cmp.Or(c.socket.writeError(), err)}
-}
+func (c *Conn) lostErr(err error) error { return &lostError{cmp.Or(c.socket.writeError(), err)} }
 
 // readFrames dispatches frames until the socket fails or the peer closes. After a local close it discards them.
 func (c *Conn) readFrames() error {
@@ -27,7 +25,7 @@ func (c *Conn) readFrames() error {
 	for {
 		_, err := io.ReadFull(c.secure, buf[:])
 		if err != nil {
-			return c.connectionLostError(err)
+			return c.lostErr(err)
 		}
 		switch h := parseHeader(&buf); h.typ {
 		case frameData:
@@ -58,7 +56,7 @@ func (c *Conn) readData(h header) error {
 	for left := int(h.value); left > 0; {
 		n, err := io.ReadAtLeast(c.secure, record[:min(left, recordBytes)], 1)
 		if err != nil {
-			return c.connectionLostError(err)
+			return c.lostErr(err)
 		}
 		left -= n
 		if err := c.deliver(h.id, record[:n]); err != nil {
@@ -103,7 +101,7 @@ func (c *Conn) readClose(h header) error {
 	}
 	reason := make([]byte, h.value)
 	if _, err := io.ReadFull(c.secure, reason); err != nil {
-		return c.connectionLostError(err)
+		return c.lostErr(err)
 	}
 	return &quic.ApplicationError{Remote: true, ErrorCode: quic.ApplicationErrorCode(h.id), ErrorMessage: string(reason)}
 }

@@ -37,9 +37,9 @@ type Backend struct {
 	logs   sync.Map      // replica.ShardKey to *logState
 	wake   notify.Signal // wakes Run
 
-	mu               sync.Mutex
-	openIncarnations map[string]bool             // incarnations between Open and Delete
-	orphans          map[replica.ShardKey]uint32 // shards without an open stream, and their groups
+	mu      sync.Mutex
+	isOpen  map[string]bool             // incarnations between Open and Delete
+	orphans map[replica.ShardKey]uint32 // shards without an open stream, and their groups
 }
 
 // group is the local replica of a Raft group.
@@ -52,7 +52,7 @@ type group struct {
 
 // New returns a Backend.
 func New(cfg Config) *Backend {
-	return &Backend{cfg: cfg, openIncarnations: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
+	return &Backend{cfg: cfg, isOpen: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
 }
 
 // Validate implements backend.Backend. A cluster member can serve every valid Quorum spec.
@@ -64,7 +64,7 @@ func (b *Backend) Open(e *catalog.Entry) backend.Stream {
 	s.entry.Store(e)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.openIncarnations[e.Incarnation] = true
+	b.isOpen[e.Incarnation] = true
 	return s
 }
 

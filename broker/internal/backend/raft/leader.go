@@ -51,7 +51,7 @@ func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range shards {
-		if key := shards[i].Key; !b.openIncarnations[key.Incarnation] {
+		if key := shards[i].Key; !b.isOpen[key.Incarnation] {
 			b.orphans[key] = id
 		}
 	}
@@ -61,9 +61,7 @@ func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
 // An orphan without a tombstone is retained, because this broker's catalog may be behind.
 func (b *Backend) dropOrphans(ctx context.Context) (again bool) {
 	b.mu.Lock()
-	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool {
-		return b.openIncarnations[key.Incarnation] || b.ledGroup(id) == nil
-	})
+	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool { return b.isOpen[key.Incarnation] || b.ledGroup(id) == nil })
 	orphans := maps.Clone(b.orphans)
 	b.mu.Unlock()
 

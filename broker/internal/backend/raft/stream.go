@@ -124,7 +124,7 @@ func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catal
 func (s *quorumStream) Delete(context.Context) error {
 	e := s.entry.Load()
 	s.mu.Lock()
-	delete(s.openIncarnations, e.Incarnation)
+	delete(s.isOpen, e.Incarnation)
 	for shard, p := range e.Places {
 		s.orphans[shardKey(e, shard)] = p.Group
 	}
