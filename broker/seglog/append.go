@@ -17,8 +17,8 @@ const maxPooledAppendBuf = 4 << 20
 // caller may retry later. Append does not retain recs or their frames. It must not be called concurrently.
 func (l *Log) Append(recs []Record) error { return l.append(recs, false) }
 
-// AppendLogged is Append for records that are already durable in the caller's own log, so they commit without
-// a sync. Until Sync has covered them, the caller must append them again after a crash.
+// AppendLogged appends records that are already durable in the caller's own log, so they commit without a sync. Until
+// Sync has covered them, the caller must append them again after a crash.
 func (l *Log) AppendLogged(recs []Record) error { return l.append(recs, true) }
 
 func (l *Log) append(recs []Record, logged bool) error {

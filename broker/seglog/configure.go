@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// syncPolicy holds the current Config.Fsync and Config.FsyncEvery.
+// syncPolicy is the current value of Config.Fsync and Config.FsyncEvery.
 type syncPolicy struct {
 	mode  Fsync
 	every time.Duration

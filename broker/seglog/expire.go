@@ -15,7 +15,7 @@ func (l *Log) Expire() error {
 		return nil
 	}
 	_, rollErr := l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
-	_, err := l.Trim() // even if the roll failed on a full disk
+	_, err := l.Trim() // runs even if the roll failed, because it can free a full disk
 	return errors.Join(rollErr, err)
 }
 

@@ -101,8 +101,8 @@ func (l *Log) flush(st *flushState, due bool) {
 	if !ok {
 		return
 	}
-	// Journal commits must be reported during the sync. The sync can therefore run inline only if no journaled
-	// append is in flight and, in a log with a journal, only an append is waiting for it.
+	// Journal commits must still be reported while a sync runs. The sync therefore runs inline only if no journaled
+	// append is in flight and, in a log with a journal, no waitSync call has requested it.
 	if policy.mode == FsyncAlways && l.journalInFlight.Load() == 0 && (!requested || l.cfg.Journal == nil) {
 		l.endSync(t, t.sync())
 		return
@@ -187,7 +187,7 @@ func (l *Log) report(st *flushState) {
 	l.mu.Lock()
 	err, resets := l.failure, l.resets
 	l.mu.Unlock()
-	// Loaded before the policy, so that written excludes appends that followed a change to FsyncAlways.
+	// The offsets are loaded before the policy, so that written excludes appends after a change to FsyncAlways.
 	next, written := l.durable.Load(), l.next.Load()
 	if l.policy.Load().mode != FsyncAlways && err == nil {
 		next = written

@@ -10,11 +10,11 @@ import (
 const (
 	// gapUnit is the unit of a gap record's Count. A gap ends at a multiple of it.
 	gapUnit = 1_000_000
-	// MinGap is the least number of offsets in a gap.
+	// MinGap is the minimum number of offsets in a gap.
 	MinGap = 10 * gapUnit
 	// MinGapEnd is the lowest offset at which a gap ends. A log that ends below it has no gaps.
 	MinGapEnd = 1_000_000_000 * gapUnit
-	// fastShardGap is the gap of a shard whose offsets have overtaken the clock.
+	// fastShardGap is the number of offsets to skip in a shard whose offsets have overtaken the clock.
 	fastShardGap = 1_000_000 * gapUnit
 )
 
@@ -30,8 +30,8 @@ func ResumeOffset(now time.Time, highest uint64) uint64 {
 	return (max(clock, highest)/gapUnit+1)*gapUnit + MinGap
 }
 
-// GapRecord returns a record that skips from base to an offset returned by ResumeOffset, or
-// further if that is less than MinGap away.
+// GapRecord returns a record that skips from offset base to offset to, which is a result of ResumeOffset. The gap is
+// extended if it would be shorter than MinGap.
 func GapRecord(base, to uint64, timeMicros int64) Record {
 	units := (max(to, base+MinGap, MinGapEnd)-1)/gapUnit + 1 - base/gapUnit
 	return Record{Kind: KindGap, Base: base, Count: uint32(min(units, math.MaxUint32)), TimeMicros: timeMicros}
@@ -115,7 +115,7 @@ func (l *Log) addGap(r *Record) {
 		return
 	}
 	earlier := slices.DeleteFunc(slices.Clone(l.gaps.Load().all()), func(g gapRange) bool {
-		return g.to > r.Base // appended before a Reset
+		return g.to > r.Base // the gap predates a Reset
 	})
 	l.gaps.Store(&Gaps{append(earlier, gapRange{r.Base, r.Next()})})
 }

@@ -38,7 +38,7 @@ type inspector struct {
 	ls             listing
 	report         Report
 	visit          func(Record) error
-	hasIncarnation bool // rep.Incarnation is set
+	hasIncarnation bool // report.Incarnation is set
 }
 
 // addProblem records a problem that would stop a reader or Open, and updates the verdict.

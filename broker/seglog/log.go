@@ -23,7 +23,7 @@ const (
 // The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
 // docs/internals/locks.md). listMu and mu are never held across disk I/O. Readers never take appendMu or trimMu.
 type Log struct {
-	cfg Config // limits, policy and segmentBytes supersede the fields that can change
+	cfg Config // the fields limits, policy and segmentBytes override the settings that can change
 	fs  vfs.FS
 	log *slog.Logger
 
@@ -50,7 +50,7 @@ type Log struct {
 	sealed atomic.Pointer[sealedBytes] // caches the size of the closed segments
 	gaps   atomic.Pointer[Gaps]
 
-	newestTime atomic.Int64 // see Stats.NewestMicros
+	newestTime atomic.Int64 // latest append time of any record, in Unix microseconds
 
 	next       atomic.Uint64 // first offset not written
 	synced     atomic.Uint64 // first offset not known to be durable in the segments
@@ -78,7 +78,7 @@ type Log struct {
 	bypassedJournal atomic.Bool                        // the last append bypassed the journal
 
 	features  [featureCount]atomic.Bool
-	loggedEnd atomic.Uint64 // the end of the last AppendLogged
+	loggedEnd atomic.Uint64 // offset after the last record passed to AppendLogged
 
 	flusher    worker
 	maintainer worker
@@ -103,9 +103,9 @@ type Log struct {
 	limits      atomic.Pointer[Retention]
 	ownerLimits atomic.Pointer[Retention] // in FsyncManual mode, limits that the owner enforces and Trim ignores
 	pin         atomic.Pointer[pin]
-	expired     atomic.Uint64 // see Expired
+	expired     atomic.Uint64 // offset after the last record found to exceed the age limit
 	earlyRoll   atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
-	// ageLowered is set from a reduction of the age limit until its space has been freed.
+	// ageLowered is set when the age limit is reduced, and cleared once the newly expired records are freed.
 	ageLowered  atomic.Bool
 	rollBlocked atomic.Bool // retention's last roll failed on a full disk
 	head        headRecord  // guarded by trimMu

@@ -39,7 +39,7 @@ func (l *Log) loadIndex(s *segment, f vfs.File) error {
 		}
 		if x.next == following.base {
 			l.log.Info("index rebuilt", "segment", s.path)
-			_ = l.writeIndex(s, x) // it can be rebuilt again
+			_ = l.writeIndex(s, x) // a failure is harmless, because the index can be rebuilt again
 		}
 	}
 	if x.next == following.base && s.end.Swap(x.end) != x.end { // a crash left preallocated space

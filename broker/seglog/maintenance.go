@@ -21,7 +21,7 @@ var defaultPrefill = prefillSizes{after: 64 << 10, min: 1 << 20, max: 16 << 20, 
 // prefillRetryDelay is how long preallocation pauses after an error.
 const prefillRetryDelay = 10 * time.Second
 
-// ahead returns how many bytes to preallocate in a segment that has used bytes.
+// targetAhead returns how many bytes to preallocate beyond a segment's current size, used.
 func (p *prefillSizes) ahead(used int64) int64 {
 	if used < p.after {
 		return 0
@@ -49,7 +49,7 @@ func (w *writer) needsPrefill(cfg *Config, segmentBytes int64) bool {
 // space. It never takes appendMu.
 func (l *Log) runMaintainer() {
 	for !l.isStopping() && !l.maintainer.retire() {
-		<-l.maintainer.signal // pending, since retire reported false
+		<-l.maintainer.signal // does not block, because tryExit found a pending signal
 		if due := l.ageDue.Swap(false); l.finalizeClosed() || due {
 			l.trimAndLog()
 			l.scheduleAgeCheck()
@@ -137,7 +137,8 @@ func (l *Log) preallocate() error {
 	return l.prepare()
 }
 
-// prefillSegment writes zeros up to limit. It opens its own handle, for the reason given at writer.
+// prefillSegment writes zeros up to limit. It opens its own file handle, so that its syncs do not consume a write-back
+// error that the flusher must receive.
 func (l *Log) prefillSegment(w *writer, limit int64) error {
 	f, err := l.fs.OpenFile(w.seg.path, os.O_RDWR, 0)
 	if err != nil {
@@ -156,7 +157,7 @@ func (l *Log) prefillSegment(w *writer, limit int64) error {
 		}
 		w.prefill.finishChunk(to)
 		if err := f.Datasync(); err != nil {
-			// The failed sync also covered records.
+			// The failed sync also covered records, so their durability is unknown.
 			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, w.seg.path, err))
 			return err
 		}

@@ -6,12 +6,12 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// Extent describes a log as far as its file names reveal it.
+// Extent describes a log's segments, based only on their file names.
 type Extent struct {
 	Segments int
 	// First and Last are the base offsets of the oldest and newest segment.
 	First, Last uint64
-	// Continued reports that a segment once followed the newest one.
+	// Continued reports that the newest segment once had a successor, which is now missing.
 	Continued bool
 }
 
@@ -27,9 +27,9 @@ func Survey(fsys vfs.FS, dir string) (Extent, error) {
 	return Extent{Segments: n, First: ls.segments[0], Last: last, Continued: slices.Contains(ls.indexes, last)}, nil
 }
 
-// Scan is Inspect that also passes each readable record to visit, whose frame is valid only during
-// the call. After corruption it continues with the next segment. It ends with the records that
-// recovery would take from the journal, which may be nil.
+// Scan verifies a log like Inspect and passes each readable record to visit. The record's frame is valid only during
+// the call. After corruption, Scan continues with the next segment. If journal is not nil, Scan finally visits the
+// records that recovery would restore from it.
 func Scan(fsys vfs.FS, dir string, journal Journal, visit func(Record) error) (Report, error) {
 	report, err := inspect(fsys, dir, visit)
 	if err != nil || journal == nil || len(report.Segments) == 0 {

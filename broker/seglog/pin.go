@@ -6,11 +6,11 @@ type pin struct {
 	extraBytes int64
 }
 
-// Pin lets the log exceed its size limit by up to extraBytes to retain the records from offset on.
-// It replaces the previous pin and is not stored.
+// Pin lets the log exceed its size limit by up to extraBytes to retain the records from offset on. It replaces the
+// previous pin and does not survive a restart.
 func (l *Log) Pin(offset uint64, extraBytes int64) { l.pin.Store(&pin{offset, extraBytes}) }
 
-// pinnedSizePoint is sizePoint, limited by the pin.
+// pinnedSizeTrimPoint is like sizeTrimPoint, but retains pinned records within the pin's extra bytes.
 func (l *Log) pinnedSizePoint(maxBytes int64) (uint64, error) {
 	point, err := l.sizePoint(maxBytes)
 	p := l.pin.Load()

@@ -60,7 +60,7 @@ func (p *prefillState) beginChunk(limit, chunk int64) (from, to int64, ok bool) 
 	return from, to, true
 }
 
-// finishChunk records that the chunk was written up to to, which is 0 if the write failed.
+// finishChunk ends the chunk that beginChunk started. to is the end of the written zeros, or 0 after a failure.
 func (p *prefillState) finishChunk(to int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,17 +10,18 @@ import (
 )
 
 const (
-	// minPunch is the least space that is worth rewriting a segment's header.
+	// minPunchBytes is the smallest hole that justifies rewriting a segment's header.
 	minPunch = 32 << 10
-	// punchAlign keeps a hole to whole blocks, away from the header and retained records.
+	// punchAlign aligns a hole to whole blocks, so that it touches neither the header nor retained records.
 	punchAlign = 4 << 10
-	// punchProbe is a position beyond the end of any segment.
+	// punchProbePos is a position beyond the end of any segment. Punching there tests for file system support.
 	punchProbe = 1 << 40
 
 	reasonEndsInHole = "the file ends before its first record"
 )
 
-// errPunchDeferred makes the owner retry, which it would not otherwise do for an idle log.
+// errPunchDeferred reports that Config.MayPunch forbids a needed hole. Without an error, the owner would not retry for
+// an idle log.
 var errPunchDeferred = errors.New("seglog: retention: part of a segment cannot be freed until the upgrade is finalized with 'felix cluster finalize'")
 
 // Punched reports whether the oldest segment has a hole, which gives its header version 2.
@@ -82,8 +83,8 @@ func (l *Log) punchLimit() uint64 {
 	return 0
 }
 
-// punch makes start the first record of s. The header lies within one sector, so a crash
-// leaves its old or its new version, and it is durable before any record is destroyed.
+// punch makes start the first record of s and frees the space before it. The header lies within one sector, so a crash
+// leaves either its old or its new version. The new header is synced before any record is destroyed.
 func (l *Log) punch(s *segment, start indexEntry) error {
 	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {

@@ -17,8 +17,8 @@ const minWindow = 4096
 
 // Page is a sequence of event frames with contiguous offsets.
 type Page struct {
-	// Skipped is the number of control-record offsets that this read passed directly before First. It excludes
-	// those that an earlier page without frames passed.
+	// Skipped is the number of control-record offsets directly before First. It excludes offsets that an earlier, empty
+	// page already skipped.
 	Skipped uint64
 	First   uint64 // offset of the first event in Frames
 	Next    uint64 // offset at which to continue reading
@@ -120,7 +120,7 @@ func (c *Cursor) countError(err error) error {
 	return err
 }
 
-// readNext reads from the segment that contains the cursor. stop reports that Read must not continue.
+// readNext fills page from the segment that contains the cursor. stop reports that Read must not continue.
 func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (stop bool, err error) {
 	s := c.seg
 	if s == nil {

@@ -47,7 +47,7 @@ func (r *Record) HasMetadata() bool {
 	return err == nil && info.HasMetadata
 }
 
-// Validate reports why a log that ends at r.Base would reject the record.
+// Validate returns the error with which a log that ends at r.Base would reject the record, or nil.
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 
 // RecordsFrom drops the offsets below offset from contiguous records. If offset is inside a batch, it replaces
@@ -185,8 +185,8 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	return h, nil
 }
 
-// appendRecord appends the encoded record to dst. It builds the header in place, because computing the
-// checksum of a local array would move that to the heap for every record.
+// appendRecord appends the encoded record to dst. It builds the header in place, because a local array would escape to
+// the heap when its checksum is computed.
 func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 	at := len(dst)
 	dst = append(dst, make([]byte, recordHeaderLen)...)

@@ -54,7 +54,7 @@ func (l *Log) recover() (Recovery, error) {
 	}
 	l.synced.Store(l.next.Load())
 	if p := l.pendingRepair; p != nil && p.seg != nil {
-		l.synced.Store(min(l.next.Load(), p.stable)) // until runRepair succeeds
+		l.synced.Store(min(l.next.Load(), p.stable)) // the later records count as unsynced until runRepair succeeds
 	}
 	l.durable.Store(l.synced.Load())
 
@@ -148,7 +148,7 @@ func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) erro
 	}
 	l.stateFrom.Store(rec.StateFrom)
 	if l.cfg.RestoreState != nil && rec.StateFrom < l.Oldest() {
-		rec.StateLost = true // punched on a full disk, before a newer state could be stored
+		rec.StateLost = true // records were punched on a full disk before a newer snapshot could be stored
 	}
 	for i, s := range segs[:len(segs)-1] {
 		err := l.checkSealed(s, i >= from, i == len(segs)-2, rec)

@@ -13,7 +13,7 @@ type Retention struct {
 	KeepAll  bool
 }
 
-// trimBytes returns the size above which records are removed, or 0.
+// trimBytes returns the log size above which records are removed, or 0 if there is no such limit.
 func (r *Retention) trimBytes() int64 {
 	if r.KeepAll {
 		return 0
@@ -47,9 +47,9 @@ func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
 // since Open. Unlike Oldest, the size limit does not advance it.
 func (l *Log) Expired() uint64 { return l.expired.Load() }
 
-// AdvanceOldest moves Oldest past the records below committed that retention no longer
-// covers, including expired ones in the active segment. It does not write to segments, so it works
-// on a full disk and must be repeated after Open. RollTrimmed and Trim free the space.
+// AdvanceOldest moves Oldest past the records that exceed the retention limits, but not beyond committed. This includes
+// expired records in the active segment. It does not write to segments, so it works on a full disk and must be repeated
+// after Open. RollTrimmed and Trim free the space.
 //
 // It returns the time until another call can have an effect, which is 0 if that is
 // unknown. again is false if the log needs no further call under its current limits.
@@ -78,11 +78,11 @@ func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, e
 // earlyRollInterval keeps a short age limit from rolling a busy log at every check.
 const earlyRollInterval = time.Minute
 
-// RollTrimmed starts a new segment if Trim needs that to remove the records below Oldest:
-// they are in the active segment, or no later state snapshot exists, as in a copied log.
-// Unless the limits were lowered, a segment with retained records is rolled at most once a
-// minute, and only if the size limit would then remove nothing more. Like Append, it may call
-// SnapshotState.
+// RollTrimmed rolls the active segment if Trim cannot otherwise remove the records below Oldest. That is the case if
+// they are in the active segment or no later state snapshot exists. Like Append, it may call SnapshotState.
+//
+// A normally sized segment with retained records is rolled only if those records would still fit the size limit. Such
+// rolls are at least earlyRollInterval apart, unless the age limit was lowered.
 func (l *Log) RollTrimmed() error { return l.rollBefore(l.Oldest()) }
 
 func (l *Log) rollBefore(offset uint64) error {

@@ -10,9 +10,9 @@ import (
 // startMagic identifies the start mark, which stores Oldest in the layout of the durable mark.
 const startMagic = "FELIXBEG"
 
-// StoreOldest makes Oldest survive a restart if records below it are still on disk. Call it
-// when the limits change, because AdvanceOldest can only derive Oldest from the current ones.
-// It does nothing unless Config.MayPunch reports true.
+// StoreOldest persists Oldest if records below it are still on disk. Call it when the retention limits change, because
+// after a restart AdvanceOldest derives Oldest only from the current limits. It does nothing unless Config.MayPunch
+// reports true.
 func (l *Log) StoreOldest() error {
 	oldest, segs := l.Oldest(), *l.segs.Load()
 	if len(segs) == 0 || oldest <= segs[0].first().offset || l.cfg.MayPunch == nil || !l.cfg.MayPunch() {
@@ -33,8 +33,8 @@ func (l *Log) StoreOldest() error {
 	return nil
 }
 
-// restoreOldest applies the start mark to a recovered log. An invalid mark becomes a leftover:
-// one beyond the end of the log would otherwise hide new records after the next restart.
+// restoreOldest applies the start mark to a recovered log. An invalid mark is scheduled for removal, because a mark
+// beyond the end of the log would hide new records after the next restart.
 func (l *Log) restoreOldest(ls *listing) error {
 	if !ls.hasStartMark {
 		return nil

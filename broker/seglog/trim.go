@@ -24,8 +24,8 @@ func (l *Log) Trim() (removed int, err error) {
 	return removed, errors.Join(pointErr, err)
 }
 
-// removeBefore removes the segments below offset that are no longer needed, oldest first.
-// It then frees the start of the oldest remaining one, if due. The caller holds trimMu.
+// removeBefore removes the segments below offset that are no longer needed, oldest first. It then calls punchOldest for
+// the oldest remaining segment. The caller holds trimMu.
 func (l *Log) removeBefore(offset uint64) (removed int, err error) {
 	for {
 		// First delete a segment whose deletion failed earlier. The next Open would treat a gap between

@@ -19,8 +19,8 @@ func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64,
 	return l.retentionPoint(maxBytes, maxAge, all)
 }
 
-// retentionPoint computes TrimPoint. With an error it returns the offset it had reached.
-// The caller holds trimMu.
+// retentionPoint computes the result of TrimPoint. After an error it returns the offset reached so far. The caller
+// holds trimMu.
 func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	oldest := l.Oldest()
 	point, err := l.agePoint(oldest, maxAge, all)
@@ -36,7 +36,7 @@ func oversized(s *segment, maxBytes int64) bool {
 	return s.end.Load() > segmentBytesFor(math.MaxInt64, maxBytes)
 }
 
-// sizePoint returns the offset after the records that exceed maxBytes, or 0.
+// sizeTrimPoint returns the first offset to retain so that the log fits in maxBytes, or 0 if it already fits.
 func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
 	if maxBytes == 0 || l.size() <= maxBytes {
 		return 0, nil
@@ -112,7 +112,8 @@ func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recor
 	}
 }
 
-// agePoint advances point past expired closed segments and, with all, expired records.
+// ageTrimPoint advances point past the expired closed segments. If all is set, it also skips expired records in the
+// following segment.
 func (l *Log) agePoint(point uint64, maxAge time.Duration, all bool) (uint64, error) {
 	segs := *l.segs.Load()
 	if maxAge == 0 || len(segs) == 0 {

@@ -10,9 +10,9 @@ import (
 // start one for every append.
 const workerLinger = 250 * time.Millisecond
 
-// worker runs a loop on a goroutine that exists only while there is work, because stacks
-// would be most of an idle log's memory. The loop receives from signal, and returns when
-// retire reports true or the log is stopping.
+// worker runs a loop on a goroutine that exists only while there is work, because goroutine stacks would otherwise
+// dominate an idle log's memory. The loop receives from signal, and returns when tryExit reports true or the log is
+// stopping.
 type worker struct {
 	signal  chan struct{} // capacity 1
 	running atomic.Bool   // written under mu
@@ -22,7 +22,7 @@ type worker struct {
 	wg   sync.WaitGroup
 }
 
-// enable lets wake start loop.
+// enable sets the function that wake starts, and starts it if a signal is already pending.
 func (w *worker) enable(loop func()) {
 	w.mu.Lock()
 	w.loop = loop
@@ -53,11 +53,11 @@ func (w *worker) wake() {
 	}
 }
 
-// retire reports whether the loop must return, which is the case unless a signal is pending.
+// tryExit marks the loop as stopped and returns true, unless a signal is pending.
 func (w *worker) retire() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.running.Store(false) // first, so that a concurrent wake is either seen below or starts the loop
+	w.running.Store(false) // cleared first, so that a concurrent wake is seen below or restarts the loop
 	pending := len(w.signal) > 0
 	w.running.Store(pending)
 	return !pending

@@ -76,7 +76,7 @@ func (l *Log) beginAppend(o owner, size int) (*batch, error) {
 	return b, nil
 }
 
-// openBatchLocked decides, before a batch's first record, whether the batch starts a new file.
+// planRollLocked decides, before a batch's first record, whether the batch starts a new file.
 func (l *Log) openBatchLocked(b *batch) {
 	if b.empty() && !b.roll && l.rollDueLocked() {
 		l.reclaiming = l.mostlyStateLocked()

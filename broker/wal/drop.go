@@ -22,7 +22,7 @@ func (l *Log) runCleaner() {
 		select {
 		case <-l.wakeCleaner:
 		case <-timer.C:
-		case <-l.stopped: // after the last commit
+		case <-l.stopped: // the committer has finished its last commit
 			stop = true
 		}
 		msg := ""

@@ -61,7 +61,7 @@ type Log struct {
 	closeErr      error
 
 	spareCount    uint64 // numbers the spare files; owned by the cleaner
-	lastDropError string // owned by the cleaner
+	lastDropError string // last logged error of dropFiles; owned by the cleaner
 	commits       atomic.Uint64
 	syncs         atomic.Uint64
 	syncNanos     atomic.Int64

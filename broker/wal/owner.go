@@ -19,7 +19,7 @@ type ownerBase struct {
 	key   string
 	space uint8
 
-	checkpointBytes *atomic.Int64 // see NoteState
+	checkpointBytes *atomic.Int64 // estimated cost of the owner's next checkpoint, set by NoteState
 
 	// Guarded by Log.mu.
 	id        uint32

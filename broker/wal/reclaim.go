@@ -1,21 +1,21 @@
 package wal
 
-// State writes supersede each other, so a small checkpoint replaces any number of them. While they
-// dominate the log, it uses small files and reclaims them long before it reaches MaxBytes.
+// A state write changes an owner's shard state, and one small checkpoint replaces any number of them. While state
+// writes dominate, the log uses small files and reclaims them long before it reaches MaxBytes.
 const (
-	// smallFiles is the number of small files in FileBytes. Beyond that many files, new ones have
+	// smallFiles is the ratio of FileBytes to the size of a small file. Once the log has this many files, new files get
 	// the full size, which limits open descriptors.
 	smallFiles = 16
 	// retainedFiles is the number of small files that stay available to lagging followers.
 	retainedFiles = 2
-	// ownersPerFile is the number of checkpoints that are worth one small file of disk space.
+	// checkpointsPerFile is the maximum number of checkpoints requested per small file of excess log size.
 	ownersPerFile = 8
-	// writeOverhead approximates the framing of a write that has a batch to itself.
+	// writeOverhead is the approximate framing size in bytes of a write that is alone in its batch.
 	writeOverhead = 128
 )
 
-// NoteState reports that written bytes of the owner's recent appends were state writes, and that
-// its next checkpoint costs about as much as writing checkpointBytes.
+// NoteState records how many bytes of the owner's recent appends were state writes (written), and the estimated size of
+// its next checkpoint (checkpointBytes).
 func (s *ownerBase) NoteState(written int, checkpointBytes int64) {
 	s.checkpointBytes.Store(checkpointBytes)
 	if written > 0 {
@@ -31,8 +31,8 @@ func (l *Log) rollDueLocked() bool {
 		l.plannedEnd >= l.cfg.FileBytes/smallFiles && len(l.files) < smallFiles && l.mostlyStateLocked()
 }
 
-// reclaimable returns the argument of Config.Reclaim, or nil. The more it costs to release the
-// oldest file, the further the log must have grown beyond it.
+// reclaimablePins returns the pins to pass to Config.Reclaim, or nil if no reclaim is due. The more checkpoint work the
+// oldest file needs, the further the log must have grown beyond that file.
 func (l *Log) reclaimable() map[string]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,7 +15,7 @@ type Recovery struct {
 	Batches  uint64
 	Bytes    int64
 	Journals []string // sorted keys with unreleased records; the caller must Forget those that it no longer uses
-	Entries  []string // the same for entry stores that are not empty
+	Entries  []string // sorted keys of non-empty entry stores; the caller must Forget unused ones
 	Cut      *Cut     // the torn tail, or nil if there was none
 	ReadOnly error    // the reason that appends currently fail, or nil
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Clone returns a copy without faults or open files, as the next process would find it after a kill. Unlike a
-// Keep image, the copy still loses its unsynced changes in a later power loss.
+// Clone returns a copy without faults or open files, as the next process would find it after a kill. Unlike CrashImage
+// with Keep, the copy still loses its unsynced changes in a later power loss.
 func (f *FS) Clone(seed uint64) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,7 +20,7 @@ type file struct {
 
 func (f *file) Name() string { return f.name }
 
-// enter is FS.enter for an open file; it returns with the file system's mu held.
+// enter calls FS.enter and fails if the file is closed. It returns with the file system's mu held.
 func (f *file) enter(op Op) (*Fault, error) {
 	fault := f.fs.enter(op, f.name)
 	if f.closed {
