@@ -68,7 +68,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 	}()
 	w.prefill.reserve(pos + size)
 	if n, err := w.file.WriteAt(buf, pos); err != nil {
-		return l.writeFailed(w, pos, n, err)
+		return l.handleWriteError(w, pos, n, err)
 	}
 
 	at := pos
@@ -85,7 +85,7 @@ func (l *Log) append(recs []Record, logged bool) error {
 		l.loggedEnd.Store(next)
 		l.bypassedJournal.Store(false)
 		l.journalInFlight.Add(1)
-		l.onJournal(recs[0].Base, next, nil)
+		l.onJournalResult(recs[0].Base, next, nil)
 		return nil
 	}
 	if l.tryJournal(recs[0].Base, next, buf) {
@@ -119,10 +119,10 @@ func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	return end
 }
 
-// writeFailed truncates the n bytes that a failed write left at pos. Otherwise, after a crash, Open would
+// handleWriteError truncates the n bytes that a failed write left at pos. Otherwise, after a crash, Open would
 // recover the complete records among them although their append had failed.
-func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
-	fatal, err := classify(fmt.Sprintf("write %s", w.seg.path), err)
+func (l *Log) handleWriteError(w *writer, pos int64, n int, err error) error {
+	fatal, err := classifyWriteError(fmt.Sprintf("write %s", w.seg.path), err)
 	if fatal {
 		l.poison(err)
 		return err
@@ -143,7 +143,7 @@ func (l *Log) writeFailed(w *writer, pos int64, n int, err error) error {
 // truncateBadTail durably removes the bytes of a failed append.
 func (l *Log) truncateBadTail(w *writer, pos int64) error {
 	if err := w.prefill.truncate(w.file, pos); err != nil {
-		fatal, err := classify(fmt.Sprintf("truncate %s", w.seg.path), err)
+		fatal, err := classifyWriteError(fmt.Sprintf("truncate %s", w.seg.path), err)
 		if fatal {
 			l.poison(err)
 		}
@@ -185,7 +185,7 @@ func (l *Log) prepareAppend(size int64) (*writer, error) {
 // failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
 // log unless the error is retryable.
 func (l *Log) failOrPoison(op string, err error) error {
-	fatal, err := classify(op+" "+l.cfg.Dir, err)
+	fatal, err := classifyWriteError(op+" "+l.cfg.Dir, err)
 	if fatal {
 		l.poison(err)
 	}

@@ -50,9 +50,9 @@ func (e *TooOldError) Error() string {
 	return fmt.Sprintf("seglog: offset %d is no longer retained, the oldest is %d", e.Requested, e.Oldest)
 }
 
-// classify wraps a write error in the matching sentinel error. fatal is true if the state on disk is unknown,
+// classifyWriteError wraps a write error in the matching sentinel error. fatal is true if the state on disk is unknown,
 // in which case the sentinel is ErrPoisoned.
-func classify(op string, err error) (fatal bool, typed error) {
+func classifyWriteError(op string, err error) (fatal bool, typed error) {
 	switch {
 	case vfs.IsFull(err):
 		return false, fmt.Errorf("%w: %s: %w", ErrDiskFull, op, err)

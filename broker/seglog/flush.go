@@ -27,19 +27,19 @@ func (l *Log) waitSync() error {
 type flushState struct {
 	committed       uint64 // the last offset passed to Config.Committed
 	failureReported bool   // Log.failure has been passed to Config.Committed
-	resets          uint64 // the last observed value of Log.resets
+	resets          uint64 // the last observed value of Log.resetCount
 
-	timer   *time.Timer   // fires when the next FsyncInterval sync is due
-	armed   time.Duration // the interval that timer is running for, or 0
-	done    chan error
-	running *syncTask // the sync in progress on another goroutine, which sends its result to done
+	timer         *time.Timer   // fires when the next FsyncInterval sync is due
+	armedInterval time.Duration // the interval that timer is running for, or 0
+	syncResult    chan error
+	runningSync   *syncTask // the sync in progress on another goroutine, which sends its result to syncResult
 }
 
 // runFlusher syncs appended records and reports commits until the log is idle or stopping.
 func (l *Log) runFlusher() {
-	for l.flushUntilIdle(&l.flushing) {
-		l.flushing.done, l.flushing.timer = nil, nil // saves memory while the log is idle
-		if l.flusher.retire() {
+	for l.flushUntilIdle(&l.flushState) {
+		l.flushState.syncResult, l.flushState.timer = nil, nil // saves memory while the log is idle
+		if l.flusher.tryExit() {
 			return
 		}
 	}
@@ -47,7 +47,7 @@ func (l *Log) runFlusher() {
 
 // flushUntilIdle runs the flusher's loop. It returns true when the log is idle and false when it is stopping.
 func (l *Log) flushUntilIdle(st *flushState) bool {
-	st.done, st.timer = make(chan error, 1), time.NewTimer(time.Hour)
+	st.syncResult, st.timer = make(chan error, 1), time.NewTimer(time.Hour)
 	st.timer.Stop()
 	// The idle check shares the signal channel, which keeps a timer out of every select.
 	var lingered atomic.Bool
@@ -61,18 +61,18 @@ func (l *Log) flushUntilIdle(st *flushState) bool {
 		select {
 		case <-l.flusher.signal:
 		case <-st.timer.C:
-			st.armed, due = 0, true
-		case err := <-st.done:
-			l.endSync(*st.running, err)
-			st.running = nil
+			st.armedInterval, due = 0, true
+		case err := <-st.syncResult:
+			l.endSync(*st.runningSync, err)
+			st.runningSync = nil
 		case <-l.stopping:
 			return false
 		}
-		if st.running == nil {
+		if st.runningSync == nil {
 			l.flush(st, due)
 		}
-		l.report(st)
-		if lingered.Load() && st.running == nil && st.armed == 0 {
+		l.reportCommitted(st)
+		if lingered.Load() && st.runningSync == nil && st.armedInterval == 0 {
 			return true
 		}
 	}
@@ -87,9 +87,9 @@ func (l *Log) flush(st *flushState, due bool) {
 	case FsyncAlways:
 		due = l.syncTarget.Load() > l.synced.Load()
 	case FsyncInterval:
-		if !due && !requested && st.armed != policy.every && l.failed() == nil && l.synced.Load() < l.next.Load() {
+		if !due && !requested && st.armedInterval != policy.every && l.poisonErr() == nil && l.synced.Load() < l.next.Load() {
 			st.timer.Reset(policy.every)
-			st.armed = policy.every
+			st.armedInterval = policy.every
 		}
 	case FsyncManual:
 		due = false
@@ -107,19 +107,19 @@ func (l *Log) flush(st *flushState, due bool) {
 		l.endSync(t, t.sync())
 		return
 	}
-	st.running = &t
-	go func() { st.done <- t.sync() }() // received by the flusher or lastFlush
+	st.runningSync = &t
+	go func() { st.syncResult <- t.sync() }() // received by the flusher or finalFlush
 }
 
-// lastFlush syncs and reports all remaining records after the flusher has stopped.
-func (l *Log) lastFlush(st *flushState) {
-	if st.running != nil {
-		l.endSync(*st.running, <-st.done)
+// finalFlush syncs and reports all remaining records after the flusher has stopped.
+func (l *Log) finalFlush(st *flushState) {
+	if st.runningSync != nil {
+		l.endSync(*st.runningSync, <-st.syncResult)
 	}
 	if t, ok := l.beginSync(); ok {
 		l.endSync(t, t.sync())
 	}
-	l.report(st)
+	l.reportCommitted(st)
 }
 
 // syncTask is one sync. It covers the offsets below next and the waitSync requests up to request.
@@ -176,16 +176,16 @@ func (l *Log) syncRequested() bool {
 	return l.requestedSync > l.completedSync && l.failure == nil
 }
 
-func (l *Log) failed() error {
+func (l *Log) poisonErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failure
 }
 
-// report passes a new committed offset to Config.Committed, and a failure exactly once.
-func (l *Log) report(st *flushState) {
+// reportCommitted passes a new committed offset to Config.Committed, and a failure exactly once.
+func (l *Log) reportCommitted(st *flushState) {
 	l.mu.Lock()
-	err, resets := l.failure, l.resets
+	err, resets := l.failure, l.resetCount
 	l.mu.Unlock()
 	// The offsets are loaded before the policy, so that written excludes appends after a change to FsyncAlways.
 	next, written := l.durable.Load(), l.next.Load()

@@ -25,7 +25,7 @@ func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) 
 	if err != nil {
 		return Report{}, err
 	}
-	in := &inspector{fs: fsys, ls: ls, report: Report{Dir: dir}, visit: visit}
+	in := &inspector{fs: fsys, listing: ls, report: Report{Dir: dir}, visit: visit}
 	if err := in.checkSegments(); err != nil {
 		return in.report, err
 	}
@@ -35,7 +35,7 @@ func inspect(fsys vfs.FS, dir string, visit func(Record) error) (Report, error) 
 
 type inspector struct {
 	fs             vfs.FS
-	ls             listing
+	listing        dirListing
 	report         Report
 	visit          func(Record) error
 	hasIncarnation bool // report.Incarnation is set
@@ -56,12 +56,12 @@ func (in *inspector) addProblem(p *Problem, row *SegmentReport) {
 	in.report.Verdict = max(in.report.Verdict, v)
 }
 
-func (in *inspector) note(format string, args ...any) {
+func (in *inspector) addNote(format string, args ...any) {
 	in.report.Notes = append(in.report.Notes, fmt.Sprintf(format, args...))
 }
 
 func (in *inspector) checkSegments() error {
-	bases := in.ls.segments
+	bases := in.listing.segments
 	for i, base := range bases {
 		if err := in.checkSegment(i, base); err != nil {
 			return err
@@ -89,20 +89,20 @@ func (in *inspector) checkSegments() error {
 // durableFloor returns the offset below which all records are known to have been durable.
 func (in *inspector) durableFloor() uint64 {
 	floor := uint64(0)
-	if in.ls.hasDurableMark {
+	if in.listing.hasDurableMark {
 		b, err := vfs.ReadFile(in.fs, filepath.Join(in.report.Dir, markName))
 		next, incarnation, parseErr := parseMark(b)
 		switch {
 		case err != nil || parseErr != nil:
-			in.note("%s is corrupt; the log can be opened without it", markName)
+			in.addNote("%s is corrupt; the log can be opened without it", markName)
 		case in.hasIncarnation && incarnation != in.report.Incarnation:
-			in.note("%s belongs to another log", markName)
+			in.addNote("%s belongs to another log", markName)
 		default:
 			floor = next
 		}
 	}
-	if n := len(in.ls.indexes); n > 0 {
-		if base := in.ls.indexes[n-1]; len(in.ls.segments) == 0 || base > in.ls.segments[len(in.ls.segments)-1] {
+	if n := len(in.listing.indexes); n > 0 {
+		if base := in.listing.indexes[n-1]; len(in.listing.segments) == 0 || base > in.listing.segments[len(in.listing.segments)-1] {
 			floor = max(floor, base+1)
 		}
 	}
@@ -145,10 +145,10 @@ func (in *inspector) checkSegment(i int, base uint64) error {
 		return nil
 	}
 	in.report.Oldest = max(in.report.Oldest, h.start.offset)
-	last := i == len(in.ls.segments)-1
+	last := i == len(in.listing.segments)-1
 	sc := newScanner(f, size, seedOf(h.incarnation, base), h.first().pos, h.first().offset)
 	defer sc.close()
-	scanErr := row.count(sc, in.visit)
+	scanErr := row.countRecords(sc, in.visit)
 	if scanIOError(scanErr) != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, scanErr)
 	}
@@ -159,7 +159,7 @@ func (in *inspector) checkSegment(i int, base uint64) error {
 	if last {
 		return in.checkTail(sc, scanErr, &row)
 	}
-	following := in.ls.segments[i+1]
+	following := in.listing.segments[i+1]
 	if sc.next != following {
 		reason := scanErr.Error()
 		if errors.Is(scanErr, errEnd) {
@@ -170,7 +170,7 @@ func (in *inspector) checkSegment(i int, base uint64) error {
 	x, err := readIndex(in.fs, pathIn(in.report.Dir, base, indexSuffix), base, h.incarnation)
 	row.IndexOK = err == nil && x.next == following && x.end <= size
 	if !row.IndexOK {
-		in.note("%s has no valid index; the index is rebuilt on demand", segmentName(base))
+		in.addNote("%s has no valid index; the index is rebuilt on demand", segmentName(base))
 	}
 	return nil
 }
@@ -193,10 +193,10 @@ func (in *inspector) checkTail(sc *scanner, scanErr error, row *SegmentReport) e
 	return nil
 }
 
-// count adds the scanner's remaining records to row and returns the error that ended the scan.
-func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
+// countRecords adds the scanner's remaining records to row and returns the error that ended the scan.
+func (row *SegmentReport) countRecords(sc *scanner, visit func(Record) error) error {
 	for {
-		h, body, err := sc.record()
+		h, body, err := sc.readRecord()
 		if err == nil {
 			err = visit(h.record(body))
 		}
@@ -219,19 +219,19 @@ func (row *SegmentReport) count(sc *scanner, visit func(Record) error) error {
 
 // noteLeftovers adds a note for each file that belongs to no segment.
 func (in *inspector) noteLeftovers() {
-	for suffix, bases := range map[string][]uint64{indexSuffix: in.ls.indexes, stateSuffix: in.ls.states} {
+	for suffix, bases := range map[string][]uint64{indexSuffix: in.listing.indexes, stateSuffix: in.listing.states} {
 		for _, base := range bases {
-			if _, ok := slices.BinarySearch(in.ls.segments, base); !ok {
-				in.note("%s belongs to no segment", filepath.Base(pathIn(in.report.Dir, base, suffix)))
+			if _, ok := slices.BinarySearch(in.listing.segments, base); !ok {
+				in.addNote("%s belongs to no segment", filepath.Base(pathIn(in.report.Dir, base, suffix)))
 			}
 		}
 	}
-	for _, name := range in.ls.temps {
-		in.note("%s is incomplete", name)
+	for _, name := range in.listing.temps {
+		in.addNote("%s is incomplete", name)
 	}
-	for _, name := range in.ls.other {
+	for _, name := range in.listing.other {
 		if name != StateDirName {
-			in.note("%s is not part of the log", name)
+			in.addNote("%s is not part of the log", name)
 		}
 	}
 	slices.Sort(in.report.Notes)

@@ -21,8 +21,8 @@ type Journal interface {
 	Discard() error
 }
 
-// span is the offset range [from, next).
-type span struct{ from, next uint64 }
+// offsetRange is the offset range [from, next).
+type offsetRange struct{ from, next uint64 }
 
 // tryJournal passes an append that was written to the segment to the journal, and reports whether the journal
 // accepted it. Otherwise the append needs a sync of the segment.
@@ -41,14 +41,14 @@ func (l *Log) tryJournal(from, next uint64, data []byte) bool {
 	return false
 }
 
-// onJournal receives the result of a journaled append. If the journal failed, the records are still in the
+// onJournalResult receives the result of a journaled append. If the journal failed, the records are still in the
 // segment, so it schedules a sync of the segment.
-func (l *Log) onJournal(from, next uint64, err error) {
+func (l *Log) onJournalResult(from, next uint64, err error) {
 	if err != nil {
 		storeMax(&l.syncTarget, next)
 	} else {
 		l.mu.Lock()
-		l.journaledSpans = append(l.journaledSpans, span{from, next})
+		l.journaledSpans = append(l.journaledSpans, offsetRange{from, next})
 		l.advanceDurableLocked()
 		l.mu.Unlock()
 	}

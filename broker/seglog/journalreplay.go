@@ -27,7 +27,7 @@ func (l *Log) scanJournal(s *segment, end uint64) (journalSummary, error) {
 		if next <= s.base {
 			return nil // belongs to an earlier segment, which was synced completely
 		}
-		return eachJournaled(s, from, next, data, func(h *recordHeader, _ []byte) error {
+		return forEachJournaledRecord(s, from, next, data, func(h *recordHeader, _ []byte) error {
 			journaled.stable = max(journaled.stable, h.stable)
 			journaled.highest = max(journaled.highest, h.next())
 			if h.base <= journaled.next {
@@ -37,7 +37,7 @@ func (l *Log) scanJournal(s *segment, end uint64) (journalSummary, error) {
 		})
 	})
 	if err != nil {
-		return journaled, l.wrap("read journal", err)
+		return journaled, l.wrapError("read journal", err)
 	}
 	return journaled, nil
 }
@@ -53,15 +53,15 @@ func (l *Log) journalFloor(floor uint64) (uint64, error) {
 		return nil
 	})
 	if err != nil {
-		return floor, l.wrap("read journal", err)
+		return floor, l.wrapError("read journal", err)
 	}
 	return floor, nil
 }
 
 var errJournalMismatch = errors.New("journal records do not match the log's last segment")
 
-// eachJournaled verifies the records of one journaled append to s and calls f with each encoded record.
-func eachJournaled(s *segment, from, next uint64, data []byte, f func(h *recordHeader, record []byte) error) error {
+// forEachJournaledRecord verifies the records of one journaled append to s and calls f with each encoded record.
+func forEachJournaledRecord(s *segment, from, next uint64, data []byte, f func(h *recordHeader, record []byte) error) error {
 	for len(data) > 0 {
 		h, err := parseRecordHeader(data, s.seed)
 		if err == nil && (h.base != from || h.size() > len(data)) {
@@ -112,7 +112,7 @@ func (l *Log) writeJournaled(f vfs.File, s *segment, r *repair, rec *Recovery) e
 		if upTo <= next {
 			return nil
 		}
-		return eachJournaled(s, from, upTo, data, func(h *recordHeader, record []byte) error {
+		return forEachJournaledRecord(s, from, upTo, data, func(h *recordHeader, record []byte) error {
 			if h.base != next {
 				return nil // already in the segment, or after a gap
 			}

@@ -43,12 +43,12 @@ type Log struct {
 	corrupt *CorruptionError
 
 	// segs lists all segments, oldest first. The slice is immutable and is replaced under listMu.
-	segs   atomic.Pointer[[]*segment]
-	listMu sync.Mutex
-	idle   []*segment // open segments without readers, least recently used first; guarded by listMu
+	segs         atomic.Pointer[[]*segment]
+	listMu       sync.Mutex
+	idleSegments []*segment // open segments without readers, least recently used first; guarded by listMu
 
-	sealed atomic.Pointer[sealedBytes] // caches the size of the closed segments
-	gaps   atomic.Pointer[Gaps]
+	sealedSize atomic.Pointer[sealedBytes] // caches the size of the closed segments
+	gaps       atomic.Pointer[Gaps]
 
 	newestTime atomic.Int64 // latest append time of any record, in Unix microseconds
 
@@ -69,11 +69,11 @@ type Log struct {
 	failure        error         // wraps ErrPoisoned once set; never cleared
 	prepared       *preparedFile // a zero-filled file for the next segment
 	unfinalized    []*writer     // closed segments that await finalizeClosed
-	journaledSpans []span        // ascending ranges that are durable in the journal but follow a gap
-	resets         uint64        // number of calls of Reset
+	journaledSpans []offsetRange // ascending ranges that are durable in the journal but follow a gap
+	resetCount     uint64        // number of calls of Reset
 	closed         bool
 
-	journalDone     func(from, next uint64, err error) // l.onJournal, bound once to avoid an allocation per append
+	journalDone     func(from, next uint64, err error) // l.onJournalResult, bound once to avoid an allocation per append
 	journalInFlight atomic.Int64                       // journaled appends whose result is pending
 	bypassedJournal atomic.Bool                        // the last append bypassed the journal
 
@@ -84,8 +84,8 @@ type Log struct {
 	maintainer worker
 	stopping   chan struct{} // closed by Close, after the last append
 
-	policy   atomic.Pointer[syncPolicy]
-	flushing flushState // owned by the flusher
+	policy     atomic.Pointer[syncPolicy]
+	flushState flushState // owned by the flusher
 
 	preparedCount  uint64      // numbers the prepared files; owned by the maintainer
 	lastTrimError  string      // the last retention error; owned by the maintainer
@@ -100,11 +100,11 @@ type Log struct {
 	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll
 
-	limits      atomic.Pointer[Retention]
-	ownerLimits atomic.Pointer[Retention] // in FsyncManual mode, limits that the owner enforces and Trim ignores
-	pin         atomic.Pointer[pin]
-	expired     atomic.Uint64 // offset after the last record found to exceed the age limit
-	earlyRoll   atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
+	limits        atomic.Pointer[Retention]
+	ownerLimits   atomic.Pointer[Retention] // in FsyncManual mode, limits that the owner enforces and Trim ignores
+	pin           atomic.Pointer[pin]
+	expiredEnd    atomic.Uint64 // offset after the last record found to exceed the age limit
+	lastEarlyRoll atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
 	// ageLowered is set when the age limit is reduced, and cleared once the newly expired records are freed.
 	ageLowered  atomic.Bool
 	rollBlocked atomic.Bool // retention's last roll failed on a full disk
@@ -142,7 +142,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l.maxSegmentBytes.Store(maxSegmentBytes)
 	l.segmentBytes.Store(cfg.SegmentBytes)
 	l.syncDone = sync.NewCond(&l.mu)
-	l.journalDone = l.onJournal
+	l.journalDone = l.onJournalResult
 	l.segs.Store(new([]*segment))
 	rec, err := l.recover()
 	if err == nil {
@@ -154,7 +154,7 @@ func Open(cfg Config) (*Log, Recovery, error) {
 		}
 		return nil, rec, err
 	}
-	l.flushing.committed = l.next.Load()
+	l.flushState.committed = l.next.Load()
 	l.findNewestTime()
 	l.scheduleAgeCheck()
 	l.flusher.enable(l.runFlusher)
@@ -223,15 +223,15 @@ func (l *Log) Close() error {
 	l.closed = true
 	l.mu.Unlock()
 
-	close(l.stopping) // no further append can run, so lastFlush covers every record
+	close(l.stopping) // no further append can run, so finalFlush covers every record
 	l.flusher.stop()
-	l.lastFlush(&l.flushing)
+	l.finalFlush(&l.flushState)
 	l.maintainer.stop()
 	if l.ageTimer != nil {
 		l.ageTimer.Stop()
 	}
 	l.finalizeClosed()
-	err := l.failed()
+	err := l.poisonErr()
 	l.discardPrepared()
 	if err == nil && l.corrupt == nil && l.pendingRepair == nil {
 		l.writeMark()
@@ -312,17 +312,17 @@ func (l *Log) size() int64 {
 		return 0
 	}
 	last := (*segs)[len(*segs)-1].size()
-	if known := l.sealed.Load(); known != nil && known.segs == segs {
+	if known := l.sealedSize.Load(); known != nil && known.segs == segs {
 		return known.bytes + last
 	}
 	sealed := &sealedBytes{segs: segs}
 	for _, s := range (*segs)[:len(*segs)-1] {
 		sealed.bytes += s.size()
 	}
-	l.sealed.Store(sealed)
+	l.sealedSize.Store(sealed)
 	return sealed.bytes + last
 }
 
-func (l *Log) wrap(op string, err error) error {
+func (l *Log) wrapError(op string, err error) error {
 	return fmt.Errorf("seglog: %s in %s: %w", op, l.cfg.Dir, err)
 }

@@ -43,7 +43,7 @@ func (l *Log) loadIndex(s *segment, f vfs.File) error {
 		}
 	}
 	if x.next == following.base && s.end.Swap(x.end) != x.end { // a crash left preallocated space
-		l.sealed.Store(nil)
+		l.sealedSize.Store(nil)
 	}
 	s.idx = x
 	s.newest.Store(x.newest)
@@ -66,7 +66,7 @@ func buildIndex(f vfs.File, s *segment, every int) (*index, error) {
 	defer sc.close()
 	for {
 		pos := sc.pos
-		h, _, err := sc.record()
+		h, _, err := sc.readRecord()
 		if err != nil {
 			return x, scanIOError(err)
 		}
@@ -94,23 +94,23 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 	return err
 }
 
-// release drops a reader's reference to s. If too many files are then idle, it closes the least recently used.
-func (l *Log) release(s *segment) {
+// releaseSegment drops a reader's reference to s. If too many files are then idle, it closes the least recently used.
+func (l *Log) releaseSegment(s *segment) {
 	if !s.release() {
 		return
 	}
 	var evicted *segment
 	l.listMu.Lock()
-	for i, other := range l.idle {
+	for i, other := range l.idleSegments {
 		if other == s {
-			l.idle = append(l.idle[:i], l.idle[i+1:]...)
+			l.idleSegments = append(l.idleSegments[:i], l.idleSegments[i+1:]...)
 			break
 		}
 	}
-	l.idle = append(l.idle, s)
-	if len(l.idle) > maxIdleSegments {
-		evicted = l.idle[0]
-		l.idle = append(l.idle[:0], l.idle[1:]...)
+	l.idleSegments = append(l.idleSegments, s)
+	if len(l.idleSegments) > maxIdleSegments {
+		evicted = l.idleSegments[0]
+		l.idleSegments = append(l.idleSegments[:0], l.idleSegments[1:]...)
 	}
 	l.listMu.Unlock()
 	if evicted != nil {

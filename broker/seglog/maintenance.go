@@ -11,19 +11,19 @@ import (
 
 // prefillSizes controls when and how far a segment is preallocated with zeros.
 type prefillSizes struct {
-	after    int64 // segment size at which preallocation starts; most logs stay smaller
+	startAt  int64 // segment size at which preallocation starts; most logs stay smaller
 	min, max int64 // limits of the preallocated length, which otherwise equals the used size
 	chunk    int64 // bytes per write and sync, which limits how long an append can wait
 }
 
-var defaultPrefill = prefillSizes{after: 64 << 10, min: 1 << 20, max: 16 << 20, chunk: 1 << 20}
+var defaultPrefill = prefillSizes{startAt: 64 << 10, min: 1 << 20, max: 16 << 20, chunk: 1 << 20}
 
 // prefillRetryDelay is how long preallocation pauses after an error.
 const prefillRetryDelay = 10 * time.Second
 
 // targetAhead returns how many bytes to preallocate beyond a segment's current size, used.
-func (p *prefillSizes) ahead(used int64) int64 {
-	if used < p.after {
+func (p *prefillSizes) targetAhead(used int64) int64 {
+	if used < p.startAt {
 		return 0
 	}
 	return min(max(used, p.min), p.max)
@@ -40,15 +40,15 @@ type preparedFile struct {
 // used, or when the segment has just become half full and its successor should be prepared.
 func (w *writer) needsPrefill(cfg *Config, segmentBytes int64) bool {
 	used := w.seg.end.Load()
-	ahead := w.prefill.ahead()
-	return used+ahead < segmentBytes && ahead < cfg.prefill.ahead(used)/2 ||
+	ahead := w.prefill.bytesAhead()
+	return used+ahead < segmentBytes && ahead < cfg.prefill.targetAhead(used)/2 ||
 		used > segmentBytes/2 && used < segmentBytes/2+cfg.prefill.min
 }
 
 // runMaintainer does the background work: it finalizes closed segments, applies retention and preallocates
 // space. It never takes appendMu.
 func (l *Log) runMaintainer() {
-	for !l.isStopping() && !l.maintainer.retire() {
+	for !l.isStopping() && !l.maintainer.tryExit() {
 		<-l.maintainer.signal // does not block, because tryExit found a pending signal
 		if due := l.ageDue.Swap(false); l.finalizeClosed() || due {
 			l.trimAndLog()
@@ -123,7 +123,7 @@ func (l *Log) preallocate() error {
 		return nil
 	}
 	used := w.seg.end.Load()
-	if want := l.cfg.prefill.ahead(used); w.prefill.ahead() < want {
+	if want := l.cfg.prefill.targetAhead(used); w.prefill.bytesAhead() < want {
 		if err := l.prefillSegment(w, min(used+want, l.segmentBytes.Load())); err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (l *Log) preallocate() error {
 	if hasPrepared || used <= l.segmentBytes.Load()/2 || l.segmentBytes.Load() < l.cfg.prefill.min {
 		return nil
 	}
-	return l.prepare()
+	return l.prepareNextSegment()
 }
 
 // prefillSegment writes zeros up to limit. It opens its own file handle, so that its syncs do not consume a write-back
@@ -165,7 +165,7 @@ func (l *Log) prefillSegment(w *writer, limit int64) error {
 	return nil
 }
 
-func (l *Log) prepare() error {
+func (l *Log) prepareNextSegment() error {
 	// Each file gets a new name, because a roll may be about to rename the previous one.
 	l.preparedCount++
 	path := filepath.Join(l.cfg.Dir, fmt.Sprintf(preparedName, l.preparedCount))

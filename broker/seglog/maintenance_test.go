@@ -18,7 +18,7 @@ func TestPrefill(t *testing.T) {
 		d := newDisk(t)
 		cfg := d.config()
 		cfg.SegmentBytes, cfg.Prefill = 64<<10, true
-		cfg.prefill = prefillSizes{after: 2 << 10, min: 4 << 10, max: 16 << 10, chunk: 1 << 10}
+		cfg.prefill = prefillSizes{startAt: 2 << 10, min: 4 << 10, max: 16 << 10, chunk: 1 << 10}
 		l, _ := mustOpen(t, cfg)
 		ahead := func() int64 {
 			synctest.Wait()
@@ -41,9 +41,9 @@ func TestPrefill(t *testing.T) {
 				}
 			}
 			switch {
-			case used < cfg.prefill.after && rolls == 0 && got != 0:
+			case used < cfg.prefill.startAt && rolls == 0 && got != 0:
 				t.Fatalf("%d bytes ahead of %d used", got, used)
-			case used < cfg.prefill.after && rolls == 0, used > cfg.SegmentBytes-1<<10:
+			case used < cfg.prefill.startAt && rolls == 0, used > cfg.SegmentBytes-1<<10:
 			case got < cfg.prefill.min/2-300 && used+got < cfg.SegmentBytes, got > cfg.prefill.max+cfg.prefill.chunk:
 				t.Fatalf("%d bytes ahead of %d used", got, used)
 			}
@@ -99,7 +99,7 @@ func TestPrefillBacksOffOnFullDisk(t *testing.T) {
 		time.Sleep(prefillRetryDelay)
 		mustAppend(t, l, batch(l.Next(), 1, 100))
 		synctest.Wait()
-		if got := l.active.Load().prefill.ahead(); got < testPrefill.min {
+		if got := l.active.Load().prefill.bytesAhead(); got < testPrefill.min {
 			t.Errorf("%d bytes ahead once there is room", got)
 		}
 		if err := c.wait(101); err != nil {

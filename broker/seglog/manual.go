@@ -103,7 +103,7 @@ func (l *Log) clearSegments(base uint64) {
 	l.listMu.Lock()
 	old := *l.segs.Load()
 	l.segs.Store(new([]*segment))
-	l.idle = nil
+	l.idleSegments = nil
 	l.next.Store(base)
 	l.oldest.Store(base)
 	l.stateFrom.Store(base)
@@ -116,14 +116,14 @@ func (l *Log) clearSegments(base uint64) {
 	l.durable.Store(base)
 	l.syncTarget.Store(0)
 	l.journaledSpans = nil
-	l.resets++
+	l.resetCount++
 	closed := l.unfinalized
 	l.unfinalized = nil
 	l.mu.Unlock()
 	for _, w := range closed {
 		w.close()
 	}
-	l.expired.Store(0)
+	l.expiredEnd.Store(0)
 	l.unlinking, l.badTail, l.head = nil, false, headRecord{}
 	l.pendingRepair = &repair{purge: true}
 }

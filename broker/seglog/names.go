@@ -32,8 +32,8 @@ func pathIn(dir string, base uint64, suffix string) string {
 	return filepath.Join(dir, fmt.Sprintf("%0*d%s", baseDigits, base, suffix))
 }
 
-// listing is the contents of a log's directory by file type. Base offsets are in ascending order.
-type listing struct {
+// dirListing is the contents of a log's directory by file type. Base offsets are in ascending order.
+type dirListing struct {
 	segments       []uint64
 	indexes        []uint64
 	states         []uint64
@@ -45,8 +45,8 @@ type listing struct {
 }
 
 // listDir reads a log's directory. A missing directory is treated as empty.
-func listDir(fsys vfs.FS, dir string) (listing, error) {
-	var ls listing
+func listDir(fsys vfs.FS, dir string) (dirListing, error) {
+	var ls dirListing
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ls, nil

@@ -41,7 +41,7 @@ func Scan(fsys vfs.FS, dir string, journal Journal, visit func(Record) error) (R
 		if upTo <= next || from > next {
 			return nil
 		}
-		return eachJournaled(s, from, upTo, data, func(h *recordHeader, record []byte) error {
+		return forEachJournaledRecord(s, from, upTo, data, func(h *recordHeader, record []byte) error {
 			if h.base != next {
 				return nil
 			}

@@ -11,13 +11,13 @@ type pin struct {
 func (l *Log) Pin(offset uint64, extraBytes int64) { l.pin.Store(&pin{offset, extraBytes}) }
 
 // pinnedSizeTrimPoint is like sizeTrimPoint, but retains pinned records within the pin's extra bytes.
-func (l *Log) pinnedSizePoint(maxBytes int64) (uint64, error) {
-	point, err := l.sizePoint(maxBytes)
+func (l *Log) pinnedSizeTrimPoint(maxBytes int64) (uint64, error) {
+	point, err := l.sizeTrimPoint(maxBytes)
 	p := l.pin.Load()
 	if p == nil || point <= p.offset {
 		return point, err
 	}
-	point, err = l.sizePoint(maxBytes + p.extraBytes)
+	point, err = l.sizeTrimPoint(maxBytes + p.extraBytes)
 	for _, s := range *l.segs.Load() {
 		if s.base <= p.offset {
 			point = max(point, s.base)

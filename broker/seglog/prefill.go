@@ -11,19 +11,19 @@ import (
 // maintainer writes zeros only beyond the bytes that the appender has reserved. An appender that catches up
 // waits for the write of one chunk, never for a sync.
 type prefillState struct {
-	mu        iolock.Mutex
-	chunkDone *sync.Cond // uses mu; nil until the first beginChunk
-	reserved  int64      // end of the bytes that the appender has written or is about to write
-	filled    int64      // file size; all earlier bytes are zeros or records
-	busy      bool       // the maintainer is writing a chunk that starts at busyAt
-	busyAt    int64
+	mu           iolock.Mutex
+	chunkDone    *sync.Cond // uses mu; nil until the first beginChunk
+	reserved     int64      // end of the bytes that the appender has written or is about to write
+	filled       int64      // file size; all earlier bytes are zeros or records
+	writingChunk bool       // the maintainer is writing a chunk that starts at chunkStart
+	chunkStart   int64
 }
 
 // reserve reserves the bytes below end for the appender.
 func (p *prefillState) reserve(end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.busy && end > p.busyAt {
+	for p.writingChunk && end > p.chunkStart {
 		p.chunkDone.Wait()
 	}
 	p.reserved = end
@@ -34,7 +34,7 @@ func (p *prefillState) reserve(end int64) {
 func (p *prefillState) truncate(f vfs.File, pos int64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.busy {
+	for p.writingChunk {
 		p.chunkDone.Wait()
 	}
 	if err := f.Truncate(pos); err != nil {
@@ -56,7 +56,7 @@ func (p *prefillState) beginChunk(limit, chunk int64) (from, to int64, ok bool) 
 	if to <= from {
 		return 0, 0, false
 	}
-	p.busy, p.busyAt = true, from
+	p.writingChunk, p.chunkStart = true, from
 	return from, to, true
 }
 
@@ -64,13 +64,13 @@ func (p *prefillState) beginChunk(limit, chunk int64) (from, to int64, ok bool) 
 func (p *prefillState) finishChunk(to int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.busy = false
+	p.writingChunk = false
 	p.filled = max(p.filled, to)
 	p.chunkDone.Broadcast()
 }
 
-// ahead returns the number of preallocated bytes beyond the appender's reservation.
-func (p *prefillState) ahead() int64 {
+// bytesAhead returns the number of preallocated bytes beyond the appender's reservation.
+func (p *prefillState) bytesAhead() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.filled - p.reserved

@@ -11,11 +11,11 @@ import (
 
 const (
 	// minPunchBytes is the smallest hole that justifies rewriting a segment's header.
-	minPunch = 32 << 10
+	minPunchBytes = 32 << 10
 	// punchAlign aligns a hole to whole blocks, so that it touches neither the header nor retained records.
 	punchAlign = 4 << 10
 	// punchProbePos is a position beyond the end of any segment. Punching there tests for file system support.
-	punchProbe = 1 << 40
+	punchProbePos = 1 << 40
 
 	reasonEndsInHole = "the file ends before its first record"
 )
@@ -44,14 +44,14 @@ func (l *Log) punchOldest() error {
 	s := (*l.segs.Load())[0]
 	start := s.first()
 	if offset := l.punchLimit(); l.cfg.MayPunch != nil && offset > start.offset {
-		e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool {
+		e, err := l.findRecord(s, func(e indexEntry) bool { return e.offset <= offset }, func(h *recordHeader, _ int64) bool {
 			return h.next() > offset
 		})
 		if err != nil {
-			return l.wrap("retention", err)
+			return l.wrapError("retention", err)
 		}
 		switch {
-		case e.pos-start.pos < minPunch || e.pos > math.MaxUint32:
+		case e.pos-start.pos < minPunchBytes || e.pos > math.MaxUint32:
 			l.ageLowered.Store(false)
 		case !allowed:
 			return errPunchDeferred
@@ -60,13 +60,13 @@ func (l *Log) punchOldest() error {
 		}
 	}
 	// After Open this repeats the last punch, which a crash may have interrupted.
-	if start.pos == segmentHeaderLen || start.pos == s.punched {
+	if start.pos == segmentHeaderLen || start.pos == s.punchedPos {
 		return nil
 	}
 	if err := l.punch(s, start); err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		return l.wrap("retention", err)
+		return l.wrapError("retention", err)
 	}
-	s.punched = start.pos
+	s.punchedPos = start.pos
 	l.ageLowered.Store(false)
 	return nil
 }
@@ -91,7 +91,7 @@ func (l *Log) punch(s *segment, start indexEntry) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // the header is synced, and the hole need not be
-	if err := vfs.PunchHole(f, punchProbe, punchAlign); err != nil {
+	if err := vfs.PunchHole(f, punchProbePos, punchAlign); err != nil {
 		return err
 	}
 	h, err := readSegmentHeader(f, s.base)

@@ -192,7 +192,7 @@ func TestGoldenPunchedSegment(t *testing.T) {
 	cfg.First = 40
 	l, _ := mustOpen(t, cfg)
 	s := (*l.segs.Load())[0]
-	start, err := l.walk(s, func(indexEntry) bool { return false }, func(h *recordHeader, _ int64) bool { return h.base == 42 })
+	start, err := l.findRecord(s, func(indexEntry) bool { return false }, func(h *recordHeader, _ int64) bool { return h.base == 42 })
 	if err = errors.Join(err, l.punch(s, start), l.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// minWindow is the minimum size of a file read, in bytes.
-const minWindow = 4096
+// minReadBytes is the minimum size of a file read, in bytes.
+const minReadBytes = 4096
 
 // Page is a sequence of event frames with contiguous offsets.
 type Page struct {
@@ -145,7 +145,7 @@ func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (
 		c.seg = nil
 		return false, nil
 	}
-	defer c.l.release(s)
+	defer c.l.releaseSegment(s)
 	if c.seg == nil {
 		e, err := c.l.lookup(s, f, c.next)
 		if err != nil {
@@ -154,7 +154,7 @@ func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (
 		c.seg, c.pos, c.posOffset = s, e.pos, e.offset
 	}
 	stop, err = c.readSegment(f, limit, maxBytes, buf, page)
-	if err != nil && s.discarded(c.pos) {
+	if err != nil && s.isDiscarded(c.pos) {
 		c.seg = nil
 		return false, nil
 	}
@@ -169,7 +169,7 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 		endOffset = f.base // preallocated zeros may follow the last record
 	}
 	end := c.seg.end.Load()
-	window := int64(max(maxBytes, minWindow))
+	window := int64(max(maxBytes, minReadBytes))
 	for {
 		if c.next >= limit || c.posOffset >= endOffset {
 			return c.next >= limit, nil
@@ -190,7 +190,7 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 			return c.next >= limit || limit < endOffset, nil
 		case need > 0:
 			if c.pos+need > end || int64(len(raw)) < min(window, end-c.pos) && need <= window {
-				return false, c.corruptionError(errShort)
+				return false, c.corruptionError(errTruncatedRecord)
 			}
 			if c.AskAbove > 0 && need > int64(max(maxBytes, c.AskAbove)) {
 				page.Need = int(need)
@@ -233,7 +233,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 			return 0, false, nil
 		}
 		h, err := parseRecordHeader(raw[r:], c.seg.seed)
-		if errors.Is(err, errShort) {
+		if errors.Is(err, errTruncatedRecord) {
 			if r > 0 {
 				return 0, false, nil
 			}
@@ -300,7 +300,7 @@ func (c *Cursor) corruptionError(reason error) *CorruptionError {
 		return &corruption
 	}
 	text := reason.Error()
-	if f := c.seg.following.Load(); f != nil && (errors.Is(reason, errNotRecord) || errors.Is(reason, errShort)) {
+	if f := c.seg.following.Load(); f != nil && (errors.Is(reason, errNotRecord) || errors.Is(reason, errTruncatedRecord)) {
 		text = fmt.Sprintf("the segment ends at offset %d but the next segment begins at %d", c.posOffset, f.base)
 	}
 	return &CorruptionError{Segment: c.seg.base, Offset: c.posOffset, Pos: c.pos, Reason: text}

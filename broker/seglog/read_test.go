@@ -322,7 +322,7 @@ func TestConcurrentUse(t *testing.T) {
 	c := newCommits()
 	l, _ := mustOpen(t, Config{
 		Dir: t.TempDir(), SegmentBytes: 16 << 10, IndexEvery: 1 << 10, MaxBytes: 256 << 10,
-		Committed: c.report, Prefill: true, prefill: prefillSizes{after: 1 << 10, min: 4 << 10, max: 8 << 10, chunk: 2 << 10},
+		Committed: c.report, Prefill: true, prefill: prefillSizes{startAt: 1 << 10, min: 4 << 10, max: 8 << 10, chunk: 2 << 10},
 	})
 	const records = 20_000
 	var wg sync.WaitGroup

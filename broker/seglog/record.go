@@ -136,19 +136,19 @@ func (h *recordHeader) record(body []byte) Record {
 }
 
 var (
-	errShort         = errors.New("the file ends inside a record")
-	errHeaderCRC     = errors.New("record header checksum does not match")
-	errBodyCRC       = errors.New("record body checksum does not match")
-	errBadHeader     = errors.New("record header has invalid values")
-	errNotRecord     = errors.New("no record header at this position")
-	errNotContiguous = errors.New("record offset is not contiguous")
+	errTruncatedRecord = errors.New("the file ends inside a record")
+	errHeaderCRC       = errors.New("record header checksum does not match")
+	errBodyCRC         = errors.New("record body checksum does not match")
+	errBadHeader       = errors.New("record header has invalid values")
+	errNotRecord       = errors.New("no record header at this position")
+	errNotContiguous   = errors.New("record offset is not contiguous")
 )
 
-// parseRecordHeader decodes the header at the start of b. It returns errShort if b is too short, and
+// parseRecordHeader decodes the header at the start of b. It returns errTruncatedRecord if b is too short, and
 // errNotRecord if the bytes cannot be a header.
 func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	if len(b) < recordHeaderLen {
-		return recordHeader{}, errShort
+		return recordHeader{}, errTruncatedRecord
 	}
 	kind, flags := Kind(b[16]), b[17]
 	if kind == 0 || flags&^flagProducer != 0 || b[18]|b[19] != 0 {
@@ -165,7 +165,7 @@ func parseRecordHeader(b []byte, seed uint32) (recordHeader, error) {
 	}
 	n := h.headerLen()
 	if len(b) < n {
-		return recordHeader{}, errShort
+		return recordHeader{}, errTruncatedRecord
 	}
 	if crc32.Update(seed, castagnoli, b[4:n]) != binary.BigEndian.Uint32(b) {
 		return recordHeader{}, errHeaderCRC

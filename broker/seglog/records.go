@@ -46,7 +46,7 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) 
 	if !ok {
 		return nil, buf, true, nil
 	}
-	defer l.release(s)
+	defer l.releaseSegment(s)
 	e, err := l.lookup(s, f, from)
 	if err != nil {
 		return nil, buf, false, err
@@ -58,16 +58,16 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) 
 		if follows := s.following.Load(); follows != nil && sc.next >= follows.base {
 			break
 		}
-		h, body, err := sc.record()
+		h, body, err := sc.readRecord()
 		if err != nil {
 			if len(out) > 0 {
 				break // the next read encounters the error again
 			}
-			if s.discarded(sc.pos) {
+			if s.isDiscarded(sc.pos) {
 				return nil, buf, true, nil
 			}
 			if scanIOError(err) != nil {
-				return nil, buf, false, l.wrap("read "+s.path, err)
+				return nil, buf, false, l.wrapError("read "+s.path, err)
 			}
 			l.corruptReads.Add(1)
 			c := Cursor{l: l, seg: s, pos: sc.pos, posOffset: sc.next}

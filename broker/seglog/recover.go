@@ -84,7 +84,7 @@ func (l *Log) recoverEmpty(floor uint64) {
 }
 
 // openSegments verifies the segments' headers and links each segment to its successor.
-func (l *Log) openSegments(ls *listing) ([]*segment, error) {
+func (l *Log) openSegments(ls *dirListing) ([]*segment, error) {
 	segs := make([]*segment, 0, len(ls.segments))
 	for _, base := range ls.segments {
 		s := l.newSegment(base)
@@ -117,12 +117,12 @@ func (l *Log) CorruptHeader() *CorruptionError {
 func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	f, err := l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil {
-		return 0, l.wrap("open segment", err)
+		return 0, l.wrapError("open segment", err)
 	}
 	defer func() { _ = f.Close() }() // opened read-only
 	size, err = f.Size()
 	if err != nil {
-		return 0, l.wrap("open segment", err)
+		return 0, l.wrapError("open segment", err)
 	}
 	h, err := readSegmentHeader(f, s.base)
 	if err == nil && h.incarnation != l.cfg.Incarnation {
@@ -173,7 +173,7 @@ func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable u
 	x = &index{end: sc.pos, next: sc.next}
 	for {
 		pos := sc.pos
-		h, body, err := sc.record()
+		h, body, err := sc.readRecord()
 		if err != nil {
 			return x, stable, err
 		}
@@ -198,7 +198,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	}
 	f, err := l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil {
-		return l.wrap("open segment", err)
+		return l.wrapError("open segment", err)
 	}
 	defer func() { _ = f.Close() }() // opened read-only
 	size := s.end.Load()
@@ -206,7 +206,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	defer sc.close()
 	x, stable, scanErr := l.scan(sc, true, rec)
 	if scanIOError(scanErr) != nil {
-		return l.wrap("read segment", scanErr)
+		return l.wrapError("read segment", scanErr)
 	}
 	s.idx = x
 	s.end.Store(sc.pos)
@@ -218,7 +218,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	}
 	end, err := classifyTail(sc, scanErr, s.base, max(floor, journaled.stable))
 	if err != nil {
-		return l.wrap("read segment", err)
+		return l.wrapError("read segment", err)
 	}
 	if end.corruption != nil {
 		l.next.Store(max(end.next, journaled.highest))
@@ -234,7 +234,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	r := &repair{seg: s, truncate: rec.Cut != nil, stable: stable, rewriteFrom: sc.pos, staleJournal: journaled.highest > journaled.next}
 	if stable < sc.next {
 		if r.rewriteFrom, err = findOffset(f, s, stable); err != nil {
-			return l.wrap("read segment", err)
+			return l.wrapError("read segment", err)
 		}
 	}
 	l.pendingRepair = r
@@ -254,7 +254,7 @@ func findOffset(f vfs.File, s *segment, offset uint64) (int64, error) {
 	defer sc.close()
 	for {
 		pos := sc.pos
-		h, _, err := sc.record()
+		h, _, err := sc.readRecord()
 		if err != nil || h.next() > offset {
 			return pos, scanIOError(err)
 		}

@@ -301,7 +301,7 @@ func TestAcknowledgedSurvivesPowerCut(t *testing.T) {
 	}
 }
 
-var testPrefill = prefillSizes{after: 256, min: 1 << 10, max: 2 << 10, chunk: 512}
+var testPrefill = prefillSizes{startAt: 256, min: 1 << 10, max: 2 << 10, chunk: 512}
 
 // A power failure may undo the creation or removal of a file whose directory was not synced. Each such step is
 // interrupted before its sync.

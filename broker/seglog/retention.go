@@ -45,7 +45,7 @@ func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
 
 // Expired returns the offset after the last record that was found to exceed the age limit
 // since Open. Unlike Oldest, the size limit does not advance it.
-func (l *Log) Expired() uint64 { return l.expired.Load() }
+func (l *Log) Expired() uint64 { return l.expiredEnd.Load() }
 
 // AdvanceOldest moves Oldest past the records that exceed the retention limits, but not beyond committed. This includes
 // expired records in the active segment. It does not write to segments, so it works on a full disk and must be repeated
@@ -69,7 +69,7 @@ func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, e
 		return 0, false, nil
 	case point == l.Next():
 		return maxAge, true, nil
-	case l.head.known && l.head.offset == point:
+	case l.head.valid && l.head.offset == point:
 		return time.UnixMicro(l.head.time).Sub(l.cutoff(maxAge)), true, nil
 	}
 	return 0, true, nil
@@ -93,10 +93,10 @@ func (l *Log) rollBefore(offset uint64) error {
 			return true
 		case l.stateFrom.Load() >= offset:
 			return false
-		case oversized(w.seg, limits.trimBytes()):
+		case isOversized(w.seg, limits.trimBytes()):
 			return true
 		case l.cfg.Fsync == FsyncManual && limits.MaxAge == 0,
-			!l.ageLowered.Load() && now.Sub(time.UnixMicro(l.earlyRoll.Load())).Abs() < earlyRollInterval:
+			!l.ageLowered.Load() && now.Sub(time.UnixMicro(l.lastEarlyRoll.Load())).Abs() < earlyRollInterval:
 			return false
 		}
 		return limits.trimBytes() == 0 || l.bytesFrom(offset)+segmentHeaderLen <= limits.trimBytes()
@@ -110,7 +110,7 @@ func (l *Log) rollBefore(offset uint64) error {
 	rolled, err := l.rollIf(needed)
 	l.rollBlocked.Store(errors.Is(err, ErrDiskFull))
 	if rolled && err == nil {
-		l.earlyRoll.Store(now.UnixMicro())
+		l.lastEarlyRoll.Store(now.UnixMicro())
 	}
 	return err
 }

@@ -51,9 +51,9 @@ func (l *Log) roll() error {
 // wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
 // therefore does not poison the log.
 func (l *Log) wrapNonFatal(op string, err error) error {
-	fatal, typed := classify(op, err)
+	fatal, typed := classifyWriteError(op, err)
 	if fatal {
-		return l.wrap(op, err)
+		return l.wrapError(op, err)
 	}
 	return typed
 }

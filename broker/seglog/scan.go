@@ -51,8 +51,8 @@ type recordError struct{ err error }
 func (d *recordError) Error() string { return d.err.Error() }
 func (d *recordError) Unwrap() error { return d.err }
 
-// record returns the next record and advances the scanner. body is valid until the next call.
-func (s *scanner) record() (h recordHeader, body []byte, err error) {
+// readRecord returns the next record and advances the scanner. body is valid until the next call.
+func (s *scanner) readRecord() (h recordHeader, body []byte, err error) {
 	b, err := s.peek(recordHeaderLen)
 	if err != nil {
 		return h, nil, err
@@ -74,14 +74,14 @@ func (s *scanner) record() (h recordHeader, body []byte, err error) {
 		return h, nil, &recordError{errNotContiguous}
 	}
 	if s.pos+int64(h.size()) > s.size {
-		return h, nil, &recordError{errShort}
+		return h, nil, &recordError{errTruncatedRecord}
 	}
 	b, err = s.peek(h.size())
 	if err != nil {
 		return h, nil, err
 	}
 	if len(b) < h.size() {
-		return h, nil, &recordError{errShort}
+		return h, nil, &recordError{errTruncatedRecord}
 	}
 	body = b[h.headerLen():h.size()]
 	if crc32.Checksum(body, castagnoli) != h.bodyCRC {

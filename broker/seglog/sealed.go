@@ -27,14 +27,14 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	}
 	f, err := l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil {
-		return l.wrap("open segment", err)
+		return l.wrapError("open segment", err)
 	}
 	defer func() { _ = f.Close() }() // opened read-only
 	sc := newScanner(f, s.end.Load(), s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, _, err := l.scan(sc, deliver, rec)
 	if scanIOError(err) != nil {
-		return l.wrap("read segment", err)
+		return l.wrapError("read segment", err)
 	}
 	if sc.next == following {
 		s.newest.Store(x.newest)

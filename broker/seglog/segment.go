@@ -38,8 +38,8 @@ type segment struct {
 	end atomic.Int64
 	// start is the first record after a hole, or nil. It is stored under idxMu before the
 	// hole is punched, and only advances.
-	start   atomic.Pointer[indexEntry]
-	punched int64 // the start position whose hole this process has punched; guarded by trimMu
+	start      atomic.Pointer[indexEntry]
+	punchedPos int64 // the start position whose hole this process has punched; guarded by trimMu
 	// following is the next segment, set once when this one is closed. This segment then contains exactly the
 	// offsets below following.base, all synced.
 	following atomic.Pointer[segment]
@@ -81,8 +81,8 @@ func (s *segment) seek(offset uint64) indexEntry {
 	return s.first()
 }
 
-// discarded reports whether retention has removed the bytes at pos, which explains a failed read.
-func (s *segment) discarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
+// isDiscarded reports whether retention has removed the bytes at pos, which explains a failed read.
+func (s *segment) isDiscarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
 
 // writer is the appender's and flusher's view of the active segment. Only the flusher syncs its handle,
 // because the kernel reports a write-back error once per handle and the flusher must receive it.

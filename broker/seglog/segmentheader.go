@@ -63,7 +63,7 @@ func encodeSegmentHeader(h segmentHeader) []byte {
 // version. Any other error indicates corruption.
 func parseSegmentHeader(b []byte) (segmentHeader, error) {
 	if len(b) < segmentHeaderLen {
-		return segmentHeader{}, errShort
+		return segmentHeader{}, errTruncatedRecord
 	}
 	b = b[:segmentHeaderLen]
 	if string(b[:8]) != segmentMagic {

@@ -28,14 +28,14 @@ func (l *Log) StoreOldest() error {
 	}
 	mark := appendOffsetFile(nil, startMagic, min(l.Oldest(), l.synced.Load()), l.cfg.Incarnation)
 	if err := vfs.WriteFileAtomic(l.fs, filepath.Join(l.cfg.Dir, startName), mark, filePerm); err != nil {
-		return l.wrap("store the oldest offset", err)
+		return l.wrapError("store the oldest offset", err)
 	}
 	return nil
 }
 
 // restoreOldest applies the start mark to a recovered log. An invalid mark is scheduled for removal, because a mark
 // beyond the end of the log would hide new records after the next restart.
-func (l *Log) restoreOldest(ls *listing) error {
+func (l *Log) restoreOldest(ls *dirListing) error {
 	if !ls.hasStartMark {
 		return nil
 	}

@@ -104,7 +104,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 	rec.StateFrom = segs[0].base
 	rec.StateLost = segs[0].base != l.cfg.First
 	if rec.StateLost && unreadable != nil {
-		return 0, l.wrap("read state snapshot", unreadable)
+		return 0, l.wrapError("read state snapshot", unreadable)
 	}
 	return 0, nil
 }

@@ -27,7 +27,7 @@ func classifyTail(sc *scanner, scanErr error, segment, floor uint64) (tail, erro
 	var ev tailEvidence
 	reason := "the segment ends at this position"
 	if lastByte > sc.pos {
-		if ev, err = searchBeyond(sc.f, sc.pos, lastByte, sc.seed, sc.next); err != nil {
+		if ev, err = searchLaterHeaders(sc.f, sc.pos, lastByte, sc.seed, sc.next); err != nil {
 			return tail{}, err
 		}
 		reason = "zeros where a record should be"
@@ -79,10 +79,10 @@ type tailEvidence struct {
 	next   uint64 // highest end offset of their records
 }
 
-// searchBeyond searches for record headers after an unreadable position. A header has its own checksum, seeded
+// searchLaterHeaders searches for record headers after an unreadable position. A header has its own checksum, seeded
 // for this segment, so any match was written by this log and its stable offset is valid even if its body is
 // corrupt. The search tries every byte position, because the length fields may be corrupt.
-func searchBeyond(f vfs.File, from, size int64, seed uint32, next uint64) (tailEvidence, error) {
+func searchLaterHeaders(f vfs.File, from, size int64, seed uint32, next uint64) (tailEvidence, error) {
 	var ev tailEvidence
 	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	defer scanBufs.Put(p)

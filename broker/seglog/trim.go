@@ -57,7 +57,7 @@ func (l *Log) newestTimeOf(s *segment) (int64, error) {
 	}
 	f, err := l.fs.OpenFile(s.path, os.O_RDONLY, 0)
 	if err != nil {
-		return 0, l.wrap("retention", err)
+		return 0, l.wrapError("retention", err)
 	}
 	defer func() { _ = f.Close() }() // opened read-only
 	s.idxMu.Lock()
@@ -81,9 +81,9 @@ func (l *Log) detachOldest() {
 	rest := append([]*segment(nil), segs[1:]...)
 	l.segs.Store(&rest)
 	storeMax(&l.oldest, rest[0].base) // TrimTo may already have advanced it further
-	for i, s := range l.idle {
+	for i, s := range l.idleSegments {
 		if s == segs[0] {
-			l.idle = append(l.idle[:i], l.idle[i+1:]...)
+			l.idleSegments = append(l.idleSegments[:i], l.idleSegments[i+1:]...)
 			break
 		}
 	}
@@ -99,14 +99,14 @@ func (l *Log) unlinkTrimmed() error {
 	// A power loss must not remove the name of the only remaining segment.
 	if len(*l.segs.Load()) == 1 && l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-			return l.wrap("retention", err)
+			return l.wrapError("retention", err)
 		}
 	}
 	if err := l.fs.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return l.wrap("retention", err)
+		return l.wrapError("retention", err)
 	}
 	if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-		return l.wrap("retention", err)
+		return l.wrapError("retention", err)
 	}
 	l.unlinking = nil
 	for _, suffix := range []string{indexSuffix, stateSuffix} {

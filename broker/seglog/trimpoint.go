@@ -23,21 +23,21 @@ func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64,
 // holds trimMu.
 func (l *Log) retentionPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	oldest := l.Oldest()
-	point, err := l.agePoint(oldest, maxAge, all)
+	point, err := l.ageTrimPoint(oldest, maxAge, all)
 	if point > oldest {
-		storeMax(&l.expired, point)
+		storeMax(&l.expiredEnd, point)
 	}
-	bySize, sizeErr := l.pinnedSizePoint(maxBytes)
+	bySize, sizeErr := l.pinnedSizeTrimPoint(maxBytes)
 	return max(point, bySize), cmp.Or(err, sizeErr)
 }
 
-// oversized reports whether s is larger than the segments of a log limited to maxBytes.
-func oversized(s *segment, maxBytes int64) bool {
+// isOversized reports whether s is larger than the segments of a log limited to maxBytes.
+func isOversized(s *segment, maxBytes int64) bool {
 	return s.end.Load() > segmentBytesFor(math.MaxInt64, maxBytes)
 }
 
 // sizeTrimPoint returns the first offset to retain so that the log fits in maxBytes, or 0 if it already fits.
-func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
+func (l *Log) sizeTrimPoint(maxBytes int64) (point uint64, err error) {
 	if maxBytes == 0 || l.size() <= maxBytes {
 		return 0, nil
 	}
@@ -54,7 +54,7 @@ func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
 	for i := 0; excess > 0; i++ {
 		s, active := segs[i], i == len(segs)-1
 		newest := active || segs[i+1].base == l.Next()
-		if oversized(s, maxBytes) && s.headerErr == nil && (newest || excess < s.size()) {
+		if isOversized(s, maxBytes) && s.headerErr == nil && (newest || excess < s.size()) {
 			if active { // the roll that follows adds a header
 				excess += segmentHeaderLen
 			}
@@ -73,15 +73,15 @@ func (l *Log) sizePoint(maxBytes int64) (point uint64, err error) {
 // log's newest record.
 func (l *Log) offsetAt(s *segment, pos int64) (uint64, error) {
 	next := l.Next()
-	e, err := l.walk(s, func(at indexEntry) bool { return at.pos <= pos }, func(h *recordHeader, at int64) bool {
+	e, err := l.findRecord(s, func(at indexEntry) bool { return at.pos <= pos }, func(h *recordHeader, at int64) bool {
 		return at >= pos || h.next() >= next
 	})
 	return e.offset, err
 }
 
-// walk scans s from the last index entry that satisfies before. It returns the first record
+// findRecord scans s from the last index entry that satisfies before. It returns the first record
 // that satisfies found, or the end of the readable records. The caller holds trimMu.
-func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recordHeader, pos int64) bool) (indexEntry, error) {
+func (l *Log) findRecord(s *segment, before func(indexEntry) bool, found func(h *recordHeader, pos int64) bool) (indexEntry, error) {
 	at := s.first()
 	f, ok, err := s.acquire(l.fs)
 	if !ok {
@@ -104,7 +104,7 @@ func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recor
 	sc := newScanner(f, end, s.seed, at.pos, at.offset)
 	defer sc.close()
 	for {
-		h, _, err := sc.record()
+		h, _, err := sc.readRecord()
 		if err != nil || found(&h, at.pos) {
 			return at, scanIOError(err)
 		}
@@ -114,7 +114,7 @@ func (l *Log) walk(s *segment, before func(indexEntry) bool, found func(h *recor
 
 // ageTrimPoint advances point past the expired closed segments. If all is set, it also skips expired records in the
 // following segment.
-func (l *Log) agePoint(point uint64, maxAge time.Duration, all bool) (uint64, error) {
+func (l *Log) ageTrimPoint(point uint64, maxAge time.Duration, all bool) (uint64, error) {
 	segs := *l.segs.Load()
 	if maxAge == 0 || len(segs) == 0 {
 		return point, nil
@@ -141,7 +141,7 @@ func (l *Log) agePoint(point uint64, maxAge time.Duration, all bool) (uint64, er
 // headRecord caches the time of the first retained record, so that checking an idle log
 // reads nothing.
 type headRecord struct {
-	known  bool
+	valid  bool
 	offset uint64
 	time   int64
 }
@@ -149,7 +149,7 @@ type headRecord struct {
 // firstRetained scans s, starting at offset from, for the first record that has not expired.
 // The scan is linear because a clock change can leave times out of order. The caller holds trimMu.
 func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint64, error) {
-	if l.head.known && l.head.offset == from && !l.exceedsAge(l.head.time, maxAge) {
+	if l.head.valid && l.head.offset == from && !l.exceedsAge(l.head.time, maxAge) {
 		return from, nil
 	}
 	next := l.Next()
@@ -157,11 +157,11 @@ func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint
 		return from, nil //nolint:nilerr // a corrupt segment expires as a whole
 	}
 	// Records after corruption expire with their segment.
-	e, err := l.walk(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {
+	e, err := l.findRecord(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {
 		if h.base < next && (h.next() <= from || l.exceedsAge(h.time, maxAge)) {
 			return false
 		}
-		l.head = headRecord{known: true, offset: max(from, h.base), time: h.time}
+		l.head = headRecord{valid: true, offset: max(from, h.base), time: h.time}
 		return true
 	})
 	return max(from, e.offset), err

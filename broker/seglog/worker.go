@@ -54,7 +54,7 @@ func (w *worker) wake() {
 }
 
 // tryExit marks the loop as stopped and returns true, unless a signal is pending.
-func (w *worker) retire() bool {
+func (w *worker) tryExit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.running.Store(false) // cleared first, so that a concurrent wake is seen below or restarts the loop

@@ -7,10 +7,10 @@ const maxRetainedBuf = 8 << 20
 
 // batch accumulates the records that one commit writes.
 type batch struct {
-	buf     []byte // starts with space for the header
-	records uint32
-	waiters []waiter // in record order
-	roll    bool     // the batch starts a new file
+	buf        []byte // starts with space for the header
+	records    uint32
+	waiters    []waiter // in record order
+	startsFile bool     // the batch starts a new file
 }
 
 // waiter is an append that awaits a commit. Journal.Append is notified through done, and blocking operations
@@ -43,7 +43,7 @@ func (b *batch) reset() {
 	b.buf = b.buf[:batchHeaderLen]
 	clear(b.buf)
 	clear(b.waiters)
-	b.waiters, b.records, b.roll = b.waiters[:0], 0, false
+	b.waiters, b.records, b.startsFile = b.waiters[:0], 0, false
 }
 
 func (b *batch) empty() bool { return b.records == 0 }
@@ -71,25 +71,25 @@ func (l *Log) beginAppend(o owner, size int) (*batch, error) {
 		return nil, err
 	}
 	b := l.pending
-	l.openBatchLocked(b)
+	l.planRollLocked(b)
 	l.declareLocked(b, s)
 	return b, nil
 }
 
 // planRollLocked decides, before a batch's first record, whether the batch starts a new file.
-func (l *Log) openBatchLocked(b *batch) {
-	if b.empty() && !b.roll && l.rollDueLocked() {
+func (l *Log) planRollLocked(b *batch) {
+	if b.empty() && !b.startsFile && l.rollDueLocked() {
 		l.reclaiming = l.mostlyStateLocked()
 		l.stateBytes.Store(0)
-		b.roll = true
-		l.epoch++
+		b.startsFile = true
+		l.declareEpoch++
 	}
 }
 
 func (l *Log) declareLocked(b *batch, s *ownerBase) {
-	if s.epoch != l.epoch {
-		s.epoch = l.epoch
-		b.buf = appendDeclare(b.buf, s.space, s.id, s.key)
+	if s.declaredEpoch != l.declareEpoch {
+		s.declaredEpoch = l.declareEpoch
+		b.buf = appendDeclare(b.buf, s.keySpace, s.id, s.key)
 		b.records++
 	}
 }
@@ -108,7 +108,7 @@ func (l *Log) appendLazyLocked(s *ownerBase, k kind, bound uint64) {
 		return
 	}
 	b := l.pending
-	l.openBatchLocked(b)
+	l.planRollLocked(b)
 	l.declareLocked(b, s)
 	if k == kindForget {
 		b.buf = appendPrefix(b.buf, k, 0, s.id)

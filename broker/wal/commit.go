@@ -9,7 +9,7 @@ import (
 // After Close, it returns once every pending append has been committed or failed.
 func (l *Log) runCommitter() {
 	defer l.wg.Done()
-	defer close(l.stopped)
+	defer close(l.committerDone)
 	for {
 		stop := false
 		select {
@@ -40,7 +40,7 @@ func (l *Log) takeBatch(last bool) *batch {
 		return nil
 	}
 	if l.failure == nil {
-		if b.roll {
+		if b.startsFile {
 			l.plannedEnd = fileHeaderLen
 		}
 		l.plannedEnd += int64(len(b.buf)) + batchTrailerLen
@@ -52,7 +52,7 @@ func (l *Log) takeBatch(last bool) *batch {
 
 // commit writes and syncs a batch and notifies its waiters.
 func (l *Log) commit(b *batch) {
-	pos, err := int64(0), l.failed()
+	pos, err := int64(0), l.poisonErr()
 	if err == nil {
 		pos, err = l.write(b)
 	}
@@ -75,7 +75,7 @@ func (l *Log) commit(b *batch) {
 	l.recycleBatch(b)
 }
 
-func (l *Log) failed() error {
+func (l *Log) poisonErr() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.failure
@@ -128,7 +128,7 @@ func (l *Log) prepareWrite(b *batch) error {
 	if err := l.syncDirIfNeeded(); err != nil {
 		return err
 	}
-	if b.roll || l.active == nil {
+	if b.startsFile || l.active == nil {
 		return l.roll()
 	}
 	return nil
@@ -152,7 +152,7 @@ func (l *Log) failBatch(b *batch, err error) {
 	l.mu.Lock()
 	later := l.pending
 	l.pending = newBatch()
-	l.epoch++ // the declarations in both batches never reached the file
+	l.declareEpoch++ // the declarations in both batches never reached the file
 	l.plannedEnd = l.cfg.FileBytes
 	if l.active != nil {
 		l.plannedEnd = l.active.end.Load()

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	defaultFileBytes  = 64 << 20
-	defaultMaxBytes   = 512 << 20
-	defaultBatchBytes = 4 << 20
-	defaultCacheBytes = 32 << 20
-	defaultAlone      = 200 * time.Millisecond
+	defaultFileBytes    = 64 << 20
+	defaultMaxBytes     = 512 << 20
+	defaultBatchBytes   = 4 << 20
+	defaultCacheBytes   = 32 << 20
+	defaultAloneTimeout = 200 * time.Millisecond
 
 	maxFileBytes  = 1 << 30
 	maxBatchBytes = 64 << 20
@@ -102,7 +102,7 @@ func (c *Config) setDefaults() {
 		c.CacheBytes = defaultCacheBytes
 	}
 	if c.Alone == 0 {
-		c.Alone = defaultAlone
+		c.Alone = defaultAloneTimeout
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -22,7 +22,7 @@ func (l *Log) runCleaner() {
 		select {
 		case <-l.wakeCleaner:
 		case <-timer.C:
-		case <-l.stopped: // the committer has finished its last commit
+		case <-l.committerDone: // the committer has finished its last commit
 			stop = true
 		}
 		msg := ""
@@ -37,7 +37,7 @@ func (l *Log) runCleaner() {
 		if stop {
 			return
 		}
-		if l.overLimit() || len(l.reclaimable()) > 0 {
+		if l.overLimit() || len(l.reclaimablePins()) > 0 {
 			wake(l.wakePressure)
 		}
 	}
@@ -54,7 +54,7 @@ func (l *Log) overLimit() bool {
 // numbers are always consecutive.
 func (l *Log) dropFiles() error {
 	for {
-		f := l.droppable()
+		f := l.nextDroppableFile()
 		if f == nil {
 			return nil
 		}
@@ -63,12 +63,12 @@ func (l *Log) dropFiles() error {
 			l.spareCount++
 			path = filepath.Join(l.cfg.Dir, fmt.Sprintf(spareName, l.spareCount))
 			if err := l.fs.Rename(f.path, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return l.wrap("drop "+f.path, err)
+				return l.wrapError("drop "+f.path, err)
 			}
 			f.path, f.renamed = path, true
 		}
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
-			return l.wrap("drop file", err)
+			return l.wrapError("drop file", err)
 		}
 		size, err := f.reader.Size()
 		f.close()
@@ -77,7 +77,7 @@ func (l *Log) dropFiles() error {
 		l.files = append([]*file(nil), l.files[1:]...)
 		recycle := err == nil && len(l.spares) < maxSpares && size <= l.cfg.FileBytes+2*int64(l.cfg.BatchBytes)
 		if recycle {
-			l.spares = append(l.spares, spare{path: path, size: size})
+			l.spares = append(l.spares, spareFile{path: path, size: size})
 		}
 		l.mu.Unlock()
 		if !recycle {
@@ -88,7 +88,7 @@ func (l *Log) dropFiles() error {
 	}
 }
 
-func (l *Log) droppable() *file {
+func (l *Log) nextDroppableFile() *file {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure != nil || len(l.files) < 2 || l.files[0].neededLocked() {

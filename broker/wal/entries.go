@@ -95,11 +95,11 @@ func (e *Entries) refLocked(index uint64) (entryRef, bool) {
 func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
 	b := make([]byte, ref.size)
 	if n, err := ref.file.reader.ReadAt(b, int64(ref.pos)); n < len(b) {
-		return Entry{}, e.l.wrap(fmt.Sprintf("read entry %d of %s", index, e.key), err)
+		return Entry{}, e.l.wrapError(fmt.Sprintf("read entry %d of %s", index, e.key), err)
 	}
 	var r record
 	err := parseRecord(b, &r)
-	if err == nil && (r.kind != kindEntry || r.a != index) {
+	if err == nil && (r.kind != kindEntry || r.first != index) {
 		err = errBadRecord
 	}
 	if err != nil {

@@ -56,13 +56,13 @@ func (l *Log) trackSharing(s *ownerBase) bool {
 	now := int64(time.Since(l.start)) + 1
 	if last := l.lastAppender.Load(); last != s {
 		if l.lastAppender.Swap(s) != nil {
-			l.lastSwitch.Store(now)
+			l.lastAppenderChange.Store(now)
 		}
 	}
 	if l.cfg.Alone < 0 {
 		return true
 	}
-	at := l.lastSwitch.Load()
+	at := l.lastAppenderChange.Load()
 	return at != 0 && now-at < int64(l.cfg.Alone)
 }
 
@@ -158,16 +158,16 @@ func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 		}
 		b := buf[:at.size]
 		if n, err := at.file.reader.ReadAt(b, int64(at.pos)); n < len(b) {
-			return l.wrap("read "+at.file.path, err)
+			return l.wrapError("read "+at.file.path, err)
 		}
 		var r record
 		if err := parseRecord(b, &r); err != nil || r.kind != kindJournal {
 			return &CorruptionError{File: at.file.path, Pos: int64(at.pos), Reason: fmt.Sprintf("invalid journal record: %v", err)}
 		}
-		if r.b <= released {
+		if r.second <= released {
 			continue
 		}
-		if err := f(r.a, r.b, r.data); err != nil {
+		if err := f(r.first, r.second, r.data); err != nil {
 			return err
 		}
 	}

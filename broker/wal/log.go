@@ -28,12 +28,12 @@ type Log struct {
 	stores         map[string]*Entries
 	lastID         uint32
 	files          []*file // oldest first; the committer writes to the last
-	spares         []spare
+	spares         []spareFile
 	blockedAppends int    // number of appends waiting on batchTaken
 	pending        *batch // the batch for the next commit
 	freeBatch      *batch // replaces pending when a commit starts; nil during the commit
 	plannedEnd     int64  // position after the last batch that the committer has taken
-	epoch          uint64 // incremented on a roll or failed batch, after which ids must be declared again
+	declareEpoch   uint64 // incremented on a roll or failed batch, after which ids must be declared again
 	failure        error  // wraps ErrPoisoned once set; never cleared
 	closing        bool
 
@@ -48,14 +48,14 @@ type Log struct {
 	pendingRepair *repair // must be completed before the next write; nil if there is none
 	dirSyncNeeded bool    // file names may not be durable yet
 
-	lastAppender atomic.Pointer[ownerBase] // the owner of the latest append
-	lastSwitch   atomic.Int64              // when lastAppender last changed, in nanoseconds since start; 0 if never
+	lastAppender       atomic.Pointer[ownerBase] // the owner of the latest append
+	lastAppenderChange atomic.Int64              // when lastAppender last changed, in nanoseconds since start; 0 if never
 
 	wakeCommitter chan struct{}
 	wakeCleaner   chan struct{}
 	wakePressure  chan struct{}
 	stopping      chan struct{}
-	stopped       chan struct{} // closed when the committer has returned
+	committerDone chan struct{} // closed when the committer has returned
 	wg            sync.WaitGroup
 	closeOnce     iolock.Once
 	closeErr      error
@@ -82,9 +82,9 @@ func Open(cfg Config) (*Log, Recovery, error) {
 	l := &Log{
 		cfg: cfg, fs: cfg.FS, log: cfg.Log, start: time.Now(),
 		journals: make(map[string]*Journal), stores: make(map[string]*Entries),
-		pending: newBatch(), freeBatch: newBatch(), epoch: 1,
+		pending: newBatch(), freeBatch: newBatch(), declareEpoch: 1,
 		wakeCommitter: make(chan struct{}, 1), wakeCleaner: make(chan struct{}, 1), wakePressure: make(chan struct{}, 1),
-		stopping: make(chan struct{}), stopped: make(chan struct{}),
+		stopping: make(chan struct{}), committerDone: make(chan struct{}),
 	}
 	l.batchTaken = sync.NewCond(&l.mu)
 	rec, err := l.recover()
@@ -203,7 +203,7 @@ func (l *Log) poison(err error) {
 // failOrPoison classifies the error of an operation that can leave the state on disk unknown, and poisons the
 // log unless the error is retryable.
 func (l *Log) failOrPoison(op string, err error) error {
-	fatal, err := classify(op+" "+l.cfg.Dir, err)
+	fatal, err := classifyWriteError(op+" "+l.cfg.Dir, err)
 	if fatal {
 		l.poison(err)
 	}
@@ -213,13 +213,13 @@ func (l *Log) failOrPoison(op string, err error) error {
 // wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
 // therefore does not poison the log.
 func (l *Log) wrapNonFatal(op string, err error) error {
-	if fatal, typed := classify(op, err); !fatal {
+	if fatal, typed := classifyWriteError(op, err); !fatal {
 		return typed
 	}
-	return l.wrap(op, err)
+	return l.wrapError(op, err)
 }
 
-func (l *Log) wrap(op string, err error) error {
+func (l *Log) wrapError(op string, err error) error {
 	return fmt.Errorf("wal: %s in %s: %w", op, l.cfg.Dir, err)
 }
 

@@ -19,7 +19,7 @@ const (
 
 	fileSuffix   = ".wal"
 	numberDigits = 20
-	newName      = "new" + vfs.TempSuffix      // a file that a roll is creating
+	newFileName  = "new" + vfs.TempSuffix      // a file that a roll is creating
 	spareName    = "spare-%d" + vfs.TempSuffix // a dropped file that a roll can recycle
 )
 
@@ -27,15 +27,15 @@ func fileName(number uint64) string { return fmt.Sprintf("%0*d%s", numberDigits,
 
 func (l *Log) path(number uint64) string { return filepath.Join(l.cfg.Dir, fileName(number)) }
 
-// listing is the contents of a log's directory.
-type listing struct {
+// dirListing is the contents of a log's directory.
+type dirListing struct {
 	files []uint64 // file numbers in ascending order
 	temps []string // unfinished and spare files, which contain no needed data
 }
 
 // listDir reads a log's directory. A missing directory is treated as empty.
-func listDir(fsys vfs.FS, dir string) (listing, error) {
-	var ls listing
+func listDir(fsys vfs.FS, dir string) (dirListing, error) {
+	var ls dirListing
 	entries, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ls, nil

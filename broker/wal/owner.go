@@ -15,16 +15,16 @@ type owner interface {
 
 // ownerBase is the state that Journal and Entries have in common.
 type ownerBase struct {
-	l     *Log
-	key   string
-	space uint8
+	l        *Log
+	key      string
+	keySpace uint8
 
 	checkpointBytes *atomic.Int64 // estimated cost of the owner's next checkpoint, set by NoteState
 
 	// Guarded by Log.mu.
-	id        uint32
-	epoch     uint64 // the value of Log.epoch when id was last declared
-	forgotten bool
+	id            uint32
+	declaredEpoch uint64 // the value of Log.declareEpoch when id was last declared
+	forgotten     bool
 }
 
 func (s *ownerBase) base() *ownerBase { return s }
@@ -38,7 +38,7 @@ func checkKey(key string) error {
 
 func (l *Log) newOwnerLocked(space uint8, key string) ownerBase {
 	l.lastID++
-	return ownerBase{l: l, key: key, space: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
+	return ownerBase{l: l, key: key, keySpace: space, id: l.lastID, checkpointBytes: new(atomic.Int64)}
 }
 
 // Journal returns the journal for key, creating it if necessary. A key is 1 to 200 bytes long.
@@ -86,7 +86,7 @@ func (l *Log) forgetLocked(o owner) {
 		return
 	}
 	s.forgotten = true
-	if s.space == spaceJournal {
+	if s.keySpace == spaceJournal {
 		delete(l.journals, s.key)
 	} else {
 		delete(l.stores, s.key)

@@ -20,7 +20,7 @@ func (l *Log) runPressure() {
 		}
 		keys := l.pressureKeys()
 		if len(keys) == 0 || l.cfg.Pressure == nil {
-			if pins := l.reclaimable(); len(pins) > 0 {
+			if pins := l.reclaimablePins(); len(pins) > 0 {
 				l.cfg.Reclaim(pins)
 				timer.Reset(pressureInterval)
 			}

@@ -9,7 +9,7 @@ const (
 	// retainedFiles is the number of small files that stay available to lagging followers.
 	retainedFiles = 2
 	// checkpointsPerFile is the maximum number of checkpoints requested per small file of excess log size.
-	ownersPerFile = 8
+	checkpointsPerFile = 8
 	// writeOverhead is the approximate framing size in bytes of a write that is alone in its batch.
 	writeOverhead = 128
 )
@@ -33,7 +33,7 @@ func (l *Log) rollDueLocked() bool {
 
 // reclaimablePins returns the pins to pass to Config.Reclaim, or nil if no reclaim is due. The more checkpoint work the
 // oldest file needs, the further the log must have grown beyond that file.
-func (l *Log) reclaimable() map[string]uint64 {
+func (l *Log) reclaimablePins() map[string]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.reclaiming || l.cfg.Reclaim == nil || l.failure != nil || len(l.files) < 2 {
@@ -47,7 +47,7 @@ func (l *Log) reclaimable() map[string]uint64 {
 	pins := make(map[string]uint64)
 	for o, upTo := range oldest.pins {
 		if s := o.base(); o.pins(upTo) {
-			if excess -= max(small/ownersPerFile, 2*s.checkpointBytes.Load()); excess < 0 {
+			if excess -= max(small/checkpointsPerFile, 2*s.checkpointBytes.Load()); excess < 0 {
 				return nil
 			}
 			pins[s.key] = upTo

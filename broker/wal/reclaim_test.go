@@ -29,7 +29,7 @@ func TestOnlyCheapStateIsReclaimedEarly(t *testing.T) {
 				must(t, busy.Append(entryRange(i+1, i+1, 1, 4<<10)))
 				busy.NoteState(c.written, c.checkpoint)
 			}
-			if diff := cmp.Diff(c.want, l.reclaimable()); diff != "" || l.Stats().Files != c.files {
+			if diff := cmp.Diff(c.want, l.reclaimablePins()); diff != "" || l.Stats().Files != c.files {
 				t.Errorf("%d files, want %d; reclaimable (-want +got):\n%s", l.Stats().Files, c.files, diff)
 			}
 		})

@@ -48,20 +48,20 @@ const (
 	journalHeaderLen = prefixLen + 20
 	boundRecordLen   = prefixLen + 8
 	entryHeaderLen   = prefixLen + 36
-	entryCRCAt       = prefixLen + 32
+	entryCRCPos      = prefixLen + 32
 )
 
 // record is a decoded record; its slices point into the batch.
 type record struct {
-	kind kind
-	typ  uint8
-	id   uint32
-	a, b uint64 // from and next of a journal record, or index and term of an entry; otherwise a is the offset or index
-	time int64
-	data []byte // the payload, or the key of a declaration
-	ext  []byte
-	pos  int64 // file position of the record
-	size int
+	kind          kind
+	typ           uint8
+	id            uint32
+	first, second uint64 // journal: from and next; entry: index and term; other kinds: first is the offset or index
+	time          int64
+	data          []byte // the payload, or the key of a declaration
+	ext           []byte
+	pos           int64 // file position of the record
+	size          int
 }
 
 var (
@@ -87,7 +87,7 @@ func parseRecord(b []byte, r *record) error {
 		if len(b) < boundRecordLen {
 			return errShortRecord
 		}
-		r.a, r.size = binary.BigEndian.Uint64(b[prefixLen:]), boundRecordLen
+		r.first, r.size = binary.BigEndian.Uint64(b[prefixLen:]), boundRecordLen
 		return nil
 	case kindDeclare:
 		return parseDeclare(b, r)
@@ -119,9 +119,9 @@ func parseJournal(b []byte, r *record) error {
 	if len(b) < journalHeaderLen {
 		return errShortRecord
 	}
-	r.a, r.b = binary.BigEndian.Uint64(b[prefixLen:]), binary.BigEndian.Uint64(b[prefixLen+8:])
+	r.first, r.second = binary.BigEndian.Uint64(b[prefixLen:]), binary.BigEndian.Uint64(b[prefixLen+8:])
 	n := binary.BigEndian.Uint32(b[prefixLen+16:])
-	if n > maxItemBytes || r.b <= r.a {
+	if n > maxItemBytes || r.second <= r.first {
 		return errBadRecord
 	}
 	r.size = journalHeaderLen + int(n)
@@ -136,17 +136,17 @@ func parseEntry(b []byte, r *record) error {
 	if len(b) < entryHeaderLen {
 		return errShortRecord
 	}
-	r.a, r.b = binary.BigEndian.Uint64(b[prefixLen:]), binary.BigEndian.Uint64(b[prefixLen+8:])
+	r.first, r.second = binary.BigEndian.Uint64(b[prefixLen:]), binary.BigEndian.Uint64(b[prefixLen+8:])
 	r.time = int64(binary.BigEndian.Uint64(b[prefixLen+16:]))
 	ext, data := binary.BigEndian.Uint32(b[prefixLen+24:]), binary.BigEndian.Uint32(b[prefixLen+28:])
-	if r.a == 0 || uint64(ext)+uint64(data) > maxItemBytes {
+	if r.first == 0 || uint64(ext)+uint64(data) > maxItemBytes {
 		return errBadRecord
 	}
 	r.size = entryHeaderLen + int(ext) + int(data)
 	if len(b) < r.size {
 		return errShortRecord
 	}
-	if entryCRC(b[:r.size]) != binary.BigEndian.Uint32(b[entryCRCAt:]) {
+	if entryCRC(b[:r.size]) != binary.BigEndian.Uint32(b[entryCRCPos:]) {
 		return errEntryCRC
 	}
 	at := entryHeaderLen + int(ext)
@@ -160,7 +160,7 @@ func parseEntry(b []byte, r *record) error {
 }
 
 func entryCRC(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:entryCRCAt], castagnoli), castagnoli, b[entryHeaderLen:])
+	return crc32.Update(crc32.Checksum(b[:entryCRCPos], castagnoli), castagnoli, b[entryHeaderLen:])
 }
 
 func appendPrefix(dst []byte, k kind, typ uint8, id uint32) []byte {
@@ -203,13 +203,13 @@ func appendEntry(dst []byte, id uint32, e *Entry) []byte {
 	dst = append(dst, 0, 0, 0, 0)
 	dst = append(dst, e.Ext...)
 	dst = append(dst, e.Data...)
-	binary.BigEndian.PutUint32(dst[at+entryCRCAt:], entryCRC(dst[at:]))
+	binary.BigEndian.PutUint32(dst[at+entryCRCPos:], entryCRC(dst[at:]))
 	return dst
 }
 
 // entry converts an entry record to an Entry that shares its bytes.
 func (r *record) entry() Entry {
-	e := Entry{Index: r.a, Term: r.b, Type: r.typ, Data: r.data, Ext: r.ext}
+	e := Entry{Index: r.first, Term: r.second, Type: r.typ, Data: r.data, Ext: r.ext}
 	if r.time != 0 {
 		e.AppendedAt = time.Unix(0, r.time).UTC()
 	}

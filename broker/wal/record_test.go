@@ -15,13 +15,13 @@ func TestRecords(t *testing.T) {
 		want record
 	}{
 		{"declare", appendDeclare(nil, spaceEntries, 7, "raft/1"), record{kind: kindDeclare, typ: spaceEntries, id: 7, data: []byte("raft/1")}},
-		{"journal", appendJournal(nil, 7, 5, 9, []byte("data")), record{kind: kindJournal, id: 7, a: 5, b: 9, data: []byte("data")}},
-		{"release", appendBound(nil, kindRelease, 7, 9), record{kind: kindRelease, id: 7, a: 9}},
+		{"journal", appendJournal(nil, 7, 5, 9, []byte("data")), record{kind: kindJournal, id: 7, first: 5, second: 9, data: []byte("data")}},
+		{"release", appendBound(nil, kindRelease, 7, 9), record{kind: kindRelease, id: 7, first: 9}},
 		{"forget", appendPrefix(nil, kindForget, 0, 7), record{kind: kindForget, id: 7}},
 		{"discard", appendPrefix(nil, kindDiscard, 0, 7), record{kind: kindDiscard, id: 7}},
-		{"truncate from", appendBound(nil, kindTruncateFrom, 7, 9), record{kind: kindTruncateFrom, id: 7, a: 9}},
-		{"truncate to", appendBound(nil, kindTruncateTo, 7, 9), record{kind: kindTruncateTo, id: 7, a: 9}},
-		{"entry", appendEntry(nil, 7, &e), record{kind: kindEntry, typ: e.Type, id: 7, a: 6, b: 3, time: e.AppendedAt.UnixNano(), data: e.Data, ext: e.Ext}},
+		{"truncate from", appendBound(nil, kindTruncateFrom, 7, 9), record{kind: kindTruncateFrom, id: 7, first: 9}},
+		{"truncate to", appendBound(nil, kindTruncateTo, 7, 9), record{kind: kindTruncateTo, id: 7, first: 9}},
+		{"entry", appendEntry(nil, 7, &e), record{kind: kindEntry, typ: e.Type, id: 7, first: 6, second: 3, time: e.AppendedAt.UnixNano(), data: e.Data, ext: e.Ext}},
 	} {
 		c.want.size = len(c.b)
 		for n := range len(c.b) {

@@ -136,7 +136,7 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 	f := &file{number: number, path: l.path(number), pins: make(map[owner]uint64)}
 	handle, err := l.fs.OpenFile(f.path, os.O_RDONLY, 0)
 	if err != nil {
-		return fileHeader{}, l.wrap("open "+f.path, err)
+		return fileHeader{}, l.wrapError("open "+f.path, err)
 	}
 	f.reader = handle
 	l.files = append(l.files, f)
@@ -146,7 +146,7 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 	}
 	f.seed, f.firstBatch = h.seed(), h.firstBatch
 	if f.size, err = handle.Size(); err != nil {
-		return h, l.wrap("open "+f.path, err)
+		return h, l.wrapError("open "+f.path, err)
 	}
 	if f.size > math.MaxUint32 {
 		return h, fmt.Errorf("%w: %s has %d bytes", ErrFormat, f.path, f.size)
@@ -156,18 +156,18 @@ func (l *Log) openFile(number uint64) (fileHeader, error) {
 
 // readFile applies the records of f up to its first unreadable batch.
 func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
-	sc := &scanner{w: window{f: f.reader, size: f.size}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.nextBatch}
+	sc := &scanner{window: readWindow{f: f.reader, size: f.size}, path: f.path, seed: f.seed, pos: fileHeaderLen, next: l.nextBatch}
 	if f.firstBatch != l.nextBatch {
 		return nil, &CorruptionError{File: f.path, Reason: fmt.Sprintf("the file begins with batch %d, expected %d", f.firstBatch, l.nextBatch)}
 	}
 	owners := make(ownersByID)
 	for {
-		ok, err := sc.batch(func(r *record) error { return l.applyRecordLocked(owners, f, r) })
+		ok, err := sc.readBatch(func(r *record) error { return l.applyRecordLocked(owners, f, r) })
 		if err != nil {
 			if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
 				return nil, err
 			}
-			return nil, l.wrap("read "+f.path, err)
+			return nil, l.wrapError("read "+f.path, err)
 		}
 		if !ok {
 			f.end.Store(sc.pos)
@@ -192,13 +192,13 @@ func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 	case *Journal:
 		switch r.kind {
 		case kindJournal:
-			o.highest = max(o.highest, r.b)
-			o.recovered = append(o.recovered, journalRef{file: f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
-			f.pinLocked(o, r.b)
+			o.highest = max(o.highest, r.second)
+			o.recovered = append(o.recovered, journalRef{file: f, next: r.second, pos: uint32(r.pos), size: uint32(r.size)})
+			f.pinLocked(o, r.second)
 			return nil
 		case kindRelease:
-			o.released = max(o.released, r.a)
-			for len(o.recovered) > 0 && o.recovered[0].next <= r.a {
+			o.released = max(o.released, r.first)
+			for len(o.recovered) > 0 && o.recovered[0].next <= r.first {
 				o.recovered = o.recovered[1:]
 			}
 			return nil
@@ -215,14 +215,14 @@ func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 	case *Entries:
 		switch r.kind {
 		case kindEntry:
-			err := o.recoverEntryLocked(r.a, entryRef{file: f, pos: uint32(r.pos), size: uint32(r.size)})
-			f.pinLocked(o, r.a)
+			err := o.recoverEntryLocked(r.first, entryRef{file: f, pos: uint32(r.pos), size: uint32(r.size)})
+			f.pinLocked(o, r.first)
 			return err
 		case kindTruncateFrom:
-			o.removeFromLocked(r.a)
+			o.removeFromLocked(r.first)
 			return nil
 		case kindTruncateTo:
-			o.removeTo(r.a)
+			o.removeTo(r.first)
 			return nil
 		case kindForget:
 			l.forgetLocked(o)
@@ -242,7 +242,7 @@ func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 func (l *Log) classifyTail(sc *scanner, rec *Recovery) error {
 	later, err := sc.hasLaterBatch()
 	if err != nil {
-		return l.wrap("read "+sc.path, err)
+		return l.wrapError("read "+sc.path, err)
 	}
 	if later {
 		return &CorruptionError{File: sc.path, Pos: sc.pos, Reason: sc.reason + ", but a later batch shows that it was already durable"}

@@ -44,7 +44,7 @@ func (l *Log) runRepair() error {
 func (l *Log) rewrite(f *file, pos, size int64) error {
 	b := make([]byte, size)
 	if n, err := f.reader.ReadAt(b, pos); int64(n) < size {
-		return l.wrap("read "+f.path, err)
+		return l.wrapError("read "+f.path, err)
 	}
 	if _, err := f.writer.WriteAt(b, pos); err != nil {
 		return l.failOrPoison("write "+f.path+" in", err)

@@ -6,8 +6,8 @@ import "errors"
 // the rare case that an owner reopens its own log.
 func (l *Log) rescanJournal(j *Journal) ([]journalRef, error) {
 	type part struct {
-		f         *file
-		endAppend int64
+		f   *file
+		end int64
 	}
 	var parts []part
 	l.mu.Lock()
@@ -19,16 +19,16 @@ func (l *Log) rescanJournal(j *Journal) ([]journalRef, error) {
 	l.mu.Unlock()
 	var found []journalRef
 	for _, p := range parts {
-		sc := &scanner{w: window{f: p.f.reader, size: p.endAppend}, path: p.f.path, seed: p.f.seed, pos: fileHeaderLen, next: p.f.firstBatch}
+		sc := &scanner{window: readWindow{f: p.f.reader, size: p.end}, path: p.f.path, seed: p.f.seed, pos: fileHeaderLen, next: p.f.firstBatch}
 		matches := make(map[uint32]bool)
-		for sc.pos < p.endAppend {
-			ok, err := sc.batch(func(r *record) error {
+		for sc.pos < p.end {
+			ok, err := sc.readBatch(func(r *record) error {
 				switch {
 				case r.kind == kindDeclare:
 					matches[r.id] = r.typ == spaceJournal && string(r.data) == j.key
 				case !matches[r.id]:
 				case r.kind == kindJournal:
-					found = append(found, journalRef{file: p.f, next: r.b, pos: uint32(r.pos), size: uint32(r.size)})
+					found = append(found, journalRef{file: p.f, next: r.second, pos: uint32(r.pos), size: uint32(r.size)})
 				case r.kind == kindForget, r.kind == kindDiscard:
 					found = nil
 				}
@@ -38,7 +38,7 @@ func (l *Log) rescanJournal(j *Journal) ([]journalRef, error) {
 				if _, corrupt := errors.AsType[*CorruptionError](err); corrupt {
 					return nil, err
 				}
-				return nil, l.wrap("read "+p.f.path, err)
+				return nil, l.wrapError("read "+p.f.path, err)
 			}
 			if !ok {
 				return nil, &CorruptionError{File: p.f.path, Pos: sc.pos, Reason: sc.reason}

@@ -11,9 +11,9 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// spare is a dropped file that a roll can recycle. Its blocks are already allocated, so overwriting them
+// spareFile is a dropped file that a roll can recycle. Its blocks are already allocated, so overwriting them
 // changes no file system metadata.
-type spare struct {
+type spareFile struct {
 	path string
 	size int64
 }
@@ -26,11 +26,11 @@ const maxSpares = 2
 func (l *Log) roll() error {
 	var nonce [8]byte
 	if _, err := io.ReadFull(l.cfg.random, nonce[:]); err != nil {
-		return l.wrap("random", err)
+		return l.wrapError("random", err)
 	}
 	h := fileHeader{number: l.lastFile + 1, logID: l.id, firstBatch: l.nextBatch, nonce: binary.BigEndian.Uint64(nonce[:])}
 	f := &file{number: h.number, path: l.path(h.number), firstBatch: h.firstBatch, seed: h.seed(), pins: make(map[owner]uint64)}
-	tmp := filepath.Join(l.cfg.Dir, newName)
+	tmp := filepath.Join(l.cfg.Dir, newFileName)
 	flags := os.O_RDWR | os.O_CREATE | os.O_TRUNC
 	if s, ok := l.takeSpare(); ok {
 		tmp, f.size, flags = s.path, s.size, os.O_RDWR
@@ -80,18 +80,18 @@ func (l *Log) syncDirIfNeeded() error {
 func (l *Log) RemoveSpares() error {
 	for s, ok := l.takeSpare(); ok; s, ok = l.takeSpare() {
 		if err := l.fs.Remove(s.path); err != nil { // the next Open removes it
-			return l.wrap("remove a spare file", err)
+			return l.wrapError("remove a spare file", err)
 		}
 	}
 	return nil
 }
 
-func (l *Log) takeSpare() (spare, bool) {
+func (l *Log) takeSpare() (spareFile, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.spares)
 	if n == 0 {
-		return spare{}, false
+		return spareFile{}, false
 	}
 	s := l.spares[n-1]
 	l.spares = l.spares[:n-1]

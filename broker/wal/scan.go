@@ -9,22 +9,22 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-const windowLen = 1 << 20
+const readWindowLen = 1 << 20
 
-// window is a buffered reader for scanning a file forwards.
-type window struct {
-	f    vfs.File
-	size int64
-	buf  []byte
-	at   int64 // file position of buf
+// readWindow is a buffered reader for scanning a file forwards.
+type readWindow struct {
+	f      vfs.File
+	size   int64
+	buf    []byte
+	bufPos int64 // file position of buf
 }
 
 // peek returns n bytes at pos, or fewer at the end of the file. They are valid until the next call.
-func (w *window) peek(pos int64, n int) ([]byte, error) {
-	if off := pos - w.at; off >= 0 && off+int64(n) <= int64(len(w.buf)) {
+func (w *readWindow) peek(pos int64, n int) ([]byte, error) {
+	if off := pos - w.bufPos; off >= 0 && off+int64(n) <= int64(len(w.buf)) {
 		return w.buf[off : off+int64(n)], nil
 	}
-	want := min(int64(max(n, windowLen)), max(w.size-pos, 0))
+	want := min(int64(max(n, readWindowLen)), max(w.size-pos, 0))
 	if int64(cap(w.buf)) < want {
 		w.buf = make([]byte, want)
 	}
@@ -32,13 +32,13 @@ func (w *window) peek(pos int64, n int) ([]byte, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	w.buf, w.at = w.buf[:got], pos
+	w.buf, w.bufPos = w.buf[:got], pos
 	return w.buf[:min(n, got)], nil
 }
 
 // scanner reads and verifies the batches of a file sequentially.
 type scanner struct {
-	w       window
+	window  readWindow
 	path    string
 	seed    uint32
 	pos     int64  // file position of the next batch
@@ -49,10 +49,10 @@ type scanner struct {
 	tornBytes int64  // length of the invalid batch at pos, or 0 if it has no valid header
 }
 
-// batch calls f for each record of the next batch and advances past it. It returns false if there is no valid
+// readBatch calls f for each record of the next batch and advances past it. It returns false if there is no valid
 // batch. Invalid records in a batch with valid checksums are corruption.
-func (s *scanner) batch(f func(*record) error) (bool, error) {
-	b, err := s.w.peek(s.pos, batchHeaderLen)
+func (s *scanner) readBatch(f func(*record) error) (bool, error) {
+	b, err := s.window.peek(s.pos, batchHeaderLen)
 	if err != nil {
 		return false, err
 	}
@@ -61,7 +61,7 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 		s.reason, s.tornBytes = "no batch header at this position", 0
 		return false, nil
 	}
-	if b, err = s.w.peek(s.pos, h.size()); err != nil {
+	if b, err = s.window.peek(s.pos, h.size()); err != nil {
 		return false, err
 	}
 	if len(b) < h.size() {
@@ -99,8 +99,8 @@ func (s *scanner) batch(f func(*record) error) (bool, error) {
 // hasLaterBatch reports whether the rest of the file contains the header of a batch numbered above next. A
 // batch is written only after its predecessor is synced, so this proves that the unreadable batch was durable.
 func (s *scanner) hasLaterBatch() (bool, error) {
-	for pos := s.pos; pos < s.w.size; {
-		b, err := s.w.peek(pos, windowLen)
+	for pos := s.pos; pos < s.window.size; {
+		b, err := s.window.peek(pos, readWindowLen)
 		if err != nil {
 			return false, err
 		}
@@ -117,10 +117,10 @@ func (s *scanner) hasLaterBatch() (bool, error) {
 			}
 			at++
 		}
-		if len(b) < windowLen {
+		if len(b) < readWindowLen {
 			break
 		}
-		pos += windowLen - batchHeaderLen
+		pos += readWindowLen - batchHeaderLen
 	}
 	return false, nil
 }

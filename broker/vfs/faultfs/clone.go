@@ -11,30 +11,30 @@ func (f *FS) Clone(seed uint64) *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clone := New(seed)
-	clone.root = cloner{}.node(f.root)
+	clone.root = cloner{}.cloneNode(f.root)
 	return clone
 }
 
 // cloner maps nodes to their copies, so that a file with several names stays one file.
 type cloner map[*node]*node
 
-func (c cloner) node(n *node) *node {
+func (c cloner) cloneNode(n *node) *node {
 	if out, ok := c[n]; ok || n == nil {
 		return out
 	}
-	out := &node{dir: n.dir, data: slices.Clone(n.data), disk: slices.Clone(n.disk), dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes)}
+	out := &node{isDir: n.isDir, data: slices.Clone(n.data), disk: slices.Clone(n.disk), dirty: maps.Clone(n.dirty), holes: maps.Clone(n.holes)}
 	c[n] = out
-	out.names, out.durable = c.names(n.names), c.names(n.durable)
+	out.names, out.durable = c.cloneEntries(n.names), c.cloneEntries(n.durable)
 	for _, s := range n.pending {
-		out.pending = append(out.pending, c.names(s))
+		out.pending = append(out.pending, c.cloneEntries(s))
 	}
 	return out
 }
 
-func (c cloner) names(names map[string]*node) map[string]*node {
+func (c cloner) cloneEntries(names map[string]*node) map[string]*node {
 	out := maps.Clone(names)
 	for name, n := range names {
-		out[name] = c.node(n)
+		out[name] = c.cloneNode(n)
 	}
 	return out
 }

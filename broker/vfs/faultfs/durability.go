@@ -126,11 +126,11 @@ func (c *crashImager) image(n *node) *node {
 	if out, ok := c.images[n]; ok {
 		return out
 	}
-	out := &node{dir: n.dir}
+	out := &node{isDir: n.isDir}
 	c.images[n] = out
-	if n.dir {
+	if n.isDir {
 		out.names, out.durable = map[string]*node{}, map[string]*node{}
-		surviving := c.names(n)
+		surviving := c.survivingEntries(n)
 		for _, name := range slices.Sorted(maps.Keys(surviving)) {
 			child := c.image(surviving[name])
 			out.names[name], out.durable[name] = child, child
@@ -138,12 +138,12 @@ func (c *crashImager) image(n *node) *node {
 		return out
 	}
 	out.dirty = map[int64]struct{}{}
-	out.data = c.content(n)
+	out.data = c.survivingContent(n)
 	out.disk = slices.Clone(out.data)
 	return out
 }
 
-func (c *crashImager) names(n *node) map[string]*node {
+func (c *crashImager) survivingEntries(n *node) map[string]*node {
 	switch c.policy {
 	case Keep:
 		return n.names
@@ -167,7 +167,7 @@ func (c *crashImager) names(n *node) map[string]*node {
 	}
 }
 
-func (c *crashImager) content(n *node) []byte {
+func (c *crashImager) survivingContent(n *node) []byte {
 	switch c.policy {
 	case Keep:
 		return slices.Clone(n.data)

@@ -88,7 +88,7 @@ func (f *FS) SetReadOnly(on bool) {
 func (f *FS) SetWriteback(p float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.writeback = p
+	f.writebackProbability = p
 }
 
 // Hold blocks matching operations, before they take effect, until release is called. entered receives the path

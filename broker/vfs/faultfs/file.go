@@ -10,12 +10,12 @@ const sectorLen = 512
 
 // file is an open file handle.
 type file struct {
-	fs       *FS
-	node     *node
-	name     string
-	writable bool
-	closed   bool
-	failures int // the value of node.failures that this handle has already reported
+	fs               *FS
+	node             *node
+	name             string
+	writable         bool
+	closed           bool
+	reportedFailures int // the value of node.syncFailures that this handle has already reported
 }
 
 func (f *file) Name() string { return f.name }
@@ -63,14 +63,14 @@ func (f *file) WriteAt(b []byte, off int64) (int, error) {
 		b, err = nil, syscall.EROFS
 	case f.fs.spaceLimit >= 0:
 		if grow := off + int64(len(b)) - int64(len(f.node.data)); grow > 0 {
-			if over := grow - (f.fs.spaceLimit - f.fs.used()); over > 0 {
+			if over := grow - (f.fs.spaceLimit - f.fs.usedBytes()); over > 0 {
 				b, err = b[:max(int64(len(b))-over, 0)], syscall.ENOSPC
 			}
 		}
 	}
 	if len(b) > 0 {
 		f.node.write(b, off)
-		if f.fs.writeback > 0 && f.fs.rng.Float64() < f.fs.writeback {
+		if f.fs.writebackProbability > 0 && f.fs.rng.Float64() < f.fs.writebackProbability {
 			f.node.writeBack(f.fs.rng)
 		}
 	}
@@ -117,13 +117,13 @@ func (f *file) Datasync() error {
 	}
 	if fault != nil {
 		clear(f.node.dirty)
-		f.node.failures++
-		f.failures = f.node.failures
+		f.node.syncFailures++
+		f.reportedFailures = f.node.syncFailures
 		return pathErr(OpDatasync, f.name, fault.Err)
 	}
 	f.node.sync()
-	if f.failures < f.node.failures { // a sync through another handle failed
-		f.failures = f.node.failures
+	if f.reportedFailures < f.node.syncFailures { // a sync through another handle failed
+		f.reportedFailures = f.node.syncFailures
 		return pathErr(OpDatasync, f.name, syscall.EIO)
 	}
 	return nil

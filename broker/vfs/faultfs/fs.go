@@ -16,16 +16,16 @@ import (
 
 // FS is an in-memory vfs.FS with fault injection. Create one with New.
 type FS struct {
-	mu         sync.Mutex // guards all fields and all nodes
-	root       *node
-	rng        *rand.Rand
-	faults     []*Fault
-	holds      []*hold
-	counts     Counts
-	openFiles  int
-	spaceLimit int64 // limit on the total file size; negative means no limit
-	readOnly   bool
-	writeback  float64
+	mu                   sync.Mutex // guards all fields and all nodes
+	root                 *node
+	rng                  *rand.Rand
+	faults               []*Fault
+	holds                []*hold
+	counts               Counts
+	openFiles            int
+	spaceLimit           int64 // limit on the total file size; negative means no limit
+	readOnly             bool
+	writebackProbability float64
 }
 
 var _ vfs.FS = (*FS)(nil)
@@ -41,7 +41,7 @@ func pathErr(op Op, name string, err error) error {
 	return &fs.PathError{Op: op.String(), Path: name, Err: err}
 }
 
-func split(name string) []string {
+func splitPath(name string) []string {
 	clean := strings.Trim(filepath.ToSlash(filepath.Clean(name)), "/")
 	if clean == "." || clean == "" {
 		return nil
@@ -52,8 +52,8 @@ func split(name string) []string {
 // find returns the node at the given path.
 func (f *FS) find(name string) (*node, error) {
 	n := f.root
-	for _, part := range split(name) {
-		if !n.dir {
+	for _, part := range splitPath(name) {
+		if !n.isDir {
 			return nil, syscall.ENOTDIR
 		}
 		next, ok := n.names[part]
@@ -67,7 +67,7 @@ func (f *FS) find(name string) (*node, error) {
 
 // parent returns the directory that contains name, and the last element of name.
 func (f *FS) parent(name string) (*node, string, error) {
-	parts := split(name)
+	parts := splitPath(name)
 	if len(parts) == 0 {
 		return nil, "", syscall.EINVAL
 	}
@@ -75,15 +75,15 @@ func (f *FS) parent(name string) (*node, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	if !n.dir {
+	if !n.isDir {
 		return nil, "", syscall.ENOTDIR
 	}
 	return n, parts[len(parts)-1], nil
 }
 
-// begin calls enter and returns the injected error. If write is set, it also fails on a read-only file system.
+// beginOp calls enter and returns the injected error. If write is set, it also fails on a read-only file system.
 // It returns with mu held.
-func (f *FS) begin(op Op, name string, write bool) error {
+func (f *FS) beginOp(op Op, name string, write bool) error {
 	if fault := f.enter(op, name); fault != nil {
 		return pathErr(op, name, fault.Err)
 	}
@@ -96,7 +96,7 @@ func (f *FS) begin(op Op, name string, write bool) error {
 // OpenFile implements vfs.FS.
 func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 	writable := flag&(os.O_WRONLY|os.O_RDWR) != 0
-	err := f.begin(OpOpen, name, writable)
+	err := f.beginOp(OpOpen, name, writable)
 	defer f.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 	}
 	n, ok := dir.names[base]
 	switch {
-	case ok && n.dir:
+	case ok && n.isDir:
 		return nil, pathErr(OpOpen, name, syscall.EISDIR)
 	case ok && flag&os.O_CREATE != 0 && flag&os.O_EXCL != 0:
 		return nil, pathErr(OpOpen, name, syscall.EEXIST)
@@ -115,18 +115,18 @@ func (f *FS) OpenFile(name string, flag int, _ fs.FileMode) (vfs.File, error) {
 		return nil, pathErr(OpOpen, name, syscall.ENOENT)
 	case !ok:
 		n = &node{dirty: map[int64]struct{}{}}
-		dir.change(dirChange{base: n})
+		dir.applyChange(dirChange{base: n})
 	}
 	if flag&os.O_TRUNC != 0 && writable {
 		n.truncate(0)
 	}
 	f.openFiles++
-	return &file{fs: f, node: n, name: name, writable: writable, failures: n.failures}, nil
+	return &file{fs: f, node: n, name: name, writable: writable, reportedFailures: n.syncFailures}, nil
 }
 
 // Rename implements vfs.FS.
 func (f *FS) Rename(oldName, newName string) error {
-	err := f.begin(OpRename, newName, true)
+	err := f.beginOp(OpRename, newName, true)
 	defer f.mu.Unlock()
 	if err != nil {
 		return err
@@ -143,23 +143,23 @@ func (f *FS) Rename(oldName, newName string) error {
 	if err != nil {
 		return pathErr(OpRename, newName, err)
 	}
-	if target, ok := to.names[newBase]; ok && (target.dir || n.dir) {
+	if target, ok := to.names[newBase]; ok && (target.isDir || n.isDir) {
 		return pathErr(OpRename, newName, syscall.EEXIST)
 	}
 	if from == to {
 		if oldBase != newBase {
-			from.change(dirChange{oldBase: nil, newBase: n})
+			from.applyChange(dirChange{oldBase: nil, newBase: n})
 		}
 		return nil
 	}
-	to.change(dirChange{newBase: n})
-	from.change(dirChange{oldBase: nil})
+	to.applyChange(dirChange{newBase: n})
+	from.applyChange(dirChange{oldBase: nil})
 	return nil
 }
 
 // Remove implements vfs.FS.
 func (f *FS) Remove(name string) error {
-	err := f.begin(OpRemove, name, true)
+	err := f.beginOp(OpRemove, name, true)
 	defer f.mu.Unlock()
 	if err != nil {
 		return err
@@ -172,22 +172,22 @@ func (f *FS) Remove(name string) error {
 	if !ok {
 		return pathErr(OpRemove, name, syscall.ENOENT)
 	}
-	if n.dir && len(n.names) > 0 {
+	if n.isDir && len(n.names) > 0 {
 		return pathErr(OpRemove, name, syscall.ENOTEMPTY)
 	}
-	dir.change(dirChange{base: nil})
+	dir.applyChange(dirChange{base: nil})
 	return nil
 }
 
 // Link implements vfs.FS.
 func (f *FS) Link(oldName, newName string) error {
-	err := f.begin(OpLink, newName, true)
+	err := f.beginOp(OpLink, newName, true)
 	defer f.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	n, err := f.find(oldName)
-	if err == nil && n.dir {
+	if err == nil && n.isDir {
 		err = syscall.EPERM
 	}
 	if err != nil {
@@ -200,25 +200,25 @@ func (f *FS) Link(oldName, newName string) error {
 	if err != nil {
 		return pathErr(OpLink, newName, err)
 	}
-	dir.change(dirChange{base: n})
+	dir.applyChange(dirChange{base: n})
 	return nil
 }
 
 // MkdirAll implements vfs.FS.
 func (f *FS) MkdirAll(name string, _ fs.FileMode) error {
-	err := f.begin(OpMkdir, name, true)
+	err := f.beginOp(OpMkdir, name, true)
 	defer f.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	n := f.root
-	for _, part := range split(name) {
+	for _, part := range splitPath(name) {
 		next, ok := n.names[part]
 		if !ok {
 			next = newDir()
-			n.change(dirChange{part: next})
+			n.applyChange(dirChange{part: next})
 		}
-		if !next.dir {
+		if !next.isDir {
 			return pathErr(OpMkdir, name, syscall.ENOTDIR)
 		}
 		n = next
@@ -228,13 +228,13 @@ func (f *FS) MkdirAll(name string, _ fs.FileMode) error {
 
 // ReadDir implements vfs.FS.
 func (f *FS) ReadDir(name string) ([]fs.DirEntry, error) {
-	err := f.begin(OpReadDir, name, false)
+	err := f.beginOp(OpReadDir, name, false)
 	defer f.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	n, err := f.find(name)
-	if err == nil && !n.dir {
+	if err == nil && !n.isDir {
 		err = syscall.ENOTDIR
 	}
 	if err != nil {
@@ -250,7 +250,7 @@ func (f *FS) ReadDir(name string) ([]fs.DirEntry, error) {
 
 // Stat implements vfs.FS.
 func (f *FS) Stat(name string) (fs.FileInfo, error) {
-	err := f.begin(OpStat, name, false)
+	err := f.beginOp(OpStat, name, false)
 	defer f.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -264,13 +264,13 @@ func (f *FS) Stat(name string) (fs.FileInfo, error) {
 
 // SyncDir implements vfs.FS.
 func (f *FS) SyncDir(name string) error {
-	err := f.begin(OpSyncDir, name, false)
+	err := f.beginOp(OpSyncDir, name, false)
 	defer f.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	n, err := f.find(name)
-	if err == nil && !n.dir {
+	if err == nil && !n.isDir {
 		err = syscall.ENOTDIR
 	}
 	if err == nil && f.readOnly && len(n.pending) > 0 {
@@ -289,11 +289,11 @@ func (f *FS) SyncDir(name string) error {
 func (f *FS) Used() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.used()
+	return f.usedBytes()
 }
 
-// used returns the total size of all files, excluding holes.
-func (f *FS) used() int64 {
+// usedBytes returns the total size of all files, excluding holes.
+func (f *FS) usedBytes() int64 {
 	seen := map[*node]bool{}
 	var walk func(n *node) int64
 	walk = func(n *node) int64 {

@@ -7,7 +7,7 @@ import (
 
 // node is a file or a directory.
 type node struct {
-	dir bool
+	isDir bool
 
 	// Fields of a file.
 	data  []byte             // visible contents
@@ -16,7 +16,7 @@ type node struct {
 
 	holes map[int64]struct{} // sectors of data that use no space
 
-	failures int // number of failed syncs
+	syncFailures int // number of failed syncs
 
 	// Fields of a directory.
 	names   map[string]*node // visible entries
@@ -28,10 +28,10 @@ type node struct {
 type dirChange map[string]*node // a nil node removes the name
 
 func newDir() *node {
-	return &node{dir: true, names: map[string]*node{}, durable: map[string]*node{}}
+	return &node{isDir: true, names: map[string]*node{}, durable: map[string]*node{}}
 }
 
-func (n *node) change(s dirChange) {
+func (n *node) applyChange(s dirChange) {
 	for name, to := range s {
 		if to == nil {
 			delete(n.names, name)
@@ -49,7 +49,7 @@ type fileInfo struct {
 }
 
 func infoOf(name string, n *node) fileInfo {
-	if n.dir {
+	if n.isDir {
 		return fileInfo{name: name, mode: fs.ModeDir | 0o755}
 	}
 	return fileInfo{name: name, size: int64(len(n.data)), mode: 0o644}
