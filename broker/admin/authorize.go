@@ -41,7 +41,8 @@ func (t tokenPrincipal) ID() string {
 	return t.p.Tenant + "/" + t.p.Subject
 }
 
-// Allows checks the permission and, except for the system tenant, that the stream belongs to the caller's tenant.
+// Allows reports whether the token grants action on s. Unless the token belongs to the system tenant, s must also be in
+// the caller's tenant.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
 	action = actionOn(s, action)
 	if t.systemTenant && s.IsCache() {

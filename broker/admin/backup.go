@@ -89,9 +89,9 @@ const (
 	oldestHeader   = "Felix-Oldest-Offset"
 	nextHeader     = "Felix-Next-Offset"
 	logPattern     = "/v1/streams/{tenant}/{namespace}/{stream}/shards/{shard}/log"
-	// maxLogBody fits the largest record and its headers.
+	// maxLogBody is the size limit of a log page, which must fit the largest record and its headers.
 	maxLogBody = wire.MaxPayload + 1024
-	// maxLogRequests limits the memory of log pages to this many times maxLogBody.
+	// maxLogRequests limits concurrent log and state transfers, each of which buffers up to maxLogBody bytes.
 	maxLogRequests = 8
 )
 
@@ -235,7 +235,8 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 			return err
 		}
 	}
-	// A deleted stream's offsets eventually raise the first offset of every tenant's new streams.
+	// Very high offsets need cluster permission, because a deleted stream's offsets eventually raise the first offset
+	// of every tenant's new streams.
 	if req.HighestOffset >= 1<<52 {
 		if err := requireClusterChange(r.Context(), p, "restoring offsets of 2^52 or more"); err != nil {
 			return err

@@ -39,7 +39,7 @@ func (s *Server) listCaches(w http.ResponseWriter, r *http.Request, p Principal)
 	return nil
 }
 
-// readChange reads an update in the form that the named stream or cache takes.
+// readChange decodes the request body as a CacheChange if name is a cache, and otherwise as a StreamChange.
 func readChange(r *http.Request, name Name) (change StreamChange, err error) {
 	if !name.IsCache() {
 		err = readJSON(r, &change)
@@ -50,7 +50,7 @@ func readChange(r *http.Request, name Name) (change StreamChange, err error) {
 	return c.Entry(), err
 }
 
-// writeEntry responds with a Stream or a Cache.
+// writeEntry writes entry as the response, in Cache form if it is a cache.
 func writeEntry(w http.ResponseWriter, status int, entry Stream) {
 	if entry.Spec.IsCache() {
 		writeJSON(w, status, CacheOf(entry))

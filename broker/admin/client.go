@@ -140,7 +140,7 @@ func (c *Client) Live(ctx context.Context) error {
 	return nil
 }
 
-// health requests a probe endpoint, whose body has the same form for status 200 and 503.
+// getHealth requests a probe endpoint and decodes its body, which has the same form for status 200 and 503.
 func (c *Client) health(ctx context.Context, path string, out any) error {
 	resp, err := c.send(ctx, http.MethodGet, path, nil, nil)
 	if err != nil {

@@ -146,7 +146,7 @@ func (s *Server) changeCluster(do func(*http.Request, *ClusterRequest) error) fu
 	}
 }
 
-// readClusterRequest reads an optional body.
+// readClusterRequest decodes and validates the request body, which may be empty.
 func readClusterRequest(r *http.Request) (req ClusterRequest, err error) {
 	if r.ContentLength != 0 {
 		err = readJSON(r, &req)
@@ -157,7 +157,8 @@ func readClusterRequest(r *http.Request) (req ClusterRequest, err error) {
 	return req, err
 }
 
-// requireCluster checks the permission before it reveals whether there is a cluster.
+// requireCluster returns an error if the caller lacks cluster permission or the broker is standalone. It checks the
+// permission first, so that an unauthorized caller cannot learn whether there is a cluster.
 func (s *Server) requireCluster(ctx context.Context, p Principal, change bool) error {
 	if err := authorizeCluster(ctx, p, change); err != nil {
 		return err

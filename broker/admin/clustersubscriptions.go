@@ -37,8 +37,8 @@ func managedBy(p Principal) StreamFilter {
 	}
 }
 
-// endClusterSubscription has its own path because an older broker would ignore a
-// query parameter and end its own subscription with the same id.
+// endClusterSubscription ends a subscription on any broker. It has its own route, because an older broker would ignore
+// a query parameter and end its own subscription with the same id.
 func (s *Server) endClusterSubscription(w http.ResponseWriter, r *http.Request, p Principal) error {
 	id, err := subscriptionID(r)
 	if err != nil {

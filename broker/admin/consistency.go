@@ -74,7 +74,8 @@ func (s *Server) consistencyRoutes(mux router) {
 	}))
 }
 
-// verifyGroup requires permission to change the cluster, because it reads every replica's disk.
+// verifyGroup compares a group's replicas. It requires permission to change the cluster, because it reads every
+// replica's disk.
 func (s *Server) verifyGroup(w http.ResponseWriter, r *http.Request, p Principal) error {
 	if err := s.requireCluster(r.Context(), p, true); err != nil {
 		return err

@@ -17,7 +17,8 @@ func (s *Server) consoleRoutes(mux router) {
 	}
 }
 
-// records rejects the cookies and query tokens that the data API accepts on its own listener.
+// serveRecords passes a request to the HTTP data API. It requires a bearer token or the operator's certificate; unlike
+// the data API's own listener, it accepts no cookies or query tokens.
 func (s *Server) records(w http.ResponseWriter, r *http.Request) {
 	operator := hasOperatorCertificate(r)
 	if _, ok := bearer(r); !ok && !operator {

@@ -24,7 +24,7 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// router is the registration method of http.ServeMux, which cannot list its patterns.
+// router is the subset of http.ServeMux that registers routes. Tests implement it to list the patterns.
 type router interface {
 	Handle(pattern string, h http.Handler)
 }

@@ -84,7 +84,7 @@ const (
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 30 * time.Second
 	idleTimeout       = 60 * time.Second
-	maxHeaderBytes    = 96 << 10 // fits the longest token
+	maxHeaderBytes    = 96 << 10 // large enough for the longest token
 
 	// addressShare divides MaxConnections to give the limit for one IP address.
 	addressShare = 4

@@ -39,7 +39,7 @@ const maxRequestID = 128
 // namespaceDefault applies when a request specifies no namespace.
 const namespaceDefault = "default"
 
-// pathName returns the catalog entry of the stream or cache in the path.
+// pathName returns the catalog name of the stream or cache in the request path.
 func pathName(r *http.Request) (Name, error) {
 	n, err := pathEntry(r)
 	if err == nil && n.IsCache() && r.PathValue("cache") == "" {
@@ -48,7 +48,7 @@ func pathName(r *http.Request) (Name, error) {
 	return n, err
 }
 
-// pathEntry is pathName for the backup routes, where a stream's name may be that of a cache's entry.
+// pathEntry is like pathName, but also accepts a cache's entry name as the stream name, as the backup routes do.
 func pathEntry(r *http.Request) (Name, error) {
 	n := Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}
 	if cache := r.PathValue("cache"); cache != "" {

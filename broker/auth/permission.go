@@ -80,7 +80,7 @@ func compileGrants(perms []string) grants {
 	return g
 }
 
-// allows decides for one action and one resource, including implied actions.
+// allows reports whether action is granted on resource, directly or through an action that implies it.
 func (g grants) allows(action Action, resource string) bool {
 	via, isImplied := impliedBy[action]
 	if isImplied && strings.HasPrefix(resource, "group:") {

@@ -9,7 +9,7 @@ type Principal struct {
 	// Tenant is the tid claim of a signed token, or the tenant passed to NewJudged. Before calling Allows, check that
 	// the request is for this tenant, because a grant on "*" must not extend to other tenants.
 	Tenant string
-	// Expires is the token's exp. See Ended for when access ends.
+	// Expires is the token's exp claim. Access can end at a different time, which Ended reports.
 	Expires time.Time
 
 	lifetime *Lifetime // nil if access never ends
@@ -29,7 +29,7 @@ func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }
 
-// GrantsOnly reports whether the principal's token lists no other action. It does not consult a Judge.
+// GrantsOnly reports whether the principal's token grants no action other than action. It does not consult a Judge.
 func (p *Principal) GrantsOnly(action Action) bool {
 	for granted := range p.grants {
 		if granted != action {
@@ -39,8 +39,8 @@ func (p *Principal) GrantsOnly(action Action) bool {
 	return true
 }
 
-// AllowsStream checks the tenant and then calls Allows for the stream. For a cache action, it decides for the whole
-// cache of that name.
+// AllowsStream reports whether the stream is in the principal's tenant and action is granted on it. For a cache action,
+// stream names a cache, and the grant must cover the whole cache.
 func (p *Principal) AllowsStream(action Action, tenant, namespace, stream string) bool {
 	if p == nil || p.Tenant != tenant {
 		return false

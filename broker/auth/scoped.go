@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// clusterResource is the only resource of NodeView. No pattern matches it.
+// clusterResource is the only resource on which NodeView can be granted. Wildcard patterns do not apply to it.
 const clusterResource = "cluster:*"
 
 // CacheResource returns the resource name of a cache, as used in permissions.
@@ -36,7 +36,7 @@ func compileGrant(resource string) grant {
 	return g
 }
 
-// cutItem splits a resource at its third slash.
+// cutItem splits a resource at its third slash, into a cache or stream (parent) and a key or group (item).
 func cutItem(resource string) (parent, item string, ok bool) {
 	parts := strings.SplitN(resource, "/", 4)
 	if len(parts) < 4 {
@@ -45,8 +45,8 @@ func cutItem(resource string) (parent, item string, ok bool) {
 	return resource[:len(resource)-len(parts[3])-1], parts[3], true
 }
 
-// allowsGroup decides for group:tenant/namespace/stream/group. A grant on some groups of a stream overrides the
-// grants on the stream itself.
+// allowsGroup reports whether action is granted on a resource of the form group:tenant/namespace/stream/group. If the
+// principal has grants on some groups of a stream, its grants on the stream itself are ignored.
 func (g grants) allowsGroup(action Action, resource string) bool {
 	parent, group, ok := cutItem(resource)
 	if !ok {
@@ -70,7 +70,7 @@ func (g grants) allowsGroup(action Action, resource string) bool {
 	return !narrowed && g.allows(action, "stream:"+strings.TrimPrefix(parent, "group:"))
 }
 
-// allowsKey decides for one key of a cache or, with prefix, for all keys that begin with key.
+// allowsKey reports whether action is granted on a cache key or, if prefix is set, on all keys that begin with key.
 func (g grants) allowsKey(action Action, cache, key string, prefix bool) bool {
 	return slices.ContainsFunc(g[action], func(p grant) bool {
 		if !p.scoped {
@@ -81,8 +81,8 @@ func (g grants) allowsKey(action Action, cache, key string, prefix bool) bool {
 	})
 }
 
-// DecideCache is Decide for a key of a cache or, with prefix, for all keys that begin with key. The empty prefix is
-// the whole cache. An external authorizer always decides for the whole cache.
+// DecideCache authorizes action on a cache key or, if prefix is set, on all keys that begin with key. An empty prefix
+// covers the whole cache. An external authorizer always decides for the whole cache.
 func (p *Principal) DecideCache(ctx context.Context, action Action, cache Stream, key string, prefix bool) (Decision, error) {
 	if p.Judged() {
 		return p.judge.JudgeStream(ctx, action, cache)
@@ -91,7 +91,7 @@ func (p *Principal) DecideCache(ctx context.Context, action Action, cache Stream
 	return Decision{Allowed: p != nil && p.Tenant == cache.Tenant && p.grants.allowsKey(action, resource, key, prefix)}, nil
 }
 
-// DecideGroup is Decide for a consumer group. An external authorizer decides for all groups of the stream.
+// DecideGroup authorizes action on a consumer group. An external authorizer decides for all groups of the stream.
 func (p *Principal) DecideGroup(ctx context.Context, action Action, s Stream, group string) (Decision, error) {
 	if p.Judged() {
 		return p.judge.JudgeStream(ctx, action, s)

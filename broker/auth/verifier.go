@@ -25,7 +25,8 @@ type Config struct {
 	Skew time.Duration
 	// CacheSize limits the number of cached valid tokens. Defaults to 4096. A negative value disables the cache.
 	CacheSize int
-	// RefusedCacheSize is CacheSize for rejected tokens. Defaults to 1024.
+	// RefusedCacheSize limits the number of cached rejected tokens. Defaults to 1024. A negative value disables that
+	// cache.
 	RefusedCacheSize int
 	// RefusedFor is how long a rejection is cached. Defaults to 2 s.
 	RefusedFor time.Duration

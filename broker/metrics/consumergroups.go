@@ -24,7 +24,7 @@ var consumerGroupDescs = [...]*prometheus.Desc{
 	desc("felix_consumer_group_dead_letters", "Dead letters of a consumer group.", "stream", "group", "shard"),
 }
 
-// CollectConsumerGroups registers a function that reads the groups at each scrape. It must not block.
+// CollectConsumerGroups registers a collector that calls read at each scrape. read must not block.
 func (m *Metrics) CollectConsumerGroups(read func() []ConsumerGroupState) error {
 	return register(m.reg, &consumerGroupCollector{read})
 }

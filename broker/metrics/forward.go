@@ -13,7 +13,7 @@ const (
 	ForwardUnknown     ForwardResult = "unknown"     // the publish may have been written
 )
 
-// Forward is updated by package route.
+// Forward contains the metrics of forwarded publishes. Package route updates them.
 type Forward struct {
 	Publishes Counters[ForwardResult]
 	Again     prometheus.Counter

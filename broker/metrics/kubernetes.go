@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // ReviewResult is the result of a TokenReview or SubjectAccessReview.
 type ReviewResult string
 
-// Results of reviews.
+// Results of a Kubernetes review.
 const (
 	ReviewAllowed ReviewResult = "allowed"
 	ReviewDenied  ReviewResult = "denied"
@@ -14,7 +14,8 @@ const (
 
 var reviewResults = []ReviewResult{ReviewAllowed, ReviewDenied, ReviewFailed}
 
-// Kubernetes is updated by package kubeauth, except for Withdrawn, which the server updates.
+// Kubernetes contains the metrics of Kubernetes authentication and authorization. Package kubeauth updates them, except
+// for Withdrawn, which the server updates.
 type Kubernetes struct {
 	Tokens    Counters[ReviewResult]
 	Access    Counters[ReviewResult]

@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Network is set once, when the UDP sockets are opened.
+// Network contains the UDP socket metrics. They are set once, when the sockets are opened.
 type Network struct {
 	ReceiveBuffer       prometheus.Gauge
 	ReceiveBufferWanted prometheus.Gauge

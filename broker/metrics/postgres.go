@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Postgres is updated by package pglog.
+// Postgres contains the metrics of PostgreSQL streams. Package pglog updates them.
 type Postgres struct {
 	Databases    prometheus.Gauge
 	Listeners    prometheus.Gauge

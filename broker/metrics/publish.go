@@ -35,7 +35,7 @@ const (
 	ShedStreamFull      ShedReason = "stream_full"      // the retention limit of a stream with onFull RejectNew
 )
 
-// Publish is updated by the server.
+// Publish contains the metrics of publish requests. The server updates them.
 type Publish struct {
 	Requests Counters[PublishResult]
 	Records  prometheus.Counter

@@ -43,8 +43,8 @@ type ClusterState struct {
 	Unapplied                    uint64 // committed entries not yet applied; the maximum across groups
 	BrokersUp, BrokersDown       int
 	Draining                     int // brokers that are being drained
-	Diverged                     int // replicas of all brokers, including quarantined ones
-	RemovedData                  int // quarantined directories of this broker's removed instances that have records
+	Diverged                     int // diverged replicas in the cluster, including quarantined ones
+	RemovedData                  int // quarantined data directories with records, left when this broker was removed
 }
 
 var (

@@ -14,7 +14,7 @@ const (
 
 var relayResults = []RelayResult{RelayOK, RelayRefused, RelayUnknown}
 
-// Relay is updated by package relay.
+// Relay contains the metrics of a relay. Package relay updates them.
 type Relay struct {
 	Streams   prometheus.Gauge
 	Live      prometheus.Gauge

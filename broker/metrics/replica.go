@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Replica is updated by package replica.
+// Replica contains the metrics of replicated shards. Package replica updates them.
 type Replica struct {
 	Publishes prometheus.Counter
 	Fetched   prometheus.Counter

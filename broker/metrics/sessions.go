@@ -34,7 +34,7 @@ var authResults = []AuthResult{
 // TenantLimit is the error reason of a request that a tenant's limit rejected.
 type TenantLimit string
 
-// Sessions is updated by the server.
+// Sessions contains the metrics of connections and authentication. The server updates them.
 type Sessions struct {
 	Accepted prometheus.Counter
 	Rejected Counters[RejectReason]

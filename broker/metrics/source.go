@@ -50,7 +50,7 @@ type StreamState struct {
 // Problem identifies why a shard cannot serve normally.
 type Problem string
 
-// Problems of shards.
+// Values of Problem.
 const (
 	ProblemUnavailable Problem = "unavailable" // the shard could not be opened
 	ProblemDamaged     Problem = "damaged"     // acknowledged records cannot be read

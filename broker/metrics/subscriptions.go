@@ -21,7 +21,7 @@ const (
 	EndForbidden  EndReason = "forbidden" // the subscriber's permission was revoked
 )
 
-// Subscriptions is updated by the server and egress.
+// Subscriptions counts started and ended subscriptions. The server and package egress update it.
 type Subscriptions struct {
 	Started prometheus.Counter
 	Ended   Counters[EndReason]

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Requests of up to smallCall bytes bypass the memory budget. The budget fits largeCalls requests of the maximum size.
+// Requests of up to smallCallBytes bypass the memory budget, which fits maxLargeCalls requests of the maximum size.
 const (
 	smallCall  = 64 << 10
 	largeCalls = 16

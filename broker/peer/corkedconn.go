@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// corkedConn is a TLS connection whose records share system calls.
+// corkedConn is a TLS connection that sends the TLS records of a large write in few system calls.
 type corkedConn struct {
 	*tls.Conn
 	socket  *socket
@@ -33,7 +33,7 @@ func (c *corkedConn) Write(p []byte) (written int, err error) {
 	return written + n, err
 }
 
-// Close omits the TLS alert during a write, which the alert would wait for.
+// Close closes the connection. During a write it skips the TLS closing alert, which would block behind that write.
 func (c *corkedConn) Close() error {
 	if !c.writing.TryLock() {
 		return c.socket.Close()

@@ -20,7 +20,7 @@ const (
 	statusFailed = 1
 )
 
-// request is the request of a call. docs/internals/formats/peer.md has the layout.
+// request is a decoded RPC request. The layout is in docs/internals/formats/peer.md.
 type request struct {
 	timeout  time.Duration // the time until the caller's deadline
 	method   string

@@ -16,7 +16,7 @@ import (
 const (
 	// recordBytes is the plaintext size of a full TLS record.
 	recordBytes = 16 << 10
-	// corkBytes limits the plaintext of one system call. With TLS overhead it fits a 128 KiB buffer.
+	// corkBytes limits the plaintext sent in one system call, so that it fits a 128 KiB buffer after encryption.
 	corkBytes = 7 * recordBytes
 )
 

@@ -34,7 +34,7 @@ type Transport struct {
 	handshakes     []*socket // incoming connections awaiting their hello, oldest first
 	conns          map[*Conn]struct{}
 	incoming       int            // number of incoming connections in conns
-	incomingByNode map[string]int // the same count for each remote node
+	incomingByNode map[string]int // number of incoming connections from each remote node
 }
 
 // CallHandler serves a call from the node named by from. The context ends when the caller's deadline passes or the

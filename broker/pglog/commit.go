@@ -45,8 +45,8 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 	}
 }
 
-// write calls do with a connection from the write share. waitCtx limits only the wait for that share. The database
-// enforces the statement timeout.
+// write calls do with a connection after acquiring a slot in the pool's write share. waitCtx limits only the wait for
+// the slot. The database enforces the statement timeout.
 func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
 	p, err := l.db.ready()
 	if err != nil {

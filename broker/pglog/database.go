@@ -35,7 +35,7 @@ type database struct {
 	tasks       sync.WaitGroup
 }
 
-// lastError holds an error until its cause is resolved.
+// errorBox wraps an error so that it can be stored in an atomic.Pointer.
 type lastError struct{ err error }
 
 func newDatabase(cfg Config, file string) *database {

@@ -30,7 +30,8 @@ func (h history) Reader(from uint64) stream.Reader {
 // Oldest implements stream.History.
 func (h history) Oldest() uint64 { return h.l.oldest.Load() }
 
-// RecordsEnd implements stream.Sparse. Deleting a stream skips an offset, which other brokers may do after its recreation.
+// RecordsEnd implements stream.Sparse. It can be below the committed mark: deleting a stream skips an offset, and
+// another broker may do so after the stream was recreated.
 func (h history) RecordsEnd() uint64 { return h.l.recordsEnd.Load() }
 
 // Close implements stream.History.
@@ -149,7 +150,7 @@ func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
 		l.wake()
 		return nil, err
 	}
-	if pg.next < below { // a lagging replica
+	if pg.next < below { // the page came from a lagging replica
 		return nil, &WentBackError{Stream: l.cfg.Stream, Seen: below, Next: pg.next}
 	}
 	l.advanceOldest(pg.oldest)

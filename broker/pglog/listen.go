@@ -51,7 +51,7 @@ var errPoolChanged = errors.New("pglog: the DSN file has changed")
 // listenOnce opens a connection and receives notifications until it fails or the pool is replaced.
 func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
-	cfg.OnNotification = nil              // selects pgx's buffer
+	cfg.OnNotification = nil              // without a callback, pgx buffers notifications
 	c, err := pgx.ConnectConfig(ctx, cfg) // cfg.ConnectTimeout limits the attempt at each address
 	if err != nil {
 		return fmt.Errorf("pglog: listen: %w", err)

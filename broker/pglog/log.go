@@ -19,7 +19,7 @@ type Log struct {
 	wakeup    chan struct{}
 
 	configuring sync.Mutex                   // orders Configure and the creation of the shard
-	settings    atomic.Pointer[StreamConfig] // for the fields that Configure changes
+	settings    atomic.Pointer[StreamConfig] // current values of the fields that Configure changes
 	retainNow   chan struct{}
 
 	shard     atomic.Pointer[stream.Shard] // nil until the stream has been opened in the database

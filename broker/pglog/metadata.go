@@ -18,8 +18,8 @@ const publishMetadataSQL = "SELECT log_offset, outcome, expected FROM felix.publ
 
 func hasMetadata(p *stream.Publish) bool { return len(p.Records.Meta) > 0 }
 
-// publishAll is publish for any schema version. An earlier schema does not store keys and
-// publishers, and publishes with headers are rejected.
+// publishAll calls publish with the statement that the schema version supports. Before metadataSchemaVersion, keys and
+// publishers are not stored, and publishes with headers are rejected.
 func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
 	if !slices.ContainsFunc(batch, hasMetadata) {
 		return l.publish(ctx, c, batch, results, publishSQL)
@@ -65,7 +65,7 @@ func metadataColumns(batch []*stream.Publish) []any {
 	return []any{keys, headers, publishers}
 }
 
-// storedSize returns the bytes of a publish with the key and headers repeated in each row.
+// storedSize returns the size in bytes of a publish in the database, where each row stores its own key and headers.
 func storedSize(p *stream.Publish) int {
 	size := len(p.Records.Bytes)
 	if hasMetadata(p) {
@@ -78,8 +78,8 @@ func storedSize(p *stream.Publish) int {
 	return size
 }
 
-// appendAttributes adds the attributes of the run's next record. A run whose records have only a common time gets no
-// metadata, so that subscribers can share its frame unchanged.
+// appendAttributes adds the attributes of the run's next record. A run whose records share one time and have no other
+// attributes gets no metadata, so that subscribers can share its frame unchanged.
 func (r *run) appendAttributes(a wire.Attributes) {
 	if a.TimeMicros == r.lastAt {
 		a.TimeMicros = 0

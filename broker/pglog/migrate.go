@@ -20,15 +20,15 @@ const DefaultLockWait = 10 * time.Minute
 // Migrated reports the schema version before and after a migration.
 type Migrated struct{ From, To int }
 
-// MigrateOptions changes what a migration does. The zero value is usable.
+// MigrateOptions configures a migration. The zero value is usable.
 type MigrateOptions struct {
 	// Isolate revokes the privileges of the server-wide roles felix_append, felix_read and felix_owner in this database,
 	// which leaves the database's own roles. The migration fails if a connected user would lose access.
 	Isolate bool
-	// LockWait limits how long an upgrade retries to lock a table that is in use, as by a dump. Appends continue
-	// meanwhile. Defaults to DefaultLockWait.
+	// LockWait limits how long a migration retries to lock a table that is in use, for example by pg_dump. Appends
+	// continue meanwhile. Defaults to DefaultLockWait.
 	LockWait time.Duration
-	// Notice, if set, receives messages for the user: why the migration waits, and after the commit what it has done.
+	// Notice, if set, receives messages for the user: the reason for a wait and, after the commit, the changes made.
 	Notice func(message string)
 }
 

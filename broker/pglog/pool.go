@@ -19,7 +19,7 @@ type pool struct {
 	*pgxpool.Pool
 
 	version atomic.Int32 // the schema version at the last check
-	// checkTimeout allows for an attempt at each host and for the statements.
+	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
 	resets       rate.Sometimes
 	// History reads, publishes and retention can block for a long time. Each is limited to a share of the connections,

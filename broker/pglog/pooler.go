@@ -13,7 +13,7 @@ import (
 // probeWait limits the wait for a test notification.
 const probeWait = 2 * time.Second
 
-// SQLSTATEs of a prepared statement that belongs to another server connection.
+// SQLSTATE codes that occur when a prepared statement belongs to another server connection.
 const (
 	stateDuplicateStatement = "42P05"
 	stateNoStatement        = "26000"
@@ -32,7 +32,7 @@ func (p *pool) probe(ctx context.Context, c *pgx.Conn) error {
 	if pid == int64(c.PgConn().PID()) {
 		return nil
 	}
-	// A separate channel, because a pooler leaves the registration on a server connection that other clients use.
+	// Use a separate channel, because a pooler leaves the LISTEN active on a server connection that other clients use.
 	if _, err := c.Exec(ctx, "LISTEN felix_probe"); err != nil {
 		return err
 	}

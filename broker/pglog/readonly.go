@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// resetEvery limits reconnects to a server that stays read-only.
+// minResetInterval is the minimum time between reconnects to a server that stays read-only.
 const resetEvery = 500 * time.Millisecond
 
 // resetIfReadOnly replaces the pool's connections if a write failed on a read-only server. During a failover the

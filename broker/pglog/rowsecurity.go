@@ -27,10 +27,11 @@ FROM (
 
 const rowSecurityRemedy = "disable it, give the broker's role BYPASSRLS, or create a SELECT policy with USING (true)"
 
-// filteredTables have a conditional policy. That may be intended, as when it limits a broker to its own streams.
+// filteredTables lists the tables with a conditional row-level security policy. Such a policy may be intended, for
+// example to limit a broker to its own streams.
 type filteredTables []string
 
-// warning returns nil if there are no such tables.
+// warning returns an error that names the tables, or nil if the list is empty.
 func (t filteredTables) warning() error {
 	if len(t) == 0 {
 		return nil

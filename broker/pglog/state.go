@@ -19,10 +19,11 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// stateSchemaVersion added shard state.
+// stateSchemaVersion is the first schema version that stores shard state.
 const stateSchemaVersion = 4
 
-// stateStore implements shardstate.SharedStore. It caches the state and reads only the entries that have changed since.
+// stateStore implements shardstate.SharedStore. It caches the state and reads only the entries that are newer than the
+// cached revision.
 type stateStore struct {
 	l            *Log
 	cached       atomic.Pointer[shardstate.View]
@@ -39,7 +40,8 @@ type stateStore struct {
 
 var _ shardstate.SharedStore = (*stateStore)(nil)
 
-// scope differs for a recreated stream, and is the same on every broker that serves the stream.
+// scope returns the key of the stream's state in the database. It is the same on every broker, and changes when the
+// stream is recreated.
 func (s *stateStore) scope() string { return fmt.Sprintf("%s@%d", s.l.cfg.Shard.Name, s.l.cfg.First) }
 
 func (s *stateStore) RecentState() shardstate.View {
@@ -104,7 +106,7 @@ func (s *stateStore) clientError(err error) error {
 	return publishError(err)
 }
 
-// load brings base up to date, and returns the database's time.
+// load applies the database's newer entries to base, and returns the resulting view and the database's time.
 func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate.State) (view shardstate.View, now time.Time, err error) {
 	rows, err := c.Query(ctx, "SELECT * FROM felix.read_state($1, $2, $3)", s.l.id.Load(), s.scope(), base.Revision())
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// beginState limits how long a stalled broker can hold the state's lock.
+	// beginStateSQL starts a state transaction. Its timeout limits how long a stalled broker can hold the state's lock.
 	beginState = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
-	// maxPendingCommands limits the bytes of queued commands. One more command may exceed it.
+	// maxPendingCommandBytes limits the size of the queued commands. The last command admitted may exceed it.
 	maxPendingCommands = 16 << 20
 	commandOverhead    = 256
 )

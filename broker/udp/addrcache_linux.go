@@ -8,8 +8,8 @@ import (
 // maxCachedAddrs limits an addrCache to about 8 MiB.
 const maxCachedAddrs = 1 << 16
 
-// addrCache reuses the addresses of recent senders. With many connections, allocating one per datagram is most of an
-// otherwise steady broker's garbage.
+// addrCache reuses the addresses of recent senders. With many connections, allocating an address per datagram would
+// cause most of the broker's garbage.
 type addrCache map[netip.AddrPort]*net.UDPAddr
 
 // get returns an address that must not be modified.

@@ -102,7 +102,7 @@ func (c *Conn) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err e
 	return n, oobn, err
 }
 
-// writeMsgUDP uses a netip.AddrPort, because sending to a net.UDPAddr allocates.
+// writeMsgUDP sends b to addr. It converts addr to a netip.AddrPort, because sending to a net.UDPAddr allocates.
 func (c *Conn) writeMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
 	if ap := addr.AddrPort(); ap.Addr().IsValid() {
 		if trySend(c.raw, b, oob, ap) {

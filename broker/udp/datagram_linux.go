@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// datagram holds the arguments and results of a sendmsg or recvmsg call, so that neither allocates.
+// datagram stores the arguments and results of a sendmsg or recvmsg call, so that neither call allocates.
 //
-// The calls never block, so they bypass the scheduler. Package net notifies it of each call, which wakes its monitor
-// thread and hands the processor to another thread during a long send. It also serializes all connections on the socket's
-// write lock.
+// The calls never block, so they bypass the Go scheduler. Package net instead notifies the scheduler of each call,
+// which wakes the monitor thread and can hand the processor to another thread during a long send. Package net also
+// serializes all connections on the socket's write lock.
 type datagram struct {
 	header unix.Msghdr
 	data   unix.Iovec

@@ -28,7 +28,7 @@ const (
 // handshakeBuffers allocates buffers for handshake datagrams that do not fit the reader's.
 type handshakeBuffers struct {
 	window time.Time // start of the current second
-	remote int       // buffers allocated in it for other hosts
+	remote int       // buffers allocated for other hosts since windowStart
 }
 
 // grow replaces buffers[0] with a buffer of size bytes if a handshake datagram needs it,

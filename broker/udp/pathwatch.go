@@ -24,11 +24,11 @@ const (
 // The zero value is ready for use. A PathWatch serves one connection and is not safe for concurrent use.
 type PathWatch struct {
 	started  bool
-	rtt      [3]time.Duration // changes with every acknowledgement
+	rtt      [3]time.Duration // latest RTT, smoothed RTT and deviation; changes with every acknowledgement
 	sent     uint64           // bytes sent when rtt last changed
 	since    time.Time        // the last check at which no acknowledgement was due
-	received uint64           // packets received by the check after that
-	armed    bool             // received has been recorded
+	received uint64           // packets received when an acknowledgement first became due
+	armed    bool             // receivedBaseline has been recorded
 }
 
 // Dead reports whether the connection's statistics show that the path has failed. Call it about every

@@ -60,7 +60,7 @@ const (
 	FeatureHiResharding FeaturesHi = 0x4000_0000
 	// FeatureHiProxy enables Subscribe.ProxyFor. It is also an extension of this broker.
 	FeatureHiProxy FeaturesHi = 0x1000_0000
-	// FeatureHiCompression is offered by a client that reads compressed event frames, another extension.
+	// FeatureHiCompression is offered by a client that can read compressed event frames. It is also an extension.
 	FeatureHiCompression FeaturesHi = 0x0010_0000
 )
 

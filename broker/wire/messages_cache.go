@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// FeatureHiCacheLog is an extension: subscriptions to a cache's change log, CacheScan, the version
-// in CacheOK and the expiry in CacheValue.
+// FeatureHiCacheLog enables subscriptions to a cache's change log, CacheScan, the version in CacheOK and the expiry in
+// CacheValue. It is an extension of this broker.
 const FeatureHiCacheLog FeaturesHi = 0x0100_0000
 
-// Reasons of cache errors.
+// Values of ErrorDetail.Reason for cache errors.
 const (
 	ReasonCacheFull          = "cache_full"
 	ReasonCacheKeyTooLarge   = "key_too_large"
@@ -108,7 +108,7 @@ func (*CachePutIf) MessageType() string { return "cache_put_if" }
 // Target implements ShardRequest.
 func (m *CachePutIf) Target() Target { return m.target(m.Key) }
 
-// CacheDeleteIf removes a key that has a version. The response is CacheConditionResult.
+// CacheDeleteIf removes a key if its version equals Version. The response is CacheConditionResult.
 type CacheDeleteIf struct {
 	CacheRef
 
@@ -123,7 +123,8 @@ func (*CacheDeleteIf) MessageType() string { return "cache_delete_if" }
 // Target implements ShardRequest.
 func (m *CacheDeleteIf) Target() Target { return m.target(m.Key) }
 
-// CacheConditionResult is the outcome of a conditional write. Version is the key's afterwards, or nil if it is absent.
+// CacheConditionResult is the outcome of a conditional write. Version is the key's version after the write, or nil if
+// the key is absent.
 type CacheConditionResult struct {
 	Applied   bool    `json:"applied"`
 	Version   *uint64 `json:"version,omitempty"`
@@ -181,7 +182,7 @@ type CacheShards struct {
 // MessageType returns "cache_shards".
 func (*CacheShards) MessageType() string { return "cache_shards" }
 
-// CacheShardsView is a shard count, which is 0 for an unknown cache.
+// CacheShardsView is the response to CacheShards. Shards is 0 for an unknown cache.
 type CacheShardsView struct {
 	Shards    uint32 `json:"shards"`
 	RequestID uint64 `json:"request_id"`

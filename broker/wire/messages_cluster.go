@@ -71,7 +71,7 @@ type StreamDetails struct {
 // MessageType returns "stream_shards_view".
 func (*StreamShardsView) MessageType() string { return "stream_shards_view" }
 
-// Kinds of a ShardOwners request.
+// Values of ShardOwners.Kind.
 const (
 	OwnersOfStream = "stream"
 	OwnersOfCache  = "cache"

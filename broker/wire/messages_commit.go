@@ -20,7 +20,7 @@ func (r StreamRef) keyedTarget(key []byte, shard *uint32) Target {
 	return t
 }
 
-// Operations of a StateChange.
+// Values of StateChange.Op.
 const (
 	StatePut    = "put"
 	StateDelete = "delete"

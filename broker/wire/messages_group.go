@@ -100,12 +100,12 @@ func (*GroupPoll) MessageType() string { return "group_poll" }
 
 // Target implements ShardRequest.
 func (m *GroupPoll) Target() Target {
-	t := m.groupTarget(true) // the claims of a lost response expire
+	t := m.groupTarget(true) // safe to repeat, because the claims in a lost response expire
 	t.Wait = time.Duration(min(m.WaitMS, uint64(MaxWait.Milliseconds()))) * time.Millisecond
 	return t
 }
 
-// GroupAck finishes a record. The response is CacheOK.
+// GroupAck acknowledges a claimed record. The response is CacheOK.
 type GroupAck struct {
 	GroupRef
 	Offset    uint64 `json:"offset"`
@@ -148,7 +148,7 @@ func (*GroupExtend) MessageType() string { return "group_extend" }
 // Target implements ShardRequest.
 func (m *GroupExtend) Target() Target { return m.groupTarget(true) }
 
-// GroupSettle acts on many claims at once. It requires FeatureHiGroupBatch. The response is GroupSettled.
+// GroupSettle applies actions to many claims at once. It requires FeatureHiGroupBatch. The response is GroupSettled.
 type GroupSettle struct {
 	GroupRef
 	Ranges    []GroupRange `json:"ranges,omitempty"`
@@ -161,7 +161,7 @@ func (*GroupSettle) MessageType() string { return "group_settle" }
 // Target implements ShardRequest.
 func (m *GroupSettle) Target() Target { return m.groupTarget(true) }
 
-// GroupDeadLetter makes a record a dead letter. The response is CacheOK.
+// GroupDeadLetter moves a record to the group's dead letters. The response is CacheOK.
 type GroupDeadLetter struct {
 	GroupRef
 	Offset    uint64 `json:"offset"`
@@ -250,12 +250,12 @@ func (*GroupDelete) MessageType() string { return "group_delete" }
 // Target implements ShardRequest.
 func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
 
-// GroupRecords has the claimed records in offset order.
+// GroupRecords is the response to GroupPoll. It lists the claimed records in offset order.
 type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
 	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll requested it
 	RequestID uint64        `json:"request_id"`
-	// Incarnation identifies the stream among those that had its name. It requires FeatureHiGroupBatch.
+	// Incarnation distinguishes the stream from earlier streams with the same name. It requires FeatureHiGroupBatch.
 	Incarnation string `json:"incarnation,omitempty"`
 }
 
@@ -287,7 +287,7 @@ type GroupSettled struct {
 // MessageType returns "group_settled".
 func (*GroupSettled) MessageType() string { return "group_settled" }
 
-// GroupDeadLetterList has the offsets of the dead letters in ascending order.
+// GroupDeadLetterList lists the offsets of a group's dead letters in ascending order.
 type GroupDeadLetterList struct {
 	Offsets   []uint64 `json:"offsets"`
 	RequestID uint64   `json:"request_id"`

@@ -91,7 +91,7 @@ type ShardsChanged struct {
 // MessageType returns "shards_changed".
 func (*ShardsChanged) MessageType() string { return "shards_changed" }
 
-// ReasonShardsMismatch is the error reason for a publish whose pinned shards the stream does not have.
+// ReasonShardsMismatch is the error reason for a publish whose PinShards settings do not fit the stream.
 const ReasonShardsMismatch = "shards_mismatch"
 
 // ProducerInit requests a producer ID.

@@ -13,7 +13,7 @@ var _ = register(
 	func() Message { return new(OffsetValue) },
 )
 
-// StreamRead requests a page of committed records. A zero limit selects the broker's.
+// StreamRead requests a page of committed records. If MaxRecords or MaxBytes is zero, the broker's limit applies.
 type StreamRead struct {
 	StreamRef
 

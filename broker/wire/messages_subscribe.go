@@ -32,7 +32,7 @@ type Subscribed struct {
 // MessageType returns "subscribed".
 func (*Subscribed) MessageType() string { return "subscribed" }
 
-// Reasons of a SubscribeCursorError.
+// Values of SubscribeCursorError.Reason.
 const (
 	CursorTooOld   = "too_old"   // no longer retained; Available is the oldest offset
 	CursorInFuture = "in_future" // past the end; Available is the end offset
@@ -43,7 +43,7 @@ type SubscribeCursorError struct {
 	Reason    string `json:"reason"`
 	Requested uint64 `json:"requested"`
 	Available uint64 `json:"available"`
-	// TrimHeaders are those of the shard's newest trim. They require FeatureHiHeadTrim.
+	// TrimHeaders contains the headers of the shard's newest trim. It requires FeatureHiHeadTrim.
 	TrimHeaders *[]byte `json:"trim_headers,omitempty"`
 }
 

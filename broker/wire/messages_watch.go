@@ -67,8 +67,8 @@ type CacheScan struct {
 // MessageType returns "cache_scan".
 func (*CacheScan) MessageType() string { return "cache_scan" }
 
-// CachePage is part of a snapshot of the changes below Offset. Only the first page has Total, the
-// number of entries on all pages. The last page has no Next.
+// CachePage is one page of a snapshot that reflects the changes below Offset. Only the first page has Total, the number
+// of entries on all pages. The last page has no Next.
 type CachePage struct {
 	Entries   []CacheEvent `json:"entries,omitempty"`
 	Offset    uint64       `json:"offset"`

@@ -14,7 +14,7 @@ const (
 	FeatureHiRecordMetadata FeaturesHi = 0x0400_0000
 	// FlagPublishMetadata marks a publish frame whose records are preceded by Metadata.
 	FlagPublishMetadata Flags = 0x2000
-	// FlagEventMetadata does the same for an event frame. It requires FlagEventOffsets.
+	// FlagEventMetadata marks an event frame whose records are preceded by Metadata. It requires FlagEventOffsets.
 	FlagEventMetadata Flags = 0x0040
 
 	// MaxRecordsWithMetadata limits Records.Size of a publish with metadata. It leaves space for the

@@ -76,8 +76,8 @@ func (r *Reader) HasFrame() bool {
 // Grow enlarges the buffer to size bytes, unless it is already that large.
 func (r *Reader) Grow(size int) { r.r = bufio.NewReaderSize(r.r, size) }
 
-// BufferedPayload is Payload without copying, or reports false and reads nothing if that would block. The result is
-// valid until the next read.
+// BufferedPayload returns the frame's payload without copying it. The result is valid until the next read. If the
+// payload is not completely buffered, BufferedPayload reads nothing and returns false.
 func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
 	if int64(h.Length) > int64(r.r.Buffered()) {
 		return nil, false
