@@ -25,39 +25,39 @@ func (a TokenAuthorizer) Authorize(ctx context.Context, token string) (Principal
 	if err != nil {
 		return nil, err
 	}
-	return tokenPrincipal{p: p, systemTenant: a.SystemTenant != "" && p.Tenant == a.SystemTenant}, nil
+	return tokenPrincipal{principal: p, isSystemTenant: a.SystemTenant != "" && p.Tenant == a.SystemTenant}, nil
 }
 
 type tokenPrincipal struct {
-	p            *auth.Principal
-	systemTenant bool
+	principal      *auth.Principal
+	isSystemTenant bool
 }
 
 // ID returns "tenant/subject", or only the subject if the token has no tenant.
 func (t tokenPrincipal) ID() string {
-	if t.p.Tenant == "" {
-		return t.p.Subject
+	if t.principal.Tenant == "" {
+		return t.principal.Subject
 	}
-	return t.p.Tenant + "/" + t.p.Subject
+	return t.principal.Tenant + "/" + t.principal.Subject
 }
 
 // Allows reports whether the token grants action on s. Unless the token belongs to the system tenant, s must also be in
 // the caller's tenant.
 func (t tokenPrincipal) Allows(ctx context.Context, action auth.Action, s Name) (bool, error) {
 	action = actionOn(s, action)
-	if t.systemTenant && s.IsCache() {
-		return t.p.Allows(action, "cache:"+s.CacheName().String()), nil
+	if t.isSystemTenant && s.IsCache() {
+		return t.principal.Allows(action, "cache:"+s.CacheName().String()), nil
 	}
-	if t.systemTenant {
-		return t.p.Allows(action, auth.StreamResource(s.Tenant, s.Namespace, s.Stream)), nil
+	if t.isSystemTenant {
+		return t.principal.Allows(action, auth.StreamResource(s.Tenant, s.Namespace, s.Stream)), nil
 	}
-	d, err := t.p.Decide(ctx, action, s.authStream())
+	d, err := t.principal.Decide(ctx, action, s.authStream())
 	return d.Allowed, err
 }
 
 // AllowsEach returns the result of Allows for each name.
 func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, names []Name) ([]bool, error) {
-	if !t.p.Judged() {
+	if !t.principal.Judged() {
 		return allowsOneByOne(ctx, t, action, names)
 	}
 	byAction := make(map[auth.Action][]int) // streams and caches need different actions
@@ -70,7 +70,7 @@ func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, name
 		for j, i := range indexes {
 			all[j] = names[i].authStream()
 		}
-		allowed, err := t.p.DecideEach(ctx, action, all)
+		allowed, err := t.principal.DecideEach(ctx, action, all)
 		if err != nil {
 			return nil, err
 		}
@@ -89,9 +89,9 @@ func (n Name) authStream() auth.Stream {
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if hasOperatorCertificate(r) {
-			return next(w, r, operator{})
+			return next(w, r, operatorPrincipal{})
 		}
-		token, ok := bearer(r)
+		token, ok := bearerToken(r)
 		if !ok {
 			return unauthenticated("a bearer token is required")
 		}
@@ -106,8 +106,8 @@ func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Pri
 	}
 }
 
-// bearer returns the token of a request with exactly one Authorization header.
-func bearer(r *http.Request) (string, bool) {
+// bearerToken returns the token of a request with exactly one Authorization header.
+func bearerToken(r *http.Request) (string, bool) {
 	values := r.Header.Values("Authorization")
 	if len(values) != 1 {
 		return "", false

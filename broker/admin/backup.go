@@ -99,22 +99,22 @@ func (s *Server) backupRoutes(mux router) {
 	route := func(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 		return s.authenticated(func(w http.ResponseWriter, r *http.Request, p Principal) error {
 			if s.cfg.Backups == nil {
-				return invalid("this server stores no records; use the admin address of a broker instead of a relay")
+				return invalidRequest("this server stores no records; use the admin address of a broker instead of a relay")
 			}
 			return next(w, r, p)
 		})
 	}
 	slots := make(chan struct{}, maxLogRequests)
-	mux.Handle(logPattern, s.methods(map[string]handler{
+	mux.Handle(logPattern, s.byMethod(map[string]handler{
 		http.MethodGet:  route(shardRequest(slots, s.readLog, auth.StreamSubscribe)),
 		http.MethodPost: route(shardRequest(slots, s.importLog, auth.StreamManage, auth.StreamPublish)),
 	}))
-	mux.Handle(statePattern, s.methods(map[string]handler{
+	mux.Handle(statePattern, s.byMethod(map[string]handler{
 		http.MethodGet:  route(shardRequest(slots, s.readState, auth.StreamSubscribe)),
 		http.MethodPost: route(shardRequest(slots, s.importState, auth.StreamManage, auth.StreamPublish)),
 	}))
-	mux.Handle("/v1/restores", s.methods(map[string]handler{http.MethodPost: route(s.beginRestore)}))
-	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.methods(map[string]handler{http.MethodPost: route(s.finishRestore)}))
+	mux.Handle("/v1/restores", s.byMethod(map[string]handler{http.MethodPost: route(s.beginRestore)}))
+	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.byMethod(map[string]handler{http.MethodPost: route(s.finishRestore)}))
 }
 
 // bodyLimit returns the largest body that the request's route accepts.
@@ -137,7 +137,7 @@ func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Requ
 		}
 		shard, err := strconv.ParseUint(r.PathValue("shard"), 10, 32)
 		if err != nil {
-			return invalid("shard %q: want a shard index", r.PathValue("shard"))
+			return invalidRequest("shard %q: want a shard index", r.PathValue("shard"))
 		}
 		select {
 		case slots <- struct{}{}:
@@ -166,7 +166,7 @@ func (s *Server) readLog(w http.ResponseWriter, r *http.Request, shard ShardRef)
 	text := cmp.Or(r.URL.Query().Get("from"), "0")
 	from, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return invalid("from %q: want an offset", text)
+		return invalidRequest("from %q: want an offset", text)
 	}
 	page, err := s.cfg.Backups.ReadLog(r.Context(), shard, from)
 	if err != nil {
@@ -196,14 +196,14 @@ func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRe
 
 func importPage(w http.ResponseWriter, r *http.Request, shard ShardRef, store func(context.Context, ShardRef, []byte) (ImportResult, error)) error {
 	if ct := r.Header.Get("Content-Type"); ct != logContentType && r.ContentLength != 0 {
-		e := invalid("content type %q: want %s", ct, logContentType)
+		e := invalidRequest("content type %q: want %s", ct, logContentType)
 		e.Status = http.StatusUnsupportedMediaType
 		return e
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // otherwise the shorter default applies
 	records, err := io.ReadAll(r.Body)
 	if err != nil {
-		e := invalid("body: %v", err)
+		e := invalidRequest("body: %v", err)
 		if _, large := errors.AsType[*http.MaxBytesError](err); large {
 			e.Status = http.StatusRequestEntityTooLarge
 		} else {
@@ -225,7 +225,7 @@ func (s *Server) beginRestore(w http.ResponseWriter, r *http.Request, p Principa
 		return err
 	}
 	if err := req.Spec.CatalogName().ValidateEntry(); err != nil {
-		return invalid("%v", err)
+		return invalidRequest("%v", err)
 	}
 	if err := requireAll(r.Context(), p, req.Spec.Name, auth.StreamManage, auth.StreamPublish); err != nil {
 		return err

@@ -37,7 +37,7 @@ func (s *Server) stateBackups() (StateBackups, error) {
 	if b, ok := s.cfg.Backups.(StateBackups); ok {
 		return b, nil
 	}
-	return nil, invalid("this server stores no shard state")
+	return nil, invalidRequest("this server stores no shard state")
 }
 
 func (s *Server) readState(w http.ResponseWriter, r *http.Request, shard ShardRef) error {

@@ -7,12 +7,12 @@ import (
 )
 
 func (s *Server) cacheRoutes(mux router) {
-	mux.Handle("/v1/caches", s.methods(map[string]handler{
+	mux.Handle("/v1/caches", s.byMethod(map[string]handler{
 		http.MethodGet:  s.authenticated(s.listCaches),
 		http.MethodPost: s.authenticated(s.createCache),
 	}))
-	mux.Handle("/v1/caches/{tenant}/{namespace}/{cache}", s.methods(map[string]handler{
-		http.MethodGet:    s.authenticated(s.stream),
+	mux.Handle("/v1/caches/{tenant}/{namespace}/{cache}", s.byMethod(map[string]handler{
+		http.MethodGet:    s.authenticated(s.getStream),
 		http.MethodPatch:  s.authenticated(s.updateStream),
 		http.MethodDelete: s.authenticated(s.deleteStream),
 	}))
@@ -23,7 +23,7 @@ func (s *Server) createCache(w http.ResponseWriter, r *http.Request, p Principal
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	return s.create(w, r, p, CreateRequest{RequestID: req.RequestID, Spec: req.Spec.Entry()})
+	return s.createEntry(w, r, p, CreateRequest{RequestID: req.RequestID, Spec: req.Spec.Entry()})
 }
 
 func (s *Server) listCaches(w http.ResponseWriter, r *http.Request, p Principal) error {

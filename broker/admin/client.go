@@ -124,14 +124,14 @@ func (c *Client) EndSubscription(ctx context.Context, id uint64) error {
 // Readiness returns the results of the readiness checks. It does not return an error for a broker that is not ready.
 func (c *Client) Readiness(ctx context.Context) (Readiness, error) {
 	var out Readiness
-	err := c.health(ctx, "/readyz", &out)
+	err := c.getHealth(ctx, "/readyz", &out)
 	return out, err
 }
 
 // Live returns an error if the broker does not respond or should be restarted.
 func (c *Client) Live(ctx context.Context) error {
 	var check Check
-	if err := c.health(ctx, "/healthz", &check); err != nil {
+	if err := c.getHealth(ctx, "/healthz", &check); err != nil {
 		return err
 	}
 	if !check.Ready {
@@ -141,7 +141,7 @@ func (c *Client) Live(ctx context.Context) error {
 }
 
 // getHealth requests a probe endpoint and decodes its body, which has the same form for status 200 and 503.
-func (c *Client) health(ctx context.Context, path string, out any) error {
+func (c *Client) getHealth(ctx context.Context, path string, out any) error {
 	resp, err := c.send(ctx, http.MethodGet, path, nil, nil)
 	if err != nil {
 		return err

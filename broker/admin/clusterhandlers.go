@@ -37,27 +37,27 @@ type clusterPrincipal interface {
 // AllowsCluster defers to the principal's auth.Judge if it has one. Otherwise it requires a token of the system tenant.
 // tenant.manage on "cluster" allows changes, and stream.manage on "cluster" allows viewing.
 func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, error) {
-	if t.p.Judged() {
-		d, err := t.p.DecideCluster(ctx, change)
+	if t.principal.Judged() {
+		d, err := t.principal.DecideCluster(ctx, change)
 		return d.Allowed, err
 	}
-	return t.systemTenant && (t.p.Allows(auth.TenantManage, clusterResource) || !change && t.p.Allows(auth.StreamManage, clusterResource)), nil
+	return t.isSystemTenant && (t.principal.Allows(auth.TenantManage, clusterResource) || !change && t.principal.Allows(auth.StreamManage, clusterResource)), nil
 }
 
 func (s *Server) clusterRoutes(mux router) {
 	post := func(do func(r *http.Request, req *ClusterRequest) error) http.Handler {
-		return s.methods(map[string]handler{http.MethodPost: s.authenticated(s.changeCluster(do))})
+		return s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.changeCluster(do))})
 	}
 	s.consistencyRoutes(mux)
 	s.upgradeRoutes(mux)
 	c := s.cfg.Cluster
-	mux.Handle("/v1/cluster", s.methods(map[string]handler{
+	mux.Handle("/v1/cluster", s.byMethod(map[string]handler{
 		http.MethodGet: s.authenticated(s.clusterStatus), http.MethodPatch: s.authenticated(s.setCluster),
 	}))
 	mux.Handle("/v1/cluster/balance", post(func(r *http.Request, _ *ClusterRequest) error { return c.BalanceLeaders(r.Context()) }))
-	mux.Handle("/v1/cluster/brokers/{node}", s.methods(map[string]handler{
+	mux.Handle("/v1/cluster/brokers/{node}", s.byMethod(map[string]handler{
 		http.MethodDelete: s.authenticated(s.changeCluster(func(r *http.Request, _ *ClusterRequest) error {
-			force, err := forceOf(r)
+			force, err := parseForce(r)
 			if err != nil {
 				return err
 			}
@@ -71,17 +71,17 @@ func (s *Server) clusterRoutes(mux router) {
 		return c.SetDraining(r.Context(), r.PathValue("node"), false)
 	}))
 	mux.Handle("/v1/cluster/groups/{group}/move", post(func(r *http.Request, req *ClusterRequest) error {
-		group, err := groupOf(r)
+		group, err := parseGroup(r)
 		if err != nil {
 			return err
 		}
 		if req.From == "" || req.To == "" {
-			return invalid("moving a replica requires the node ids from and to")
+			return invalidRequest("moving a replica requires the node ids from and to")
 		}
 		return c.MoveReplica(r.Context(), group, req.From, req.To)
 	}))
 	mux.Handle("/v1/cluster/groups/{group}/transfer", post(func(r *http.Request, req *ClusterRequest) error {
-		group, err := groupOf(r)
+		group, err := parseGroup(r)
 		if err != nil {
 			return err
 		}
@@ -110,10 +110,10 @@ func (s *Server) setCluster(w http.ResponseWriter, r *http.Request, p Principal)
 		return err
 	}
 	switch {
-	case len(req.RequestID) > maxRequestID:
-		return invalid("request_id is longer than %d bytes", maxRequestID)
+	case len(req.RequestID) > maxRequestIDBytes:
+		return invalidRequest("request_id is longer than %d bytes", maxRequestIDBytes)
 	case req.ClusterChange == (ClusterChange{}):
-		return invalid("at least one of replicas and voters is required")
+		return invalidRequest("at least one of replicas and voters is required")
 	}
 	err := s.cfg.Cluster.SetCluster(r.Context(), req.ClusterChange)
 	s.cfg.Log.Info("cluster change requested", "path", r.URL.Path, "method", r.Method, "replicas", req.Replicas, "voters", req.Voters,
@@ -151,8 +151,8 @@ func readClusterRequest(r *http.Request) (req ClusterRequest, err error) {
 	if r.ContentLength != 0 {
 		err = readJSON(r, &req)
 	}
-	if err == nil && len(req.RequestID) > maxRequestID {
-		err = invalid("request_id is longer than %d bytes", maxRequestID)
+	if err == nil && len(req.RequestID) > maxRequestIDBytes {
+		err = invalidRequest("request_id is longer than %d bytes", maxRequestIDBytes)
 	}
 	return req, err
 }
@@ -191,21 +191,21 @@ func authorizeCluster(ctx context.Context, p Principal, change bool) error {
 	return nil
 }
 
-func groupOf(r *http.Request) (uint32, error) {
+func parseGroup(r *http.Request) (uint32, error) {
 	n, err := strconv.ParseUint(r.PathValue("group"), 10, 32)
 	if err != nil {
-		return 0, invalid("group %q: want a number", r.PathValue("group"))
+		return 0, invalidRequest("group %q: want a number", r.PathValue("group"))
 	}
 	return uint32(n), nil
 }
 
-func forceOf(r *http.Request) (bool, error) {
+func parseForce(r *http.Request) (bool, error) {
 	switch text := r.URL.Query().Get("force"); text {
 	case "", "false":
 		return false, nil
 	case "true":
 		return true, nil
 	default:
-		return false, invalid("force %q: want true or false", text)
+		return false, invalidRequest("force %q: want true or false", text)
 	}
 }

@@ -60,14 +60,14 @@ func (c *Client) DeleteQuarantined(ctx context.Context, node, requestID string) 
 	return err
 }
 
-const noReplicas = "this broker has no Raft replicas"
+const noReplicasMessage = "this broker has no Raft replicas"
 
 func (s *Server) consistencyRoutes(mux router) {
-	mux.Handle("/v1/cluster/groups/{group}/verify", s.methods(map[string]handler{http.MethodPost: s.authenticated(s.verifyGroup)}))
-	mux.Handle("/v1/cluster/brokers/{node}/quarantine", s.methods(map[string]handler{
+	mux.Handle("/v1/cluster/groups/{group}/verify", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.verifyGroup)}))
+	mux.Handle("/v1/cluster/brokers/{node}/quarantine", s.byMethod(map[string]handler{
 		http.MethodDelete: s.authenticated(s.changeCluster(func(r *http.Request, _ *ClusterRequest) error {
 			if s.cfg.Consistency == nil {
-				return notFound(noReplicas)
+				return notFound(noReplicasMessage)
 			}
 			return s.cfg.Consistency.DeleteQuarantined(r.Context(), r.PathValue("node"))
 		})),
@@ -81,9 +81,9 @@ func (s *Server) verifyGroup(w http.ResponseWriter, r *http.Request, p Principal
 		return err
 	}
 	if s.cfg.Consistency == nil {
-		return notFound(noReplicas)
+		return notFound(noReplicasMessage)
 	}
-	group, err := groupOf(r)
+	group, err := parseGroup(r)
 	if err != nil {
 		return err
 	}

@@ -12,25 +12,25 @@ func (s *Server) consoleRoutes(mux router) {
 		mux.Handle("GET /ui/", s.cfg.Console)
 	}
 	if s.cfg.Records != nil {
-		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/records", http.HandlerFunc(s.records))
-		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/events", http.HandlerFunc(s.records))
+		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/records", http.HandlerFunc(s.serveRecords))
+		mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}/events", http.HandlerFunc(s.serveRecords))
 	}
 }
 
 // serveRecords passes a request to the HTTP data API. It requires a bearer token or the operator's certificate; unlike
 // the data API's own listener, it accepts no cookies or query tokens.
-func (s *Server) records(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveRecords(w http.ResponseWriter, r *http.Request) {
 	operator := hasOperatorCertificate(r)
-	if _, ok := bearer(r); !ok && !operator {
+	if _, ok := bearerToken(r); !ok && !operator {
 		unauthenticated("a bearer token is required").write(w)
 	} else if err := s.cfg.Records(w, r, operator); err != nil {
 		toError(err).write(w)
 	}
 }
 
-// crossOrigin reports whether a browser sent the request for a page of another origin.
+// isCrossOrigin reports whether a browser sent the request for a page of another origin.
 // Unlike http.CrossOriginProtection it also covers GET, which can open a subscription.
-func crossOrigin(r *http.Request) bool {
+func isCrossOrigin(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" {
 		return site != "same-origin" && site != "none"
 	}

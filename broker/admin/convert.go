@@ -22,13 +22,13 @@ func nameOf(n catalog.Name) Name {
 func (s StreamSpec) CatalogSpec() (catalog.StreamSpec, error) {
 	out := catalog.StreamSpec{
 		Name: s.CatalogName(), Shards: s.Shards, Durability: catalog.Durability(s.Durability),
-		Retention: s.Retention.catalog(), Queue: s.Queue.catalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.catalog(),
+		Retention: s.Retention.toCatalog(), Queue: s.Queue.toCatalog(), TailBytes: s.TailBytes, Fsync: s.Fsync.toCatalog(),
 		Database: catalog.Database(s.Database), Compression: catalogCompression(s.Compression), Cache: catalog.CacheLimits(s.Cache),
 	}
 	if s.Routing != "" {
 		var r wire.Routing
 		if err := r.UnmarshalText([]byte(s.Routing)); err != nil {
-			return catalog.StreamSpec{}, invalid("routing %q: want %s or %s", s.Routing, wire.RoutingModulo, wire.RoutingJump)
+			return catalog.StreamSpec{}, invalidRequest("routing %q: want %s or %s", s.Routing, wire.RoutingModulo, wire.RoutingJump)
 		}
 		out.Routing = r
 	}
@@ -72,16 +72,16 @@ func (c StreamChange) CatalogChange() catalog.Change {
 		out.Owner = new(c.Owner.CatalogOwner())
 	}
 	if c.Retention != nil {
-		out.Retention = new(c.Retention.catalog())
+		out.Retention = new(c.Retention.toCatalog())
 	}
 	if c.Queue != nil {
-		out.Queue = new(c.Queue.catalog())
+		out.Queue = new(c.Queue.toCatalog())
 	}
 	if c.Compression != nil {
 		out.Compression = new(catalogCompression(*c.Compression))
 	}
 	if c.Fsync != nil {
-		out.Fsync = new(c.Fsync.catalog())
+		out.Fsync = new(c.Fsync.toCatalog())
 	}
 	return out
 }
@@ -99,7 +99,7 @@ func catalogCompression(c string) catalog.Compression {
 // DropOldest is the default of Retention.OnFull. Brokers omit it from responses.
 const DropOldest = "DropOldest"
 
-func (r Retention) catalog() catalog.Retention {
+func (r Retention) toCatalog() catalog.Retention {
 	out := catalog.Retention{MaxBytes: r.MaxBytes, MaxAge: time.Duration(r.MaxAge), OnFull: catalog.WhenFull(r.OnFull)}
 	if r.OnFull == DropOldest {
 		out.OnFull = catalog.DropOldest
@@ -107,10 +107,10 @@ func (r Retention) catalog() catalog.Retention {
 	return out
 }
 
-func (q Queue) catalog() catalog.Queue {
+func (q Queue) toCatalog() catalog.Queue {
 	return catalog.Queue{Entries: q.Entries, Bytes: q.Bytes, OnFull: catalog.OnFull(q.OnFull)}
 }
 
-func (f Fsync) catalog() catalog.Fsync {
+func (f Fsync) toCatalog() catalog.Fsync {
 	return catalog.Fsync{Mode: catalog.FsyncMode(f.Mode), Every: time.Duration(f.Every)}
 }

@@ -21,14 +21,14 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 			return !known || size > limit && s.OldestOffset < s.NextOffset
 		})
 	}
-	if limit := shardLimit(after); lowered(shardLimit(&before.Spec), limit) && exceeds(limit) {
+	if limit := shardLimit(after); isLimitLowered(shardLimit(&before.Spec), limit) && exceeds(limit) {
 		warning := fmt.Sprintf("each shard now retains at most %d bytes; its oldest records beyond that are discarded", limit)
 		if after.Shards > before.Spec.Shards {
 			warning += fmt.Sprintf(" (the retention size is divided among %d shards)", after.Shards)
 		}
 		warnings = append(warnings, warning)
 	}
-	if age := after.Retention.MaxAge; lowered(before.Spec.Retention.MaxAge, age) && exceeds(0) {
+	if age := after.Retention.MaxAge; isLimitLowered(before.Spec.Retention.MaxAge, age) && exceeds(0) {
 		warnings = append(warnings, fmt.Sprintf("records older than %s are discarded", time.Duration(age)))
 	}
 	if memory && shardLimit(after) == 0 && !rejectsNew(after) && (shardLimit(&before.Spec) > 0 || rejectsNew(&before.Spec)) && exceeds(0) {
@@ -38,7 +38,9 @@ func discardWarnings(before *Stream, after *StreamSpec) (warnings []string) {
 }
 
 // isLimitLowered reports whether after is a stricter limit than before. Zero means unlimited.
-func lowered[T ~int64](before, after T) bool { return after > 0 && (before == 0 || after < before) }
+func isLimitLowered[T ~int64](before, after T) bool {
+	return after > 0 && (before == 0 || after < before)
+}
 
 func rejectsNew(spec *StreamSpec) bool { return spec.Retention.OnFull == string(catalog.RejectNew) }
 

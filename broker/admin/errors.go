@@ -101,7 +101,7 @@ func (c Code) status() int {
 	return http.StatusInternalServerError
 }
 
-func invalid(format string, args ...any) *Error {
+func invalidRequest(format string, args ...any) *Error {
 	return &Error{Code: CodeInvalidRequest, Retry: RetryFatal, Message: fmt.Sprintf(format, args...)}
 }
 
@@ -125,7 +125,7 @@ func toError(err error) *Error {
 		}
 	}
 	if e, ok := errors.AsType[*catalog.InvalidError](err); ok {
-		return invalid("%v", e)
+		return invalidRequest("%v", e)
 	}
 	if e, ok := errors.AsType[*catalog.WriteError](err); ok {
 		out := &Error{

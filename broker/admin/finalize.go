@@ -37,8 +37,8 @@ func (c *Client) Finalize(ctx context.Context, requestID string) (FormatVersions
 }
 
 func (s *Server) upgradeRoutes(mux router) {
-	mux.Handle("/v1/cluster/format", s.methods(map[string]handler{http.MethodGet: s.authenticated(s.formatVersions)}))
-	mux.Handle("/v1/cluster/finalize", s.methods(map[string]handler{http.MethodPost: s.authenticated(s.finalize)}))
+	mux.Handle("/v1/cluster/format", s.byMethod(map[string]handler{http.MethodGet: s.authenticated(s.formatVersions)}))
+	mux.Handle("/v1/cluster/finalize", s.byMethod(map[string]handler{http.MethodPost: s.authenticated(s.finalize)}))
 }
 
 func (s *Server) requireUpgrades(ctx context.Context, p Principal, change bool) error {

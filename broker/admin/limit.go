@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// addressLimit is a listener that limits the connections from each IP address. The port also serves health probes, so
+// perAddressListener is a listener that limits the connections from each IP address. The port also serves health probes, so
 // idle connections from one client must not occupy every slot.
-type addressLimit struct {
+type perAddressListener struct {
 	net.Listener
 	limit int
 
@@ -17,12 +17,12 @@ type addressLimit struct {
 	open map[netip.Addr]int
 }
 
-func limitAddresses(ln net.Listener, limit int) *addressLimit {
-	return &addressLimit{Listener: ln, limit: limit, open: make(map[netip.Addr]int)}
+func limitAddresses(ln net.Listener, limit int) *perAddressListener {
+	return &perAddressListener{Listener: ln, limit: limit, open: make(map[netip.Addr]int)}
 }
 
 // Accept returns the next connection whose address is below its limit, and closes the others.
-func (l *addressLimit) Accept() (net.Conn, error) {
+func (l *perAddressListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
@@ -36,7 +36,7 @@ func (l *addressLimit) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *addressLimit) acquire(a netip.Addr) bool {
+func (l *perAddressListener) acquire(a netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[a] >= l.limit {
@@ -46,7 +46,7 @@ func (l *addressLimit) acquire(a netip.Addr) bool {
 	return true
 }
 
-func (l *addressLimit) release(a netip.Addr) {
+func (l *perAddressListener) release(a netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open[a]--; l.open[a] <= 0 {
@@ -97,8 +97,8 @@ func (u *unusedConns) track(c net.Conn, s http.ConnState) {
 	}
 }
 
-// close closes the tracked connections and any that are accepted later.
-func (u *unusedConns) close() {
+// closeAll closes the tracked connections and any that are accepted later.
+func (u *unusedConns) closeAll() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true

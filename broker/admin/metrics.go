@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// metrics returns the Prometheus handler. If some metrics fail, it still serves the others.
-func (s *Server) metrics() handler {
+// metricsHandler returns the Prometheus handler. If some metrics fail, it still serves the others.
+func (s *Server) metricsHandler() handler {
 	h := promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{
 		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),
 		ErrorHandling:       promhttp.ContinueOnError,

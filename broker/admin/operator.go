@@ -10,22 +10,22 @@ import (
 // OperatorURI is the URI SAN that grants a verified client certificate full access.
 const OperatorURI = "felix://operator"
 
-// operator is the principal of the Kubernetes operator. It has all permissions and needs no token or signing key.
-type operator struct{}
+// operatorPrincipal is the principal of the Kubernetes operator. It has all permissions and needs no token or signing key.
+type operatorPrincipal struct{}
 
 // ID implements Principal.
-func (operator) ID() string { return OperatorURI }
+func (operatorPrincipal) ID() string { return OperatorURI }
 
 // Allows always returns true.
-func (operator) Allows(context.Context, auth.Action, Name) (bool, error) { return true, nil }
+func (operatorPrincipal) Allows(context.Context, auth.Action, Name) (bool, error) { return true, nil }
 
 // AllowsCluster always returns true.
-func (operator) AllowsCluster(context.Context, bool) (bool, error) { return true, nil }
+func (operatorPrincipal) AllowsCluster(context.Context, bool) (bool, error) { return true, nil }
 
 // hasOperatorCertificate reports whether the request has a verified client certificate with OperatorURI. It returns
 // false for cross-origin requests, because a browser presents an installed certificate on behalf of any page.
 func hasOperatorCertificate(r *http.Request) bool {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || crossOrigin(r) {
+	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || isCrossOrigin(r) {
 		return false
 	}
 	for _, u := range r.TLS.VerifiedChains[0][0].URIs {

@@ -31,9 +31,9 @@ type router interface {
 
 // register adds the routes described in docs/reference/admin-api.openapi.yaml.
 func (s *Server) register(mux router) {
-	mux.Handle("/metrics", s.methods(map[string]handler{http.MethodGet: s.metrics()}))
-	mux.Handle("/healthz", s.methods(map[string]handler{http.MethodGet: s.healthz}))
-	mux.Handle("/readyz", s.methods(map[string]handler{http.MethodGet: s.readyz}))
+	mux.Handle("/metrics", s.byMethod(map[string]handler{http.MethodGet: s.metricsHandler()}))
+	mux.Handle("/healthz", s.byMethod(map[string]handler{http.MethodGet: s.healthz}))
+	mux.Handle("/readyz", s.byMethod(map[string]handler{http.MethodGet: s.readyz}))
 	if !s.cfg.HealthOnly {
 		s.apiRoutes(mux)
 	}
@@ -41,23 +41,23 @@ func (s *Server) register(mux router) {
 
 // apiRoutes adds the routes that require authentication.
 func (s *Server) apiRoutes(mux router) {
-	mux.Handle("/v1/streams", s.methods(map[string]handler{
+	mux.Handle("/v1/streams", s.byMethod(map[string]handler{
 		http.MethodGet:  s.authenticated(s.listStreams),
 		http.MethodPost: s.authenticated(s.createStream),
 	}))
-	mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}", s.methods(map[string]handler{
-		http.MethodGet:    s.authenticated(s.stream),
+	mux.Handle("/v1/streams/{tenant}/{namespace}/{stream}", s.byMethod(map[string]handler{
+		http.MethodGet:    s.authenticated(s.getStream),
 		http.MethodPatch:  s.authenticated(s.updateStream),
 		http.MethodDelete: s.authenticated(s.deleteStream),
 	}))
-	mux.Handle("/v1/consumer-groups", s.methods(map[string]handler{http.MethodGet: s.authenticated(s.listConsumerGroups)}))
-	mux.Handle("/v1/subscriptions", s.methods(map[string]handler{
+	mux.Handle("/v1/consumer-groups", s.byMethod(map[string]handler{http.MethodGet: s.authenticated(s.listConsumerGroups)}))
+	mux.Handle("/v1/subscriptions", s.byMethod(map[string]handler{
 		http.MethodGet: s.authenticated(s.listSubscriptions),
 	}))
-	mux.Handle("/v1/subscriptions/{id}", s.methods(map[string]handler{
+	mux.Handle("/v1/subscriptions/{id}", s.byMethod(map[string]handler{
 		http.MethodDelete: s.authenticated(s.endSubscription),
 	}))
-	mux.Handle("/v1/cluster/brokers/{node}/subscriptions/{id}", s.methods(map[string]handler{
+	mux.Handle("/v1/cluster/brokers/{node}/subscriptions/{id}", s.byMethod(map[string]handler{
 		http.MethodDelete: s.authenticated(s.endClusterSubscription),
 	}))
 	s.backupRoutes(mux)
@@ -65,8 +65,8 @@ func (s *Server) apiRoutes(mux router) {
 	s.clusterRoutes(mux)
 }
 
-// methods dispatches by HTTP method. Unlike http.ServeMux, it reports an unsupported method as a JSON Error.
-func (s *Server) methods(handlers map[string]handler) http.Handler {
+// byMethod dispatches by HTTP method. Unlike http.ServeMux, it reports an unsupported method as a JSON Error.
+func (s *Server) byMethod(handlers map[string]handler) http.Handler {
 	if get := handlers[http.MethodGet]; get != nil {
 		handlers[http.MethodHead] = get
 	}
@@ -75,7 +75,7 @@ func (s *Server) methods(handlers map[string]handler) http.Handler {
 		h := handlers[r.Method]
 		if h == nil {
 			w.Header().Set("Allow", allowed)
-			e := invalid("method %s is not allowed here", r.Method)
+			e := invalidRequest("method %s is not allowed here", r.Method)
 			e.Status = http.StatusMethodNotAllowed
 			return e
 		}
@@ -103,7 +103,7 @@ func (s *Server) wrap(h handler) http.Handler {
 func readJSON(r *http.Request, v any) error {
 	if ct := r.Header.Get("Content-Type"); ct != "" {
 		if kind, _, err := mime.ParseMediaType(ct); err != nil || kind != "application/json" {
-			e := invalid("content type %q: want application/json", ct)
+			e := invalidRequest("content type %q: want application/json", ct)
 			e.Status = http.StatusUnsupportedMediaType
 			return e
 		}
@@ -120,11 +120,11 @@ func readJSON(r *http.Request, v any) error {
 		return nil
 	}
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		e := invalid("body is larger than %d bytes", large.Limit)
+		e := invalidRequest("body is larger than %d bytes", large.Limit)
 		e.Status = http.StatusRequestEntityTooLarge
 		return e
 	}
-	return invalid("body: %v", err)
+	return invalidRequest("body: %v", err)
 }
 
 // writeJSON sends v as the response.

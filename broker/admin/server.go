@@ -86,8 +86,8 @@ const (
 	idleTimeout       = 60 * time.Second
 	maxHeaderBytes    = 96 << 10 // large enough for the longest token
 
-	// addressShare divides MaxConnections to give the limit for one IP address.
-	addressShare = 4
+	// perAddressDivisor divides MaxConnections to give the limit for one IP address.
+	perAddressDivisor = 4
 )
 
 // Server serves the admin API.
@@ -132,7 +132,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	}
 	unused := newUnusedConns()
 	srv.ConnState = unused.track
-	limited := netutil.LimitListener(limitAddresses(ln, max(1, s.cfg.MaxConnections/addressShare)), s.cfg.MaxConnections)
+	limited := netutil.LimitListener(limitAddresses(ln, max(1, s.cfg.MaxConnections/perAddressDivisor)), s.cfg.MaxConnections)
 	served := make(chan error, 1)
 	go func() {
 		if s.cfg.TLS != nil {
@@ -149,7 +149,7 @@ func (s *Server) Serve(ctx context.Context, ln net.Listener) error {
 	// ctx has ended, so the shutdown needs its own context.
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.cfg.ShutdownTimeout)
 	defer cancel()
-	unused.close()
+	unused.closeAll()
 	err := srv.Shutdown(stop)
 	if err != nil {
 		err = errors.Join(err, srv.Close())

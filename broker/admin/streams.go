@@ -30,11 +30,11 @@ type StreamList struct {
 	Next string `json:"next,omitempty"`
 }
 
-// maxPage limits the entries in one page of a list.
-const maxPage = 1000
+// maxPageEntries limits the entries in one page of a list.
+const maxPageEntries = 1000
 
-// maxRequestID limits the length of a request ID, which the catalog stores.
-const maxRequestID = 128
+// maxRequestIDBytes limits the length of a request ID, which the catalog stores.
+const maxRequestIDBytes = 128
 
 // namespaceDefault applies when a request specifies no namespace.
 const namespaceDefault = "default"
@@ -43,7 +43,7 @@ const namespaceDefault = "default"
 func pathName(r *http.Request) (Name, error) {
 	n, err := pathEntry(r)
 	if err == nil && n.IsCache() && r.PathValue("cache") == "" {
-		return Name{}, invalid("%v", n.CatalogName().Validate())
+		return Name{}, invalidRequest("%v", n.CatalogName().Validate())
 	}
 	return n, err
 }
@@ -55,7 +55,7 @@ func pathEntry(r *http.Request) (Name, error) {
 		n = CacheName{Tenant: n.Tenant, Namespace: n.Namespace, Cache: cache}.EntryName()
 	}
 	if err := n.CatalogName().ValidateEntry(); err != nil {
-		return Name{}, invalid("%v", err)
+		return Name{}, invalidRequest("%v", err)
 	}
 	return n, nil
 }
@@ -66,19 +66,19 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 		return err
 	}
 	if req.Spec.IsCache() {
-		return invalid("stream %q: must not contain '~'", req.Spec.Stream)
+		return invalidRequest("stream %q: must not contain '~'", req.Spec.Stream)
 	}
-	return s.create(w, r, p, req)
+	return s.createEntry(w, r, p, req)
 }
 
-// create creates a stream or a cache.
-func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
+// createEntry creates a stream or a cache.
+func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
 	if req.Spec.Namespace == "" {
 		req.Spec.Namespace = namespaceDefault // must precede the permission check
 	}
 	name := req.Spec.Name
 	if err := name.CatalogName().ValidateEntry(); err != nil {
-		return invalid("%v", err)
+		return invalidRequest("%v", err)
 	}
 	if err := requireManage(r.Context(), p, name); err != nil {
 		return err
@@ -88,8 +88,8 @@ func (s *Server) create(w http.ResponseWriter, r *http.Request, p Principal, req
 			return err
 		}
 	}
-	if len(req.RequestID) > maxRequestID {
-		return invalid("request_id is longer than %d bytes", maxRequestID)
+	if len(req.RequestID) > maxRequestIDBytes {
+		return invalidRequest("request_id is longer than %d bytes", maxRequestIDBytes)
 	}
 	st, created, err := s.cfg.Streams.CreateStream(r.Context(), req.Spec, req.RequestID)
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal
 // listEntries returns a page of either streams or caches.
 func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamList, error) {
 	q := r.URL.Query()
-	limit, err := limitOf(q, maxPage)
+	limit, err := parseLimit(q, maxPageEntries)
 	if err != nil {
 		return StreamList{}, err
 	}
@@ -166,7 +166,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 	return page, nil
 }
 
-func (s *Server) stream(w http.ResponseWriter, r *http.Request, p Principal) error {
+func (s *Server) getStream(w http.ResponseWriter, r *http.Request, p Principal) error {
 	name, err := pathName(r)
 	if err != nil {
 		return err
@@ -239,15 +239,15 @@ func (s *Server) deleteStream(w http.ResponseWriter, r *http.Request, p Principa
 	return nil
 }
 
-// limitOf parses the limit parameter. maxLimit is both its default and its cap.
-func limitOf(q url.Values, maxLimit int) (int, error) {
+// parseLimit parses the limit parameter. maxLimit is both its default and its cap.
+func parseLimit(q url.Values, maxLimit int) (int, error) {
 	text := q.Get("limit")
 	if text == "" {
 		return maxLimit, nil
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		return 0, invalid("limit %q: want a number from 1 to %d", text, maxLimit)
+		return 0, invalidRequest("limit %q: want a number from 1 to %d", text, maxLimit)
 	}
 	return min(n, maxLimit), nil
 }

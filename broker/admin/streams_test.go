@@ -226,11 +226,11 @@ func TestClientReadsAllPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.streams.cat = cat
-	for i := range maxPage + 5 {
+	for i := range maxPageEntries + 5 {
 		h.create(named(fmt.Sprint(i)))
 	}
 	got, err := h.manager().Streams(t.Context(), "", "")
-	if err != nil || len(got) != maxPage+5 {
+	if err != nil || len(got) != maxPageEntries+5 {
 		t.Errorf("got %d, %v", len(got), err)
 	}
 }

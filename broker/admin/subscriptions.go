@@ -30,7 +30,7 @@ type SubscriptionList struct {
 
 // Rank sorts the subscriptions by SortID, SortLag or SortDropped and retains the first limit. Total is unchanged.
 func (l *SubscriptionList) Rank(sort string, limit int) error {
-	order, err := orderOf(sort)
+	order, err := subscriptionOrder(sort)
 	if err != nil {
 		return err
 	}
@@ -45,16 +45,16 @@ const maxSubscriptions = 10_000
 // listSubscriptions responds with the subscriptions of the streams that the caller may manage.
 func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Principal) error {
 	q := r.URL.Query()
-	limit, err := limitOf(q, maxSubscriptions)
+	limit, err := parseLimit(q, maxSubscriptions)
 	if err != nil {
 		return err
 	}
 	sort, scope := q.Get("sort"), cmp.Or(q.Get("scope"), "broker")
-	if _, err := orderOf(sort); err != nil {
+	if _, err := subscriptionOrder(sort); err != nil {
 		return err
 	}
 	if scope != "broker" && scope != "cluster" {
-		return invalid("scope %q: want broker or cluster", scope)
+		return invalidRequest("scope %q: want broker or cluster", scope)
 	}
 	var stream Name
 	if text := q.Get("stream"); text != "" {
@@ -65,7 +65,7 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 			return err
 		}
 	}
-	list, err := s.subscriptions(r.Context(), p, SubscriptionQuery{Stream: stream, Sort: sort, Limit: limit, Cluster: scope == "cluster"})
+	list, err := s.querySubscriptions(r.Context(), p, SubscriptionQuery{Stream: stream, Sort: sort, Limit: limit, Cluster: scope == "cluster"})
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (s *Server) listSubscriptions(w http.ResponseWriter, r *http.Request, p Pri
 	return nil
 }
 
-func (s *Server) subscriptions(ctx context.Context, p Principal, query SubscriptionQuery) (list SubscriptionList, err error) {
+func (s *Server) querySubscriptions(ctx context.Context, p Principal, query SubscriptionQuery) (list SubscriptionList, err error) {
 	if query.Cluster && s.cfg.ClusterSubscriptions != nil {
 		return s.cfg.ClusterSubscriptions.List(ctx, query, managedBy(p))
 	}
@@ -138,14 +138,14 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 func subscriptionID(r *http.Request) (uint64, error) {
 	id, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
 	if err != nil {
-		return 0, invalid("subscription %q: want a number", r.PathValue("id"))
+		return 0, invalidRequest("subscription %q: want a number", r.PathValue("id"))
 	}
 	return id, nil
 }
 
 func noSubscription(id uint64) *Error { return notFound("no subscription %d", id) }
 
-func orderOf(sort string) (func(a, b Subscription) int, error) {
+func subscriptionOrder(sort string) (func(a, b Subscription) int, error) {
 	byID := func(a, b Subscription) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID)) }
 	switch sort {
 	case "", SortID:
@@ -157,14 +157,14 @@ func orderOf(sort string) (func(a, b Subscription) int, error) {
 	case SortDropped:
 		return func(a, b Subscription) int { return cmp.Or(cmp.Compare(b.Dropped, a.Dropped), byID(a, b)) }, nil
 	}
-	return nil, invalid("sort %q: want %s, %s or %s", sort, SortID, SortLag, SortDropped)
+	return nil, invalidRequest("sort %q: want %s, %s or %s", sort, SortID, SortLag, SortDropped)
 }
 
 // parseName parses "tenant/namespace/stream". The error is an *Error.
 func parseName(s string) (Name, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) != 3 || slices.Contains(parts, "") {
-		return Name{}, invalid("stream %q: want tenant/namespace/stream", s)
+		return Name{}, invalidRequest("stream %q: want tenant/namespace/stream", s)
 	}
 	return Name{Tenant: parts[0], Namespace: parts[1], Stream: parts[2]}, nil
 }

@@ -21,6 +21,6 @@ func newCacheKey(tenant, token string) cacheKey {
 type verifyResult struct {
 	principal *Principal
 	rejection *Error
-	set       *KeySet   // the keys that were used
-	until     time.Time // when the cached result expires
+	keySet    *KeySet   // the keys that were used
+	expires   time.Time // when the cached result expires
 }

@@ -18,19 +18,19 @@ type tokenClaims struct {
 }
 
 var (
-	errCritical       = errors.New("crit header is not supported")
+	errCritHeader     = errors.New("crit header is not supported")
 	errTimeRange      = errors.New("exp or nbf is out of range")
 	errNoSubject      = errors.New("sub is empty")
 	errTenantMismatch = errors.New("tid does not match the requested tenant")
 )
 
-// maxUnix is the end of the year 9999. Later times are rejected to avoid overflow.
-const maxUnix = 253402300799
+// maxUnixSeconds is the end of the year 9999. Later times are rejected to avoid overflow.
+const maxUnixSeconds = 253402300799
 
 // Validate implements jwt.ClaimsValidator. The jwt package calls it after verifying the signature.
 func (c *tokenClaims) Validate() error {
 	for _, t := range []*jwt.NumericDate{c.ExpiresAt, c.NotBefore} {
-		if t != nil && (t.Unix() < 0 || t.Unix() > maxUnix) {
+		if t != nil && (t.Unix() < 0 || t.Unix() > maxUnixSeconds) {
 			return errTimeRange
 		}
 	}

@@ -54,8 +54,8 @@ func ParseKeyFlag(s string) (tenant, path string, err error) {
 	return tenant, path, nil
 }
 
-// maxKeyFile limits the size of a JWKS file. MaxKeys keys need far less.
-const maxKeyFile = 1 << 20
+// maxKeyFileBytes limits the size of a JWKS file. MaxKeys keys need far less.
+const maxKeyFileBytes = 1 << 20
 
 // FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. If a file becomes unreadable
 // or has no usable key, its previous keys stay in use.
@@ -101,8 +101,8 @@ func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 		Paths: []string{path}, Interval: c.Every, Now: c.Now,
 		Stat: func(path string) (fs.FileInfo, error) {
 			info, err := c.FS.Stat(path)
-			if err == nil && info.Size() > maxKeyFile {
-				err = &fs.PathError{Op: "read", Path: path, Err: fmt.Errorf("larger than %d bytes", maxKeyFile)}
+			if err == nil && info.Size() > maxKeyFileBytes {
+				err = &fs.PathError{Op: "read", Path: path, Err: fmt.Errorf("larger than %d bytes", maxKeyFileBytes)}
 			}
 			return info, wrap(err)
 		},

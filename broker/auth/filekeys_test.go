@@ -182,7 +182,7 @@ func TestInvalidFileRetainsKeys(t *testing.T) {
 		func() { d.writeText(`{"keys":[`) },
 		func() { d.writeText(`{"keys":[]}`) },
 		func() { d.writeText("") },
-		func() { d.writeText(strings.Repeat(" ", maxKeyFile+1)) },
+		func() { d.writeText(strings.Repeat(" ", maxKeyFileBytes+1)) },
 		func() {
 			if err := os.Remove(d.path); err != nil {
 				t.Fatal(err)

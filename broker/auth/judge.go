@@ -58,7 +58,7 @@ func AsUndecided(err error) *UndecidedError {
 // NewJudged returns a principal that judge authorizes. tenant is the tenant of the session, and is empty for an HTTP
 // bearer token. home is the tenant that the principal belongs to.
 func NewJudged(subject, tenant, home string, judge Judge) *Principal {
-	return &Principal{Subject: subject, Tenant: tenant, home: home, judge: judge}
+	return &Principal{Subject: subject, Tenant: tenant, homeTenant: home, judge: judge}
 }
 
 // Judged reports whether a Judge authorizes the principal. If so, its permissions may change during a session, and
@@ -66,12 +66,12 @@ func NewJudged(subject, tenant, home string, judge Judge) *Principal {
 func (p *Principal) Judged() bool { return p != nil && p.judge != nil }
 
 // AtHome reports whether the principal belongs to p.Tenant. This is always true for a token signed with a tenant's key.
-func (p *Principal) AtHome() bool { return p != nil && (p.judge == nil || p.home == p.Tenant) }
+func (p *Principal) AtHome() bool { return p != nil && (p.judge == nil || p.homeTenant == p.Tenant) }
 
 // Home returns the tenant that the principal belongs to. It is empty for a Kubernetes user that is not a ServiceAccount.
 func (p *Principal) Home() string {
 	if p.Judged() {
-		return p.home
+		return p.homeTenant
 	}
 	return p.Tenant
 }

@@ -57,8 +57,8 @@ func (s *KeySet) candidates(kid string) []ed25519.PublicKey {
 	return out
 }
 
-// signer returns the key that signed a token that the set has already verified.
-func (s *KeySet) signer(t *jwt.Token) ed25519.PublicKey {
+// findSigner returns the key that signed a token that the set has already verified.
+func (s *KeySet) findSigner(t *jwt.Token) ed25519.PublicKey {
 	kid, _ := t.Header["kid"].(string)
 	keys := s.candidates(kid)
 	signed := []byte(t.Raw[:strings.LastIndexByte(t.Raw, '.')])

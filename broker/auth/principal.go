@@ -12,10 +12,10 @@ type Principal struct {
 	// Expires is the token's exp claim. Access can end at a different time, which Ended reports.
 	Expires time.Time
 
-	lifetime *Lifetime // nil if access never ends
-	grants   grants
-	judge    Judge  // nil if the permissions are in grants
-	home     string // the tenant that the principal belongs to; set only with judge
+	lifetime   *Lifetime // nil if access never ends
+	grants     grants
+	judge      Judge  // nil if the permissions are in grants
+	homeTenant string // the tenant that the principal belongs to; set only with judge
 }
 
 // NewPrincipal returns a principal without a token, for example in tests. Invalid permissions are ignored.

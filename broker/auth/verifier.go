@@ -87,8 +87,8 @@ type Verifier struct {
 }
 
 type flightKey struct {
-	token cacheKey
-	set   *KeySet
+	token  cacheKey
+	keySet *KeySet
 }
 
 type verification struct {
@@ -156,7 +156,7 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 	}
 	var c tokenClaims
 	if _, _, err := v.parser.ParseUnverified(token, &c); err != nil {
-		return nil, classify(err)
+		return nil, classifyJWTError(err)
 	}
 	return v.Verify(ctx, c.Tenant, token)
 }
@@ -164,12 +164,12 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 // verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token.
 func (v *Verifier) verifyCached(ctx context.Context, tenant, token string, set *KeySet) (verifyResult, error) {
 	key := newCacheKey(tenant, token)
-	flight := flightKey{token: key, set: set}
+	flight := flightKey{token: key, keySet: set}
 
 	v.mu.Lock()
 	now := v.cfg.Now()
 	for _, c := range []*ttlcache.Cache[cacheKey, verifyResult]{v.accepted, v.rejected} {
-		if result, ok := c.Get(key, now); ok && result.set == set {
+		if result, ok := c.Get(key, now); ok && result.keySet == set {
 			v.mu.Unlock()
 			return result, nil
 		}
@@ -191,9 +191,9 @@ func (v *Verifier) verifyCached(ctx context.Context, tenant, token string, set *
 
 	v.mu.Lock()
 	if f.result.rejection != nil {
-		v.rejected.Put(key, f.result, f.result.until)
+		v.rejected.Put(key, f.result, f.result.expires)
 	} else {
-		v.accepted.Put(key, f.result, f.result.until)
+		v.accepted.Put(key, f.result, f.result.expires)
 	}
 	delete(v.flights, flight)
 	v.mu.Unlock()
@@ -207,7 +207,7 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 	parsed, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
 		// The crit header lists extensions that a verifier must support, and Felix supports none.
 		if _, ok := t.Header["crit"]; ok {
-			return nil, errCritical
+			return nil, errCritHeader
 		}
 		kid, _ := t.Header["kid"].(string)
 		var keys jwt.VerificationKeySet
@@ -217,27 +217,27 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 		return keys, nil
 	})
 	if err != nil {
-		return verifyResult{rejection: classify(err), set: set, until: v.cfg.Now().Add(v.cfg.RefusedFor)}
+		return verifyResult{rejection: classifyJWTError(err), keySet: set, expires: v.cfg.Now().Add(v.cfg.RefusedFor)}
 	}
 	exp := c.ExpiresAt.Time
 	p := &Principal{Subject: c.Subject, Tenant: c.Tenant, Expires: exp, grants: compileGrants(c.Permissions)}
-	signer := set.signer(parsed)
+	signer := set.findSigner(parsed)
 	p = p.WithLifetime(Lifetime{Until: exp.Add(v.cfg.Skew), Now: v.cfg.Now, KeyTrusted: func() bool {
 		current, err := v.cfg.Keys.KeySet(tenant)
 		return err == nil && (current == set || current.contains(signer))
 	}})
 	// The result is cached for exactly as long as the token is valid.
-	return verifyResult{principal: p, set: set, until: exp.Add(v.cfg.Skew)}
+	return verifyResult{principal: p, keySet: set, expires: exp.Add(v.cfg.Skew)}
 }
 
-// classify maps an error of the jwt package to a Reason. Signature errors take precedence over errors in the registered
+// classifyJWTError maps an error of the jwt package to a Reason. Signature errors take precedence over errors in the registered
 // claims, because unauthenticated claims are meaningless.
-func classify(err error) *Error {
+func classifyJWTError(err error) *Error {
 	for _, m := range []struct {
 		target error
 		reason Reason
 	}{
-		{errCritical, ReasonMalformed},
+		{errCritHeader, ReasonMalformed},
 		{errTimeRange, ReasonMalformed},
 		{errNoSubject, ReasonSubject},
 		{errTenantMismatch, ReasonTenant},

@@ -367,7 +367,7 @@ func TestSharedVerificationRespectsContext(t *testing.T) {
 	v := newVerifier(t, Config{Keys: StaticKeys{"t1": set}})
 	token := sign(t, jwt.SigningMethodEdDSA, key.Private, nil, goodClaims())
 	// Simulate a verification that never completes.
-	v.flights[flightKey{token: newCacheKey("t1", token), set: set}] = &verification{done: make(chan struct{})}
+	v.flights[flightKey{token: newCacheKey("t1", token), keySet: set}] = &verification{done: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	errs := make(chan error, 1)
 	go func() {

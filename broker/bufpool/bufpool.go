@@ -6,44 +6,44 @@ import (
 )
 
 const (
-	smallest      = 512
-	largestPooled = 4 << 20
-	classes       = 14 // 512 B, 1 KiB, ... 4 MiB
+	minBufferBytes = 512
+	maxPooledBytes = 4 << 20
+	sizeClasses    = 14 // 512 B, 1 KiB, ... 4 MiB
 )
 
 // pools has one pool for each power-of-two size. The pools are global because, like the heap, idle memory belongs to
 // the process.
-var pools [classes]sync.Pool
+var pools [sizeClasses]sync.Pool
 
 // Buffer is a pooled slice. The struct is pooled with the slice, so that returning it does not allocate.
 type Buffer struct{ B []byte }
 
 func classOf(n int) int {
-	if n <= smallest {
+	if n <= minBufferBytes {
 		return 0
 	}
-	return bits.Len(uint(n-1)) - bits.Len(smallest-1)
+	return bits.Len(uint(n-1)) - bits.Len(minBufferBytes-1)
 }
 
 // Room returns the capacity of the buffer that Take(n) allocates.
 func Room(n int) int {
 	class := classOf(n)
-	if class >= classes {
+	if class >= sizeClasses {
 		return n
 	}
-	return smallest << class
+	return minBufferBytes << class
 }
 
 // Take returns an empty buffer with a capacity of at least n bytes.
 func Take(n int) *Buffer {
 	class := classOf(n)
-	if class >= classes {
+	if class >= sizeClasses {
 		return &Buffer{B: make([]byte, 0, n)}
 	}
 	if b, ok := pools[class].Get().(*Buffer); ok {
 		return b
 	}
-	return &Buffer{B: make([]byte, 0, smallest<<class)}
+	return &Buffer{B: make([]byte, 0, minBufferBytes<<class)}
 }
 
 // Give returns the buffer to its pool. Its bytes must not be used afterwards. b may be nil.
@@ -52,10 +52,10 @@ func (b *Buffer) Give() {
 		return
 	}
 	c := cap(b.B)
-	if c < smallest || c > largestPooled {
+	if c < minBufferBytes || c > maxPooledBytes {
 		return
 	}
 	b.B = b.B[:0]
 	// Use the largest size class that does not exceed the capacity.
-	pools[bits.Len(uint(c))-bits.Len(smallest)].Put(b)
+	pools[bits.Len(uint(c))-bits.Len(minBufferBytes)].Put(b)
 }

@@ -39,35 +39,35 @@ func orDefault(v, def int) int {
 }
 
 var (
-	readyDesc       = desc("felix_ready", "1 if the broker is ready to serve.")
-	connectionsDesc = desc("felix_connections", "Open client connections.")
-	openDesc        = desc("felix_streams_open", "Open QUIC streams, in both directions.")
-	ingressDesc     = desc("felix_ingress_bytes", "Bytes of admitted publishes that are still in flight.")
-	sentDesc        = desc("felix_egress_bytes_total", "Bytes of event frames written to QUIC streams.")
-	sentRecordsDesc = desc("felix_egress_records_total", "Records written to QUIC streams, counted once per subscription.")
-	writesDesc      = desc("felix_egress_writes_total", "Writes to QUIC streams. Bytes per write measures batching.")
-	wakeupsDesc     = desc("felix_egress_wakeups_total", "Wake-ups of idle subscription feeders after their shard advanced.")
-	expiryDesc      = desc("felix_certificate_expiry_timestamp_seconds", "Expiry time of the client-facing certificate, in seconds since the Unix epoch.")
-	clockOffsetDesc = desc("felix_clock_offset_seconds", "Host's clock minus the time that the broker uses. 0 while the broker follows that clock.")
-	clockDesc       = desc("felix_clock_problem", "1 if the broker's clock has this problem: skewed, jumped or disputed.", "problem")
-	problemsDesc    = desc("felix_shard_problems", "Shards with a problem that needs attention, by problem.", "problem")
-	tailDesc        = desc("felix_tail_bytes", "Bytes held by the tail rings of all streams.")
-	streamsDesc     = desc("felix_streams", "Streams that this broker serves.")
-	subsDesc        = desc("felix_subscriptions", "Active subscriptions, by state.", "state")
-	subLagDesc      = desc("felix_subscription_lag_records", "Subscription lag in records. Exported only for the subscriptions with the highest lag.", "stream", "subscription")
-	streamSubsDesc  = desc("felix_stream_subscriptions", "Active subscriptions of a stream.", "stream")
-	lagSumDesc      = desc("felix_stream_lag_records", "Total lag of a stream's subscriptions, in records.", "stream")
-	lagMaxDesc      = desc("felix_stream_lag_records_max", "Lag of a stream's slowest subscription, in records.", "stream")
-	recordsDesc     = desc("felix_stream_records_total", "Records committed to a stream.", "stream")
-	droppedDesc     = desc("felix_subscription_dropped_records_total", "Records not delivered to a stream's subscriptions because they exceeded their lag limit.", "stream")
-	logBytesDesc    = desc("felix_log_bytes", "Bytes of a stream's log on disk.", "stream")
-	walBytesDesc    = desc("felix_wal_bytes", "Bytes of the write-ahead log that have not been released.")
-	walCommitsDesc  = desc("felix_wal_commits_total", "Group commits to the write-ahead log, each with one data sync.")
-	walAppendsDesc  = desc("felix_wal_appends_total", "Appends to the write-ahead log by shard logs and Raft groups. Appends per commit measures batching.")
-	walPoisonedDesc = desc("felix_wal_poisoned", "1 if a write-ahead log write failed and appends are rejected until the broker restarts.")
+	readyDesc       = newDesc("felix_ready", "1 if the broker is ready to serve.")
+	connectionsDesc = newDesc("felix_connections", "Open client connections.")
+	streamsOpenDesc = newDesc("felix_streams_open", "Open QUIC streams, in both directions.")
+	ingressDesc     = newDesc("felix_ingress_bytes", "Bytes of admitted publishes that are still in flight.")
+	sentDesc        = newDesc("felix_egress_bytes_total", "Bytes of event frames written to QUIC streams.")
+	sentRecordsDesc = newDesc("felix_egress_records_total", "Records written to QUIC streams, counted once per subscription.")
+	writesDesc      = newDesc("felix_egress_writes_total", "Writes to QUIC streams. Bytes per write measures batching.")
+	wakeupsDesc     = newDesc("felix_egress_wakeups_total", "Wake-ups of idle subscription feeders after their shard advanced.")
+	expiryDesc      = newDesc("felix_certificate_expiry_timestamp_seconds", "Expiry time of the client-facing certificate, in seconds since the Unix epoch.")
+	clockOffsetDesc = newDesc("felix_clock_offset_seconds", "Host's clock minus the time that the broker uses. 0 while the broker follows that clock.")
+	clockDesc       = newDesc("felix_clock_problem", "1 if the broker's clock has this problem: skewed, jumped or disputed.", "problem")
+	problemsDesc    = newDesc("felix_shard_problems", "Shards with a problem that needs attention, by problem.", "problem")
+	tailDesc        = newDesc("felix_tail_bytes", "Bytes held by the tail rings of all streams.")
+	streamsDesc     = newDesc("felix_streams", "Streams that this broker serves.")
+	subsDesc        = newDesc("felix_subscriptions", "Active subscriptions, by state.", "state")
+	subLagDesc      = newDesc("felix_subscription_lag_records", "Subscription lag in records. Exported only for the subscriptions with the highest lag.", "stream", "subscription")
+	streamSubsDesc  = newDesc("felix_stream_subscriptions", "Active subscriptions of a stream.", "stream")
+	lagSumDesc      = newDesc("felix_stream_lag_records", "Total lag of a stream's subscriptions, in records.", "stream")
+	lagMaxDesc      = newDesc("felix_stream_lag_records_max", "Lag of a stream's slowest subscription, in records.", "stream")
+	recordsDesc     = newDesc("felix_stream_records_total", "Records committed to a stream.", "stream")
+	droppedDesc     = newDesc("felix_subscription_dropped_records_total", "Records not delivered to a stream's subscriptions because they exceeded their lag limit.", "stream")
+	logBytesDesc    = newDesc("felix_log_bytes", "Bytes of a stream's log on disk.", "stream")
+	walBytesDesc    = newDesc("felix_wal_bytes", "Bytes of the write-ahead log that have not been released.")
+	walCommitsDesc  = newDesc("felix_wal_commits_total", "Group commits to the write-ahead log, each with one data sync.")
+	walAppendsDesc  = newDesc("felix_wal_appends_total", "Appends to the write-ahead log by shard logs and Raft groups. Appends per commit measures batching.")
+	walPoisonedDesc = newDesc("felix_wal_poisoned", "1 if a write-ahead log write failed and appends are rejected until the broker restarts.")
 )
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, labels, nil)
 }
 
@@ -91,7 +91,7 @@ func newCollector(src Source, cfg CollectorConfig) *collector {
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		readyDesc, connectionsDesc, openDesc, ingressDesc, tailDesc, streamsDesc, subsDesc,
+		readyDesc, connectionsDesc, streamsOpenDesc, ingressDesc, tailDesc, streamsDesc, subsDesc,
 		sentDesc, sentRecordsDesc, writesDesc, wakeupsDesc, expiryDesc, clockOffsetDesc, clockDesc, problemsDesc,
 		subLagDesc, streamSubsDesc, lagSumDesc, lagMaxDesc, recordsDesc, droppedDesc, logBytesDesc,
 		walBytesDesc, walCommitsDesc, walAppendsDesc, walPoisonedDesc,
@@ -131,7 +131,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	st := c.src.State()
 	gauge(readyDesc, boolToFloat(st.Ready))
 	gauge(connectionsDesc, float64(st.Connections))
-	gauge(openDesc, float64(st.StreamsOpen))
+	gauge(streamsOpenDesc, float64(st.StreamsOpen))
 	gauge(ingressDesc, float64(st.IngressBytes))
 	counter(sentDesc, st.Egress.Bytes)
 	counter(sentRecordsDesc, st.Egress.Records)

@@ -19,9 +19,9 @@ type ConsumerGroupState struct {
 }
 
 var consumerGroupDescs = [...]*prometheus.Desc{
-	desc("felix_consumer_group_lag_records", "Records that a consumer group has not finished, including those in flight.", "stream", "group", "shard"),
-	desc("felix_consumer_group_in_flight_records", "Records that are claimed by a consumer or delayed for a retry.", "stream", "group", "shard"),
-	desc("felix_consumer_group_dead_letters", "Dead letters of a consumer group.", "stream", "group", "shard"),
+	newDesc("felix_consumer_group_lag_records", "Records that a consumer group has not finished, including those in flight.", "stream", "group", "shard"),
+	newDesc("felix_consumer_group_in_flight_records", "Records that are claimed by a consumer or delayed for a retry.", "stream", "group", "shard"),
+	newDesc("felix_consumer_group_dead_letters", "Dead letters of a consumer group.", "stream", "group", "shard"),
 }
 
 // CollectConsumerGroups registers a collector that calls read at each scrape. read must not block.

@@ -21,7 +21,7 @@ func (c Counters[L]) With(value L) prometheus.Counter {
 	return c.vec.WithLabelValues(otherLabel)
 }
 
-func counters[L ~string](b *builder, name, help, label string, values []L) Counters[L] {
+func newCounters[L ~string](b *builder, name, help, label string, values []L) Counters[L] {
 	vec := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
 	b.add(vec)
 	c := Counters[L]{byValue: make(map[L]prometheus.Counter, len(values)), vec: vec}

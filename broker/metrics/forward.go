@@ -22,7 +22,7 @@ type Forward struct {
 
 func newForward(b *builder) Forward {
 	return Forward{
-		Publishes: counters(b, "felix_forwarded_publishes_total",
+		Publishes: newCounters(b, "felix_forwarded_publishes_total",
 			"Publishes forwarded to another broker or held until their shard had an owner, by result.", "result",
 			[]ForwardResult{ForwardWritten, ForwardRefused, ForwardUnavailable, ForwardUnknown}),
 		Again: b.counter("felix_forward_retries_total", "Retries of forwarded publishes that were not written or were idempotent."),

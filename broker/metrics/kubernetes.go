@@ -25,11 +25,11 @@ type Kubernetes struct {
 
 func newKubernetes(b *builder) Kubernetes {
 	return Kubernetes{
-		Tokens: counters(b, "felix_kubernetes_token_reviews_total",
+		Tokens: newCounters(b, "felix_kubernetes_token_reviews_total",
 			"TokenReview requests to the Kubernetes API server, by result.", "result", reviewResults),
-		Access: counters(b, "felix_kubernetes_access_reviews_total",
+		Access: newCounters(b, "felix_kubernetes_access_reviews_total",
 			"SubjectAccessReview requests to the Kubernetes API server, by result.", "result", reviewResults),
-		Review: b.seconds("felix_kubernetes_review_seconds", "Latency of review requests to the Kubernetes API server."),
+		Review: b.latencyHistogram("felix_kubernetes_review_seconds", "Latency of review requests to the Kubernetes API server."),
 		Withdrawn: b.counter("felix_permissions_withdrawn_total",
 			"Active publishers and subscriptions whose permission was revoked."),
 	}

@@ -27,9 +27,9 @@ type Log struct {
 func newLog(b *builder) Log {
 	return Log{
 		Appends: b.counter("felix_log_appends_total", "Appends to shard logs. One append can contain several publishes."),
-		Sync:    b.seconds("felix_log_sync_seconds", "Latency of segment data syncs. Idle logs do not sync."),
-		WALSync: b.seconds("felix_wal_sync_seconds", "Latency of write-ahead log data syncs. An idle log does not sync."),
-		Errors: counters(b, "felix_log_errors_total", "Shard log errors, by kind.", "kind",
+		Sync:    b.latencyHistogram("felix_log_sync_seconds", "Latency of segment data syncs. Idle logs do not sync."),
+		WALSync: b.latencyHistogram("felix_wal_sync_seconds", "Latency of write-ahead log data syncs. An idle log does not sync."),
+		Errors: newCounters(b, "felix_log_errors_total", "Shard log errors, by kind.", "kind",
 			[]LogErrorKind{LogFull, LogReadOnly, LogWrite, LogPoisoned, LogCorruption, LogRead}),
 		Trimmed: b.counter("felix_log_segments_trimmed_total", "Segments removed by retention."),
 	}

@@ -49,7 +49,7 @@ func New(reg prometheus.Registerer) (*Metrics, error) {
 		Name: "felix_build_info", Help: "Always 1. The labels identify the build.",
 	}, []string{"version", "revision", "go_version"})
 	b.add(m.build)
-	if err := register(reg, b.all...); err != nil {
+	if err := register(reg, b.collectors...); err != nil {
 		return nil, err
 	}
 	return m, nil
@@ -81,10 +81,10 @@ func register(reg prometheus.Registerer, all ...prometheus.Collector) error {
 
 // builder creates metrics and collects them for registration.
 type builder struct {
-	all []prometheus.Collector
+	collectors []prometheus.Collector
 }
 
-func (b *builder) add(c prometheus.Collector) { b.all = append(b.all, c) }
+func (b *builder) add(c prometheus.Collector) { b.collectors = append(b.collectors, c) }
 
 func (b *builder) counter(name, help string) prometheus.Counter {
 	c := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
@@ -98,7 +98,7 @@ func (b *builder) gauge(name, help string) prometheus.Gauge {
 	return g
 }
 
-func (b *builder) seconds(name, help string) prometheus.Histogram {
+func (b *builder) latencyHistogram(name, help string) prometheus.Histogram {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: name, Help: help,
 		// 50 µs to 26 s covers everything from an in-memory append to a stalled disk.

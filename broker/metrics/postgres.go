@@ -28,6 +28,6 @@ func newPostgres(b *builder) Postgres {
 		Rows:         b.counter("felix_postgres_rows_total", "New records read from databases, counted once regardless of the number of subscriptions."),
 		Trimmed:      b.counter("felix_postgres_trimmed_records_total", "Records deleted from databases by retention."),
 		Errors:       b.counter("felix_postgres_errors_total", "Failed database operations."),
-		Commit:       b.seconds("felix_postgres_commit_seconds", "Latency of transactions that append records published over QUIC."),
+		Commit:       b.latencyHistogram("felix_postgres_commit_seconds", "Latency of transactions that append records published over QUIC."),
 	}
 }

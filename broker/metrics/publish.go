@@ -46,12 +46,12 @@ type Publish struct {
 
 func newPublish(b *builder) Publish {
 	return Publish{
-		Requests: counters(b, "felix_publish_requests_total", "Completed publish requests, including those that request no acknowledgement, by result.", "result", publishResults),
+		Requests: newCounters(b, "felix_publish_requests_total", "Completed publish requests, including those that request no acknowledgement, by result.", "result", publishResults),
 		Records:  b.counter("felix_publish_records_total", "Records published successfully."),
 		Bytes:    &Total{Counter: b.counter("felix_publish_bytes_total", "Payload bytes published successfully.")},
-		Shed: counters(b, "felix_publish_shed_total", "Publish requests rejected because a capacity limit was reached, by limit.", "reason",
+		Shed: newCounters(b, "felix_publish_shed_total", "Publish requests rejected because a capacity limit was reached, by limit.", "reason",
 			[]ShedReason{ShedProcessBytes, ShedConnectionBytes, ShedShardQueue, ShedReaders, ShedStreamFull, ShedPartialFrames}),
-		Ack: b.seconds("felix_publish_ack_seconds", "Time from receiving the last byte of a publish to its acknowledgement."),
+		Ack: b.latencyHistogram("felix_publish_ack_seconds", "Time from receiving the last byte of a publish to its acknowledgement."),
 	}
 }
 

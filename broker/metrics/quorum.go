@@ -24,10 +24,10 @@ type Quorum struct {
 
 func newQuorum(b *builder) Quorum {
 	return Quorum{
-		Proposals: counters(b, "felix_quorum_proposals_total", "Raft entries proposed by this broker, by result. One entry can contain several publishes.", "result",
+		Proposals: newCounters(b, "felix_quorum_proposals_total", "Raft entries proposed by this broker, by result. One entry can contain several publishes.", "result",
 			[]ProposalResult{ProposalCommitted, ProposalRefused, ProposalUnknown}),
-		Commit:      b.seconds("felix_quorum_commit_seconds", "Time from proposing a Raft entry to applying it on this broker."),
-		Store:       b.seconds("felix_quorum_store_seconds", "Time to persist Raft entries on this broker."),
+		Commit:      b.latencyHistogram("felix_quorum_commit_seconds", "Time from proposing a Raft entry to applying it on this broker."),
+		Store:       b.latencyHistogram("felix_quorum_store_seconds", "Time to persist Raft entries on this broker."),
 		Leaderships: b.counter("felix_quorum_leaderships_total", "Times this broker became the leader of a Raft group."),
 		Snapshots:   b.counter("felix_quorum_snapshots_total", "Raft snapshots taken on this broker."),
 		Installs:    b.counter("felix_quorum_installs_total", "Raft snapshots installed from a leader because this broker was too far behind."),
@@ -48,13 +48,13 @@ type ClusterState struct {
 }
 
 var (
-	replicasDesc   = desc("felix_group_replicas", "Raft group replicas on this broker, by role.", "role")
-	leaderlessDesc = desc("felix_groups_without_leader", "Raft groups on this broker with no known leader.")
-	stuckDesc      = desc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
-	unappliedDesc  = desc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
-	divergedDesc   = desc("felix_cluster_diverged_replicas", "Replicas in the cluster that diverged from the majority. Each is counted until its quarantined data is deleted.")
-	removedDesc    = desc("felix_cluster_removed_directories", "Quarantined data directories with records that this broker left behind when it was removed and rejoined.")
-	brokersDesc    = desc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
+	replicasDesc    = newDesc("felix_group_replicas", "Raft group replicas on this broker, by role.", "role")
+	leaderlessDesc  = newDesc("felix_groups_without_leader", "Raft groups on this broker with no known leader.")
+	stuckDesc       = newDesc("felix_groups_stuck", "Raft groups on this broker whose disk or state machine is stalled or failing.")
+	unappliedDesc   = newDesc("felix_group_unapplied_entries", "Committed Raft entries not yet applied on this broker; the maximum across groups.")
+	divergedDesc    = newDesc("felix_cluster_diverged_replicas", "Replicas in the cluster that diverged from the majority. Each is counted until its quarantined data is deleted.")
+	removedDirsDesc = newDesc("felix_cluster_removed_directories", "Quarantined data directories with records that this broker left behind when it was removed and rejoined.")
+	brokersDesc     = newDesc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
 // CollectCluster registers a collector that calls state at each scrape.
@@ -66,7 +66,7 @@ type clusterCollector struct{ state func() ClusterState }
 
 // Describe implements prometheus.Collector.
 func (c clusterCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc, divergedDesc, removedDesc} {
+	for _, d := range []*prometheus.Desc{replicasDesc, leaderlessDesc, stuckDesc, unappliedDesc, brokersDesc, divergedDesc, removedDirsDesc} {
 		ch <- d
 	}
 }
@@ -82,7 +82,7 @@ func (c clusterCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(replicasDesc, float64(s.Learning), "learner")
 	gauge(leaderlessDesc, float64(s.Leaderless))
 	gauge(divergedDesc, float64(s.Diverged))
-	gauge(removedDesc, float64(s.RemovedData))
+	gauge(removedDirsDesc, float64(s.RemovedData))
 	gauge(stuckDesc, float64(s.Stuck))
 	gauge(unappliedDesc, float64(s.Unapplied))
 	gauge(brokersDesc, float64(s.BrokersUp), "up")

@@ -33,7 +33,7 @@ func newRelay(b *builder) Relay {
 		Records: b.counter("felix_relay_records_total", "Records received on shared upstream subscriptions, excluding history reads."),
 		Bytes:   b.counter("felix_relay_bytes_total", "Bytes received on shared upstream subscriptions, excluding history reads."),
 		Lost:    b.counter("felix_relay_upstream_lost_total", "Upstream subscriptions interrupted by a lost broker or connection, a shard move, or relay lag."),
-		Publishes: counters(b, "felix_relay_publishes_total",
+		Publishes: newCounters(b, "felix_relay_publishes_total",
 			"Publishes forwarded upstream, by result.", "result", relayResults),
 	}
 }

@@ -48,15 +48,15 @@ type Sessions struct {
 func newSessions(b *builder) Sessions {
 	return Sessions{
 		Accepted: b.counter("felix_connections_accepted_total", "Connections whose handshake completed."),
-		Rejected: counters(b, "felix_sessions_rejected_total",
+		Rejected: newCounters(b, "felix_sessions_rejected_total",
 			"Connections or QUIC streams rejected before serving a request, by reason.", "reason",
 			[]RejectReason{
 				RejectConnections, RejectAddress, RejectHandshake, RejectAuthTimeout,
 				RejectAuth, RejectDraining, RejectProtocol,
 			}),
-		Auth:             counters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
+		Auth:             newCounters(b, "felix_auth_total", "Token checks, by result.", "result", authResults),
 		CredentialsEnded: b.counter("felix_credentials_ended_total", "QUIC streams and subscriptions ended because their token expired or its key was removed."),
-		TenantRejected: counters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",
+		TenantRejected: newCounters(b, "felix_tenant_rejections_total", "Requests rejected by a tenant's limit, by reason.", "reason",
 			[]TenantLimit{"tenant_connections", "tenant_subscriptions", "tenant_publish_rate"}),
 		TenantThrottled: b.counter("felix_tenant_throttled_seconds_total", "Time that publishes were delayed by a tenant's rate limit."),
 	}

@@ -10,19 +10,19 @@ const OtherStreams = "(other)"
 // is the sum of the increases of its streams between scrapes, while they had that label. It is not safe for concurrent
 // use.
 type streamLabels struct {
-	max    int
-	last   map[string]streamCounters // each stream's counters at the previous scrape
-	own    map[string]streamCounters // exported counters of streams with their own series
-	shared streamCounters            // exported counters of OtherStreams
+	max         int
+	previous    map[string]streamCounters // each stream's counters at the previous scrape
+	ownSeries   map[string]streamCounters // exported counters of streams with their own series
+	otherSeries streamCounters            // exported counters of OtherStreams
 
-	sharedUsed bool // once exported, OtherStreams appears in every later scrape
+	otherSeriesUsed bool // once exported, OtherStreams appears in every later scrape
 }
 
 // streamCounters are the counters of one stream or label.
 type streamCounters struct{ records, dropped uint64 }
 
 func newStreamLabels(limit int) *streamLabels {
-	return &streamLabels{max: limit, last: map[string]streamCounters{}, own: map[string]streamCounters{}}
+	return &streamLabels{max: limit, previous: map[string]streamCounters{}, ownSeries: map[string]streamCounters{}}
 }
 
 // streamSeries are the values to export under one stream label.
@@ -40,16 +40,16 @@ func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 	for _, s := range streams {
 		seen[s.Stream] = streamCounters{records: s.Records, dropped: s.DroppedRecords}
 	}
-	maps.DeleteFunc(b.own, func(name string, _ streamCounters) bool { _, ok := seen[name]; return !ok })
+	maps.DeleteFunc(b.ownSeries, func(name string, _ streamCounters) bool { _, ok := seen[name]; return !ok })
 
 	out := make(map[string]*streamSeries, min(len(streams), b.max)+1)
 	for _, s := range streams {
-		now, before := seen[s.Stream], b.last[s.Stream]
+		now, before := seen[s.Stream], b.previous[s.Stream]
 		gained := streamCounters{
-			records: growth(before.records, now.records),
-			dropped: growth(before.dropped, now.dropped),
+			records: counterIncrease(before.records, now.records),
+			dropped: counterIncrease(before.dropped, now.dropped),
 		}
-		label := b.label(s.Stream)
+		label := b.assignLabel(s.Stream)
 		series := out[label]
 		if series == nil {
 			series = &streamSeries{}
@@ -58,37 +58,37 @@ func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 		series.logBytes += s.LogBytes
 		series.tailBytes += s.TailBytes
 		if label == OtherStreams {
-			b.shared = b.shared.plus(gained)
-			b.sharedUsed = true
+			b.otherSeries = b.otherSeries.plus(gained)
+			b.otherSeriesUsed = true
 			continue
 		}
-		b.own[label] = b.own[label].plus(gained)
-		series.streamCounters = b.own[label]
+		b.ownSeries[label] = b.ownSeries[label].plus(gained)
+		series.streamCounters = b.ownSeries[label]
 	}
-	if b.sharedUsed {
+	if b.otherSeriesUsed {
 		if out[OtherStreams] == nil {
 			out[OtherStreams] = &streamSeries{}
 		}
-		out[OtherStreams].streamCounters = b.shared
+		out[OtherStreams].streamCounters = b.otherSeries
 	}
-	b.last = seen
+	b.previous = seen
 	return out
 }
 
-// label returns a stream's label, and assigns it its own series if a slot is free.
-func (b *streamLabels) label(stream string) string {
-	if _, ok := b.own[stream]; ok {
+// assignLabel returns a stream's label, and assigns it its own series if a slot is free.
+func (b *streamLabels) assignLabel(stream string) string {
+	if _, ok := b.ownSeries[stream]; ok {
 		return stream
 	}
-	if len(b.own) >= b.max {
+	if len(b.ownSeries) >= b.max {
 		return OtherStreams
 	}
-	b.own[stream] = streamCounters{}
+	b.ownSeries[stream] = streamCounters{}
 	return stream
 }
 
-// growth returns a counter's increase. A lower value means that the counter was reset to zero.
-func growth(before, now uint64) uint64 {
+// counterIncrease returns a counter's increase. A lower value means that the counter was reset to zero.
+func counterIncrease(before, now uint64) uint64 {
 	if now < before {
 		return now
 	}

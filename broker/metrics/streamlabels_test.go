@@ -52,7 +52,7 @@ func TestStreamLabelsAggregateOverflow(t *testing.T) {
 		t.Errorf("got %d labels, %d bytes of others", len(got), got[OtherStreams].logBytes)
 	}
 	b.scrape(nil)
-	if len(b.own) != 0 || len(b.last) != 0 {
+	if len(b.ownSeries) != 0 || len(b.previous) != 0 {
 		t.Error("streams that are gone are remembered")
 	}
 }

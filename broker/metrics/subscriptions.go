@@ -30,7 +30,7 @@ type Subscriptions struct {
 func newSubscriptions(b *builder) Subscriptions {
 	return Subscriptions{
 		Started: b.counter("felix_subscriptions_started_total", "Subscriptions registered."),
-		Ended: counters(b, "felix_subscriptions_ended_total", "Subscriptions ended.", "reason", []EndReason{
+		Ended: newCounters(b, "felix_subscriptions_ended_total", "Subscriptions ended.", "reason", []EndReason{
 			EndClient, EndConnection, EndLagged, EndSlow, EndTooOld,
 			EndDeleted, EndAdmin, EndShutdown, EndStorage, EndMoved, EndDeposed, EndForbidden,
 		}),

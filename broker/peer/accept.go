@@ -16,14 +16,14 @@ import (
 // acceptPause is the delay after a failed Accept, which gives file descriptors time to be released.
 const acceptPause = 50 * time.Millisecond
 
-// accept accepts connections until the transport is closed.
-func (t *Transport) accept() {
+// acceptLoop accepts connections until the transport is closed.
+func (t *Transport) acceptLoop() {
 	for {
 		raw, err := t.listener.Accept()
 		switch {
 		case err == nil:
 			s := newSocket(raw, t.cfg.DeadAfter)
-			if !t.trackHandshake(s) || !t.start(func() { t.serveConn(s) }) {
+			if !t.trackHandshake(s) || !t.startGoroutine(func() { t.serveConn(s) }) {
 				_ = s.Close() // the transport is closed
 			}
 		case t.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
@@ -137,15 +137,15 @@ func (t *Transport) validateHello(h *hello, tlsConn *tls.Conn) (Reason, error) {
 
 // reject responds to a hello with a rejection and closes the connection.
 func (t *Transport) reject(s *socket, tlsConn *tls.Conn, reason Reason, cause error) {
-	a := helloResponse{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: truncate(cause.Error())}
+	a := helloResponse{reason: reason, node: t.cfg.NodeID, cluster: t.cfg.Cluster(), message: truncateMessage(cause.Error())}
 	if _, err := tlsConn.Write(a.encode()); err != nil {
 		t.cfg.Log.Debug("failed to send the rejection reason to the peer", slog.Any("error", err))
 	}
 	s.shutdown(tlsConn)
 }
 
-// truncate limits the length of a message that is sent to a peer.
-func truncate(message string) string {
+// truncateMessage limits the length of a message that is sent to a peer.
+func truncateMessage(message string) string {
 	const limit = 512
 	if len(message) > limit {
 		return message[:limit]

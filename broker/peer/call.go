@@ -30,7 +30,7 @@ func (t *Transport) call(ctx context.Context, dest, method string, req, resp any
 	if err != nil {
 		return fmt.Errorf("peer: call %s: request: %w", method, err)
 	}
-	if len(body) > t.cfg.MaxCallBytes || len(method) > maxMethod {
+	if len(body) > t.cfg.MaxCallBytes || len(method) > maxMethodBytes {
 		return fmt.Errorf("peer: call %s: %w: %d bytes", method, ErrTooLarge, len(body))
 	}
 	if _, ok := ctx.Deadline(); !ok {

@@ -11,19 +11,19 @@ import (
 // closed connection is detected before the next call.
 type callConn struct {
 	*Conn
-	pool      *callPool
-	maxBytes  int
-	waiting   atomic.Bool
-	responses chan response // the response to the pending call; a send never blocks
-	idleTimer *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
-	readDone  chan struct{} // closed when the reader exits
-	err       error         // the reader's error; set before readDone is closed
+	pool             *callPool
+	maxBytes         int
+	awaitingResponse atomic.Bool
+	responses        chan response // the response to the pending call; a send never blocks
+	idleTimer        *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
+	readDone         chan struct{} // closed when the reader exits
+	err              error         // the reader's error; set before readDone is closed
 }
 
 // newCallConn starts the connection's reader. It returns nil if the transport is closed.
 func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 	c := &callConn{Conn: conn, pool: pool, maxBytes: t.cfg.MaxCallBytes, responses: make(chan response, 1), readDone: make(chan struct{})}
-	ok := t.start(func() {
+	ok := t.startGoroutine(func() {
 		c.err = c.readResponses()
 		close(c.readDone)
 		t.calls.removeIdle(c)
@@ -42,7 +42,7 @@ func (c *callConn) readResponses() error {
 		if err != nil {
 			return err
 		}
-		if !c.waiting.CompareAndSwap(true, false) {
+		if !c.awaitingResponse.CompareAndSwap(true, false) {
 			return fmt.Errorf("%w: unsolicited response", ErrProtocol)
 		}
 		c.responses <- r
@@ -52,7 +52,7 @@ func (c *callConn) readResponses() error {
 // roundTrip sends a call and waits for the response. If sent is false, the call was not executed. On error it closes
 // the connection.
 func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, sent bool, err error) {
-	c.waiting.Store(true)
+	c.awaitingResponse.Store(true)
 	stop := context.AfterFunc(ctx, c.abort)
 	defer func() {
 		if !stop() && err == nil {

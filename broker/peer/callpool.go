@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// maxIdle limits the idle call connections to one destination.
-const maxIdle = 4
+// maxIdleConns limits the idle call connections to one destination.
+const maxIdleConns = 4
 
 // callPools contains one pool of call connections for each destination.
 type callPools struct {
@@ -97,7 +97,7 @@ func (p *callPools) putIdle(c *callConn, idleFor time.Duration) {
 		return // the reader closes the connection
 	default:
 	}
-	if p.closed || c.ctx.Err() != nil || len(c.pool.idle) >= maxIdle {
+	if p.closed || c.ctx.Err() != nil || len(c.pool.idle) >= maxIdleConns {
 		c.abort()
 		return
 	}

@@ -42,7 +42,7 @@ func TestConcurrentCalls(t *testing.T) {
 	if most.Load() > bound {
 		t.Errorf("%d calls at once, want at most %d", most.Load(), bound)
 	}
-	testkit.Eventually(t, "few connections are kept", func() bool { return len(connsOf(b)) <= maxIdle })
+	testkit.Eventually(t, "few connections are kept", func() bool { return len(connsOf(b)) <= maxIdleConns })
 }
 
 // A call waits for a free slot until its context ends.

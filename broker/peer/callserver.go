@@ -14,8 +14,8 @@ import (
 
 // Requests of up to smallCallBytes bypass the memory budget, which fits maxLargeCalls requests of the maximum size.
 const (
-	smallCall  = 64 << 10
-	largeCalls = 16
+	smallCallBytes = 64 << 10
+	maxLargeCalls  = 16
 )
 
 // callServer serves the calls of one incoming connection sequentially.
@@ -37,7 +37,7 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	go func() {
 		defer close(done)
 		defer cancel()
-		s.readErr = s.read(ctx)
+		s.readErr = s.readRequests(ctx)
 		close(s.calls)
 	}()
 	err := s.serve(ctx)
@@ -49,8 +49,8 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	}
 }
 
-// read sends incoming requests to s.calls until the connection fails or ctx ends.
-func (s *callServer) read(ctx context.Context) error {
+// readRequests sends incoming requests to s.calls until the connection fails or ctx ends.
+func (s *callServer) readRequests(ctx context.Context) error {
 	for {
 		if err := s.awaitRequest(ctx); err != nil {
 			return err
@@ -64,7 +64,7 @@ func (s *callServer) read(ctx context.Context) error {
 			return err
 		})
 		if err != nil {
-			s.t.largeCalls.Release(reserved)
+			s.t.largeCallBudget.Release(reserved)
 			return err
 		}
 		r.reserved = reserved
@@ -72,7 +72,7 @@ func (s *callServer) read(ctx context.Context) error {
 		select {
 		case s.calls <- r:
 		case <-ctx.Done():
-			s.t.largeCalls.Release(reserved)
+			s.t.largeCallBudget.Release(reserved)
 			return ctx.Err()
 		}
 	}
@@ -96,7 +96,7 @@ func (s *callServer) awaitRequest(ctx context.Context) error {
 func (s *callServer) serve(ctx context.Context) error {
 	for r := range s.calls {
 		b := s.t.dispatch(ctx, s.c.Node, &r)
-		s.t.largeCalls.Release(r.reserved)
+		s.t.largeCallBudget.Release(r.reserved)
 		s.busy.Store(false)
 		if ctx.Err() != nil {
 			continue // the caller has disconnected
@@ -130,10 +130,10 @@ func (s *callServer) write(b []byte) error {
 
 // reserve acquires memory budget for a request of n bytes and returns the amount reserved.
 func (s *callServer) reserve(ctx context.Context, n int) (reserved int64, err error) {
-	if n <= smallCall {
+	if n <= smallCallBytes {
 		return 0, nil
 	}
-	if err := s.t.largeCalls.Acquire(ctx, int64(n)); err != nil {
+	if err := s.t.largeCallBudget.Acquire(ctx, int64(n)); err != nil {
 		return 0, err
 	}
 	return int64(n), nil
@@ -182,7 +182,7 @@ func asError(ctx context.Context, err error) *Error {
 
 // encodeError encodes an error response. It does not modify e, which a handler may reuse.
 func encodeError(e *Error) []byte {
-	body, err := json.Marshal(Error{Code: e.Code, Message: truncate(e.Message), Retry: e.Retry})
+	body, err := json.Marshal(Error{Code: e.Code, Message: truncateMessage(e.Message), Retry: e.Retry})
 	if err != nil { // unreachable: the fields are strings and a bool
 		body = []byte(`{"code":"internal","message":""}`)
 	}

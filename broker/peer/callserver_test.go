@@ -110,7 +110,7 @@ func TestHostileCaller(t *testing.T) {
 	}
 	for _, b := range []*Transport{patient, hurried} {
 		testkit.Eventually(t, "nothing is left of them", func() bool { return connCount(b) == 0 })
-		if !b.largeCalls.TryAcquire(largeCalls * int64(b.cfg.MaxCallBytes)) {
+		if !b.largeCallBudget.TryAcquire(maxLargeCalls * int64(b.cfg.MaxCallBytes)) {
 			t.Error("memory of calls is still held")
 		}
 	}

@@ -61,18 +61,18 @@ type Config struct {
 }
 
 const (
-	// maxName limits the bytes of a node or cluster ID, and maxTarget those of a target. The limits are needed because
+	// maxNameBytes limits the bytes of a node or cluster ID, and maxTargetBytes those of a target. The limits are needed because
 	// a hello is read before its sender is identified.
-	maxName   = 128
-	maxTarget = 1024
+	maxNameBytes   = 128
+	maxTargetBytes = 1024
 )
 
 // Validate returns all configuration errors.
 func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("peer: "+format, args...)) }
-	if c.NodeID == "" || len(c.NodeID) > maxName {
-		fail("node id %q: must be 1 to %d bytes", c.NodeID, maxName)
+	if c.NodeID == "" || len(c.NodeID) > maxNameBytes {
+		fail("node id %q: must be 1 to %d bytes", c.NodeID, maxNameBytes)
 	}
 	if _, _, err := net.SplitHostPort(c.Listen); err != nil {
 		fail("listen: %w", err)

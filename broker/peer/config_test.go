@@ -37,7 +37,7 @@ func TestConfig(t *testing.T) {
 	if _, err := c.DialAddr(t.Context(), taken.Addr().String(), KindRaft, ""); !errors.Is(err, ErrCertificate) {
 		t.Errorf("without CAs: %v", err)
 	}
-	if _, err := c.DialAddr(t.Context(), taken.Addr().String(), KindRaft, strings.Repeat("t", maxTarget+1)); !errors.Is(err, ErrProtocol) {
+	if _, err := c.DialAddr(t.Context(), taken.Addr().String(), KindRaft, strings.Repeat("t", maxTargetBytes+1)); !errors.Is(err, ErrProtocol) {
 		t.Errorf("with a target that is too long: %v", err)
 	}
 }

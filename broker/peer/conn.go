@@ -13,10 +13,10 @@ import (
 const (
 	// closeAlertTimeout limits how long Close tries to send the TLS closing alert to an unresponsive peer.
 	closeAlertTimeout = 100 * time.Millisecond
-	// drainFor and drainBytes limit the reading that follows a failed handshake. Closing a socket with unread data
+	// drainTimeout and drainBytes limit the reading that follows a failed handshake. Closing a socket with unread data
 	// resets the connection, which would discard the alert that explains the failure.
-	drainFor   = time.Second
-	drainBytes = 64 << 10
+	drainTimeout = time.Second
+	drainBytes   = 64 << 10
 )
 
 // Conn is a mutually authenticated connection between two brokers. Reads and writes have no default deadline. If the

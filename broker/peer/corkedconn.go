@@ -11,13 +11,13 @@ import (
 type corkedConn struct {
 	*tls.Conn
 	socket  *socket
-	writing iolock.Mutex
+	writeMu iolock.Mutex
 }
 
 // Write sends p with as few system calls as possible. Otherwise each 16 KiB TLS record would wake the peer.
 func (c *corkedConn) Write(p []byte) (written int, err error) {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.writeMu.Lock()
+	defer c.writeMu.Unlock()
 	for len(p)-written > recordBytes && err == nil {
 		var n int
 		c.socket.cork()
@@ -35,9 +35,9 @@ func (c *corkedConn) Write(p []byte) (written int, err error) {
 
 // Close closes the connection. During a write it skips the TLS closing alert, which would block behind that write.
 func (c *corkedConn) Close() error {
-	if !c.writing.TryLock() {
+	if !c.writeMu.TryLock() {
 		return c.socket.Close()
 	}
-	defer c.writing.Unlock()
+	defer c.writeMu.Unlock()
 	return c.Conn.Close()
 }

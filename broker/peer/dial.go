@@ -40,7 +40,7 @@ func (t *Transport) dialNode(ctx context.Context, node string, kind Kind, target
 }
 
 func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, target string) (*Conn, error) {
-	if len(target) > maxTarget || len(node) > maxName {
+	if len(target) > maxTargetBytes || len(node) > maxNameBytes {
 		return nil, fmt.Errorf("%w: target (%d bytes) or node id (%d bytes) is too long", ErrProtocol, len(target), len(node))
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.HandshakeTimeout)
@@ -60,7 +60,7 @@ func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, targ
 		// err is only a consequence of the ended context.
 		return nil, fmt.Errorf("%s: %w: %w", addr, ErrUnreachable, context.Cause(ctx))
 	}
-	return nil, fmt.Errorf("%s: %w", addr, classify(err))
+	return nil, fmt.Errorf("%s: %w", addr, classifyDialError(err))
 }
 
 // connect dials addr and performs the client handshake.

@@ -31,7 +31,7 @@ func TestDial(t *testing.T) {
 			echo(ctx, c)
 		})
 	}
-	for _, want := range []seen{{"a", "7/x", KindRaft}, {"a", "", KindForward}, {"a", strings.Repeat("t", maxTarget), KindFetch}} {
+	for _, want := range []seen{{"a", "7/x", KindRaft}, {"a", "", KindForward}, {"a", strings.Repeat("t", maxTargetBytes), KindFetch}} {
 		for _, dial := range []func() (*Conn, error){
 			func() (*Conn, error) { return a.Dial(t.Context(), "b", want.Kind, want.Target) },
 			func() (*Conn, error) { return a.DialAddr(t.Context(), b.Addr().String(), want.Kind, want.Target) },

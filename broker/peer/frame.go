@@ -13,8 +13,8 @@ import (
 
 const (
 	// maxFrame is the maximum value of Config.MaxCallBytes.
-	maxFrame  = 64 << 20
-	maxMethod = 255
+	maxFrame       = 64 << 20
+	maxMethodBytes = 255
 
 	statusOK     = 0
 	statusFailed = 1
@@ -25,7 +25,7 @@ type request struct {
 	timeout  time.Duration // the time until the caller's deadline
 	method   string
 	body     []byte
-	reserved int64 // bytes acquired from Transport.largeCalls
+	reserved int64 // bytes acquired from Transport.largeCallBudget
 }
 
 func (r *request) encode() []byte {
@@ -40,7 +40,7 @@ func (r *request) encode() []byte {
 
 // readRequest reads a request whose body has at most limit bytes. It calls admit before allocating memory.
 func readRequest(r io.Reader, limit int, admit func(n int) error) (request, error) {
-	frame, err := readFrame(r, 4+1+maxMethod+limit, admit)
+	frame, err := readFrame(r, 4+1+maxMethodBytes+limit, admit)
 	if err != nil {
 		return request{}, err
 	}

@@ -131,7 +131,7 @@ func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(
 func connCount(t *Transport) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.conns) + t.incoming + len(t.incomingByNode) + len(t.handshakes)
+	return len(t.conns) + t.incomingCount + len(t.incomingByNode) + len(t.handshakes)
 }
 
 func connsOf(t *Transport) (conns []*Conn) {

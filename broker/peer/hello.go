@@ -12,9 +12,9 @@ const (
 	magic        = "FELIXPER"
 	helloVersion = 1
 
-	helloHeader = 14
-	// maxHello limits the bytes after the header. It leaves space for fields that later versions may add.
-	maxHello = 4096
+	helloHeaderLen = 14
+	// maxHelloBytes limits the bytes after the header. It leaves space for fields that later versions may add.
+	maxHelloBytes = 4096
 )
 
 // hello is the first message from the dialing side.
@@ -47,7 +47,7 @@ func readHello(r io.Reader) (hello, error) {
 	if err != nil {
 		return hello{}, err
 	}
-	h := hello{kind: Kind(kind), cluster: f.next(maxName), from: f.next(maxName), to: f.next(maxName), target: f.next(maxTarget)}
+	h := hello{kind: Kind(kind), cluster: f.next(maxNameBytes), from: f.next(maxNameBytes), to: f.next(maxNameBytes), target: f.next(maxTargetBytes)}
 	if f.invalid || h.from == "" {
 		return hello{}, fmt.Errorf("%w: a hello field is truncated or too long", ErrProtocol)
 	}
@@ -64,7 +64,7 @@ func readHelloResponse(r io.Reader) (helloResponse, error) {
 	case err != nil:
 		return helloResponse{}, err
 	}
-	a := helloResponse{reason: Reason(reason), node: f.next(maxName), cluster: f.next(maxName), message: f.next(maxHello)}
+	a := helloResponse{reason: Reason(reason), node: f.next(maxNameBytes), cluster: f.next(maxNameBytes), message: f.next(maxHelloBytes)}
 	if f.invalid {
 		return helloResponse{}, fmt.Errorf("%w: a hello response field is truncated or too long", ErrProtocol)
 	}
@@ -77,7 +77,7 @@ func encodeHandshake(code byte, fields ...string) []byte {
 	for _, f := range fields {
 		size += 2 + len(f)
 	}
-	b := append(make([]byte, 0, helloHeader+size), magic...)
+	b := append(make([]byte, 0, helloHeaderLen+size), magic...)
 	b = binary.BigEndian.AppendUint16(b, helloVersion)
 	b = append(b, code, 0)
 	b = binary.BigEndian.AppendUint16(b, uint16(size))
@@ -99,7 +99,7 @@ func (e versionError) Is(target error) bool { return target == ErrProtocol }
 
 // readHandshake reads a hello or its response. The code is valid even with a versionError.
 func readHandshake(r io.Reader) (code byte, f fieldReader, err error) {
-	var header [helloHeader]byte
+	var header [helloHeaderLen]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
 		return 0, fieldReader{}, err
 	}
@@ -107,7 +107,7 @@ func readHandshake(r io.Reader) (code byte, f fieldReader, err error) {
 		return 0, fieldReader{}, fmt.Errorf("%w: unexpected prefix %q", ErrProtocol, header[:len(magic)])
 	}
 	size := int(binary.BigEndian.Uint16(header[12:]))
-	if size > maxHello {
+	if size > maxHelloBytes {
 		return 0, fieldReader{}, fmt.Errorf("%w: invalid handshake length of %d bytes", ErrProtocol, size)
 	}
 	rest := make([]byte, size)

@@ -10,7 +10,7 @@ import (
 func TestInvalidHellos(t *testing.T) {
 	good := hello{kind: KindCall, cluster: "c", from: "a", to: "b", target: "t"}
 	change := func(f func(b []byte) []byte) []byte { return f(good.encode()) }
-	long := hello{from: string(bytes.Repeat([]byte("a"), maxName+1))}
+	long := hello{from: string(bytes.Repeat([]byte("a"), maxNameBytes+1))}
 	nobody := hello{to: "b"}
 	for _, c := range []struct {
 		name    string

@@ -99,7 +99,7 @@ func (s *socket) shutdown(tlsConn *tls.Conn) {
 
 // drain half-closes the socket and discards input before closing it, so that the peer can read the data already sent.
 func (s *socket) drain() {
-	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainFor)) == nil {
+	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainTimeout)) == nil {
 		_, _ = io.CopyN(io.Discard, tcp, drainBytes)
 	}
 	_ = s.Close()

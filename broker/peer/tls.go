@@ -84,8 +84,8 @@ var certificateAlerts = []tls.AlertError{
 
 const noProtocolAlert = tls.AlertError(120) // no_application_protocol
 
-// classify wraps a connection setup error in ErrCertificate, ErrProtocol or ErrUnreachable.
-func classify(err error) error {
+// classifyDialError wraps a connection setup error in ErrCertificate, ErrProtocol or ErrUnreachable.
+func classifyDialError(err error) error {
 	var record tls.RecordHeaderError
 	switch {
 	case errors.Is(err, ErrCertificate), errors.Is(err, ErrProtocol), errors.Is(err, ErrUnreachable):

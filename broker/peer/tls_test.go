@@ -83,10 +83,10 @@ func TestNoCertificate(t *testing.T) {
 	if !isRemoteAlert(err, 116) {
 		t.Errorf("got %v, want certificate_required", err)
 	}
-	if got := classify(err); !errors.Is(got, ErrCertificate) {
+	if got := classifyDialError(err); !errors.Is(got, ErrCertificate) {
 		t.Errorf("it counts as %v", got)
 	}
-	if got := classify(x509.UnknownAuthorityError{}); !errors.Is(got, ErrUnreachable) {
+	if got := classifyDialError(x509.UnknownAuthorityError{}); !errors.Is(got, ErrUnreachable) {
 		t.Errorf("got %v", got)
 	}
 }

@@ -23,8 +23,8 @@ type Transport struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 	calls    callPools
-	// largeCalls is the memory budget for incoming calls.
-	largeCalls *semaphore.Weighted
+	// largeCallBudget is the memory budget for incoming calls.
+	largeCallBudget *semaphore.Weighted
 
 	mu             sync.Mutex
 	serving        bool
@@ -33,7 +33,7 @@ type Transport struct {
 	methods        map[string]CallHandler
 	handshakes     []*socket // incoming connections awaiting their hello, oldest first
 	conns          map[*Conn]struct{}
-	incoming       int            // number of incoming connections in conns
+	incomingCount  int            // number of incoming connections in conns
 	incomingByNode map[string]int // number of incoming connections from each remote node
 }
 
@@ -60,7 +60,7 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 		conns: map[*Conn]struct{}{}, incomingByNode: map[string]int{},
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.largeCalls = semaphore.NewWeighted(largeCalls * int64(cfg.MaxCallBytes+maxMethod+16))
+	t.largeCallBudget = semaphore.NewWeighted(maxLargeCalls * int64(cfg.MaxCallBytes+maxMethodBytes+16))
 	t.calls.byDest = map[string]*callPool{}
 	t.handlers[KindCall] = t.serveCalls
 	return t, nil
@@ -94,7 +94,7 @@ func (t *Transport) Serve() {
 	t.serving = true
 	t.mu.Unlock()
 	if !again {
-		t.start(t.accept)
+		t.startGoroutine(t.acceptLoop)
 	}
 }
 
@@ -129,8 +129,8 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// start runs f in a goroutine that Close waits for, unless the transport is closed.
-func (t *Transport) start(f func()) bool {
+// startGoroutine runs f in a goroutine that Close waits for, unless the transport is closed.
+func (t *Transport) startGoroutine(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -158,13 +158,13 @@ func (t *Transport) register(c *Conn) (Reason, error) {
 		if t.handlers[c.Kind] == nil {
 			return refuse(RefusedKind, fmt.Errorf("%v", c.Kind))
 		}
-		if n := t.incoming; n >= t.cfg.MaxConns {
+		if n := t.incomingCount; n >= t.cfg.MaxConns {
 			return refuse(RefusedBusy, fmt.Errorf("%d incoming connections are open", n))
 		}
 		if n := t.incomingByNode[c.Node]; n >= t.cfg.MaxConnsPerPeer {
 			return refuse(RefusedBusy, fmt.Errorf("node %s has %d open connections", c.Node, n))
 		}
-		t.incoming++
+		t.incomingCount++
 		t.incomingByNode[c.Node]++
 	}
 	t.conns[c] = struct{}{}
@@ -181,7 +181,7 @@ func (t *Transport) unregister(c *Conn) {
 	if !c.incoming {
 		return
 	}
-	t.incoming--
+	t.incomingCount--
 	if t.incomingByNode[c.Node]--; t.incomingByNode[c.Node] == 0 {
 		delete(t.incomingByNode, c.Node)
 	}

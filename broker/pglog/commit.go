@@ -39,7 +39,7 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 	defer cancel()
 	for {
 		err := l.write(ctx, write)
-		if stateOf(err) != stateLock || ctx.Err() != nil {
+		if sqlStateOf(err) != stateLock || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -48,7 +48,7 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 // write calls do with a connection after acquiring a slot in the pool's write share. waitCtx limits only the wait for
 // the slot. The database enforces the statement timeout.
 func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
-	p, err := l.db.ready()
+	p, err := l.db.readyPool()
 	if err != nil {
 		return err
 	}

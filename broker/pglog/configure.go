@@ -10,8 +10,8 @@ func (l *Log) Configure(cfg StreamConfig) error {
 	if err := cfg.Shard.Validate(); err != nil {
 		return err
 	}
-	l.configuring.Lock()
-	defer l.configuring.Unlock()
+	l.configMu.Lock()
+	defer l.configMu.Unlock()
 	l.settings.Store(&cfg)
 	select {
 	case l.retainNow <- struct{}{}:
@@ -25,8 +25,8 @@ func (l *Log) Configure(cfg StreamConfig) error {
 
 // openShard creates the shard with the current settings.
 func (l *Log) openShard(next uint64) error {
-	l.configuring.Lock()
-	defer l.configuring.Unlock()
+	l.configMu.Lock()
+	defer l.configMu.Unlock()
 	s, err := stream.OpenMirror(l.settings.Load().Shard, stream.Mirrored{Proposer: &l.publisher, History: history{l}, Next: next})
 	if err == nil {
 		s.SetStateStore(&l.state)

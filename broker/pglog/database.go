@@ -13,17 +13,17 @@ import (
 
 // database is the connection pool, health state and page cache that all streams with one DSN file share.
 type database struct {
-	cfg  Config
-	file string
-	log  *slog.Logger
-	refs int // guarded by Databases.mu
+	cfg     Config
+	dsnFile string
+	log     *slog.Logger
+	refs    int // guarded by Databases.mu
 
-	pool      atomic.Pointer[pool]
-	lastError atomic.Pointer[lastError] // set while the database is unusable
-	reloadErr atomic.Pointer[lastError] // set while the DSN file is unusable and the previous pool stays in use
-	listenErr atomic.Pointer[lastError] // set while the listener is not connected
-	readOnly  atomic.Pointer[lastError] // set from a publish to a read-only server until the server is writable
-	filtered  atomic.Pointer[lastError] // set while a row-level security policy may hide rows
+	pool           atomic.Pointer[pool]
+	lastError      atomic.Pointer[errorBox] // set while the database is unusable
+	reloadErr      atomic.Pointer[errorBox] // set while the DSN file is unusable and the previous pool stays in use
+	listenErr      atomic.Pointer[errorBox] // set while the listener is not connected
+	readOnlyErr    atomic.Pointer[errorBox] // set from a publish to a read-only server until the server is writable
+	rowSecurityErr atomic.Pointer[errorBox] // set while a row-level security policy may hide rows
 
 	mu   sync.Mutex // guards logs
 	logs map[*Log]struct{}
@@ -36,15 +36,15 @@ type database struct {
 }
 
 // errorBox wraps an error so that it can be stored in an atomic.Pointer.
-type lastError struct{ err error }
+type errorBox struct{ err error }
 
 func newDatabase(cfg Config, file string) *database {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &database{
-		cfg: cfg, file: file, log: cfg.Log.With(slog.String("dsn_file", file)), logs: make(map[*Log]struct{}),
+		cfg: cfg, dsnFile: file, log: cfg.Log.With(slog.String("dsn_file", file)), logs: make(map[*Log]struct{}),
 		pages: newPageCache(cfg.CacheBytes), checkNow: make(chan struct{}, 1), poolChanged: make(chan struct{}, 1), stop: stop,
 	}
-	d.lastError.Store(&lastError{errNotConnected})
+	d.lastError.Store(&errorBox{errNotConnected})
 	d.tasks.Go(func() { d.run(ctx) })
 	d.tasks.Go(func() { d.refreshStates(ctx) })
 	if !cfg.NoListen {
@@ -56,7 +56,7 @@ func newDatabase(cfg Config, file string) *database {
 // run checks the database until ctx ends: at each poll interval, with backoff after a failure, and on request.
 func (d *database) run(ctx context.Context) {
 	r := newBackoff(d.cfg.PollInterval)
-	files := newSourceReloader(d.file, func(src source) (*pool, error) { return d.switchPool(ctx, src) })
+	files := newSourceReloader(d.dsnFile, func(src dsnSource) (*pool, error) { return d.switchPool(ctx, src) })
 	for {
 		err := d.check(ctx, files)
 		if ctx.Err() != nil {
@@ -77,7 +77,7 @@ func (d *database) run(ctx context.Context) {
 }
 
 // setError stores err in slot and logs only changes. When an error clears, it wakes all tailers.
-func (d *database) setError(slot *atomic.Pointer[lastError], err error, failedMsg, recoveredMsg string) {
+func (d *database) setError(slot *atomic.Pointer[errorBox], err error, failedMsg, recoveredMsg string) {
 	prev := slot.Load()
 	switch {
 	case err == nil && prev != nil:
@@ -85,7 +85,7 @@ func (d *database) setError(slot *atomic.Pointer[lastError], err error, failedMs
 		d.log.Info(recoveredMsg)
 		d.wakeAll()
 	case err != nil && (prev == nil || prev.err.Error() != err.Error()):
-		slot.Store(&lastError{err})
+		slot.Store(&errorBox{err})
 		d.log.Warn(failedMsg, slog.Any("error", err))
 	}
 }
@@ -103,12 +103,12 @@ func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error 
 	if err != nil {
 		return explainPooler(err)
 	}
-	d.setError(&d.filtered, filtered.warning(), "row-level security applies to the broker's role", "row-level security no longer hides rows")
+	d.setError(&d.rowSecurityErr, filtered.warning(), "row-level security applies to the broker's role", "row-level security no longer hides rows")
 	return d.checkWritable(ctx, current)
 }
 
 // switchPool creates a pool for src and installs it. It replaces an existing pool only if the new one passes a check.
-func (d *database) switchPool(ctx context.Context, src source) (*pool, error) {
+func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error) {
 	next, err := d.cfg.newPool(src)
 	if err != nil {
 		return nil, err
@@ -129,8 +129,8 @@ func (d *database) switchPool(ctx context.Context, src source) (*pool, error) {
 	return next, nil
 }
 
-// ready returns the pool, or an error if the database is unusable.
-func (d *database) ready() (*pool, error) {
+// readyPool returns the pool, or an error if the database is unusable.
+func (d *database) readyPool() (*pool, error) {
 	if t := d.lastError.Load(); t != nil {
 		return nil, fmt.Errorf("%w: %w", errUnavailable, t.err)
 	}
@@ -175,8 +175,8 @@ func (d *database) remove(l *Log) {
 	delete(d.logs, l)
 }
 
-// note describes the database's current problems, or returns "" if there are none.
-func (d *database) note() string {
+// describeProblems describes the database's current problems, or returns "" if there are none.
+func (d *database) describeProblems() string {
 	if t := d.lastError.Load(); t != nil {
 		return t.err.Error()
 	}
@@ -184,10 +184,10 @@ func (d *database) note() string {
 		return "the updated DSN file is unusable, using the previous connection string: " + t.err.Error()
 	}
 	var notes []string
-	if d.readOnly.Load() != nil {
+	if d.readOnlyErr.Load() != nil {
 		notes = append(notes, "the database is read-only, publishes are rejected until its address leads to a primary")
 	}
-	if t := d.filtered.Load(); t != nil {
+	if t := d.rowSecurityErr.Load(); t != nil {
 		notes = append(notes, t.err.Error())
 	}
 	if t := d.listenErr.Load(); t != nil {

@@ -38,7 +38,7 @@ func (d *Databases) release(db *database) {
 	db.refs--
 	last := db.refs == 0
 	if last {
-		delete(d.byFile, db.file)
+		delete(d.byFile, db.dsnFile)
 		d.cfg.Metrics.Databases.Dec()
 	}
 	d.mu.Unlock()
@@ -53,7 +53,7 @@ func (l *Log) Note() string {
 	if l.db.lastError.Load() != nil {
 		return ""
 	}
-	return l.db.note()
+	return l.db.describeProblems()
 }
 
 // Notes describes the problems of each open database, such as an outage or missing notifications, by DSN file. Healthy
@@ -63,7 +63,7 @@ func (d *Databases) Notes() map[string]string {
 	defer d.mu.Unlock()
 	out := make(map[string]string)
 	for file, db := range d.byFile {
-		if n := db.note(); n != "" {
+		if n := db.describeProblems(); n != "" {
 			out[file] = n
 		}
 	}

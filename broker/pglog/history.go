@@ -62,7 +62,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	if start >= limit {
 		return page, nil
 	}
-	pg, err := r.page(start, limit)
+	pg, err := r.fetchPage(start, limit)
 	if err != nil {
 		return page, err
 	}
@@ -97,7 +97,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 			}
 		}
 		page.Frames = wire.AppendOffsetFrame(page.Frames, at, records)
-		page.Times = page.Times.Set(at, run.at)
+		page.Times = page.Times.Set(at, run.firstTime)
 		page.Records++
 		if at+uint64(n) >= limit {
 			page.Next = limit
@@ -107,8 +107,8 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	return page, nil
 }
 
-// page returns a page that contains offset at. It retries failures for up to historyWait.
-func (r *reader) page(at, limit uint64) (*page, error) {
+// fetchPage returns a page that contains offset at. It retries failures for up to historyWait.
+func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), historyWait)
 	defer cancel()
 	wait := newBackoff(time.Second)
@@ -117,7 +117,7 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 		if err == nil {
 			return pg, nil
 		}
-		if r.l.closing() { // the stream is closing
+		if r.l.isClosing() { // the stream is closing
 			return nil, seglog.ErrClosed
 		}
 		if canceled := sleep(r.ctx, wait.NextBackOff(), r.l.tailerDone); canceled || ctx.Err() != nil {
@@ -128,7 +128,7 @@ func (r *reader) page(at, limit uint64) (*page, error) {
 
 // loadPage reads a history page from the database.
 func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
-	p, err := l.db.ready()
+	p, err := l.db.readyPool()
 	if err != nil {
 		return nil, err
 	}

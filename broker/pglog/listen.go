@@ -22,7 +22,7 @@ const (
 // and the tailers rely on polling meanwhile.
 func (d *database) listen(ctx context.Context) {
 	r := newBackoff(maxListenBackoff)
-	d.listenErr.Store(&lastError{errNotConnected})
+	d.listenErr.Store(&errorBox{errNotConnected})
 	for {
 		p := d.pool.Load()
 		if p == nil {
@@ -63,7 +63,7 @@ func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) e
 	}()
 	startCtx, cancel := context.WithTimeout(ctx, p.checkTimeout)
 	defer cancel()
-	if err := p.probe(startCtx, c); err != nil {
+	if err := p.probeNotifications(startCtx, c); err != nil {
 		return fmt.Errorf("pglog: listen: %w", err)
 	}
 	if _, err := c.Exec(startCtx, "LISTEN felix"); err != nil {

@@ -18,9 +18,9 @@ type Log struct {
 	log       *slog.Logger
 	wakeup    chan struct{}
 
-	configuring sync.Mutex                   // orders Configure and the creation of the shard
-	settings    atomic.Pointer[StreamConfig] // current values of the fields that Configure changes
-	retainNow   chan struct{}
+	configMu  sync.Mutex                   // orders Configure and the creation of the shard
+	settings  atomic.Pointer[StreamConfig] // current values of the fields that Configure changes
+	retainNow chan struct{}
 
 	shard     atomic.Pointer[stream.Shard] // nil until the stream has been opened in the database
 	watermark atomic.Pointer[watermark]    // set before shard; written only by the tailer
@@ -60,14 +60,14 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	l.settings.Store(&cfg)
 	l.oldest.Store(cfg.First)
 	l.publisher.l = l
-	l.state.l, l.state.transactSlot = l, make(share, 1)
+	l.state.l, l.state.transactSlot = l, make(connShare, 1)
 	l.lastError.Store(&streamError{errNotConnected, time.Now()})
 	db.add(l)
 	go func() {
 		defer close(l.tailerDone)
-		l.run(ctx)
+		l.runTailer(ctx)
 	}()
-	l.tasks.Go(func() { l.retain(ctx) })
+	l.tasks.Go(func() { l.runRetention(ctx) })
 	return l
 }
 
@@ -88,7 +88,7 @@ func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the 
 
 // writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent it.
 func (l *Log) writeError() error {
-	if _, err := l.db.ready(); err != nil {
+	if _, err := l.db.readyPool(); err != nil {
 		return err
 	}
 	if t := l.lastError.Load(); t != nil && isPersistent(t.err) {
@@ -125,8 +125,8 @@ func (l *Log) Stop() {
 	<-l.tailerDone
 }
 
-// closing reports whether Stop or Close was called.
-func (l *Log) closing() bool {
+// isClosing reports whether Stop or Close was called.
+func (l *Log) isClosing() bool {
 	select {
 	case <-l.tailerDone:
 		return true
@@ -158,7 +158,7 @@ func (l *Log) EndAt(ctx context.Context) uint64 {
 	if s := l.shard.Load(); s != nil {
 		end = s.Mark()
 	}
-	p, err := l.db.ready()
+	p, err := l.db.readyPool()
 	if err == nil {
 		var at int64
 		if err = p.QueryRow(ctx, "SELECT felix.end_stream($1)", l.cfg.Stream).Scan(&at); err == nil {

@@ -27,7 +27,7 @@ func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.P
 	version := int(l.db.pool.Load().version.Load())
 	if version < metadataSchemaVersion { // the schema may have been migrated since the last check
 		var err error
-		if version, _, err = versionOf(ctx, c); err != nil {
+		if version, _, err = readSchemaVersion(ctx, c); err != nil {
 			return fmt.Errorf("%w: %w", errUnavailable, err)
 		}
 	}
@@ -81,10 +81,10 @@ func storedSize(p *stream.Publish) int {
 // appendAttributes adds the attributes of the run's next record. A run whose records share one time and have no other
 // attributes gets no metadata, so that subscribers can share its frame unchanged.
 func (r *run) appendAttributes(a wire.Attributes) {
-	if a.TimeMicros == r.lastAt {
+	if a.TimeMicros == r.lastTime {
 		a.TimeMicros = 0
 	} else {
-		r.lastAt = a.TimeMicros
+		r.lastTime = a.TimeMicros
 	}
 	if string(a.Publisher) == r.publisher {
 		a.Publisher = nil

@@ -35,7 +35,7 @@ type MigrateOptions struct {
 // Migrate upgrades a database's schema to LatestSchemaVersion in one transaction. It returns a *SchemaError if the
 // schema is newer. dsn is a connection string, not a file.
 func Migrate(ctx context.Context, dsn string) (Migrated, error) {
-	return MigrateOptions{}.migrate(ctx, source{dsn: dsn})
+	return MigrateOptions{}.migrate(ctx, dsnSource{dsn: dsn})
 }
 
 // MigrateFile is like Migrate for a DSN file and the CA file next to it.
@@ -47,7 +47,7 @@ func (o MigrateOptions) MigrateFile(ctx context.Context, path string) (Migrated,
 	return o.migrate(ctx, src)
 }
 
-func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, error) {
+func (o MigrateOptions) migrate(ctx context.Context, src dsnSource) (Migrated, error) {
 	cfg, err := src.config()
 	if err != nil {
 		return Migrated{}, err
@@ -96,13 +96,13 @@ func (o MigrateOptions) migrate(ctx context.Context, src source) (Migrated, erro
 	return done, nil
 }
 
-// versionInTx is versionOf for use in a transaction, which a query on a missing table would abort.
+// versionInTx is readSchemaVersion for use in a transaction, which a query on a missing table would abort.
 func versionInTx(ctx context.Context, tx pgx.Tx) (version, serves int, err error) {
 	var exists bool
 	if err := tx.QueryRow(ctx, "SELECT pg_catalog.to_regclass('felix.schema_versions') IS NOT NULL").Scan(&exists); err != nil || !exists {
 		return 0, 0, err
 	}
-	return versionOf(ctx, tx)
+	return readSchemaVersion(ctx, tx)
 }
 
 // Script returns the SQL that Migrate runs on a database whose schema has the given version.
@@ -129,7 +129,7 @@ func (o MigrateOptions) statements(from int) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if table := migrations[i].locks; table != "" && from > 0 { // no other session can see a new schema
+		if table := migrations[i].lockedTable; table != "" && from > 0 { // no other session can see a new schema
 			fmt.Fprintf(&b, "SET LOCAL felix.lock_table = %s;\nSET LOCAL felix.lock_wait = '%d ms';\n%s\n",
 				quoteLiteral(table), cmp.Or(o.LockWait, DefaultLockWait).Milliseconds(), lockSQL)
 		}

@@ -71,11 +71,11 @@ type page struct {
 
 // run is a sequence of records with consecutive offsets.
 type run struct {
-	base    uint64
-	at      int64 // append time of the first record, in microseconds
-	records wire.Records
+	base      uint64
+	firstTime int64 // append time of the first record, in microseconds
+	records   wire.Records
 
-	lastAt    int64  // append time of the last record
+	lastTime  int64  // append time of the last record
 	publisher string // publisher of the last record
 }
 
@@ -93,7 +93,7 @@ func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 	n := len(p.runs)
 	if n == 0 || p.runs[n-1].end() != offset || p.runs[n-1].records.Count >= runRecords ||
 		p.runs[n-1].records.Size()+size > runBytes {
-		p.runs = append(p.runs, run{base: offset, at: at, lastAt: at})
+		p.runs = append(p.runs, run{base: offset, firstTime: at, lastTime: at})
 		n++
 	}
 	r := &p.runs[n-1]

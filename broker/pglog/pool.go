@@ -21,17 +21,17 @@ type pool struct {
 	version atomic.Int32 // the schema version at the last check
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
-	resets       rate.Sometimes
+	resetLimiter rate.Sometimes
 	// History reads, publishes and retention can block for a long time. Each is limited to a share of the connections,
 	// so that some remain for tailers and health checks.
-	history, writes, retention share
+	history, writes, retention connShare
 }
 
-// share is a semaphore that limits the connections of one kind of operation.
-type share chan struct{}
+// connShare is a semaphore that limits the connections of one kind of operation.
+type connShare chan struct{}
 
 // acquire waits for a slot in the share.
-func (s share) acquire(ctx context.Context) error {
+func (s connShare) acquire(ctx context.Context) error {
 	select {
 	case s <- struct{}{}:
 		return nil
@@ -40,7 +40,7 @@ func (s share) acquire(ctx context.Context) error {
 	}
 }
 
-func (s share) release() { <-s }
+func (s connShare) release() { <-s }
 
 // MinConns is the minimum pool size: one connection for each share, and one for tailers and health checks.
 const MinConns = 4
@@ -50,7 +50,7 @@ func (c *Config) shares() (history, writes, retention int) {
 }
 
 // newPool creates a pool that connects on first use.
-func (c *Config) newPool(src source) (*pool, error) {
+func (c *Config) newPool(src dsnSource) (*pool, error) {
 	cfg, err := src.config()
 	if err != nil {
 		return nil, err
@@ -74,9 +74,9 @@ func (c *Config) newPool(src source) (*pool, error) {
 	}
 	history, writes, retention := c.shares()
 	return &pool{
-		Pool: p, resets: rate.Sometimes{Interval: resetEvery},
+		Pool: p, resetLimiter: rate.Sometimes{Interval: minResetInterval},
 		checkTimeout: time.Duration(len(hosts))*cfg.ConnConfig.ConnectTimeout + c.StatementTimeout,
-		history:      make(share, history), writes: make(share, writes), retention: make(share, retention),
+		history:      make(connShare, history), writes: make(connShare, writes), retention: make(connShare, retention),
 	}, nil
 }
 
@@ -88,7 +88,7 @@ func (p *pool) check(ctx context.Context) (filteredTables, error) {
 	if err != nil {
 		return nil, err
 	}
-	version, serves, err := versionOf(ctx, p)
+	version, serves, err := readSchemaVersion(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -19,12 +19,12 @@ const (
 	stateNoStatement        = "26000"
 )
 
-var errNoDelivery = errors.New("a test notification did not arrive, as with a pooler in transaction mode; " +
+var errProbeNotDelivered = errors.New("a test notification did not arrive, as with a pooler in transaction mode; " +
 	"connect directly or use session mode")
 
-// probe verifies that c receives notifications. A pooler in transaction mode accepts LISTEN and then delivers nothing.
+// probeNotifications verifies that c receives notifications. A pooler in transaction mode accepts LISTEN and then delivers nothing.
 // A direct connection, which has the process ID that the server announced, needs no test.
-func (p *pool) probe(ctx context.Context, c *pgx.Conn) error {
+func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	var pid int64
 	if err := c.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid()", pgx.QueryExecModeSimpleProtocol).Scan(&pid); err != nil {
 		return err
@@ -45,7 +45,7 @@ func (p *pool) probe(ctx context.Context, c *pgx.Conn) error {
 	for {
 		switch n, err := c.WaitForNotification(waitCtx); {
 		case err != nil && waitCtx.Err() != nil:
-			return errNoDelivery
+			return errProbeNotDelivered
 		case err != nil:
 			return err
 		case n.Payload == token:
@@ -57,7 +57,7 @@ func (p *pool) probe(ctx context.Context, c *pgx.Conn) error {
 
 // explainPooler adds the remedy to an error that a pooler without support for prepared statements causes.
 func explainPooler(err error) error {
-	if state := stateOf(err); state == stateDuplicateStatement || state == stateNoStatement {
+	if state := sqlStateOf(err); state == stateDuplicateStatement || state == stateNoStatement {
 		return fmt.Errorf("%w; for a pooler in transaction mode, add default_query_exec_mode=exec to the connection string", err)
 	}
 	return err

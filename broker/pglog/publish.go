@@ -63,7 +63,7 @@ func (p *publisher) enqueue(pub *stream.Publish) error {
 // run commits pending publishes until there are none.
 func (p *publisher) run() {
 	for {
-		batch := p.next()
+		batch := p.takeBatch()
 		if len(batch) == 0 {
 			return
 		}
@@ -75,8 +75,8 @@ func (p *publisher) run() {
 	}
 }
 
-// next dequeues the publishes for one transaction. If there are none, run must exit.
-func (p *publisher) next() []*stream.Publish {
+// takeBatch dequeues the publishes for one transaction. If there are none, run must exit.
+func (p *publisher) takeBatch() []*stream.Publish {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n, bytes := 0, 0

@@ -6,28 +6,28 @@ import (
 )
 
 // minResetInterval is the minimum time between reconnects to a server that stays read-only.
-const resetEvery = 500 * time.Millisecond
+const minResetInterval = 500 * time.Millisecond
 
 // resetIfReadOnly replaces the pool's connections if a write failed on a read-only server. During a failover the
 // primary's address can lead to a standby, and connections opened then would stay there.
 func (p *pool) resetIfReadOnly(err error) bool {
-	if stateOf(err) != stateReadOnly {
+	if sqlStateOf(err) != stateReadOnly {
 		return false
 	}
-	p.resets.Do(p.Reset)
+	p.resetLimiter.Do(p.Reset)
 	return true
 }
 
 // recordWrite records whether a publish found the database read-only.
 func (d *database) recordWrite(p *pool, err error) {
 	if err == nil || p.resetIfReadOnly(err) {
-		d.setError(&d.readOnly, err, "database is read-only, reconnecting", "database accepts writes again")
+		d.setError(&d.readOnlyErr, err, "database is read-only, reconnecting", "database accepts writes again")
 	}
 }
 
 // checkWritable keeps reconnecting after a rejected publish until the address leads to a primary.
 func (d *database) checkWritable(ctx context.Context, p *pool) error {
-	if d.readOnly.Load() == nil {
+	if d.readOnlyErr.Load() == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.checkTimeout)
@@ -37,7 +37,7 @@ func (d *database) checkWritable(ctx context.Context, p *pool) error {
 		return err
 	}
 	if readOnly {
-		p.resets.Do(p.Reset)
+		p.resetLimiter.Do(p.Reset)
 	} else {
 		d.recordWrite(p, nil)
 	}

@@ -7,18 +7,18 @@ import (
 )
 
 const (
-	// retainEvery is the longest interval between retention runs. If several brokers run at once, one does the work.
-	retainEvery = 30 * time.Second
-	// retainRows limits the records that one transaction deletes.
-	retainRows = 1000
+	// maxRetentionInterval is the longest interval between retention runs. If several brokers run at once, one does the work.
+	maxRetentionInterval = 30 * time.Second
+	// retentionBatchRows limits the records that one transaction deletes.
+	retentionBatchRows = 1000
 	// retainIdleFactor multiplies the interval if the broker may not write, or if the stream has no retention limits
 	// and only producer state can expire.
 	retainIdleFactor = 20
 )
 
-// retain applies the retention limits periodically until ctx ends.
-func (l *Log) retain(ctx context.Context) {
-	interval := min(retainEvery, 6*l.db.cfg.PollInterval)
+// runRetention applies the retention limits periodically until ctx ends.
+func (l *Log) runRetention(ctx context.Context) {
+	interval := min(maxRetentionInterval, 6*l.db.cfg.PollInterval)
 	warned := false
 	wait := interval
 	for !sleep(ctx, jittered(wait, l.db.cfg.Jitter), l.retainNow) {
@@ -50,7 +50,7 @@ func (l *Log) retain(ctx context.Context) {
 // error is reported elsewhere.
 func (l *Log) trimAll(ctx context.Context) error {
 	for {
-		p, err := l.db.ready()
+		p, err := l.db.readyPool()
 		if err != nil || l.shard.Load() == nil || l.writeError() != nil { // never trim a log that may have been replaced
 			return nil //nolint:nilerr // the health check reports the error
 		}
@@ -62,7 +62,7 @@ func (l *Log) trimAll(ctx context.Context) error {
 		if n > 0 {
 			l.wake() // the tailer picks up the new oldest offset
 		}
-		if n < retainRows {
+		if n < retentionBatchRows {
 			return nil
 		}
 	}
@@ -84,7 +84,7 @@ func (l *Log) trim(ctx context.Context, p *pool) (n int64, err error) {
 	if limits.MaxAge > 0 {
 		maxAge = &limits.MaxAge
 	}
-	err = p.QueryRow(ctx, "SELECT felix.trim_stream($1, $2, $3, $4)", l.cfg.Stream, maxBytes, maxAge, retainRows).Scan(&n)
+	err = p.QueryRow(ctx, "SELECT felix.trim_stream($1, $2, $3, $4)", l.cfg.Stream, maxBytes, maxAge, retentionBatchRows).Scan(&n)
 	p.resetIfReadOnly(err)
 	return n, err
 }

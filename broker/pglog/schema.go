@@ -22,18 +22,18 @@ const (
 // migration upgrades the schema from the previous version.
 type migration struct {
 	version int
-	// serves is the oldest SchemaVersion whose brokers can use the resulting schema.
-	serves int
-	file   string
-	// locks is the existing table that the migration locks exclusively, if any.
-	locks string
+	// minCompatibleVersion is the oldest SchemaVersion whose brokers can use the resulting schema.
+	minCompatibleVersion int
+	file                 string
+	// lockedTable is the existing table that the migration locks exclusively, if any.
+	lockedTable string
 }
 
 var migrations = []migration{
-	{version: 1, serves: 1, file: "migrations/0001_streams.sql"},
-	{version: 2, serves: 1, file: "migrations/0002_json.sql"},
-	{version: 3, serves: 1, file: "migrations/0003_metadata.sql", locks: "felix.records"},
-	{version: 4, serves: 1, file: "migrations/0004_state.sql"},
+	{version: 1, minCompatibleVersion: 1, file: "migrations/0001_streams.sql"},
+	{version: 2, minCompatibleVersion: 1, file: "migrations/0002_json.sql"},
+	{version: 3, minCompatibleVersion: 1, file: "migrations/0003_metadata.sql", lockedTable: "felix.records"},
+	{version: 4, minCompatibleVersion: 1, file: "migrations/0004_state.sql"},
 }
 
 //go:embed migrations/*.sql
@@ -51,7 +51,7 @@ func (m *migration) sql() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("pglog: migration %d: %w", m.version, err)
 	}
-	return strings.TrimSpace(string(b)) + fmt.Sprintf("\n\nINSERT INTO felix.schema_versions (version, serves) VALUES (%d, %d);\n", m.version, m.serves), nil
+	return strings.TrimSpace(string(b)) + fmt.Sprintf("\n\nINSERT INTO felix.schema_versions (version, serves) VALUES (%d, %d);\n", m.version, m.minCompatibleVersion), nil
 }
 
 // queryer is a connection, a pool or a transaction.
@@ -67,9 +67,9 @@ const (
 	stateNoColumn   = "42703"
 )
 
-// versionOf returns a database's schema version and the oldest SchemaVersion that it is compatible with. Both are 0 if
+// readSchemaVersion returns a database's schema version and the oldest SchemaVersion that it is compatible with. Both are 0 if
 // there is no schema.
-func versionOf(ctx context.Context, q queryer) (version, serves int, err error) {
+func readSchemaVersion(ctx context.Context, q queryer) (version, serves int, err error) {
 	err = q.QueryRow(ctx, "SELECT version, serves FROM felix.schema_versions ORDER BY version DESC LIMIT 1").Scan(&version, &serves)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows), isUndefinedObject(err):

@@ -10,7 +10,7 @@ import (
 // The migrations are consecutive, from an empty database to the latest schema version.
 func TestMigrations(t *testing.T) {
 	for i := range migrations {
-		if migrations[i].version != i+1 || migrations[i].serves > migrations[i].version {
+		if migrations[i].version != i+1 || migrations[i].minCompatibleVersion > migrations[i].version {
 			t.Errorf("%+v", migrations[i])
 		}
 	}

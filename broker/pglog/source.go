@@ -21,41 +21,41 @@ const (
 	maxCABytes = 1 << 20
 )
 
-// source is the content of a DSN file and of its CA bundle. A change of either replaces the pool.
-type source struct{ dsn, ca string }
+// dsnSource is the content of a DSN file and of its CA bundle. A change of either replaces the pool.
+type dsnSource struct{ dsn, ca string }
 
 // newSourceReloader returns a reloader that calls connect when the source at path changes, until connect succeeds.
-func newSourceReloader(path string, connect func(source) (*pool, error)) *reload.Value[*pool] {
+func newSourceReloader(path string, connect func(dsnSource) (*pool, error)) *reload.Value[*pool] {
 	return reload.New(reload.Config[*pool]{
 		Read: func() ([][]byte, error) {
 			src, err := readSource(path)
 			return [][]byte{[]byte(src.dsn), []byte(src.ca)}, err
 		},
-		Parse: func(text [][]byte) (*pool, error) { return connect(source{string(text[0]), string(text[1])}) },
+		Parse: func(text [][]byte) (*pool, error) { return connect(dsnSource{string(text[0]), string(text[1])}) },
 	})
 }
 
-func readSource(path string) (source, error) {
+func readSource(path string) (dsnSource, error) {
 	dsn, err := ReadDSN(path)
 	if err != nil {
-		return source{}, err
+		return dsnSource{}, err
 	}
 	path += caSuffix
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENAMETOOLONG):
-		return source{dsn: dsn}, nil
+		return dsnSource{dsn: dsn}, nil
 	case err == nil && (!info.Mode().IsRegular() || info.Size() > maxCABytes):
-		return source{}, fmt.Errorf("pglog: CA file %s: must be a regular file of at most 1 MiB", path)
+		return dsnSource{}, fmt.Errorf("pglog: CA file %s: must be a regular file of at most 1 MiB", path)
 	}
 	ca, err := usertext.ReadFile(path)
 	if err != nil {
-		return source{}, fmt.Errorf("pglog: CA file: %w", err)
+		return dsnSource{}, fmt.Errorf("pglog: CA file: %w", err)
 	}
-	return source{dsn: dsn, ca: string(ca)}, nil
+	return dsnSource{dsn: dsn, ca: string(ca)}, nil
 }
 
 // config parses the connection string. The CA bundle applies if sslmode verifies the server and sslrootcert is unset.
-func (s source) config() (*pgxpool.Config, error) {
+func (s dsnSource) config() (*pgxpool.Config, error) {
 	cfg, err := parseDSN(s.dsn)
 	if err != nil || s.ca == "" {
 		return cfg, err

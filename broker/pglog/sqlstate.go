@@ -26,7 +26,7 @@ const (
 	stateLock      = "55P03"
 )
 
-func stateOf(err error) string {
+func sqlStateOf(err error) string {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code
 	}
@@ -35,12 +35,12 @@ func stateOf(err error) string {
 
 // isWriteDenied reports whether the role lacks a privilege or the server is read-only.
 func isWriteDenied(err error) bool {
-	return slices.Contains([]string{stateForbidden, stateReadOnly}, stateOf(err))
+	return slices.Contains([]string{stateForbidden, stateReadOnly}, sqlStateOf(err))
 }
 
 // isRequestError reports whether err concerns one request and does not suggest that the database is unhealthy.
 func isRequestError(err error) bool {
-	s := stateOf(err)
+	s := sqlStateOf(err)
 	return isWriteDenied(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
 }
 
@@ -48,7 +48,7 @@ func isRequestError(err error) bool {
 // have been committed, which is not the case when the server rejected it.
 func publishError(err error) *stream.Error {
 	out := &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "postgres", Err: err}
-	state := stateOf(err)
+	state := sqlStateOf(err)
 	switch {
 	case errors.Is(err, errBusy):
 		out.Code, out.Message = wire.CodeOverloaded, "timed out behind publishes to other streams that are locked by long transactions; nothing was written"

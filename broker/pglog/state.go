@@ -27,9 +27,9 @@ const stateSchemaVersion = 4
 type stateStore struct {
 	l            *Log
 	cached       atomic.Pointer[shardstate.View]
-	transactSlot share // limits Transact to one connection
+	transactSlot connShare // limits Transact to one connection
 
-	deriving sync.Mutex // serializes shardstate batches
+	deriveMu sync.Mutex // serializes shardstate batches
 
 	mu      sync.Mutex
 	pending []submission
@@ -52,7 +52,7 @@ func (s *stateStore) RecentState() shardstate.View {
 }
 
 func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err error) {
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return view, err
 	}
 	p := s.l.db.pool.Load()
@@ -69,26 +69,26 @@ func (s *stateStore) ReadState(ctx context.Context) (view shardstate.View, err e
 	return view, s.clientError(err)
 }
 
-func (s *stateStore) usable() error {
-	if s.l.closing() {
-		return stateClosed()
+func (s *stateStore) checkUsable() error {
+	if s.l.isClosing() {
+		return stateClosedError()
 	}
 	if err := s.l.writeError(); err != nil {
 		return publishError(err)
 	}
 	if s.l.db.pool.Load().version.Load() < stateSchemaVersion {
-		return stateDisabled("consumer groups and commits require a newer database schema: run 'felix postgres migrate'", nil)
+		return stateDisabledError("consumer groups and commits require a newer database schema: run 'felix postgres migrate'", nil)
 	}
 	return nil
 }
 
-func stateClosed() error {
+func stateClosedError() error {
 	return &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady, Message: "the shard is closing", Err: ErrClosed,
 	}
 }
 
-func stateDisabled(message string, cause error) error {
+func stateDisabledError(message string, cause error) error {
 	return &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: stream.ReasonShardState, Message: message, Err: cause}
 }
 
@@ -96,8 +96,8 @@ func (s *stateStore) clientError(err error) error {
 	switch {
 	case err == nil, errors.As(err, new(*stream.Error)):
 		return err
-	case stateOf(err) == stateForbidden:
-		return stateDisabled("consumer groups and commits require the database role felix_owner", err)
+	case sqlStateOf(err) == stateForbidden:
+		return stateDisabledError("consumer groups and commits require the database role felix_owner", err)
 	case errors.Is(err, context.Canceled):
 		return err
 	case !isRequestError(err):
@@ -147,8 +147,8 @@ func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate
 }
 
 func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batch)) *shardstate.State {
-	s.deriving.Lock()
-	defer s.deriving.Unlock()
+	s.deriveMu.Lock()
+	defer s.deriveMu.Unlock()
 	b := base.Begin()
 	change(b)
 	return b.Finish()
@@ -166,7 +166,7 @@ func (d *database) refreshStates(ctx context.Context) {
 				continue
 			}
 			if _, err := l.state.ReadState(ctx); isWriteDenied(err) {
-				wait = retainIdleFactor * retainEvery
+				wait = retainIdleFactor * maxRetentionInterval
 				break
 			}
 		}
@@ -175,7 +175,7 @@ func (d *database) refreshStates(ctx context.Context) {
 
 // DeleteState removes the consumer groups and commit values of a deleted stream. Rows that remain after a failure are never used.
 func (l *Log) DeleteState(ctx context.Context) {
-	p, err := l.db.ready()
+	p, err := l.db.readyPool()
 	if err == nil && p.version.Load() >= stateSchemaVersion {
 		_, err = p.Exec(ctx, "SELECT felix.delete_state($1, $2)", l.id.Load(), l.state.scope())
 	}

@@ -17,10 +17,10 @@ import (
 
 const (
 	// beginStateSQL starts a state transaction. Its timeout limits how long a stalled broker can hold the state's lock.
-	beginState = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
+	beginStateSQL = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
 	// maxPendingCommandBytes limits the size of the queued commands. The last command admitted may exceed it.
-	maxPendingCommands = 16 << 20
-	commandOverhead    = 256
+	maxPendingCommandBytes = 16 << 20
+	commandOverhead        = 256
 )
 
 type submission struct {
@@ -39,8 +39,8 @@ func (s *stateStore) enqueue(c submission) error {
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		return stateClosed()
-	case s.bytes >= maxPendingCommands:
+		return stateClosedError()
+	case s.bytes >= maxPendingCommandBytes:
 		return &stream.Error{
 			Code: wire.CodeOverloaded, Retry: wire.RetryAfter, RetryAfter: time.Second, Message: "too many writes are waiting for the database",
 		}
@@ -103,12 +103,12 @@ func (s *stateStore) Transact(ctx context.Context, decide func(shardstate.View, 
 func (s *stateStore) transact(ctx context.Context, appends bool, decide func(shardstate.View, time.Time) []submission) ([]shardstate.Outcome, error) {
 	l := s.l
 	for {
-		if err := s.usable(); err != nil {
+		if err := s.checkUsable(); err != nil {
 			return nil, err
 		}
 		var t stateTx
 		err := l.write(ctx, func(ctx context.Context, c *pgxpool.Conn) error {
-			return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{BeginQuery: beginState}, func(pgx.Tx) (err error) {
+			return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{BeginQuery: beginStateSQL}, func(pgx.Tx) (err error) {
 				if _, err = c.Exec(ctx, "SELECT felix.lock_state($1, $2, $3)", l.cfg.Stream, s.scope(), appends); err != nil {
 					return err
 				}
@@ -126,7 +126,7 @@ func (s *stateStore) transact(ctx context.Context, appends bool, decide func(sha
 				l.wake()
 			}
 		}
-		if stateOf(err) != stateLock || ctx.Err() != nil {
+		if sqlStateOf(err) != stateLock || ctx.Err() != nil {
 			return t.outcomes, s.clientError(err)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// run is the tailer. It opens the stream, retrying indefinitely, and then feeds the shard at each wake-up and poll
+// runTailer is the tailer. It opens the stream, retrying indefinitely, and then feeds the shard at each wake-up and poll
 // interval until ctx ends.
-func (l *Log) run(ctx context.Context) {
+func (l *Log) runTailer(ctx context.Context) {
 	interval := l.db.cfg.PollInterval
 	r := newBackoff(interval)
 	for ctx.Err() == nil {
@@ -34,7 +34,7 @@ func (l *Log) run(ctx context.Context) {
 
 // catchUp opens the stream if necessary and feeds all new records to the shard.
 func (l *Log) catchUp(ctx context.Context) error {
-	p, err := l.db.ready()
+	p, err := l.db.readyPool()
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (l *Log) catchUp(ctx context.Context) error {
 		}
 	}
 	for ctx.Err() == nil {
-		more, err := l.feed(ctx, p)
+		more, err := l.feedPage(ctx, p)
 		if err != nil {
 			return l.handleReadError(ctx, err)
 		}
@@ -75,8 +75,8 @@ func isRollback(err error) bool {
 	return is
 }
 
-// feed reads one page and feeds it to the shard. It reports whether more records may follow.
-func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
+// feedPage reads one page and feeds it to the shard. It reports whether more records may follow.
+func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 	s, prev := l.shard.Load(), l.watermark.Load()
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
@@ -101,7 +101,7 @@ func (l *Log) feed(ctx context.Context, p *pool) (more bool, err error) {
 	var one [1]wire.Records
 	for i := range pg.runs {
 		one[0] = pg.runs[i].records
-		if err := s.Feed(pg.runs[i].base, pg.runs[i].at, one[:]); err != nil {
+		if err := s.Feed(pg.runs[i].base, pg.runs[i].firstTime, one[:]); err != nil {
 			return false, err
 		}
 	}

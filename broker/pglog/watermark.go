@@ -7,15 +7,15 @@ import "github.com/jackc/pgx/v5/pgtype"
 // A watermark is immutable.
 type watermark struct {
 	mark uint64
-	// last is that record's append time. If it is null and unsure is false, the offset has no record and never will.
-	last pgtype.Int8
-	// unsure is set if the offset has no record now, but retention may have removed one.
-	unsure bool
+	// lastRecordTime is that record's append time. If it is null and maybeTrimmed is false, the offset has no record and never will.
+	lastRecordTime pgtype.Int8
+	// maybeTrimmed is set if the offset has no record now, but retention may have removed one.
+	maybeTrimmed bool
 }
 
 // initialWatermark returns the watermark of a log that has just been opened.
 func initialWatermark(mark uint64, pg *page) *watermark {
-	return &watermark{mark: mark, last: pg.markTime, unsure: (&watermark{mark: mark}).trimmed(pg)}
+	return &watermark{mark: mark, lastRecordTime: pg.markTime, maybeTrimmed: (&watermark{mark: mark}).trimmed(pg)}
 }
 
 // check returns a *WentBackError if the log ends before the watermark or has a different record there. A missing record
@@ -24,7 +24,7 @@ func (s *watermark) check(stream string, pg *page) error {
 	switch {
 	case pg.next < s.mark:
 		return &WentBackError{Stream: stream, Seen: s.mark, Next: pg.next}
-	case pg.markTime.Valid && !s.unsure && pg.markTime != s.last:
+	case pg.markTime.Valid && !s.maybeTrimmed && pg.markTime != s.lastRecordTime:
 		return &WentBackError{Stream: stream, Seen: s.mark, Next: pg.next, Other: true}
 	}
 	return nil
@@ -39,11 +39,11 @@ func (s *watermark) trimmed(pg *page) bool {
 func (s *watermark) advance(pg *page, mark uint64) *watermark {
 	switch {
 	case pg.records > 0 && mark == pg.runs[len(pg.runs)-1].end():
-		return &watermark{mark: mark, last: pgtype.Int8{Int64: pg.newest, Valid: true}}
+		return &watermark{mark: mark, lastRecordTime: pgtype.Int8{Int64: pg.newest, Valid: true}}
 	case mark != s.mark:
-		return &watermark{mark: mark, unsure: pg.oldest >= mark}
-	case s.unsure && pg.markTime.Valid:
-		return &watermark{mark: mark, last: pg.markTime}
+		return &watermark{mark: mark, maybeTrimmed: pg.oldest >= mark}
+	case s.maybeTrimmed && pg.markTime.Valid:
+		return &watermark{mark: mark, lastRecordTime: pg.markTime}
 	}
 	return s
 }

@@ -16,8 +16,8 @@ type Conn struct {
 	batch *ipv4.PacketConn // used for reads without GRO
 	gro   *groReader       // nil if GRO is disabled
 
-	large   *handshakeBuffers // nil without Options.LargeHandshakes
-	scatter *scatterReader    // nil without Options.LargeHandshakes
+	largeHandshakes *handshakeBuffers // nil without Options.LargeHandshakes
+	scatter         *scatterReader    // nil without Options.LargeHandshakes
 
 	// writeMsg is writeMsgUDP unless a test replaces it.
 	writeMsg func(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error)
@@ -34,8 +34,8 @@ var _ interface {
 	ReadBatch(ms []ipv4.Message, flags int) (int, error)
 } = (*Conn)(nil)
 
-// wrap applies the socket options. On success, the returned Conn owns c.
-func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
+// newConn applies the socket options. On success, the returned Conn owns c.
+func newConn(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	rc, err := c.SyscallConn()
 	if err != nil {
 		return nil, Report{}, err
@@ -43,7 +43,7 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 	conn := &Conn{c: c, raw: rc, batch: ipv4.NewPacketConn(c)}
 	conn.writeMsg = conn.writeMsgUDP
 	if o.LargeHandshakes {
-		conn.large, conn.scatter = &handshakeBuffers{}, &scatterReader{}
+		conn.largeHandshakes, conn.scatter = &handshakeBuffers{}, &scatterReader{}
 	}
 	report := Report{Wanted: max(o.ReadBuffer, o.WriteBuffer)}
 	report.ReadBuffer, report.WriteBuffer = setBuffers(c, rc, o)
@@ -60,9 +60,9 @@ func wrap(c *net.UDPConn, o Options) (*Conn, Report, error) {
 func (c *Conn) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 	switch {
 	case c.gro != nil:
-		return c.gro.readBatch(ms, c.large)
-	case c.large != nil:
-		return c.scatter.readBatch(c.batch, ms, flags, c.large)
+		return c.gro.readBatch(ms, c.largeHandshakes)
+	case c.largeHandshakes != nil:
+		return c.scatter.readBatch(c.batch, ms, flags, c.largeHandshakes)
 	}
 	return c.batch.ReadBatch(ms, flags)
 }

@@ -11,10 +11,10 @@ const (
 	// MTU discovery raises the size after the handshake.
 	InitialPacketSize = 1200
 
-	// maxHandshake is the size limit of a handshake datagram. When the published clients
+	// maxHandshakeBytes is the size limit of a handshake datagram. When the published clients
 	// dial a loopback address, they pad these to 4096 bytes (16336 on macOS). quic-go reads
 	// 1452 bytes, and can advertise that limit only during the handshake.
-	maxHandshake = 16 << 10
+	maxHandshakeBytes = 16 << 10
 
 	// remoteHandshakeRate is the number of large datagrams accepted per second from other
 	// hosts, such as the proxy behind a container's published port. It limits the memory
@@ -27,8 +27,8 @@ const (
 
 // handshakeBuffers allocates buffers for handshake datagrams that do not fit the reader's.
 type handshakeBuffers struct {
-	window time.Time // start of the current second
-	remote int       // buffers allocated for other hosts since windowStart
+	windowStart time.Time // start of the current second
+	remoteCount int       // buffers allocated for other hosts since windowStart
 }
 
 // grow replaces buffers[0] with a buffer of size bytes if a handshake datagram needs it,
@@ -38,7 +38,7 @@ type handshakeBuffers struct {
 // quic-go pools the original through a separate reference, and resets buffers[0] before
 // its next read.
 func (h *handshakeBuffers) grow(buffers [][]byte, head []byte, size int, from net.Addr) bool {
-	if h == nil || len(buffers) != 1 || size <= len(buffers[0]) || size > maxHandshake ||
+	if h == nil || len(buffers) != 1 || size <= len(buffers[0]) || size > maxHandshakeBytes ||
 		len(head) == 0 || head[0]&longHeader == 0 || !h.admit(from) {
 		return false
 	}
@@ -50,9 +50,9 @@ func (h *handshakeBuffers) admit(from net.Addr) bool {
 	if a, ok := from.(*net.UDPAddr); ok && a.IP.IsLoopback() {
 		return true
 	}
-	if now := time.Now(); now.Sub(h.window) >= time.Second {
-		h.window, h.remote = now, 0
+	if now := time.Now(); now.Sub(h.windowStart) >= time.Second {
+		h.windowStart, h.remoteCount = now, 0
 	}
-	h.remote++
-	return h.remote <= remoteHandshakeRate
+	h.remoteCount++
+	return h.remoteCount <= remoteHandshakeRate
 }

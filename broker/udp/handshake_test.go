@@ -23,8 +23,8 @@ func TestLargeHandshakeDatagrams(t *testing.T) {
 		{0xc0, 16336, 16336},
 		{0x40, 4096, quicBuffer}, // not a handshake
 		{0xe0, quicBuffer + 1, quicBuffer + 1},
-		{0xc0, maxHandshake + 1, quicBuffer},
-		{0xc0, 3 * maxHandshake, quicBuffer},
+		{0xc0, maxHandshakeBytes + 1, quicBuffer},
+		{0xc0, 3 * maxHandshakeBytes, quicBuffer},
 		{0xc0, 4096, 4096},
 	}
 	for name, gro := range map[string]bool{"plain": false, "GRO": true} {

@@ -33,27 +33,27 @@ func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) 
 	if !ok {
 		return nil, Report{}, errors.Join(fmt.Errorf("udp: listen %s: not a UDP socket", addr), pc.Close())
 	}
-	conn, report, err := wrap(c, o)
+	conn, report, err := newConn(c, o)
 	if err != nil {
 		return nil, Report{}, errors.Join(fmt.Errorf("udp: listen %s: %w", addr, err), c.Close())
 	}
 	if report.undersized(o) {
-		o.warn(report)
+		o.warnUndersized(report)
 	}
 	return conn, report, nil
 }
 
-// quicGoWarning is the environment variable that disables quic-go's own warning about small buffers, which would
-// duplicate that of warn.
-const quicGoWarning = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
+// quicGoWarningEnv is the environment variable that disables quic-go's own warning about small buffers, which would
+// duplicate that of warnUndersized.
+const quicGoWarningEnv = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 
-// warn logs that the buffers are too small. Without a logger, it leaves quic-go's warning enabled.
-func (o Options) warn(report Report) {
+// warnUndersized logs that the buffers are too small. Without a logger, it leaves quic-go's warning enabled.
+func (o Options) warnUndersized(report Report) {
 	if o.Log == nil {
 		return
 	}
-	if _, set := os.LookupEnv(quicGoWarning); !set {
-		_ = os.Setenv(quicGoWarning, "true") // a failure only causes a duplicate warning
+	if _, set := os.LookupEnv(quicGoWarningEnv); !set {
+		_ = os.Setenv(quicGoWarningEnv, "true") // a failure only causes a duplicate warning
 	}
 	o.Log.Warn("UDP socket buffers are smaller than wanted; raise net.core.rmem_max and net.core.wmem_max",
 		slog.Int("wantedBytes", report.Wanted),

@@ -59,8 +59,8 @@ func TestListenErrors(t *testing.T) {
 
 // Undersized buffers produce one log line, which includes the requested size.
 func TestSmallBuffersLogOneWarning(t *testing.T) {
-	t.Setenv(quicGoWarning, "")
-	if err := os.Unsetenv(quicGoWarning); err != nil { // t.Setenv restores the original value
+	t.Setenv(quicGoWarningEnv, "")
+	if err := os.Unsetenv(quicGoWarningEnv); err != nil { // t.Setenv restores the original value
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
@@ -75,14 +75,14 @@ func TestSmallBuffersLogOneWarning(t *testing.T) {
 	if n := strings.Count(out.String(), "\n"); n != 1 || !strings.Contains(out.String(), "wantedBytes=2147483647") {
 		t.Errorf("%d lines: %s", n, out.String())
 	}
-	if os.Getenv(quicGoWarning) == "" {
+	if os.Getenv(quicGoWarningEnv) == "" {
 		t.Error("quic-go would write a line of its own")
 	}
 }
 
 func TestLargeBuffersLogNoWarning(t *testing.T) {
-	t.Setenv(quicGoWarning, "")
-	if err := os.Unsetenv(quicGoWarning); err != nil {
+	t.Setenv(quicGoWarningEnv, "")
+	if err := os.Unsetenv(quicGoWarningEnv); err != nil {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
@@ -90,7 +90,7 @@ func TestLargeBuffersLogNoWarning(t *testing.T) {
 	if out.Len() != 0 {
 		t.Errorf("logged %s", out.String())
 	}
-	if _, set := os.LookupEnv(quicGoWarning); set {
+	if _, set := os.LookupEnv(quicGoWarningEnv); set {
 		t.Error("quic-go's own line was turned off without need")
 	}
 }

@@ -23,12 +23,12 @@ const (
 //
 // The zero value is ready for use. A PathWatch serves one connection and is not safe for concurrent use.
 type PathWatch struct {
-	started  bool
-	rtt      [3]time.Duration // latest RTT, smoothed RTT and deviation; changes with every acknowledgement
-	sent     uint64           // bytes sent when rtt last changed
-	since    time.Time        // the last check at which no acknowledgement was due
-	received uint64           // packets received when an acknowledgement first became due
-	armed    bool             // receivedBaseline has been recorded
+	started          bool
+	rtt              [3]time.Duration // latest RTT, smoothed RTT and deviation; changes with every acknowledgement
+	sentAtLastAck    uint64           // bytes sent when rtt last changed
+	ackDueSince      time.Time        // the last check at which no acknowledgement was due
+	receivedBaseline uint64           // packets received when an acknowledgement first became due
+	hasBaseline      bool             // receivedBaseline has been recorded
 }
 
 // Dead reports whether the connection's statistics show that the path has failed. Call it about every
@@ -36,17 +36,17 @@ type PathWatch struct {
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}
 	if !w.started || rtt != w.rtt {
-		*w = PathWatch{started: true, rtt: rtt, since: now, sent: s.BytesSent}
+		*w = PathWatch{started: true, rtt: rtt, ackDueSince: now, sentAtLastAck: s.BytesSent}
 		return false
 	}
-	if s.BytesSent < w.sent+minUnackedBytes { // idle time does not count against the next burst
-		w.since = now
+	if s.BytesSent < w.sentAtLastAck+minUnackedBytes { // idle time does not count against the next burst
+		w.ackDueSince = now
 		return false
 	}
-	if !w.armed {
+	if !w.hasBaseline {
 		// On a working path, any packet that the peer sends from now on acknowledges the earlier data.
-		w.armed, w.received = true, s.PacketsReceived
+		w.hasBaseline, w.receivedBaseline = true, s.PacketsReceived
 		return false
 	}
-	return now.Sub(w.since) >= max(pathTimeout, pathTimeoutRTTs*s.SmoothedRTT) && s.PacketsReceived > w.received
+	return now.Sub(w.ackDueSince) >= max(pathTimeout, pathTimeoutRTTs*s.SmoothedRTT) && s.PacketsReceived > w.receivedBaseline
 }

@@ -189,8 +189,8 @@ func TestFallbackAfterRejectedTrain(t *testing.T) {
 
 // A 100 MB burst through 208 KiB buffers arrives completely and produces one log line.
 func TestSmallBuffersDeliver(t *testing.T) {
-	t.Setenv(quicGoWarning, "")
-	if err := os.Unsetenv(quicGoWarning); err != nil {
+	t.Setenv(quicGoWarningEnv, "")
+	if err := os.Unsetenv(quicGoWarningEnv); err != nil {
 		t.Fatal(err)
 	}
 	var lines, std bytes.Buffer

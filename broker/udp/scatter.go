@@ -12,7 +12,7 @@ type scatterReader struct {
 func (r *scatterReader) readBatch(c *ipv4.PacketConn, ms []ipv4.Message, flags int, large *handshakeBuffers) (int, error) {
 	for len(r.messages) < len(ms) {
 		r.messages = append(r.messages, ipv4.Message{})
-		r.overflow = append(r.overflow, make([]byte, maxHandshake))
+		r.overflow = append(r.overflow, make([]byte, maxHandshakeBytes))
 	}
 	for i := range ms {
 		own := &r.messages[i]

@@ -81,20 +81,20 @@ func DecodeAck(f Flags, payload []byte) (Ack, error) {
 func AppendAck(dst []byte, a *Ack) []byte {
 	const maxText = 1<<16 - 1
 	f := FlagAck
-	message, node, addr, reason := clip(a.Message, maxText), "", "", ""
+	message, node, addr, reason := truncateUTF8(a.Message, maxText), "", "", ""
 	n := 11 + len(message)
 	if !a.OK && a.HasCode {
 		f |= FlagAckCode
 		n += 3
 		if a.HasDetail {
 			f |= FlagAckDetail
-			reason = clip(a.Reason, maxText)
+			reason = truncateUTF8(a.Reason, maxText)
 			n += 10 + len(reason)
 		}
 	}
 	if a.HasOwner {
 		f |= FlagAckOwner
-		node, addr = clip(a.OwnerNode, maxText), clip(a.OwnerAddr, maxText)
+		node, addr = truncateUTF8(a.OwnerNode, maxText), truncateUTF8(a.OwnerAddr, maxText)
 		n += 12 + len(node) + len(addr)
 	}
 	if a.OK && a.HasOffset {

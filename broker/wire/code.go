@@ -29,8 +29,8 @@ const (
 	CodeStreamHasCommits  Code = 19
 )
 
-// codes is indexed by Code.
-var codes = [...]struct {
+// codeInfo is indexed by Code.
+var codeInfo = [...]struct {
 	name  string
 	retry Retry
 }{
@@ -56,12 +56,12 @@ var codes = [...]struct {
 	CodeStreamHasCommits:  {"stream_has_commits", RetryFatal},
 }
 
-func (c Code) known() bool { return c > 0 && int(c) < len(codes) }
+func (c Code) known() bool { return c > 0 && int(c) < len(codeInfo) }
 
 // String returns the code's JSON name.
 func (c Code) String() string {
 	if c.known() {
-		return codes[c].name
+		return codeInfo[c].name
 	}
 	return "code_" + strconv.Itoa(int(c))
 }
@@ -69,14 +69,14 @@ func (c Code) String() string {
 // DefaultRetry returns the retry class that applies unless the sender specifies one. An unknown code is fatal.
 func (c Code) DefaultRetry() Retry {
 	if c.known() {
-		return codes[c].retry
+		return codeInfo[c].retry
 	}
 	return RetryFatal
 }
 
 // ParseCode returns the code with a JSON name. It returns false for an unknown name, which a later release may send.
 func ParseCode(name string) (Code, bool) {
-	for c, v := range codes {
+	for c, v := range codeInfo {
 		if v.name == name && name != "" {
 			return Code(c), true
 		}

@@ -78,9 +78,9 @@ func append16[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(dst, s...)
 }
 
-// clip returns s as valid UTF-8 of at most n bytes. Truncating a human-readable string is better than sending a frame
+// truncateUTF8 returns s as valid UTF-8 of at most n bytes. Truncating a human-readable string is better than sending a frame
 // that the peer rejects.
-func clip(s string, n int) string {
+func truncateUTF8(s string, n int) string {
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\uFFFD")
 	}

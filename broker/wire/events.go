@@ -141,7 +141,7 @@ func AppendEvents(dst []byte, e *Events) []byte {
 	}
 	if e.HasPublisher {
 		f |= FlagEventPublisher
-		publisher = clip(string(e.Publisher), math.MaxUint8)
+		publisher = truncateUTF8(string(e.Publisher), math.MaxUint8)
 		n += 1 + len(publisher)
 	}
 	if e.HasTimes {

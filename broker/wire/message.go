@@ -160,7 +160,7 @@ func DecodeMessage(payload []byte) (Message, error) {
 	m := kind.new()
 	if err := json.Unmarshal(payload, m); err != nil {
 		// The error may quote the invalid input, which can be as large as the frame.
-		return nil, malformed("message "+typ, clip(err.Error(), 200))
+		return nil, malformed("message "+typ, truncateUTF8(err.Error(), 200))
 	}
 	return m, nil
 }

@@ -76,12 +76,12 @@ func (*Unsupported) MessageType() string { return "unsupported" }
 // names, so that the response always fits in a frame.
 func UnsupportedFor(m Message) *Unsupported {
 	const maxName = 1024
-	u := &Unsupported{RequestType: clip(m.MessageType(), maxName)}
+	u := &Unsupported{RequestType: truncateUTF8(m.MessageType(), maxName)}
 	switch m := m.(type) {
 	case *Unknown:
 		u.RequestID = m.RequestID
 	case *Extension:
-		u.Extension, u.RequestID = clip(m.Name, maxName), m.RequestID
+		u.Extension, u.RequestID = truncateUTF8(m.Name, maxName), m.RequestID
 	}
 	return u
 }

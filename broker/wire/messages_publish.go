@@ -190,7 +190,7 @@ func (r RefusedReason) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON decodes both forms. It discards the data of an unknown kind.
 func (r *RefusedReason) UnmarshalJSON(b []byte) error {
-	kind, data, err := enumCase(b)
+	kind, data, err := decodeTaggedUnion(b)
 	if err != nil {
 		return err
 	}
@@ -213,9 +213,9 @@ func (r *RefusedReason) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// enumCase decodes a tagged union, which is a string or an object with one key whose value is the data. For a string,
+// decodeTaggedUnion decodes a tagged union, which is a string or an object with one key whose value is the data. For a string,
 // data is the JSON null.
-func enumCase(b []byte) (name string, data []byte, err error) {
+func decodeTaggedUnion(b []byte) (name string, data []byte, err error) {
 	if s, ok := unquote(b); ok {
 		return s, []byte("null"), nil
 	}

@@ -49,7 +49,7 @@ func (s Start) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON decodes the output of MarshalJSON, and rejects anything else.
 func (s *Start) UnmarshalJSON(b []byte) error {
-	name, data, err := enumCase(b)
+	name, data, err := decodeTaggedUnion(b)
 	if err != nil {
 		return err
 	}

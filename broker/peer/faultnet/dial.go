@@ -120,8 +120,8 @@ func (n *Network) startProxy(l link, near, far net.Conn) bool {
 	}
 	r := &proxy{link: l, near: near, far: far, done: make(chan struct{})}
 	n.proxies[r] = struct{}{}
-	count := n.dialed[l]
-	n.dialed[l]++
+	count := n.dialCounts[l]
+	n.dialCounts[l]++
 	forward := n.newDirection(r, l, near, far, count)
 	back := n.newDirection(r, l.reverse(), far, near, count)
 	var ends sync.WaitGroup

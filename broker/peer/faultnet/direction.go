@@ -38,7 +38,7 @@ func (d *direction) read() {
 			c.due = c.due.Add(time.Duration(d.random.Int64N(int64(rule.jitter))))
 		}
 		if n > 0 {
-			if rule.oneIn > 0 && d.random.IntN(rule.oneIn) == 0 {
+			if rule.closeOneIn > 0 && d.random.IntN(rule.closeOneIn) == 0 {
 				d.proxy.close()
 				return
 			}
@@ -67,7 +67,7 @@ func (d *direction) push(c chunk) bool {
 // write delivers each chunk once it is due and the link is not cut.
 func (d *direction) write() {
 	for c := range d.chunks {
-		if !d.wait(c.due) {
+		if !d.awaitDelivery(c.due) {
 			return
 		}
 		if c.data == nil {
@@ -85,8 +85,8 @@ func (d *direction) write() {
 	}
 }
 
-// wait blocks until a chunk may be delivered. It returns false if the connection is closed.
-func (d *direction) wait(due time.Time) bool {
+// awaitDelivery blocks until a chunk may be delivered. It returns false if the connection is closed.
+func (d *direction) awaitDelivery(due time.Time) bool {
 	for {
 		rule, changed := d.rule()
 		var timer *time.Timer

@@ -21,16 +21,16 @@ type Network struct {
 	seed    uint64
 	running sync.WaitGroup
 
-	mu       sync.Mutex
-	changed  chan struct{} // closed and replaced whenever a rule changes
-	closed   bool
-	addrs    map[string]string // current address of each node
-	nodes    map[string]string // node of each current or former address
-	links    map[link]rule
-	isolated map[string]bool
-	refusing map[string]bool // nodes that refuse connections
-	dialed   map[link]uint64
-	proxies  map[*proxy]struct{}
+	mu         sync.Mutex
+	changed    chan struct{} // closed and replaced whenever a rule changes
+	closed     bool
+	addrs      map[string]string // current address of each node
+	nodes      map[string]string // node of each current or former address
+	links      map[link]rule
+	isolated   map[string]bool
+	refusing   map[string]bool // nodes that refuse connections
+	dialCounts map[link]uint64
+	proxies    map[*proxy]struct{}
 }
 
 // link is the directed path from one node to another.
@@ -52,7 +52,7 @@ func New(tb TB, seed uint64) *Network {
 	n := &Network{
 		seed: seed, changed: make(chan struct{}), addrs: map[string]string{}, nodes: map[string]string{},
 		links: map[link]rule{}, isolated: map[string]bool{}, refusing: map[string]bool{},
-		dialed: map[link]uint64{}, proxies: map[*proxy]struct{}{},
+		dialCounts: map[link]uint64{}, proxies: map[*proxy]struct{}{},
 	}
 	tb.Cleanup(n.close)
 	return n

@@ -6,7 +6,7 @@ import "time"
 type rule struct {
 	cut           bool
 	delay, jitter time.Duration
-	oneIn         int // each chunk closes its connection with probability 1/oneIn
+	closeOneIn    int // each chunk closes its connection with probability 1/oneIn
 }
 
 // Cut blocks traffic between a and b in both directions.
@@ -27,7 +27,7 @@ func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
 // Flaky closes connections between a and b at random, with probability 1/oneIn for each chunk. A chunk is one read of
 // at most 32 KiB. A oneIn of 0 disables the fault.
 func (n *Network) Flaky(a, b string, oneIn int) {
-	n.updateRules(func(r *rule) { r.oneIn = oneIn }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.closeOneIn = oneIn }, link{a, b}, link{b, a})
 }
 
 // Partition cuts every link between nodes of different groups. Other links are unchanged.
