@@ -36,7 +36,7 @@ type CacheEntry struct {
 // CacheConflictError reports that the condition of a write did not hold. Nothing was written.
 type CacheConflictError struct {
 	Key string
-	// Version is the key's current version, if it Exists.
+	// Exists reports whether the key exists. If so, Version is its current version.
 	Exists  bool
 	Version uint64
 }
@@ -130,7 +130,7 @@ func cacheCall[R wire.Message](ctx context.Context, c *Cache, request wire.Shard
 	return call[R](ctx, c.client, request)
 }
 
-// ttlMillis rounds a positive TTL up. A negative one has already expired.
+// ttlMillis converts ttl to milliseconds, rounding up. It returns nil (no expiry) for 0, and 0 for a negative ttl.
 func ttlMillis(ttl time.Duration) *uint64 {
 	switch {
 	case ttl == 0:
@@ -159,7 +159,8 @@ func (c *Cache) Scan(ctx context.Context, prefix string, each func(CacheEntry) e
 	return err
 }
 
-// scanShard returns the offset of the first change that the snapshot does not include.
+// scanShard calls each for the entries in a snapshot of one shard. It returns the offset of the first change that the
+// snapshot does not include.
 func (c *Cache) scanShard(ctx context.Context, shard uint32, f wire.CacheFilter, each func(CacheEntry) error) (uint64, error) {
 	for request := (wire.CacheScan{CacheRef: c.ref, Shard: shard, Filter: f}); ; {
 		page, err := cacheCall[*wire.CachePage](ctx, c, &request)

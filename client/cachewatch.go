@@ -128,7 +128,7 @@ func (w *cacheWatcher) deliver(e CacheEvent) error {
 	return w.failed
 }
 
-// watchShard takes a new snapshot whenever its position is no longer retained.
+// watchShard delivers one shard's events. It restarts from a new snapshot whenever its position is no longer retained.
 func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	var err error
 	switch from, resumes := w.cfg.From[shard]; {
@@ -158,8 +158,8 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	}
 }
 
-// restart is followSnapshot after a lost position. It returns io.EOF if the cache now has another shard count, which
-// means that it was deleted and recreated.
+// restartFromSnapshot calls followSnapshot after the position was lost. It returns io.EOF if the cache's shard count
+// has changed, which means that the cache was deleted and recreated.
 func (w *cacheWatcher) restart(ctx context.Context, shard uint32) error {
 	total, err := w.cache.shards(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = sub.Close() }() // it never fails
+	defer func() { _ = sub.Close() }() // Close never fails
 	err = w.deliver(CacheEvent{Kind: CacheReady, Shard: shard})
 	for err == nil {
 		var frames []Frame

@@ -15,7 +15,7 @@ import (
 // Client is a set of connections to a broker or a cluster. Create one with [Dial]. All methods are safe for concurrent
 // use.
 type Client struct {
-	cfg    Config // with defaults
+	cfg    Config // defaults are applied
 	log    *slog.Logger
 	tls    *tlsSource
 	tokens *tokencache.Cache

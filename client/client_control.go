@@ -33,7 +33,7 @@ var expiredDeadline = time.Unix(1, 0)
 // interruptWith makes reads and writes of the stream fail when ctx ends, until stop is called.
 func (st *controlStream) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
-		// It fails only if the stream is already closed.
+		// SetDeadline fails only if the stream is already closed.
 		_ = st.s.SetDeadline(expiredDeadline)
 	})
 }

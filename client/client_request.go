@@ -21,7 +21,7 @@ func (c *Client) streamRef(s Stream) wire.StreamRef {
 	return wire.StreamRef{TenantID: c.cfg.Tenant, Namespace: s.Namespace, Stream: s.Name}
 }
 
-// call is Request for a response of type R.
+// call sends request with Client.Request and returns a response of type R. It converts other responses to errors.
 func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequest) (R, error) {
 	m, err := c.Request(ctx, request, nil)
 	response, ok := m.(R)
@@ -44,7 +44,8 @@ type shardRequest struct {
 	frame    multiplex.Frame
 	route    requestRoute
 	lastAddr string // the broker of the last attempt, or "" if none was connected
-	// deadline is not a context, because creating one costs more than encoding a request.
+	// deadline ends the request. It is a time instead of a context, because creating a context costs more than encoding
+	// a request.
 	deadline time.Time
 }
 

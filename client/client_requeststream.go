@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/multiplex"
 )
 
-// maxUnsentRequests limits the bytes that wait for a connection's request stream. One more request may exceed it.
+// maxUnsentRequestBytes limits the bytes queued for a request stream. The last request admitted may exceed it.
 const maxUnsentRequests = 32 << 20
 
 // requestStream carries all shard requests of one connection. Its goroutines end with the connection.
@@ -34,10 +34,10 @@ type requestStream struct {
 type requestResult struct {
 	response wire.Message
 	err      error
-	unknown  bool // with err: the broker may have applied the request
+	unknown  bool // err is set, and the broker may have applied the request
 }
 
-// responseWaiter is a request without a result.
+// responseWaiter is a request that awaits its response.
 type responseWaiter struct {
 	done     chan requestResult // capacity 1
 	deadline time.Time
@@ -100,7 +100,7 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 
 func unacknowledgedError(request wire.Message, cause error) error {
 	if errors.Is(cause, ErrRetryable) {
-		cause = errors.New(cause.Error()) // its retry class does not apply
+		cause = errors.New(cause.Error()) // hides the cause's retry class, which does not apply to an unknown outcome
 	}
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown,

@@ -34,13 +34,14 @@ type ConsumeConfig struct {
 }
 
 const (
-	// consumeWait is short so that Consume can let its last poll finish. The records of a cancelled poll could stay claimed.
+	// consumeWait is the duration of a long poll. It is short so that Consume can let its last poll finish, because the
+	// records of a cancelled poll could stay claimed.
 	consumeWait = time.Second
-	// lastPollTimeout limits that wait if the broker is unresponsive.
+	// lastPollTimeout limits the wait for the last poll if the broker is unresponsive.
 	lastPollTimeout = 5 * time.Second
 )
 
-// consumer is one call of Consume.
+// consumer is the state of one call of Consume.
 type consumer struct {
 	group *Group
 	cfg   ConsumeConfig
@@ -136,7 +137,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		case err == nil || ctx.Err() != nil:
 		case !retryable(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
 			k.fail(err)
-		case known == 0: // later, the polls report errors
+		case known == 0: // once shards are known, their polls report errors
 			k.report(err)
 		}
 		for ; known < shards.Count; known++ {
@@ -156,9 +157,9 @@ func (k *consumer) report(err error) {
 }
 
 const (
-	// maxPrefetchBytes stops polling a shard until handlers have caught up.
+	// maxPrefetchBytes is the size of unfinished records at which polling of a shard pauses.
 	maxPrefetchBytes = 16 << 20
-	// prefetchPeriod is half of the time over which the handlers' rate is measured.
+	// prefetchPeriod is the length of each of the two periods over which the handlers' rate is measured.
 	prefetchPeriod = 250 * time.Millisecond
 	// catalogDelay is how long a broker may take to learn of a new stream or shard.
 	catalogDelay = 3 * time.Second
@@ -232,14 +233,14 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	}
 }
 
-// poll claims and dispatches records, unless they belong to a stream that has replaced the consumer's.
+// poll claims records and dispatches them. It returns an error if the stream has been recreated since the first poll.
 func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
 	deliveries, incarnation, err := s.group.poll(ctx, s.ref(), opts)
 	if incarnation != "" {
 		if s.incarnation.Load() == nil {
 			s.incarnation.CompareAndSwap(nil, new(incarnation))
 		}
-		if *s.incarnation.Load() != incarnation { // the first polls of two shards overlapped a recreation
+		if *s.incarnation.Load() != incarnation { // the stream was recreated between the first polls of two shards
 			return &Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "stream was deleted: " + s.group.stream.String()}
 		}
 	}

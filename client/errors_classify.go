@@ -51,7 +51,7 @@ func errorOfAck(a *wire.Ack) *Error {
 	return e
 }
 
-// millis converts a broker's retry delay, and caps it at one hour.
+// retryDelayOf converts a broker's retry delay from milliseconds, and caps it at one hour.
 func millis(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }

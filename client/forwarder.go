@@ -31,7 +31,7 @@ type Forward struct {
 	id           uint64
 	queuedAt     time.Time
 	sent         bool // the batch was written to a stream and may be stored
-	awaitsResend bool // the broker rejected the batch unstored, and another broker will receive it
+	awaitsResend bool // the broker rejected the batch without storing it; it will be resent to another broker
 }
 
 // Forwarder is for relays only; applications use [Publisher]. It forwards batches to one stream in the order of the
@@ -280,7 +280,7 @@ func (f *Forwarder) finish(match func(*Forward) bool, cause error) {
 	}
 }
 
-// errNoExplicitShard fails a batch instead of letting an older broker route it by its key.
+// errNoExplicitShard fails a batch for an explicit shard, which an older broker would otherwise route by its key.
 var errNoExplicitShard = &Error{
 	Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: "explicit_shard",
 	Message: "the upstream broker does not support publishing to an explicit shard",

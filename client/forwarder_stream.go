@@ -95,7 +95,7 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	return err
 }
 
-// write is the writer's loop.
+// writeLoop writes queued batches until the stream fails, must be replaced or is idle. It returns nil if it is idle.
 func (f *Forwarder) write(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
@@ -155,7 +155,7 @@ func (f *Forwarder) oldest() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
 	}
-	return f.queue[0].queuedAt, true // the front is never nil
+	return f.queue[0].queuedAt, true // the first element is never nil
 }
 
 // readResponses is the reader's loop. It returns the error that ended the stream.

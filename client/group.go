@@ -31,8 +31,8 @@ type Delivery struct {
 	Skipped uint64
 	// Metadata is nil unless it was requested.
 	Metadata *Metadata
-	// Incarnation identifies the stream among those that had its name. Ack, Nack, Extend and DeadLetter fail with code
-	// not_found after that stream is deleted. It is empty if a broker or relay runs an earlier release.
+	// Incarnation distinguishes the stream from others that had the same name. Ack, Nack, Extend and DeadLetter fail
+	// with code not_found after that stream is deleted. It is empty if a broker or relay runs an earlier release.
 	Incarnation string
 }
 
@@ -92,7 +92,7 @@ func (g *Group) Poll(ctx context.Context, shard uint32, o PollOptions) ([]Delive
 	return deliveries, err
 }
 
-// poll also returns the incarnation of the stream that responded.
+// poll implements Poll, and also returns the incarnation of the stream that responded.
 func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]Delivery, string, error) {
 	request := &wire.GroupPoll{
 		GroupRef: ref, MaxRecords: uint32(min(max(o.MaxRecords, 1), math.MaxInt32)), WaitMS: ceilMillis(o.Wait),
@@ -127,7 +127,7 @@ func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]D
 	return deliveries, response.Incarnation, nil
 }
 
-// Ack finishes a record, even if its claim has expired. It is idempotent.
+// Ack acknowledges a record, even if its claim has expired. It is idempotent.
 func (g *Group) Ack(ctx context.Context, d Delivery) error {
 	return g.send(ctx, &wire.GroupAck{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset})
 }

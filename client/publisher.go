@@ -101,7 +101,7 @@ func (c *PublisherConfig) usesSequences() bool { return c.Idempotent || c.StopOn
 // share a batch. If the broker does not support shard lookups, each batch contains records with the same key.
 type Publisher struct {
 	client *Client
-	cfg    PublisherConfig // with defaults
+	cfg    PublisherConfig // defaults are applied
 	stream Stream
 	// The names are converted once, for use in every frame.
 	tenant, namespace, name []byte

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// publishResponse is a broker's response to one batch, or a notice.
+// publishResponse is a broker's response to one batch, or a shards_changed notice.
 type publishResponse struct {
 	id        uint64
 	offset    uint64

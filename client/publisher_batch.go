@@ -113,11 +113,11 @@ func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
 // batchMetadata builds the metadata of a batch. Consecutive records with equal attributes share a run.
 type batchMetadata struct {
 	encoded  wire.Metadata
-	lastAt   int // position of the last run
+	lastAt   int // byte position of the last run in encoded
 	lastSize uint32
 }
 
-// add describes the record with the given index in the batch.
+// add records the attributes of the record at the given index in the batch.
 func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 	if len(m.encoded) == 0 {
 		if !a.Keyed && len(a.Headers) == 0 {

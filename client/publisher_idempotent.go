@@ -47,7 +47,7 @@ func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlSt
 	return nil
 }
 
-// requestProducerID uses a request ID that cannot collide with that of a batch.
+// requestProducerID sends producer_init and returns the new ID. Its request ID cannot collide with that of a batch.
 func (st *controlStream) requestProducerID() (uint64, error) {
 	if _, err := st.s.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
 		return 0, err
@@ -134,7 +134,7 @@ func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 			q.resetProducer()
 			return &restart{refused}
 		}
-		// An earlier batch may have been, and would be duplicated under a new producer ID. Wait for its response.
+		// An earlier batch may have been stored, and a new producer ID would duplicate it. Wait for its response.
 		q.drainFrom(b)
 		b.awaitsResend = true
 		return q.finishDrain()
@@ -266,7 +266,7 @@ func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) err
 	return q.finishDrain()
 }
 
-// refusalFailure returns nil if the rejected batch is not stored and can be sent under a new producer ID.
+// refusalFailure returns the error for a refused batch, or nil if the batch can be resent under a new producer ID.
 func (q *publishQueue) refusalFailure(m *wire.PublishRefused) error {
 	switch kind := m.Reason.Kind; {
 	case kind == wire.RefusedGap, kind == wire.RefusedUnknown:

@@ -17,7 +17,7 @@ import (
 type leaders struct {
 	// addrs contains each shard's leader, or "" if the client could not connect to it.
 	addrs []string
-	// interval separates lookups. It doubles from firstProbe to lastProbe while they find no change.
+	// interval is the minimum time between lookups. It doubles up to maxProbeInterval while they find no change.
 	interval time.Duration
 	last     time.Time
 	running  bool

@@ -15,7 +15,7 @@ const (
 	// maxIdempotentInflight limits the unacknowledged batches of an idempotent queue. It must not exceed the broker's
 	// deduplication window, which is 64 batches per producer.
 	maxIdempotentInflight = 32
-	// These limit the number and size of the buffers in Publisher.free.
+	// maxFreeBuffers and maxFreeBufferSize limit the reusable buffers that a Publisher retains.
 	maxFreeBuffers    = 32
 	maxFreeBufferSize = 256 << 10
 )
@@ -418,7 +418,8 @@ func (q *publishQueue) expire(since time.Time) {
 	}
 }
 
-// withLastFailure adds the reason for the retries, as text only: its retry class does not apply to an unknown outcome.
+// withLastFailure appends the text of q.lastErr to err. It does not wrap q.lastErr, whose retry class does not apply to
+// an unknown outcome.
 func (q *publishQueue) withLastFailure(err error) error {
 	if q.lastErr == nil {
 		return err

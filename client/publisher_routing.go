@@ -126,7 +126,7 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 		defer p.mu.Unlock()
 		p.refreshing = false
 		if p.routing.Shards != before.Shards {
-			return // a notice overtook the lookup
+			return // a shards_changed notice arrived during the lookup
 		}
 		if r == nil {
 			stale := *p.routing

@@ -28,7 +28,7 @@ type publishStream struct {
 	canNameShard bool
 	// hasMetadata reports whether the broker accepts keys and headers of records.
 	hasMetadata bool
-	// direct reports whether the publisher may leave this broker for the leaders.
+	// allowsDirect reports whether the publisher may switch from this broker to the shards' leaders.
 	direct bool
 }
 
@@ -41,8 +41,8 @@ func newPublishStream(cn *conn, st *controlStream) *publishStream {
 	}
 }
 
-// allowsDirectPublish requires a cluster that accepts pin_shards. Without pinning, batches from different queues could
-// reach one shard out of order after shards are added.
+// allowsDirectPublish reports whether publishers may connect directly to leaders. That requires pin_shards: without it,
+// batches from different queues could reach one shard out of order after shards are added.
 func (cn *conn) allowsDirectPublish() bool {
 	return !cn.client.cfg.NoDirectPublish && cn.flags.Has(wire.FlagAckOwner) && cn.featuresHi.Has(wire.FeatureHiResharding)
 }

@@ -138,8 +138,8 @@ func (s Start) wire() wire.Start {
 	return wire.Start{}
 }
 
-// SubscribeSince is Subscribe from the first record appended at or after t, or from the end of the shard if there is
-// none yet. It ignores cfg.Start.
+// SubscribeSince subscribes from the first record appended at or after t, or from the end of the shard if there is none
+// yet. It ignores cfg.Start.
 func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
 	// Subscribing first covers the records that are appended after the lookup.
 	cfg.Start = Latest()
@@ -151,7 +151,7 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	if err == nil && !found {
 		return sub, nil
 	}
-	_ = sub.Close() // it never fails
+	_ = sub.Close() // Close never fails
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type Subscription struct {
 	cfg        SubscribeConfig
 	start      uint64
 	live       uint64
-	hasOffsets bool // the stream has offsets
+	hasOffsets bool
 
 	// lifetime ends with Close. It is independent of any caller's context.
 	lifetime context.Context
@@ -272,7 +272,7 @@ func (s *Subscription) watchContext(ctx context.Context) {
 // setDeadline sets the read deadline of the current event stream, if there is one. The caller holds mu.
 func (s *Subscription) setDeadline(t time.Time) {
 	if s.attached != nil {
-		// It fails only if the stream is already closed.
+		// SetReadDeadline fails only if the stream is already closed.
 		_ = s.attached.Receiver.SetReadDeadline(t)
 	}
 }

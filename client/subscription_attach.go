@@ -185,7 +185,7 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 	}
 }
 
-// The interval at which a proxied subscription tries the leader doubles from firstProbe to lastProbe.
+// The interval between attempts to reach a leader doubles from minProbeInterval to maxProbeInterval.
 const (
 	firstProbe = 500 * time.Millisecond
 	lastProbe  = 30 * time.Second

@@ -41,7 +41,7 @@ type Attributes struct {
 // runs, so that a run of no records can set them for a batch. Empty means no attributes.
 type Metadata []byte
 
-// The fields of a run.
+// Bits that mark which fields a run contains.
 const (
 	runTime = 1 << iota
 	runPublisher
@@ -124,7 +124,7 @@ func (m Metadata) AppendPublic(from Metadata) Metadata {
 	return m
 }
 
-// OnlyTime returns the time of the records, if m contains a single time and nothing else.
+// OnlyTime returns the records' append time. ok is false unless m contains a single time and nothing else.
 func (m Metadata) OnlyTime() (micros int64, ok bool) {
 	if len(m) == 0 {
 		return 0, false
@@ -146,7 +146,7 @@ func (m Metadata) HasHeaders() bool {
 	return false
 }
 
-// run decodes a run into a, which must contain the attributes of the previous run.
+// readRun decodes one run into a, which must contain the attributes of the previous run.
 func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
 	if fields = c.u8("fields"); fields&^runFields != 0 {
 		c.invalidField = "fields"

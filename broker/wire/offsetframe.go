@@ -27,7 +27,7 @@ func BeginOffsetFrame(dst []byte, base uint64, count uint32, recordBytes int) []
 	return binary.BigEndian.AppendUint32(dst, count)
 }
 
-// BeginMetadataFrame is BeginOffsetFrame for records with metadata, which may be empty.
+// BeginMetadataFrame is like BeginOffsetFrame, but also appends meta, which may be empty.
 func BeginMetadataFrame(dst []byte, base uint64, count uint32, meta Metadata, recordBytes int) []byte {
 	if len(meta) == 0 {
 		return BeginOffsetFrame(dst, base, count, recordBytes)

@@ -37,7 +37,7 @@ func (r Records) AppendRegion(dst []byte) []byte {
 	return append(dst, r.Bytes...)
 }
 
-// ParseRegion is ParseRecords for the output of AppendRegion.
+// ParseRegion validates and decodes the output of AppendRegion. The result aliases b.
 func ParseRegion(count uint32, b []byte, hasMetadata bool) (Records, error) {
 	var meta Metadata
 	if hasMetadata {

@@ -25,7 +25,7 @@ type Target struct {
 	Prefix bool
 	// Group is the consumer group, if the request has one.
 	Group string
-	// Incarnation, if set, restricts the request to one of the streams that had the name.
+	// Incarnation, if set, restricts the request to that incarnation of the stream.
 	Incarnation string
 	// Repeatable reports whether the request may be resent after an unknown outcome.
 	Repeatable bool
@@ -84,7 +84,7 @@ var _ = register(
 // CacheOK acknowledges a cache or consumer group request that has no result.
 type CacheOK struct {
 	RequestID uint64 `json:"request_id"`
-	// Version is that of a put. It requires FeatureHiCacheLog.
+	// Version is the version that a put assigned. It requires FeatureHiCacheLog.
 	Version *uint64 `json:"version,omitempty"`
 }
 

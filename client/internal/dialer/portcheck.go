@@ -32,7 +32,7 @@ func PortClosed(ctx context.Context, from network.Host, addr string) bool {
 	if err != nil {
 		return false
 	}
-	defer func() { _ = socket.Close() }() // it has no unsent data
+	defer func() { _ = socket.Close() }() // the socket has no unsent data
 	defer context.AfterFunc(ctx, func() { _ = socket.SetDeadline(time.Unix(1, 0)) })()
 	probe := []byte{0} // too short for a QUIC packet, so a broker ignores it
 	if _, err = socket.Write(probe); err == nil {

@@ -104,7 +104,7 @@ type reachability struct {
 	// canProxy reports whether the most recently connected broker supports proxying. Without it, the only option is to
 	// keep dialing.
 	canProxy bool
-	// These record whether any discovered address has connected or failed.
+	// learnedConnected and learnedFailed record whether a dial to any discovered address has succeeded or failed.
 	learnedConnected, learnedFailed bool
 }
 

@@ -54,8 +54,8 @@ func (p *Pool[C]) monitor(cn *Conn) {
 	}
 }
 
-// monitorPath checks only the path, until another broker is known or the connection closes. Detecting silence takes ten
-// wake-ups a second, and is useless without a broker to fail over to.
+// monitorPathOnly checks only the network path, until another broker is known or the connection closes. Detecting an
+// unresponsive broker takes ten wake-ups a second, and is useless without another broker to fail over to.
 func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
 	if !p.OnlyBroker(cn.Addr) {
 		return
@@ -113,7 +113,8 @@ type silenceDetector struct {
 
 // shouldCheckPort reports whether to check the broker's port. Call it after unresponsive.
 func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
-	// One packet may be a delayed acknowledgement, which needs no response. QUIC repeats a packet that does.
+	// Require two packets: a single one may be a delayed acknowledgement, which needs no response, whereas QUIC
+	// retransmits an unacknowledged packet.
 	if s.PacketsSent < w.sent+2 || w.waited < max(dialer.PortCheckAfter/2, 2*s.SmoothedRTT, 2*w.waitedAtCheck) { // ticks can be early
 		return false
 	}
@@ -159,7 +160,8 @@ func (w *pauseDetector) unusual(received uint64) bool {
 	return w.length == 2*(w.usual+1)
 }
 
-// sendProbe sends a packet that the broker must acknowledge. quic-go cannot send a PING on request, so it is an empty stream.
+// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go has no call to send a
+// PING.
 func sendProbe(link transport.QUIC) (sent bool) {
 	s, err := link.Conn.OpenStream()
 	if err != nil {

@@ -270,8 +270,8 @@ func (p *Pool[C]) OnlyBroker(addr string) bool {
 	return p.addresses.other(addr) == ""
 }
 
-// FailsFast reports whether a closed UDP port ends a dial to addr. Otherwise the handshake is retransmitted, because
-// the broker may be starting together with the client or be the only one.
+// FailsFast reports whether a dial to addr should fail as soon as its UDP port is found closed. Otherwise the handshake
+// is retransmitted, because the broker may still be starting or may be the only one.
 func (p *Pool[C]) FailsFast(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -393,7 +393,7 @@ func (p *Pool[C]) Addrs() []string {
 func (p *Pool[C]) Learn(addrs ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	before := len(p.addresses.entries) // it never decreases
+	before := len(p.addresses.entries) // the number of addresses never decreases
 	for _, addr := range addrs {
 		p.addresses.learn(addr)
 	}

@@ -134,7 +134,8 @@ func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	return t.current, err
 }
 
-// MayRecover reports whether a new stream can be expected to authenticate after credentials ended for the given reason.
+// MayRecover reports whether a new stream is likely to authenticate after a broker ended a stream with the given
+// reason, such as an expired token.
 func (t *Cache) MayRecover(reason string) bool {
 	if !t.file {
 		return t.source != nil
