@@ -76,7 +76,7 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	w := &cacheWatcher{cache: c, cfg: cfg, filter: filter, total: total, shards: count, handle: handle, stop: stop, ready: make(map[uint32]bool)}
+	w := &cacheWatcher{cache: c, cfg: cfg, filter: filter, totalShards: total, watchedShards: count, handle: handle, stop: stop, ready: make(map[uint32]bool)}
 	for _, shard := range slices.Sorted(maps.Keys(cfg.From)) {
 		if shard < total {
 			continue
@@ -95,17 +95,17 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 
 // cacheWatcher is the state of one call of Cache.Watch.
 type cacheWatcher struct {
-	cache  *Cache
-	cfg    WatchConfig
-	filter wire.CacheFilter
-	total  uint32 // the cache's shard count
-	shards uint32 // the number of watched shards
-	stop   context.CancelCauseFunc
+	cache         *Cache
+	cfg           WatchConfig
+	filter        wire.CacheFilter
+	totalShards   uint32 // the cache's shard count
+	watchedShards uint32 // the number of watched shards
+	stop          context.CancelCauseFunc
 
-	mu     sync.Mutex // held while handle runs
-	handle func(CacheEvent) error
-	failed error
-	ready  map[uint32]bool
+	mu         sync.Mutex // held while handle runs
+	handle     func(CacheEvent) error
+	handlerErr error
+	ready      map[uint32]bool
 }
 
 // deliver passes an event to the handler. It suppresses CacheReady until every watched shard is ready.
@@ -116,16 +116,16 @@ func (w *cacheWatcher) deliver(e CacheEvent) error {
 		delete(w.ready, e.Shard)
 	}
 	if e.Kind == CacheReady {
-		if w.ready[e.Shard] = true; len(w.ready) < int(w.shards) {
+		if w.ready[e.Shard] = true; len(w.ready) < int(w.watchedShards) {
 			return nil
 		}
 	}
-	if w.failed == nil {
-		if w.failed = w.handle(e); w.failed != nil {
-			w.stop(w.failed)
+	if w.handlerErr == nil {
+		if w.handlerErr = w.handle(e); w.handlerErr != nil {
+			w.stop(w.handlerErr)
 		}
 	}
-	return w.failed
+	return w.handlerErr
 }
 
 // watchShard delivers one shard's events. It restarts from a new snapshot whenever its position is no longer retained.
@@ -143,7 +143,7 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 		err = w.follow(ctx, shard, Latest())
 	}
 	var deadline time.Time
-	for r := backoff.New(); ; err = w.restart(ctx, shard) {
+	for r := backoff.New(); ; err = w.restartFromSnapshot(ctx, shard) {
 		if isA[*CursorError](err) {
 			deadline = time.Now().Add(w.cfg.ResumeTimeout)
 		} else if time.Now().After(deadline) || !resendable(err) {
@@ -160,12 +160,12 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 
 // restartFromSnapshot calls followSnapshot after the position was lost. It returns io.EOF if the cache's shard count
 // has changed, which means that the cache was deleted and recreated.
-func (w *cacheWatcher) restart(ctx context.Context, shard uint32) error {
+func (w *cacheWatcher) restartFromSnapshot(ctx context.Context, shard uint32) error {
 	total, err := w.cache.shards(ctx)
 	if err != nil {
 		return err
 	}
-	if total != w.total {
+	if total != w.totalShards {
 		return io.EOF
 	}
 	return w.followSnapshot(ctx, shard)

@@ -15,8 +15,8 @@ func TestWatchDoesNotRestartWithoutTheShardCount(t *testing.T) {
 		}
 		return nil
 	}}})
-	w := &cacheWatcher{cache: dial(t, configFor(b)).Cache("default", "c"), total: 1}
-	err := w.restart(testContext(t), 0)
+	w := &cacheWatcher{cache: dial(t, configFor(b)).Cache("default", "c"), totalShards: 1}
+	err := w.restartFromSnapshot(testContext(t), 0)
 	if e := as[*Error](t, err); e.Code != wire.CodeDraining || !resendable(err) {
 		t.Errorf("got %+v, want the retryable error of the shard request", e)
 	}

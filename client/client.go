@@ -27,7 +27,7 @@ type Client struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // the client's background goroutines
 
-	routes *routes
+	routes *routingCache
 	shared *sharedPublishers
 
 	requestRoutes  requestRoutes
@@ -66,7 +66,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, errors.Join(err, c.Close())
 	}
 	if cfg.TokenSource != nil || cfg.TokenFile != "" {
-		c.background(c.renewTokens)
+		c.goBackground(c.renewTokens)
 	}
 	return c, nil
 }
@@ -140,8 +140,8 @@ func (c *Client) Connections() []Info {
 	return infos
 }
 
-// background runs f in a goroutine that Close waits for. It returns false, without running f, if the client is closed.
-func (c *Client) background(f func()) bool {
+// goBackground runs f in a goroutine that Close waits for. It returns false, without running f, if the client is closed.
+func (c *Client) goBackground(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {

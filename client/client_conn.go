@@ -25,8 +25,8 @@ type conn struct {
 	features   wire.Features
 	featuresHi wire.FeaturesHi
 	events     *eventstream.Matcher
-	// token is the last token that the broker accepted on this connection.
-	token atomic.Pointer[string]
+	// acceptedToken is the last token that the broker accepted on this connection.
+	acceptedToken atomic.Pointer[string]
 	// requests is nil until the first shard request, and after the stream has failed.
 	requests atomic.Pointer[requestStream]
 
@@ -141,9 +141,9 @@ func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 	return hello.SubscriptionID, e.Receiver.SetReadDeadline(time.Time{})
 }
 
-// topologyAge is the interval between topology refreshes, before up to 50% jitter. Brokers can be added and removed
+// topologyRefreshInterval is the interval between topology refreshes, before up to 50% jitter. Brokers can be added and removed
 // while a client is connected.
-const topologyAge = time.Minute
+const topologyRefreshInterval = time.Minute
 
 // followTopology adds the cluster's brokers to the pool's address list, and repeats that until cn closes.
 func (c *Client) followTopology(cn *conn) {
@@ -161,20 +161,20 @@ func (c *Client) followTopology(cn *conn) {
 			c.log.Warn("failed to refresh the cluster topology; using the known brokers", "broker", cn.Addr, "error", err)
 		}
 		select {
-		case <-time.After(topologyAge + rand.N(topologyAge/2)): //nolint:gosec // jitter
+		case <-time.After(topologyRefreshInterval + rand.N(topologyRefreshInterval/2)): //nolint:gosec // jitter
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// renewEvery is the interval at which the client reads its token file and presents a new token to its brokers.
-const renewEvery = time.Second
+// tokenRenewInterval is the interval at which the client reads its token file and presents a new token to its brokers.
+const tokenRenewInterval = time.Second
 
 // renewTokens replaces the token before it expires and authenticates each connection with the new one. The broker then
 // moves the connection's publishers and subscriptions to that token. It runs until the client is closed.
 func (c *Client) renewTokens() {
-	tick := time.NewTicker(renewEvery)
+	tick := time.NewTicker(tokenRenewInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -190,7 +190,7 @@ func (c *Client) renewTokens() {
 		}
 		var presenting sync.WaitGroup
 		c.pool.Each(func(cn *conn, _ int) {
-			if last := cn.token.Load(); token != "" && (last == nil || *last != token) {
+			if last := cn.acceptedToken.Load(); token != "" && (last == nil || *last != token) {
 				presenting.Go(cn.presentToken)
 			}
 		})

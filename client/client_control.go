@@ -23,7 +23,7 @@ const (
 
 // controlStream is a bidirectional stream that the client opened, for requests or for publishes.
 type controlStream struct {
-	s      transport.Stream
+	stream transport.Stream
 	frames *framebuf.Buffer
 }
 
@@ -34,14 +34,14 @@ var expiredDeadline = time.Unix(1, 0)
 func (st *controlStream) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		// SetDeadline fails only if the stream is already closed.
-		_ = st.s.SetDeadline(expiredDeadline)
+		_ = st.stream.SetDeadline(expiredDeadline)
 	})
 }
 
 // cancel resets both directions of the stream.
 func (st *controlStream) cancel() {
-	st.s.CancelRead(0)
-	st.s.CancelWrite(0)
+	st.stream.CancelRead(0)
+	st.stream.CancelWrite(0)
 }
 
 // openAuthenticated opens a stream and authenticates it. ok is nil if the broker does not negotiate capabilities.
@@ -51,7 +51,7 @@ func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *w
 		if err != nil {
 			return err
 		}
-		st = &controlStream{s: s, frames: framebuf.New(s)}
+		st = &controlStream{stream: s, frames: framebuf.New(s)}
 		stop := st.interruptWith(ctx)
 		_, writeErr := s.Write(auth)
 		ok, err = st.readAuth(writeErr)
@@ -82,7 +82,7 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 			TenantID: c.cfg.Tenant, Token: token, ClientFlags: &flags, ClientFeatures: offeredFeatures, ClientFeaturesHi: offeredFeaturesHi,
 		}))
 		if err == nil {
-			cn.token.Store(&token)
+			cn.acceptedToken.Store(&token)
 		}
 		refused, ok := errors.AsType[*Error](err)
 		if !ok || refused.Code != wire.CodeUnauthenticated || !c.tokens.Reject(token) || !canRetry {
@@ -113,8 +113,8 @@ func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 	return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response %q to auth", m.MessageType())}
 }
 
-// open returns an authenticated stream.
-func (cn *conn) open(ctx context.Context) (*controlStream, error) {
+// openControlStream returns an authenticated stream.
+func (cn *conn) openControlStream(ctx context.Context) (*controlStream, error) {
 	if st := cn.takeInitialStream(); st != nil {
 		return st, nil
 	}
@@ -142,7 +142,7 @@ func (cn *conn) request(ctx context.Context, request wire.Message) (response wir
 	defer cancel()
 	if st := cn.takeInitialStream(); st != nil {
 		response, err = st.exchange(ctx, wire.AppendMessage(nil, request), false)
-		if credentialsEnded(err) == nil {
+		if asCredentialsEnded(err) == nil {
 			return response, cn.requestError(ctx, err)
 		}
 	}
@@ -151,7 +151,7 @@ func (cn *conn) request(ctx context.Context, request wire.Message) (response wir
 		if err != nil {
 			return err
 		}
-		st := &controlStream{s: s, frames: framebuf.New(s)}
+		st := &controlStream{stream: s, frames: framebuf.New(s)}
 		response, err = st.exchange(ctx, wire.AppendMessage(auth, request), true)
 		return err
 	})
@@ -164,9 +164,9 @@ func (st *controlStream) exchange(ctx context.Context, out []byte, withAuth bool
 	defer st.cancel()
 	stop := st.interruptWith(ctx)
 	defer stop()
-	_, writeErr := st.s.Write(out)
+	_, writeErr := st.stream.Write(out)
 	if writeErr == nil {
-		writeErr = st.s.Close()
+		writeErr = st.stream.Close()
 	}
 	if withAuth {
 		if _, err := st.readAuth(writeErr); err != nil {

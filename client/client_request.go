@@ -11,8 +11,8 @@ import (
 
 // The delay between attempts of a shard request doubles between these limits.
 const (
-	firstRequestRetry = 10 * time.Millisecond
-	lastRequestRetry  = 250 * time.Millisecond
+	minRequestRetryDelay = 10 * time.Millisecond
+	maxRequestRetryDelay = 250 * time.Millisecond
 )
 
 var errRequestTimeout = &Error{Retry: wire.RetryNow, Message: "the request timed out", Err: errNoResponse}

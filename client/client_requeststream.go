@@ -14,27 +14,27 @@ import (
 )
 
 // maxUnsentRequestBytes limits the bytes queued for a request stream. The last request admitted may exceed it.
-const maxUnsentRequests = 32 << 20
+const maxUnsentRequestBytes = 32 << 20
 
 // requestStream carries all shard requests of one connection. Its goroutines end with the connection.
 type requestStream struct {
 	conn *conn
 	wake chan struct{} // capacity 1; signals the writer
 
-	mu      sync.Mutex
-	unsent  []byte
-	waiting map[uint64]responseWaiter
-	expiry  *time.Timer // calls expire; one timer costs much less than one per request
-	expires time.Time   // when expiry fires, or zero
-	lastID  uint64
-	sentID  uint64 // requests up to this ID may have reached the broker
-	err     error  // the error that ended the stream, or nil
+	mu          sync.Mutex
+	unsent      []byte
+	waiting     map[uint64]responseWaiter
+	expiryTimer *time.Timer // calls expire; one timer costs much less than one per request
+	expiryAt    time.Time   // when expiry fires, or zero
+	lastID      uint64
+	sentID      uint64 // requests up to this ID may have reached the broker
+	err         error  // the error that ended the stream, or nil
 }
 
 type requestResult struct {
-	response wire.Message
-	err      error
-	unknown  bool // err is set, and the broker may have applied the request
+	response       wire.Message
+	err            error
+	outcomeUnknown bool // err is set, and the broker may have applied the request
 }
 
 // responseWaiter is a request that awaits its response.
@@ -54,7 +54,7 @@ func (cn *conn) requestStream() *requestStream {
 			unsent: wire.AppendMessage(nil, &wire.Multiplex{}),
 		}
 		if cn.requests.CompareAndSwap(nil, rs) {
-			if !cn.client.background(rs.run) {
+			if !cn.client.goBackground(rs.run) {
 				rs.fail(ErrClosed, false)
 			}
 			return rs
@@ -80,13 +80,13 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 	select {
 	case r = <-done:
 	case <-ctx.Done():
-		rs.complete(f.ID, requestResult{err: context.Cause(ctx), unknown: true})
+		rs.complete(f.ID, requestResult{err: context.Cause(ctx), outcomeUnknown: true})
 		r = <-done
 	}
-	if r.unknown && t.Wait > 0 {
+	if r.outcomeUnknown && t.Wait > 0 {
 		_ = rs.send(&multiplex.Frame{ID: f.ID}, responseWaiter{}) // otherwise the poll ends at its deadline
 	}
-	if r.unknown && !t.Repeatable {
+	if r.outcomeUnknown && !t.Repeatable {
 		return nil, unacknowledgedError(f.Message, r.err)
 	}
 	switch m := r.response.(type) {
@@ -115,7 +115,7 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 	if rs.err != nil {
 		return rs.err
 	}
-	if len(rs.unsent) >= maxUnsentRequests {
+	if len(rs.unsent) >= maxUnsentRequestBytes {
 		return &Error{Code: wire.CodeOverloaded, Retry: wire.RetryAfter, Message: "too many requests are waiting for broker " + rs.conn.Addr}
 	}
 	if w.done != nil {
@@ -136,14 +136,14 @@ func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) 
 // expireBy schedules expire to run no later than deadline. The caller holds mu.
 func (rs *requestStream) expireBy(deadline time.Time) {
 	switch {
-	case rs.expiry == nil:
-		rs.expiry = time.AfterFunc(time.Until(deadline), rs.expire)
-	case rs.expires.IsZero() || deadline.Before(rs.expires):
-		rs.expiry.Reset(time.Until(deadline))
+	case rs.expiryTimer == nil:
+		rs.expiryTimer = time.AfterFunc(time.Until(deadline), rs.expire)
+	case rs.expiryAt.IsZero() || deadline.Before(rs.expiryAt):
+		rs.expiryTimer.Reset(time.Until(deadline))
 	default:
 		return
 	}
-	rs.expires = deadline
+	rs.expiryAt = deadline
 }
 
 // expire fails the requests whose deadline has passed.
@@ -151,14 +151,14 @@ func (rs *requestStream) expire() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	now := time.Now()
-	rs.expires = time.Time{}
+	rs.expiryAt = time.Time{}
 	for id, w := range rs.waiting {
 		if w.deadline.After(now) {
 			rs.expireBy(w.deadline)
 			continue
 		}
 		delete(rs.waiting, id)
-		w.done <- requestResult{err: errRequestTimeout, unknown: true}
+		w.done <- requestResult{err: errRequestTimeout, outcomeUnknown: true}
 	}
 }
 
@@ -179,23 +179,23 @@ func (rs *requestStream) fail(err error, unknown bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for id, w := range rs.waiting {
-		w.done <- requestResult{err: err, unknown: unknown && id <= rs.sentID}
+		w.done <- requestResult{err: err, outcomeUnknown: unknown && id <= rs.sentID}
 	}
-	if rs.expiry != nil {
-		rs.expiry.Stop()
+	if rs.expiryTimer != nil {
+		rs.expiryTimer.Stop()
 	}
 	rs.err, rs.waiting, rs.unsent = err, nil, nil
 }
 
 func (rs *requestStream) run() {
 	c := rs.conn.client
-	st, err := rs.conn.open(c.lifetime)
+	st, err := rs.conn.openControlStream(c.lifetime)
 	unknown := false
 	if err == nil {
 		ctx, stop := context.WithCancel(c.lifetime)
 		var writer sync.WaitGroup
-		writer.Go(func() { rs.write(ctx, st) })
-		err = rs.read(st)
+		writer.Go(func() { rs.writeLoop(ctx, st) })
+		err = rs.readLoop(st)
 		stop()
 		st.cancel()
 		writer.Wait()
@@ -203,7 +203,7 @@ func (rs *requestStream) run() {
 		unknown = !isA[*Error](err)
 		err = rs.conn.requestError(c.lifetime, err)
 	}
-	if ended := credentialsEnded(err); ended != nil && c.tokens.MayRecover(ended.Reason) {
+	if ended := asCredentialsEnded(err); ended != nil && c.tokens.MayRecover(ended.Reason) {
 		ended.Retry = wire.RetryNow
 	}
 	if c.lifetime.Err() != nil {
@@ -212,7 +212,7 @@ func (rs *requestStream) run() {
 	rs.fail(err, unknown)
 }
 
-func (rs *requestStream) write(ctx context.Context, st *controlStream) {
+func (rs *requestStream) writeLoop(ctx context.Context, st *controlStream) {
 	timeout := rs.conn.client.cfg.RequestTimeout
 	var out []byte
 	var deadline time.Time
@@ -233,10 +233,10 @@ func (rs *requestStream) write(ctx context.Context, st *controlStream) {
 		}
 		if now := time.Now(); deadline.Sub(now) < timeout {
 			deadline = now.Add(timeout + timeout/8)
-			_ = st.s.SetWriteDeadline(deadline) // fails only on a closed stream
+			_ = st.stream.SetWriteDeadline(deadline) // fails only on a closed stream
 		}
-		if _, err := st.s.Write(out); err != nil {
-			_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // the broker may have sent its reason
+		if _, err := st.stream.Write(out); err != nil {
+			_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // the broker may have sent its reason
 			return
 		}
 		if cap(out) > framebuf.RetainedSize {
@@ -245,8 +245,8 @@ func (rs *requestStream) write(ctx context.Context, st *controlStream) {
 	}
 }
 
-// read delivers responses, and returns the error that ended the stream.
-func (rs *requestStream) read(st *controlStream) error {
+// readLoop delivers responses, and returns the error that ended the stream.
+func (rs *requestStream) readLoop(st *controlStream) error {
 	var decoder multiplex.Decoder
 	for {
 		h, payload, ok, err := st.frames.Peek()

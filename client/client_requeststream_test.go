@@ -22,7 +22,7 @@ func TestEachRequestExpiresAtItsOwnDeadline(t *testing.T) {
 		}
 		expires := func(done chan requestResult, seconds time.Duration) {
 			t.Helper()
-			if r := <-done; !errors.Is(r.err, errRequestTimeout) || !r.unknown || time.Since(start) != seconds*time.Second {
+			if r := <-done; !errors.Is(r.err, errRequestTimeout) || !r.outcomeUnknown || time.Since(start) != seconds*time.Second {
 				t.Errorf("got %+v after %v, want a timeout after %d s", r, time.Since(start), seconds)
 			}
 		}

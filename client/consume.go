@@ -103,7 +103,7 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 	var shards []*shardConsumer
 	handled := make(chan struct{})
 	k.followShards(ctx, func(index uint32) {
-		s := &shardConsumer{consumer: k, index: index, capacity: make(chan struct{}, 1), unsent: make(chan struct{}, 1)}
+		s := &shardConsumer{consumer: k, index: index, wakePoll: make(chan struct{}, 1), wakeSettle: make(chan struct{}, 1)}
 		shards = append(shards, s)
 		polling.Go(func() { s.pollLoop(ctx, polls) })
 		settling.Go(func() {
@@ -129,7 +129,7 @@ func (k *consumer) run(ctx context.Context, handle func(context.Context, Deliver
 
 // followShards calls start once for each shard, until ctx ends.
 func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
-	tick := time.NewTicker(followInterval)
+	tick := time.NewTicker(shardPollInterval)
 	defer tick.Stop()
 	for known := uint32(0); ctx.Err() == nil; {
 		shards, err := k.group.client.Shards(ctx, k.group.stream)
@@ -138,7 +138,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		case !retryable(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
 			k.fail(err)
 		case known == 0: // once shards are known, their polls report errors
-			k.report(err)
+			k.reportError(err)
 		}
 		for ; known < shards.Count; known++ {
 			start(known)
@@ -150,7 +150,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 	}
 }
 
-func (k *consumer) report(err error) {
+func (k *consumer) reportError(err error) {
 	if k.cfg.OnError != nil {
 		k.cfg.OnError(err)
 	}
@@ -168,10 +168,10 @@ const (
 // job is a claimed record.
 type job struct {
 	Delivery
-	shard *shardConsumer
-	size  int         // bytes of the payload and metadata
-	lost  atomic.Bool // the claim has ended
-	done  bool        // guarded by shard.mu
+	shard     *shardConsumer
+	size      int         // bytes of the payload and metadata
+	claimLost atomic.Bool // the claim has ended
+	done      bool        // guarded by shard.mu
 }
 
 func deliverySize(d *Delivery) int {
@@ -187,7 +187,7 @@ func deliverySize(d *Delivery) int {
 
 func (j *job) run(ctx context.Context, handle func(context.Context, Delivery) error) {
 	r := wire.GroupRange{Action: wire.GroupActionRelease, Offset: j.Offset, Count: 1, Attempts: j.Attempts}
-	if ctx.Err() == nil && !j.lost.Load() {
+	if ctx.Err() == nil && !j.claimLost.Load() {
 		if err := handle(ctx, j.Delivery); err == nil {
 			r.Action, r.Attempts = wire.GroupActionAck, 0
 		} else if ctx.Err() == nil {
@@ -200,17 +200,17 @@ func (j *job) run(ctx context.Context, handle func(context.Context, Delivery) er
 // shardConsumer claims and settles the records of one shard.
 type shardConsumer struct {
 	*consumer
-	index            uint32
-	capacity, unsent chan struct{} // wake pollLoop and settleLoop
-	settleErr        error
+	index                uint32
+	wakePoll, wakeSettle chan struct{} // wake pollLoop and settleLoop
+	settleErr            error
 
-	mu         sync.Mutex
-	claimed    []*job // includes jobs that finished since the last poll
-	unfinished int
-	bytes      int // total size of the unfinished jobs
-	outcomes   []wire.GroupRange
-	recent     [2]int // jobs finished in this prefetchPeriod and the previous one
-	periodEnd  time.Time
+	mu              sync.Mutex
+	claimed         []*job // includes jobs that finished since the last poll
+	unfinished      int
+	unfinishedBytes int // total size of the unfinished jobs
+	outcomes        []wire.GroupRange
+	recentFinished  [2]int // jobs finished in this prefetchPeriod and the previous one
+	periodEnd       time.Time
 }
 
 // pollLoop claims records until ctx ends. Polls use the requests context, which ends later.
@@ -220,7 +220,7 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 	for ctx.Err() == nil {
 		if opts.MaxRecords = s.recordsToClaim(time.Now()); opts.MaxRecords <= 0 {
 			select {
-			case <-s.capacity:
+			case <-s.wakePoll:
 			case <-ctx.Done():
 			}
 			continue
@@ -250,7 +250,7 @@ func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
 
 func (s *shardConsumer) ref() wire.GroupRef {
 	if incarnation := s.incarnation.Load(); incarnation != nil {
-		return s.group.refIn(*incarnation, s.index)
+		return s.group.refForIncarnation(*incarnation, s.index)
 	}
 	return s.group.ref(s.index)
 }
@@ -261,12 +261,12 @@ func (s *shardConsumer) recordsToClaim(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.After(s.periodEnd) {
-		s.recent, s.periodEnd = [2]int{0, s.recent[0]}, now.Add(prefetchPeriod)
+		s.recentFinished, s.periodEnd = [2]int{0, s.recentFinished[0]}, now.Add(prefetchPeriod)
 	}
-	if s.bytes >= maxPrefetchBytes || len(s.outcomes) >= wire.MaxGroupBatch {
+	if s.unfinishedBytes >= maxPrefetchBytes || len(s.outcomes) >= wire.MaxGroupBatch {
 		return 0
 	}
-	prefetch := max(0, min(s.recent[0]+s.recent[1]-s.cfg.Concurrency, s.cfg.MaxPrefetch))
+	prefetch := max(0, min(s.recentFinished[0]+s.recentFinished[1]-s.cfg.Concurrency, s.cfg.MaxPrefetch))
 	return s.cfg.Concurrency + prefetch - s.unfinished
 }
 
@@ -277,7 +277,7 @@ func (s *shardConsumer) dispatch(deliveries []Delivery) {
 	for i := range jobs {
 		jobs[i].Delivery, jobs[i].shard, jobs[i].size = deliveries[i], s, deliverySize(&deliveries[i]) //nolint:gosec // both slices have the same length
 		s.claimed = append(s.claimed, &jobs[i])
-		s.bytes += jobs[i].size
+		s.unfinishedBytes += jobs[i].size
 	}
 	s.unfinished += len(jobs)
 	s.mu.Unlock()
@@ -290,12 +290,12 @@ func (s *shardConsumer) finish(j *job, outcome wire.GroupRange) {
 	s.mu.Lock()
 	j.done = true
 	s.unfinished--
-	s.bytes -= j.size
-	s.recent[0]++
+	s.unfinishedBytes -= j.size
+	s.recentFinished[0]++
 	s.outcomes = appendRange(s.outcomes, outcome)
 	s.mu.Unlock()
-	signal(s.capacity)
-	signal(s.unsent)
+	signal(s.wakePoll)
+	signal(s.wakeSettle)
 }
 
 // appendRange adds a range of one record, and merges it with the last range if possible.
@@ -319,7 +319,7 @@ func (s *shardConsumer) settleLoop(ctx context.Context, handled <-chan struct{})
 		select {
 		case <-tick.C:
 			err = s.extendClaims(ctx)
-		case <-s.unsent:
+		case <-s.wakeSettle:
 			err = s.sendOutcomes(ctx)
 		case <-handled:
 			last, err = true, s.sendOutcomes(ctx)
@@ -336,14 +336,14 @@ func (s *shardConsumer) sendOutcomes(ctx context.Context) error {
 	ranges := s.outcomes
 	s.outcomes = nil
 	s.mu.Unlock()
-	signal(s.capacity)
+	signal(s.wakePoll)
 	_, err := s.settle(ctx, ranges) // the broker redelivers records with stale claims
 	return err
 }
 
 func (s *shardConsumer) extendClaims(ctx context.Context) error {
 	s.mu.Lock()
-	jobs := slices.DeleteFunc(slices.Clone(s.claimed), func(j *job) bool { return j.done || j.lost.Load() })
+	jobs := slices.DeleteFunc(slices.Clone(s.claimed), func(j *job) bool { return j.done || j.claimLost.Load() })
 	s.mu.Unlock()
 	var ranges []wire.GroupRange
 	for _, j := range jobs {
@@ -356,7 +356,7 @@ func (s *shardConsumer) extendClaims(ctx context.Context) error {
 	for _, j := range jobs {
 		if stale[j.Offset] > 0 {
 			stale[j.Offset]--
-			j.lost.Store(true)
+			j.claimLost.Store(true)
 		}
 	}
 	return err
@@ -407,7 +407,7 @@ func (s *shardConsumer) retry(ctx context.Context, request func() error) error {
 		case !retryable(err):
 			return err
 		default:
-			s.report(err)
+			s.reportError(err)
 		}
 		if r.Wait(ctx, retryAfterOf(err)) != nil {
 			return err

@@ -15,7 +15,7 @@ func TestPrefetchLimitCountsMetadata(t *testing.T) {
 		t.Errorf("wants %d records at the limit", n)
 	}
 	s.finish(<-s.jobs, wire.GroupRange{})
-	if s.bytes != 0 {
-		t.Errorf("%d bytes remain", s.bytes)
+	if s.unfinishedBytes != 0 {
+		t.Errorf("%d bytes remain", s.unfinishedBytes)
 	}
 }

@@ -31,7 +31,7 @@ func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
 	}
 	if detail != nil {
 		e.Reason = detail.Reason
-		e.RetryAfter = millis(detail.RetryAfterMS)
+		e.RetryAfter = retryDelayOf(detail.RetryAfterMS)
 	}
 	return e
 }
@@ -46,13 +46,13 @@ func errorOfAck(a *wire.Ack) *Error {
 	}
 	if a.HasDetail {
 		e.Reason = a.Reason
-		e.RetryAfter = millis(a.RetryAfterMS)
+		e.RetryAfter = retryDelayOf(a.RetryAfterMS)
 	}
 	return e
 }
 
 // retryDelayOf converts a broker's retry delay from milliseconds, and caps it at one hour.
-func millis(ms uint64) time.Duration {
+func retryDelayOf(ms uint64) time.Duration {
 	return min(time.Duration(min(ms, uint64(time.Hour/time.Millisecond)))*time.Millisecond, time.Hour)
 }
 
@@ -113,7 +113,7 @@ func resendable(err error) bool {
 	if !ok {
 		return isA[*ConnectError](err)
 	}
-	return e.Is(ErrRetryable) && (shouldFailOver(e) && e.Retry != wire.RetryAfter || credentialsEnded(e) != nil ||
+	return e.Is(ErrRetryable) && (shouldFailOver(e) && e.Retry != wire.RetryAfter || asCredentialsEnded(e) != nil ||
 		e.Code == wire.CodeOverloaded && !e.permanent())
 }
 
@@ -154,9 +154,9 @@ func isDraining(err error) bool {
 	return ok && e.Code == wire.CodeDraining
 }
 
-// credentialsEnded returns the error with which a broker ended a stream whose token is no longer valid, or nil. The
+// asCredentialsEnded returns the error with which a broker ended a stream whose token is no longer valid, or nil. The
 // stream's unacknowledged publishes were not stored.
-func credentialsEnded(err error) *Error {
+func asCredentialsEnded(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
 	if ok && e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved) {
 		return e

@@ -64,10 +64,10 @@ type Forwarder struct {
 }
 
 const (
-	// maxForwards limits the batches in flight.
-	maxForwards = 1024
-	// forwarderIdle is how long an idle stream stays open.
-	forwarderIdle = 30 * time.Second
+	// maxInflightForwards limits the batches in flight.
+	maxInflightForwards = 1024
+	// forwarderIdleTimeout is how long an idle stream stays open.
+	forwarderIdleTimeout = 30 * time.Second
 )
 
 // NewForwarder is for relays only. It returns a [Forwarder] for a stream, without contacting a broker.
@@ -98,7 +98,7 @@ func (f *Forwarder) Send(b *Forward) {
 	f.mu.Lock()
 	if !f.closed && !f.running {
 		f.running = true
-		if !f.client.background(f.run) {
+		if !f.client.goBackground(f.run) {
 			f.running, f.closed = false, true
 		}
 	}
@@ -122,7 +122,7 @@ func (f *Forwarder) Close() {
 	f.mu.Unlock()
 	signal(f.wake)
 	if idle {
-		f.finishAll(ErrClosed)
+		f.failAll(ErrClosed)
 	}
 }
 
@@ -130,7 +130,7 @@ func (f *Forwarder) Close() {
 func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for f.leaveReason == nil && f.next < len(f.queue) && f.inflight < maxForwards {
+	for f.leaveReason == nil && f.next < len(f.queue) && f.inflight < maxInflightForwards {
 		b := f.queue[f.next]
 		if b == nil {
 			f.next++
@@ -218,7 +218,7 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	f.gotResponse = true
-	throttled := f.inflight >= maxForwards && f.next < len(f.queue) // the writer waits for this response
+	throttled := f.inflight >= maxInflightForwards && f.next < len(f.queue) // the writer waits for this response
 	var err error
 	switch {
 	case a.refused != nil && a.refused.Reason.Kind == wire.RefusedNotLeader:
@@ -250,13 +250,13 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	return nil
 }
 
-// finishAll fails all queued batches.
-func (f *Forwarder) finishAll(cause error) {
-	f.finish(func(*Forward) bool { return true }, cause)
+// failAll fails all queued batches.
+func (f *Forwarder) failAll(cause error) {
+	f.failMatching(func(*Forward) bool { return true }, cause)
 }
 
-// finish fails the queued batches for which match returns true.
-func (f *Forwarder) finish(match func(*Forward) bool, cause error) {
+// failMatching fails the queued batches for which match returns true.
+func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 	f.mu.Lock()
 	var finished []*Forward
 	for _, b := range f.queue {

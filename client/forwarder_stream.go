@@ -20,7 +20,7 @@ func (f *Forwarder) run() {
 				r.Reset()
 			}
 		} else {
-			f.connectFailed(ctx, err)
+			f.handleConnectError(ctx, err)
 		}
 		if err != nil {
 			_ = r.Wait(ctx, retryAfterOf(err)) // hasWork checks the context
@@ -40,7 +40,7 @@ func (f *Forwarder) hasWork(ctx context.Context) bool {
 	f.running = false
 	f.mu.Unlock()
 	if closed {
-		f.finishAll(ErrClosed)
+		f.failAll(ErrClosed)
 	}
 	return false
 }
@@ -57,21 +57,21 @@ func (f *Forwarder) connect(ctx context.Context) (*publishStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, err := cn.open(ctx)
+	st, err := cn.openControlStream(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return newPublishStream(cn, st), nil
 }
 
-// connectFailed fails the batches that have waited for Config.RequestTimeout, or all batches if the error is permanent.
-func (f *Forwarder) connectFailed(ctx context.Context, err error) {
+// handleConnectError fails the batches that have waited for Config.RequestTimeout, or all batches if the error is permanent.
+func (f *Forwarder) handleConnectError(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
 	final := !retryable(err)
 	since := time.Now().Add(-f.client.cfg.RequestTimeout)
-	f.finish(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
+	f.failMatching(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
 }
 
 // serve runs the writer and the reader until the stream ends. It returns nil if the stream was closed for being idle.
@@ -86,17 +86,17 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	reading.Go(func() { st.fail(f.readResponses(st)) })
-	err := f.write(st)
+	err := f.writeLoop(st)
 	if err == nil {
 		st.finishing.Store(true)
-		_ = st.s.Close() // no batch is in flight
+		_ = st.stream.Close() // no batch is in flight
 	}
 	st.fail(err)
 	return err
 }
 
 // writeLoop writes queued batches until the stream fails, must be replaced or is idle. It returns nil if it is idle.
-func (f *Forwarder) write(st *publishStream) error {
+func (f *Forwarder) writeLoop(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -104,18 +104,18 @@ func (f *Forwarder) write(st *publishStream) error {
 	var out []byte
 	for {
 		if !st.hasMetadata {
-			f.finish(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
+			f.failMatching(func(b *Forward) bool { return b.Records.Meta.HasHeaders() }, errNoHeaders)
 		}
 		if !st.canNameShard {
-			f.finish(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
+			f.failMatching(func(b *Forward) bool { return b.Shard != nil }, errNoExplicitShard)
 		}
 		if out = f.encodeQueued(out[:0], st.hasMetadata); len(out) > 0 {
 			lastWrite = time.Now()
-			_ = st.s.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the stream is closed
-			if _, err := st.s.Write(out); err != nil {
+			_ = st.stream.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the stream is closed
+			if _, err := st.stream.Write(out); err != nil {
 				// A broker that stops reading may have sent the reason.
-				_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout))
-				if <-st.failed; credentialsEnded(st.err) != nil {
+				_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout))
+				if <-st.failed; asCredentialsEnded(st.err) != nil {
 					return st.err
 				}
 				return fmt.Errorf("publish stream to broker %s: %w", st.addr, err)
@@ -126,7 +126,7 @@ func (f *Forwarder) write(st *publishStream) error {
 			continue
 		}
 		f.mu.Lock()
-		oldest, pending := f.oldest()
+		oldest, pending := f.oldestQueuedAt()
 		leaving, closed := f.leaveReason, f.closed
 		switchBroker := leaving != nil && f.inflight == 0
 		f.mu.Unlock()
@@ -135,10 +135,10 @@ func (f *Forwarder) write(st *publishStream) error {
 		case closed:
 			return ErrClosed
 		case switchBroker:
-			return &restart{leaving}
+			return &restartCause{leaving}
 		case pending && now.Sub(oldest) > timeout:
 			return fmt.Errorf("no response from broker %s within %v", st.addr, timeout)
-		case !pending && now.Sub(lastWrite) > forwarderIdle:
+		case !pending && now.Sub(lastWrite) > forwarderIdleTimeout:
 			return nil
 		}
 		select {
@@ -150,8 +150,8 @@ func (f *Forwarder) write(st *publishStream) error {
 	}
 }
 
-// oldest returns when the oldest unfinished batch was queued, or false if there is none. The caller holds mu.
-func (f *Forwarder) oldest() (time.Time, bool) {
+// oldestQueuedAt returns when the oldest unfinished batch was queued, or false if there is none. The caller holds mu.
+func (f *Forwarder) oldestQueuedAt() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
 	}
@@ -186,7 +186,7 @@ func (f *Forwarder) readResponses(st *publishStream) error {
 // response.
 func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
-	if credentialsEnded(reason) != nil {
+	if asCredentialsEnded(reason) != nil {
 		for _, b := range f.queue[:f.next] {
 			if b != nil && !b.Idempotent { // an idempotent batch may have been stored by an earlier attempt
 				b.sent = false
@@ -201,7 +201,7 @@ func (f *Forwarder) handleStreamEnd(reason error) bool {
 		return gotResponse
 	}
 	since := time.Now().Add(-f.client.cfg.PublishTimeout)
-	f.finish(func(b *Forward) bool {
+	f.failMatching(func(b *Forward) bool {
 		return b.sent && !b.awaitsResend && !b.Idempotent || b.queuedAt.Before(since)
 	}, reason)
 	return gotResponse

@@ -155,7 +155,7 @@ func TestForwarderResumesAfterFullWindow(t *testing.T) {
 	w := newForwarder(t, &Client{})
 	w.running = true // the test acts as the writer
 	var f forwarded
-	f.send(w, 0, maxForwards+1, false)
+	f.send(w, 0, maxInflightForwards+1, false)
 	<-w.wake
 	for id, want := range []int{1, 0} {
 		for len(w.encodeQueued(nil, true)) > 0 {

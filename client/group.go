@@ -70,8 +70,8 @@ func (g *Group) ref(shard uint32) wire.GroupRef {
 	return wire.GroupRef{StreamRef: g.client.streamRef(g.stream), Shard: shard, Group: g.name}
 }
 
-// refIn is like ref, but restricts the request to an incarnation of the stream, unless that is empty.
-func (g *Group) refIn(incarnation string, shard uint32) wire.GroupRef {
+// refForIncarnation is like ref, but restricts the request to an incarnation of the stream, unless that is empty.
+func (g *Group) refForIncarnation(incarnation string, shard uint32) wire.GroupRef {
 	ref := g.ref(shard)
 	ref.Incarnation = incarnation
 	return ref
@@ -129,24 +129,24 @@ func (g *Group) poll(ctx context.Context, ref wire.GroupRef, o PollOptions) ([]D
 
 // Ack acknowledges a record, even if its claim has expired. It is idempotent.
 func (g *Group) Ack(ctx context.Context, d Delivery) error {
-	return g.send(ctx, &wire.GroupAck{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset})
+	return g.send(ctx, &wire.GroupAck{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset})
 }
 
 // Nack returns a record for redelivery after delay. It fails with code stale_claim if the claim has ended.
 func (g *Group) Nack(ctx context.Context, d Delivery, delay time.Duration) error {
-	return g.send(ctx, &wire.GroupNack{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
+	return g.send(ctx, &wire.GroupNack{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
 }
 
 // Extend makes a claim end after length from now, up to 12h. It fails with code stale_claim if the claim has ended.
 func (g *Group) Extend(ctx context.Context, d Delivery, length time.Duration) error {
 	_, err := call[*wire.GroupExtended](ctx, g.client,
-		&wire.GroupExtend{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
+		&wire.GroupExtend{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
 	return err
 }
 
 // DeadLetter makes a record a dead letter without further attempts.
 func (g *Group) DeadLetter(ctx context.Context, d Delivery) error {
-	return g.send(ctx, &wire.GroupDeadLetter{GroupRef: g.refIn(d.Incarnation, d.Shard), Offset: d.Offset})
+	return g.send(ctx, &wire.GroupDeadLetter{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset})
 }
 
 // DeadLetters returns the offsets of a shard's dead letters in ascending order.

@@ -114,19 +114,19 @@ type Publisher struct {
 	mu sync.Mutex
 	// mu guards the remaining fields and the state of the publish queues.
 	closed  bool  // Publish rejects new records
-	stopped error // the error for new records after a failure, with StopOnError
+	stopErr error // the error for new records after a failure, with StopOnError
 	queues  []*publishQueue
-	spans   map[uint32]*span // the newest span of each shard
-	leaders leaders
+	spans   map[uint32]*shardSpan // the newest span of each shard
+	leaders leaderCache
 	budget  budget.Budget
 	routing *routing // nil until the first key
-	// refreshing is set while a routing lookup is in progress.
-	refreshing bool
-	flushing   int         // Flush calls in progress, which disable Linger
-	firstErr   error       // the first publish error since the last Flush
-	free       [][]byte    // reusable buffers for batch.records
-	expiry     *time.Timer // nil until the first batch
-	armed      bool        // the expiry timer is running
+	// refreshingRouting is set while a routing lookup is in progress.
+	refreshingRouting bool
+	activeFlushes     int         // Flush calls in progress, which disable Linger
+	firstErr          error       // the first publish error since the last Flush
+	freeBuffers       [][]byte    // reusable buffers for batch.records
+	expiryTimer       *time.Timer // nil until the first batch
+	expiryArmed       bool        // the expiry timer is running
 }
 
 // NewPublisher returns a Publisher for a stream. It does not contact the broker, so the first publish reports
@@ -137,7 +137,7 @@ func (c *Client) NewPublisher(s Stream, cfg PublisherConfig) (*Publisher, error)
 	}
 	cfg = cfg.withDefaults()
 	p := &Publisher{
-		client: c, cfg: cfg, stream: s, spans: map[uint32]*span{},
+		client: c, cfg: cfg, stream: s, spans: map[uint32]*shardSpan{},
 		tenant: []byte(c.cfg.Tenant), namespace: []byte(s.Namespace), name: []byte(s.Name),
 		budget: budget.Budget{MaxBytes: cfg.MaxInflightBytes, MaxRecords: cfg.MaxInflight},
 	}
@@ -158,7 +158,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 	var attributes wire.Attributes
 	if m.keyed() || len(m.Headers) > 0 {
 		var err error
-		if attributes, err = p.attributes(&m); err != nil {
+		if attributes, err = p.encodeAttributes(&m); err != nil {
 			return nil, err
 		}
 	}
@@ -178,9 +178,9 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	if p.stopped != nil { // checked last, because the waits above release the lock
+	if p.stopErr != nil { // checked last, because the waits above release the lock
 		p.budget.Release(size, 1)
-		return nil, p.stopped
+		return nil, p.stopErr
 	}
 	return p.enqueue(&m, &attributes), nil
 }
@@ -242,8 +242,8 @@ func (p *Publisher) Flush(ctx context.Context) error {
 			}
 		}
 	}
-	p.flushing++
-	defer func() { p.flushing-- }()
+	p.activeFlushes++
+	defer func() { p.activeFlushes-- }()
 	for _, q := range p.queues {
 		q.wakeWriter()
 	}
@@ -293,8 +293,8 @@ func (p *Publisher) abort() {
 	p.cancel()
 	p.running.Wait()
 	p.mu.Lock()
-	if p.expiry != nil {
-		p.expiry.Stop()
+	if p.expiryTimer != nil {
+		p.expiryTimer.Stop()
 	}
 	p.mu.Unlock()
 	untrack(p.client, &p.client.publishers, p)
@@ -334,8 +334,8 @@ func (p *Pending) Wait(ctx context.Context) (Receipt, error) {
 	return Receipt{Offset: b.offset + uint64(p.index), HasOffset: true}, nil
 }
 
-// maxShared limits the publishers that Client.Publish keeps. Each one has a stream and two goroutines.
-const maxShared = 64
+// maxSharedPublishers limits the publishers that Client.Publish keeps. Each one has a stream and two goroutines.
+const maxSharedPublishers = 64
 
 // sharedPublishers caches a Publisher for each stream that Client.Publish has used recently.
 type sharedPublishers struct {
@@ -354,7 +354,7 @@ func newSharedPublishers(c *Client) *sharedPublishers {
 	return &sharedPublishers{client: c, byName: map[Stream]*sharedPublisher{}}
 }
 
-// publisher returns the Publisher for a stream. Beyond maxShared, it evicts the least recently used one, which still
+// publisher returns the Publisher for a stream. Beyond maxSharedPublishers, it evicts the least recently used one, which still
 // completes its pending records.
 func (s *sharedPublishers) publisher(name Stream) (*Publisher, error) {
 	s.mu.Lock()
@@ -374,7 +374,7 @@ func (s *sharedPublishers) publisher(name Stream) (*Publisher, error) {
 }
 
 func (s *sharedPublishers) evict(keep Stream) {
-	if len(s.byName) <= maxShared {
+	if len(s.byName) <= maxSharedPublishers {
 		return
 	}
 	var oldest Stream
@@ -385,7 +385,7 @@ func (s *sharedPublishers) evict(keep Stream) {
 		}
 	}
 	delete(s.byName, oldest)
-	s.client.background(func() {
+	s.client.goBackground(func() {
 		// Each Publish call has already received its own error.
 		_ = e.p.Close(s.client.lifetime)
 	})

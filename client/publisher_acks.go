@@ -59,7 +59,7 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 // but does not itself fail any batch. The caller holds q.p.mu.
 func (q *publishQueue) handleResponse(a publishResponse) error {
 	if a.newShards != nil {
-		q.p.shardsChanged(*a.newShards)
+		q.p.handleShardsChanged(*a.newShards)
 		return nil
 	}
 	b := q.find(a.id)
@@ -76,7 +76,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		q.finish(b, nil)
 		q.lastStored = max(q.lastStored, b.id)
 		// The response to an idempotent batch does not show whether it was forwarded.
-		if (a.forwarded || b.sequenced) && q.stream != nil && q.stream.direct {
+		if (a.forwarded || b.sequenced) && q.stream != nil && q.stream.allowsDirect {
 			q.p.checkLeaders()
 		}
 		switch {
@@ -183,7 +183,7 @@ func (q *publishQueue) handleBuffered(st *publishStream) error {
 
 // retainsRecords reports whether sent batches keep their records for markUnsent.
 func (q *publishQueue) retainsRecords() bool {
-	return !q.p.cfg.Unacked && q.stream != nil && q.stream.direct
+	return !q.p.cfg.Unacked && q.stream != nil && q.stream.allowsDirect
 }
 
 // isDrainRejection reports whether failed comes from a stopping broker that the publisher is about to leave.
@@ -197,7 +197,7 @@ func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	if !q.isDrainRejection(failed) {
 		return false
 	}
-	b.sent, b.drainErr = 0, failed
+	b.sendCount, b.drainErr = 0, failed
 	q.decrementInflight()
 	return true
 }
@@ -224,8 +224,8 @@ func (q *publishQueue) handleDiscarded(ended Error) {
 		switch {
 		case !q.p.cfg.resends():
 			q.finish(b, &ended)
-		case b.sent == 1 && !b.sequenced:
-			b.sent = 0
+		case b.sendCount == 1 && !b.sequenced:
+			b.sendCount = 0
 		}
 	}
 }

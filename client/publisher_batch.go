@@ -14,7 +14,7 @@ import (
 type batch struct {
 	// id is the request id, and the batch's position in its publish queue.
 	id   uint64
-	span *span
+	span *shardSpan
 	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
@@ -30,8 +30,8 @@ type batch struct {
 	// sealed is set when the batch accepts no more records.
 	sealed bool
 
-	// sent counts the writes of the batch to a stream. If it is not 0, the batch may have been stored.
-	sent int
+	// sendCount counts the writes of the batch to a stream. If it is not 0, the batch may have been stored.
+	sendCount int
 	// sequence is the batch's idempotent sequence number, if sequenced is set.
 	sequence  uint64
 	sequenced bool
@@ -50,8 +50,8 @@ type batch struct {
 	first    [1]Pending
 }
 
-// pending returns the handle of the record just added.
-func (b *batch) pending() *Pending {
+// newPending returns the handle of the record just added.
+func (b *batch) newPending() *Pending {
 	if b.count == 1 {
 		b.pendings = b.first[:0]
 	} else if len(b.pendings) == cap(b.pendings) {
@@ -61,30 +61,30 @@ func (b *batch) pending() *Pending {
 	return &b.pendings[len(b.pendings)-1]
 }
 
-// buffer returns an empty buffer for records, or nil if none is free. The caller holds mu.
-func (p *Publisher) buffer() []byte {
-	n := len(p.free)
+// takeBuffer returns an empty buffer for records, or nil if none is free. The caller holds mu.
+func (p *Publisher) takeBuffer() []byte {
+	n := len(p.freeBuffers)
 	if n == 0 {
 		return nil
 	}
-	b := p.free[n-1]
-	p.free[n-1] = nil
-	p.free = p.free[:n-1]
+	b := p.freeBuffers[n-1]
+	p.freeBuffers[n-1] = nil
+	p.freeBuffers = p.freeBuffers[:n-1]
 	return b[:0]
 }
 
 // recycle moves a batch's buffer to the free list. The caller holds mu.
 func (p *Publisher) recycle(b *batch) {
-	if b.records != nil && len(p.free) < maxFreeBuffers && cap(b.records) <= maxFreeBufferSize {
-		p.free = append(p.free, b.records)
+	if b.records != nil && len(p.freeBuffers) < maxFreeBuffers && cap(b.records) <= maxFreeBufferSize {
+		p.freeBuffers = append(p.freeBuffers, b.records)
 	}
 	b.records, b.meta = nil, batchMetadata{}
 }
 
 var errNoHeaders = &UnsupportedError{What: "record headers"}
 
-// attributes validates and encodes the key and headers of m.
-func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
+// encodeAttributes validates and encodes the key and headers of m.
+func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) {
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
 	}
@@ -112,9 +112,9 @@ func (p *Publisher) attributes(m *Message) (a wire.Attributes, err error) {
 
 // batchMetadata builds the metadata of a batch. Consecutive records with equal attributes share a run.
 type batchMetadata struct {
-	encoded  wire.Metadata
-	lastAt   int // byte position of the last run in encoded
-	lastSize uint32
+	encoded      wire.Metadata
+	lastRunPos   int // byte position of the last run in encoded
+	lastRunCount uint32
 }
 
 // add records the attributes of the record at the given index in the batch.
@@ -123,14 +123,14 @@ func (m *batchMetadata) add(index uint32, a *wire.Attributes) {
 		if !a.Keyed && len(a.Headers) == 0 {
 			return
 		}
-		if m.lastSize = index; index > 0 {
+		if m.lastRunCount = index; index > 0 {
 			m.encoded = m.encoded.Append(index, wire.Attributes{})
 		}
 	}
-	reader := m.encoded[m.lastAt:].Reader(0)
+	reader := m.encoded[m.lastRunPos:].Reader(0)
 	if last := reader.Next(); last.Keyed != a.Keyed || !bytes.Equal(last.Key, a.Key) || !bytes.Equal(last.Headers, a.Headers) {
-		m.lastAt, m.lastSize = len(m.encoded), 0
+		m.lastRunPos, m.lastRunCount = len(m.encoded), 0
 	}
-	m.lastSize++
-	m.encoded = m.encoded[:m.lastAt].Append(m.lastSize, *a)
+	m.lastRunCount++
+	m.encoded = m.encoded[:m.lastRunPos].Append(m.lastRunCount, *a)
 }

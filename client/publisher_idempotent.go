@@ -18,16 +18,16 @@ import (
 // requests a new producer ID and restarts at 0. The later batches that were sent under the old ID can never be stored,
 // because the missing number precedes them.
 
-// redirect is the error that ends a stream so that the queue connects to another broker.
-type redirect struct{ addr string }
+// redirectCause is the error that ends a stream so that the queue connects to another broker.
+type redirectCause struct{ addr string }
 
-func (e *redirect) Error() string { return "the shard is led by broker " + e.addr }
+func (e *redirectCause) Error() string { return "the shard is led by broker " + e.addr }
 
-// restart is the error that ends a stream so that the queue resends after a backoff.
-type restart struct{ cause error }
+// restartCause is the error that ends a stream so that the queue resends after a backoff.
+type restartCause struct{ cause error }
 
-func (e *restart) Error() string { return "retrying: " + e.cause.Error() }
-func (e *restart) Unwrap() error { return e.cause }
+func (e *restartCause) Error() string { return "retrying: " + e.cause.Error() }
+func (e *restartCause) Unwrap() error { return e.cause }
 
 // initProducer requests a producer ID on a new stream.
 func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlStream) error {
@@ -49,7 +49,7 @@ func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlSt
 
 // requestProducerID sends producer_init and returns the new ID. Its request ID cannot collide with that of a batch.
 func (st *controlStream) requestProducerID() (uint64, error) {
-	if _, err := st.s.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
+	if _, err := st.stream.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
 		return 0, err
 	}
 	m, err := readMessage(st.frames)
@@ -74,7 +74,7 @@ func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) erro
 	switch {
 	case a.refused != nil:
 		return q.handleRefusal(b, a.refused)
-	case a.failure.permanent() && b.sent > 1:
+	case a.failure.permanent() && b.sendCount > 1:
 		// An earlier attempt may have been stored or may still be in flight. The same applies to later batches.
 		return q.abandonProducer(unknownOutcome(a.failure))
 	case a.failure.permanent():
@@ -82,11 +82,11 @@ func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) erro
 		// renumbering them, because they are likely to fail with the same error.
 		q.drainFrom(b)
 		if a.failure.Reason == ReasonStreamFull {
-			q.streamFull = a.failure
+			q.streamFullErr = a.failure
 		}
 		q.finish(b, a.failure)
 		return q.finishDrain()
-	case q.draining && (a.failure.Retry == wire.RetryOutcomeUnknown || b.sent > 1):
+	case q.draining && (a.failure.Retry == wire.RetryOutcomeUnknown || b.sendCount > 1):
 		return q.abandonProducer(unknownOutcome(a.failure))
 	case q.draining:
 		b.awaitsResend = true
@@ -94,25 +94,25 @@ func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) erro
 	}
 	// The batch may or may not be stored. The broker deduplicates the resend by its sequence number.
 	q.retryAfter = max(q.retryAfter, a.failure.RetryAfter)
-	return &restart{a.failure}
+	return &restartCause{a.failure}
 }
 
 // handleRefusal handles a publish_refused response. The caller holds q.p.mu.
 func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 	refused := refusedErrorOf(m)
-	if q.streamFull != nil && b.sequence > q.missingSequence && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
-		q.finish(b, q.streamFull) // an earlier batch was rejected because the stream is full
+	if q.streamFullErr != nil && b.sequence > q.missingSequence && (m.Reason.Kind == wire.RefusedGap || m.Reason.Kind == wire.RefusedUnknown) {
+		q.finish(b, q.streamFullErr) // an earlier batch was rejected because the stream is full
 		return q.finishDrain()
 	}
 	switch m.Reason.Kind {
 	case wire.RefusedNotLeader:
 		if m.Reason.Addr == "" || q.redirects >= maxRedirects {
 			q.addr, q.redirects = "", 0
-			return &restart{refused}
+			return &restartCause{refused}
 		}
 		q.redirects++
 		q.addr = m.Reason.Addr
-		return &redirect{m.Reason.Addr}
+		return &redirectCause{m.Reason.Addr}
 	case wire.RefusedGap:
 		if q.draining {
 			b.awaitsResend = true
@@ -120,19 +120,19 @@ func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 		}
 		// The broker expects an earlier batch that is still queued. The restart sends that batch first.
 		if front := q.batches[0]; front.sequenced && front.sequence <= m.Reason.Expected && m.Reason.Expected < b.sequence {
-			return &restart{refused}
+			return &restartCause{refused}
 		}
 	case wire.RefusedUnknown:
 		if b.keyed && !q.pin.supported {
 			q.p.lookUpRouting(0) // added shards may have moved the key
 		}
-		if !q.sentOnce() {
+		if !q.noResendsInFlight() {
 			break
 		}
 		// Neither this batch nor a later one was stored.
 		if b == q.batches[0] {
 			q.resetProducer()
-			return &restart{refused}
+			return &restartCause{refused}
 		}
 		// An earlier batch may have been stored, and a new producer ID would duplicate it. Wait for its response.
 		q.drainFrom(b)
@@ -153,10 +153,10 @@ func (q *publishQueue) drainFrom(b *batch) {
 	q.draining = true
 }
 
-// sentOnce reports whether no unfinished batch on this stream is a resend. The caller holds q.p.mu.
-func (q *publishQueue) sentOnce() bool {
+// noResendsInFlight reports whether no unfinished batch on this stream is a resend. The caller holds q.p.mu.
+func (q *publishQueue) noResendsInFlight() bool {
 	for _, b := range q.unfinished(q.next) {
-		if b.sent > 1 {
+		if b.sendCount > 1 {
 			return false
 		}
 	}
@@ -166,17 +166,17 @@ func (q *publishQueue) sentOnce() bool {
 // finishDrain switches to a new producer ID if every batch sent under the old one has a response. It returns nil while
 // responses are outstanding. The caller holds q.p.mu.
 func (q *publishQueue) finishDrain() error {
-	q.dropStopped()
+	q.failStoppedBatches()
 	for _, b := range q.unfinished(q.next) {
 		if !b.awaitsResend {
 			return nil
 		}
 	}
 	q.resetProducer()
-	if q.leaveReason != nil && !errors.Is(q.leaveReason, errToLeader) { // the reason decides which broker is next
-		return &restart{q.leaveReason}
+	if q.leaveReason != nil && !errors.Is(q.leaveReason, errSwitchToLeader) { // the reason decides which broker is next
+		return &restartCause{q.leaveReason}
 	}
-	return &restart{errNewProducer}
+	return &restartCause{errNewProducer}
 }
 
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
@@ -196,21 +196,21 @@ func (q *publishQueue) abortDrain(cause error) {
 // q.p.mu.
 func (q *publishQueue) abandonProducer(err error) error {
 	for _, b := range q.unfinished(len(q.batches)) {
-		if b.sent > 0 {
+		if b.sendCount > 0 {
 			q.finish(b, err)
 		}
 	}
 	q.resetProducer()
-	return &restart{err}
+	return &restartCause{err}
 }
 
 // resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the stream, because
 // only a new stream requests an ID. The caller holds q.p.mu.
 func (q *publishQueue) resetProducer() {
-	q.hasProducer, q.draining, q.streamFull = false, false, nil
+	q.hasProducer, q.draining, q.streamFullErr = false, false, nil
 	for _, b := range q.batches {
 		if b != nil {
-			b.sequenced, b.awaitsResend, b.sent = false, false, 0
+			b.sequenced, b.awaitsResend, b.sendCount = false, false, 0
 		}
 	}
 }
@@ -219,27 +219,27 @@ func (q *publishQueue) resetProducer() {
 // missing number, so a failure also rejects the batches in flight, and the publisher need not wait between batches. The
 // functions below require the publisher's lock.
 
-// stop records the first failure of a publish queue. The queue's goroutine then calls dropStopped.
+// stop records the first failure of a publish queue. The queue's goroutine then calls failStoppedBatches.
 func (q *publishQueue) stop(cause error) {
-	if !q.p.cfg.StopOnError || q.stopped != nil {
+	if !q.p.cfg.StopOnError || q.stopErr != nil {
 		return
 	}
 	// The cause is text only, because its retry class and outcome do not apply to later records.
-	q.stopped = fmt.Errorf("%w: %s", ErrPublisherStopped, cause.Error())
-	if q.p.stopped == nil {
-		q.p.stopped = q.stopped
+	q.stopErr = fmt.Errorf("%w: %s", ErrPublisherStopped, cause.Error())
+	if q.p.stopErr == nil {
+		q.p.stopErr = q.stopErr
 	}
 	q.wakeWriter()
 }
 
-// dropStopped fails the batches of a stopped queue that are known not to be stored. The others await their responses.
-func (q *publishQueue) dropStopped() {
-	if q.stopped == nil {
+// failStoppedBatches fails the batches of a stopped queue that are known not to be stored. The others await their responses.
+func (q *publishQueue) failStoppedBatches() {
+	if q.stopErr == nil {
 		return
 	}
 	for _, b := range q.unfinished(len(q.batches)) {
-		if b.sent == 0 || b.awaitsResend {
-			q.finish(b, q.stopped)
+		if b.sendCount == 0 || b.awaitsResend {
+			q.finish(b, q.stopErr)
 		}
 	}
 }
@@ -275,7 +275,7 @@ func (q *publishQueue) refusalFailure(m *wire.PublishRefused) error {
 		if !q.draining {
 			q.redirects++
 		}
-		q.addr, q.leaveReason = m.Reason.Addr, &redirect{m.Reason.Addr}
+		q.addr, q.leaveReason = m.Reason.Addr, &redirectCause{m.Reason.Addr}
 		return nil
 	}
 	return refusedErrorOf(m)

@@ -289,7 +289,7 @@ func TestIdempotentProducerLostWhileConnecting(t *testing.T) {
 	q.serve(testContext(t), st) // returns
 	is(t, st.err, errNewProducer)
 	p.mu.Lock()
-	q.finishAll(ErrClosed)
+	q.failAll(ErrClosed)
 	p.mu.Unlock()
 }
 
@@ -350,7 +350,7 @@ func TestFullStreamFailsWithoutRetry(t *testing.T) {
 // acknowledgement of an earlier batch.
 func TestUnknownProducerWaitsForEarlierBatches(t *testing.T) {
 	cfg := PublisherConfig{Idempotent: true, MaxBatchRecords: 1}
-	q := newPublishQueue(&Publisher{client: &Client{}, cfg: cfg.withDefaults(), armed: true}, 0)
+	q := newPublishQueue(&Publisher{client: &Client{}, cfg: cfg.withDefaults(), expiryArmed: true}, 0)
 	q.hasProducer = true
 	first, _ := q.add(&Message{}, new(wire.Attributes))
 	second, _ := q.add(&Message{}, new(wire.Attributes))
@@ -360,7 +360,7 @@ func TestUnknownProducerWaitsForEarlierBatches(t *testing.T) {
 	if err := q.handleResponse(publishResponse{id: rejected.id, refused: unknown}); err != nil {
 		t.Fatalf("restarted while an earlier batch was in flight: %v", err)
 	}
-	if err := q.handleResponse(publishResponse{id: stored.id}); !isA[*restart](err) {
+	if err := q.handleResponse(publishResponse{id: stored.id}); !isA[*restartCause](err) {
 		t.Fatalf("got %v, want a restart", err)
 	}
 	if left := q.unfinished(len(q.batches)); len(left) != 1 || left[0] != rejected || q.hasProducer {

@@ -13,8 +13,8 @@ import (
 // A publisher starts at any broker, which forwards its batches. It looks up the shards' leaders and connects to them in
 // the background, so an unreachable leader never delays a publish.
 
-// leaders is a publisher's view of its stream's leaders. The publisher's lock guards it.
-type leaders struct {
+// leaderCache is a publisher's view of its stream's leaders. The publisher's lock guards it.
+type leaderCache struct {
 	// addrs contains each shard's leader, or "" if the client could not connect to it.
 	addrs []string
 	// interval is the minimum time between lookups. It doubles up to maxProbeInterval while they find no change.
@@ -23,14 +23,14 @@ type leaders struct {
 	running  bool
 }
 
-func (l *leaders) of(shard uint32) string {
+func (l *leaderCache) addrOf(shard uint32) string {
 	if int(shard) < len(l.addrs) {
 		return l.addrs[shard]
 	}
 	return ""
 }
 
-var errToLeader = errors.New("switching to the shard's leader")
+var errSwitchToLeader = errors.New("switching to the shard's leader")
 
 // checkLeaders starts a lookup if one is due. It is called for a batch that may have been forwarded. The caller holds
 // mu.
@@ -41,11 +41,11 @@ func (p *Publisher) checkLeaders() {
 	}
 	l.running = true
 	keyed := p.routing != nil
-	p.client.background(func() {
+	p.client.goBackground(func() {
 		addrs, err := p.reachableLeaders(keyed)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		l.running, l.last, l.interval = false, time.Now(), min(max(2*l.interval, firstProbe), lastProbe)
+		l.running, l.last, l.interval = false, time.Now(), min(max(2*l.interval, minProbeInterval), maxProbeInterval)
 		if err == nil { // otherwise brokers keep forwarding
 			p.useLeaders(addrs)
 		}
@@ -80,11 +80,11 @@ func (p *Publisher) reachableLeaders(keyed bool) ([]string, error) {
 // useLeaders directs each publish queue to its leader. The caller holds mu.
 func (p *Publisher) useLeaders(addrs []string) {
 	if !slices.Equal(addrs, p.leaders.addrs) {
-		p.leaders.addrs, p.leaders.interval = addrs, firstProbe
+		p.leaders.addrs, p.leaders.interval = addrs, minProbeInterval
 	}
 	for _, q := range p.queues {
 		if p.cfg.usesSequences() {
-			q.moveTo(p.leaders.of(q.shard))
+			q.moveTo(p.leaders.addrOf(q.shard))
 		} else if slices.Contains(addrs, q.leader) {
 			q.moveTo(q.leader) // it may have failed over to another broker
 		}
@@ -100,7 +100,7 @@ func (q *publishQueue) moveTo(leader string) {
 	case q.stream == nil:
 		q.addr = leader
 	case q.stream.addr != leader && q.leaveReason == nil:
-		q.leaveReason = errToLeader
+		q.leaveReason = errSwitchToLeader
 		q.wakeWriter()
 	}
 }
@@ -108,11 +108,11 @@ func (q *publishQueue) moveTo(leader string) {
 // An idempotent publisher has a publish queue per shard, because sequence numbers are per shard. Other publishers have
 // one per leader, so a shard changes queues with its leader. The functions below require the publisher's lock.
 
-// span is a shard's consecutive batches in one publish queue. They are sent only after all batches of the shard's
+// shardSpan is a shard's consecutive batches in one publish queue. They are sent only after all batches of the shard's
 // earlier spans have completed. A batch only ever waits for older ones, so queues cannot deadlock.
-type span struct {
+type shardSpan struct {
 	queue      *publishQueue
-	prev, next *span
+	prev, next *shardSpan
 	unfinished int
 }
 
@@ -135,8 +135,8 @@ func (p *Publisher) enqueue(m *Message, attributes *wire.Attributes) *Pending {
 }
 
 // spanFor returns the span that receives a shard's new batches.
-func (p *Publisher) spanFor(shard uint32) *span {
-	last, leader := p.spans[shard], p.leaders.of(shard)
+func (p *Publisher) spanFor(shard uint32) *shardSpan {
+	last, leader := p.spans[shard], p.leaders.addrOf(shard)
 	if last != nil && (leader == "" || last.queue.leader == leader) {
 		return last
 	}
@@ -144,10 +144,10 @@ func (p *Publisher) spanFor(shard uint32) *span {
 	if last != nil && last.queue == q {
 		return last
 	}
-	s := &span{queue: q, prev: last}
+	s := &shardSpan{queue: q, prev: last}
 	p.spans[shard] = s
 	if last != nil {
-		for _, b := range last.queue.open {
+		for _, b := range last.queue.openBatches {
 			if b != nil && b.span == last {
 				last.queue.seal(b)
 			}
@@ -182,7 +182,7 @@ func (p *Publisher) queueFor(shard uint32, leader string) *publishQueue {
 }
 
 // advance unblocks the spans that follow completed ones.
-func (s *span) advance() {
+func (s *shardSpan) advance() {
 	for ; s.prev == nil && s.unfinished == 0 && s.next != nil; s = s.next {
 		s.next.prev = nil
 		s.next.queue.wakeWriter()

@@ -34,12 +34,12 @@ type publishQueue struct {
 	batches []*batch
 	base    uint64
 	next    int
-	// open contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
-	open []*batch
+	// openBatches contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
+	openBatches []*batch
 
-	// parked is set while the writer waits on wake, which has capacity 1.
-	parked bool
-	wake   chan struct{}
+	// writerParked is set while the writer waits on wake, which has capacity 1.
+	writerParked bool
+	wake         chan struct{}
 	// stream is the current stream, or nil if there is none.
 	stream *publishStream
 	pin    pinner
@@ -48,7 +48,7 @@ type publishQueue struct {
 	// singleWriteAt is when the last write ended if it had a single record, and otherwise zero.
 	singleWriteAt time.Time
 	// deferredWrite is a direct write that the stream did not accept. The writer sends it next.
-	deferredWrite outgoing
+	deferredWrite outgoingWrite
 	// inflight counts the batches on this stream that await a response.
 	inflight int
 	// lateResponses counts the responses that may still arrive for batches that timed out.
@@ -65,10 +65,10 @@ type publishQueue struct {
 	// this producer ID has a response.
 	draining        bool
 	missingSequence uint64
-	// streamFull is set if missingSequence was rejected because the stream is full. Later batches fail with it too.
-	streamFull *Error
-	// stopped is the error for the batches after a failed one, if the publisher has StopOnError.
-	stopped error
+	// streamFullErr is set if missingSequence was rejected because the stream is full. Later batches fail with it too.
+	streamFullErr *Error
+	// stopErr is the error for the batches after a failed one, if the publisher has StopOnError.
+	stopErr error
 
 	// failures counts the errors since the last acknowledgement, and lastErr is the most recent one. retryAfter is the
 	// delay that a broker requested.
@@ -95,7 +95,7 @@ func newPublishQueue(p *Publisher, shard uint32) *publishQueue {
 func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool) {
 	size := recordSize(m, a)
 	slot, keyed := q.slot(m)
-	b := q.open[slot]
+	b := q.openBatches[slot]
 	if b != nil && !q.accepts(b, m, size, keyed) {
 		b.sealed = true
 		b = nil
@@ -103,7 +103,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	fresh := b == nil
 	if fresh {
 		b = &batch{
-			id: q.base + uint64(len(q.batches)), records: q.p.buffer(), created: time.Now(), done: make(chan struct{}),
+			id: q.base + uint64(len(q.batches)), records: q.p.takeBuffer(), created: time.Now(), done: make(chan struct{}),
 		}
 		if m.keyed() {
 			q.p.refreshRouting(b.created)
@@ -115,7 +115,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 			b.key, b.keyed = bytes.Clone(m.Key), true
 		}
 		q.batches = append(q.batches, b)
-		q.open[slot] = b
+		q.openBatches[slot] = b
 		q.p.armExpiry()
 	}
 	b.records = wire.AppendRecord(b.records, m.Payload)
@@ -124,9 +124,9 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	b.count++
 	if int(b.count) >= q.p.cfg.MaxBatchRecords || b.size >= q.p.cfg.MaxBatchBytes {
 		b.sealed = true
-		q.open[slot] = nil
+		q.openBatches[slot] = nil
 	}
-	return b.pending(), fresh || b.sealed
+	return b.newPending(), fresh || b.sealed
 }
 
 // slot returns a message's index in open, and reports whether its batch is sent with a key.
@@ -141,8 +141,8 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 	if q.p.cfg.usesSequences() {
 		slot = 0 // the queue has only one shard
 	}
-	for len(q.open) <= slot {
-		q.open = append(q.open, nil)
+	for len(q.openBatches) <= slot {
+		q.openBatches = append(q.openBatches, nil)
 	}
 	return slot, keyed
 }
@@ -160,8 +160,8 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 
 // wakeWriter wakes the writer if it is parked.
 func (q *publishQueue) wakeWriter() {
-	if q.parked {
-		q.parked = false
+	if q.writerParked {
+		q.writerParked = false
 		signal(q.wake)
 	}
 }
@@ -175,13 +175,13 @@ func (q *publishQueue) sendDelay(now time.Time) time.Duration {
 	switch {
 	case q.next == len(q.batches) || q.leaveReason != nil || q.batches[q.next].blocked():
 		return -1
-	case q.stopped != nil && q.batches[q.next].sent == 0:
+	case q.stopErr != nil && q.batches[q.next].sendCount == 0:
 		return -1
 	case p.cfg.usesSequences() && (q.draining || !q.hasProducer), p.cfg.Idempotent && q.inflight >= maxIdempotentInflight:
 		return -1
 	case q.notBefore.After(now):
 		return q.notBefore.Sub(now)
-	case p.cfg.Linger == 0 || p.flushing > 0 || p.budget.HasWaiters():
+	case p.cfg.Linger == 0 || p.activeFlushes > 0 || p.budget.HasWaiters():
 		return 0
 	}
 	for _, b := range q.batches[q.next:] {
@@ -224,7 +224,7 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 			Tenant: p.tenant, Namespace: p.namespace, Stream: p.name,
 			Records: wire.Records{Count: b.count, Bytes: b.records, Meta: meta},
 		})
-		b.sent++
+		b.sendCount++
 		q.next++
 		q.inflight++
 		if !p.cfg.resends() && !b.sequenced && !q.retainsRecords() {
@@ -237,9 +237,9 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 // seal stops adding records to b.
 func (q *publishQueue) seal(b *batch) {
 	b.sealed = true
-	for i, o := range q.open {
+	for i, o := range q.openBatches {
 		if o == b {
-			q.open[i] = nil
+			q.openBatches[i] = nil
 		}
 	}
 }
@@ -258,7 +258,7 @@ func (q *publishQueue) finish(b *batch, err error) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
 	q.seal(b)
-	if i < q.next && b.sent > 0 {
+	if i < q.next && b.sendCount > 0 {
 		q.decrementInflight()
 	}
 	b.leaveSpan()
@@ -272,11 +272,11 @@ func (q *publishQueue) finish(b *batch, err error) {
 	p.recycle(b)
 	p.budget.Release(b.size, int(b.count))
 	close(b.done)
-	q.trim()
+	q.dropFinished()
 }
 
-// trim drops finished batches at the front.
-func (q *publishQueue) trim() {
+// dropFinished drops finished batches at the front.
+func (q *publishQueue) dropFinished() {
 	for len(q.batches) > 0 && q.batches[0] == nil {
 		q.batches = q.batches[1:]
 		q.base++
@@ -292,13 +292,13 @@ func (q *publishQueue) requeue(b *batch) {
 	q.batches[i] = nil
 	b.leaveSpan() // it now follows newer batches, which must not wait for it
 	q.decrementInflight()
-	q.trim()
+	q.dropFinished()
 	b.id = q.base + uint64(len(q.batches))
 	q.batches = append(q.batches, b)
 }
 
-// finishAll fails all unfinished batches, whether or not they were sent.
-func (q *publishQueue) finishAll(cause error) {
+// failAll fails all unfinished batches, whether or not they were sent.
+func (q *publishQueue) failAll(cause error) {
 	for _, b := range q.unfinished(len(q.batches)) {
 		q.finish(b, q.failureFor(b, cause))
 	}
@@ -318,7 +318,7 @@ func (q *publishQueue) unfinished(n int) []*batch {
 // failureFor returns the error for a batch that is abandoned because of cause. Only a batch that was never written is
 // known not to be stored.
 func (q *publishQueue) failureFor(b *batch, cause error) error {
-	if b.sent > 0 {
+	if b.sendCount > 0 {
 		return unknownOutcome(cause)
 	}
 	if isDefinitive(cause) || errors.Is(cause, ErrClosed) {
@@ -337,7 +337,7 @@ func (q *publishQueue) rejectHeaders(b *batch) bool {
 	case b.sequenced: // later batches would wait for its sequence number
 		q.stream.fail(q.abandonProducer(unknownOutcome(errNoHeaders)))
 		return false
-	case b.sent > 0:
+	case b.sendCount > 0:
 		q.finish(b, unknownOutcome(errNoHeaders))
 	default:
 		q.finish(b, errNoHeaders)
@@ -347,17 +347,17 @@ func (q *publishQueue) rejectHeaders(b *batch) bool {
 
 // armExpiry starts the timer that enforces Config.PublishTimeout, unless it is running. The caller holds mu.
 func (p *Publisher) armExpiry() {
-	if !p.armed {
+	if !p.expiryArmed {
 		p.armExpiryIn(p.client.cfg.PublishTimeout)
 	}
 }
 
 func (p *Publisher) armExpiryIn(d time.Duration) {
-	p.armed = true
-	if p.expiry == nil {
-		p.expiry = time.AfterFunc(d, p.expire)
+	p.expiryArmed = true
+	if p.expiryTimer == nil {
+		p.expiryTimer = time.AfterFunc(d, p.expire)
 	} else {
-		p.expiry.Reset(d)
+		p.expiryTimer.Reset(d)
 	}
 }
 
@@ -365,7 +365,7 @@ func (p *Publisher) armExpiryIn(d time.Duration) {
 func (p *Publisher) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.armed = false
+	p.expiryArmed = false
 	if p.lifetime.Err() != nil {
 		return
 	}
@@ -402,7 +402,7 @@ func (q *publishQueue) expire(since time.Time) {
 			continue
 		}
 		switch {
-		case b.sent == 0:
+		case b.sendCount == 0:
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
 		case p.cfg.Idempotent:
 			// The outcome of this batch and of later ones is unknown, so the producer ID cannot be used again.

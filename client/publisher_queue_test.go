@@ -24,7 +24,7 @@ func dryPublisher(cfg PublisherConfig) (*Publisher, *publishQueue) {
 	p.lifetime, p.cancel = context.WithCancel(context.Background())
 	p.budget = budget.Budget{MaxBytes: p.cfg.MaxInflightBytes, MaxRecords: p.cfg.MaxInflight}
 	q := newPublishQueue(p, 0)
-	p.queues, p.spans = []*publishQueue{q}, map[uint32]*span{0: {queue: q}}
+	p.queues, p.spans = []*publishQueue{q}, map[uint32]*shardSpan{0: {queue: q}}
 	return p, q
 }
 
@@ -32,8 +32,8 @@ func (p *Publisher) stopDry() {
 	p.cancel()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.expiry != nil {
-		p.expiry.Stop()
+	if p.expiryTimer != nil {
+		p.expiryTimer.Stop()
 	}
 }
 
@@ -230,11 +230,11 @@ func TestPublishQueueDrains(t *testing.T) {
 		taken(t, q, time.Now())
 		for i, a := range order {
 			err := q.handleResponse(a)
-			if last := i == len(order)-1; isA[*restart](err) != last {
+			if last := i == len(order)-1; isA[*restartCause](err) != last {
 				t.Errorf("answer %d of %v: got %v, want a restart only after the last", i, order, err)
 			}
 		}
-		q.resolveInflight("", &restart{errNewProducer})
+		q.resolveInflight("", &restartCause{errNewProducer})
 		q.hasProducer, q.nextSequence = true, 0
 		if diff := cmp.Diff([]string{"3/0: c", "4/1: d"}, taken(t, q, time.Now())); diff != "" {
 			t.Errorf("sent again (-want +got):\n%s", diff)

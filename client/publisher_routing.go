@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// routingAge is how often a publisher looks up the shard count, for brokers that do not send shards_changed.
-	routingAge = 30 * time.Second
+	// routingRefreshInterval is how often a publisher looks up the shard count, for brokers that do not send shards_changed.
+	routingRefreshInterval = 30 * time.Second
 	// initialRoutingAge is the maximum age of a cached shard count that a new publisher starts with.
 	initialRoutingAge = time.Second
 )
@@ -29,15 +29,15 @@ func (r *routing) shard(m *Message) uint32 {
 	return wire.ShardOf(m.Key, m.keyed(), r.Count, r.Routing)
 }
 
-// routes caches the routing of streams for all publishers of a client.
-type routes struct {
+// routingCache caches the routing of streams for all publishers of a client.
+type routingCache struct {
 	mu     sync.Mutex
 	byName map[Stream]*routing // guarded by mu
 }
 
-func newRoutes() *routes { return &routes{byName: map[Stream]*routing{}} }
+func newRoutes() *routingCache { return &routingCache{byName: map[Stream]*routing{}} }
 
-func (rs *routes) store(s Stream, r *routing) {
+func (rs *routingCache) store(s Stream, r *routing) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.byName[s] = r
@@ -87,10 +87,10 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 func (p *Publisher) useRouting(r *routing) {
 	if p.routing != nil && p.routing.Shards != r.Shards {
 		for _, q := range p.queues {
-			for i, b := range q.open {
+			for i, b := range q.openBatches {
 				if b != nil {
 					b.sealed = true
-					q.open[i] = nil
+					q.openBatches[i] = nil
 				}
 			}
 			q.wakeWriter()
@@ -99,19 +99,19 @@ func (p *Publisher) useRouting(r *routing) {
 	p.routing = r
 }
 
-// refreshRouting starts a background lookup if the routing is older than routingAge. The caller holds mu.
+// refreshRouting starts a background lookup if the routing is older than routingRefreshInterval. The caller holds mu.
 func (p *Publisher) refreshRouting(now time.Time) {
-	if now.Sub(p.routing.fetchedAt) >= routingAge {
-		p.lookUpRouting(routingAge)
+	if now.Sub(p.routing.fetchedAt) >= routingRefreshInterval {
+		p.lookUpRouting(routingRefreshInterval)
 	}
 }
 
 // lookUpRouting replaces the routing in the background with one no older than maxAge. The caller holds mu.
 func (p *Publisher) lookUpRouting(maxAge time.Duration) {
-	if p.refreshing || p.closed {
+	if p.refreshingRouting || p.closed {
 		return
 	}
-	p.refreshing = true
+	p.refreshingRouting = true
 	before := p.routing
 	p.running.Go(func() {
 		r, err := p.client.routing(p.lifetime, p.stream, maxAge)
@@ -124,7 +124,7 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.refreshing = false
+		p.refreshingRouting = false
 		if p.routing.Shards != before.Shards {
 			return // a shards_changed notice arrived during the lookup
 		}
@@ -165,8 +165,8 @@ func (s Shards) extends(earlier Shards) bool {
 	return s.Routing == earlier.Routing && s.Count >= earlier.Count
 }
 
-// shardsChanged handles a shards_changed notice. The caller holds mu.
-func (p *Publisher) shardsChanged(to Shards) {
+// handleShardsChanged handles a shards_changed notice. The caller holds mu.
+func (p *Publisher) handleShardsChanged(to Shards) {
 	switch {
 	case p.routing == nil || p.routing.Shards == to:
 	case to.extends(p.routing.Shards):

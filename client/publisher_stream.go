@@ -29,7 +29,7 @@ type publishStream struct {
 	// hasMetadata reports whether the broker accepts keys and headers of records.
 	hasMetadata bool
 	// allowsDirect reports whether the publisher may switch from this broker to the shards' leaders.
-	direct bool
+	allowsDirect bool
 }
 
 func newPublishStream(cn *conn, st *controlStream) *publishStream {
@@ -37,7 +37,7 @@ func newPublishStream(cn *conn, st *controlStream) *publishStream {
 		controlStream: st, addr: cn.Addr, failed: make(chan struct{}), canPin: cn.featuresHi.Has(wire.FeatureHiResharding),
 		canNameShard: cn.featuresHi.Has(wire.FeatureHiExplicitShard),
 		hasMetadata:  cn.featuresHi.Has(wire.FeatureHiRecordMetadata),
-		direct:       cn.allowsDirectPublish(),
+		allowsDirect: cn.allowsDirectPublish(),
 	}
 }
 
@@ -51,9 +51,9 @@ func (cn *conn) allowsDirectPublish() bool {
 func (st *publishStream) fail(err error) {
 	st.once.Do(func() {
 		st.err = err
-		st.s.CancelRead(0)
+		st.stream.CancelRead(0)
 		if !st.finishing.Load() {
-			st.s.CancelWrite(0)
+			st.stream.CancelWrite(0)
 		}
 		close(st.failed)
 	})
@@ -77,7 +77,7 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.cancel()
-			if credentialsEnded(err) != nil { // the connection's initial stream has outlived its token
+			if asCredentialsEnded(err) != nil { // the connection's initial stream has outlived its token
 				return q.connect(ctx)
 			}
 			q.setAddr(q.p.client.nextBroker(cn.Addr, err))
@@ -111,7 +111,7 @@ func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *con
 	if err := q.checkSupport(cn); err != nil {
 		return nil, nil, err
 	}
-	st, err := cn.open(ctx)
+	st, err := cn.openControlStream(ctx)
 	return cn, st, err
 }
 
@@ -136,7 +136,7 @@ func (q *publishQueue) checkSupport(cn *conn) error {
 // the only confirmation that the broker has read everything.
 func (q *publishQueue) finishStream(st *publishStream) {
 	st.finishing.Store(true)
-	if err := st.s.Close(); err != nil {
+	if err := st.stream.Close(); err != nil {
 		st.fail(err)
 		return
 	}
@@ -146,7 +146,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	case <-st.failed:
 	case <-timer.C:
 		// Resetting the send side as well could discard undelivered data.
-		st.s.CancelRead(0)
+		st.stream.CancelRead(0)
 	}
 }
 
@@ -167,7 +167,7 @@ func (q *publishQueue) run() {
 			if ctx.Err() != nil {
 				return
 			}
-			q.connectFailed(err)
+			q.handleConnectError(err)
 			continue
 		}
 		q.serve(ctx, st)
@@ -179,7 +179,7 @@ func (q *publishQueue) run() {
 func (q *publishQueue) failRemaining() {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
-	q.finishAll(ErrClosed)
+	q.failAll(ErrClosed)
 }
 
 // awaitWork waits until the queue has a batch. It returns false if the publisher is aborted, or is closed and the queue
@@ -187,9 +187,9 @@ func (q *publishQueue) failRemaining() {
 func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	for {
 		q.p.mu.Lock()
-		q.dropStopped()
+		q.failStoppedBatches()
 		work, closed := len(q.batches) > 0, q.p.closed
-		q.parked = !work && !closed
+		q.writerParked = !work && !closed
 		q.p.mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
@@ -219,9 +219,9 @@ func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	return r.Wait(ctx, pause)
 }
 
-// connectFailed handles a failure to open a stream. A publisher that retries keeps its batches, until they time out, if
+// handleConnectError handles a failure to open a stream. A publisher that retries keeps its batches, until they time out, if
 // the error is transient. Otherwise the batches fail immediately.
-func (q *publishQueue) connectFailed(err error) {
+func (q *publishQueue) handleConnectError(err error) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
 	q.failures++
@@ -229,26 +229,26 @@ func (q *publishQueue) connectFailed(err error) {
 	if q.p.cfg.resends() && retryable(err) {
 		return
 	}
-	q.finishAll(err)
+	q.failAll(err)
 }
 
 // serve runs the writer and the reader until the stream ends.
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
-	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoing{}
+	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.p.mu.Unlock()
 	if q.lacksProducer() { // the ID was discarded after connect, so nothing can be sent
-		st.fail(&restart{errNewProducer})
+		st.fail(&restartCause{errNewProducer})
 	}
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
 	defer stop()
 	var reading sync.WaitGroup
 	reading.Go(func() { st.fail(q.readResponses(st)) })
-	if err := q.write(st); err != nil {
+	if err := q.writeLoop(st); err != nil {
 		// A broker that stops reading may have sent an error, so give the reader time to receive it.
-		st.s.CancelWrite(0)
-		_ = st.s.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the stream is closed
+		st.stream.CancelWrite(0)
+		_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the stream is closed
 		reading.Wait()
 		return
 	}
@@ -259,29 +259,29 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 // finalErrorTimeout limits the wait for the broker's error message after a write has failed.
 const finalErrorTimeout = time.Second
 
-// write is the writer's loop. It returns nil when the publisher is closed and all batches have finished.
-func (q *publishQueue) write(st *publishStream) error {
+// writeLoop is the writer's loop. It returns nil when the publisher is closed and all batches have finished.
+func (q *publishQueue) writeLoop(st *publishStream) error {
 	p := q.p
 	var buf []byte
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		p.mu.Lock()
-		q.dropStopped()
+		q.failStoppedBatches()
 		now := time.Now()
 		out := q.deferredWrite
-		if q.deferredWrite = (outgoing{}); len(out.frames) == 0 {
+		if q.deferredWrite = (outgoingWrite{}); len(out.frames) == 0 {
 			out = q.takeOutgoing(buf[:0], now)
 		}
 		if len(out.frames) > 0 {
 			q.writeStart = now
 			p.mu.Unlock()
-			_, err := st.s.Write(out.frames)
+			_, err := st.stream.Write(out.frames)
 			if buf = out.frames; cap(buf) > 4*maxWriteSize {
 				buf = nil
 			}
 			p.mu.Lock()
-			q.parked, q.writeStart = false, time.Time{}
+			q.writerParked, q.writeStart = false, time.Time{}
 			if err == nil {
 				q.recordWrite(out)
 			}
@@ -297,11 +297,11 @@ func (q *publishQueue) write(st *publishStream) error {
 		}
 		if reason := q.leaveReason; reason != nil && q.inflight == 0 {
 			p.mu.Unlock()
-			st.fail(&restart{reason})
+			st.fail(&restartCause{reason})
 			return st.err
 		}
 		wait := q.sendDelay(now)
-		q.parked = true
+		q.writerParked = true
 		p.mu.Unlock()
 		linger := timer.C
 		if wait < 0 {
@@ -335,35 +335,35 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	p := q.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(reason, errToLeader) { // nothing was in flight
+	if errors.Is(reason, errSwitchToLeader) { // nothing was in flight
 		q.stream, q.addr, q.next = nil, q.leader, 0
 		return 0
 	}
 	q.stream, q.lastErr = nil, reason
-	p.leaders.interval = firstProbe
+	p.leaders.interval = minProbeInterval
 	switch {
 	case isDraining(reason):
 		p.client.pool.MarkDraining(addr)
 		q.addr = "" // prefer a broker that is already connected
 	case shouldFailOver(reason):
 		q.addr = p.client.pool.FailOver(addr)
-	case !isA[*redirect](reason):
+	case !isA[*redirectCause](reason):
 		q.addr = "" // any broker
 	}
 	waiting := len(q.unfinished(len(q.batches)))
-	if waiting > 0 && !isA[*redirect](reason) {
+	if waiting > 0 && !isA[*redirectCause](reason) {
 		q.failures++
 	}
 	if q.draining {
 		q.abortDrain(reason)
 	}
 	q.failOvertaken()
-	if ended := credentialsEnded(reason); ended != nil {
+	if ended := asCredentialsEnded(reason); ended != nil {
 		q.handleDiscarded(*ended)
 	}
 	if !p.cfg.resends() {
 		for _, b := range q.unfinished(q.next) {
-			if b.sent > 0 {
+			if b.sendCount > 0 {
 				q.finish(b, unknownOutcome(reason))
 			}
 		}
@@ -373,22 +373,22 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 }
 
 const (
-	// directBytes is the largest record that Publish writes itself. Its frame fits one packet.
-	directBytes = 1000
-	// directGap is the minimum time between a write and a direct write. Records that arrive sooner are batched.
-	directGap = 200 * time.Microsecond
+	// maxDirectWriteBytes is the largest record that Publish writes itself. Its frame fits one packet.
+	maxDirectWriteBytes = 1000
+	// minDirectWriteGap is the minimum time between a write and a direct write. Records that arrive sooner are batched.
+	minDirectWriteGap = 200 * time.Microsecond
 )
 
-// outgoing is the content of one write. The functions below require the publisher's lock.
-type outgoing struct {
+// outgoingWrite is the content of one write. The functions below require the publisher's lock.
+type outgoingWrite struct {
 	frames   []byte
 	from, to uint64 // the batches have IDs in [from, to)
 	single   bool   // the write contains exactly one record
 }
 
 // takeOutgoing appends the batches that are due to buf, and counts them as sent.
-func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoing {
-	out := outgoing{from: q.base + uint64(q.next)}
+func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoingWrite {
+	out := outgoingWrite{from: q.base + uint64(q.next)}
 	out.frames = q.encodeDue(buf, now)
 	out.to = q.base + uint64(q.next)
 	if b := q.find(out.from); b != nil {
@@ -398,7 +398,7 @@ func (q *publishQueue) takeOutgoing(buf []byte, now time.Time) outgoing {
 }
 
 // recordWrite records a successful write, which completes the batches of an Unacked publisher.
-func (q *publishQueue) recordWrite(out outgoing) {
+func (q *publishQueue) recordWrite(out outgoingWrite) {
 	if q.singleWriteAt = (time.Time{}); out.single {
 		q.singleWriteAt = time.Now()
 	}
@@ -416,15 +416,15 @@ func (q *publishQueue) recordWrite(out outgoing) {
 // writeDirect sends a new batch on the caller's goroutine, without blocking, and reports whether it did. It does so only for
 // a publisher that sends one record at a time, where waking the writer would be a large part of the latency.
 func (q *publishQueue) writeDirect(b *batch) bool {
-	if q.singleWriteAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.parked || !q.writeStart.IsZero() ||
-		len(q.deferredWrite.frames) > 0 || b.size > directBytes || b.created.Sub(q.singleWriteAt) < directGap {
+	if q.singleWriteAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.writerParked || !q.writeStart.IsZero() ||
+		len(q.deferredWrite.frames) > 0 || b.size > maxDirectWriteBytes || b.created.Sub(q.singleWriteAt) < minDirectWriteGap {
 		return false
 	}
 	out := q.takeOutgoing(nil, b.created)
 	if len(out.frames) == 0 {
 		return false
 	}
-	if q.stream.s.TryWriteAll(out.frames) != nil {
+	if q.stream.stream.TryWriteAll(out.frames) != nil {
 		q.deferredWrite = out
 		return false
 	}

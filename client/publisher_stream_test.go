@@ -47,13 +47,13 @@ func TestLoneRecordsAreWrittenDirectlyAndInOrder(t *testing.T) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				q := p.queues[0]
-				if !q.parked || len(q.batches) > 0 || !q.writeStart.IsZero() {
+				if !q.writerParked || len(q.batches) > 0 || !q.writeStart.IsZero() {
 					return false
 				}
 				q.singleWriteAt = q.singleWriteAt.Add(-time.Second)
 				if i == 0 {
-					stream.Stream = q.stream.s
-					q.stream.s = stream
+					stream.Stream = q.stream.stream
+					q.stream.stream = stream
 				}
 				return true
 			})
@@ -101,7 +101,7 @@ func TestPublisherFailsOverAfterLastResponse(t *testing.T) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				for _, q := range p.queues {
-					if q.stream != nil && q.leaveReason != nil && q.parked && len(q.wake) == 0 {
+					if q.stream != nil && q.leaveReason != nil && q.writerParked && len(q.wake) == 0 {
 						return true
 					}
 				}

@@ -444,8 +444,8 @@ func TestSharedPublishersAreBounded(t *testing.T) {
 	ctx := testContext(t)
 	for worker := range 4 {
 		publishing.Go(func() {
-			for i := range maxShared {
-				s := Stream{Namespace: "default", Name: fmt.Sprintf("s%d", (i+worker*20)%(maxShared+20))}
+			for i := range maxSharedPublishers {
+				s := Stream{Namespace: "default", Name: fmt.Sprintf("s%d", (i+worker*20)%(maxSharedPublishers+20))}
 				if _, err := c.Publish(ctx, s, Message{Payload: []byte("x")}); err != nil {
 					t.Errorf("publish to %v: %v", s, err)
 				}
@@ -456,12 +456,12 @@ func TestSharedPublishersAreBounded(t *testing.T) {
 	c.shared.mu.Lock()
 	n := len(c.shared.byName)
 	c.shared.mu.Unlock()
-	if n > maxShared {
-		t.Errorf("%d publishers are kept, want at most %d", n, maxShared)
+	if n > maxSharedPublishers {
+		t.Errorf("%d publishers are kept, want at most %d", n, maxSharedPublishers)
 	}
 	testkit.Eventually(t, "the others to be closed", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return len(c.publishers) <= maxShared
+		return len(c.publishers) <= maxSharedPublishers
 	})
 }

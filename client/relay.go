@@ -87,7 +87,7 @@ func (c *Client) Request(ctx context.Context, request wire.ShardRequest, origin 
 	r := shardRequest{client: c, target: request.Target(), frame: multiplex.Frame{Message: request, Origin: origin}}
 	r.route = c.requestRoutes.get(&r.target)
 	r.deadline = time.Now().Add(c.cfg.RequestTimeout + min(max(r.target.Wait, 0), wire.MaxWait))
-	for delay := firstRequestRetry; ; delay = min(2*delay, lastRequestRetry) {
+	for delay := minRequestRetryDelay; ; delay = min(2*delay, maxRequestRetryDelay) {
 		response, err := r.attempt(ctx)
 		if err == nil {
 			return response, nil

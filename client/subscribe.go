@@ -74,9 +74,9 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	}
 	lifetime, cancel := context.WithCancel(context.Background())
 	sub := &Subscription{
-		client: c, target: t, cfg: cfg, start: a.start, live: a.live, hasOffsets: a.hasOffsets,
+		client: c, target: t, cfg: cfg, startOffset: a.startOffset, liveOffset: a.liveOffset, hasOffsets: a.hasOffsets,
 		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
-		dec: decoder{id: a.id, expected: a.start, hasExpected: a.hasOffsets, metadata: cfg.Metadata},
+		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
 		// If delivery starts after the requested offset, the first batch shows whether the difference was skipped or lost.
@@ -86,7 +86,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	if !track(c, &c.subs, sub) {
 		return nil, errors.Join(ErrClosed, sub.Close())
 	}
-	sub.seekLeader(a)
+	sub.startLeaderProbe(a)
 	return sub, nil
 }
 
@@ -164,8 +164,8 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	return sub, err
 }
 
-// followInterval is how often FollowShards looks up the shard count.
-const followInterval = time.Second
+// shardPollInterval is how often FollowShards looks up the shard count.
+const shardPollInterval = time.Second
 
 // FollowShards yields a subscription to each shard that is added to a stream, within about a second. known is the
 // number of shards that the caller already reads. config returns the configuration for a shard, in which Shard and
@@ -180,7 +180,7 @@ func (c *Client) FollowShards(ctx context.Context, s Stream, known uint32, confi
 			yield(nil, err)
 			return
 		}
-		tick := time.NewTicker(followInterval)
+		tick := time.NewTicker(shardPollInterval)
 		defer tick.Stop()
 		for next := known; ; {
 			select {

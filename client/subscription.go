@@ -19,12 +19,12 @@ import (
 // Read-ahead is limited to one buffer plus the stream's receive window. A stalled subscription does not block others on
 // the same connection.
 type Subscription struct {
-	client     *Client
-	target     subscribeTarget
-	cfg        SubscribeConfig
-	start      uint64
-	live       uint64
-	hasOffsets bool
+	client      *Client
+	target      subscribeTarget
+	cfg         SubscribeConfig
+	startOffset uint64
+	liveOffset  uint64
+	hasOffsets  bool
 
 	// lifetime ends with Close. It is independent of any caller's context.
 	lifetime context.Context
@@ -190,11 +190,11 @@ func (s *Subscription) Position() uint64 { return s.position.Load() }
 func (s *Subscription) Shard() uint32 { return s.target.shard }
 
 // StartOffset returns the offset at which the broker started the subscription.
-func (s *Subscription) StartOffset() uint64 { return s.start }
+func (s *Subscription) StartOffset() uint64 { return s.startOffset }
 
 // LiveOffset returns the shard's committed mark (high watermark) at the time of subscribing. Records at lower
 // offsets were published before the subscription started.
-func (s *Subscription) LiveOffset() uint64 { return s.live }
+func (s *Subscription) LiveOffset() uint64 { return s.liveOffset }
 
 // HasOffsets reports whether the broker sends offsets for this stream. Without offsets, a subscription has no
 // position and cannot resume.

@@ -24,8 +24,8 @@ type subscribeTarget struct {
 	cacheFilter wire.CacheFilter
 	// proxyFor is the node id of a leader that the client cannot reach.
 	proxyFor string
-	// direct disables the fallback to a proxy.
-	direct bool
+	// noProxy disables the fallback to a proxy.
+	noProxy bool
 	// metadata requests record metadata.
 	metadata bool
 }
@@ -33,11 +33,11 @@ type subscribeTarget struct {
 // attachment is one event stream of a subscription. Each resume creates a new attachment.
 type attachment struct {
 	*eventstream.Stream
-	conn       *conn
-	id         uint64
-	hasOffsets bool
-	start      uint64
-	live       uint64
+	conn        *conn
+	id          uint64
+	hasOffsets  bool
+	startOffset uint64
+	liveOffset  uint64
 
 	// closed is closed by close. It is nil unless the subscription is proxied.
 	closed chan struct{}
@@ -112,9 +112,9 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	case *wire.Subscribed:
 		a := &attachment{conn: cn, id: m.SubscriptionID}
 		if m.StartOffset != nil {
-			a.hasOffsets, a.start, a.live = true, *m.StartOffset, *m.StartOffset
+			a.hasOffsets, a.startOffset, a.liveOffset = true, *m.StartOffset, *m.StartOffset
 			if m.LiveOffset != nil {
-				a.live = *m.LiveOffset
+				a.liveOffset = *m.LiveOffset
 			}
 		}
 		a.Stream, err = cn.awaitStream(ctx, m.SubscriptionID)
@@ -187,8 +187,8 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 
 // The interval between attempts to reach a leader doubles from minProbeInterval to maxProbeInterval.
 const (
-	firstProbe = 500 * time.Millisecond
-	lastProbe  = 30 * time.Second
+	minProbeInterval = 500 * time.Millisecond
+	maxProbeInterval = 30 * time.Second
 )
 
 var errLeaderReachable = errors.New("switching from a proxying broker to the shard's leader")
@@ -196,11 +196,11 @@ var errLeaderReachable = errors.New("switching from a proxying broker to the sha
 // followRedirect subscribes at the leader or, if that is unreachable, through the broker that sent the redirect. Its
 // results are those of attachAt.
 func (c *Client) followRedirect(ctx context.Context, t subscribeTarget, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
-	if to.Addr == from && !t.direct && c.pool.CanProxy() { // several brokers advertise this address
+	if to.Addr == from && !t.noProxy && c.pool.CanProxy() { // several brokers advertise this address
 		return c.attachProxied(ctx, t, start, from, to.NodeID)
 	}
 	a, lastAddr, moved, dialErr := c.attachAt(ctx, t, start, to.Addr)
-	if t.direct || !isA[*ConnectError](dialErr) || !c.pool.Unreachable(to.Addr) {
+	if t.noProxy || !isA[*ConnectError](dialErr) || !c.pool.Unreachable(to.Addr) {
 		return a, lastAddr, moved, dialErr
 	}
 	a, lastAddr, moved, err := c.attachProxied(ctx, t, start, from, to.NodeID)
@@ -219,15 +219,15 @@ func (c *Client) attachProxied(ctx context.Context, t subscribeTarget, start Sta
 	return a, lastAddr, moved, err
 }
 
-// seekLeader interrupts a proxied event stream once the shard's current leader accepts a subscription.
-func (s *Subscription) seekLeader(a *attachment) {
+// startLeaderProbe interrupts a proxied event stream once the shard's current leader accepts a subscription.
+func (s *Subscription) startLeaderProbe(a *attachment) {
 	if a.closed == nil || s.cfg.NoReconnect {
 		return
 	}
 	t := s.target
-	t.direct = true
-	s.client.background(func() {
-		for wait := firstProbe; ; wait = min(2*wait, lastProbe) {
+	t.noProxy = true
+	s.client.goBackground(func() {
+		for wait := minProbeInterval; ; wait = min(2*wait, maxProbeInterval) {
 			select {
 			case <-a.closed:
 				return

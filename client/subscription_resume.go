@@ -21,17 +21,17 @@ type interruption struct {
 	// addr is the broker to try first, or "" for any.
 	addr  string
 	since time.Time
-	// spent is the total time that read calls have spent resuming.
-	spent time.Duration
+	// timeSpent is the total time that read calls have spent resuming.
+	timeSpent time.Duration
 }
 
 // notFoundGrace is how long a resume retries not_found, because a broker that has just started may have an incomplete
 // catalog.
 const notFoundGrace = 5 * time.Second
 
-// electionTime is how long the backoff stays at its minimum while brokers report no reachable leader. A growing delay
+// electionGrace is how long the backoff stays at its minimum while brokers report no reachable leader. A growing delay
 // could double the time to recover from an election.
-const electionTime = 1500 * time.Millisecond
+const electionGrace = 1500 * time.Millisecond
 
 // handleEnd handles the last frame of an event stream.
 func (s *Subscription) handleEnd(end *streamEnd) {
@@ -74,7 +74,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 		return s.finish(s.lostError())
 	}
 	began := time.Now()
-	earlier := s.interruption.spent
+	earlier := s.interruption.timeSpent
 	ctx, cancel := context.WithDeadlineCause(ctx, began.Add(s.cfg.ResumeTimeout-earlier), errResumeTimeout)
 	defer cancel()
 	ctx, stop := context.WithCancelCause(ctx)
@@ -82,7 +82,7 @@ func (s *Subscription) resume(ctx context.Context) error {
 	defer context.AfterFunc(s.lifetime, func() { stop(ErrClosed) })()
 	for {
 		err := s.tryResume(ctx)
-		s.interruption.spent = earlier + time.Since(began)
+		s.interruption.timeSpent = earlier + time.Since(began)
 		switch {
 		case err == nil:
 			s.completeResume()
@@ -120,7 +120,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	a, lastAddr, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, lastAddr, err = s.client.attach(ctx, s.target, Earliest(), lastAddr)
-		if err == nil && a.hasOffsets && a.start < s.Position() { // a restore lost the position but kept older records
+		if err == nil && a.hasOffsets && a.startOffset < s.Position() { // a restore lost the position but kept older records
 			a.close()
 			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)
 		}
@@ -130,7 +130,7 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		if lastAddr != "" && s.shardUnknown(err) {
 			s.interruption.addr = s.client.pool.FailOver(lastAddr)
 		}
-		if lastAddr != "" && (shouldFailOver(err) || isA[*ConnectError](err)) && time.Since(s.interruption.since) < electionTime {
+		if lastAddr != "" && (shouldFailOver(err) || isA[*ConnectError](err)) && time.Since(s.interruption.since) < electionGrace {
 			s.retry.ResetDelay()
 		}
 		return err
@@ -151,13 +151,13 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.current, s.dec.id = a, a.id
-	s.seekLeader(a)
+	s.startLeaderProbe(a)
 	return nil
 }
 
 // shouldRetry reports whether to make another attempt after err.
 func (s *Subscription) shouldRetry(err error) bool {
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.interruption.spent > notFoundGrace {
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.interruption.timeSpent > notFoundGrace {
 		return false
 	}
 	return retryable(err) || s.shardUnknown(err)

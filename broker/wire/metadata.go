@@ -118,7 +118,7 @@ func (m Metadata) Join(r Records) Metadata {
 func (m Metadata) AppendPublic(from Metadata) Metadata {
 	var a Attributes
 	for c := (cursor{b: from}); len(c.b) > 0 && c.invalidField == ""; {
-		n, fields := c.run(&a)
+		n, fields := c.readRun(&a)
 		m = m.appendRun(n, fields&^runPrivate, &a)
 	}
 	return m
@@ -131,7 +131,7 @@ func (m Metadata) OnlyTime() (micros int64, ok bool) {
 	}
 	var a Attributes
 	c := cursor{b: m}
-	_, fields := c.run(&a)
+	_, fields := c.readRun(&a)
 	return a.TimeMicros, fields == runTime && len(c.b) == 0
 }
 
@@ -139,7 +139,7 @@ func (m Metadata) OnlyTime() (micros int64, ok bool) {
 func (m Metadata) HasHeaders() bool {
 	var a Attributes
 	for c := (cursor{b: m}); len(c.b) > 0 && c.invalidField == ""; {
-		if c.run(&a); len(a.Headers) > 0 {
+		if c.readRun(&a); len(a.Headers) > 0 {
 			return true
 		}
 	}
@@ -147,7 +147,7 @@ func (m Metadata) HasHeaders() bool {
 }
 
 // readRun decodes one run into a, which must contain the attributes of the previous run.
-func (c *cursor) run(a *Attributes) (count uint32, fields byte) {
+func (c *cursor) readRun(a *Attributes) (count uint32, fields byte) {
 	if fields = c.u8("fields"); fields&^runFields != 0 {
 		c.invalidField = "fields"
 	}
@@ -176,7 +176,7 @@ func (m Metadata) check(count uint32) error {
 	var a Attributes
 	total := uint64(0)
 	for c := (cursor{b: m}); len(c.b) > 0; {
-		n, fields := c.run(&a)
+		n, fields := c.readRun(&a)
 		if fields&runPublisher != 0 && (len(a.Publisher) > MaxPublisher || !utf8.Valid(a.Publisher)) {
 			c.invalidField = "publisher"
 		}
@@ -199,7 +199,7 @@ func (r Records) CheckMetadata() error {
 	var a Attributes
 	expanded := int64(len(r.Bytes)) // JSON and SQL repeat the attributes of a run for each record
 	for c := (cursor{b: r.Meta}); len(c.b) > 0; {
-		n, fields := c.run(&a)
+		n, fields := c.readRun(&a)
 		switch {
 		case c.invalidField != "":
 			return malformed("metadata", "bad "+c.invalidField)
@@ -236,7 +236,7 @@ func (m Metadata) Reader(micros int64) AttributeReader {
 // Next returns the attributes of the next record. They alias the metadata.
 func (r *AttributeReader) Next() Attributes {
 	for r.left == 0 && len(r.c.b) > 0 && r.c.invalidField == "" {
-		r.left, _ = r.c.run(&r.current)
+		r.left, _ = r.c.readRun(&r.current)
 	}
 	r.left--
 	return r.current
@@ -248,7 +248,7 @@ func (m Metadata) slice(from, to uint32) Metadata {
 	var a Attributes
 	var set byte // fields set since the last run of out
 	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.invalidField == "" && at < to; {
-		n, fields := c.run(&a)
+		n, fields := c.readRun(&a)
 		set |= fields
 		if lo, hi := max(at, from), min(at+n, to); lo < hi {
 			out, set = out.appendRun(hi-lo, fields|set&(runTime|runPublisher), &a), 0

@@ -43,9 +43,9 @@ func ShardOf(key []byte, keyed bool, shards uint32, routing Routing) uint32 {
 	if !keyed || shards <= 1 {
 		return 0
 	}
-	h := finalize(fnv1a64(key))
+	h := mixHash(fnv1a64(key))
 	if routing == RoutingJump {
-		return jump(h, shards)
+		return jumpHash(h, shards)
 	}
 	return uint32(h % uint64(shards))
 }
@@ -59,8 +59,8 @@ func fnv1a64(key []byte) uint64 {
 	return h
 }
 
-// finalize mixes the bits of a hash, because the low bits of FNV are poorly distributed.
-func finalize(h uint64) uint64 {
+// mixHash mixes the bits of a hash, because the low bits of FNV are poorly distributed.
+func mixHash(h uint64) uint64 {
 	h ^= h >> 30
 	h *= 0xbf58476d1ce4e5b9
 	h ^= h >> 27
@@ -69,8 +69,8 @@ func finalize(h uint64) uint64 {
 	return h
 }
 
-// jump is the jump consistent hash of Lamping and Veach.
-func jump(k uint64, n uint32) uint32 {
+// jumpHash is the jump consistent hash of Lamping and Veach.
+func jumpHash(k uint64, n uint32) uint32 {
 	b, j := int64(-1), int64(0)
 	for j < int64(n) {
 		b = j

@@ -332,7 +332,7 @@ func TestRoutingVectors(t *testing.T) {
 		if got, want := fnv1a64(key), v.FNV; strconv.FormatUint(got, 16) != strings.TrimLeft(want[2:], "0") {
 			t.Errorf("fnv1a64(%x) = %x, want %s", key, got, want)
 		}
-		if got, want := finalize(fnv1a64(key)), v.Finalized; strconv.FormatUint(got, 16) != strings.TrimLeft(want[2:], "0") {
+		if got, want := mixHash(fnv1a64(key)), v.Finalized; strconv.FormatUint(got, 16) != strings.TrimLeft(want[2:], "0") {
 			t.Errorf("finalize(%x) = %x, want %s", key, got, want)
 		}
 		for routing, shards := range map[Routing]map[string]uint32{RoutingModulo: v.Modulo, RoutingJump: v.Jump} {

@@ -20,9 +20,9 @@ import (
 const (
 	// FallbackDelay is how long the auto transport waits for QUIC before it also dials TCP.
 	FallbackDelay = 250 * time.Millisecond
-	// uniMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
+	// uniStreamMargin is the number of event streams allowed beyond the subscription limit, for streams that are cancelled but
 	// not yet closed on both sides.
-	uniMargin = 64
+	uniStreamMargin = 64
 )
 
 // The values of Config.Transport.
@@ -127,7 +127,7 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 		conf = conf.Clone()
 		conf.ClientSessionCache = nil // the cache has one session per server name, which QUIC uses
 	}
-	c, err := d.multiplex(ctx, addr, conf)
+	c, err := d.dialMux(ctx, addr, conf)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func (d *Dialer) dialTCP(ctx context.Context, addr string, conf *tls.Config) (tr
 	return c, nil
 }
 
-func (d *Dialer) multiplex(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
+func (d *Dialer) dialMux(ctx context.Context, addr string, conf *tls.Config) (*tcpmux.Conn, error) {
 	if d.peers == nil {
 		return tcpmux.Dial(ctx, d.network, addr, conf, d.tcp)
 	}
@@ -159,7 +159,7 @@ func tcpConfig(cfg *Config) *tcpmux.Config {
 	return &tcpmux.Config{
 		StreamWindow:  int64(cfg.StreamWindow),
 		ConnWindow:    int64(connectionWindow(cfg)),
-		MaxUniStreams: int64(cfg.MaxSubscriptionsPerConn) + uniMargin,
+		MaxUniStreams: int64(cfg.MaxSubscriptionsPerConn) + uniStreamMargin,
 		KeepAlive:     cfg.KeepAlive,
 		IdleTimeout:   cfg.IdleTimeout,
 		Heartbeat:     min(cfg.KeepAlive, cfg.SilenceTimeout/3),
@@ -188,6 +188,6 @@ func QUICConfig(cfg *Config) *quic.Config {
 		InitialConnectionReceiveWindow: connWindow,
 		MaxConnectionReceiveWindow:     connWindow,
 		MaxIncomingStreams:             -1,
-		MaxIncomingUniStreams:          int64(cfg.MaxSubscriptionsPerConn) + uniMargin,
+		MaxIncomingUniStreams:          int64(cfg.MaxSubscriptionsPerConn) + uniStreamMargin,
 	}
 }

@@ -174,7 +174,7 @@ func (b *Broker) Close() error {
 
 // Kill stops the broker without notifying its clients, as a crash does.
 func (b *Broker) Kill() {
-	b.endpoint.cut() // prevents Close from sending anything
+	b.endpoint.closeSockets() // prevents Close from sending anything
 	_ = b.Close()
 }
 

@@ -26,8 +26,8 @@ const (
 // endpoint is a listener and its sockets.
 type endpoint struct {
 	transport.Listener
-	cut     func()       // closes the sockets, as a crash does
-	release func() error // called after the listener and its connections are closed
+	closeSockets func()       // closes the sockets, as a crash does
+	release      func() error // called after the listener and its connections are closed
 }
 
 // listen opens the endpoint. Without an address it reserves a port, so that the broker can restart on it.
@@ -61,9 +61,9 @@ func listenQUIC(addr netip.AddrPort, conf *tls.Config) (*endpoint, error) {
 		return nil, errors.Join(err, socket.Close())
 	}
 	return &endpoint{
-		Listener: transport.QUICListener{Listener: l},
-		cut:      func() { _ = socket.Close() },
-		release:  func() error { return errors.Join(t.Close(), socket.Close()) },
+		Listener:     transport.QUICListener{Listener: l},
+		closeSockets: func() { _ = socket.Close() },
+		release:      func() error { return errors.Join(t.Close(), socket.Close()) },
 	}, nil
 }
 
@@ -77,7 +77,7 @@ func listenTCP(addr netip.AddrPort, conf *tls.Config) (*endpoint, error) {
 		StreamWindow: streamWindow, ConnWindow: connWindow, MaxStreams: maxStreams, MaxUniStreams: maxUniStreams,
 		IdleTimeout: idleTimeout, KeepAlive: idleTimeout / 3, Heartbeat: idleTimeout / 3,
 	}, nil)
-	return &endpoint{Listener: l, cut: tracked.cut, release: func() error { l.Wait(); return nil }}, nil
+	return &endpoint{Listener: l, closeSockets: tracked.closeSockets, release: func() error { l.Wait(); return nil }}, nil
 }
 
 // trackingListener remembers the sockets that it has accepted.
@@ -94,7 +94,7 @@ func (l *trackingListener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-func (l *trackingListener) cut() {
+func (l *trackingListener) closeSockets() {
 	_ = l.Close()
 	for key := range l.accepted.Range {
 		if c, ok := key.(net.Conn); ok {

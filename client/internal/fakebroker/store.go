@@ -50,7 +50,7 @@ func (st *Store) shard(k ShardKey) *shard {
 	return sh
 }
 
-func (st *Store) changed() {
+func (st *Store) notifyLocked() {
 	close(st.updated)
 	st.updated = make(chan struct{})
 }
@@ -58,7 +58,7 @@ func (st *Store) changed() {
 func (st *Store) wake() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.changed()
+	st.notifyLocked()
 }
 
 // Append adds records and returns the offset of the first.
@@ -74,7 +74,7 @@ func (st *Store) append(k ShardKey, records [][]byte) uint64 {
 	for _, r := range records {
 		sh.records = append(sh.records, append([]byte{}, r...))
 	}
-	st.changed()
+	st.notifyLocked()
 	return first
 }
 
@@ -84,7 +84,7 @@ func (st *Store) SkipOffset(k ShardKey) {
 	defer st.mu.Unlock()
 	sh := st.shard(k)
 	sh.records = append(sh.records, nil)
-	st.changed()
+	st.notifyLocked()
 }
 
 // Trim removes the records before oldest.

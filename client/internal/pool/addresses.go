@@ -63,8 +63,8 @@ func (b *addressBook) demote(addr string) {
 	}
 }
 
-// other returns the most preferred address except addr, or "" if there is none.
-func (b *addressBook) other(addr string) string {
+// firstExcept returns the most preferred address except addr, or "" if there is none.
+func (b *addressBook) firstExcept(addr string) string {
 	for _, e := range b.entries {
 		if e.addr != addr {
 			return e.addr
@@ -73,8 +73,8 @@ func (b *addressBook) other(addr string) string {
 	return ""
 }
 
-// learned reports whether addr is absent from the configured addresses.
-func (b *addressBook) learned(addr string) bool {
+// isLearned reports whether addr is absent from the configured addresses.
+func (b *addressBook) isLearned(addr string) bool {
 	i := b.find(addr)
 	return i < 0 || b.entries[i].learned
 }
@@ -91,8 +91,8 @@ const (
 	// outageGrace is how long a broker that was reachable counts as down rather than unreachable. It covers a leader
 	// election, so that a failover does not move subscribers to a proxy.
 	outageGrace = 5 * time.Second
-	// failureAge is how long a failed dial is remembered.
-	failureAge = time.Minute
+	// failureTTL is how long a failed dial is remembered.
+	failureTTL = time.Minute
 	// maxDialRecords limits the addresses that are remembered.
 	maxDialRecords = 4 * maxLearned
 )
@@ -121,25 +121,25 @@ func (r *reachability) store(addr string, d dialRecord) {
 	r.byAddr[addr] = d
 }
 
-func (r *reachability) connected(addr string, learned, canProxy bool) {
+func (r *reachability) recordSuccess(addr string, learned, canProxy bool) {
 	r.canProxy, r.learnedConnected = canProxy, r.learnedConnected || learned
 	r.store(addr, dialRecord{everConnected: true})
 }
 
-func (r *reachability) failed(addr string, learned bool, err error, now time.Time) {
+func (r *reachability) recordFailure(addr string, learned bool, err error, now time.Time) {
 	r.learnedFailed = r.learnedFailed || learned
 	d := r.byAddr[addr]
-	if now.Sub(d.lastFailure) >= failureAge {
+	if now.Sub(d.lastFailure) >= failureTTL {
 		d.firstFailure = now
 	}
 	d.lastFailure, d.err = now, err
 	r.store(addr, d)
 }
 
-// unreachable reports whether to use a proxy instead of waiting for addr.
-func (r *reachability) unreachable(addr string, now time.Time) bool {
+// isUnreachable reports whether to use a proxy instead of waiting for addr.
+func (r *reachability) isUnreachable(addr string, now time.Time) bool {
 	d := r.byAddr[addr]
-	return r.canProxy && now.Sub(d.lastFailure) < failureAge && (!d.everConnected || d.lastFailure.Sub(d.firstFailure) >= outageGrace)
+	return r.canProxy && now.Sub(d.lastFailure) < failureTTL && (!d.everConnected || d.lastFailure.Sub(d.firstFailure) >= outageGrace)
 }
 
 // bootstrapOnly reports whether only the configured addresses appear to work.

@@ -17,7 +17,7 @@ func TestAddrBook(t *testing.T) {
 	if diff := cmp.Diff([]string{"b:1", "c:1", "a:1"}, b.addrs()); diff != "" {
 		t.Errorf("after a loss (-want +got):\n%s", diff)
 	}
-	if got := []bool{b.learned("a:1"), b.learned("c:1"), b.learned("x:1")}; !cmp.Equal(got, []bool{false, true, true}) {
+	if got := []bool{b.isLearned("a:1"), b.isLearned("c:1"), b.isLearned("x:1")}; !cmp.Equal(got, []bool{false, true, true}) {
 		t.Errorf("learned: got %v", got)
 	}
 	for i := range 2 * maxLearned {
@@ -36,22 +36,22 @@ func TestReachability(t *testing.T) {
 	now := time.Unix(1000, 0)
 	check := func(what string, unreachable, bootstrapOnly bool) {
 		t.Helper()
-		if u, b := r.unreachable("leader", now), r.bootstrapOnly(); u != unreachable || b != bootstrapOnly {
+		if u, b := r.isUnreachable("leader", now), r.bootstrapOnly(); u != unreachable || b != bootstrapOnly {
 			t.Errorf("%s: unreachable %v, bootstrapOnly %v", what, u, b)
 		}
 	}
-	r.failed("leader", true, nil, now)
+	r.recordFailure("leader", true, nil, now)
 	check("no proxy support", false, false)
-	r.connected("bootstrap", false, true)
+	r.recordSuccess("bootstrap", false, true)
 	check("never connected", true, true)
-	now = now.Add(failureAge)
+	now = now.Add(failureTTL)
 	check("old failure", false, true)
-	r.connected("leader", true, true)
-	r.failed("leader", true, nil, now)
+	r.recordSuccess("leader", true, true)
+	r.recordFailure("leader", true, nil, now)
 	check("brief outage", false, false)
 	now = now.Add(outageGrace)
-	r.failed("leader", true, nil, now)
+	r.recordFailure("leader", true, nil, now)
 	check("long outage", true, false)
-	r.connected("leader", true, true)
+	r.recordSuccess("leader", true, true)
 	check("recovered", false, false)
 }

@@ -15,7 +15,7 @@ import (
 // broker but the path no longer delivers the client's, or if the broker is unresponsive and another broker is known.
 func (p *Pool[C]) monitor(cn *Conn) {
 	var path udp.PathWatch
-	p.monitorPath(cn, &path)
+	p.monitorPathOnly(cn, &path)
 	var silence silenceDetector
 	var pause pauseDetector
 	var lastPathCheck time.Time
@@ -35,11 +35,11 @@ func (p *Pool[C]) monitor(cn *Conn) {
 				if now.Sub(lastPathCheck) >= udp.PathWatchInterval {
 					lastPathCheck = now
 					if path.Dead(now, stats) {
-						cn.Close(pathLost)
+						cn.Close(reasonPathLost)
 					}
 				}
 			}
-			if silence.unresponsive(now, stats, p.cfg.SilenceTimeout) && !p.OnlyBroker(cn.Addr) {
+			if silence.sampleUnresponsive(now, stats, p.cfg.SilenceTimeout) && !p.OnlyBroker(cn.Addr) {
 				cn.Close("broker is unresponsive")
 			}
 			link, isQUIC := cn.Link.(transport.QUIC)
@@ -47,7 +47,7 @@ func (p *Pool[C]) monitor(cn *Conn) {
 				dialer.PortClosed(link.Context(), p.cfg.Network, link.RemoteAddr().String()) && link.ConnectionStats().PacketsReceived == stats.PacketsReceived {
 				cn.Close("broker's port is closed")
 			}
-			if isQUIC && pause.unusual(stats.PacketsReceived) && p.canMoveSubscribers(cn) && sendProbe(link) {
+			if isQUIC && pause.shouldProbe(stats.PacketsReceived) && p.canMoveSubscribers(cn) && sendProbe(link) {
 				silence.awaitingAck = true
 			}
 		}
@@ -56,7 +56,7 @@ func (p *Pool[C]) monitor(cn *Conn) {
 
 // monitorPathOnly checks only the network path, until another broker is known or the connection closes. Detecting an
 // unresponsive broker takes ten wake-ups a second, and is useless without another broker to fail over to.
-func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
+func (p *Pool[C]) monitorPathOnly(cn *Conn, path *udp.PathWatch) {
 	if !p.OnlyBroker(cn.Addr) {
 		return
 	}
@@ -75,13 +75,13 @@ func (p *Pool[C]) monitorPath(cn *Conn, path *udp.PathWatch) {
 			return
 		case now := <-ticks:
 			if path.Dead(now, link.ConnectionStats()) {
-				cn.Close(pathLost)
+				cn.Close(reasonPathLost)
 			}
 		}
 	}
 }
 
-const pathLost = "network path to the broker lost"
+const reasonPathLost = "network path to the broker lost"
 
 const (
 	// silenceInterval is how often a connection's counters are sampled.
@@ -89,13 +89,13 @@ const (
 	// ackTail is the time after a received packet in which sent packets are assumed to be only acknowledgements. Packets
 	// sent later require an acknowledgement from the broker.
 	ackTail = 50 * time.Millisecond
-	// silenceTrips is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
-	silenceTrips = 8
-	// silenceProbes is the minimum number of unacknowledged packets.
-	silenceProbes = 3
-	// silenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
+	// minSilenceRTTs is the minimum timeout in round trips, so that a distant broker does not count as unresponsive.
+	minSilenceRTTs = 8
+	// minUnackedPackets is the minimum number of unacknowledged packets.
+	minUnackedPackets = 3
+	// maxSilenceStep limits the time that one sample adds to the wait. A longer interval means that this process was paused,
 	// and the broker's packets may be waiting in the socket.
-	silenceStep = 3 * silenceInterval
+	maxSilenceStep = 3 * silenceInterval
 )
 
 // silenceDetector detects a broker that no longer acknowledges packets. It is much faster than the idle timeout,
@@ -111,7 +111,7 @@ type silenceDetector struct {
 	waitedAtCheck time.Duration // the value of waited at the last port check
 }
 
-// shouldCheckPort reports whether to check the broker's port. Call it after unresponsive.
+// shouldCheckPort reports whether to check the broker's port. Call it after sampleUnresponsive.
 func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
 	// Require two packets: a single one may be a delayed acknowledgement, which needs no response, whereas QUIC
 	// retransmits an unacknowledged packet.
@@ -122,9 +122,9 @@ func (w *silenceDetector) shouldCheckPort(s quic.ConnectionStats) bool {
 	return true
 }
 
-// unresponsive records a sample of the connection's counters and reports whether the broker has timed out.
-func (w *silenceDetector) unresponsive(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
-	step := min(now.Sub(w.lastSample), silenceStep)
+// sampleUnresponsive records a sample of the connection's counters and reports whether the broker has timed out.
+func (w *silenceDetector) sampleUnresponsive(now time.Time, s quic.ConnectionStats, timeout time.Duration) bool {
+	step := min(now.Sub(w.lastSample), maxSilenceStep)
 	w.lastSample = now
 	switch {
 	case w.lastReceived.IsZero() || s.PacketsReceived != w.received:
@@ -138,26 +138,26 @@ func (w *silenceDetector) unresponsive(now time.Time, s quic.ConnectionStats, ti
 		return false
 	}
 	w.waited += step
-	return w.waited >= max(timeout, silenceTrips*s.SmoothedRTT) && s.PacketsSent >= w.sent+silenceProbes
+	return w.waited >= max(timeout, minSilenceRTTs*s.SmoothedRTT) && s.PacketsSent >= w.sent+minUnackedPackets
 }
 
 // pauseDetector detects an unusually long pause in received packets. A subscriber sends only acknowledgements, so
 // without a probe it would not test its broker until the next keep-alive. Steady traffic of any rate causes no probes.
-// Durations are counted in calls to unusual.
+// Durations are counted in calls to shouldProbe.
 type pauseDetector struct {
-	received uint64
-	length   int // length of the current pause
-	usual    int // decaying maximum of earlier pauses
+	received    uint64
+	length      int // length of the current pause
+	usualLength int // decaying maximum of earlier pauses
 }
 
-// unusual records a sample and reports whether to send a probe. It returns true at most once per pause.
-func (w *pauseDetector) unusual(received uint64) bool {
+// shouldProbe records a sample and reports whether to send a probe. It returns true at most once per pause.
+func (w *pauseDetector) shouldProbe(received uint64) bool {
 	if received != w.received {
-		*w = pauseDetector{received: received, usual: max(w.length, w.usual*3/4)}
+		*w = pauseDetector{received: received, usualLength: max(w.length, w.usualLength*3/4)}
 		return false
 	}
 	w.length++
-	return w.length == 2*(w.usual+1)
+	return w.length == 2*(w.usualLength+1)
 }
 
 // sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go has no call to send a

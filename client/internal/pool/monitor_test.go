@@ -37,7 +37,7 @@ func TestSilenceWatch(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var w silenceDetector
 			dead := func(ms int64, l look) bool {
-				return w.unresponsive(time.Unix(1000, 0).Add(time.Duration(ms)*time.Millisecond), quic.ConnectionStats{
+				return w.sampleUnresponsive(time.Unix(1000, 0).Add(time.Duration(ms)*time.Millisecond), quic.ConnectionStats{
 					PacketsSent: l.sent, PacketsReceived: l.received, SmoothedRTT: time.Duration(l.rttMS) * time.Millisecond,
 				}, timeout)
 			}
@@ -61,11 +61,11 @@ func TestPortIsCheckedOnlyAfterRetransmissions(t *testing.T) {
 	for unanswered, want := range map[uint64]int{0: 0, 1: 0, 2: 4} {
 		var w silenceDetector
 		now, checks := time.Unix(1, 0), 0
-		w.unresponsive(now, quic.ConnectionStats{PacketsReceived: 1}, time.Second)
+		w.sampleUnresponsive(now, quic.ConnectionStats{PacketsReceived: 1}, time.Second)
 		for range 10 {
 			now = now.Add(silenceInterval)
 			stats := quic.ConnectionStats{PacketsReceived: 1, PacketsSent: unanswered}
-			if w.unresponsive(now, stats, time.Second); w.shouldCheckPort(stats) {
+			if w.sampleUnresponsive(now, stats, time.Second); w.shouldCheckPort(stats) {
 				checks++
 			}
 		}
@@ -100,7 +100,7 @@ func TestPauseWatch(t *testing.T) {
 			if c == 'x' {
 				received++
 			}
-			if got := w.unusual(received); got != (c == '!') {
+			if got := w.shouldProbe(received); got != (c == '!') {
 				t.Errorf("%s: tick %d: got %v", ticks, i, got)
 			}
 		}

@@ -25,8 +25,8 @@ type Conn struct {
 	CanProxy bool
 
 	// The remaining fields are guarded by Pool.mu.
-	subs     int  // subscription slots in use
-	retiring bool // the broker is shutting down, so the pool no longer returns the connection
+	subscriptions int  // subscription slots in use
+	retiring      bool // the broker is shutting down, so the pool no longer returns the connection
 }
 
 // Member is a pointer to a type that embeds Conn.
@@ -81,11 +81,11 @@ type Pool[C Member] struct {
 
 	mu sync.Mutex
 	// All guarded by mu.
-	conns     []C                     // in order of preference; may briefly include closed connections
-	dials     map[string]*dialAttempt // by target address, with "" for any broker
-	addresses *addressBook
-	reach     reachability
-	closed    bool
+	conns        []C                     // in order of preference; may briefly include closed connections
+	dials        map[string]*dialAttempt // by target address, with "" for any broker
+	addresses    *addressBook
+	reachability reachability
+	closed       bool
 }
 
 // dialAttempt is a dial in progress, which any number of callers can wait for.
@@ -122,7 +122,7 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 		}
 		if cn, ok := p.pick(target, slot); ok {
 			if slot {
-				cn.base().subs++
+				cn.base().subscriptions++
 			}
 			p.mu.Unlock()
 			return cn, nil
@@ -131,12 +131,12 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 		if d == nil {
 			d = p.dial(target)
 		}
-		if p.addresses.learned(target) && p.reach.unreachable(target, time.Now()) {
-			err := cmp.Or(p.reach.byAddr[target].err, p.noResponse(target))
+		if p.addresses.isLearned(target) && p.reachability.isUnreachable(target, time.Now()) {
+			err := cmp.Or(p.reachability.byAddr[target].err, p.noResponseError(target))
 			p.mu.Unlock()
 			return none, err
 		}
-		if timeout == nil && target != "" && p.addresses.other(target) != "" {
+		if timeout == nil && target != "" && p.addresses.firstExcept(target) != "" {
 			t := time.NewTimer(p.cfg.DialStagger)
 			defer t.Stop()
 			timeout = t.C
@@ -150,10 +150,10 @@ func (p *Pool[C]) Get(ctx context.Context, target string, slot bool) (C, error) 
 		case <-timeout:
 			p.mu.Lock()
 			if p.dials[target] == d {
-				p.recordDial([]string{target}, nil, p.noResponse(target))
+				p.recordDial([]string{target}, nil, p.noResponseError(target))
 			}
 			p.mu.Unlock()
-			return none, p.noResponse(target)
+			return none, p.noResponseError(target)
 		case <-ctx.Done():
 		}
 	}
@@ -169,7 +169,7 @@ func (p *Pool[C]) Established(target string) (cn C, ok bool) {
 	return p.pick(target, false)
 }
 
-func (p *Pool[C]) noResponse(target string) error {
+func (p *Pool[C]) noResponseError(target string) error {
 	return p.cfg.ConnectError([]error{fmt.Errorf("%s: no response within %v", target, p.cfg.DialStagger)})
 }
 
@@ -177,7 +177,7 @@ func (p *Pool[C]) noResponse(target string) error {
 func (p *Pool[C]) pick(target string, slot bool) (none C, ok bool) {
 	for _, c := range p.conns {
 		if cn := c.base(); cn.Alive() && !cn.retiring && (target == "" || cn.Addr == target) &&
-			(!slot || cn.subs < p.cfg.MaxSubscriptionsPerConn) {
+			(!slot || cn.subscriptions < p.cfg.MaxSubscriptionsPerConn) {
 			return c, true
 		}
 	}
@@ -201,7 +201,7 @@ func (p *Pool[C]) MarkDraining(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.addresses.demote(addr)
-	if p.addresses.other(addr) == "" {
+	if p.addresses.firstExcept(addr) == "" {
 		return
 	}
 	for _, c := range p.conns {
@@ -219,8 +219,8 @@ func (p *Pool[C]) FailOver(addr string) string {
 	slices.SortStableFunc(p.conns, func(a, b C) int {
 		return cmp.Compare(btoi(a.base().Addr == addr), btoi(b.base().Addr == addr))
 	})
-	other := p.addresses.other(addr)
-	if other == "" || !p.reach.bootstrapOnly() || !p.addresses.learned(other) {
+	other := p.addresses.firstExcept(addr)
+	if other == "" || !p.reachability.bootstrapOnly() || !p.addresses.isLearned(other) {
 		return other
 	}
 	// The address is probably unreachable too, so it is tried in the background.
@@ -235,10 +235,10 @@ func (p *Pool[C]) FailOver(addr string) string {
 func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
 	for _, addr := range addrs {
 		if cn != nil && cn.Addr == addr {
-			p.reach.connected(addr, p.addresses.learned(addr), cn.CanProxy)
+			p.reachability.recordSuccess(addr, p.addresses.isLearned(addr), cn.CanProxy)
 			return
 		}
-		p.reach.failed(addr, p.addresses.learned(addr), err, time.Now())
+		p.reachability.recordFailure(addr, p.addresses.isLearned(addr), err, time.Now())
 	}
 }
 
@@ -246,14 +246,14 @@ func (p *Pool[C]) recordDial(addrs []string, cn *Conn, err error) {
 func (p *Pool[C]) CanProxy() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.reach.canProxy
+	return p.reachability.canProxy
 }
 
 // Unreachable reports whether the shards of the broker at addr should be proxied.
 func (p *Pool[C]) Unreachable(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.reach.unreachable(addr, time.Now())
+	return p.reachability.isUnreachable(addr, time.Now())
 }
 
 func btoi(b bool) int {
@@ -267,7 +267,7 @@ func btoi(b bool) int {
 func (p *Pool[C]) OnlyBroker(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.addresses.other(addr) == ""
+	return p.addresses.firstExcept(addr) == ""
 }
 
 // FailsFast reports whether a dial to addr should fail as soon as its UDP port is found closed. Otherwise the handshake
@@ -275,14 +275,14 @@ func (p *Pool[C]) OnlyBroker(addr string) bool {
 func (p *Pool[C]) FailsFast(addr string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.addresses.other(addr) != "" && (p.addresses.learned(addr) || p.reach.byAddr[addr].everConnected)
+	return p.addresses.firstExcept(addr) != "" && (p.addresses.isLearned(addr) || p.reachability.byAddr[addr].everConnected)
 }
 
 // Release returns a subscription slot that Get reserved.
 func (p *Pool[C]) Release(cn *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	cn.subs--
+	cn.subscriptions--
 }
 
 // dial starts an attempt to reach target. The attempt uses the pool's context, because several callers may wait for it.
@@ -294,8 +294,8 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 	if target == "" {
 		addrs = p.addresses.addrs()
 	}
-	if p.reach.bootstrapOnly() {
-		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.addresses.learned(a)) - btoi(p.addresses.learned(b)) })
+	if p.reachability.bootstrapOnly() {
+		slices.SortStableFunc(addrs, func(a, b string) int { return btoi(p.addresses.isLearned(a)) - btoi(p.addresses.isLearned(b)) })
 	}
 	p.cfg.Go(func() {
 		c, err := p.connect(addrs)
@@ -329,7 +329,7 @@ func (p *Pool[C]) dial(target string) *dialAttempt {
 func (p *Pool[C]) connect(addrs []string) (C, error) {
 	cn, err := p.race(p.lifetime, addrs, p.cfg.DialStagger, func(ctx context.Context, addr string) (none C, _ error) {
 		p.mu.Lock()
-		learned := p.addresses.learned(addr)
+		learned := p.addresses.isLearned(addr)
 		p.mu.Unlock()
 		if p.cfg.NoResolve {
 			return p.cfg.Open(ctx, addr, addr, learned)
@@ -378,7 +378,7 @@ func (p *Pool[C]) Each(visit func(c C, subscriptions int)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.conns {
-		visit(c, c.base().subs)
+		visit(c, c.base().subscriptions)
 	}
 }
 
@@ -417,5 +417,5 @@ func (p *Pool[C]) Close() {
 func (p *Pool[C]) canMoveSubscribers(cn *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cn.subs > 0 && p.addresses.other(cn.Addr) != ""
+	return cn.subscriptions > 0 && p.addresses.firstExcept(cn.Addr) != ""
 }

@@ -17,9 +17,9 @@ const fileTokenAge = time.Minute
 
 // Cache stores a client's current token. It is safe for concurrent use.
 type Cache struct {
-	source func(context.Context) (string, error) // nil for a static token
-	file   bool                                  // the source reads a file that another process renews
-	now    func() time.Time
+	source   func(context.Context) (string, error) // nil for a static token
+	fromFile bool                                  // the source reads a file that another process renews
+	now      func() time.Time
 
 	mu       sync.Mutex
 	current  string    // guarded by mu; empty if the source must be called
@@ -36,7 +36,7 @@ func New(source func(context.Context) (string, error), path, static string) *Cac
 	case source != nil:
 		t.source = source
 	case path != "":
-		t.file = true
+		t.fromFile = true
 		t.source = func(context.Context) (string, error) {
 			return usertext.ReadValue(path)
 		}
@@ -55,7 +55,7 @@ func (t *Cache) Reload() {
 
 // invalidateFile demotes a token from a file to the fallback. The caller holds mu.
 func (t *Cache) invalidateFile() {
-	if t.file && t.current != "" {
+	if t.fromFile && t.current != "" {
 		t.fallback, t.current = t.current, ""
 	}
 }
@@ -63,7 +63,7 @@ func (t *Cache) invalidateFile() {
 // Get returns the current token, and calls the source if there is none.
 func (t *Cache) Get(ctx context.Context) (string, error) {
 	t.mu.Lock()
-	if t.file && !t.now().Before(t.rereadAt) {
+	if t.fromFile && !t.now().Before(t.rereadAt) {
 		t.invalidateFile()
 	}
 	current, fallback := t.current, t.fallback
@@ -114,7 +114,7 @@ func (e *SourceError) Unwrap() error { return e.err }
 // token available to other goroutines while the source runs.
 func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	t.mu.Lock()
-	current, due := t.current, t.file || !t.renewAt.IsZero() && !t.now().Before(t.renewAt)
+	current, due := t.current, t.fromFile || !t.renewAt.IsZero() && !t.now().Before(t.renewAt)
 	t.mu.Unlock()
 	if !due {
 		return current, nil
@@ -126,7 +126,7 @@ func (t *Cache) Refresh(ctx context.Context) (string, error) {
 	case t.current != current: // another goroutine has replaced it
 	case err == nil && fresh != "":
 		t.set(fresh)
-	case t.file: // the file is probably being replaced; Get reports a lasting failure
+	case t.fromFile: // the file is probably being replaced; Get reports a lasting failure
 		err = nil
 	default:
 		t.renewAt = nextRenewal(t.now(), t.expires)
@@ -137,7 +137,7 @@ func (t *Cache) Refresh(ctx context.Context) (string, error) {
 // MayRecover reports whether a new stream is likely to authenticate after a broker ended a stream with the given
 // reason, such as an expired token.
 func (t *Cache) MayRecover(reason string) bool {
-	if !t.file {
+	if !t.fromFile {
 		return t.source != nil
 	}
 	t.mu.Lock()
