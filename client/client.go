@@ -12,8 +12,7 @@ import (
 	"felix.dev/felix/client/internal/tokencache"
 )
 
-// Client is a set of connections to a broker or a cluster. Create one with [Dial]. All methods are safe for concurrent
-// use.
+// Client is a set of connections to a broker or a cluster. Create one with [Dial]. It is safe for concurrent use.
 type Client struct {
 	cfg    Config // defaults are applied
 	log    *slog.Logger

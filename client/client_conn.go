@@ -107,8 +107,7 @@ func (cn *conn) acceptEvents() {
 	}
 }
 
-// deliverEventStream reads an event stream's hello and passes the stream to its subscription, within
-// Config.RequestTimeout.
+// deliverEventStream reads an event stream's hello and passes the stream to its subscription within RequestTimeout.
 func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -25,7 +25,7 @@ type requestStream struct {
 	unsent      []byte
 	waiting     map[uint64]responseWaiter
 	expiryTimer *time.Timer // calls expire; one timer costs much less than one per request
-	expiryAt    time.Time   // when expiry fires, or zero
+	expiryAt    time.Time   // when expiryTimer fires, or zero
 	lastID      uint64
 	sentID      uint64 // requests up to this ID may have reached the broker
 	err         error  // the error that ended the stream, or nil

@@ -66,8 +66,7 @@ type StateValue struct {
 	AsOf *uint64
 }
 
-// State reads a key from the shard of an entity. The result includes every commit that has been acknowledged or
-// delivered.
+// State reads a key from the shard of an entity. The result includes every acknowledged or delivered commit.
 func (c *Client) State(ctx context.Context, s Stream, entityKey []byte, key string) (StateValue, error) {
 	v, err := call[*wire.StateValue](ctx, c, &wire.StateGet{StreamRef: c.streamRef(s), EntityKey: entityKey, Key: key})
 	if err != nil {

@@ -129,7 +129,7 @@ func (q *publishQueue) add(m *Message, a *wire.Attributes) (_ *Pending, due bool
 	return b.newPending(), fresh || b.sealed
 }
 
-// slot returns a message's index in open, and reports whether its batch is sent with a key.
+// slot returns a message's index in openBatches, and reports whether its batch is sent with a key.
 func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 	if m.keyed() {
 		r := q.p.routing
@@ -192,8 +192,7 @@ func (q *publishQueue) sendDelay(now time.Time) time.Duration {
 	return max(0, p.cfg.Linger-now.Sub(q.batches[q.next].created))
 }
 
-// encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write them
-// next.
+// encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write out next.
 func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 	p := q.p
 	for q.sendDelay(now) == 0 {
@@ -330,8 +329,7 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 	}
 }
 
-// rejectHeaders fails a batch with headers that the broker cannot store, and reports whether the stream is still
-// usable.
+// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the stream is still usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
 	case b.sequenced: // later batches would wait for its sequence number

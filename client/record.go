@@ -8,8 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Message is one record to publish. The client copies its content before Publish returns, so it may be
-// reused at once.
+// Message is one record to publish. The client copies its content, so it can be reused once Publish returns.
 type Message struct {
 	// Key routes the record to a shard, and is stored with it.
 	Key []byte

@@ -23,8 +23,7 @@ func NewPrincipal(subject, tenant string, permissions []string) *Principal {
 	return &Principal{Subject: subject, Tenant: tenant, grants: compileGrants(permissions)}
 }
 
-// Allows reports whether the principal has a direct or implied grant for action on resource. A nil principal has no
-// grants.
+// Allows reports whether action is granted on resource, directly or by implication. A nil principal has no grants.
 func (p *Principal) Allows(action Action, resource string) bool {
 	return p != nil && p.grants.allows(action, resource)
 }

@@ -2,8 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Egress counts log reads for subscriptions. The egress engine counts its own writes, which are reported as
-// EgressTotals.
+// Egress counts log reads for subscriptions. The egress engine reports its writes as EgressTotals.
 type Egress struct {
 	LogReads prometheus.Counter
 }

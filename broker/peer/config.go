@@ -23,8 +23,7 @@ type Config struct {
 	// Listen is the TCP address to listen on. Required.
 	Listen string
 
-	// Certificate and CAs are called for each handshake, so their results may change. pki.Files implements both.
-	// Required.
+	// Certificate and CAs are required. They are called for each handshake; pki.Files implements both.
 	Certificate func() (*tls.Certificate, error)
 	CAs         func() *x509.CertPool
 

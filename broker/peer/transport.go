@@ -140,8 +140,7 @@ func (t *Transport) startGoroutine(f func()) bool {
 	return true
 }
 
-// register adds a connection to the transport, or returns the reason for rejecting it. Limits apply only to incoming
-// connections.
+// register adds a connection, or returns the reason for rejecting it. Limits apply only to incoming connections.
 func (t *Transport) register(c *Conn) (Reason, error) {
 	c.ctx, c.cancel = context.WithCancel(t.ctx)
 	c.unregister = func() { t.unregister(c) }

@@ -11,8 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// After listenerIdle without a notification, the listener pings the server, because a dead connection is otherwise not
-// detected.
+// After listenerIdle without a notification, the listener pings the server to detect a dead connection.
 const (
 	listenerIdle = 30 * time.Second
 	pingTimeout  = 5 * time.Second

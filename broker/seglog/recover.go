@@ -137,8 +137,7 @@ func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	return size, err
 }
 
-// recoverSegments restores the owner's state, verifies that the segments are contiguous and finds the end of
-// the last one.
+// recoverSegments restores the owner's state, verifies that the segments are contiguous and finds the log's end.
 func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) error {
 	last := segs[len(segs)-1]
 	l.oldest.Store(segs[0].first().offset)

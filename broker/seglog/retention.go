@@ -126,6 +126,5 @@ func (l *Log) bytesFrom(offset uint64) (total int64) {
 	return total
 }
 
-// DiscardBefore advances Oldest to offset. Like AdvanceOldest, it frees no space and must be
-// repeated after Open.
+// DiscardBefore advances Oldest to offset. Like AdvanceOldest, it frees no space and must be repeated after Open.
 func (l *Log) DiscardBefore(offset uint64) { storeMax(&l.oldest, min(offset, l.Next())) }

@@ -36,8 +36,7 @@ type segment struct {
 	// a segment closed before Open, it is the file size until the index is loaded, and can include
 	// preallocated zeros.
 	end atomic.Int64
-	// start is the first record after a hole, or nil. It is stored under idxMu before the
-	// hole is punched, and only advances.
+	// start is the first record after a hole, or nil. It only advances, and is stored under idxMu before the punch.
 	start      atomic.Pointer[indexEntry]
 	punchedPos int64 // the start position whose hole this process has punched; guarded by trimMu
 	// following is the next segment, set once when this one is closed. This segment then contains exactly the

@@ -69,8 +69,7 @@ func (l *Log) sizeTrimPoint(maxBytes int64) (point uint64, err error) {
 	return point, nil
 }
 
-// offsetAt returns the offset of the first record of s at or after pos, but at most that of the
-// log's newest record.
+// offsetAt returns the offset of the first record of s at or after pos, capped at the log's newest record.
 func (l *Log) offsetAt(s *segment, pos int64) (uint64, error) {
 	next := l.Next()
 	e, err := l.findRecord(s, func(at indexEntry) bool { return at.pos <= pos }, func(h *recordHeader, at int64) bool {
@@ -138,8 +137,7 @@ func (l *Log) ageTrimPoint(point uint64, maxAge time.Duration, all bool) (uint64
 	return l.firstRetained(segs[0], point, maxAge)
 }
 
-// headRecord caches the time of the first retained record, so that checking an idle log
-// reads nothing.
+// headRecord caches the time of the first retained record, so that checking an idle log reads nothing.
 type headRecord struct {
 	valid  bool
 	offset uint64

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// workerLinger is the minimum lifetime of the flusher's goroutine, so that a busy log does not
-// start one for every append.
+// workerLinger is the flusher goroutine's minimum lifetime, so that a busy log does not start one per append.
 const workerLinger = 250 * time.Millisecond
 
 // worker runs a loop on a goroutine that exists only while there is work, because goroutine stacks would otherwise

@@ -31,8 +31,7 @@ type PathWatch struct {
 	hasBaseline      bool             // receivedBaseline has been recorded
 }
 
-// Dead reports whether the connection's statistics show that the path has failed. Call it about every
-// PathWatchInterval.
+// Dead reports whether the connection's statistics show a failed path. Call it about every PathWatchInterval.
 func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 	rtt := [3]time.Duration{s.LatestRTT, s.SmoothedRTT, s.MeanDeviation}
 	if !w.started || rtt != w.rtt {

@@ -61,8 +61,7 @@ func (e *TooLargeError) Error() string {
 	return fmt.Sprintf("frame payload of %d bytes is above the limit of %d", e.Length, e.Limit)
 }
 
-// RecordTooLargeError identifies a record that exceeds a size limit. The whole batch must be rejected. It is not
-// retryable.
+// RecordTooLargeError identifies a record that exceeds a size limit. The whole batch must be rejected permanently.
 type RecordTooLargeError struct {
 	Index  int
 	Length int

@@ -49,8 +49,7 @@ func ParseHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// AppendHeader appends a frame header for a payload of payloadLen bytes, which
-// must be at most MaxPayload.
+// AppendHeader appends a frame header for a payload of payloadLen bytes, which must be at most MaxPayload.
 func AppendHeader(dst []byte, f Flags, payloadLen int) []byte {
 	if uint64(payloadLen) > math.MaxUint32 { // also true for a negative length
 		panic("wire: invariant: payload length fits the header")

@@ -99,8 +99,7 @@ type ShardOwner struct {
 	Unavailable string `json:"unavailable,omitempty"`
 }
 
-// ShardOwnersView is the response to ShardOwners, with one entry per shard in order. The list is empty for an unknown
-// name.
+// ShardOwnersView is the response to ShardOwners. It has one entry per shard in order, or none for an unknown name.
 type ShardOwnersView struct {
 	Owners    []ShardOwner `json:"owners"`
 	RequestID uint64       `json:"request_id"`

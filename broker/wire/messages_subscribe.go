@@ -98,8 +98,7 @@ type SubscriptionLagged struct {
 // MessageType returns "subscription_lagged".
 func (*SubscriptionLagged) MessageType() string { return "subscription_lagged" }
 
-// ShardMoved is the last frame of an event stream whose shard has moved to another broker. It requires
-// FeatureShardMoved.
+// ShardMoved is the last frame of an event stream whose shard moved to another broker. It requires FeatureShardMoved.
 type ShardMoved struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	ResumeFrom     *uint64 `json:"resume_from,omitempty"`
@@ -111,8 +110,7 @@ type ShardMoved struct {
 // MessageType returns "shard_moved".
 func (*ShardMoved) MessageType() string { return "shard_moved" }
 
-// StreamDeleted is the last frame of an event stream whose stream was deleted. It
-// requires FeatureHiStreamDeleted.
+// StreamDeleted is the last frame of an event stream whose stream was deleted. It requires FeatureHiStreamDeleted.
 type StreamDeleted struct {
 	SubscriptionID uint64 `json:"subscription_id"`
 }

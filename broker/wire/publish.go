@@ -6,8 +6,7 @@ import (
 	"math"
 )
 
-// AckMode is the acknowledgement mode that a publish requests. An acked publish receives exactly one response in either
-// mode.
+// AckMode is the acknowledgement mode of a publish. An acked publish receives exactly one response in either mode.
 type AckMode uint8
 
 // Ack modes. AckNone exists in JSON only.

@@ -83,8 +83,7 @@ func (f *FS) SetReadOnly(on bool) {
 	f.readOnly = on
 }
 
-// SetWriteback sets the probability that, after a write, some of the file's dirty sectors become durable
-// without a sync.
+// SetWriteback sets the probability that a write makes some of the file's dirty sectors durable without a sync.
 func (f *FS) SetWriteback(p float64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -26,8 +26,7 @@ import (
 // Token is the only token that the broker accepts, unless Hooks.Auth overrides the response.
 const Token = "fake-token"
 
-// Hooks let a test override the broker's behaviour. A nil hook, or a hook that returns a nil message, selects the
-// default.
+// Hooks let a test override the broker's behaviour. A nil hook or a nil returned message selects the default.
 type Hooks struct {
 	// Auth returns the response to an auth.
 	Auth func(m *wire.Auth) wire.Message
@@ -39,8 +38,7 @@ type Hooks struct {
 	Publish func(p *Publish) bool
 	// Events writes the frames that follow an event stream's hello. If it returns false, the broker delivers the log.
 	Events func(s *Sub) bool
-	// Order runs before an event stream is opened, and can block to delay it. If it returns false, the hello is never
-	// sent.
+	// Order runs before an event stream is opened, and can block to delay it. If it returns false, no hello is sent.
 	Order func(s *Sub) (hello bool)
 }
 

@@ -34,8 +34,7 @@ func (b *addressBook) find(addr string) int {
 	return slices.IndexFunc(b.entries, func(e addrEntry) bool { return e.addr == addr })
 }
 
-// learn appends a new address. At maxLearned, it evicts the first learned address. Configured addresses are never
-// evicted.
+// learn appends a new address. At maxLearned, it evicts the first learned address, never a configured one.
 func (b *addressBook) learn(addr string) {
 	if b.find(addr) >= 0 || dialer.ValidateAddr(addr) != nil {
 		return

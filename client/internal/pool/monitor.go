@@ -160,8 +160,7 @@ func (w *pauseDetector) shouldProbe(received uint64) bool {
 	return w.length == 2*(w.usualLength+1)
 }
 
-// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go has no call to send a
-// PING.
+// sendProbe makes the broker acknowledge a packet. It opens an empty stream, because quic-go cannot send a PING.
 func sendProbe(link transport.QUIC) (sent bool) {
 	s, err := link.Conn.OpenStream()
 	if err != nil {
