@@ -201,8 +201,7 @@ type pkg struct {
 	Imports    []string
 }
 
-// layerViolations returns every import of the given packages that the layers forbid. standard is the set of standard
-// library packages.
+// layerViolations returns the imports of packages that the layers forbid. standard lists the standard library.
 func layerViolations(packages []pkg, standard map[string]bool) []string {
 	var violations []string
 	for _, p := range packages {

@@ -147,8 +147,7 @@ func formatSize(n int) string {
 
 var caseSets []func(settings, *plan)
 
-// addCases registers a function that adds cases to the plan. It returns a value so that it can be called in a
-// package-level variable declaration.
+// addCases registers a function that adds cases to the plan. Its result lets a package-level declaration call it.
 func addCases(add func(settings, *plan)) bool {
 	caseSets = append(caseSets, add)
 	return true

@@ -33,8 +33,7 @@ type scenario func(context.Context, options) (metrics, error)
 
 var scenarios = map[string]func(*flag.FlagSet) scenario{}
 
-// register adds a subcommand whose flags setup declares. It returns a value so that it can be called in a package-level
-// variable declaration.
+// register adds a subcommand. setup declares its flags. The result lets a package-level declaration call register.
 func register(name string, setup func(*flag.FlagSet) scenario) bool {
 	scenarios[name] = setup
 	return true

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// measure sends r to the servers, runs work, and returns the throughput and server cost. work returns its operation
-// count.
+// measure sends r to the servers and runs work, which returns its operation count. It returns throughput and cost.
 func (d *deployment) measure(r request, work func() (int, error)) (metrics, error) {
 	before, err := d.sendRequest(r)
 	if err != nil {

@@ -32,8 +32,7 @@ type sseServer struct {
 	writeDelay                 time.Duration // applies only to centrifuge
 }
 
-// start runs the binary at the path felix, or centrifuge if felix is empty. The caller must call stop even after an
-// error.
+// start runs the felix binary, or centrifuge if its path is empty. The caller must call stop even after an error.
 func (s *sseServer) start(ctx context.Context, parent, felix string) (err error) {
 	if s.dir, err = os.MkdirTemp(parent, "sse"); err != nil {
 		return err

@@ -53,8 +53,7 @@ func New(c client.WithWatch, namespace string, brokers Brokers) *Sim {
 	}
 }
 
-// Run simulates the cluster until ctx ends, and then returns nil. It returns early if a step fails with a permanent
-// error.
+// Run simulates the cluster until ctx ends, and then returns nil. It returns early if a step fails permanently.
 func (s *Sim) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watches sync.WaitGroup

@@ -60,8 +60,7 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 
 type noticesKey struct{}
 
-// WithNotices returns a context under which operations report warnings and the causes of delays to notify. notify may
-// be called concurrently.
+// WithNotices returns a context whose operations report warnings and delays to notify, possibly concurrently.
 func WithNotices(ctx context.Context, notify func(text string)) context.Context {
 	return context.WithValue(ctx, noticesKey{}, notify)
 }

@@ -22,8 +22,7 @@ type inflightRecord struct {
 	seq     uint64
 }
 
-// closedLoop publishes with at most inflight unacknowledged records, and records the latency of each
-// acknowledgement.
+// closedLoop publishes with at most inflight unacknowledged records, and records each acknowledgement's latency.
 func (p *publisher) closedLoop(ctx context.Context, inflight int, l phaseLimit) (ackCounts, error) {
 	var a ackCounts
 	ring := make([]inflightRecord, inflight)

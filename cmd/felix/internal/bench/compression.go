@@ -6,8 +6,7 @@ import (
 	"math/rand/v2"
 )
 
-// jsonSpan is the size of the JSON text that record bodies are cut from. It far exceeds a batch, so that the records of
-// a batch do not overlap.
+// jsonSpan is the size of the JSON text that supplies record bodies. It far exceeds a batch, so bodies do not overlap.
 const jsonSpan = 8 << 20
 
 // newPattern returns the run's payload pattern, which contains random bytes, or JSON text with --compress.

@@ -14,8 +14,7 @@ import (
 	"time"
 )
 
-// pipeline feeds numbered lines to a `felix pub` process, and verifies that a `felix sub` process prints each of them
-// once and in order.
+// pipeline writes numbered lines to `felix pub` and verifies that `felix sub` prints each one once and in order.
 type pipeline struct {
 	p              *params
 	contextFile    string
@@ -74,8 +73,7 @@ func (l *pipeline) writeLines(ctx context.Context, pub *exec.Cmd) error {
 	return errors.Join(err, in.Close(), pub.Wait())
 }
 
-// verify runs sub and checks that it prints the lines in order. It always returns an error, because sub never ends
-// cleanly.
+// verify checks that sub prints the lines in order. It always returns an error, because sub runs until it is killed.
 func (l *pipeline) verify(sub *exec.Cmd) error {
 	out, err := sub.StdoutPipe()
 	if err != nil {

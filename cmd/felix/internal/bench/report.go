@@ -23,8 +23,7 @@ type report struct {
 	MBPerS       float64 `json:"mb_per_s"`
 	PublishedPer float64 `json:"published_per_s"`
 
-	// Latency runs from a record's scheduled send time to its delivery or, in the publish scenario,
-	// acknowledgement.
+	// Latency runs from a record's scheduled send time to its delivery, or its acknowledgement in a publish run.
 	P50    float64 `json:"p50_us"`
 	P99    float64 `json:"p99_us"`
 	P999   float64 `json:"p999_us"`

@@ -20,8 +20,7 @@ import (
 // shutdownTimeout limits the broker's shutdown. It is short because the subscribers have already disconnected.
 const shutdownTimeout = 5 * time.Second
 
-// maxStreams is the broker's stream limit. It allows the largest --streams plus the stream that development mode
-// creates.
+// maxStreams is the broker's stream limit: the largest --streams, plus the stream that development mode creates.
 const maxStreams = maxPublishers + 1
 
 // brokerOptions contains the flags that scenario commands pass to the hidden `bench broker` command.

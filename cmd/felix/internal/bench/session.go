@@ -13,8 +13,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// session is the load of one run: the connections, publishers and subscriptions to one target. It is not safe
-// for concurrent use.
+// session contains one run's connections, publishers and subscriptions. It is not safe for concurrent use.
 type session struct {
 	p       *params
 	target  target
@@ -236,8 +235,7 @@ func (s *session) published() int64 {
 	return n
 }
 
-// close closes the subscriptions and clients, waits for the subscribers and returns any error. The totals may
-// be read afterwards.
+// close closes the subscriptions and clients and waits for the subscribers. The totals may be read afterwards.
 func (s *session) close() error {
 	for _, r := range s.subscribers {
 		if r.sub != nil {

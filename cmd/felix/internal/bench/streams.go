@@ -22,8 +22,7 @@ type streamsReport struct {
 	Goroutines  int     `json:"goroutines"`
 }
 
-// manyStreams creates the streams sequentially, publishes one record to each and leaves them idle. Profiles cover only
-// the stream creation.
+// manyStreams creates the streams, publishes one record to each and leaves them idle. Only the creation is profiled.
 func (b *bench) manyStreams(ctx context.Context) (*report, error) {
 	return b.withTarget(ctx, func(t target) (*report, error) {
 		before, err := t.usage(ctx, sampleBegin)

@@ -42,8 +42,7 @@ func (a *app) withCacheAdmin(cmd *cobra.Command, arg string, f func(context.Cont
 	})
 }
 
-// cacheLimitFlags adds the size limit flags to cmd. The returned function applies those that were set to existing
-// limits.
+// cacheLimitFlags adds the size limit flags to cmd and returns a function that applies the ones that were set.
 func cacheLimitFlags(cmd *cobra.Command) func(admin.CacheLimits) admin.CacheLimits {
 	var maxBytes, history sizeFlag
 	f := cmd.Flags()

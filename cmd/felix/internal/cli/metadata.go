@@ -20,8 +20,7 @@ type jsonMetadata struct {
 	Key       *string           `json:"key,omitempty"`
 	KeyBase64 []byte            `json:"key_base64,omitempty"`
 	Headers   map[string]string `json:"headers,omitempty"`
-	// HeadersBase64 lists all headers. It is set only if a name repeats or a value is not UTF-8, so Headers is
-	// incomplete.
+	// HeadersBase64 lists all headers. It is set only if a name repeats or a value is not UTF-8.
 	HeadersBase64 []jsonHeader `json:"headers_base64,omitempty"`
 }
 

@@ -106,8 +106,7 @@ func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *e
 			return nil // the broker has no sharded streams
 		}
 		if err != nil && ctx.Err() == nil {
-			// The open subscriptions may still work, so continue. Warn even with --quiet, because records may be
-			// missed.
+			// The open subscriptions may still work. Warn even with --quiet, because records may be missed.
 			fmt.Fprintf(r.app.env.Stderr, "# warning: new shards will not be read: %s\n", oneLine(err))
 			return nil
 		}

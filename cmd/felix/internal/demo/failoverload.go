@@ -108,8 +108,7 @@ func (p *seqPublisher) countAcks(ctx context.Context, inflight <-chan inflightRe
 	}
 }
 
-// ackedSince returns the time from at to the first acknowledgement of a record published after it, or 0 if
-// there is none yet.
+// ackedSince returns the delay from at to the first acknowledgement of a later publish, or 0 if there is none yet.
 func (p *seqPublisher) ackedSince(at time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

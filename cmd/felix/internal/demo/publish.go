@@ -49,8 +49,7 @@ func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Str
 	return nil
 }
 
-// publishBatch publishes the numbered records and returns those to retry, after waiting for the delay that the broker
-// requested.
+// publishBatch publishes the numbered records, waits for any retry delay, and returns the records to retry.
 func (p *publisher) publishBatch(ctx context.Context, pub *client.Publisher, numbers []int) (again []int, err error) {
 	begin := time.Now()
 	payload := make([]byte, p.size)

@@ -44,8 +44,7 @@ type bucket struct {
 
 type regionalClient struct {
 	*minio.Client
-	// uploadClient has retries disabled, because the library would rewind a body that the transport may still be
-	// reading.
+	// uploadClient does not retry, because the library would rewind a body that the transport may still be reading.
 	uploadClient *minio.Client
 	region       string
 }

@@ -158,8 +158,7 @@ func (d *DataDir) checkInstance() {
 	}
 }
 
-// expectedLogs returns the logs in the inventory, by relative path. Like a starting broker, it falls back to the
-// catalog if there is no inventory.
+// expectedLogs returns the logs by relative path. Like a broker, it reads the inventory, or else the catalog.
 func (d *DataDir) expectedLogs(state *catalog.State) (map[string]inventory.Log, error) {
 	logs, err := inventory.List(vfs.OS, d.root)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -30,8 +30,7 @@ type ContextFile struct {
 	Transport string `json:"transport,omitempty"`
 }
 
-// ReadContextFile reads a context file. An unknown field is an error, so that a misspelled setting is not
-// silently ignored.
+// ReadContextFile reads a context file. It rejects unknown fields, so that a misspelled setting is not ignored.
 func ReadContextFile(path string) (ContextFile, error) {
 	data, err := usertext.ReadFile(path)
 	if err != nil {

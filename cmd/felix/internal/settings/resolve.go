@@ -68,8 +68,7 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	if path == "" {
 		searched = src.defaultContextFiles()
 		path = findContextFile(searched)
-		// A container under an arbitrary UID may be denied access to /data. If an address is given, assume no context
-		// file.
+		// A container under an arbitrary UID may be denied access to /data. Ignore that if an address is given.
 		addressed := len(f.Addr) > 0 || cmp.Or(f.Admin, getenv(EnvAddr), getenv(EnvAdmin)) != ""
 		if _, err := os.Stat(path); addressed && errors.Is(err, fs.ErrPermission) {
 			path = ""

@@ -37,8 +37,7 @@ func (l *delayedWriter) Write(p []byte) (int, error) {
 	return l.w.Write(p)
 }
 
-// NewProgress returns a progress line for total records, where -1 means an unknown total. It prints nothing
-// unless w is a terminal.
+// NewProgress returns a progress line for total records (-1 if unknown). It prints nothing unless w is a terminal.
 func NewProgress(w io.Writer, label string, total int64) *Progress {
 	if !IsTerminal(w) {
 		return &Progress{}
