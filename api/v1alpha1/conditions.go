@@ -72,10 +72,10 @@ const (
 	ReasonPaused       = "Paused"
 	ReasonDeleting     = "Deleting"
 	ReasonNameConflict = "NameConflict" // an object or stream of that name has another owner
-	ReasonAsExpected   = "AsExpected"   // the normal state
+	ReasonAsExpected   = "AsExpected"   // nothing is wrong
 )
 
-// Reasons of Ready of a FelixBroker.
+// Reasons for the Ready condition of a FelixBroker.
 const (
 	ReasonServing        = "Serving"
 	ReasonQuorumLost     = "QuorumLost"
@@ -84,7 +84,7 @@ const (
 	ReasonForeignCluster = "ForeignCluster" // the brokers report another cluster's ID
 )
 
-// Reasons of Healthy and QuorumHealthy.
+// Reasons for the Healthy and QuorumHealthy conditions.
 const (
 	ReasonUnderReplicated  = "UnderReplicated"
 	ReasonBrokerDown       = "BrokerDown"
@@ -98,7 +98,7 @@ const (
 	ReasonNotReplicated    = "NotReplicated"    // configured with one voter, so no failure is tolerated
 )
 
-// Reasons of Progressing and ScaleSafe.
+// Reasons for the Progressing and ScaleSafe conditions.
 const (
 	ReasonComplete            = "Complete"
 	ReasonCreating            = "Creating"
@@ -121,7 +121,7 @@ const (
 	ReasonFailed              = "Failed"     // an action failed and will be retried
 )
 
-// Reasons of StorageReady.
+// Reasons for the StorageReady condition.
 const (
 	ReasonResizing          = "Resizing"
 	ReasonClassCannotExpand = "ClassCannotExpand"
@@ -132,7 +132,7 @@ const (
 	ReasonMemoryOnly        = "MemoryOnly" // spec.storage is unset
 )
 
-// Reasons of CertificatesValid.
+// Reasons for the CertificatesValid condition.
 const (
 	ReasonRotatingCA     = "RotatingCA"
 	ReasonExpiringSoon   = "ExpiringSoon"
@@ -141,7 +141,7 @@ const (
 	ReasonSecretMissing  = "SecretMissing"
 )
 
-// Reasons of AutoscalingActive.
+// Reasons for the AutoscalingActive condition.
 const (
 	ReasonOff            = "Off"
 	ReasonMetricsMissing = "MetricsMissing"
@@ -150,20 +150,20 @@ const (
 	ReasonHeld           = "Held" // a scale-down is waiting for another operation
 )
 
-// Reasons of HistoryConsistent.
+// Reasons for the HistoryConsistent condition.
 const (
 	ReasonDiverged    = "Diverged"    // a replica conflicts with the majority and is not quarantined yet
 	ReasonQuarantined = "Quarantined" // a broker retains the data of a diverged replica
 )
 
-// Reasons of UDPBuffersSufficient, Paused and PodTemplateAccepted.
+// Reasons for the UDPBuffersSufficient, Paused and PodTemplateAccepted conditions.
 const (
 	ReasonKernelLimit = "KernelLimit"
-	ReasonReconciling = "Reconciling" // not paused
+	ReasonReconciling = "Reconciling" // reconciliation is not paused
 	ReasonRefused     = "Refused"     // part of the pod template was ignored
 )
 
-// Reasons of a FelixStream's conditions.
+// Reasons for the conditions of a FelixStream.
 const (
 	ReasonBrokerNotFound = "BrokerNotFound"
 	ReasonBrokerNotReady = "BrokerNotReady"
@@ -177,7 +177,7 @@ const (
 	ReasonMoving         = "Moving"
 	ReasonSecretNotFound = "SecretNotFound" // the Secret is missing or lacks LabelPostgres
 	ReasonSecretInvalid  = "SecretInvalid"  // the Secret contains no connection string
-	ReasonNeedsStorage   = "NeedsStorage"   // a durable stream on brokers without volumes
+	ReasonNeedsStorage   = "NeedsStorage"   // the stream needs a disk, but the brokers have no volumes
 
 	ReasonDatabaseUnreachable = "DatabaseUnreachable" // the database is unreachable or unusable
 )

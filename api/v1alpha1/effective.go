@@ -66,7 +66,7 @@ func Bytes(q resource.Quantity) int64 {
 	return q.Value()
 }
 
-// KeyOr returns r.Key, or its argument if r.Key is empty.
+// KeyOr returns r.Key, or fallback if r.Key is empty.
 func (r SecretKeyReference) KeyOr(fallback string) string {
 	if r.Key == "" {
 		return fallback

@@ -231,7 +231,7 @@ type FelixBrokerSpec struct {
 // +kubebuilder:validation:Enum=Reconcile;Paused;Hibernated
 type State string
 
-// States.
+// Operating states of a FelixBroker.
 const (
 	StateReconcile  State = "Reconcile"
 	StatePaused     State = "Paused"

@@ -86,7 +86,7 @@ type RecoveryStatus struct {
 // +kubebuilder:validation:Enum=Pending;Running;Completed;Failed
 type OperationPhase string
 
-// Phases of an operation.
+// Phases of a restore or a forced recovery.
 const (
 	OperationPending   OperationPhase = "Pending"
 	OperationRunning   OperationPhase = "Running"

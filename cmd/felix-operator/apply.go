@@ -29,7 +29,7 @@ type applyOptions struct {
 	files   []string
 	manager string
 	timeout time.Duration
-	// settle is how long rejections are retried, because a new CRD or permission takes time to reach all API servers.
+	// rejectionGrace is how long rejections are retried. A new CRD or permission takes time to reach all API servers.
 	settle        time.Duration
 	retryInterval time.Duration
 }
@@ -122,8 +122,8 @@ func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *un
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.manager))
 }
 
-// rejected reports whether the API server evaluated the object and rejected it. The API server reports an unknown field as
-// an internal error.
+// isRejection reports whether the API server evaluated the object and rejected it. The API server reports an unknown
+// field as an internal error.
 func rejected(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")

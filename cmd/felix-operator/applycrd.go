@@ -17,8 +17,8 @@ var (
 	errDivergedCRD = errors.New("the installed CRD and the new one each have fields that the other lacks")
 )
 
-// applyCRD applies a CRD unless that would remove a field, which the API server would erase from every object. It takes
-// the schema over from other field managers, because a schema cannot be shared.
+// applyCRD applies a CRD unless that would remove a field, which the API server would erase from every object. It
+// forces ownership of conflicting fields, because field managers cannot share a schema.
 func applyCRD(ctx context.Context, c client.Client, crd *unstructured.Unstructured, manager string) error {
 	installed := &unstructured.Unstructured{}
 	installed.SetGroupVersionKind(crd.GroupVersionKind())

@@ -21,8 +21,8 @@ func newLog(w io.Writer, o options) *slog.Logger {
 	return slog.New(slog.NewJSONHandler(w, settings))
 }
 
-// setLibraryLoggers routes the logs of controller-runtime and client-go to log. Both use a global, so it must be called
-// once.
+// setLibraryLoggers routes the logs of controller-runtime and client-go to log. Call it only once, because both
+// libraries keep their logger in a global variable.
 func setLibraryLoggers(log *slog.Logger) logr.Logger {
 	bridge := logr.FromSlogHandler(log.Handler())
 	ctrl.SetLogger(bridge)

@@ -49,7 +49,7 @@ func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.
 		LeaderElection:          o.leaderElect,
 		LeaderElectionID:        leaseName,
 		LeaderElectionNamespace: o.leaseNamespace,
-		// The controllers have stopped by then, so the successor need not wait for the Lease to expire.
+		// The Lease is released after the controllers stop, so the next leader need not wait for it to expire.
 		LeaderElectionReleaseOnCancel: true,
 		GracefulShutdownTimeout:       &o.shutdownTimeout,
 	})

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Input is the input of Decide.
+// Input contains the rules, load samples and previous state from which Decide computes a broker count.
 type Input struct {
 	Now   time.Time
 	Rules Rules
@@ -94,8 +94,7 @@ func (c *decider) recommend(need int32) Decision {
 	return d
 }
 
-// missingMetricsReason returns why the load is unknown. It returns "" if the load is known or new brokers are still warming
-// up.
+// missingMetricsReason returns why the load is unknown, or "" if it is known or new brokers are still warming up.
 func (c *decider) missingMetricsReason() string {
 	switch {
 	case c.unmeasurable != "":

@@ -13,18 +13,18 @@ const headroom = 0.9
 
 // demand summarizes the current load.
 type demand struct {
-	// up is the broker count that the load requires, and down the count that also leaves headroom. Neither is limited to
-	// the configured range.
+	// upCount is the broker count that the load requires, and downCount the count that also leaves headroom. Neither is
+	// limited to the configured range.
 	up, down int32
-	// dominant is the metric that requires the most brokers, and value is its average per broker.
+	// dominant is the metric that requires the most brokers, and dominantValue is its average per broker.
 	dominant Metric
 	value    float64
-	// fresh counts the brokers with a current load. missing lists the pods whose load is overdue. warmingUp reports that
-	// some brokers are too new to have a load.
+	// freshCount counts the brokers with a current load. missingPods lists the pods whose load is overdue. warmingUp
+	// reports that some brokers are too new to have a load.
 	fresh     int
 	missing   []string
 	warmingUp bool
-	// unmeasurable explains why a metric can never be computed, or is empty.
+	// unmeasurableReason explains why a metric can never be computed, or is empty.
 	unmeasurable string
 }
 

@@ -8,12 +8,12 @@ import (
 // Memory carries samples and timers from one decision to the next. It may be discarded at any time, which only restarts the
 // stabilization windows and timers.
 type Memory struct {
-	brokers map[string]reading // by pod
+	brokers map[string]reading // sampling state by pod name
 	// up records the lowest demand in each interval, and down the highest.
 	up, down window
-	// since is when the Memory was created. lastChange is when the broker count last changed.
+	// createdAt is when the Memory was created. lastChange is when the broker count last changed.
 	since, lastChange time.Time
-	// missing is when metrics became unavailable, or zero if they are available.
+	// missingSince is when metrics became unavailable, or zero if they are available.
 	missing time.Time
 	metrics []Metric // the metrics for which the windows were recorded
 }
@@ -54,7 +54,7 @@ func (w window) add(now time.Time, need int32, length time.Duration, combine fun
 	return append(out, entry{from: now, to: now, need: need})
 }
 
-// aggregate combines the demand during the last length. It returns false if the window does not cover that whole period.
+// aggregate combines the demand over the past length of time. It returns false if the window does not cover it all.
 func (w window) aggregate(now time.Time, length time.Duration, combine func(...int32) int32) (int32, bool) {
 	if len(w) == 0 || now.Sub(w[0].from) < length {
 		return 0, false

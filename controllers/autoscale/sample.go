@@ -21,14 +21,14 @@ type load struct{ ingress, egress, cpu, connections, queue, storage float64 }
 
 // reading is the sampling state of one broker.
 type reading struct {
-	firstReady time.Time // when its pod was first seen ready
-	// received is when the sample with timestamp at first arrived. The broker's clock is never compared with the
-	// operator's.
+	firstReady time.Time // when the broker's pod was first seen ready
+	// receivedAt is when the latest sample arrived, on the operator's clock. sampledAt is that sample's timestamp, on
+	// the broker's clock. The two clocks are never compared.
 	received time.Time
 	at       time.Time
 	base     Sample // start of the next rate interval
 	load     load
-	hasLoad  bool // load is valid
+	hasLoad  bool // whether the load field has been computed
 }
 
 // next returns the reading updated with a sample. It computes a rate only from samples that are at least Period apart.

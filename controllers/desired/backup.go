@@ -96,8 +96,8 @@ func RestoreJob(b *v1alpha1.FelixBroker) *batchv1.Job {
 	return job
 }
 
-// RestoreRecord identifies the cluster and the data that spec.restore selects, which must be set. It includes the cluster
-// because a PVC can be recreated with its annotations and an empty volume.
+// RestoreRecord returns a value that identifies the cluster and the backup that spec.restore selects. spec.restore must
+// be set. The cluster ID is included because a PVC can be recreated with its annotations and an empty volume.
 func RestoreRecord(b *v1alpha1.FelixBroker) string {
 	s := b.Spec.Restore
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", s.Source.URL, s.Backup, s.Until))
@@ -124,7 +124,8 @@ func jobProblems(b *v1alpha1.FelixBroker) []Problem {
 	return append(backup, restore...)
 }
 
-// serverNameFlag verifies brokers by a pod's name, as the operator does. A user's certificate may lack the admin Service.
+// serverNameFlag returns the flag that verifies the brokers' certificate against a pod's DNS name, as the operator
+// does. A user-provided certificate may not cover the admin Service's name.
 func serverNameFlag(b *v1alpha1.FelixBroker) string {
 	return "--server-name=" + PodHost(b, PodName(b, 0))
 }

@@ -159,7 +159,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		},
 	}
 	c.RecordPublishers = b.Spec.RecordPublishers
-	c.Auth.OIDC, _ = oidcIssuers(b) // unsupported reports the problems
+	c.Auth.OIDC, _ = oidcIssuers(b) // unsupportedSettings reports the problems
 	c.Auth.KeepExpiredSessions, c.TenantLimits = b.Spec.Auth.KeepExpiredSessions, tenantLimits(&b.Spec.TenantLimits)
 	if a := b.Spec.TLS.ClientAuth; a != "" && a != v1alpha1.ClientAuthNone {
 		c.TLS.ClientAuth, c.TLS.ClientCAFile = string(a), serverTLSDir+"/ca.crt"

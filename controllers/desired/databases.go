@@ -13,7 +13,7 @@ import (
 // dsnDir is the flat directory in which the Secret with the connection strings is mounted.
 const dsnDir = "/etc/felix/postgres"
 
-// maxDSN is the longest connection string that brokers read, in bytes.
+// maxDSNBytes is the size of the longest connection string that brokers read.
 const maxDSN = 64 << 10
 
 // DSNSecretName returns the name of the Secret into which the connection strings of PostgreSQL FelixStreams are copied.

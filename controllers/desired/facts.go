@@ -17,7 +17,7 @@ type Facts struct {
 	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
 	UnreadyEvictable bool
 
-	// Pinned reports that a PVC is terminating, so even a single broker needs a disruption budget.
+	// Pinned reports that no pod may be evicted because a PVC is terminating, so even a single broker needs a budget.
 	Pinned bool
 
 	// Drained lists the pods that the disruption budget does not cover, because their brokers store nothing.

@@ -11,7 +11,8 @@ import (
 
 const serviceDomains = ".svc,.svc.cluster.local"
 
-// appArmorPrefix starts an annotation that ends in a container's name. The API server rejects a pod without that container.
+// appArmorPrefix is the prefix of the per-container AppArmor annotations. The API server rejects a pod whose annotation
+// names a container that does not exist.
 const appArmorPrefix = "container.apparmor.security.beta.kubernetes.io/"
 
 // jobAnnotations returns the annotations of a Job's pod, in which the steps replace the container named Container.
@@ -34,8 +35,8 @@ func isProxyVariable(e corev1.EnvVar) bool {
 	return slices.Contains([]string{"HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"}, strings.ToUpper(e.Name))
 }
 
-// proxyEnv returns the brokers' proxy variables and the variables that they reference. The others configure the broker
-// or may name files that a Job does not mount.
+// proxyEnv returns the brokers' proxy variables and the variables that they reference. All other variables are omitted,
+// because they configure the broker or may name files that a Job does not mount.
 func proxyEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 	for _, e := range slices.Backward(env) {
 		references := func(later corev1.EnvVar) bool { return strings.Contains(later.Value, "$("+e.Name+")") }

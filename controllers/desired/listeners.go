@@ -38,8 +38,8 @@ func wantsTCP(l v1alpha1.Listener) bool {
 	return l.Transport == v1alpha1.TransportTCP || l.Transport == v1alpha1.TransportBoth
 }
 
-// servesTCP reports whether a listener exposes TCP. If the client port has the number of one of the broker's other
-// ports, doing so would expose that port.
+// servesTCP reports whether a listener exposes TCP. TCP stays closed if the client port has the same number as the
+// admin, peer or health port, because the listener would expose that port instead.
 func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
 	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
 }
@@ -128,7 +128,7 @@ const maxBrokers = 99
 // listenerLimitation describes a limitation that affects the clients of a listener, or returns "".
 func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
 	perBroker := advertisesExternally(l)
-	// Every client that supports TCP can request proxying.
+	// TCP listeners count as proxied, because every client that supports TCP can request proxying.
 	proxied := !b.IsRelay() && (b.Spec.AlwaysProxy || l.Transport == v1alpha1.TransportTCP)
 	remedy := ""
 	if !b.IsRelay() {

@@ -82,12 +82,12 @@ func Selector(b *v1alpha1.FelixBroker) map[string]string {
 // ServiceAccount share.
 func StatefulSetName(b *v1alpha1.FelixBroker) string { return b.Name }
 
-// PodName returns the name of the pod with an ordinal. It may differ from the node ID of the pod's broker.
+// PodName returns the name of the pod with the given ordinal. It may differ from the node ID of the pod's broker.
 func PodName(b *v1alpha1.FelixBroker, ordinal int32) string {
 	return b.Name + "-" + strconv.Itoa(int(ordinal))
 }
 
-// ClaimName returns the name of the PVC of the pod with an ordinal.
+// ClaimName returns the name of the PVC of the pod with the given ordinal.
 func ClaimName(b *v1alpha1.FelixBroker, ordinal int32) string {
 	return DataClaim + "-" + PodName(b, ordinal)
 }

@@ -137,7 +137,7 @@ func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	// An older broker ignores this variable, whereas an unknown configuration key would stop it from starting.
 	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration != defaultFlushDelay {
 		name := "FELIX_FLUSH_DELAY"
-		if d.Duration > 0 && d.Duration < time.Millisecond { // the first brokers to read that variable reject such a value
+		if d.Duration > 0 && d.Duration < time.Millisecond { // Some older brokers reject FELIX_FLUSH_DELAY below 1ms.
 			name = "FELIX_SHORT_FLUSH_DELAY"
 		}
 		env = append(env, corev1.EnvVar{Name: name, Value: d.Duration.String()})

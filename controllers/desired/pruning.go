@@ -7,9 +7,9 @@ import (
 
 const argoSyncOptions = "argocd.argoproj.io/sync-options"
 
-// PruningAnnotations returns the annotations that a PVC with the given ones lacks for Argo CD and Flux to leave it alone.
-// Argo CD can mistake a broker's PVC for an application's leftover, because it has the label app.kubernetes.io/instance
-// and no owner. Existing settings are kept.
+// PruningAnnotations returns the annotations to add to a PVC so that Argo CD and Flux do not delete it. Settings in
+// current, the PVC's existing annotations, are kept. Argo CD can mistake a broker's PVC for an application's leftover,
+// because the PVC has the label app.kubernetes.io/instance and no owner.
 //
 // The annotations are not in the claim template. It is immutable, so existing StatefulSets could not get them, and an
 // older operator could not update a StatefulSet that has them.

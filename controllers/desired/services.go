@@ -108,7 +108,7 @@ func expose(s *corev1.Service, l v1alpha1.Listener) {
 	case v1alpha1.ListenerInternal:
 		return
 	}
-	// Left to the user: a second family can replace a cloud load balancer or bypass IPv4-only firewall rules.
+	// Leave the policy to the user: a second IP family can replace a cloud load balancer or bypass IPv4 firewall rules.
 	s.Spec.IPFamilyPolicy = nil
 	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	if l.ExternalTrafficPolicy == string(corev1.ServiceExternalTrafficPolicyCluster) {
@@ -139,7 +139,7 @@ func service(b *v1alpha1.FelixBroker, name string) *corev1.Service {
 		Spec: corev1.ServiceSpec{
 			Type:     corev1.ServiceTypeClusterIP,
 			Selector: Selector(b),
-			// A single-stack cluster assigns its only family.
+			// On a single-stack cluster, PreferDualStack falls back to the only IP family.
 			IPFamilyPolicy: new(corev1.IPFamilyPolicyPreferDualStack),
 		},
 	}

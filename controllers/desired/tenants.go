@@ -33,7 +33,7 @@ type (
 	}
 )
 
-// oidcIssuers returns the issuers with which a broker can start, and a problem for each other one.
+// oidcIssuers returns the issuers that are valid, and a problem for each issuer that would stop a broker from starting.
 func oidcIssuers(b *v1alpha1.FelixBroker) (issuers []configIssuer, problems []Problem) {
 	for i := range b.Spec.Auth.OIDC {
 		issuer := configIssuer(b.Spec.Auth.OIDC[i])

@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// polledJobs is the key of the Jobs in pollState.readAt.
+// jobsPollKey is the key in pollState.readAt that records when the Jobs were last read.
 const polledJobs = "Jobs"
 
 // reconcileJobs manages the backup CronJob and the restore Job. They are polled and not watched, so the operator needs
@@ -69,7 +69,7 @@ func unfinished(job status.Job) bool {
 	return job.Phase == v1alpha1.OperationPending || job.Phase == v1alpha1.OperationRunning
 }
 
-// observeJobs ignores Jobs that remain from a deleted FelixBroker of the same name.
+// observeJobs reads b's backup and restore Jobs, ignoring those left by a deleted FelixBroker of the same name.
 func (r *Reconciler) observeJobs(ctx context.Context, b *v1alpha1.FelixBroker, cron *batchv1.CronJob, pods []corev1.Pod) (_ *status.Jobs, err error) {
 	var jobs batchv1.JobList
 	if err := r.cfg.Live.List(ctx, &jobs, client.InNamespace(b.Namespace), client.MatchingLabels(desired.JobSelector(b))); err != nil {

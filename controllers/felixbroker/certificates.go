@@ -25,11 +25,11 @@ type certificates struct {
 	out pki.Output
 	// bundle is the CA bundle for clients. It includes the CA of an externally issued server certificate.
 	bundle []byte
-	// missing explains why there is no server certificate. It is empty if there is one.
+	// missingReason explains why there is no server certificate. It is empty if there is one.
 	missing string
-	// server is the server certificate, if it was issued externally.
+	// serverPEM is the server certificate, if it was issued externally.
 	server []byte
-	// public is the certificate of spec.tls.public.
+	// publicPEM is the certificate of spec.tls.public.
 	public []byte
 }
 
@@ -122,7 +122,8 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 			return p, err
 		}
 	}
-	// Store first, so that the operator itself does not trust the public issuer.
+	// Store the leaves before the public issuer is added to the bundle, so that the operator does not trust that
+	// issuer.
 	err = r.storeLeaves(ctx, b, p)
 	return p, errors.Join(err, r.readPublic(ctx, b, p))
 }

@@ -95,7 +95,7 @@ type Reconciler struct {
 	zones        *stateCache[zoneTable]
 	access       *stateCache[accessCheck]
 	pruned       *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
-	wasHealthy   *stateCache[bool]  // whether the FelixBroker has been healthy
+	wasHealthy   *stateCache[bool]  // whether the FelixBroker has been healthy at least once
 	pollStates   *stateCache[*pollState]
 	deferred     *stateCache[[]string] // the types of False conditions whose warning is postponed
 	applied      *appliedState

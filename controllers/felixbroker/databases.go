@@ -84,7 +84,7 @@ func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (m
 		}
 		out[key], _, _ = desired.DSN(s, secret)
 		switch caKey := key + databaseCASuffix; {
-		case len(caKey) > validation.DNS1123SubdomainMaxLength: // not a valid Secret key
+		case len(caKey) > validation.DNS1123SubdomainMaxLength: // Skip the CA, because its Secret key would be too long.
 		case out[key] == nil:
 			out[caKey] = nil
 		case len(secret.Data[databaseCAKey]) > 0:

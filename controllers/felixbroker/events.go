@@ -22,7 +22,7 @@ const (
 	eventReplicasRestored = "ReplicasRestored" // the StatefulSet was scaled directly
 	eventConflict         = "NameConflict"
 	eventProtected        = "DeletionRefused"
-	eventScaledUp         = "ScaledUp" // by the autoscaler
+	eventScaledUp         = "ScaledUp" // the autoscaler added brokers
 	eventScaledDown       = "ScaledDown"
 )
 
@@ -86,7 +86,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 		kind := corev1.EventTypeNormal
 		switch {
 		case c.Status != metav1.ConditionFalse, c.Reason == v1alpha1.ReasonNotReplicated:
-		case c.Reason == v1alpha1.ReasonKernelLimit: // tuning advice: the default limits of Linux are below the requested sizes
+		case c.Reason == v1alpha1.ReasonKernelLimit: // Only tuning advice: Linux's default limits are too low.
 		case r.isTransient(b, &c):
 			deferred = append(deferred, c.Type)
 		default:
@@ -115,7 +115,7 @@ func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 	r.recordEvents(b, all)
 }
 
-// electionGrace is how long groups may lack a leader or replicas in sync without warnings, while no broker is down.
+// electionGrace is how long warnings about leaderless or under-replicated groups are withheld while no broker is down.
 const electionGrace = 30 * time.Second
 
 // electionReasons are the states that groups pass through when their leaders change, as they do after an installation.

@@ -24,7 +24,7 @@ import (
 type executor struct {
 	*Reconciler
 	broker  *v1alpha1.FelixBroker
-	set     *appsv1.StatefulSet // desired state except for replicas; nil if it cannot be built
+	set     *appsv1.StatefulSet // the desired StatefulSet, apart from its replica count; nil if it cannot be built
 	cluster fleet.Cluster       // nil without pods or a client certificate
 }
 

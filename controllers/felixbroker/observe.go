@@ -34,7 +34,7 @@ type snapshot struct {
 	// cluster is the status that the brokers report. If it is nil, pollErr is the cause, unless no broker could be polled.
 	cluster *admin.ClusterStatus
 	pollErr error
-	// partial reports that some relays did not respond. Relays are polled individually.
+	// partialPoll reports that some relays did not respond. Relays are polled individually.
 	partial bool
 	// foreignClusterID is the cluster ID that the brokers report, if it differs from status.clusterID.
 	foreignClusterID string

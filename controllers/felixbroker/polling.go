@@ -19,9 +19,9 @@ const (
 // pollState records a FelixBroker's last reads of unwatched objects. Only that FelixBroker's reconcile uses it.
 type pollState struct {
 	readAt map[string]time.Time
-	// nodeAddresses are the addresses at the last read of the nodes.
+	// nodeAddresses caches the node addresses from the last time that the nodes were listed.
 	nodeAddresses []string
-	// jobPods identifies the versions of the Job pods at the last read of the Jobs.
+	// jobPodVersions records the resource versions of the Job pods when the Jobs were last read.
 	jobPods string
 	// podsExistedAt is when the StatefulSet last had all of its pods.
 	podsExistedAt time.Time

@@ -22,7 +22,7 @@ import (
 // API server is slow.
 const maxSnapshotAge = 15 * time.Second
 
-// errStale ends a reconcile whose observation is too old to act on. The next reconcile observes again.
+// errStaleSnapshot ends a reconcile whose observation is too old to act on. The next reconcile observes again.
 var errStale = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
 // actionRequeue is the requeue delay after an action, whose effect on the brokers triggers no watch event.
@@ -118,7 +118,7 @@ func (r *Reconciler) reconcilePaused(ctx context.Context, b *v1alpha1.FelixBroke
 	}
 	err = r.decide(ctx, b, o, s)
 	o.plan.Actions = nil
-	if err != nil { // without a plan, the current budget stays
+	if err != nil { // Without a plan, leave the disruption budget unchanged.
 		o.addError(err)
 	} else if budget := desired.DisruptionBudget(b, planFacts(&o.plan)); budget != nil {
 		_, err := r.apply(ctx, b, budget)

@@ -28,7 +28,7 @@ type accessCheck struct {
 	until  time.Time
 }
 
-// checkUpstreamAccess marks a relay pool unhealthy if it may use no stream. A pool that may use only some is healthy.
+// checkUpstreamAccess marks a relay pool unhealthy if RBAC denies it every stream. Access to one stream is enough.
 func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
 	check, now := r.access.get(b.UID), r.cfg.Clock.Now()
 	if !now.Before(check.until) {

@@ -69,7 +69,7 @@ func (r *Reconciler) recordRestore(ctx context.Context, b *v1alpha1.FelixBroker)
 	return err
 }
 
-// recordRestoreBeforeDeletion also covers a Job that has completed since the status was written.
+// recordRestoreBeforeDeletion is like recordRestore, but also detects a Job that completed after the last status write.
 func (r *Reconciler) recordRestoreBeforeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	if !b.Restoring() {
 		return r.recordRestore(ctx, b)

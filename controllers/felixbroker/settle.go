@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// A leadership transfer gets settleReads pauses to finish. Together they are shorter than a poll interval.
+// settledStatus retries up to maxSettleRetries times, settlePause apart. The total wait stays below a poll interval.
 const (
 	settleReads = 8
 	settlePause = 250 * time.Millisecond

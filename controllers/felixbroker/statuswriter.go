@@ -33,7 +33,7 @@ type outcome struct {
 	foreignClusterID string
 	services         []corev1.Service
 	nodes            []string
-	zones            map[string]string // by node
+	zones            map[string]string // zone of each Kubernetes node
 	jobs             *status.Jobs
 	podCreateFailure string
 	cluster          fleet.Cluster // nil while paused, or without pods

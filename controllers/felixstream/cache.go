@@ -71,7 +71,7 @@ func cacheView(c *v1alpha1.FelixCache) *v1alpha1.FelixStream {
 			BrokerRef: c.Spec.BrokerRef, Tenant: name.Tenant, StreamNamespace: name.Namespace,
 			StreamName: admin.CacheName{Cache: name.Stream}.EntryName().Stream,
 			Durability: v1alpha1.Durability(c.Spec.Durability), Shards: c.Spec.Shards,
-			Retention: v1alpha1.Retention{MaxBytes: c.Spec.MaxBytes}, ReplayRingMaxBytes: c.Spec.HistoryBytes, // read by cacheLimits
+			Retention: v1alpha1.Retention{MaxBytes: c.Spec.MaxBytes}, ReplayRingMaxBytes: c.Spec.HistoryBytes, // cacheLimits reads these two fields
 			DeletionPolicy: c.Spec.DeletionPolicy, AdoptionPolicy: c.Spec.AdoptionPolicy, DriftPolicy: c.Spec.DriftPolicy,
 		},
 		Status: v1alpha1.FelixStreamStatus{
@@ -82,7 +82,7 @@ func cacheView(c *v1alpha1.FelixCache) *v1alpha1.FelixStream {
 	}
 }
 
-// cacheLimits returns the limits in a cacheView. The API server defaults both.
+// cacheLimits returns the cache limits that cacheView stored in s. The API server sets a default for both limits.
 func cacheLimits(s *v1alpha1.FelixStream) (limits admin.CacheLimits) {
 	if q := s.Spec.Retention.MaxBytes; q != nil {
 		limits.MaxBytes = v1alpha1.Bytes(*q)

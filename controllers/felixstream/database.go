@@ -19,11 +19,11 @@ import (
 // dsnState is the observed state of a PostgreSQL stream's connection string. The FelixBroker controller writes the brokers'
 // copy, and this controller only compares it with the source.
 type dsnState struct {
-	// invalid explains why no copy can exist, regardless of the Secret's contents.
+	// invalidRef explains why no copy can exist, regardless of the Secret's contents.
 	invalid *status.StreamProblem
-	// absent explains why the source Secret provides no connection string.
+	// sourceProblem explains why the source Secret provides no connection string.
 	absent *status.StreamProblem
-	// copied reports that the brokers have a copy, and current that the copy equals the source.
+	// copied reports that the brokers have a copy, and upToDate that the copy equals the source.
 	copied, current bool
 }
 

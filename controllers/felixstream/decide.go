@@ -39,12 +39,12 @@ const (
 type decision struct {
 	finalizer bool // whether the object needs Finalizer
 	call      call
-	spec      admin.StreamSpec      // for callCreate
-	change    admin.StreamChange    // for callUpdate
-	condition admin.StreamCondition // for callDelete
+	spec      admin.StreamSpec      // argument of callCreate
+	change    admin.StreamChange    // argument of callUpdate
+	condition admin.StreamCondition // precondition of callDelete
 	event     *pendingEvent         // recorded after the call succeeds
 
-	stopped  *status.StreamProblem // see status.StreamObservation
+	stopped  *status.StreamProblem // why the stream cannot be managed, or nil
 	settings *status.StreamProblem
 	retry    bool // requeue after RetryInterval
 }
@@ -109,8 +109,8 @@ func precheck(s *snapshot) *status.StreamProblem {
 	}
 }
 
-// awaitedRestore keeps a FelixStream from creating an empty stream under a name that a restore needs, and from changing
-// a stream that is still being restored.
+// awaitedRestore returns a problem while a restore is incomplete, or nil. It keeps a FelixStream from creating an empty
+// stream under a name that the restore needs, and from changing a partly restored stream.
 func awaitedRestore(s *snapshot) *status.StreamProblem {
 	switch {
 	case s.broker.Restoring():

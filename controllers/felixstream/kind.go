@@ -30,7 +30,7 @@ func (streamKind) newList() client.ObjectList                   { return &v1alph
 func (streamKind) object(s *v1alpha1.FelixStream) client.Object { return s.DeepCopy() }
 func (streamKind) reword(text string) string                    { return text }
 
-// viewOf returns nil if o is neither a FelixStream nor a FelixCache.
+// viewOf returns a FelixStream or FelixCache as a FelixStream. It returns nil for any other object.
 func viewOf(o runtime.Object) *v1alpha1.FelixStream {
 	if c, ok := o.(*v1alpha1.FelixCache); ok {
 		return cacheView(c)
@@ -39,7 +39,7 @@ func viewOf(o runtime.Object) *v1alpha1.FelixStream {
 	return s
 }
 
-// listViews returns the resources of a namespace that have a value in an index.
+// listViews returns the resources in namespace whose field index has the given value, as FelixStreams.
 func (r *Reconciler) listViews(ctx context.Context, namespace, index, value string) (views []v1alpha1.FelixStream, err error) {
 	list := r.kind.newList()
 	if err := r.cfg.Client.List(ctx, list, client.InNamespace(namespace), client.MatchingFields{index: value}); err != nil {

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// nameWinner returns the oldest of several FelixStreams that use one stream name. Within the same second, the owner in the
-// catalog wins, and then the lowest object name. The result is therefore independent of reconcile order.
+// nameWinner returns the oldest of several FelixStreams that use one stream name. Ties in creation time go to the owner
+// recorded in the catalog, then to the lowest object name, so the result is independent of reconcile order.
 func nameWinner(streams []v1alpha1.FelixStream, ownerUID string) *v1alpha1.FelixStream {
 	var best *v1alpha1.FelixStream
 	for i := range streams {

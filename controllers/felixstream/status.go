@@ -81,7 +81,7 @@ func isSettled(conditions []metav1.Condition) bool {
 	return c != nil && c.Reason != v1alpha1.ReasonApplying
 }
 
-// statusThrottle records when each FelixStream's status was last written. Losing it only causes an earlier write.
+// statusThrottle records when each FelixStream's status was last written. A lost record only causes an earlier write.
 type statusThrottle struct {
 	mu   sync.Mutex // guards last; not held during I/O
 	last map[types.NamespacedName]time.Time

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Healthy brokers respond within fastTimeout. Longer reads and all changes need one of a few slots, and unresponsive
-// pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy every worker for longer than
-// fastTimeout.
+// Healthy brokers respond within fastTimeout. Slower reads and all mutating calls must acquire one of a few slots, and
+// unresponsive pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy every worker for
+// longer than fastTimeout.
 
 // callKind selects the pool of slots that a call uses.
 type callKind int

@@ -11,24 +11,24 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// The cost of a response estimates its memory use: its bytes, which exist twice during decoding, plus the decoded
-// values, which can be much larger. Entries of the top-level list are streams, brokers or groups. Nested objects are
-// smaller.
+// A response's cost is an estimate of its memory use in bytes. Each raw byte counts twice, because decoding keeps two
+// copies. Decoded values add to that: an entry of the top-level list (a stream, broker or group) costs entryCost, and a
+// nested object costs the smaller objectCost.
 const (
 	byteCost   = 2
-	valueCost  = 16 // per comma, which precedes another value
+	valueCost  = 16 // charged for each comma, because another value follows it
 	objectCost = 64
 )
 
 var entryCost = int64(max(reflect.TypeFor[admin.Stream]().Size(), reflect.TypeFor[admin.ClusterBroker]().Size()))
 
 const (
-	// maxResponseCost limits the responses to one call. 10,000 streams of three shards cost 20 MiB.
+	// maxResponseCost limits the total cost of one call's responses. 10,000 streams of three shards cost 20 MiB.
 	maxResponseCost = 48 << 20
 	// unsharedResponseCost is the cost that a call may incur before it draws on the shared budget. It covers the status
 	// of about ten brokers.
 	unsharedResponseCost = 256 << 10
-	// sharedResponseBudget limits the additional cost of all responses being read.
+	// sharedResponseBudget limits the total cost above unsharedResponseCost of all responses being read at once.
 	sharedResponseBudget = 96 << 20
 )
 
@@ -41,7 +41,7 @@ var (
 type responseBudget struct {
 	freeBytes *atomic.Int64 // remaining shared budget
 	cost      int64
-	reserved  int64 // reserved from freeBytes
+	reserved  int64 // the part of cost that was taken from freeBytes
 }
 
 type budgetKey struct{}

@@ -45,8 +45,8 @@ func (c *caller) DeleteCache(ctx context.Context, name admin.CacheName, only adm
 	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteCache(ctx, name, only) })
 }
 
-// CacheEntries returns a Cluster that lists, creates, updates and deletes the catalog entries of
-// caches in place of streams.
+// CacheEntries returns a Cluster whose stream methods operate on the catalog entries of caches instead of streams. It
+// fails if c does not implement Caches.
 func CacheEntries(c Cluster) (Cluster, error) {
 	caches, ok := c.(Caches)
 	if !ok {

@@ -98,7 +98,7 @@ func New(cfg Config) (*Fleet, error) {
 	return f, nil
 }
 
-// Dial returns the cluster at target. See Dialer.
+// Dial implements Dialer. It validates target and reuses the FelixBroker's connection pool.
 func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	if err := target.Validate(); err != nil {
 		return nil, fmt.Errorf("fleet: brokers of %s: %w", target.Broker, err)

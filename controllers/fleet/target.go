@@ -27,9 +27,9 @@ type Target struct {
 
 // Identity is a PEM client certificate, key and CA bundle, as stored in the Secret NAME-operator-tls.
 type Identity struct {
-	CA          []byte // ca.crt
-	Certificate []byte // tls.crt
-	Key         []byte // tls.key
+	CA          []byte // trusted CA bundle, from the key ca.crt
+	Certificate []byte // client certificate, from the key tls.crt
+	Key         []byte // private key, from the key tls.key
 }
 
 // PodNames returns the names of the first n pods of a FelixBroker's StatefulSet, and always at least one.

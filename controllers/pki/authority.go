@@ -13,9 +13,9 @@ const (
 	// A CA is valid for caValidity, or for caLeafLifetimes times the validity of a leaf if that is longer.
 	caValidity      = 10 * 365 * 24 * time.Hour
 	caLeafLifetimes = 10
-	// clockSkew backdates a new leaf, so that hosts with slower clocks accept it.
+	// leafBackdate is how far a new leaf's NotBefore lies in the past, so that hosts with slower clocks accept it.
 	clockSkew = time.Hour
-	// caSkew backdates a new CA. It is larger, so that a small backward clock step does not replace the CA.
+	// caBackdate is the same for a new CA. It is larger, so that a small backward clock step does not replace the CA.
 	caSkew = 24 * time.Hour
 )
 

@@ -11,8 +11,8 @@ const (
 	operatorURI = "felix://operator"
 )
 
-// Leaves returns the certificates that a FelixBroker needs. The client-facing certificate is included only if server is
-// set. It covers the headless Service and its pods, the other services, and hosts, which are DNS names or IP addresses.
+// Leaves returns the certificates that a FelixBroker needs. The client-facing one is included only if server is true.
+// It covers the headless Service and its pods, each of services, and each DNS name or IP address in hosts.
 func Leaves(namespace, headless string, services, hosts []string, server bool) []Leaf {
 	leaves := []Leaf{
 		{Name: NamePeer, Subject: "felix brokers of " + namespace, DNS: []string{peerName}, Server: true, Client: true},

@@ -79,14 +79,14 @@ type Output struct {
 	Waits string
 	// Next is the latest time at which Step must be called again.
 	Next         time.Time
-	Certificates []Certificate // the CA first
+	Certificates []Certificate // the CA first, then the leaves
 	Events       []Event
 }
 
 // Certificate describes one certificate for the status.
 type Certificate struct {
 	Name                string
-	Serial              string // hexadecimal
+	Serial              string // serial number in hexadecimal
 	NotBefore, NotAfter time.Time
 }
 

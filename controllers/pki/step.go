@@ -123,8 +123,8 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 	return certs, nil
 }
 
-// acceptsIssuer reports whether a leaf's CA is acceptable. During PhaseTrustBoth any trusted CA is, and otherwise only the
-// signer.
+// acceptsIssuer reports whether the CA that signed a leaf is acceptable. During PhaseTrustBoth, any trusted CA is
+// acceptable. In other phases, only the signing CA is.
 func (s *state) acceptsIssuer(cert *x509.Certificate) bool {
 	if s.signer().signed(cert) {
 		return true
@@ -140,7 +140,7 @@ func (s *state) acceptsIssuer(cert *x509.Certificate) bool {
 	return false
 }
 
-// report sets out.Certificates and out.Next.
+// fillSummary sets out.Certificates and out.Next.
 func (s *state) report(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	ca := s.signer()
 	out.Certificates = []Certificate{describe(NameCA, ca.cert)}

@@ -25,7 +25,7 @@ type Plan struct {
 	InSync bool
 	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
 	UnreadyEvictable bool
-	// Pinned reports that a PVC is terminating, so even a single broker needs a disruption budget.
+	// Pinned reports that no pod may be evicted because a PVC is terminating, so even a single broker needs a budget.
 	Pinned bool
 	// Drained lists the pods that may be evicted although InSync is false, because a user has drained their brokers.
 	Drained []string

@@ -87,7 +87,7 @@ func severity(w Wait) int {
 	return 1
 }
 
-// podProblem returns the problem of the pod with an ordinal or of its broker, or false if both are healthy.
+// podProblem returns the problem of the given pod or of its broker, or false if both are healthy.
 func (v *view) podProblem(ordinal int32) (Wait, bool) {
 	p := v.pods[ordinal]
 	name := v.podName(ordinal)
@@ -134,13 +134,13 @@ func (v *view) unhealthyReason(p *Pod) string {
 		return "broker " + b.Node + " is unreachable from its peers: " + b.Trouble
 	case !b.InSync:
 		return "broker " + b.Node + " is not in sync: " + strings.Join(b.Because, "; ")
-	case b.Facts != nil && b.Facts.Shards != nil && !b.Facts.Ready: // the report is sampled, and may predate opening the shards
+	case b.Facts != nil && b.Facts.Shards != nil && !b.Facts.Ready: // The sampled report may predate the opening of the shards.
 		return "broker " + b.Node + " has not reported the state of its shards yet"
 	}
 	return ""
 }
 
-// unreadable reports whether the broker with an ordinal has shards that it cannot open or read.
+// unreadableShards reports whether the broker with the given ordinal has shards that it cannot open or read.
 func (v *view) unreadable(ordinal int32) (Wait, bool) {
 	b := v.brokers[ordinal]
 	if b == nil || !b.Up || b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unreadable == 0 {

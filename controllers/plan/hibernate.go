@@ -37,7 +37,7 @@ func (v *view) hibernate() decision {
 	return r
 }
 
-// awaitTermination waits until no pod with an ordinal of at least from exists.
+// awaitTermination returns a blocking decision while any pod's ordinal is at least from.
 func (v *view) awaitTermination(from int32) decision {
 	surplus := v.podsFrom(from)
 	if len(surplus) == 0 {

@@ -14,7 +14,7 @@ type Observed struct {
 	Now time.Time
 	// Name is the StatefulSet's name. It is set even if the StatefulSet does not exist.
 	Name string
-	// StatefulSet is nil when there is none.
+	// StatefulSet is nil if the StatefulSet does not exist.
 	StatefulSet *StatefulSet
 	// Pods lists the StatefulSet's pods, including terminating ones.
 	Pods []Pod

@@ -29,7 +29,7 @@ const (
 func (v *view) restartPriority(p *Pod) int {
 	b := v.brokers[p.Ordinal]
 	switch {
-	case !v.healthy(p): // even the metadata leader, because no other pod may stop before it has recovered
+	case !v.healthy(p): // This includes the metadata leader, because no other pod may stop until it has recovered.
 		return priorityUnhealthy
 	case !v.working(p):
 		return priorityUnreadable

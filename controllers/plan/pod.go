@@ -73,7 +73,7 @@ func stuckContainer(c *corev1.ContainerStatus) string {
 	case c.State.Waiting != nil && slices.Contains(stuckReasons, c.State.Waiting.Reason):
 		return c.State.Waiting.Reason + withDetail(firstNonEmpty(terminationMessage(last), c.State.Waiting.Message))
 	case !c.Ready && last != nil && c.RestartCount >= crashLoopRestarts && last.FinishedAt.Sub(last.StartedAt.Time) < crashLoopRun:
-		return crashLoop + withDetail(terminationMessage(last)) // the same text as while it waits for its next start
+		return crashLoop + withDetail(terminationMessage(last)) // matches the waiting state's text, so the status stays stable
 	}
 	return ""
 }

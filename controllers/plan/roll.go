@@ -76,9 +76,9 @@ func (v *view) outdated() []*Pod {
 	return old
 }
 
-// failedUpdate reports a failed pod of the newest template, which halts the update even for other failed pods. It does not
-// block a rollback, because the failed pod is then outdated itself. An unreadable shard does not count while dead pods
-// await replacement: after a rollback, a pod that was never updated has the newest template too.
+// failedUpdate reports whether a pod of the newest template has failed, which halts the update even for other failed
+// pods. A rollback is not blocked, because it makes the failed pod outdated. If replacingDead is set, unreadable shards
+// are ignored, because after a rollback even a pod that was never updated has the newest template.
 func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 	for _, ordinal := range v.ordinals() {
 		p := v.pods[ordinal]
@@ -141,7 +141,7 @@ func (v *view) rollNext(old []*Pod) decision {
 	next := v.restartOrder(old)[0]
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
-	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.singleBroker() && !v.superseded(next) { // it may still recover
+	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.singleBroker() && !v.superseded(next) { // The pod may still recover.
 		return blockedOn(w, progress)
 	}
 	if w, ok := v.checkStop(stopRestart, next.Ordinal); !ok {
@@ -172,9 +172,9 @@ func (v *view) rollSingle(p *Pod, progress Wait) decision {
 	return decision{actions: []Action{v.restartAction(p)}, waits: []Wait{progress}, exclusive: true}
 }
 
-// superseded reports whether the template of an unhealthy, outdated pod was probably replaced because of that pod, so
-// that waiting for the pod is pointless. That is so after a rollback to the template of an older, healthy pod, and if
-// the pod is the newest and no other pod of its template is healthy.
+// isSuperseded reports whether a user probably replaced the template because the outdated pod p failed, so that waiting
+// for p is pointless. This is assumed in two cases: an older, healthy pod has the newest template (a rollback), or no
+// healthy pod is newer than p or shares p's template.
 func (v *view) superseded(p *Pod) bool {
 	untried := true
 	for i := range v.Pods {

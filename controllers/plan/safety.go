@@ -26,8 +26,8 @@ const (
 // anyPod is the ordinal for stopEvict and stopAll, which concern every pod.
 const anyPod = -1
 
-// checkStop reports whether the pod with an ordinal may stop, and the obstacle if it may not. Every action that stops a
-// broker's pod, and the disruption budget, depends on it.
+// checkStop reports whether the pod with the given ordinal may stop, and the obstacle if it may not. Every action that
+// stops a broker's pod uses this check, and so does the disruption budget.
 func (v *view) checkStop(kind stopKind, ordinal int32) (Wait, bool) {
 	if w, ok := v.checkVolumes(kind, ordinal); !ok {
 		return w, false
@@ -114,7 +114,7 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 	if w, ok := v.keepsQuorum(b, true); !ok {
 		return w, false
 	}
-	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 { // CanStop does not exempt single replicas
+	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 { // Ignore CanStop if only single-replica groups are at risk.
 		return Wait{}, true
 	}
 	return waitFor(v1alpha1.ReasonAtQuorumEdge, "broker %s cannot be stopped: %s", b.Node, strings.Join(b.Because, "; ")), false

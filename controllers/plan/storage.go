@@ -51,7 +51,7 @@ func (v *view) expandStorage() decision {
 		r.addWaits(w, w.forCondition(v1alpha1.ConditionProgressing))
 		return r
 	}
-	if len(v.terminatingClaims()) > 0 { // they cannot grow, so the template must wait
+	if len(v.terminatingClaims()) > 0 { // Terminating PVCs cannot grow, so the template update must wait.
 		return r
 	}
 	return v.updateClaimTemplate(r)

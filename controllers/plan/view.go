@@ -46,7 +46,7 @@ func (v *view) replicas() int32 { return v.StatefulSet.Replicas }
 
 func (v *view) podName(ordinal int32) string { return fmt.Sprintf("%s-%d", v.Name, ordinal) }
 
-// claim returns the PVC of the pod with an ordinal, or nil.
+// claim returns the PVC of the pod with the given ordinal, or nil.
 func (v *view) claim(ordinal int32) *Claim {
 	i := slices.IndexFunc(v.Claims, func(c Claim) bool { return c.Ordinal == ordinal })
 	if i < 0 {
@@ -64,7 +64,7 @@ func (v *view) ordinals() []int32 {
 	return all
 }
 
-// podOfNode returns the pod of the broker with a node ID, or nil.
+// podOfNode returns the pod of the broker with the given node ID, or nil.
 func (v *view) podOfNode(node string) *Pod {
 	for ordinal, b := range v.brokers {
 		if b.Node == node {

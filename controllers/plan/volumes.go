@@ -40,7 +40,7 @@ func terminatingWait(claims []*Claim) Wait {
 // checkStart reports whether the first n pods may be created. The StatefulSet would give a broker with a missing PVC an
 // empty volume, and the cluster would then treat the shards on its retained volume as lost.
 func (v *view) checkStart(n int32) (Wait, bool) {
-	var vanishing []*Claim // their pods are stopping, so they are about to be missing
+	var vanishing []*Claim // PVCs that will disappear once their pods have stopped
 	for i := range v.Claims {
 		c := &v.Claims[i]
 		if c.Terminating && c.Retained && c.Ordinal < n && (v.StatefulSet == nil || c.Ordinal >= v.replicas()) {

@@ -99,8 +99,8 @@ func podProblem(p *corev1.Pod) string {
 	return p.Status.Message
 }
 
-// backupStatus retains the last success after its Job is deleted. Without spec.backup, the status remains until the
-// CronJob is gone, because it prompts the operator to look for the CronJob.
+// backupStatus returns status.backup, keeping the last success after its Job is deleted. If spec.backup is removed, the
+// status remains until the CronJob is gone, because the status is what makes the operator look for the CronJob.
 func backupStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.BackupStatus {
 	s := b.Status.Backup.DeepCopy()
 	if b.Spec.Backup == nil {
@@ -131,7 +131,7 @@ func backupStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.BackupStatu
 	return s
 }
 
-// restoreStatus never leaves the phase Completed, so deleting the Job does not repeat the restore.
+// restoreStatus returns status.restore. The phase Completed is final, so deleting the Job does not repeat the restore.
 func restoreStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.OperationStatus {
 	switch {
 	case o.Jobs != nil && o.Jobs.Restore == nil && b.Spec.Restore == nil:

@@ -46,7 +46,7 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 	return s
 }
 
-// Conditions returns the conditions of the status that Broker computes.
+// Conditions returns only the conditions of a FelixBroker's status, as Broker computes them.
 func Conditions(b *v1alpha1.FelixBroker, o Observation) []metav1.Condition {
 	return conditions(b, &o, membersOf(b, &o))
 }
@@ -74,7 +74,8 @@ func conditions(b *v1alpha1.FelixBroker, o *Observation, members []member) []met
 	return merge(b.Status.Conditions, v1alpha1.BrokerConditions(), states, b.Generation, o.Now)
 }
 
-// clusterID changes only after a forced recovery, or after all brokers of a cluster without storage have stopped.
+// clusterID returns status.clusterID. It changes only after a forced recovery or a full stop of brokers without
+// storage.
 func clusterID(b *v1alpha1.FelixBroker, o *Observation) string {
 	if o.Cluster == nil || o.Cluster.Cluster == "" || b.Status.ClusterID != "" && b.HasStorage() && !clusterid.Supersedes(o.Cluster.Cluster, b.Status.ClusterID) {
 		return b.Status.ClusterID

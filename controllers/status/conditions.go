@@ -78,7 +78,7 @@ func merge(last []metav1.Condition, order []string, states map[string]conditionS
 	return out
 }
 
-// maxMessage keeps messages readable. The API server allows 32768 bytes.
+// maxMessageBytes limits a condition message to a readable length. The API server allows 32768 bytes.
 const maxMessage = 1024
 
 // localAddress matches the local address in an error from package net. Its port differs for each connection.

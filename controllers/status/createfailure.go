@@ -11,9 +11,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Refusal returns the message of the newest of the events that is about owner and not older than since, or "".
+// Refusal returns the message of the newest event about owner, or "" if there is none at or after since.
 func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time.Time) (message string) {
-	newest := since.Truncate(time.Second) // the precision of an event's timestamp
+	newest := since.Truncate(time.Second) // event timestamps have a precision of one second
 	for i := range events {
 		e := &events[i]
 		at := slices.MaxFunc([]time.Time{e.LastTimestamp.Time, e.EventTime.Time}, time.Time.Compare)
@@ -34,7 +34,7 @@ func explainRefusedPods(states map[string]conditionState, o *Observation) {
 	}
 	switch states[v1alpha1.ConditionProgressing].reason {
 	case v1alpha1.ReasonPaused, v1alpha1.ReasonDeleting, v1alpha1.ReasonNameConflict, v1alpha1.ReasonFailed:
-	case v1alpha1.ReasonClaimTerminating, v1alpha1.ReasonClaimMissing, v1alpha1.ReasonClaimLost: // these explain how to save the data
+	case v1alpha1.ReasonClaimTerminating, v1alpha1.ReasonClaimMissing, v1alpha1.ReasonClaimLost: // Keep these: they explain how to save the data.
 	default:
 		states[v1alpha1.ConditionProgressing] = stateFalse(v1alpha1.ReasonPodRefused, "the StatefulSet cannot create a pod: "+o.RefusedPods)
 	}

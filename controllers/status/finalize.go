@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Finalization returns status.format, and reports whether the operator is to finalize the upgrade now. conditions are
-// those of the same observation.
+// Finalization returns status.format, and reports whether the operator should finalize the upgrade now. The conditions
+// must have been computed from the same observation o.
 //
 // The delay starts when a rollout is first complete and healthy. A later loss of health postpones the finalization
 // while it lasts, but does not restart the delay: routine evictions could otherwise prevent it forever.

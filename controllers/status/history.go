@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// historyConsistent stays False after a diverged replica is rebuilt, until a user deletes the
-// quarantined data. That data may contain acknowledged records that the cluster has lost.
+// historyCondition returns the HistoryConsistent state. It stays False after a diverged replica is rebuilt, until a
+// user deletes the quarantined data, which may contain acknowledged records that the cluster has lost.
 func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case b.IsRelay():

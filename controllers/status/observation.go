@@ -15,7 +15,7 @@ import (
 // Observation is the observed state of a FelixBroker. Fields that were not observed are zero.
 type Observation struct {
 	Now time.Time
-	// StatefulSet is nil when there is none.
+	// StatefulSet is nil if the StatefulSet does not exist.
 	StatefulSet *plan.StatefulSet
 	Pods        []plan.Pod
 	Claims      []plan.Claim

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// recoveryStatus accepts or rejects each request once. The brokers receive only a request whose acceptance is stored,
-// and a rejected request cannot take effect during a later outage.
+// recoveryStatus returns status.recovery, accepting or rejecting each request exactly once. Brokers receive a request
+// only after its acceptance is stored, so a rejected request cannot take effect during a later outage.
 func recoveryStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.RecoveryStatus {
 	request := b.Spec.Recovery
 	with := func(phase v1alpha1.OperationPhase, message string) *v1alpha1.RecoveryStatus {

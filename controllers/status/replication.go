@@ -60,8 +60,8 @@ func replicationOf(c *admin.ClusterStatus) replication {
 	return r
 }
 
-// MayBeChangingLeader reports whether a group lacks a leader or replicas in sync although all members are up. A leadership
-// transfer looks like that until the new leader has heard from its followers.
+// MayBeChangingLeader reports whether a group is leaderless or under-replicated although all members are up. A
+// leadership transfer causes this state until the new leader has received responses from its followers.
 func MayBeChangingLeader(c *admin.ClusterStatus) bool {
 	for i := range c.Groups {
 		for k := range c.Groups[i].Members {

@@ -99,7 +99,7 @@ func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) 
 			return trueCondition(v1alpha1.ReasonAsExpected, "") // the database manages its own replication
 		}
 		return allShardsCondition(o.Actual, shardInSync, v1alpha1.ReasonUnderReplicated, "are under-replicated or unavailable")
-	default: // v1alpha1.ConditionPlaced
+	default: // the only remaining type is ConditionPlaced
 		if s.InDatabase() {
 			return trueCondition(v1alpha1.ReasonPlaced, "every broker serves this PostgreSQL stream")
 		}

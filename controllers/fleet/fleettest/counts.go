@@ -6,7 +6,7 @@ import "maps"
 type Counts struct {
 	Reads  int
 	Writes int            // mutating calls, including no-ops
-	Calls  map[string]int // by method name
+	Calls  map[string]int // number of calls by method name
 }
 
 // Counts returns the calls since the last ResetCounts.

@@ -2,7 +2,7 @@ package fleettest
 
 import "felix.dev/felix/broker/admin"
 
-// Made returns a stream and whether it exists. The call is not counted.
+// Made returns the named stream and reports whether it exists. The call does not appear in Counts.
 func (s *Sim) Made(name admin.Name) (admin.Stream, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 type faults struct {
 	unreachable   bool
 	lagging       map[string]bool  // nodes that do not catch up
-	leaderless    map[uint32]bool  // by group ID
-	callErrors    map[string]error // by method name
+	leaderless    map[uint32]bool  // IDs of the groups that may not elect a leader
+	callErrors    map[string]error // injected errors by method name
 	databaseError string           // error of all PostgreSQL streams, or empty
 }
 
@@ -23,7 +23,7 @@ func (s *Sim) SetUnreachable(unreachable bool) {
 	s.faults.unreachable = unreachable
 }
 
-// SetInSync with false keeps a broker's replicas out of sync. With true, it lets them catch up.
+// SetInSync sets whether a broker's replicas may catch up. If inSync is false, they fall out of sync and stay so.
 func (s *Sim) SetInSync(node string, inSync bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

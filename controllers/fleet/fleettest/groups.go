@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// group is a quorum group.
+// group is a simulated Raft group.
 type group struct {
 	id      uint32
 	target  []string // desired replicas, preferred leader first
@@ -17,7 +17,7 @@ type group struct {
 // member is a replica of a group.
 type member struct {
 	node     string
-	disk     int // data directory when the member was added; losing it loses the vote
+	disk     int // ID of the data directory that the member was added with; it cannot vote without it
 	voter    bool
 	caughtUp bool
 }
@@ -142,8 +142,8 @@ func (s *Sim) balanceReplicas(load map[string]int) {
 	}
 }
 
-// orderTarget rotates chosen by the group's ID to spread leaders, but keeps an existing preferred leader first. s.mu must
-// be held.
+// orderTarget rotates chosen by the group ID to spread leaders, but keeps the preferred leader first. s.mu must be
+// held.
 func (s *Sim) orderTarget(g *group, chosen []string) []string {
 	out := slices.Sorted(slices.Values(chosen))
 	if len(out) == 0 {

@@ -16,19 +16,19 @@ type Sim struct {
 	name types.NamespacedName
 
 	mu           sync.Mutex
-	id           string // empty before bootstrap and after all data is lost
+	id           string // cluster ID; empty before bootstrap and after all data is lost
 	bootstraps   int    // number of bootstraps so far
 	mayBootstrap bool   // whether a broker that finds no cluster bootstraps one
 	replicas     int    // replication factor
 	voters       int    // desired number of metadata voters
-	groupCount   int    // excluding the metadata group
+	groupCount   int    // number of Raft groups, excluding the metadata group
 	speed        int    // replica moves per step; at 0, only Step advances the simulation
 	brokers      map[string]*broker
 	groups       []*group              // metadata group first; empty before bootstrap
-	disks        map[string]int        // data directory of each node, which outlives its pod
-	streams      map[string]*stream    // by name
+	disks        map[string]int        // ID of each node's data directory, which outlives its pod
+	streams      map[string]*stream    // streams by full name
 	lastID       int                   // last ID assigned to a stream incarnation or data directory
-	format       *admin.FormatVersions // replaced, never modified
+	format       *admin.FormatVersions // format versions; the value is replaced, never modified
 	faults       faults
 	counts       Counts
 }

@@ -15,7 +15,7 @@ type stream struct {
 	spec        admin.StreamSpec
 	incarnation string
 	owners      []string // owners of unreplicated shards
-	records     []uint64 // by shard
+	records     []uint64 // record count of each shard
 	bytes       []int64
 }
 
@@ -126,7 +126,7 @@ func (s *Sim) update(name admin.Name, change admin.StreamChange) (admin.Stream, 
 	return s.streamStatus(x), nil
 }
 
-// DeleteStreamIf deletes a stream if it satisfies only.
+// DeleteStreamIf deletes a stream if it satisfies the given condition.
 func (s *Sim) DeleteStreamIf(_ context.Context, name admin.Name, only admin.StreamCondition) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -157,7 +157,7 @@ func setIfPresent[T any](to, from *T) {
 	}
 }
 
-// checkCondition returns a conflict error unless x satisfies only.
+// checkCondition returns a conflict error unless x satisfies the given condition.
 func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different ID or owner"}

@@ -84,7 +84,7 @@ func (q *adminClients) admin(pod string) *admin.Client {
 	return c
 }
 
-// errNoPods means that there is no pod to query.
+// errNoPods is returned when there is no running pod to query.
 var errNoPods = errors.New("no broker pod is running")
 
 // tryEach calls one broker after another until a call succeeds or fails definitively. A missing permission ends the

@@ -95,7 +95,7 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *
 		}
 		in := a.env.Stdin
 		client.Subcommand, client.Stdin = s.name, s.name == "put"
-		if client.Stdin && len(positional) > 1 { // as an argument, the value would be stored in a client pod's spec
+		if client.Stdin && len(positional) > 1 { // Send the value on stdin to keep it out of the pod's spec.
 			in, positional = strings.NewReader(positional[1]), positional[:1]
 		}
 		client.Args = slices.Concat(positional, passthrough)

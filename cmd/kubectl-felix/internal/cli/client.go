@@ -152,7 +152,7 @@ func (p *clientPod) cleanup() {
 	}
 }
 
-// feed sends in to the pod's standard input.
+// sendStdin copies in to the pod's standard input.
 func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
 	err := p.api.Feed(ctx, p.pod.Name, p.pod.Spec.Containers[0].Name, in)
 	switch {
@@ -164,8 +164,8 @@ func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
 	return err
 }
 
-// print copies the pod's output to standard output, and its error message to standard error. The advice is for output
-// that is disconnected early.
+// printOutput copies the pod's output to standard output, and its error message to standard error. If the output ends
+// while the pod is still running, the returned error includes the advice argument.
 func (p *clientPod) print(ctx context.Context, advice string) error {
 	env := &p.app.env
 	splitter := &logSplitter{w: env.Stdout}

@@ -182,7 +182,7 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 			continue
 		}
 		text, err := io.ReadAll(log)
-		_ = log.Close() // the log has been read
+		_ = log.Close() // the log was only read, so a close error loses nothing
 		if err != nil {
 			c.addGap(ctx, "log "+name, err)
 		}

@@ -73,7 +73,7 @@ func connectConsole(ctx context.Context, q *adminClients) (*consoleProxy, error)
 	for _, pod := range q.pods {
 		c := q.admin(pod)
 		if t, ok := c.HTTP.Transport.(*http.Transport); ok {
-			t.ResponseHeaderTimeout = adminTimeout // event streams rule out a timeout for the whole request
+			t.ResponseHeaderTimeout = adminTimeout // a whole-request timeout would end event streams
 		}
 		proxy.brokers = append(proxy.brokers, c)
 	}

@@ -27,7 +27,7 @@ var consoleRequests = []string{
 type consoleProxy struct {
 	key     string
 	brokers []*admin.Client
-	current atomic.Int64 // index into brokers
+	current atomic.Int64 // index in brokers of the broker that receives requests
 }
 
 func (p *consoleProxy) handler() http.Handler {
@@ -37,7 +37,7 @@ func (p *consoleProxy) handler() http.Handler {
 		mux.HandleFunc(pattern, p.authenticate)
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// After DNS rebinding, a request names the other site's host.
+		// Reject DNS rebinding attacks, whose requests carry the attacking site's name in the Host header.
 		if host := (&url.URL{Host: r.Host}).Hostname(); host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			http.Error(w, "the console is served only on localhost", http.StatusMisdirectedRequest)
 			return

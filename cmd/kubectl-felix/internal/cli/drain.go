@@ -140,7 +140,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	return nil
 }
 
-// pauseFor pauses reconciliation and waits until the operator has observed that, so that it cannot revert the drain.
+// pauseReconciliation pauses the FelixBroker and waits for the operator to observe it, so that a drain is not reverted.
 func (a *app) pauseFor(ctx context.Context, v *clusterView) error {
 	change, err := decide.State(v.broker, v1alpha1.StatePaused)
 	if err != nil {

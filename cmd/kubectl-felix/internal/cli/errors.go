@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// Exit statuses. See the package documentation.
+// Exit statuses of the plugin.
 const (
 	exitOK      = 0
 	exitFailure = 1
@@ -35,7 +35,7 @@ func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(fo
 // statusError sets the exit status of a command whose error message has already been printed.
 type statusError struct {
 	status int
-	remedy string // printed if it is not empty
+	remedy string // advice for the user, or empty if there is none
 }
 
 func (e *statusError) Error() string { return fmt.Sprintf("exit status %d", e.status) }
@@ -105,7 +105,7 @@ func remedyOf(err error) string {
 	return ""
 }
 
-// gapOf converts the error of an optional part of the output, such as a missing permission or unreachable brokers.
+// gapOf describes an optional part of the output that was omitted because of err, such as a missing permission.
 func gapOf(item string, err error) show.Gap {
 	if denied, ok := errors.AsType[*kube.Denied](err); ok {
 		return show.Gap{Item: item, Reason: denied.Error(), Remedy: denied.Remedy()}

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// forceRecovery sets spec.recovery. The operator does the rest, so interrupting the command does not stop the recovery.
+// forceRecovery sets spec.recovery and waits for the operator to perform it. An interrupt does not stop the recovery.
 func (a *app) forceRecovery(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
 	r, err := decide.PlanForcedRecovery(s, o.survivor)

@@ -53,7 +53,7 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 		defer time.AfterFunc(c.Lifetime, func() { cancel(errLifetime) }).Stop()
 	}
 	env := pubsub.Env{Stdin: in, Stdout: a.env.Stdout, Stderr: writerFunc(func(b []byte) (int, error) {
-		if errors.Is(context.Cause(ctx), errStdoutClosed) { // a closed pipe is not worth a message
+		if errors.Is(context.Cause(ctx), errStdoutClosed) { // Suppress errors that a closed stdout pipe caused.
 			return len(b), nil
 		}
 		return a.env.Stderr.Write(b)

@@ -18,14 +18,14 @@ func isTerminal(w any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// live redraws the load on the terminal until the user quits.
+// runLiveView redraws the brokers' load on the terminal until the user quits.
 func (a *app) live(ctx context.Context, m *sampler, interval time.Duration) error {
 	v := &liveModel{interval: interval, now: a.env.Now, refresh: func() tea.Msg {
 		load, err := m.load(ctx)
 		return loadMsg{load, err}
 	}}
 	_, err := tea.NewProgram(v, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
-	if err != nil && ctx.Err() == nil { // otherwise it was Ctrl-C
+	if err != nil && ctx.Err() == nil { // An error after Ctrl-C is a normal exit.
 		return err
 	}
 	return nil

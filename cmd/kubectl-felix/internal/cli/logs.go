@@ -107,7 +107,7 @@ func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are in failed
+	_ = group.Wait() // errors are collected in the failed slice
 	return errors.Join(failed...)
 }
 

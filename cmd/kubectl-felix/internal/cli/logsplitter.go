@@ -14,7 +14,7 @@ const errorPrefix = "felix: "
 type logSplitter struct {
 	w        io.Writer
 	midLine  bool   // part of the current line has been forwarded
-	complete bool   // pending is a complete line
+	complete bool   // pending ends with a newline
 	pending  []byte // withheld text that may be an error
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Env is a command's access to its process.
+// Env provides a command's standard streams, environment variables and clock, so that tests can replace them.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -48,7 +48,7 @@ func Main(version string) int {
 // errStdoutClosed is the cancellation cause when the reader of standard output has exited.
 var errStdoutClosed = errors.New("standard output was closed")
 
-// pipeWriter is standard output that cancels the command when its reader exits.
+// pipeWriter wraps standard output, and cancels the command when the process that reads the pipe exits.
 type pipeWriter struct {
 	w    io.Writer
 	stop context.CancelCauseFunc

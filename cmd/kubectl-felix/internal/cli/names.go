@@ -50,7 +50,7 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 	return names, err
 }
 
-// completes returns a completion function for the listed names. If first is set, it completes only the first argument.
+// nameCompleter returns a function that completes names from find, only for the first argument if first is set.
 func (a *app) completes(find nameLister, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {

@@ -48,7 +48,7 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 		}
 		client.Args, client.Stdin = passthrough, true
 		if len(records) > 0 && records[len(records)-1] == "" {
-			// felix pub ignores trailing empty lines. Older images lack the flag, so it is passed only when needed.
+			// Without --exact, felix pub drops trailing empty lines. Older images lack it, so pass it only if needed.
 			client.Args = append([]string{"--exact"}, passthrough...)
 		}
 		if done, err := a.runForwarded(ctx, api, f, b, client, in); done {

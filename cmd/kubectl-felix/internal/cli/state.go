@@ -122,8 +122,8 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 // defaultObserveTimeout is the Env.ObserveTimeout that Main uses.
 const defaultObserveTimeout = 10 * time.Second
 
-// change applies c, if it has a patch, and prints its message. It warns if the operator does not observe the change, which
-// has no effect until then.
+// applyChange applies c's patch, if any, and prints c's message. It warns if the operator does not observe the change
+// in time, because the change has no effect until then.
 func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Change) (*v1alpha1.FelixBroker, error) {
 	if c.Patch == nil {
 		fmt.Fprintln(a.env.Stdout, c.Message)

@@ -39,7 +39,7 @@ func (a *app) streamsCommand() *cobra.Command {
 		}
 		slices.SortFunc(all, func(x, y v1alpha1.FelixStream) int { return strings.Compare(x.Name, y.Name) })
 		caches, err := api.Caches(cmd.Context(), brokerName)
-		if err != nil { // a Role from before FelixCaches still lists the streams
+		if err != nil { // A Role that predates FelixCaches cannot list them, so show only the streams.
 			fmt.Fprintln(a.env.Stderr, "warning: caches are not shown:", oneLine(err))
 		}
 		if *output == "json" || *output == "yaml" {

@@ -25,7 +25,7 @@ func (a *app) subCommand() *cobra.Command {
 			return usagef("wrong number of arguments (%d): expected one stream", len(positional))
 		}
 		pass := []string{"--quiet"}
-		if cmd.Flags().Changed("from") { // felix sub rejects it together with --group or --since
+		if cmd.Flags().Changed("from") { // felix sub rejects --from together with --group or --since
 			pass = append(pass, "--from", *from)
 		}
 		if cmd.Flags().Changed("group") {

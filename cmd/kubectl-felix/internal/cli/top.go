@@ -143,7 +143,7 @@ func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are gaps
+	_ = group.Wait() // errors are reported as gaps below
 	m.last = map[string]show.Sample{}
 	for i, pod := range pods {
 		if failed[i] != nil {

@@ -24,7 +24,7 @@ const ClientContainer = "felix"
 // Client specifies a client command to run in a pod or through a port-forward.
 type Client struct {
 	Verb       string // pub, sub, cache or group
-	Subcommand string // of cache or group
+	Subcommand string // subcommand of the cache or group verb
 	Stdin      bool   // whether the command reads standard input
 	Suffix     string // random suffix of the pod's name
 	Account    string // ServiceAccount whose token the client uses
@@ -33,7 +33,7 @@ type Client struct {
 	Lifetime   time.Duration
 }
 
-// CommandLine returns the arguments of felix.
+// CommandLine returns the arguments to pass to the felix command.
 func (c *Client) CommandLine() []string {
 	command := []string{c.Verb}
 	if c.Subcommand != "" {
@@ -55,7 +55,7 @@ func (c *Client) podArgs() []string {
 // It has only its ServiceAccount's token, whereas a shell in a broker's pod would expose the broker's keys and volume.
 func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	yes, no, grace := true, false, int64(5)
-	// The settings that let the brokers run in this namespace also let the client run.
+	// Copy the brokers' user IDs and placement, which the namespace's policies are known to admit.
 	brokers := desired.PodSpec(b)
 	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
 	deadline, expires := int64(c.Lifetime/time.Second), int64(3600)

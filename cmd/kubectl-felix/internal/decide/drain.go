@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Drain checks whether a broker may be drained manually. Unless it is paused, the operator reverts the drain of a broker
-// within the desired count. If pause is set, Drain allows such a drain and reports that the caller must pause first.
+// Drain checks whether a broker may be drained manually. The operator reverts the drain of a broker within the desired
+// count unless the FelixBroker is paused. If pause is set, Drain allows such a drain and sets pauseFirst.
 func Drain(b *v1alpha1.FelixBroker, m *admin.ClusterBroker, pause bool) (pauseFirst bool, err error) {
 	pod := PodOf(b, m.Node)
 	switch state := stateOf(b); {

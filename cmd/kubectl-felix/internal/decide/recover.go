@@ -10,7 +10,7 @@ import (
 // Verdict is the overall result of a diagnosis.
 type Verdict string
 
-// Verdicts.
+// Possible verdicts of a diagnosis.
 const (
 	Healthy         Verdict = "Whole"        // there is nothing to recover
 	Degraded        Verdict = "Degraded"     // the cluster has quorum, but a broker, volume or shard has a problem

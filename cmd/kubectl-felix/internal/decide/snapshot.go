@@ -22,7 +22,7 @@ type Snapshot struct {
 	Queried bool
 	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
 	Owned map[string][]string
-	// Caches is read only for PlanRecreate. CachesUnknown reports that the FelixCaches could not be listed.
+	// Caches is filled in only for PlanRecreate. CachesUnknown is true if the FelixCaches could not be listed.
 	Caches        []v1alpha1.FelixCache
 	CachesUnknown bool
 }
@@ -91,8 +91,8 @@ func (s *Snapshot) availability(pod, claim string) (Availability, string) {
 	return Down, fmt.Sprintf("%s; PVC %s is bound to volume %s", detail, claim, s.Claims[i].Spec.VolumeName)
 }
 
-// volumeLost returns why the operator considers a pod's volume lost, or "". Unlike most users, it can read Nodes and
-// PersistentVolumes.
+// volumeLostReason returns why the operator considers a pod's volume lost, or "". The plugin relies on the operator,
+// because most users cannot read Nodes and PersistentVolumes.
 func (s *Snapshot) volumeLost(pod string) string {
 	for _, st := range s.Broker.Status.Brokers {
 		if st.Name == pod {

@@ -60,8 +60,8 @@ func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error)
 	return c.Message, c.Reason != v1alpha1.ReasonHibernating && c.Reason != v1alpha1.ReasonFailed, nil
 }
 
-// Leave returns the change from the state from back to Reconcile. It refuses in any other state, so that resume does not
-// wake hibernated brokers and wake does not end a pause.
+// Leave returns the change that sets spec.state back to Reconcile if it currently equals from. It refuses in the other
+// inactive state, so that resume does not wake hibernated brokers and wake does not end a pause.
 func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	switch have := stateOf(b); have {
 	case v1alpha1.StateReconcile:

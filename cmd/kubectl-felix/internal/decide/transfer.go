@@ -14,7 +14,7 @@ type Transfer struct {
 	From, To string
 }
 
-// TransferOne plans the transfer of one group. An empty to selects the preferred leader.
+// TransferOne plans the leadership transfer of one group. If to is empty, it selects the preferred leader.
 func TransferOne(c *admin.ClusterStatus, group uint32, to string) (Transfer, error) {
 	for i := range c.Groups {
 		g := &c.Groups[i]

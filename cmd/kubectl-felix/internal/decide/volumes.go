@@ -22,7 +22,7 @@ func Terminating(claims []corev1.PersistentVolumeClaim) []corev1.PersistentVolum
 	})
 }
 
-// Reported returns the message of a condition if the operator has set it with a reason for the current spec.
+// Reported returns a condition's message if the condition has the given reason and describes the current spec.
 func Reported(b *v1alpha1.FelixBroker, condition, reason string) (message string, ok bool) {
 	c := meta.FindStatusCondition(b.Status.Conditions, condition)
 	if c == nil || c.Reason != reason || b.Status.ObservedGeneration < b.Generation {

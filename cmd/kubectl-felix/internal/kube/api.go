@@ -27,7 +27,7 @@ type API struct {
 	Namespace string
 
 	config *rest.Config
-	groups map[string]rest.Interface // by group
+	groups map[string]rest.Interface // REST clients by API group
 	params runtime.ParameterCodec
 	// timeout limits each request, except log streams.
 	timeout time.Duration

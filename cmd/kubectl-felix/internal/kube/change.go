@@ -59,7 +59,7 @@ func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error)
 	return &created, nil
 }
 
-// remove deletes an object, on condition that it has uid unless that is empty. It succeeds if the object does not exist.
+// remove deletes an object. A non-empty uid is a precondition. It succeeds if the object does not exist.
 func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	o := &metav1.DeleteOptions{}
 	if uid != "" {

@@ -22,7 +22,7 @@ const tokenLifetime = 10 * time.Minute
 // Identity is a set of credentials for the brokers. It is either a ServiceAccount, which RBAC restricts, or the operator's
 // client certificate, which has all permissions.
 type Identity struct {
-	Name string // description for messages
+	Name string // describes the identity in messages to the user
 
 	roots  *x509.CertPool
 	tokens func() (string, error) // nil if cert is used

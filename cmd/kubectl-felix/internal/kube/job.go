@@ -6,13 +6,13 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 )
 
-// CronJob returns a CronJob.
+// CronJob fetches the named CronJob.
 func (a *API) CronJob(ctx context.Context, name string) (*batchv1.CronJob, error) {
 	var c batchv1.CronJob
 	return &c, a.get(ctx, target{resource: cronJobs, name: name}, &c)
 }
 
-// Job returns a Job.
+// Job fetches the named Job.
 func (a *API) Job(ctx context.Context, name string) (*batchv1.Job, error) {
 	var j batchv1.Job
 	return &j, a.get(ctx, target{resource: jobs, name: name}, &j)

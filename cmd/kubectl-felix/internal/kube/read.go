@@ -30,7 +30,7 @@ func nonNil[T any](items []T, err error) ([]T, error) {
 	return items, err
 }
 
-// Broker returns a FelixBroker.
+// Broker fetches the named FelixBroker.
 func (a *API) Broker(ctx context.Context, name string) (*v1alpha1.FelixBroker, error) {
 	var b v1alpha1.FelixBroker
 	if err := a.get(ctx, target{resource: brokers, name: name}, &b); err != nil {
@@ -46,7 +46,7 @@ func (a *API) Brokers(ctx context.Context) ([]v1alpha1.FelixBroker, error) {
 	return all.Items, err
 }
 
-// Stream returns a FelixStream.
+// Stream fetches the named FelixStream.
 func (a *API) Stream(ctx context.Context, name string) (*v1alpha1.FelixStream, error) {
 	var s v1alpha1.FelixStream
 	if err := a.get(ctx, target{resource: streams, name: name}, &s); err != nil {
@@ -64,7 +64,7 @@ func (a *API) Streams(ctx context.Context, broker string) ([]v1alpha1.FelixStrea
 	return nonNil(slices.DeleteFunc(all.Items, func(s v1alpha1.FelixStream) bool { return broker != "" && s.Spec.BrokerRef.Name != broker }), nil)
 }
 
-// Cache returns a FelixCache.
+// Cache fetches the named FelixCache.
 func (a *API) Cache(ctx context.Context, name string) (*v1alpha1.FelixCache, error) {
 	var c v1alpha1.FelixCache
 	if err := a.get(ctx, target{resource: caches, name: name}, &c); err != nil {
@@ -100,7 +100,7 @@ func (a *API) Pods(ctx context.Context, broker string) ([]corev1.Pod, error) {
 	return nonNil(all.Items, err)
 }
 
-// Pod returns a pod.
+// Pod fetches the named pod.
 func (a *API) Pod(ctx context.Context, name string) (*corev1.Pod, error) {
 	var p corev1.Pod
 	if err := a.get(ctx, target{resource: pods, name: name}, &p); err != nil {
@@ -116,7 +116,7 @@ func (a *API) Claims(ctx context.Context, broker string) ([]corev1.PersistentVol
 	return nonNil(all.Items, err)
 }
 
-// Volume returns a PersistentVolume.
+// Volume fetches the named PersistentVolume.
 func (a *API) Volume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
 	var v corev1.PersistentVolume
 	if err := a.get(ctx, target{resource: volumes, name: name}, &v); err != nil {
@@ -132,7 +132,7 @@ func (a *API) Events(ctx context.Context) ([]corev1.Event, error) {
 	return all.Items, err
 }
 
-// ConfigMap returns a ConfigMap.
+// ConfigMap fetches the named ConfigMap.
 func (a *API) ConfigMap(ctx context.Context, name string) (*corev1.ConfigMap, error) {
 	var m corev1.ConfigMap
 	if err := a.get(ctx, target{resource: configMaps, name: name}, &m); err != nil {
@@ -141,7 +141,7 @@ func (a *API) ConfigMap(ctx context.Context, name string) (*corev1.ConfigMap, er
 	return &m, nil
 }
 
-// Secret returns a Secret.
+// Secret fetches the named Secret.
 func (a *API) Secret(ctx context.Context, name string) (*corev1.Secret, error) {
 	var s corev1.Secret
 	if err := a.get(ctx, target{resource: secrets, name: name}, &s); err != nil {

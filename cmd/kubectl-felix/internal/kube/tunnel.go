@@ -16,11 +16,11 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxTunneled limits the connections of a Tunnel.
+// maxTunnelConns is the maximum number of concurrent connections through a Tunnel.
 const maxTunneled = 64
 
-// Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, in turn. Unlike
-// `kubectl port-forward`, it outlives any one pod. It adds no credentials.
+// Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, round-robin.
+// Unlike `kubectl port-forward`, it outlives any one pod. It adds no credentials.
 type Tunnel struct {
 	api      *API
 	broker   *v1alpha1.FelixBroker
@@ -74,7 +74,7 @@ func (t *Tunnel) accept(ctx context.Context) {
 			if err := t.forward(ctx, local); err != nil {
 				t.failure.Store(&err)
 			}
-			_ = local.Close() // the client reconnects or has exited
+			_ = local.Close() // a close error is irrelevant once forwarding has ended
 			<-slots
 		})
 	}

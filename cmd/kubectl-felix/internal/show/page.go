@@ -33,7 +33,7 @@ func Page(w io.Writer, s *Snapshot, wide bool) {
 
 func section(w io.Writer, title string) { fmt.Fprintf(w, "\n%s\n", title) }
 
-// formatVersions prefers the brokers' response to the status, which may lag.
+// printFormatVersions prints the format versions. It prefers the brokers' response to the status, which may lag.
 func formatVersions(w io.Writer, s *Snapshot) {
 	f := s.Broker.Status.Format
 	if s.Cluster != nil && s.Cluster.Format != nil {

@@ -25,16 +25,16 @@ type BrokerLoad struct {
 	BytesOut    float64 `json:"bytesOut"`
 	Clients     int     `json:"clients"`
 	Subscribers int     `json:"readers"`
-	NotLive     int     `json:"notLive"` // subscribers that are behind or blocked
+	NotLive     int     `json:"notLive"` // number of subscribers that are behind or blocked
 }
 
 // StreamLoad is the load of one stream across all brokers.
 type StreamLoad struct {
 	Stream      string  `json:"stream"`
-	Records     float64 `json:"records"` // per second
+	Records     float64 `json:"records"` // records published per second
 	Subscribers int     `json:"readers"`
-	Lag         uint64  `json:"lag"`     // of the slowest subscriber, in records
-	Dropped     float64 `json:"dropped"` // per second
+	Lag         uint64  `json:"lag"`     // number of records by which the slowest subscriber is behind
+	Dropped     float64 `json:"dropped"` // records dropped per second
 }
 
 // SlowSubscriber is a subscription with the pod that serves it.

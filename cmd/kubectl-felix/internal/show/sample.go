@@ -10,9 +10,9 @@ import (
 // Sample is the metrics of one broker at one time.
 type Sample struct {
 	At      time.Time
-	Values  map[string]float64            // by metric
-	Streams map[string]map[string]float64 // by metric and stream
-	States  map[string]float64            // subscriptions by state
+	Values  map[string]float64            // values by metric name
+	Streams map[string]map[string]float64 // values by metric name, then by stream
+	States  map[string]float64            // number of subscriptions in each state
 }
 
 // Metrics that the top command reads.

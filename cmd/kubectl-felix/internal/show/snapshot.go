@@ -13,19 +13,19 @@ import (
 type Snapshot struct {
 	Now         time.Time
 	Broker      *v1alpha1.FelixBroker
-	Pods        []corev1.Pod                   // nil if unreadable
-	Claims      []corev1.PersistentVolumeClaim // nil if unreadable
-	Streams     []v1alpha1.FelixStream         // nil if unreadable
+	Pods        []corev1.Pod                   // nil if the pods could not be listed
+	Claims      []corev1.PersistentVolumeClaim // nil if the PVCs could not be listed
+	Streams     []v1alpha1.FelixStream         // nil if the FelixStreams could not be listed
 	Caches      []v1alpha1.FelixCache
 	Cluster     *admin.ClusterStatus   // nil if no broker could be queried
-	Subscribers map[string]Subscribers // by pod; nil if no broker could be queried
+	Subscribers map[string]Subscribers // keyed by pod name; nil if no broker could be queried
 	Gaps        []Gap                  // the missing parts, with reasons
 }
 
 // Subscribers summarizes the subscriptions of one broker.
 type Subscribers struct {
 	Total int    `json:"total"`
-	Lag   uint64 `json:"lag"` // of the slowest subscriber, in records
+	Lag   uint64 `json:"lag"` // number of records by which the slowest subscriber is behind
 }
 
 // Gap is a part of the output that could not be read.
@@ -35,7 +35,7 @@ type Gap struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// pod returns the pod with a name, or nil.
+// findPod returns the named pod, or nil if there is none.
 func (s *Snapshot) pod(name string) *corev1.Pod {
 	for i := range s.Pods {
 		if s.Pods[i].Name == name {

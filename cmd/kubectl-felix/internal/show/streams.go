@@ -100,7 +100,7 @@ func streamProblem(s *v1alpha1.FelixStream) string {
 	return ""
 }
 
-// leaders counts the shards that each broker leads.
+// formatLeaderCounts returns the number of shards that each broker leads, as NODE=COUNT pairs.
 func leaders(s *v1alpha1.FelixStream) string {
 	counts := map[string]int{}
 	var names []string

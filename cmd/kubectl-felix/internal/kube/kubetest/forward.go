@@ -13,7 +13,7 @@ import (
 
 // upgrade switches a request to SPDY, and serves its streams as an attach or a port-forward.
 func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
-	s.open.Add(1) // before the connection is hijacked, after which httptest no longer waits for it
+	s.open.Add(1) // count the connection now, because httptest stops tracking it once it is hijacked
 	defer s.open.Done()
 	protocol := "portforward.k8s.io"
 	if q.sub == "attach" {

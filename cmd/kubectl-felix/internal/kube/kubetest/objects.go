@@ -38,7 +38,7 @@ func (s *Server) Put(object any) error {
 	return nil
 }
 
-// Object decodes a stored object into into, and reports whether it exists.
+// Object decodes the named object into the last argument, and reports whether the object exists.
 func (s *Server) Object(resource, name string, into any) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

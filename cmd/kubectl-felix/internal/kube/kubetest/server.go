@@ -26,7 +26,7 @@ type Server struct {
 	Intercept func(w http.ResponseWriter, r *http.Request, permission, name string) bool
 
 	http *httptest.Server
-	open sync.WaitGroup // upgraded connections
+	open sync.WaitGroup // counts the upgraded connections that are still open
 
 	mu      sync.Mutex // guards the fields below
 	objects map[string]map[string]any
