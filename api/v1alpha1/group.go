@@ -21,11 +21,11 @@ const (
 	CacheKind  = "FelixCache"
 )
 
-var builder = runtime.NewSchemeBuilder(func(scheme *runtime.Scheme) error {
+var schemeBuilder = runtime.NewSchemeBuilder(func(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(GroupVersion, &FelixBroker{}, &FelixBrokerList{}, &FelixStream{}, &FelixStreamList{}, &FelixCache{}, &FelixCacheList{})
 	metav1.AddToGroupVersion(scheme, GroupVersion)
 	return nil
 })
 
 // AddToScheme registers FelixBroker, FelixStream, FelixCache and their list types with scheme.
-func AddToScheme(scheme *runtime.Scheme) error { return builder.AddToScheme(scheme) }
+func AddToScheme(scheme *runtime.Scheme) error { return schemeBuilder.AddToScheme(scheme) }

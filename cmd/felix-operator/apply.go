@@ -26,18 +26,18 @@ const applyCommand = "apply"
 
 // applyOptions are the arguments of `felix-operator apply`.
 type applyOptions struct {
-	files   []string
-	manager string
-	timeout time.Duration
+	files        []string
+	fieldManager string
+	timeout      time.Duration
 	// rejectionGrace is how long rejections are retried. A new CRD or permission takes time to reach all API servers.
-	settle        time.Duration
-	retryInterval time.Duration
+	rejectionGrace time.Duration
+	retryInterval  time.Duration
 }
 
 func (o *applyOptions) flags() *pflag.FlagSet {
 	flags := pflag.NewFlagSet("felix-operator apply", pflag.ContinueOnError)
 	flags.Usage = func() {}
-	flags.StringVar(&o.manager, "field-manager", "felix-operator-apply", "field manager name for server-side apply")
+	flags.StringVar(&o.fieldManager, "field-manager", "felix-operator-apply", "field manager name for server-side apply")
 	flags.DurationVar(&o.timeout, "timeout", time.Minute, "time limit for applying each object, including the wait for its CRD")
 	flagparse.ApplySet(flags)
 	return flags
@@ -49,7 +49,7 @@ func applyUsage() string {
 }
 
 func parseApply(args []string) (applyOptions, error) {
-	o := applyOptions{settle: 15 * time.Second, retryInterval: time.Second}
+	o := applyOptions{rejectionGrace: 15 * time.Second, retryInterval: time.Second}
 	flags := o.flags()
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -100,7 +100,7 @@ func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstru
 	for {
 		err := o.applyOnce(ctx, c, object)
 		final := apierrors.IsConflict(err) || errors.Is(err, errNewerCRD) || errors.Is(err, errDivergedCRD)
-		if err == nil || final || rejected(err) && time.Since(began) >= o.settle {
+		if err == nil || final || isRejection(err) && time.Since(began) >= o.rejectionGrace {
 			return err
 		}
 		// Prefer the last real error to one that the timeout caused.
@@ -117,14 +117,14 @@ func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstru
 
 func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *unstructured.Unstructured) error {
 	if object.GetKind() == crdKind {
-		return applyCRD(ctx, c, object, o.manager)
+		return applyCRD(ctx, c, object, o.fieldManager)
 	}
-	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.manager))
+	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.fieldManager))
 }
 
 // isRejection reports whether the API server evaluated the object and rejected it. The API server reports an unknown
 // field as an internal error.
-func rejected(err error) bool {
+func isRejection(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")
 }

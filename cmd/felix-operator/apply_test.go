@@ -111,7 +111,7 @@ func TestApply(t *testing.T) {
 			defer server.Close()
 			file := write(t, fmt.Sprintf(streamObject+streamObject, "orders", "ticks"))
 			var out bytes.Buffer
-			o := applyOptions{files: []string{file}, manager: "helm", timeout: time.Minute, settle: c.settle, retryInterval: time.Millisecond}
+			o := applyOptions{files: []string{file}, fieldManager: "helm", timeout: time.Minute, rejectionGrace: c.settle, retryInterval: time.Millisecond}
 			err := applyFiles(t.Context(), &rest.Config{Host: server.URL}, o, &out)
 			if c.want != "" {
 				if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "FelixStream shop/orders") {
@@ -137,7 +137,7 @@ func TestApply(t *testing.T) {
 func TestApplyGivesUp(t *testing.T) {
 	server := httptest.NewServer(&fakeAPI{unknown: 1 << 30})
 	defer server.Close()
-	o := applyOptions{files: []string{write(t, fmt.Sprintf(streamObject, "orders"))}, manager: "helm", timeout: 50 * time.Millisecond, retryInterval: time.Millisecond}
+	o := applyOptions{files: []string{write(t, fmt.Sprintf(streamObject, "orders"))}, fieldManager: "helm", timeout: 50 * time.Millisecond, retryInterval: time.Millisecond}
 	if err := applyFiles(t.Context(), &rest.Config{Host: server.URL}, o, &bytes.Buffer{}); err == nil {
 		t.Error("a kind that is never there was applied")
 	}

@@ -52,24 +52,24 @@ func crdFields(crd *unstructured.Unstructured) (fields []string) {
 		if schema == nil {
 			return
 		}
-		properties, _ := child(schema, "properties").(map[string]any)
+		properties, _ := jsonMember(schema, "properties").(map[string]any)
 		for name, property := range properties {
 			fields = append(fields, path+"."+name)
 			walk(path+"."+name, property)
 		}
-		walk(path+"[]", child(schema, "items"))
-		walk(path+".*", child(schema, "additionalProperties"))
+		walk(path+"[]", jsonMember(schema, "items"))
+		walk(path+".*", jsonMember(schema, "additionalProperties"))
 	}
-	versions, _ := child(crd.Object["spec"], "versions").([]any)
+	versions, _ := jsonMember(crd.Object["spec"], "versions").([]any)
 	for _, version := range versions {
-		walk(fmt.Sprint(child(version, "name")), child(child(version, "schema"), "openAPIV3Schema"))
+		walk(fmt.Sprint(jsonMember(version, "name")), jsonMember(jsonMember(version, "schema"), "openAPIV3Schema"))
 	}
 	slices.Sort(fields)
 	return fields
 }
 
-// child returns a member of a JSON object, or nil if there is none.
-func child(object any, name string) any {
+// jsonMember returns a member of a JSON object, or nil if there is none.
+func jsonMember(object any, name string) any {
 	members, _ := object.(map[string]any)
 	return members[name]
 }

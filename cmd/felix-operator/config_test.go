@@ -18,7 +18,7 @@ func TestDeployment(t *testing.T) {
 	var deployment appsv1.Deployment
 	readConfig(t, "manager/deployment.yaml", func(text string) error { return yaml.UnmarshalStrict([]byte(text), &deployment) })
 	container := deployment.Spec.Template.Spec.Containers[0]
-	o, err := parse(container.Args)
+	o, err := parseOptions(container.Args)
 	if err != nil {
 		t.Fatal(err)
 	}

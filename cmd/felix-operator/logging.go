@@ -9,8 +9,8 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 )
 
-// newLog returns the process's logger.
-func newLog(w io.Writer, o options) *slog.Logger {
+// newLogger returns the process's logger.
+func newLogger(w io.Writer, o options) *slog.Logger {
 	var level slog.Level
 	// options.validate has already checked the level.
 	_ = level.UnmarshalText([]byte(o.logLevel))

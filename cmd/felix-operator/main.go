@@ -35,7 +35,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	if len(args) > 0 && args[0] == applyCommand {
 		return runApply(ctx, args[1:], stdout, stderr, connect)
 	}
-	o, err := parse(args)
+	o, err := parseOptions(args)
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
 		fmt.Fprint(stdout, usage())
@@ -43,11 +43,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	case err != nil:
 		fmt.Fprintf(stderr, "felix-operator: %v\nRun 'felix-operator --help' for usage.\n", err)
 		return exitUsage
-	case o.version:
+	case o.printVersion:
 		fmt.Fprintln(stdout, version)
 		return 0
 	}
-	log := newLog(stderr, o)
+	log := newLogger(stderr, o)
 	log.Info("starting", "version", version, "namespaces", o.namespaces, "leader_elect", o.leaderElect)
 	cluster, err := connect()
 	if err == nil {

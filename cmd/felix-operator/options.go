@@ -30,7 +30,7 @@ type options struct {
 	shutdownTimeout time.Duration
 	clusterDomain   string
 	monitorLabels   map[string]string
-	version         bool
+	printVersion    bool
 }
 
 func (o *options) flags() *pflag.FlagSet {
@@ -50,7 +50,7 @@ func (o *options) flags() *pflag.FlagSet {
 	flags.DurationVar(&o.shutdownTimeout, "shutdown-timeout", 20*time.Second, "time to wait for running reconciles at shutdown")
 	flags.StringVar(&o.clusterDomain, "cluster-domain", "", "DNS domain of the Kubernetes cluster, for the brokers' certificates (default from /etc/resolv.conf)")
 	flags.StringToStringVar(&o.monitorLabels, "pod-monitor-labels", nil, "labels to add to the brokers' PodMonitors, as KEY=VALUE; may be repeated")
-	flags.BoolVar(&o.version, "version", false, "print the version and exit")
+	flags.BoolVar(&o.printVersion, "version", false, "print the version and exit")
 	flagparse.ApplySet(flags)
 	return flags
 }
@@ -61,8 +61,8 @@ func usage() string {
 		new(options).flags().FlagUsages()
 }
 
-// parse parses and validates the command line. The error lists every invalid value.
-func parse(args []string) (options, error) {
+// parseOptions parses and validates the command line. The error lists every invalid value.
+func parseOptions(args []string) (options, error) {
 	var o options
 	flags := o.flags()
 	if err := flags.Parse(args); err != nil {

@@ -45,7 +45,7 @@ func TestParse(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := parse(c.args)
+			got, err := parseOptions(c.args)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -71,7 +71,7 @@ func TestParseRefuses(t *testing.T) {
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, err := parse(c.args)
+			_, err := parseOptions(c.args)
 			if err == nil {
 				t.Fatal("no error")
 			}
@@ -82,7 +82,7 @@ func TestParseRefuses(t *testing.T) {
 			}
 		})
 	}
-	if _, err := parse([]string{"--help"}); !errors.Is(err, pflag.ErrHelp) {
+	if _, err := parseOptions([]string{"--help"}); !errors.Is(err, pflag.ErrHelp) {
 		t.Errorf("--help: %v", err)
 	}
 }

@@ -41,7 +41,7 @@ type Decision struct {
 // Decide computes the desired broker count. It must not be called if in.Rules.Off reports true.
 func Decide(in Input) Decision {
 	c := &decider{Input: &in, memory: in.Memory.withSamples(&in)}
-	c.demand = c.memory.measure(&in)
+	c.demand = c.memory.measureDemand(&in)
 	d := c.decide()
 	if in.Rules.Mode == v1alpha1.AutoscalingRecommend {
 		d.Target, d.Change = in.Current, ""
@@ -65,7 +65,7 @@ func (c *decider) decide() Decision {
 	bounded := c.clamp(c.Current)
 	if bounded != c.Current {
 		// A changed range takes effect at once, regardless of load. The planner still scales safely.
-		d := c.active(directionOf(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
+		d := c.activeDecision(scalingReason(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
 		d.Target, d.Recommended = bounded, bounded
 		d.Change = fmt.Sprintf("scaling from %d to %d brokers: the autoscaling range is %d to %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
 		return d
@@ -73,7 +73,7 @@ func (c *decider) decide() Decision {
 	if cause := c.missingMetricsReason(); cause != "" {
 		return c.decideWithoutMetrics(cause)
 	}
-	c.memory.missing = time.Time{}
+	c.memory.missingSince = time.Time{}
 	c.recordDemand()
 	upNeed, upKnown := c.memory.up.aggregate(c.Now, c.Rules.Up.Window, lowest)
 	downNeed, downKnown := c.memory.down.aggregate(c.Now, c.Rules.Down.Window, highest)
@@ -83,13 +83,13 @@ func (c *decider) decide() Decision {
 	case downKnown && c.clamp(downNeed) < c.Current:
 		return c.scaleDown(c.clamp(downNeed))
 	}
-	return c.steady()
+	return c.keepCurrent()
 }
 
 // recommend returns the full recommendation. It ignores step sizes and cooldowns, because an external scaler applies its
 // own.
 func (c *decider) recommend(need int32) Decision {
-	d := c.active(directionOf(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
+	d := c.activeDecision(scalingReason(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need
 	return d
 }
@@ -97,13 +97,13 @@ func (c *decider) recommend(need int32) Decision {
 // missingMetricsReason returns why the load is unknown, or "" if it is known or new brokers are still warming up.
 func (c *decider) missingMetricsReason() string {
 	switch {
-	case c.unmeasurable != "":
-		return c.unmeasurable
+	case c.unmeasurableReason != "":
+		return c.unmeasurableReason
 	case len(c.Rules.Metrics) == 0:
 		return "spec.autoscaling.metrics is empty"
-	case len(c.missing) > 0:
-		return "no recent load metrics from " + abridge(c.missing)
-	case c.fresh == 0 && !c.warmingUp:
+	case len(c.missingPods) > 0:
+		return "no recent load metrics from " + abridgeNames(c.missingPods)
+	case c.freshCount == 0 && !c.warmingUp:
 		return "no broker is ready to report load metrics"
 	}
 	return ""
@@ -112,8 +112,8 @@ func (c *decider) missingMetricsReason() string {
 // decideWithoutMetrics keeps the current count, or scales towards the maximum if MissingMax is set. It never scales down.
 func (c *decider) decideWithoutMetrics(cause string) Decision {
 	c.memory.up, c.memory.down = nil, nil
-	if c.memory.missing.IsZero() {
-		c.memory.missing = c.Now
+	if c.memory.missingSince.IsZero() {
+		c.memory.missingSince = c.Now
 	}
 	d := Decision{Target: c.Current, Recommended: c.Current, Reason: v1alpha1.ReasonMetricsMissing, Message: cause + "; keeping the current broker count"}
 	if c.Recommended > 0 {
@@ -124,7 +124,7 @@ func (c *decider) decideWithoutMetrics(cause string) Decision {
 	}
 	d.Recommended = c.Rules.Max
 	d.Message = fmt.Sprintf("%s; recommending %d brokers because onMetricsMissing is MaxReplicas", cause, c.Rules.Max)
-	if c.Now.Sub(c.memory.missing) < max(c.Rules.Up.Window, staleAfter) || !c.mayScaleUp() || c.Current >= c.Rules.Max {
+	if c.Now.Sub(c.memory.missingSince) < max(c.Rules.Up.Window, staleAfter) || !c.mayScaleUp() || c.Current >= c.Rules.Max {
 		return d
 	}
 	d.Target = min(c.Current+c.Rules.Up.MaxStep, c.Rules.Max)
@@ -135,18 +135,18 @@ func (c *decider) decideWithoutMetrics(cause string) Decision {
 // recordDemand adds the current demand to the stabilization windows. While a broker is warming up, the measured load is
 // only a lower bound, which can justify a scale-up but not a scale-down.
 func (c *decider) recordDemand() {
-	if c.fresh > 0 {
-		c.memory.up = c.memory.up.add(c.Now, c.up, c.Rules.Up.Window, lowest)
+	if c.freshCount > 0 {
+		c.memory.up = c.memory.up.add(c.Now, c.upCount, c.Rules.Up.Window, lowest)
 	}
-	if !c.warmingUp && c.fresh > 0 {
-		c.memory.down = c.memory.down.add(c.Now, c.down, c.Rules.Down.Window, highest)
+	if !c.warmingUp && c.freshCount > 0 {
+		c.memory.down = c.memory.down.add(c.Now, c.downCount, c.Rules.Down.Window, highest)
 	}
 }
 
 func (c *decider) scaleUp(need int32) Decision {
 	recommended := c.clamp(need)
 	if recommended <= c.Current {
-		d := c.inactive(v1alpha1.ReasonAtLimit, "%s requires more brokers than maxReplicas (%d) allows", c.dominant.Type, c.Rules.Max)
+		d := c.inactiveDecision(v1alpha1.ReasonAtLimit, "%s requires more brokers than maxReplicas (%d) allows", c.dominant.Type, c.Rules.Max)
 		d.Recommended = c.Rules.Max
 		return d
 	}
@@ -156,15 +156,15 @@ func (c *decider) scaleUp(need int32) Decision {
 	if !c.mayScaleUp() {
 		var d Decision
 		if c.inCooldown(c.Rules.Up) {
-			d = c.inactive(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.dominant.Type, c.cooldownMessage(c.Rules.Up))
+			d = c.inactiveDecision(v1alpha1.ReasonCooldown, "%s requires more brokers; %s", c.dominant.Type, c.cooldownMessage(c.Rules.Up))
 		} else {
-			d = c.active(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.dominant.Type)
+			d = c.activeDecision(v1alpha1.ReasonScalingUp, "%s requires more brokers; waiting for the previous scale-up to complete", c.dominant.Type)
 		}
 		d.Recommended = recommended
 		return d
 	}
 	to := min(recommended, c.Current+c.Rules.Up.MaxStep)
-	d := c.active(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.dominant.Type)
+	d := c.activeDecision(v1alpha1.ReasonScalingUp, "scaling from %d to %d brokers: %s is above its target", c.Current, to, c.dominant.Type)
 	d.Target, d.Recommended = to, recommended
 	d.Change = fmt.Sprintf("scaling from %d to %d brokers: %s", c.Current, to, c.describe())
 	return d
@@ -177,14 +177,14 @@ func (c *decider) scaleDown(need int32) Decision {
 	var d Decision
 	switch {
 	case c.Busy != "":
-		d = c.inactive(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
+		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed: %s", c.Busy)
 	case c.warmingUp || int32(len(c.Ready)) < c.Current:
-		d = c.inactive(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
+		d = c.inactiveDecision(v1alpha1.ReasonHeld, "scale-down is postponed until all brokers are ready and report load metrics")
 	case c.inCooldown(c.Rules.Down):
-		d = c.inactive(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.cooldownMessage(c.Rules.Down))
+		d = c.inactiveDecision(v1alpha1.ReasonCooldown, "scale-down is postponed: %s", c.cooldownMessage(c.Rules.Down))
 	default:
 		to := max(need, c.Current-c.Rules.Down.MaxStep)
-		d = c.active(v1alpha1.ReasonScalingDown, "scaling from %d to %d brokers: all metrics were below target for %s", c.Current, to, c.Rules.Down.Window)
+		d = c.activeDecision(v1alpha1.ReasonScalingDown, "scaling from %d to %d brokers: all metrics were below target for %s", c.Current, to, c.Rules.Down.Window)
 		d.Target = to
 		d.Change = fmt.Sprintf("scaling from %d to %d brokers: all metrics were below target for %s; %s", c.Current, to, c.Rules.Down.Window, c.describe())
 	}
@@ -192,8 +192,8 @@ func (c *decider) scaleDown(need int32) Decision {
 	return d
 }
 
-func (c *decider) steady() Decision {
-	return c.active(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
+func (c *decider) keepCurrent() Decision {
+	return c.activeDecision(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
 }
 
 // mayScaleUp reports whether the cooldown has ended, and the brokers of the previous step are ready or have had a full
@@ -215,7 +215,7 @@ func (c *decider) inCooldown(d Direction) bool {
 
 func (c *decider) cooldownStart(d Direction) time.Time {
 	if c.memory.lastChange.IsZero() && d == c.Rules.Down {
-		return c.memory.since
+		return c.memory.createdAt
 	}
 	return c.memory.lastChange
 }
@@ -227,17 +227,17 @@ func (c *decider) cooldownMessage(d Direction) string {
 
 func (c *decider) clamp(n int32) int32 { return min(max(n, c.Rules.Min), c.Rules.Max) }
 
-func (c *decider) active(reason, format string, args ...any) Decision {
+func (c *decider) activeDecision(reason, format string, args ...any) Decision {
 	return Decision{Target: c.Current, Recommended: c.Current, Active: true, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-func (c *decider) inactive(reason, format string, args ...any) Decision {
-	d := c.active(reason, format, args...)
+func (c *decider) inactiveDecision(reason, format string, args ...any) Decision {
+	d := c.activeDecision(reason, format, args...)
 	d.Active = false
 	return d
 }
 
-func directionOf(from, to int32) string {
+func scalingReason(from, to int32) string {
 	if to > from {
 		return v1alpha1.ReasonScalingUp
 	}

@@ -15,41 +15,41 @@ const headroom = 0.9
 type demand struct {
 	// upCount is the broker count that the load requires, and downCount the count that also leaves headroom. Neither is
 	// limited to the configured range.
-	up, down int32
+	upCount, downCount int32
 	// dominant is the metric that requires the most brokers, and dominantValue is its average per broker.
-	dominant Metric
-	value    float64
+	dominant      Metric
+	dominantValue float64
 	// freshCount counts the brokers with a current load. missingPods lists the pods whose load is overdue. warmingUp
 	// reports that some brokers are too new to have a load.
-	fresh     int
-	missing   []string
-	warmingUp bool
+	freshCount  int
+	missingPods []string
+	warmingUp   bool
 	// unmeasurableReason explains why a metric can never be computed, or is empty.
-	unmeasurable string
+	unmeasurableReason string
 }
 
-// measure sums the brokers' loads and computes the demand.
-func (m Memory) measure(in *Input) demand {
+// measureDemand sums the brokers' loads and computes the demand.
+func (m Memory) measureDemand(in *Input) demand {
 	var f demand
 	var known []load
 	for _, pod := range in.Ready {
 		switch r := m.brokers[pod]; {
-		case r.fresh(in.Now):
+		case r.isFresh(in.Now):
 			known = append(known, r.load)
 		case r.warmingUp(in.Now):
 			f.warmingUp = true
 		default:
-			f.missing = append(f.missing, pod)
+			f.missingPods = append(f.missingPods, pod)
 		}
 	}
-	slices.Sort(f.missing)
-	f.fresh = len(known)
+	slices.Sort(f.missingPods)
+	f.freshCount = len(known)
 	for _, metric := range in.Rules.Metrics {
 		total := 0.0
 		for _, l := range known {
 			value, ok := l.value(metric.Type, in.Rules)
 			if !ok {
-				f.unmeasurable = "metric " + metric.Type + " requires a CPU request or limit in spec.resources"
+				f.unmeasurableReason = "metric " + metric.Type + " requires a CPU request or limit in spec.resources"
 			}
 			total += value
 		}
@@ -57,10 +57,10 @@ func (m Memory) measure(in *Input) demand {
 			continue
 		}
 		up, down := brokersFor(total/metric.Target), brokersFor(total/(metric.Target*headroom))
-		if f.dominant.Type == "" || up > f.up || up == f.up && f.fresh > 0 && total/float64(f.fresh)/metric.Target > f.value/f.dominant.Target {
-			f.dominant, f.value = metric, total/max(float64(f.fresh), 1)
+		if f.dominant.Type == "" || up > f.upCount || up == f.upCount && f.freshCount > 0 && total/float64(f.freshCount)/metric.Target > f.dominantValue/f.dominant.Target {
+			f.dominant, f.dominantValue = metric, total/max(float64(f.freshCount), 1)
 		}
-		f.up, f.down = max(f.up, up), max(f.down, down)
+		f.upCount, f.downCount = max(f.upCount, up), max(f.downCount, down)
 	}
 	return f
 }
@@ -79,7 +79,7 @@ func brokersFor(shares float64) int32 {
 
 // describe formats the dominant metric for an event.
 func (f demand) describe() string {
-	return fmt.Sprintf("%s is %s per broker (target %s)", f.dominant.Type, formatSI(f.value), formatSI(f.dominant.Target))
+	return fmt.Sprintf("%s is %s per broker (target %s)", f.dominant.Type, formatSI(f.dominantValue), formatSI(f.dominant.Target))
 }
 
 // formatSI formats v with three significant digits and an SI suffix.
@@ -95,8 +95,8 @@ func formatSI(v float64) string {
 	return fmt.Sprintf("%.3g", v)
 }
 
-// abridge joins the first few names.
-func abridge(names []string) string {
+// abridgeNames joins the first few names.
+func abridgeNames(names []string) string {
 	const shown = 4
 	if len(names) <= shown {
 		return strings.Join(names, ", ")

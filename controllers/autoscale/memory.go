@@ -12,20 +12,20 @@ type Memory struct {
 	// up records the lowest demand in each interval, and down the highest.
 	up, down window
 	// createdAt is when the Memory was created. lastChange is when the broker count last changed.
-	since, lastChange time.Time
+	createdAt, lastChange time.Time
 	// missingSince is when metrics became unavailable, or zero if they are available.
-	missing time.Time
-	metrics []Metric // the metrics for which the windows were recorded
+	missingSince time.Time
+	metrics      []Metric // the metrics for which the windows were recorded
 }
 
-// entry is the broker count required during one interval of a window.
-type entry struct {
+// windowEntry is the broker count required during one interval of a window.
+type windowEntry struct {
 	from, to time.Time
 	need     int32
 }
 
 // window is a history of demand without gaps, oldest first. It is never modified in place.
-type window []entry
+type window []windowEntry
 
 // maxEntries limits the size of a window. Demand within one interval is merged into a single entry.
 const maxEntries = 240
@@ -51,7 +51,7 @@ func (w window) add(now time.Time, need int32, length time.Duration, combine fun
 	if last >= 0 {
 		out[last].to = now
 	}
-	return append(out, entry{from: now, to: now, need: need})
+	return append(out, windowEntry{from: now, to: now, need: need})
 }
 
 // aggregate combines the demand over the past length of time. It returns false if the window does not cover it all.
@@ -85,14 +85,14 @@ func (m Memory) withSamples(in *Input) Memory {
 		}
 		for _, s := range in.Samples {
 			if s.Pod == pod {
-				r = r.next(in.Now, s)
+				r = r.withSample(in.Now, s)
 			}
 		}
 		brokers[pod] = r
 	}
 	m.brokers = brokers
-	if m.since.IsZero() {
-		m.since = in.Now
+	if m.createdAt.IsZero() {
+		m.createdAt = in.Now
 	}
 	if !slices.Equal(m.metrics, in.Rules.Metrics) {
 		m.metrics, m.up, m.down = slices.Clone(in.Rules.Metrics), nil, nil

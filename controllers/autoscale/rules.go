@@ -60,8 +60,8 @@ func RulesOf(b *v1alpha1.FelixBroker) Rules {
 	r := Rules{
 		Mode: a.Mode,
 		Min:  max(b.Voters(), 1), Max: a.MaxReplicas,
-		Up:         direction(a.ScaleUp, time.Minute, 0),
-		Down:       direction(a.ScaleDown, 30*time.Minute, 15*time.Minute),
+		Up:         newDirection(a.ScaleUp, time.Minute, 0),
+		Down:       newDirection(a.ScaleDown, 30*time.Minute, 15*time.Minute),
 		MissingMax: a.OnMetricsMissing == "MaxReplicas",
 		CPURequest: cpuRequest(&b.Spec.Resources),
 	}
@@ -76,8 +76,8 @@ func RulesOf(b *v1alpha1.FelixBroker) Rules {
 	return r
 }
 
-// direction applies defaults to individual fields. The CRD schema applies them only if the whole object is omitted.
-func direction(s v1alpha1.ScaleRules, window, cooldown time.Duration) Direction {
+// newDirection applies defaults to individual fields. The CRD schema applies them only if the whole object is omitted.
+func newDirection(s v1alpha1.ScaleRules, window, cooldown time.Duration) Direction {
 	d := Direction{MaxStep: 1, Window: window, Cooldown: cooldown}
 	if s.MaxStep != nil {
 		d.MaxStep = max(*s.MaxStep, 1)

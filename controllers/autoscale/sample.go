@@ -24,29 +24,29 @@ type reading struct {
 	firstReady time.Time // when the broker's pod was first seen ready
 	// receivedAt is when the latest sample arrived, on the operator's clock. sampledAt is that sample's timestamp, on
 	// the broker's clock. The two clocks are never compared.
-	received time.Time
-	at       time.Time
-	base     Sample // start of the next rate interval
-	load     load
-	hasLoad  bool // whether the load field has been computed
+	receivedAt time.Time
+	sampledAt  time.Time
+	base       Sample // start of the next rate interval
+	load       load
+	hasLoad    bool // whether the load field has been computed
 }
 
-// next returns the reading updated with a sample. It computes a rate only from samples that are at least Period apart.
-func (r reading) next(now time.Time, s Sample) reading {
+// withSample returns the reading updated with a sample. It computes a rate only from samples that are at least Period apart.
+func (r reading) withSample(now time.Time, s Sample) reading {
 	switch {
-	case s.At.IsZero() || s.At.Equal(r.at):
+	case s.At.IsZero() || s.At.Equal(r.sampledAt):
 		return r
 	case r.base.At.IsZero() || !s.Started.Equal(r.base.Started) || s.At.Before(r.base.At) || s.countersBelow(r.base):
 		// This is the first sample, or the broker restarted or its clock went backwards. Start a new baseline.
-		return reading{firstReady: r.firstReady, received: now, at: s.At, base: s}
+		return reading{firstReady: r.firstReady, receivedAt: now, sampledAt: s.At, base: s}
 	}
 	elapsed := s.At.Sub(r.base.At)
 	if elapsed < Period {
-		r.received, r.at = now, s.At
+		r.receivedAt, r.sampledAt = now, s.At
 		return r
 	}
 	seconds := elapsed.Seconds()
-	return reading{firstReady: r.firstReady, received: now, at: s.At, base: s, hasLoad: true, load: load{
+	return reading{firstReady: r.firstReady, receivedAt: now, sampledAt: s.At, base: s, hasLoad: true, load: load{
 		ingress:     float64(s.IngressBytes-r.base.IngressBytes) / seconds,
 		egress:      float64(s.EgressBytes-r.base.EgressBytes) / seconds,
 		cpu:         (s.CPUSeconds - r.base.CPUSeconds) / seconds,
@@ -67,9 +67,9 @@ const (
 	warmupTime = 3 * Period
 )
 
-// fresh reports whether the load is known and current.
-func (r reading) fresh(now time.Time) bool {
-	return r.hasLoad && now.Sub(r.received) <= staleAfter
+// isFresh reports whether the load is known and current.
+func (r reading) isFresh(now time.Time) bool {
+	return r.hasLoad && now.Sub(r.receivedAt) <= staleAfter
 }
 
 // warmingUp reports whether a broker became ready too recently for its load to be known.

@@ -28,7 +28,7 @@ func TestRates(t *testing.T) {
 	} {
 		var r reading
 		for i, s := range c.said {
-			r = r.next(at.Add(time.Duration(i)*saysEvery), s)
+			r = r.withSample(at.Add(time.Duration(i)*saysEvery), s)
 		}
 		if r.hasLoad != c.known || r.load.egress != c.rate {
 			t.Errorf("%s: %v bytes per second (known: %v), want %v (%v)", name, r.load.egress, r.hasLoad, c.rate, c.known)
@@ -42,9 +42,9 @@ func TestClocksAreNotCompared(t *testing.T) {
 	var r reading
 	for range 5 {
 		now = now.Add(saysEvery)
-		r = r.next(now, Sample{At: now.Add(-7 * time.Hour)})
+		r = r.withSample(now, Sample{At: now.Add(-7 * time.Hour)})
 	}
-	if !r.fresh(now) || !r.fresh(now.Add(staleAfter)) || r.fresh(now.Add(staleAfter+time.Second)) {
+	if !r.isFresh(now) || !r.isFresh(now.Add(staleAfter)) || r.isFresh(now.Add(staleAfter+time.Second)) {
 		t.Error("figures are fresh for two periods after they were heard")
 	}
 }

@@ -62,7 +62,7 @@ func BackupCronJob(b *v1alpha1.FelixBroker) *batchv1.CronJob {
 	if n := s.Retention.Keep; n > 0 {
 		keep = append(keep, "--keep="+strconv.Itoa(int(n)))
 	}
-	if d := duration(s.Retention.KeepWithin); d != "" {
+	if d := formatDuration(s.Retention.KeepWithin); d != "" {
 		keep = append(keep, "--keep-within="+d)
 	}
 	steps := []jobStep{{BackupContainer, create}}
@@ -134,7 +134,7 @@ func serverNameFlag(b *v1alpha1.FelixBroker) string {
 func jobTemplate(b *v1alpha1.FelixBroker, s jobSettings, retries int32, steps ...jobStep) batchv1.JobTemplateSpec {
 	pod := jobPod(b, s, steps...)
 	encoded, _ := pod.Marshal() // deterministic, and cannot fail for this type
-	sum := sha256.Sum256(append(encoded, duration(metav1.Duration{Duration: s.timeout})...))
+	sum := sha256.Sum256(append(encoded, formatDuration(metav1.Duration{Duration: s.timeout})...))
 	deadline := int64(cmp.Or(s.timeout, defaultJobTimeout) / time.Second)
 	return batchv1.JobTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: JobSelector(b), Annotations: map[string]string{AnnotationConfigHash: hex.EncodeToString(sum[:8])}},

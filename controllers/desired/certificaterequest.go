@@ -29,7 +29,7 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 		return nil, nil
 	}
 	if !f.CertificateKind {
-		return nil, noCertManager("spec.tls.mode")
+		return nil, certManagerMissingProblem("spec.tls.mode")
 	}
 	dns, ips := ServerNames(b)
 	spec := certificateSpec(ServerSecretName(b), tls.IssuerRef, WithClusterDomain(dns, f.ClusterDomain))
@@ -61,7 +61,7 @@ func publicCertificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstruct
 	case public == nil || public.IssuerRef == nil:
 		return nil, nil
 	case !f.CertificateKind:
-		return nil, noCertManager("spec.tls.public.issuerRef")
+		return nil, certManagerMissingProblem("spec.tls.public.issuerRef")
 	}
 	return newUnstructured(b, CertificateKind, name, certificateSpec(name, public.IssuerRef, public.DNSNames)), nil
 }
@@ -76,7 +76,7 @@ func certificateSpec(secret string, issuer *v1alpha1.IssuerReference, names []st
 	}
 }
 
-func noCertManager(field string) *Problem {
+func certManagerMissingProblem(field string) *Problem {
 	return &Problem{
 		Condition: v1alpha1.ConditionSupported, Field: field, Reason: v1alpha1.ReasonInvalid,
 		Message: "cert-manager is not installed, so the certificate cannot be issued; install cert-manager or use another source",

@@ -118,32 +118,32 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 	d := &b.Spec.Delivery
 	c := configFile{
 		DataDir:         dataDir,
-		Listen:          port(QUICPort(b)),
+		Listen:          portSuffix(QUICPort(b)),
 		ShutdownTimeout: shutdownTimeout.String(),
 		TLS:             configTLS{CertFile: serverTLSDir + "/tls.crt", KeyFile: serverTLSDir + "/tls.key"},
 		Auth:            configAuth{Kubernetes: configKubernetes{Audience: Audience(b)}},
 		// The operator's client certificate is always signed by its own CA, even if the server certificate is external.
-		Admin:  configAdmin{Listen: port(PortAdmin), TLS: true, ClientCAFile: peerTLSDir + "/ca.crt"},
-		Health: configHealth{Listen: port(PortHealth)},
+		Admin:  configAdmin{Listen: portSuffix(PortAdmin), TLS: true, ClientCAFile: peerTLSDir + "/ca.crt"},
+		Health: configHealth{Listen: portSuffix(PortHealth)},
 		HTTP:   httpConfig(b.Spec.HTTP),
 		Streams: configStreams{
 			TailBytes:    v1alpha1.Bytes(d.ReplayRingMaxBytes),
 			QueueEntries: d.SubscriberQueue.Capacity,
 			QueueBytes:   v1alpha1.Bytes(d.SubscriberQueue.MaxBytes),
 			OnFull:       string(d.SubscriberQueue.OnFull),
-			PollInterval: duration(d.PollInterval),
+			PollInterval: formatDuration(d.PollInterval),
 			BatchEvents:  d.FanoutBatch.MaxEvents,
 			BatchBytes:   min(v1alpha1.Bytes(d.FanoutBatch.MaxBytes), maxBatchBytes),
 		},
 		Egress: configEgress{
 			Lanes:                 d.Lanes.Count,
 			SpreadConnections:     d.Lanes.SingleWriterPerConnection != nil && !*d.Lanes.SingleWriterPerConnection,
-			SlowConsumerTimeout:   duration(d.SlowConsumerTimeout),
+			SlowConsumerTimeout:   formatDuration(d.SlowConsumerTimeout),
 			MaxBytesPerConnection: v1alpha1.Bytes(d.Egress.MaxBytesPerConnection),
 		},
 		Postgres: configPostgres{Dir: dsnDir, Flat: true},
 		Cluster: &configCluster{
-			Listen: port(PortPeer),
+			Listen: portSuffix(PortPeer),
 			Join:   joinAddresses(b),
 			// A later broker with the same ordinal may reuse the PVC of a removed member. It then quarantines the stale
 			// data, and never serves it or votes with it.
@@ -177,7 +177,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 	case b.RecoveryPhase() == v1alpha1.OperationRunning, b.RecoveryPhase() == v1alpha1.OperationCompleted:
 		r := b.Spec.Recovery
 		c.Cluster.Recover = configRecover{Cluster: r.ClusterID, Survivor: r.Survivor}
-		if addr := PodHost(b, r.Survivor) + port(PortPeer); !slices.Contains(c.Cluster.Join, addr) {
+		if addr := PodHost(b, r.Survivor) + portSuffix(PortPeer); !slices.Contains(c.Cluster.Join, addr) {
 			c.Cluster.Join = append(c.Cluster.Join, addr)
 		}
 	case mayBootstrap(b, f):
@@ -228,10 +228,10 @@ func (c configFile) hash() (string, error) {
 	return hex.EncodeToString(sum[:8]), nil
 }
 
-func port(p int32) string { return ":" + strconv.Itoa(int(p)) }
+func portSuffix(p int32) string { return ":" + strconv.Itoa(int(p)) }
 
-// duration formats d. It returns "" for zero, which selects the broker's default.
-func duration(d metav1.Duration) string {
+// formatDuration formats d. It returns "" for zero, which selects the broker's default.
+func formatDuration(d metav1.Duration) string {
 	if d.Duration == 0 {
 		return ""
 	}

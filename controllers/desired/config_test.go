@@ -32,11 +32,11 @@ func loadConfig(t *testing.T, b *v1alpha1.FelixBroker, f Facts) felix.Config {
 		t.Fatalf("a broker cannot read its configuration: %v", err)
 	}
 	c.NodeID = PodName(b, 0)
-	c.Advertise = PodHost(b, c.NodeID) + port(QUICPort(b))
+	c.Advertise = PodHost(b, c.NodeID) + portSuffix(QUICPort(b))
 	if c.Cluster == nil {
 		return c
 	}
-	c.Cluster.Advertise = PodHost(b, c.NodeID) + port(PortPeer)
+	c.Cluster.Advertise = PodHost(b, c.NodeID) + portSuffix(PortPeer)
 	return c
 }
 

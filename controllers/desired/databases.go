@@ -14,7 +14,7 @@ import (
 const dsnDir = "/etc/felix/postgres"
 
 // maxDSNBytes is the size of the longest connection string that brokers read.
-const maxDSN = 64 << 10
+const maxDSNBytes = 64 << 10
 
 // DSNSecretName returns the name of the Secret into which the connection strings of PostgreSQL FelixStreams are copied.
 // This single Secret is always mounted, so adding a stream restarts no broker.
@@ -46,8 +46,8 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 	switch {
 	case !has || len(bytes.TrimSpace(text)) == 0:
 		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has no value for key %s", ref.Name, key)
-	case len(text) > maxDSN:
-		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has %d bytes in key %s; the limit for a connection string is %d bytes", ref.Name, len(text), key, maxDSN)
+	case len(text) > maxDSNBytes:
+		return nil, v1alpha1.ReasonSecretInvalid, fmt.Sprintf("Secret %s has %d bytes in key %s; the limit for a connection string is %d bytes", ref.Name, len(text), key, maxDSNBytes)
 	}
 	return text, "", ""
 }

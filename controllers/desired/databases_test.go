@@ -69,7 +69,7 @@ func TestDSNOfASecret(t *testing.T) {
 		"with another":      {secret("false", map[string]string{"uri": "postgres://"}), v1alpha1.ReasonSecretNotFound},
 		"without the key":   {secret("true", map[string]string{"url": "postgres://"}), v1alpha1.ReasonSecretInvalid},
 		"with nothing":      {secret("true", map[string]string{"uri": " \n"}), v1alpha1.ReasonSecretInvalid},
-		"with far too much": {secret("true", map[string]string{"uri": strings.Repeat("x", maxDSN+1)}), v1alpha1.ReasonSecretInvalid},
+		"with far too much": {secret("true", map[string]string{"uri": strings.Repeat("x", maxDSNBytes+1)}), v1alpha1.ReasonSecretInvalid},
 	} {
 		text, reason, message := DSN(postgresStream("", "db", ""), c.secret)
 		if reason != c.reason || (text == nil) != (reason != "") || (message == "") != (reason == "") {

@@ -17,12 +17,12 @@ func TestFlushDelayReachesBrokers(t *testing.T) {
 		if delay == time.Millisecond/2 {
 			name = "FELIX_SHORT_FLUSH_DELAY"
 		}
-		for _, v := range environment(b) {
+		for _, v := range brokerEnv(b) {
 			if v.Name == name {
 				got = v.Value
 			}
 		}
-		if problems := unsupported(b); got != want || len(problems) > 0 {
+		if problems := unsupportedSettings(b); got != want || len(problems) > 0 {
 			t.Errorf("%v: got %q and problems %v, want %q", delay, got, problems, want)
 		}
 	}

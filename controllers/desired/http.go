@@ -18,7 +18,7 @@ func httpConfig(h *v1alpha1.HTTPListener) *configHTTP {
 	if h == nil {
 		return nil
 	}
-	return &configHTTP{Listen: port(h.Port), Plaintext: h.Plaintext, AllowedOrigins: h.AllowedOrigins}
+	return &configHTTP{Listen: portSuffix(h.Port), Plaintext: h.Plaintext, AllowedOrigins: h.AllowedOrigins}
 }
 
 func httpServiceName(b *v1alpha1.FelixBroker) string { return b.Name + "-http" }
@@ -29,7 +29,7 @@ func httpService(b *v1alpha1.FelixBroker) *corev1.Service {
 	if !b.Spec.HTTP.Plaintext {
 		p.AppProtocol = new("https")
 	}
-	s := service(b, httpServiceName(b))
+	s := baseService(b, httpServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{p}
 	return s
 }

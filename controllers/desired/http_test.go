@@ -30,7 +30,7 @@ func TestHTTPListener(t *testing.T) {
 				s, ok := o.(*corev1.Service)
 				return ok && s.Name == b.Name+"-http" && s.Spec.Ports[0].Port == 6000 && s.Spec.Ports[0].TargetPort.StrVal == "http"
 			}),
-			"container port":   slices.Contains(ports(b), corev1.ContainerPort{Name: "http", ContainerPort: 6000, Protocol: corev1.ProtocolTCP}),
+			"container port":   slices.Contains(containerPorts(b), corev1.ContainerPort{Name: "http", ContainerPort: 6000, Protocol: corev1.ProtocolTCP}),
 			"certificate name": slices.Contains(names, b.Name+"-http."+b.Namespace+".svc"),
 			"ingress rule": slices.ContainsFunc(NetworkPolicy(b, facts()).Spec.Ingress, func(r networkingv1.NetworkPolicyIngressRule) bool {
 				return len(r.From) == 0 && r.Ports[0].Port.IntVal == 6000

@@ -97,7 +97,7 @@ func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
 func baseJobPod(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation, resources v1alpha1.Resources) *corev1.PodTemplateSpec {
 	template, _ := podTemplate(b, "")
 	brokers := &template.Spec
-	broker := &brokers.Containers[slices.IndexFunc(brokers.Containers, isBroker)]
+	broker := &brokers.Containers[slices.IndexFunc(brokers.Containers, isBrokerContainer)]
 	maps.Copy(template.Labels, JobSelector(b))
 	delete(template.Annotations, AnnotationConfigHash)
 	spec := corev1.PodSpec{
@@ -145,7 +145,7 @@ func (s jobStep) args(location *v1alpha1.BackupLocation) []string {
 
 func jobEnv(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation) []corev1.EnvVar {
 	env := []corev1.EnvVar{
-		{Name: "FELIX_ADMIN", Value: "https://" + adminHost(b) + port(PortAdmin)},
+		{Name: "FELIX_ADMIN", Value: "https://" + adminHost(b) + portSuffix(PortAdmin)},
 		{Name: "FELIX_CA_FILE", Value: adminTLSDir + "/" + caKey},
 		{Name: "FELIX_CERT_FILE", Value: adminTLSDir + "/" + corev1.TLSCertKey},
 		{Name: "FELIX_KEY_FILE", Value: adminTLSDir + "/" + corev1.TLSPrivateKeyKey},

@@ -55,19 +55,19 @@ func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 func advertisedAddress(b *v1alpha1.FelixBroker) string {
 	host := PodHost(b, "$("+envPodName+")")
 	if advertisesExternally(primaryListener(b)) {
-		host = expand(primaryListener(b).AdvertisedHostTemplate, "$("+envPodName+")", "$("+envPodIndex+")")
+		host = expandPlaceholders(primaryListener(b).AdvertisedHostTemplate, "$("+envPodName+")", "$("+envPodIndex+")")
 	}
 	return net.JoinHostPort(host, strconv.Itoa(int(QUICPort(b))))
 }
 
-// external reports whether a listener is reachable from outside the Kubernetes cluster.
-func external(l v1alpha1.Listener) bool {
+// isExternal reports whether a listener is reachable from outside the Kubernetes cluster.
+func isExternal(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerNodePort || l.Type == v1alpha1.ListenerLoadBalancer
 }
 
 // advertisesExternally reports whether a listener defines an external address for each broker.
 func advertisesExternally(l v1alpha1.Listener) bool {
-	return external(l) && l.AdvertisedHostTemplate != ""
+	return isExternal(l) && l.AdvertisedHostTemplate != ""
 }
 
 // hasPodServices reports whether a listener needs a Service for each pod, which only load balancers do. With a node port,
@@ -84,8 +84,8 @@ func nodePort(l v1alpha1.Listener) int32 {
 	return 0
 }
 
-// expand replaces the placeholders in a template.
-func expand(template, pod, ordinal string) string {
+// expandPlaceholders replaces the placeholders in a template.
+func expandPlaceholders(template, pod, ordinal string) string {
 	return strings.NewReplacer(podPlaceholder, pod, ordinalPlaceholder, ordinal).Replace(template)
 }
 
@@ -94,7 +94,7 @@ func hasPlaceholder(text string) bool {
 }
 
 // hasOwnService reports whether listener i has its own Service. An internal first listener uses the client Service.
-func hasOwnService(i int, l v1alpha1.Listener) bool { return i > 0 || external(l) }
+func hasOwnService(i int, l v1alpha1.Listener) bool { return i > 0 || isExternal(l) }
 
 // usableListeners returns the listeners that can be built, keyed by their index in the spec. It also returns problems for
 // those that are ignored or limited.
@@ -137,7 +137,7 @@ func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) str
 	switch {
 	case wantsTCP(l) && !servesTCP(b, l):
 		return fmt.Sprintf("only QUIC is exposed because TCP port %d is reserved for admin, peer or health traffic; change the first listener's port", QUICPort(b))
-	case l.AdvertisedHostTemplate != "" && !external(l):
+	case l.AdvertisedHostTemplate != "" && !isExternal(l):
 		return "advertisedHostTemplate is ignored because it applies only to NodePort and LoadBalancer listeners"
 	case perBroker && !hasPlaceholder(l.AdvertisedHostTemplate) && b.Replicas() > 1 && !proxied:
 		return "advertisedHostTemplate contains neither {pod} nor {ordinal}, so all brokers advertise the same address"
@@ -146,9 +146,9 @@ func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) str
 			l.Port, firstNodePort, lastNodePort)
 	case proxied:
 		return ""
-	case external(l) && i > 0:
+	case isExternal(l) && i > 0:
 		return fmt.Sprintf("brokers advertise only the first listener (%s), so clients that bootstrap through this listener are redirected to the first listener's addresses", primaryListener(b).Name) + remedy
-	case external(l) && !perBroker:
+	case isExternal(l) && !perBroker:
 		return "external clients are redirected to pod DNS names that resolve only inside the Kubernetes cluster; set advertisedHostTemplate" + remedy
 	}
 	return ""

@@ -100,9 +100,9 @@ func TestServicesOfListeners(t *testing.T) {
 			services, problems := ListenerServices(b, facts())
 			var got []string
 			for _, s := range services {
-				line := s.Name + " " + string(s.Spec.Type) + " " + strings.TrimPrefix(port(s.Spec.Ports[0].Port), ":")
+				line := s.Name + " " + string(s.Spec.Type) + " " + strings.TrimPrefix(portSuffix(s.Spec.Ports[0].Port), ":")
 				if n := s.Spec.Ports[0].NodePort; n != 0 {
-					line += "/" + strings.TrimPrefix(port(n), ":")
+					line += "/" + strings.TrimPrefix(portSuffix(n), ":")
 				}
 				if pod := s.Spec.Selector[LabelPodName]; pod != "" {
 					line += " " + pod

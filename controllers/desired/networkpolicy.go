@@ -17,27 +17,27 @@ import (
 // may run in any namespace.
 func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy {
 	own := networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: Selector(b)}}
-	admin := ingress(corev1.ProtocolTCP, PortAdmin)
+	admin := ingressRule(corev1.ProtocolTCP, PortAdmin)
 	if f.OperatorNamespace != "" {
-		admin = ingress(corev1.ProtocolTCP, PortAdmin, own, networkingv1.NetworkPolicyPeer{
+		admin = ingressRule(corev1.ProtocolTCP, PortAdmin, own, networkingv1.NetworkPolicyPeer{
 			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: f.OperatorNamespace}},
 		})
 		if b.Spec.Backup != nil || b.Spec.Restore != nil {
 			admin.From = append(admin.From, networkingv1.NetworkPolicyPeer{PodSelector: &metav1.LabelSelector{MatchLabels: JobSelector(b)}})
 		}
 	}
-	rules := []networkingv1.NetworkPolicyIngressRule{ingress(corev1.ProtocolUDP, QUICPort(b))}
+	rules := []networkingv1.NetworkPolicyIngressRule{ingressRule(corev1.ProtocolUDP, QUICPort(b))}
 	if slices.ContainsFunc(listeners(b), func(l v1alpha1.Listener) bool { return servesTCP(b, l) }) {
-		rules = append(rules, ingress(corev1.ProtocolTCP, QUICPort(b)))
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, QUICPort(b)))
 	}
 	if h := b.Spec.HTTP; h != nil {
-		rules = append(rules, ingress(corev1.ProtocolTCP, h.Port))
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, h.Port))
 	}
 	if !b.IsRelay() {
-		rules = append(rules, ingress(corev1.ProtocolTCP, PortPeer, own))
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, PortPeer, own))
 	}
 	for _, port := range b.Spec.NetworkPolicy.AdditionalPorts {
-		rules = append(rules, ingress(corev1.ProtocolTCP, port))
+		rules = append(rules, ingressRule(corev1.ProtocolTCP, port))
 	}
 	return &networkingv1.NetworkPolicy{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "networking.k8s.io/v1", Kind: "NetworkPolicy"},
@@ -45,13 +45,13 @@ func NetworkPolicy(b *v1alpha1.FelixBroker, f Facts) *networkingv1.NetworkPolicy
 		Spec: networkingv1.NetworkPolicySpec{
 			PodSelector: metav1.LabelSelector{MatchLabels: Selector(b)},
 			PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress},
-			Ingress:     append(rules, admin, ingress(corev1.ProtocolTCP, PortHealth)),
+			Ingress:     append(rules, admin, ingressRule(corev1.ProtocolTCP, PortHealth)),
 		},
 	}
 }
 
-// ingress returns a rule that admits the given peers, or all sources if there are none.
-func ingress(protocol corev1.Protocol, port int32, from ...networkingv1.NetworkPolicyPeer) networkingv1.NetworkPolicyIngressRule {
+// ingressRule returns a rule that admits the given peers, or all sources if there are none.
+func ingressRule(protocol corev1.Protocol, port int32, from ...networkingv1.NetworkPolicyPeer) networkingv1.NetworkPolicyIngressRule {
 	p := intstr.FromInt32(port)
 	return networkingv1.NetworkPolicyIngressRule{
 		From:  from,

@@ -15,7 +15,7 @@ import (
 // A relay pool whose upstream FelixBroker does not exist has no objects, because its configuration needs the upstream's
 // port. No spec causes an error, so an error indicates a bug.
 func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, error) {
-	problems := unsupported(b)
+	problems := unsupportedSettings(b)
 	if b.IsRelay() && !upstreamKnown(b, f) {
 		return nil, problems, nil
 	}

@@ -60,9 +60,9 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 				FSGroupChangePolicy: new(corev1.FSGroupChangeOnRootMismatch),
 				SeccompProfile:      &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 			},
-			Containers:                []corev1.Container{container(b)},
-			Volumes:                   volumes(b),
-			Affinity:                  affinity(b),
+			Containers:                []corev1.Container{brokerContainer(b)},
+			Volumes:                   podVolumes(b),
+			Affinity:                  podAntiAffinity(b),
 			TopologySpreadConstraints: spreadConstraints(b),
 		},
 	}
@@ -80,7 +80,7 @@ func basePod(b *v1alpha1.FelixBroker, configHash string) corev1.PodTemplateSpec 
 	return pod
 }
 
-func container(b *v1alpha1.FelixBroker) corev1.Container {
+func brokerContainer(b *v1alpha1.FelixBroker) corev1.Container {
 	c := corev1.Container{
 		Name:  Container,
 		Image: b.Spec.Image,
@@ -89,12 +89,12 @@ func container(b *v1alpha1.FelixBroker) corev1.Container {
 			"--config=" + configDir + "/" + configKey,
 			"--node-id=$(" + envPodName + ")",
 			"--advertise=" + advertisedAddress(b),
-			"--peer-advertise=" + PodHost(b, "$("+envPodName+")") + port(PortPeer),
+			"--peer-advertise=" + PodHost(b, "$("+envPodName+")") + portSuffix(PortPeer),
 			"--zone=$(" + envZone + ")",
 			"--log-format=json",
 		},
-		Env:       environment(b),
-		Ports:     ports(b),
+		Env:       brokerEnv(b),
+		Ports:     containerPorts(b),
 		Resources: corev1.ResourceRequirements(*b.Spec.Resources.DeepCopy()),
 		SecurityContext: &corev1.SecurityContext{
 			AllowPrivilegeEscalation: new(false),
@@ -110,12 +110,12 @@ func container(b *v1alpha1.FelixBroker) corev1.Container {
 		},
 		// The startup probe allows twenty minutes, because a broker may have a long log to replay. Liveness never depends
 		// on other brokers.
-		StartupProbe:   probe("/healthz", 5, 240),
-		LivenessProbe:  probe("/healthz", 10, 6),
-		ReadinessProbe: probe("/readyz", 5, 2),
+		StartupProbe:   httpProbe("/healthz", 5, 240),
+		LivenessProbe:  httpProbe("/healthz", 10, 6),
+		ReadinessProbe: httpProbe("/readyz", 5, 2),
 	}
 	if b.IsRelay() {
-		relayContainer(&c)
+		adaptForRelay(&c)
 	}
 	return c
 }
@@ -125,14 +125,14 @@ const zoneLabel = corev1.LabelTopologyZone
 // ZoneLabel returns the node label whose value is a broker's zone.
 func ZoneLabel(b *v1alpha1.FelixBroker) string { return cmp.Or(b.Spec.RackTopologyKey, zoneLabel) }
 
-func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
+func brokerEnv(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	env := []corev1.EnvVar{
-		fromField(envPodName, "metadata.name"),
-		fromField(envPodIndex, "metadata.labels['apps.kubernetes.io/pod-index']"),
-		fromField(envZone, "metadata.labels['"+ZoneLabel(b)+"']"),
+		envFromField(envPodName, "metadata.name"),
+		envFromField(envPodIndex, "metadata.labels['apps.kubernetes.io/pod-index']"),
+		envFromField(envZone, "metadata.labels['"+ZoneLabel(b)+"']"),
 	}
 	if limit, ok := b.Spec.Resources.Limits[corev1.ResourceMemory]; ok && limit.Sign() > 0 {
-		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemory(limit)})
+		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemoryLimit(limit)})
 	}
 	// An older broker ignores this variable, whereas an unknown configuration key would stop it from starting.
 	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration != defaultFlushDelay {
@@ -145,19 +145,19 @@ func environment(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	return env
 }
 
-// goMemory returns goMemoryPercent of limit, in bytes.
-func goMemory(limit resource.Quantity) string {
+// goMemoryLimit returns goMemoryPercent of limit, in bytes.
+func goMemoryLimit(limit resource.Quantity) string {
 	bytes := new(big.Int).Mul(big.NewInt(v1alpha1.Bytes(limit)), big.NewInt(goMemoryPercent))
 	return bytes.Div(bytes, big.NewInt(100)).String()
 }
 
-func fromField(name, path string) corev1.EnvVar {
+func envFromField(name, path string) corev1.EnvVar {
 	return corev1.EnvVar{Name: name, ValueFrom: &corev1.EnvVarSource{
 		FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: path},
 	}}
 }
 
-func ports(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
+func containerPorts(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	p := []corev1.ContainerPort{
 		{Name: PortNameQUIC, ContainerPort: QUICPort(b), Protocol: corev1.ProtocolUDP},
 		{Name: PortNameAdmin, ContainerPort: PortAdmin, Protocol: corev1.ProtocolTCP},
@@ -171,9 +171,9 @@ func ports(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	return append(p, corev1.ContainerPort{Name: PortNameHealth, ContainerPort: PortHealth, Protocol: corev1.ProtocolTCP})
 }
 
-// volumes returns the pod's volumes, except the PVC, which the StatefulSet adds. Brokers without storage get an emptyDir,
+// podVolumes returns the pod's volumes, except the PVC, which the StatefulSet adds. Brokers without storage get an emptyDir,
 // because they still write their own identity and the cluster's.
-func volumes(b *v1alpha1.FelixBroker) []corev1.Volume {
+func podVolumes(b *v1alpha1.FelixBroker) []corev1.Volume {
 	v := []corev1.Volume{
 		{Name: volumeConfig, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
 			LocalObjectReference: corev1.LocalObjectReference{Name: ConfigMapName(b)},
@@ -198,8 +198,8 @@ func secretVolume(name, secret string) corev1.Volume {
 	}}
 }
 
-// probe returns an HTTP probe of the health port with the given period, in seconds, and failure threshold.
-func probe(path string, period, failures int32) *corev1.Probe {
+// httpProbe returns an HTTP probe of the health port with the given period, in seconds, and failure threshold.
+func httpProbe(path string, period, failures int32) *corev1.Probe {
 	return &corev1.Probe{
 		ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{
 			Path: path, Port: intstr.FromString(PortNameHealth), Scheme: corev1.URISchemeHTTP,
@@ -208,8 +208,8 @@ func probe(path string, period, failures int32) *corev1.Probe {
 	}
 }
 
-// affinity prefers a separate node for each broker.
-func affinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
+// podAntiAffinity prefers a separate node for each broker.
+func podAntiAffinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 	return &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{{
 			Weight: 100,
@@ -241,4 +241,4 @@ func spreadConstraints(b *v1alpha1.FelixBroker) []corev1.TopologySpreadConstrain
 	return out
 }
 
-func seconds(s int64) string { return strconv.FormatInt(s, 10) + " s" }
+func formatSeconds(s int64) string { return strconv.FormatInt(s, 10) + " s" }

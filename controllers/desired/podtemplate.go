@@ -36,7 +36,7 @@ func podTemplate(b *v1alpha1.FelixBroker, configHash string) (corev1.PodTemplate
 		return out, append(problems, ignoredOverride("spec", "the entire patch is ignored: "+err.Error()))
 	}
 	out.Spec = spec
-	return out, append(problems, protect(&out.Spec, base.Spec)...)
+	return out, append(problems, revertProtectedFields(&out.Spec, base.Spec)...)
 }
 
 // PodSpec returns the spec of the broker pods, including the accepted overrides.
@@ -73,18 +73,18 @@ func patchPodSpec(base corev1.PodSpec, patch []byte) (corev1.PodSpec, error) {
 	if err := yaml.UnmarshalStrict(result, &spec); err != nil {
 		return corev1.PodSpec{}, fmt.Errorf("the result is not a valid pod spec: %w", err)
 	}
-	if !slices.ContainsFunc(spec.Containers, isBroker) {
-		return corev1.PodSpec{}, errNoBroker
+	if !slices.ContainsFunc(spec.Containers, isBrokerContainer) {
+		return corev1.PodSpec{}, errBrokerContainerRemoved
 	}
 	return spec, nil
 }
 
-var errNoBroker = errors.New("container " + Container + " cannot be removed")
+var errBrokerContainerRemoved = errors.New("container " + Container + " cannot be removed")
 
-func isBroker(c corev1.Container) bool { return c.Name == Container }
+func isBrokerContainer(c corev1.Container) bool { return c.Name == Container }
 
-// protect reverts overrides of the fields that the operator depends on, and returns a Problem for each.
-func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
+// revertProtectedFields reverts overrides of the fields that the operator depends on, and returns a Problem for each.
+func revertProtectedFields(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	var problems []Problem
 	report := func(field, message string) { problems = append(problems, ignoredOverride("spec."+field, message)) }
 
@@ -94,14 +94,14 @@ func protect(spec *corev1.PodSpec, base corev1.PodSpec) []Problem {
 	}
 	if minimum := base.TerminationGracePeriodSeconds; spec.TerminationGracePeriodSeconds == nil || *spec.TerminationGracePeriodSeconds < *minimum {
 		spec.TerminationGracePeriodSeconds = minimum
-		report("terminationGracePeriodSeconds", "override ignored: a broker may need "+seconds(*minimum)+" to transfer leadership and shut down")
+		report("terminationGracePeriodSeconds", "override ignored: a broker may need "+formatSeconds(*minimum)+" to transfer leadership and shut down")
 	}
 	for _, name := range protectVolumes(spec, base) {
 		report("volumes["+name+"]", "override ignored: the operator manages the volumes for data, configuration and credentials")
 	}
 
-	c := &spec.Containers[slices.IndexFunc(spec.Containers, isBroker)]
-	own := base.Containers[slices.IndexFunc(base.Containers, isBroker)]
+	c := &spec.Containers[slices.IndexFunc(spec.Containers, isBrokerContainer)]
+	own := base.Containers[slices.IndexFunc(base.Containers, isBrokerContainer)]
 	prefix := "containers[" + Container + "]."
 	if !equality.Semantic.DeepEqual(c.Ports, own.Ports) {
 		c.Ports = own.Ports

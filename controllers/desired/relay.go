@@ -14,8 +14,8 @@ import (
 // annotationSafeToEvict lets the cluster autoscaler evict a pod. Only relays have it.
 const annotationSafeToEvict = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 
-// tokenSeconds is the lifetime of a relay's upstream token. The kubelet renews the token well before it expires.
-const tokenSeconds = 3600
+// tokenLifetimeSeconds is the lifetime of a relay's upstream token. The kubelet renews the token well before it expires.
+const tokenLifetimeSeconds = 3600
 
 type (
 	configRelay struct {
@@ -69,7 +69,7 @@ func upstreamVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	case u.BrokerRef != nil:
 		ca = u.BrokerRef.Name + "-ca"
 		token.ServiceAccountToken = &corev1.ServiceAccountTokenProjection{
-			Audience: audience(b.Namespace, u.BrokerRef.Name), ExpirationSeconds: new(int64(tokenSeconds)), Path: tokenKey,
+			Audience: audience(b.Namespace, u.BrokerRef.Name), ExpirationSeconds: new(int64(tokenLifetimeSeconds)), Path: tokenKey,
 		}
 	case u.TokenSecretRef != nil:
 		token.Secret = &corev1.SecretProjection{
@@ -95,9 +95,9 @@ func UpstreamConfigMap(b *v1alpha1.FelixBroker) *corev1.ConfigMap {
 	return configMap(b, UpstreamName(b), caKey, []byte(b.Spec.Upstream.CABundle))
 }
 
-// relayContainer adapts the broker container for a relay, which has no data, peers or zone. The peer TLS mount remains,
+// adaptForRelay adapts the broker container for a relay, which has no data, peers or zone. The peer TLS mount remains,
 // because its CA verifies the operator's client certificate.
-func relayContainer(c *corev1.Container) {
+func adaptForRelay(c *corev1.Container) {
 	c.Args = slices.DeleteFunc(c.Args, func(arg string) bool {
 		return strings.HasPrefix(arg, "--peer-advertise=") || strings.HasPrefix(arg, "--zone=")
 	})

@@ -27,7 +27,7 @@ func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 			n.addAdvertised(b, l.AdvertisedHostTemplate)
 		}
 		if l.Type == v1alpha1.ListenerLoadBalancer {
-			for _, a := range addressesOf(b, l.Name) {
+			for _, a := range listenerHosts(b, l.Name) {
 				n.addHost(a)
 			}
 		}
@@ -90,7 +90,7 @@ func (n *nameSet) addAdvertised(b *v1alpha1.FelixBroker, template string) {
 	default:
 		for ordinal := range max(b.Replicas(), b.Status.Replicas) {
 			pod := PodName(b, ordinal)
-			n.addHost(expand(template, pod, strings.TrimPrefix(pod, b.Name+"-")))
+			n.addHost(expandPlaceholders(template, pod, strings.TrimPrefix(pod, b.Name+"-")))
 		}
 	}
 }
@@ -104,8 +104,8 @@ func (n *nameSet) addHost(host string) {
 	}
 }
 
-// addressesOf returns the hosts that the status reports for a listener.
-func addressesOf(b *v1alpha1.FelixBroker, listener string) []string {
+// listenerHosts returns the hosts that the status reports for a listener.
+func listenerHosts(b *v1alpha1.FelixBroker, listener string) []string {
 	var hosts []string
 	for _, l := range b.Status.Listeners {
 		if l.Name != listener {

@@ -15,7 +15,7 @@ import (
 // HeadlessService returns the Service that gives each pod a DNS name. It includes unready pods, because brokers find each
 // other by name while they start, and a redirected client must reach a specific broker.
 func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
-	s := service(b, HeadlessServiceName(b))
+	s := baseService(b, HeadlessServiceName(b))
 	s.Spec.ClusterIP = corev1.ClusterIPNone
 	s.Spec.PublishNotReadyAddresses = true
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b)), tcpPort(PortNameAdmin, PortAdmin)}
@@ -27,12 +27,12 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 
 // ClientService returns the bootstrap Service for in-cluster clients, which then connect to the brokers' own names.
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
-	s := service(b, ClientServiceName(b))
+	s := baseService(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
 	if servesTCP(b, primaryListener(b)) {
 		s.Spec.Ports = append(s.Spec.Ports, clientTCPPort(b, QUICPort(b)))
 	}
-	if l := primaryListener(b); !external(l) {
+	if l := primaryListener(b); !isExternal(l) {
 		s.Labels[LabelListener] = l.Name
 		s.Annotations = sharedAnnotations(l.Annotations)
 	}
@@ -41,7 +41,7 @@ func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 
 // AdminService returns the Service for the admin API and the health and metrics port.
 func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
-	s := service(b, AdminServiceName(b))
+	s := baseService(b, AdminServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{tcpPort(PortNameAdmin, PortAdmin), tcpPort(PortNameHealth, PortHealth)}
 	return s
 }
@@ -68,11 +68,11 @@ func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Pr
 }
 
 func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Service {
-	s := service(b, ListenerServiceName(b, l.Name))
+	s := baseService(b, ListenerServiceName(b, l.Name))
 	s.Labels[LabelListener] = l.Name
 	s.Annotations = sharedAnnotations(l.Annotations)
 	s.Spec.Ports = listenerPorts(b, l)
-	expose(s, l)
+	setServiceType(s, l)
 	return s
 }
 
@@ -80,23 +80,23 @@ func listenerService(b *v1alpha1.FelixBroker, l v1alpha1.Listener) *corev1.Servi
 // another broker.
 func podService(b *v1alpha1.FelixBroker, l v1alpha1.Listener, ordinal int32) *corev1.Service {
 	pod := PodName(b, ordinal)
-	s := service(b, PodServiceName(b, l.Name, ordinal))
+	s := baseService(b, PodServiceName(b, l.Name, ordinal))
 	s.Labels[LabelListener], s.Labels[LabelPod] = l.Name, pod
 	if len(l.Annotations) > 0 {
 		s.Annotations = map[string]string{}
 	}
 	for k, v := range l.Annotations {
-		s.Annotations[k] = expand(v, pod, strconv.Itoa(int(ordinal)))
+		s.Annotations[k] = expandPlaceholders(v, pod, strconv.Itoa(int(ordinal)))
 	}
 	s.Spec.Selector[LabelPodName] = pod
 	s.Spec.PublishNotReadyAddresses = true
 	s.Spec.Ports = listenerPorts(b, l)
-	expose(s, l)
+	setServiceType(s, l)
 	return s
 }
 
-// expose sets a Service's type and traffic policy from a listener.
-func expose(s *corev1.Service, l v1alpha1.Listener) {
+// setServiceType sets a Service's type and traffic policy from a listener.
+func setServiceType(s *corev1.Service, l v1alpha1.Listener) {
 	switch l.Type {
 	case v1alpha1.ListenerNodePort:
 		s.Spec.Type = corev1.ServiceTypeNodePort
@@ -132,7 +132,7 @@ func sharedAnnotations(annotations map[string]string) map[string]string {
 	return kept
 }
 
-func service(b *v1alpha1.FelixBroker, name string) *corev1.Service {
+func baseService(b *v1alpha1.FelixBroker, name string) *corev1.Service {
 	return &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
 		ObjectMeta: ownedMeta(b, name),

@@ -115,7 +115,7 @@ func TestGoMemory(t *testing.T) {
 			}
 		})
 		got := ""
-		for _, e := range environment(b) {
+		for _, e := range brokerEnv(b) {
 			if e.Name == envMemLimit {
 				got = e.Value
 			}

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// unsupported returns the settings that the API accepts but the brokers do not honour.
-func unsupported(b *v1alpha1.FelixBroker) []Problem {
+// unsupportedSettings returns the settings that the API accepts but the brokers do not honour.
+func unsupportedSettings(b *v1alpha1.FelixBroker) []Problem {
 	_, problems := oidcIssuers(b)
 	report := func(field, format string, args ...any) {
 		problems = append(problems, Problem{

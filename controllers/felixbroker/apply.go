@@ -86,7 +86,7 @@ func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, w
 	if !ok {
 		return false, fmt.Errorf("%s does not implement client.Object", kind)
 	}
-	err = r.reader(wanted).Get(ctx, client.ObjectKeyFromObject(wanted), object)
+	err = r.readerFor(wanted).Get(ctx, client.ObjectKeyFromObject(wanted), object)
 	if apierrors.IsNotFound(err) {
 		// The cache may be stale and contains only objects with the operator's labels. Confirm with the API server, so that
 		// another owner's object is not taken over.
@@ -115,7 +115,7 @@ func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, w
 	}
 	r.applied.record(b.UID, wanted)
 	if restores {
-		r.event(b, corev1.EventTypeWarning, eventReplicasRestored, fmt.Sprintf(
+		r.recordEvent(b, corev1.EventTypeWarning, eventReplicasRestored, fmt.Sprintf(
 			"the StatefulSet was scaled directly to %d replicas and has been reset to %d; scale the FelixBroker instead", *set.Spec.Replicas, assignedReplicas(set)))
 	}
 	return generation != object.GetGeneration(), nil
@@ -128,7 +128,7 @@ func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Obje
 	if !r.applied.matches(b.UID, wanted) {
 		return false
 	}
-	same, err := unchanged(wanted, live)
+	same, err := applyIsNoOp(wanted, live)
 	return same && err == nil
 }
 
@@ -152,8 +152,8 @@ func (r *Reconciler) serverSideApply(ctx context.Context, b *v1alpha1.FelixBroke
 	return object.GetGeneration(), nil
 }
 
-// reader returns the cache if it watches the object's kind, and otherwise the API server.
-func (r *Reconciler) reader(object client.Object) client.Reader {
+// readerFor returns the cache if it watches the object's kind, and otherwise the API server.
+func (r *Reconciler) readerFor(object client.Object) client.Reader {
 	if pollsBetweenReads(object) > 0 {
 		return r.cfg.Live
 	}
@@ -246,14 +246,14 @@ func (r *Reconciler) deleteBudget(ctx context.Context, b *v1alpha1.FelixBroker) 
 // pruneOptional deletes PodMonitors and Certificates that are no longer needed. These kinds are not cached, so it runs only
 // until it has succeeded for the current generation.
 func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker, keep map[string]bool) error {
-	if b.Generation == r.pruned.get(b.UID) {
+	if b.Generation == r.prunedGeneration.get(b.UID) {
 		return nil
 	}
 	var problems []error
 	for _, kind := range []schema.GroupVersionKind{
 		podMonitorKind.WithVersion("v1"), certificateKind.WithVersion("v1"),
 	} {
-		if !r.kinds.has(kind.GroupKind(), r.cfg.Clock.Now()) {
+		if !r.kinds.isServed(kind.GroupKind(), r.cfg.Clock.Now()) {
 			continue
 		}
 		var list metav1.PartialObjectMetadataList
@@ -274,7 +274,7 @@ func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker,
 		}
 	}
 	if len(problems) == 0 {
-		r.pruned.set(b.UID, b.Generation)
+		r.prunedGeneration.set(b.UID, b.Generation)
 	}
 	return errors.Join(problems...)
 }

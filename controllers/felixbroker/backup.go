@@ -20,7 +20,7 @@ import (
 )
 
 // jobsPollKey is the key in pollState.readAt that records when the Jobs were last read.
-const polledJobs = "Jobs"
+const jobsPollKey = "Jobs"
 
 // reconcileJobs manages the backup CronJob and the restore Job. They are polled and not watched, so the operator needs
 // no permission on them unless a FelixBroker uses backups. Their pods are watched, and reveal when a Job starts.
@@ -35,10 +35,10 @@ func (r *Reconciler) reconcileJobs(ctx context.Context, b *v1alpha1.FelixBroker,
 	}
 	p, versions, paused := r.pollStateOf(b), podVersions(pods.Items), b.Spec.State == v1alpha1.StatePaused
 	applied := paused || b.Spec.Backup != nil && !restoreRemoved && r.applied.matches(b.UID, desired.BackupCronJob(b))
-	if applied && p.jobPods == versions && r.readRecently(b, polledJobs, idlePolls) {
+	if applied && p.jobPodVersions == versions && r.readRecently(b, jobsPollKey, idlePolls) {
 		return nil
 	}
-	delete(p.readAt, polledJobs)
+	delete(p.readAt, jobsPollKey)
 	cron := &batchv1.CronJob{}
 	if err := r.cfg.Live.Get(ctx, client.ObjectKey{Namespace: b.Namespace, Name: desired.BackupName(b)}, cron); client.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("read the backup CronJob: %w", err)
@@ -46,9 +46,9 @@ func (r *Reconciler) reconcileJobs(ctx context.Context, b *v1alpha1.FelixBroker,
 	if o.jobs, err = r.observeJobs(ctx, b, cron, pods.Items); err != nil {
 		return err
 	}
-	if !b.Restoring() && !slices.ContainsFunc(o.jobs.Backups, unfinished) {
-		p.jobPods = versions
-		r.markRead(b, polledJobs)
+	if !b.Restoring() && !slices.ContainsFunc(o.jobs.Backups, isUnfinished) {
+		p.jobPodVersions = versions
+		r.markRead(b, jobsPollKey)
 	}
 	if paused {
 		return nil
@@ -65,7 +65,7 @@ func podVersions(pods []corev1.Pod) string {
 	return strings.Join(versions, " ")
 }
 
-func unfinished(job status.Job) bool {
+func isUnfinished(job status.Job) bool {
 	return job.Phase == v1alpha1.OperationPending || job.Phase == v1alpha1.OperationRunning
 }
 
@@ -78,8 +78,8 @@ func (r *Reconciler) observeJobs(ctx context.Context, b *v1alpha1.FelixBroker, c
 	observed := &status.Jobs{Scheduled: metav1.IsControlledBy(cron, b)}
 	for i := range jobs.Items {
 		job := status.JobOf(&jobs.Items[i], pods)
-		if unfinished(job) && !job.HasPod {
-			failure, err := r.createFailure(ctx, "Job", job.Job, job.LastPodTime)
+		if isUnfinished(job) && !job.HasPod {
+			failure, err := r.findCreateFailure(ctx, "Job", job.Job, job.LastPodTime)
 			if err != nil {
 				return nil, err
 			}
@@ -98,7 +98,7 @@ func (r *Reconciler) observeJobs(ctx context.Context, b *v1alpha1.FelixBroker, c
 		if n := len(observed.Backups); n > 0 {
 			since = observed.Backups[n-1].CreationTimestamp.Add(time.Second)
 		}
-		observed.RefusedBackup, err = r.createFailure(ctx, "CronJob", cron, since)
+		observed.RefusedBackup, err = r.findCreateFailure(ctx, "CronJob", cron, since)
 	}
 	if err == nil && b.Restoring() {
 		observed.RestoredEarlier, err = r.restoredEarlier(ctx, b)
@@ -123,14 +123,14 @@ func (r *Reconciler) scheduleBackups(ctx context.Context, b *v1alpha1.FelixBroke
 	}
 	for _, job := range jobs.Backups {
 		// A Job that cannot start, for example with a misspelled Secret, would block the corrected schedule forever.
-		if job.Phase == v1alpha1.OperationPending && err == nil && outdated(job, &wanted.Spec.JobTemplate) {
+		if job.Phase == v1alpha1.OperationPending && err == nil && isOutdated(job, &wanted.Spec.JobTemplate) {
 			err = r.deleteWithPods(ctx, job.Job)
 		}
 	}
 	return err
 }
 
-func outdated(job, wanted metav1.Object) bool {
+func isOutdated(job, wanted metav1.Object) bool {
 	return job.GetAnnotations()[desired.AnnotationConfigHash] != wanted.GetAnnotations()[desired.AnnotationConfigHash]
 }
 

@@ -22,15 +22,15 @@ import (
 
 // certificates is the result of reconciling a FelixBroker's TLS Secrets.
 type certificates struct {
-	out pki.Output
+	pkiOutput pki.Output
 	// bundle is the CA bundle for clients. It includes the CA of an externally issued server certificate.
 	bundle []byte
 	// missingReason explains why there is no server certificate. It is empty if there is one.
-	missing string
+	missingReason string
 	// serverPEM is the server certificate, if it was issued externally.
-	server []byte
+	serverPEM []byte
 	// publicPEM is the certificate of spec.tls.public.
-	public []byte
+	publicPEM []byte
 }
 
 // leafSecretName returns the name of the Secret that stores a leaf certificate.
@@ -84,7 +84,7 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
-		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: r.leaves(b),
+		Now: r.cfg.Clock.Now(), Leaves: map[string]pki.Data{}, Wanted: r.wantedLeaves(b),
 		Duration: b.Spec.TLS.Duration.Duration, RenewBefore: b.Spec.TLS.RenewBefore.Duration,
 		Rotate: b.Annotations[pki.RotateAnnotation], Hold: r.cfg.RotationHold, Brokers: brokers,
 	}
@@ -116,7 +116,7 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 		return nil, err
 	}
 	r.recordCertificateEvents(b, out.Events)
-	p := &certificates{out: out, bundle: out.Bundle}
+	p := &certificates{pkiOutput: out, bundle: out.Bundle}
 	if !managed {
 		if err := r.readExternalServerCert(ctx, b, p); err != nil {
 			return p, err
@@ -125,7 +125,7 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 	// Store the leaves before the public issuer is added to the bundle, so that the operator does not trust that
 	// issuer.
 	err = r.storeLeaves(ctx, b, p)
-	return p, errors.Join(err, r.readPublic(ctx, b, p))
+	return p, errors.Join(err, r.readPublicCert(ctx, b, p))
 }
 
 // readExternalServerCert reads a server certificate that the user or cert-manager provides, and adds its CA to the bundle.
@@ -136,10 +136,10 @@ func (r *Reconciler) readExternalServerCert(ctx context.Context, b *v1alpha1.Fel
 		return err
 	}
 	if len(data[pki.KeyCert]) == 0 || len(data[pki.KeyKey]) == 0 {
-		p.missing = "Secret " + name + " does not exist or lacks " + pki.KeyCert + " or " + pki.KeyKey
+		p.missingReason = "Secret " + name + " does not exist or lacks " + pki.KeyCert + " or " + pki.KeyKey
 		return nil
 	}
-	p.server = data[pki.KeyCert]
+	p.serverPEM = data[pki.KeyCert]
 	if other := data[pki.KeyBundle]; len(other) > 0 && !bytes.Contains(p.bundle, bytes.TrimSpace(other)) {
 		p.bundle = bytes.Join([][]byte{bytes.TrimSpace(p.bundle), bytes.TrimSpace(other), nil}, []byte("\n"))
 	}
@@ -149,12 +149,12 @@ func (r *Reconciler) readExternalServerCert(ctx context.Context, b *v1alpha1.Fel
 // storeLeaves writes the Secrets of the leaf certificates.
 func (r *Reconciler) storeLeaves(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
-	for _, leaf := range r.leaves(b) {
-		data := p.out.Leaves[leaf.Name]
+	for _, leaf := range r.wantedLeaves(b) {
+		data := p.pkiOutput.Leaves[leaf.Name]
 		if leaf.Name == pki.NameOperator && !bytes.Equal(data[pki.KeyBundle], p.bundle) {
 			// The operator must also trust an externally issued server certificate.
 			data = pki.Data{pki.KeyCert: data[pki.KeyCert], pki.KeyKey: data[pki.KeyKey], pki.KeyBundle: p.bundle}
-			p.out.Leaves[leaf.Name] = data
+			p.pkiOutput.Leaves[leaf.Name] = data
 		}
 		if _, err := r.apply(ctx, b, newSecret(b, leafSecretName(b, leaf.Name), corev1.SecretTypeTLS, data)); err != nil {
 			problems = append(problems, err)
@@ -174,8 +174,8 @@ func newSecret(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, dat
 	}
 }
 
-// leaves returns the certificates that the operator's CA has to issue.
-func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
+// wantedLeaves returns the certificates that the operator's CA has to issue.
+func (r *Reconciler) wantedLeaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	names, addresses := desired.ServerNames(b)
 	names = desired.WithClusterDomain(names, r.cfg.ClusterDomain)
 	for _, a := range addresses {
@@ -186,8 +186,8 @@ func (r *Reconciler) leaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 
 // untilNextCheck returns the time until the certificates must be checked again, or 0 if it is unknown.
 func (p *certificates) untilNextCheck(now time.Time) time.Duration {
-	if p == nil || p.out.Next.IsZero() {
+	if p == nil || p.pkiOutput.Next.IsZero() {
 		return 0
 	}
-	return max(p.out.Next.Sub(now), time.Second)
+	return max(p.pkiOutput.Next.Sub(now), time.Second)
 }

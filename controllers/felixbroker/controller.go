@@ -86,20 +86,20 @@ func (c Config) Validate() error {
 
 // Reconciler reconciles FelixBrokers.
 type Reconciler struct {
-	cfg     Config
-	metrics *controllerMetrics
-	memory  *stateCache[plan.Memory]
-	scalers *stateCache[scalerState]
+	cfg        Config
+	metrics    *controllerMetrics
+	planMemory *stateCache[plan.Memory]
+	scalers    *stateCache[scalerState]
 	// dsnCheckedAt records when the brokers were last asked whether they use unreferenced connection strings.
-	dsnCheckedAt *stateCache[time.Time]
-	zones        *stateCache[zoneTable]
-	access       *stateCache[accessCheck]
-	pruned       *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
-	wasHealthy   *stateCache[bool]  // whether the FelixBroker has been healthy at least once
-	pollStates   *stateCache[*pollState]
-	deferred     *stateCache[[]string] // the types of False conditions whose warning is postponed
-	applied      *appliedState
-	kinds        *kindCache
+	dsnCheckedAt     *stateCache[time.Time]
+	zones            *stateCache[zoneTable]
+	accessChecks     *stateCache[accessCheck]
+	prunedGeneration *stateCache[int64] // the last generation whose unused PodMonitors and Certificates were deleted
+	wasHealthy       *stateCache[bool]  // whether the FelixBroker has been healthy at least once
+	pollStates       *stateCache[*pollState]
+	deferredWarnings *stateCache[[]string] // the types of False conditions whose warning is postponed
+	applied          *appliedState
+	kinds            *kindCache
 }
 
 // New returns a Reconciler. Call SetupWithManager to register it.
@@ -123,11 +123,11 @@ func New(cfg Config) (*Reconciler, error) {
 		cfg.Forget = func(types.NamespacedName) {}
 	}
 	r := &Reconciler{
-		cfg: cfg, metrics: newControllerMetrics(), memory: newStateCache[plan.Memory](), scalers: newStateCache[scalerState](),
+		cfg: cfg, metrics: newControllerMetrics(), planMemory: newStateCache[plan.Memory](), scalers: newStateCache[scalerState](),
 		dsnCheckedAt: newStateCache[time.Time](), applied: newAppliedState(), kinds: newKindCache(cfg.Client.RESTMapper()),
 		pollStates: newStateCache[*pollState](),
-		zones:      newStateCache[zoneTable](), access: newStateCache[accessCheck](), pruned: newStateCache[int64](), wasHealthy: newStateCache[bool](),
-		deferred: newStateCache[[]string](),
+		zones:      newStateCache[zoneTable](), accessChecks: newStateCache[accessCheck](), prunedGeneration: newStateCache[int64](), wasHealthy: newStateCache[bool](),
+		deferredWarnings: newStateCache[[]string](),
 	}
 	if cfg.Registry != nil {
 		if err := r.metrics.register(cfg.Registry); err != nil {
@@ -155,20 +155,20 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Owns(&corev1.ServiceAccount{}, changed).
 		Owns(&policyv1.PodDisruptionBudget{}, changed).
 		Owns(&networkingv1.NetworkPolicy{}, changed).
-		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(byInstance), changed).
-		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(byInstance), changed).
-		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.bySource))).
+		Watches(&corev1.Pod{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
+		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(brokerForInstanceLabel), changed).
+		WatchesRawSource(source.Kind[client.Object](secrets, &corev1.Secret{}, handler.EnqueueRequestsFromMapFunc(r.brokersForSecret))).
 		// Deleting a FelixStream may unblock the FelixBroker's deletion. A new one may need a connection string.
-		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(byReference), builder.WithPredicates(predicate.Funcs{
-			CreateFunc:  func(e event.CreateEvent) bool { return inDatabase(e.Object) },
+		Watches(&v1alpha1.FelixStream{}, handler.EnqueueRequestsFromMapFunc(brokerForStream), builder.WithPredicates(predicate.Funcs{
+			CreateFunc:  func(e event.CreateEvent) bool { return isPostgresStream(e.Object) },
 			UpdateFunc:  func(event.UpdateEvent) bool { return false },
 			GenericFunc: func(event.GenericEvent) bool { return false },
 		})).
 		Complete(r)
 }
 
-// byInstance maps an object to the FelixBroker named by its instance label.
-func byInstance(_ context.Context, object client.Object) []reconcile.Request {
+// brokerForInstanceLabel maps an object to the FelixBroker named by its instance label.
+func brokerForInstanceLabel(_ context.Context, object client.Object) []reconcile.Request {
 	name := object.GetLabels()[desired.LabelInstance]
 	if name == "" {
 		return nil
@@ -176,8 +176,8 @@ func byInstance(_ context.Context, object client.Object) []reconcile.Request {
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: object.GetNamespace(), Name: name}}}
 }
 
-// byReference maps a FelixStream to the FelixBroker that it references.
-func byReference(_ context.Context, object client.Object) []reconcile.Request {
+// brokerForStream maps a FelixStream to the FelixBroker that it references.
+func brokerForStream(_ context.Context, object client.Object) []reconcile.Request {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	if !ok {
 		return nil
@@ -185,8 +185,8 @@ func byReference(_ context.Context, object client.Object) []reconcile.Request {
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: stream.Namespace, Name: stream.Spec.BrokerRef.Name}}}
 }
 
-// inDatabase reports whether object is a FelixStream stored in PostgreSQL.
-func inDatabase(object client.Object) bool {
+// isPostgresStream reports whether object is a FelixStream stored in PostgreSQL.
+func isPostgresStream(object client.Object) bool {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	return ok && stream.InDatabase()
 }

@@ -33,15 +33,15 @@ func TestConfigValidation(t *testing.T) {
 
 func TestWatchesEnqueueBrokers(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Labels: map[string]string{desired.LabelInstance: "fx"}}}
-	if got := byInstance(t.Context(), pod); len(got) != 1 || got[0].String() != "ns/fx" {
+	if got := brokerForInstanceLabel(t.Context(), pod); len(got) != 1 || got[0].String() != "ns/fx" {
 		t.Errorf("%v", got)
 	}
 	stream := &v1alpha1.FelixStream{ObjectMeta: metav1.ObjectMeta{Namespace: "ns"}}
 	stream.Spec.BrokerRef.Name = "fx"
-	if got := byReference(t.Context(), stream); len(got) != 1 || got[0].String() != "ns/fx" {
+	if got := brokerForStream(t.Context(), stream); len(got) != 1 || got[0].String() != "ns/fx" {
 		t.Errorf("%v", got)
 	}
-	if got := append(byInstance(t.Context(), &corev1.Pod{}), byReference(t.Context(), pod)...); len(got) > 0 {
+	if got := append(brokerForInstanceLabel(t.Context(), &corev1.Pod{}), brokerForStream(t.Context(), pod)...); len(got) > 0 {
 		t.Errorf("%v", got)
 	}
 }
@@ -62,17 +62,17 @@ func TestKindLookupsAreCached(t *testing.T) {
 	m := &mapper{err: &meta.NoKindMatchError{}}
 	k := newKindCache(m)
 	now := time.Now()
-	if k.has(podMonitorKind, now) || k.has(podMonitorKind, now.Add(time.Second)) || m.asked != 1 {
+	if k.isServed(podMonitorKind, now) || k.isServed(podMonitorKind, now.Add(time.Second)) || m.asked != 1 {
 		t.Errorf("asked %d times", m.asked)
 	}
 	m.err = nil
 	now = now.Add(2 * kindCacheTTL)
-	if !k.has(podMonitorKind, now) {
+	if !k.isServed(podMonitorKind, now) {
 		t.Error("it is there by now")
 	}
 	// A failed lookup keeps the previous result.
 	m.err = errors.New("the API server is away")
-	if !k.has(podMonitorKind, now.Add(2*kindCacheTTL)) || k.has(certificateKind, now) {
+	if !k.isServed(podMonitorKind, now.Add(2*kindCacheTTL)) || k.isServed(certificateKind, now) {
 		t.Error("an error is taken for an answer")
 	}
 }

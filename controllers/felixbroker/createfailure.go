@@ -13,9 +13,9 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// createFailure returns why Kubernetes could not create a pod or Job for owner since the given time, or "". StatefulSets,
+// findCreateFailure returns why Kubernetes could not create a pod or Job for owner since the given time, or "". StatefulSets,
 // Jobs and CronJobs report admission errors only in events.
-func (r *Reconciler) createFailure(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
+func (r *Reconciler) findCreateFailure(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
 	var events corev1.EventList
 	err := r.cfg.Live.List(ctx, &events, client.InNamespace(owner.GetNamespace()), client.MatchingFields{"reason": "FailedCreate"})
 	if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
@@ -40,5 +40,5 @@ func (r *Reconciler) podCreateFailure(ctx context.Context, b *v1alpha1.FelixBrok
 		p.podsExistedAt = r.cfg.Clock.Now()
 		return "", nil
 	}
-	return r.createFailure(ctx, "StatefulSet", s.set, p.podsExistedAt)
+	return r.findCreateFailure(ctx, "StatefulSet", s.set, p.podsExistedAt)
 }

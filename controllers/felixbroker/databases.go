@@ -125,8 +125,8 @@ func (r *Reconciler) dsnInUse(ctx context.Context, b *v1alpha1.FelixBroker, clus
 	return func(key string) bool { return used[key] }
 }
 
-// bySource maps a Secret to the FelixBrokers whose FelixStreams reference it.
-func (r *Reconciler) bySource(ctx context.Context, object client.Object) []reconcile.Request {
+// brokersForSecret maps a Secret to the FelixBrokers whose FelixStreams reference it.
+func (r *Reconciler) brokersForSecret(ctx context.Context, object client.Object) []reconcile.Request {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(object.GetNamespace())); err != nil {
 		return nil // each FelixBroker reads the Secret at its next poll anyway

@@ -159,13 +159,13 @@ func TestSecretEnqueuesBrokersOfItsStreams(t *testing.T) {
 	third := postgresStream("third", "shop")
 	third.Spec.BrokerRef.Name = "another"
 	b := newFixture(t, interceptor.Funcs{}, postgresStream("orders", "shop"), postgresStream("second", "shop"), third, postgresStream("fourth", "stock"))
-	if got := b.r.bySource(t.Context(), uri("ns", "shop", "", "")); len(got) != 2 {
+	if got := b.r.brokersForSecret(t.Context(), uri("ns", "shop", "", "")); len(got) != 2 {
 		t.Errorf("got %v", got)
 	}
-	if got := b.r.bySource(t.Context(), uri("other", "shop", "", "")); len(got) > 0 {
+	if got := b.r.brokersForSecret(t.Context(), uri("other", "shop", "", "")); len(got) > 0 {
 		t.Errorf("of another namespace: %v", got)
 	}
-	if !inDatabase(third) || inDatabase(&v1alpha1.FelixStream{}) || inDatabase(&corev1.Pod{}) {
+	if !isPostgresStream(third) || isPostgresStream(&v1alpha1.FelixStream{}) || isPostgresStream(&corev1.Pod{}) {
 		t.Error("which streams queue their broker")
 	}
 	if dsnCheckInterval > 10*time.Minute {

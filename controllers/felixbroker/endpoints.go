@@ -48,7 +48,7 @@ func (r *Reconciler) observeEndpoints(ctx context.Context, b *v1alpha1.FelixBrok
 		slices.Sort(p.nodeAddresses)
 		r.markRead(b, key)
 	}
-	o.nodes = p.nodeAddresses
+	o.nodeAddresses = p.nodeAddresses
 	return nil
 }
 

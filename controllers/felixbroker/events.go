@@ -21,7 +21,7 @@ import (
 const (
 	eventReplicasRestored = "ReplicasRestored" // the StatefulSet was scaled directly
 	eventConflict         = "NameConflict"
-	eventProtected        = "DeletionRefused"
+	eventDeletionRefused  = "DeletionRefused"
 	eventScaledUp         = "ScaledUp" // the autoscaler added brokers
 	eventScaledDown       = "ScaledDown"
 )
@@ -42,7 +42,7 @@ func (r *Reconciler) recordEvents(b *v1alpha1.FelixBroker, all []pendingEvent) {
 			}
 			return same
 		})
-		r.event(b, first.kind, first.reason, strings.Join(notes, "; "))
+		r.recordEvent(b, first.kind, first.reason, strings.Join(notes, "; "))
 	}
 }
 
@@ -64,7 +64,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 	if meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy) {
 		r.wasHealthy.set(b.UID, true)
 	}
-	deferred := slices.Clone(r.deferred.get(b.UID))
+	deferred := slices.Clone(r.deferredWarnings.get(b.UID))
 	var all []pendingEvent
 	for _, c := range b.Status.Conditions {
 		old := before[c.Type]
@@ -94,14 +94,14 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 		}
 		all = append(all, pendingEvent{kind, c.Reason, c.Type + ": " + c.Message})
 	}
-	r.deferred.set(b.UID, deferred)
+	r.deferredWarnings.set(b.UID, deferred)
 	r.recordEvents(b, all)
 }
 
 // recordOverdueWarnings records one warning for each False condition that has outlasted its grace period.
 func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 	var all []pendingEvent
-	r.deferred.set(b.UID, slices.DeleteFunc(slices.Clone(r.deferred.get(b.UID)), func(kind string) bool {
+	r.deferredWarnings.set(b.UID, slices.DeleteFunc(slices.Clone(r.deferredWarnings.get(b.UID)), func(kind string) bool {
 		c := meta.FindStatusCondition(b.Status.Conditions, kind)
 		if c == nil || c.Status != metav1.ConditionFalse {
 			return true
@@ -125,7 +125,7 @@ var electionReasons = map[string]bool{
 
 // isTransient reports whether a False condition is a normal part of starting a cluster or of changing a leader.
 func (r *Reconciler) isTransient(b *v1alpha1.FelixBroker, c *metav1.Condition) bool {
-	if r.starting(b) && startupReasons[c.Reason] {
+	if r.isStartingUp(b) && startupReasons[c.Reason] {
 		return true
 	}
 	down := slices.ContainsFunc(b.Status.Brokers, func(s v1alpha1.BrokerStatus) bool { return s.Phase == v1alpha1.PhaseDown })
@@ -135,18 +135,18 @@ func (r *Reconciler) isTransient(b *v1alpha1.FelixBroker, c *metav1.Condition) b
 // recordBackupEvents warns when backups begin to fail and when a forced recovery changes its phase.
 func (r *Reconciler) recordBackupEvents(b *v1alpha1.FelixBroker, previous *v1alpha1.FelixBrokerStatus) {
 	if s := b.Status.Backup; s != nil && s.Error != "" && (previous.Backup == nil || previous.Backup.Error == "") {
-		r.event(b, corev1.EventTypeWarning, "BackupFailed", s.Error)
+		r.recordEvent(b, corev1.EventTypeWarning, "BackupFailed", s.Error)
 	}
 	if s := b.Status.Recovery; s != nil && (previous.Recovery == nil || *previous.Recovery != *s) {
-		r.event(b, corev1.EventTypeWarning, "ForcedRecovery", s.Message)
+		r.recordEvent(b, corev1.EventTypeWarning, "ForcedRecovery", s.Message)
 	}
 }
 
 // startupGrace is how long a new FelixBroker may be unhealthy without warnings.
 const startupGrace = 5 * time.Minute
 
-// starting reports whether a FelixBroker is new and has not been healthy yet.
-func (r *Reconciler) starting(b *v1alpha1.FelixBroker) bool {
+// isStartingUp reports whether a FelixBroker is new and has not been healthy yet.
+func (r *Reconciler) isStartingUp(b *v1alpha1.FelixBroker) bool {
 	return !r.wasHealthy.get(b.UID) && r.cfg.Clock.Since(b.CreationTimestamp.Time) < startupGrace
 }
 
@@ -179,12 +179,12 @@ func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []p
 	r.recordEvents(b, all)
 }
 
-// maxNote is the API server's limit on the length of an event message, in bytes.
-const maxNote = 1024
+// maxEventNoteBytes is the API server's limit on the length of an event message, in bytes.
+const maxEventNoteBytes = 1024
 
-func (r *Reconciler) event(b *v1alpha1.FelixBroker, kind, reason, note string) {
-	if len(note) > maxNote {
-		note = note[:maxNote-3] + "..."
+func (r *Reconciler) recordEvent(b *v1alpha1.FelixBroker, kind, reason, note string) {
+	if len(note) > maxEventNoteBytes {
+		note = note[:maxEventNoteBytes-3] + "..."
 	}
 	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", note)
 }

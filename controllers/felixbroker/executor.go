@@ -23,13 +23,13 @@ import (
 // executor carries out a plan's actions on one FelixBroker.
 type executor struct {
 	*Reconciler
-	broker  *v1alpha1.FelixBroker
-	set     *appsv1.StatefulSet // the desired StatefulSet, apart from its replica count; nil if it cannot be built
-	cluster fleet.Cluster       // nil without pods or a client certificate
+	broker      *v1alpha1.FelixBroker
+	statefulSet *appsv1.StatefulSet // the desired StatefulSet, apart from its replica count; nil if it cannot be built
+	cluster     fleet.Cluster       // nil without pods or a client certificate
 }
 
-// errNoBrokers means that an action needs the admin API before a client can be created.
-var errNoBrokers = errors.New("cannot call the admin API: no broker pod or usable operator client certificate exists yet")
+// errNoAdminClient means that an action needs the admin API before a client can be created.
+var errNoAdminClient = errors.New("cannot call the admin API: no broker pod or usable operator client certificate exists yet")
 
 // executeAll executes actions in order. It stops at the first failure, because later actions depend on earlier ones.
 func (e *executor) executeAll(ctx context.Context, actions []plan.Action) error {
@@ -65,7 +65,7 @@ func (e *executor) execute(ctx context.Context, action plan.Action) error {
 		return client.IgnoreNotFound(e.cfg.Client.Delete(ctx, set, client.PropagationPolicy(metav1.DeletePropagationOrphan)))
 	default:
 		if e.cluster == nil {
-			return errNoBrokers
+			return errNoAdminClient
 		}
 		return e.callAdmin(ctx, action)
 	}
@@ -92,7 +92,7 @@ func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 	case plan.TransferLeaders:
 		for _, t := range a.Transfers {
 			// A rejected transfer does not fail the action, because the broker transfers leadership again at shutdown.
-			if err := e.cluster.TransferLeader(ctx, t.Group, t.To, request); err != nil && unreachable(err) {
+			if err := e.cluster.TransferLeader(ctx, t.Group, t.To, request); err != nil && isUnreachable(err) {
 				return err
 			}
 		}
@@ -104,10 +104,10 @@ func (e *executor) callAdmin(ctx context.Context, action plan.Action) error {
 
 // setReplicas applies the StatefulSet with a new replica count, creating it if necessary.
 func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
-	if e.set == nil {
+	if e.statefulSet == nil {
 		return errors.New("cannot build a StatefulSet from the FelixBroker spec")
 	}
-	set := e.set.DeepCopy()
+	set := e.statefulSet.DeepCopy()
 	assignReplicas(set, a.To)
 	_, err := e.serverSideApply(ctx, e.broker, set)
 	return err

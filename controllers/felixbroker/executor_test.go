@@ -28,7 +28,7 @@ func (b *fixture) executor() *executor {
 	}
 	set := b.set()
 	set.TypeMeta, set.ManagedFields = metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"}, nil
-	return &executor{Reconciler: b.r, broker: b.broker(), set: set, cluster: b.r.dial(b.Context(), b.broker(), s, identity)}
+	return &executor{Reconciler: b.r, broker: b.broker(), statefulSet: set, cluster: b.r.dial(b.Context(), b.broker(), s, identity)}
 }
 
 func TestActionsOnBrokers(t *testing.T) {
@@ -65,7 +65,7 @@ func TestActionsOnBrokers(t *testing.T) {
 		t.Error("nobody answers, and that is no error")
 	}
 	h.cluster = nil
-	if err := h.executeAll(t.Context(), actions[:1]); !errors.Is(err, errNoBrokers) {
+	if err := h.executeAll(t.Context(), actions[:1]); !errors.Is(err, errNoAdminClient) {
 		t.Errorf("without certificates: %v", err)
 	}
 }
@@ -115,7 +115,7 @@ func TestActionsOnObjects(t *testing.T) {
 	if err := get("data-fx-2"); err == nil {
 		t.Error("the claim is there")
 	}
-	h.set = nil
+	h.statefulSet = nil
 	if err := h.executeAll(t.Context(), []plan.Action{plan.SetReplicas{To: 1}}); err == nil {
 		t.Error("a StatefulSet that cannot be made is no error")
 	}

@@ -71,7 +71,7 @@ func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBrok
 		if err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), b); err != nil || b.UID != uid {
 			return "", client.IgnoreNotFound(err)
 		}
-		if protected, err = r.endangersVolumes(ctx, b); err != nil {
+		if protected, err = r.volumeDeletionBlocker(ctx, b); err != nil {
 			return "", err
 		}
 		if protected != "" {

@@ -25,7 +25,7 @@ import (
 func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (plan.Observed, error) {
 	o := plan.Observed{
 		Now: r.cfg.Clock.Now(), Name: desired.StatefulSetName(b),
-		Cluster: s.cluster, ClusterID: b.Status.ClusterID, Memory: r.memory.get(b.UID),
+		Cluster: s.cluster, ClusterID: b.Status.ClusterID, Memory: r.planMemory.get(b.UID),
 	}
 	if s.cluster != nil && clusterid.Supersedes(s.cluster.Cluster, o.ClusterID) {
 		o.ClusterID = s.cluster.Cluster
@@ -73,11 +73,11 @@ func (r *Reconciler) planClaim(ctx context.Context, b *v1alpha1.FelixBroker, s *
 	}
 	if out.Terminating && out.Volume != "" {
 		// After an error the volume counts as not retained. Failing instead would leave the disruption budget open.
-		out.Retained, _ = r.retained(ctx, out.Volume)
+		out.Retained, _ = r.isVolumeRetained(ctx, out.Volume)
 	}
 	var err error
 	if out.Requested.Cmp(b.Spec.Storage.Size) < 0 {
-		out.Expandable, err = r.expandable(ctx, c)
+		out.Expandable, err = r.isExpandable(ctx, c)
 	}
 	if err == nil {
 		out.Lost, err = r.lostReason(ctx, s, c)
@@ -100,9 +100,9 @@ func resizeProblem(c *corev1.PersistentVolumeClaim) string {
 	}
 }
 
-// expandable reports whether a PVC's StorageClass allows expansion. If the operator may not read the class, it returns
+// isExpandable reports whether a PVC's StorageClass allows expansion. If the operator may not read the class, it returns
 // true, so that the resize is attempted.
-func (r *Reconciler) expandable(ctx context.Context, c *corev1.PersistentVolumeClaim) (bool, error) {
+func (r *Reconciler) isExpandable(ctx context.Context, c *corev1.PersistentVolumeClaim) (bool, error) {
 	if c.Spec.StorageClassName == nil || *c.Spec.StorageClassName == "" {
 		return false, nil
 	}

@@ -26,26 +26,26 @@ type kindCache struct {
 }
 
 type kindLookup struct {
-	served bool
-	at     time.Time
+	served    bool
+	checkedAt time.Time
 }
 
 func newKindCache(mapper meta.RESTMapper) *kindCache {
 	return &kindCache{mapper: mapper, known: map[schema.GroupKind]kindLookup{}}
 }
 
-// has reports whether the API server serves a kind. If discovery fails, it returns the previous result.
-func (k *kindCache) has(kind schema.GroupKind, now time.Time) bool {
+// isServed reports whether the API server serves a kind. If discovery fails, it returns the previous result.
+func (k *kindCache) isServed(kind schema.GroupKind, now time.Time) bool {
 	k.mu.Lock()
 	last, cached := k.known[kind]
 	k.mu.Unlock()
-	if cached && now.Sub(last.at) < kindCacheTTL {
+	if cached && now.Sub(last.checkedAt) < kindCacheTTL {
 		return last.served
 	}
 	_, err := k.mapper.RESTMapping(kind)
 	served := err == nil || !meta.IsNoMatchError(err) && last.served
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.known[kind] = kindLookup{served: served, at: now}
+	k.known[kind] = kindLookup{served: served, checkedAt: now}
 	return served
 }

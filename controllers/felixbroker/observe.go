@@ -35,7 +35,7 @@ type snapshot struct {
 	cluster *admin.ClusterStatus
 	pollErr error
 	// partialPoll reports that some relays did not respond. Relays are polled individually.
-	partial bool
+	partialPoll bool
 	// foreignClusterID is the cluster ID that the brokers report, if it differs from status.clusterID.
 	foreignClusterID string
 }
@@ -172,8 +172,8 @@ func podReady(pod *corev1.Pod) bool {
 	})
 }
 
-// unreachable reports whether err is a failure to reach a broker, as opposed to an error response.
-func unreachable(err error) bool {
+// isUnreachable reports whether err is a failure to reach a broker, as opposed to an error response.
+func isUnreachable(err error) bool {
 	_, isResponse := errors.AsType[*admin.Error](err)
 	return err != nil && !isResponse
 }

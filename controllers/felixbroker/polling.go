@@ -22,7 +22,7 @@ type pollState struct {
 	// nodeAddresses caches the node addresses from the last time that the nodes were listed.
 	nodeAddresses []string
 	// jobPodVersions records the resource versions of the Job pods when the Jobs were last read.
-	jobPods string
+	jobPodVersions string
 	// podsExistedAt is when the StatefulSet last had all of its pods.
 	podsExistedAt time.Time
 }
@@ -39,15 +39,15 @@ func (r *Reconciler) pollStateOf(b *v1alpha1.FelixBroker) *pollState {
 // readRecently reports whether b is idle and markRead was called for key within the given number of poll intervals.
 func (r *Reconciler) readRecently(b *v1alpha1.FelixBroker, key string, polls int) bool {
 	at, ok := r.pollStateOf(b).readAt[key]
-	return ok && idle(b) && r.cfg.Clock.Since(at) < time.Duration(polls)*r.cfg.PollInterval
+	return ok && isIdle(b) && r.cfg.Clock.Since(at) < time.Duration(polls)*r.cfg.PollInterval
 }
 
 func (r *Reconciler) markRead(b *v1alpha1.FelixBroker, key string) {
 	r.pollStateOf(b).readAt[key] = r.cfg.Clock.Now()
 }
 
-// idle reports whether the last reconcile of the current spec had nothing to do.
-func idle(b *v1alpha1.FelixBroker) bool {
+// isIdle reports whether the last reconcile of the current spec had nothing to do.
+func isIdle(b *v1alpha1.FelixBroker) bool {
 	c := meta.FindStatusCondition(b.Status.Conditions, v1alpha1.ConditionProgressing)
 	return c != nil && c.ObservedGeneration == b.Generation && (c.Reason == v1alpha1.ReasonComplete || c.Reason == v1alpha1.ReasonPaused)
 }

@@ -11,9 +11,9 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// readPublic reads the certificate of spec.tls.public, if there is one, and adds its issuer to the clients' bundle.
+// readPublicCert reads the certificate of spec.tls.public, if there is one, and adds its issuer to the clients' bundle.
 // In-cluster clients need it because they are also redirected to the advertised names.
-func (r *Reconciler) readPublic(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
+func (r *Reconciler) readPublicCert(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	name := desired.PublicSecretName(b)
 	if name == "" {
 		return nil
@@ -25,9 +25,9 @@ func (r *Reconciler) readPublic(ctx context.Context, b *v1alpha1.FelixBroker, p 
 	}
 	pair, invalid := tls.X509KeyPair(data[pki.KeyCert], data[pki.KeyKey])
 	if invalid == nil {
-		p.public, p.bundle = data[pki.KeyCert], slices.Concat(p.bundle, issuerOf(data, pair.Certificate))
+		p.publicPEM, p.bundle = data[pki.KeyCert], slices.Concat(p.bundle, issuerOf(data, pair.Certificate))
 	} else {
-		p.missing = "Secret " + name + " of spec.tls.public does not exist or lacks a valid " + pki.KeyCert + " and " + pki.KeyKey
+		p.missingReason = "Secret " + name + " of spec.tls.public does not exist or lacks a valid " + pki.KeyCert + " and " + pki.KeyKey
 	}
 	return nil
 }

@@ -23,10 +23,10 @@ import (
 const maxSnapshotAge = 15 * time.Second
 
 // errStaleSnapshot ends a reconcile whose observation is too old to act on. The next reconcile observes again.
-var errStale = errors.New("actions skipped because the observed state is stale; the API server may be slow")
+var errStaleSnapshot = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
-// actionRequeue is the requeue delay after an action, whose effect on the brokers triggers no watch event.
-const actionRequeue = time.Second
+// actionRequeueDelay is the requeue delay after an action, whose effect on the brokers triggers no watch event.
+const actionRequeueDelay = time.Second
 
 // Reconcile observes a FelixBroker, applies its objects, executes the plan and writes its status.
 func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
@@ -42,15 +42,15 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	if b.DeletionTimestamp != nil {
 		var err error
 		if protected, err = r.finalizeDeletion(ctx, &b); err != nil || protected == "" {
-			r.memory.forget(b.UID)
+			r.planMemory.forget(b.UID)
 			r.scalers.forget(b.UID)
 			r.dsnCheckedAt.forget(b.UID)
 			r.zones.forget(b.UID)
-			r.access.forget(b.UID)
-			r.pruned.forget(b.UID)
+			r.accessChecks.forget(b.UID)
+			r.prunedGeneration.forget(b.UID)
 			r.wasHealthy.forget(b.UID)
 			r.pollStates.forget(b.UID)
-			r.deferred.forget(b.UID)
+			r.deferredWarnings.forget(b.UID)
 			r.applied.forget(b.UID)
 			return ctrl.Result{}, err
 		}
@@ -91,7 +91,7 @@ func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, erro
 	}
 	// The next step depends on observing the effect of this one.
 	if len(o.plan.Actions) > 0 || o.scaling != nil && o.scaling.Change != "" {
-		delay = min(delay, actionRequeue)
+		delay = min(delay, actionRequeueDelay)
 	}
 	err := errors.Join(o.failures...)
 	if apierrors.IsConflict(err) {
@@ -99,7 +99,7 @@ func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, erro
 	}
 	if err != nil {
 		if _, terminating := errors.AsType[*terminatingError](err); terminating {
-			delay = min(delay, actionRequeue)
+			delay = min(delay, actionRequeueDelay)
 		}
 		logIncomplete(ctx, err)
 	}
@@ -145,7 +145,7 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	o.certificates, err = r.reconcileCertificates(ctx, b, runningBrokers(s))
 	o.addError(err)
 	if o.certificates != nil {
-		identity = identityOf(o.certificates.out.Leaves["operator"])
+		identity = identityOf(o.certificates.pkiOutput.Leaves["operator"])
 	}
 	if err := r.decide(ctx, b, o, s); err != nil {
 		o.addError(err)
@@ -190,15 +190,15 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 		return
 	}
 	// Save the timers only now that the plan is about to be executed.
-	r.memory.set(b.UID, o.plan.Memory)
+	r.planMemory.set(b.UID, o.plan.Memory)
 	if len(o.plan.Actions) == 0 {
 		return
 	}
 	if r.cfg.Clock.Since(o.input.Now) > maxSnapshotAge {
-		o.addError(errStale)
+		o.addError(errStaleSnapshot)
 		return
 	}
-	e := &executor{Reconciler: r, broker: b, set: set, cluster: cluster}
+	e := &executor{Reconciler: r, broker: b, statefulSet: set, cluster: cluster}
 	if set != nil && s.set == nil {
 		if err := r.checkNameAvailable(ctx, b, set); err != nil {
 			o.addError(err)
@@ -237,9 +237,9 @@ func planFacts(p *plan.Plan) desired.Facts {
 func (r *Reconciler) desiredObjects(b *v1alpha1.FelixBroker, o *outcome, s *snapshot) ([]client.Object, *appsv1.StatefulSet, error) {
 	now := r.cfg.Clock.Now()
 	facts := planFacts(&o.plan)
-	facts.ClusterID, facts.UpstreamPort, facts.NodeZones = b.Status.ClusterID, o.upstream, o.zones
+	facts.ClusterID, facts.UpstreamPort, facts.NodeZones = b.Status.ClusterID, o.upstreamPort, o.zones
 	facts.OperatorNamespace, facts.ClusterDomain, facts.PodMonitorLabels = r.cfg.OperatorNamespace, r.cfg.ClusterDomain, r.cfg.PodMonitorLabels
-	facts.PodMonitorKind, facts.CertificateKind = r.kinds.has(podMonitorKind, now), r.kinds.has(certificateKind, now)
+	facts.PodMonitorKind, facts.CertificateKind = r.kinds.isServed(podMonitorKind, now), r.kinds.isServed(certificateKind, now)
 	if s.cluster != nil && facts.ClusterID == "" {
 		facts.ClusterID = s.cluster.Cluster
 	}
@@ -281,7 +281,7 @@ func (r *Reconciler) checkNameAvailable(ctx context.Context, b *v1alpha1.FelixBr
 // runningBrokers returns the running brokers for CA rotation. It returns nil if pods exist but not all could be polled.
 func runningBrokers(s *snapshot) []admin.ClusterBroker {
 	switch {
-	case s.partial:
+	case s.partialPoll:
 		return nil
 	case s.cluster != nil:
 		return s.cluster.Brokers

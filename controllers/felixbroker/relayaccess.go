@@ -24,23 +24,23 @@ const (
 
 // accessCheck is the cached result of upstreamDenied.
 type accessCheck struct {
-	denied bool
-	until  time.Time
+	denied    bool
+	expiresAt time.Time
 }
 
 // checkUpstreamAccess marks a relay pool unhealthy if RBAC denies it every stream. Access to one stream is enough.
 func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
-	check, now := r.access.get(b.UID), r.cfg.Clock.Now()
-	if !now.Before(check.until) {
+	check, now := r.accessChecks.get(b.UID), r.cfg.Clock.Now()
+	if !now.Before(check.expiresAt) {
 		denied, err := r.upstreamDenied(ctx, b)
 		if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
 			return fmt.Errorf("check the relays' permissions: %w", err)
 		}
-		check = accessCheck{denied: denied, until: now.Add(accessAllowedTTL)}
+		check = accessCheck{denied: denied, expiresAt: now.Add(accessAllowedTTL)}
 		if denied {
-			check.until = now.Add(accessDeniedTTL)
+			check.expiresAt = now.Add(accessDeniedTTL)
 		}
-		r.access.set(b.UID, check)
+		r.accessChecks.set(b.UID, check)
 	}
 	if check.denied {
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{

@@ -44,7 +44,7 @@ func (r *Reconciler) pollRelays(ctx context.Context, b *v1alpha1.FelixBroker, s 
 	for i := range pods {
 		if responses[i] == nil {
 			r.metrics.polls.WithLabelValues("failed").Inc()
-			s.partial = true
+			s.partialPoll = true
 			continue
 		}
 		r.metrics.polls.WithLabelValues("answered").Inc()
@@ -86,7 +86,7 @@ func (r *Reconciler) findUpstream(ctx context.Context, b *v1alpha1.FelixBroker, 
 	case err != nil:
 		return fmt.Errorf("read FelixBroker %s: %w", ref.Name, err)
 	case core.UID != b.UID: // a pool cannot be its own upstream
-		o.upstream = desired.QUICPort(&core)
+		o.upstreamPort = desired.QUICPort(&core)
 		o.addError(r.checkUpstreamAccess(ctx, b, o))
 		return nil
 	}

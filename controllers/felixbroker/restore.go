@@ -27,7 +27,7 @@ func (r *Reconciler) runRestore(ctx context.Context, b *v1alpha1.FelixBroker, jo
 			_, err := r.apply(ctx, b, desired.RestoreJob(b))
 			return err
 		}
-	case b.Spec.Restore == nil, job.Phase != v1alpha1.OperationCompleted && outdated(job, desired.RestoreJob(b)):
+	case b.Spec.Restore == nil, job.Phase != v1alpha1.OperationCompleted && isOutdated(job, desired.RestoreJob(b)):
 		return r.deleteWithPods(ctx, job.Job)
 	}
 	return nil

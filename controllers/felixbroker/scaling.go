@@ -76,7 +76,7 @@ func (r *Reconciler) commitScaling(b *v1alpha1.FelixBroker, o *outcome) {
 	if o.scaling.Target < o.target {
 		reason = eventScaledDown
 	}
-	r.event(b, corev1.EventTypeNormal, reason, o.scaling.Change)
+	r.recordEvent(b, corev1.EventTypeNormal, reason, o.scaling.Change)
 }
 
 // scaleDownBlocker returns why no broker can be removed now, or "".

@@ -133,7 +133,7 @@ func TestReplicaCountSurvivesOperatorRestart(t *testing.T) {
 	b.ready()
 	b.runWithLoad(2*time.Minute, 600)
 	b.wantReplicas(5)
-	b.r.scalers, b.r.memory = newStateCache[scalerState](), newStateCache[plan.Memory]()
+	b.r.scalers, b.r.planMemory = newStateCache[scalerState](), newStateCache[plan.Memory]()
 	b.runWithLoad(20*time.Second, 0)
 	b.wantReplicas(5)
 	// If the status is lost too, the replica count is unchanged until the load is known for a full window.

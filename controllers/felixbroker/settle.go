@@ -14,8 +14,8 @@ import (
 
 // settledStatus retries up to maxSettleRetries times, settlePause apart. The total wait stays below a poll interval.
 const (
-	settleReads = 8
-	settlePause = 250 * time.Millisecond
+	maxSettleRetries = 8
+	settlePause      = 250 * time.Millisecond
 )
 
 // settledStatus reads the cluster's status. If a healthy cluster seems to be changing a leader, it reads again, so that
@@ -24,11 +24,11 @@ func (r *Reconciler) settledStatus(ctx context.Context, b *v1alpha1.FelixBroker,
 	healthy := meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy)
 	for reads := 0; ; reads++ {
 		current, err := cluster.ClusterStatus(ctx)
-		if err != nil || !healthy || reads == settleReads || !status.MayBeChangingLeader(&current) {
+		if err != nil || !healthy || reads == maxSettleRetries || !status.MayBeChangingLeader(&current) {
 			return current, err
 		}
 		select {
-		case <-time.After(min(settlePause, r.cfg.PollInterval/(2*settleReads))):
+		case <-time.After(min(settlePause, r.cfg.PollInterval/(2*maxSettleRetries))):
 		case <-ctx.Done():
 			return current, nil
 		}

@@ -37,7 +37,7 @@ func TestHealthyClusterIsReadAgainDuringALeaderChange(t *testing.T) {
 	}{
 		"steady":            {electingCluster{up: true}, metav1.ConditionTrue, 1, "felix-0"},
 		"transfer":          {electingCluster{up: true, leaderless: 2}, metav1.ConditionTrue, 3, "felix-0"},
-		"no election":       {electingCluster{up: true, leaderless: 99}, metav1.ConditionTrue, settleReads + 1, ""},
+		"no election":       {electingCluster{up: true, leaderless: 99}, metav1.ConditionTrue, maxSettleRetries + 1, ""},
 		"broker down":       {electingCluster{leaderless: 2}, metav1.ConditionTrue, 1, ""},
 		"already unhealthy": {electingCluster{up: true, leaderless: 2}, metav1.ConditionFalse, 1, ""},
 	} {

@@ -29,10 +29,10 @@ type outcome struct {
 	pollErr          error
 	target           int32               // desired replica count; valid once input is set
 	scaling          *autoscale.Decision // nil if the autoscaler did not run
-	upstream         int32               // QUIC port of a relay pool's upstream FelixBroker
+	upstreamPort     int32               // QUIC port of a relay pool's upstream FelixBroker
 	foreignClusterID string
 	services         []corev1.Service
-	nodes            []string
+	nodeAddresses    []string
 	zones            map[string]string // zone of each Kubernetes node
 	jobs             *status.Jobs
 	podCreateFailure string
@@ -51,7 +51,7 @@ func (o *outcome) addError(err error) {
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreignClusterID,
-		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodes, Jobs: o.jobs,
+		Waits: o.plan.Waits, Problems: o.problems, Services: o.services, NodeAddresses: o.nodeAddresses, Jobs: o.jobs,
 		RefusedPods: o.podCreateFailure,
 	}
 	if o.input.Name != "" {
@@ -61,18 +61,18 @@ func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Obs
 		s.Trouble = o.pollErr.Error()
 	}
 	if p := o.certificates; p != nil {
-		s.Certificates, s.Rotation, s.RotationWaits = p.out.Certificates, p.out.Phase, p.out.Waits
-		if p.missing != "" {
+		s.Certificates, s.Rotation, s.RotationWaits = p.pkiOutput.Certificates, p.pkiOutput.Phase, p.pkiOutput.Waits
+		if p.missingReason != "" {
 			reason := v1alpha1.ReasonSecretMissing
 			if tls := &b.Spec.TLS; tls.Mode == v1alpha1.TLSCertManager || tls.Public != nil && tls.Public.IssuerRef != nil {
 				reason = v1alpha1.ReasonIssuerNotReady
 			}
-			s.CertificateTrouble = &status.Trouble{Reason: reason, Message: p.missing}
+			s.CertificateTrouble = &status.Trouble{Reason: reason, Message: p.missingReason}
 		}
-		if c, ok := parseCertificate(pki.NameServer, p.server); ok {
+		if c, ok := parseCertificate(pki.NameServer, p.serverPEM); ok {
 			s.Certificates = append(s.Certificates, c)
 		}
-		if c, ok := parseCertificate("public", p.public); ok {
+		if c, ok := parseCertificate("public", p.publicPEM); ok {
 			s.Certificates = append(s.Certificates, c)
 		}
 	}

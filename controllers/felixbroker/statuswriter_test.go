@@ -30,7 +30,7 @@ func TestMissingCertificateIsReported(t *testing.T) {
 	for mode, want := range map[v1alpha1.TLSMode]string{
 		v1alpha1.TLSSecret: v1alpha1.ReasonSecretMissing, v1alpha1.TLSCertManager: v1alpha1.ReasonIssuerNotReady,
 	} {
-		o := &outcome{certificates: &certificates{missing: "there is none"}, pollErr: errors.New("nobody")}
+		o := &outcome{certificates: &certificates{missingReason: "there is none"}, pollErr: errors.New("nobody")}
 		b := newBroker(func(b *brokerObject) { b.Spec.TLS.Mode = mode })
 		if got := o.observation(b, metav1.Now().Time); got.CertificateTrouble == nil || got.CertificateTrouble.Reason != want || got.Trouble != "nobody" {
 			t.Errorf("%s: %+v", mode, got.CertificateTrouble)
@@ -81,7 +81,7 @@ func TestEventsAreRecordedOnlyForChanges(t *testing.T) {
 		t.Errorf("%d more events than %s", len(b.recorder.Events), text)
 	}
 	b.r.recordCertificateEvents(broker, []pki.Event{{Reason: "CARotated", Message: strings.Repeat("x", 2000), Warning: true}})
-	if text := <-b.recorder.Events; len(text) > maxNote+100 || !strings.Contains(text, "Warning") {
+	if text := <-b.recorder.Events; len(text) > maxEventNoteBytes+100 || !strings.Contains(text, "Warning") {
 		t.Errorf("%d bytes: %.40s", len(text), text)
 	}
 }

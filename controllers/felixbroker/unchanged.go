@@ -12,12 +12,12 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// unchanged reports whether applying wanted to live would be a no-op, so that the request can be skipped. The API
+// applyIsNoOp reports whether applying wanted to live would be a no-op, so that the request can be skipped. The API
 // server tracks the fields of each manager, and a field that another manager changes is no longer owned by the operator. An
 // apply is therefore a no-op if the operator owns exactly the desired fields and they have the desired values.
 //
 // When in doubt it returns false. A redundant apply costs one request, but a skipped one leaves drift.
-func unchanged(wanted, live client.Object) (bool, error) {
+func applyIsNoOp(wanted, live client.Object) (bool, error) {
 	owned, err := ownedFields(live)
 	if err != nil || owned == nil {
 		return false, err
@@ -169,7 +169,7 @@ func sameAtomic(want, got any) bool {
 		}
 		return true
 	default:
-		return reflect.DeepEqual(canonical(want), canonical(got))
+		return reflect.DeepEqual(normalizeNumbers(want), normalizeNumbers(got))
 	}
 }
 
@@ -225,7 +225,7 @@ func findElement(list []any, keys map[string]any) map[string]any {
 		}
 		matches := true
 		for key, value := range keys {
-			if got, has := m[key]; has && !reflect.DeepEqual(canonical(got), canonical(value)) {
+			if got, has := m[key]; has && !reflect.DeepEqual(normalizeNumbers(got), normalizeNumbers(value)) {
 				matches = false
 			}
 		}
@@ -246,15 +246,15 @@ func withKeys(e, keys map[string]any) map[string]any {
 
 func contains(list []any, value any) bool {
 	for _, e := range list {
-		if reflect.DeepEqual(canonical(e), canonical(value)) {
+		if reflect.DeepEqual(normalizeNumbers(e), normalizeNumbers(value)) {
 			return true
 		}
 	}
 	return false
 }
 
-// canonical converts all integers to float64, so that values from different decoders compare equal.
-func canonical(value any) any {
+// normalizeNumbers converts all integers to float64, so that values from different decoders compare equal.
+func normalizeNumbers(value any) any {
 	switch v := value.(type) {
 	case int64:
 		return float64(v)
@@ -265,13 +265,13 @@ func canonical(value any) any {
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for key, e := range v {
-			out[key] = canonical(e)
+			out[key] = normalizeNumbers(e)
 		}
 		return out
 	case []any:
 		out := make([]any, len(v))
 		for i, e := range v {
-			out[i] = canonical(e)
+			out[i] = normalizeNumbers(e)
 		}
 		return out
 	default:

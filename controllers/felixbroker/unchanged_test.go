@@ -88,7 +88,7 @@ status: {}
 			if tt.manager != "" {
 				manager = tt.manager
 			}
-			got, err := unchanged(object(t, "", "", tt.wanted), object(t, manager, own, live))
+			got, err := applyIsNoOp(object(t, "", "", tt.wanted), object(t, manager, own, live))
 			if err != nil || got != tt.want {
 				t.Errorf("got %t, %v; want %t", got, err, tt.want)
 			}
@@ -144,7 +144,7 @@ func TestPlainLeavesOutNulls(t *testing.T) {
 	if _, has := meta["creationTimestamp"]; has {
 		t.Error("it has a time of creation")
 	}
-	if _, err := unchanged(service, client.Object(&corev1.Service{ObjectMeta: metav1.ObjectMeta{ManagedFields: []metav1.ManagedFieldsEntry{{
+	if _, err := applyIsNoOp(service, client.Object(&corev1.Service{ObjectMeta: metav1.ObjectMeta{ManagedFields: []metav1.ManagedFieldsEntry{{
 		Manager: fieldManager, Operation: metav1.ManagedFieldsOperationApply, FieldsV1: metav1.NewFieldsV1("{"),
 	}}}})); err == nil {
 		t.Error("what cannot be read is no error")

@@ -32,7 +32,7 @@ func (r *Reconciler) finalizeAndReport(ctx context.Context, b *v1alpha1.FelixBro
 		o.addError(fmt.Errorf("finalize the upgrade: %w", err))
 		return status.Broker(b, o.observation(b, observed.Now))
 	}
-	r.event(b, corev1.EventTypeNormal, "Finalized", fmt.Sprintf("finalized format version %d; earlier releases can no longer start", v.Finalized))
+	r.recordEvent(b, corev1.EventTypeNormal, "Finalized", fmt.Sprintf("finalized format version %d; earlier releases can no longer start", v.Finalized))
 	s.Format = &v1alpha1.FormatStatus{Finalized: int32(v.Finalized), Supported: int32(v.Supported)}
 	return s
 }

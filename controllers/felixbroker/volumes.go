@@ -17,8 +17,8 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// retained reports whether a PersistentVolume is known to outlive its PVC.
-func (r *Reconciler) retained(ctx context.Context, name string) (bool, error) {
+// isVolumeRetained reports whether a PersistentVolume is known to outlive its PVC.
+func (r *Reconciler) isVolumeRetained(ctx context.Context, name string) (bool, error) {
 	var volume corev1.PersistentVolume
 	switch err := r.cfg.Live.Get(ctx, types.NamespacedName{Name: name}, &volume); {
 	case apierrors.IsNotFound(err), apierrors.IsForbidden(err):
@@ -37,7 +37,7 @@ func (r *Reconciler) missingClaims(ctx context.Context, b *v1alpha1.FelixBroker,
 		if exists || s.set != nil && ordinal < s.replicas() {
 			continue
 		}
-		retained, err := r.retained(ctx, v.Volume)
+		retained, err := r.isVolumeRetained(ctx, v.Volume)
 		if err != nil {
 			return nil, err
 		}
@@ -65,8 +65,8 @@ func (r *Reconciler) excludeFromPruning(ctx context.Context, claims []corev1.Per
 	return errors.Join(problems...)
 }
 
-// endangersVolumes returns why deleting b now would destroy volumes that it is meant to retain, or "".
-func (r *Reconciler) endangersVolumes(ctx context.Context, b *v1alpha1.FelixBroker) (string, error) {
+// volumeDeletionBlocker returns why deleting b now would destroy volumes that it is meant to retain, or "".
+func (r *Reconciler) volumeDeletionBlocker(ctx context.Context, b *v1alpha1.FelixBroker) (string, error) {
 	if !b.HasStorage() || b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete {
 		return "", nil
 	}

@@ -22,17 +22,17 @@ const (
 
 // zoneTable maps nodes to the value of a label. The map is not modified after it is built.
 type zoneTable struct {
-	label string
-	at    time.Time
-	zones map[string]string
+	label   string
+	builtAt time.Time
+	zones   map[string]string
 }
 
 // nodeZones returns the zone of each node that runs or may run a broker. Kubernetes copies the zone label to pods only
 // from 1.35, and brokers have no permission to read Nodes. With an error, it returns the previous table.
 func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
 	last := r.zones.get(b.UID)
-	next := zoneTable{label: desired.ZoneLabel(b), at: r.cfg.Clock.Now(), zones: map[string]string{}}
-	current := last.label == next.label && next.at.Sub(last.at) < zoneTableTTL
+	next := zoneTable{label: desired.ZoneLabel(b), builtAt: r.cfg.Clock.Now(), zones: map[string]string{}}
+	current := last.label == next.label && next.builtAt.Sub(last.builtAt) < zoneTableTTL
 	for i := range pods {
 		if node := pods[i].Spec.NodeName; node != "" {
 			zone, known := last.zones[node]

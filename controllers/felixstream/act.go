@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// act makes the admin API call of a decision. It updates the snapshot from the response and returns the updated decision.
-func (r *Reconciler) act(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
+// executeDecision makes the admin API call of a decision. It updates the snapshot from the response and returns the updated decision.
+func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
 	var err error
 	switch d.call {
 	case callNone:
@@ -46,7 +46,7 @@ func (r *Reconciler) act(ctx context.Context, s *snapshot, d decision, cluster f
 	r.lists.recordChange(brokerKey(s.stream), s.actual)
 	r.recordEvent(s.stream, d.event)
 	d.event = nil
-	d.finalizer = d.finalizer && d.call != callDelete
+	d.needsFinalizer = d.needsFinalizer && d.call != callDelete
 	return d
 }
 
@@ -61,10 +61,10 @@ func handleCallError(s *snapshot, d decision, v callError) decision {
 		return decideDeletion(s)
 	case d.call == callUpdate && d.change.Owner == nil && !v.stale:
 		// The stream still works with its previous settings.
-		d.settings, d.retry = v.problem, !v.permanent
+		d.settingsProblem, d.retry = v.problem, !v.permanent
 		return d
 	default:
-		d.stopped, d.retry = v.problem, !v.permanent
+		d.blockingProblem, d.retry = v.problem, !v.permanent
 		s.actual = nil
 		return d
 	}

@@ -13,17 +13,17 @@ func decideAdoption(s *snapshot, d decision) decision {
 	// An owner with the same namespace and name is a deleted predecessor, because two such objects cannot coexist.
 	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
 	if !recreated && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
-		d.stopped = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
+		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
 			name, describeOwner(owner))
 		return d
 	}
 	want := desiredSpec(s.stream)
 	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
-		d.stopped = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, immutable)
+		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists and cannot be adopted: it has %s", name, immutable)
 		return d
 	}
-	if setting := unsupported(s.stream); setting != "" {
-		d.stopped = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
+	if setting := unsupportedSetting(s.stream); setting != "" {
+		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 		return d
 	}
 	change, _ := diffSpec(want, s.actual.Spec)

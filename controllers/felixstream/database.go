@@ -20,11 +20,11 @@ import (
 // copy, and this controller only compares it with the source.
 type dsnState struct {
 	// invalidRef explains why no copy can exist, regardless of the Secret's contents.
-	invalid *status.StreamProblem
+	invalidRef *status.StreamProblem
 	// sourceProblem explains why the source Secret provides no connection string.
-	absent *status.StreamProblem
+	sourceProblem *status.StreamProblem
 	// copied reports that the brokers have a copy, and upToDate that the copy equals the source.
-	copied, current bool
+	copied, upToDate bool
 }
 
 // readDSNState reads a FelixStream's source Secret and the brokers' copy. It returns nil for a stream without PostgreSQL.
@@ -34,7 +34,7 @@ func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, 
 	}
 	key, err := desired.DSNKey(s)
 	if err != nil {
-		return &dsnState{invalid: newProblem(v1alpha1.ReasonInvalid, "cannot derive a connection string file name from the tenant and spec.postgres.secretRef: %s", err)}, nil
+		return &dsnState{invalidRef: newProblem(v1alpha1.ReasonInvalid, "cannot derive a connection string file name from the tenant and spec.postgres.secretRef: %s", err)}, nil
 	}
 	source, err := readSecret(ctx, r.cfg.Secrets, s.Namespace, s.Spec.Postgres.SecretRef.Name)
 	if err != nil {
@@ -43,7 +43,7 @@ func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, 
 	out := &dsnState{}
 	text, reason, message := desired.DSN(s, source)
 	if text == nil {
-		out.absent = newProblem(reason, "%s", message)
+		out.sourceProblem = newProblem(reason, "%s", message)
 	}
 	if b == nil {
 		return out, nil
@@ -55,7 +55,7 @@ func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, 
 	if copies != nil {
 		stored := copies.Data[key]
 		out.copied = stored != nil
-		out.current = out.copied && bytes.Equal(stored, text)
+		out.upToDate = out.copied && bytes.Equal(stored, text)
 	}
 	return out, nil
 }
@@ -78,8 +78,8 @@ func (d *dsnState) missingProblem() *status.StreamProblem {
 	switch {
 	case d == nil:
 		return nil
-	case d.absent != nil:
-		return d.absent
+	case d.sourceProblem != nil:
+		return d.sourceProblem
 	case !d.copied:
 		return newProblem(v1alpha1.ReasonApplying, "waiting for the connection string to be copied to the brokers' Secret")
 	default:
@@ -92,11 +92,11 @@ func (d *dsnState) staleProblem() *status.StreamProblem {
 	switch {
 	case d == nil:
 		return nil
-	case d.absent != nil && d.copied:
-		return newProblem(d.absent.Reason, "%s; the brokers continue to use the last copied connection string", d.absent.Message)
-	case d.absent != nil:
-		return d.absent
-	case !d.current:
+	case d.sourceProblem != nil && d.copied:
+		return newProblem(d.sourceProblem.Reason, "%s; the brokers continue to use the last copied connection string", d.sourceProblem.Message)
+	case d.sourceProblem != nil:
+		return d.sourceProblem
+	case !d.upToDate:
 		return newProblem(v1alpha1.ReasonApplying, "waiting for the current connection string to be copied to the brokers' Secret")
 	default:
 		return nil
@@ -105,14 +105,14 @@ func (d *dsnState) staleProblem() *status.StreamProblem {
 
 // withDSNProblem reports a stale connection string in d, unless d already reports a problem with the settings.
 func withDSNProblem(s *snapshot, d decision) decision {
-	if d.settings == nil {
-		d.settings = s.database.staleProblem()
-		d.retry = d.retry || d.settings != nil && d.settings.Reason == v1alpha1.ReasonApplying
+	if d.settingsProblem == nil {
+		d.settingsProblem = s.database.staleProblem()
+		d.retry = d.retry || d.settingsProblem != nil && d.settingsProblem.Reason == v1alpha1.ReasonApplying
 	}
 	return d
 }
 
 // streamsUsingSecret maps a Secret to the FelixStreams that reference it.
 func (r *Reconciler) streamsUsingSecret(ctx context.Context, o client.Object) []reconcile.Request {
-	return requests(r.list(ctx, o.GetNamespace(), indexSecret, o.GetName()), "")
+	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexSecret, o.GetName()), "")
 }

@@ -37,16 +37,16 @@ const (
 
 // decision specifies the changes and the status that a reconcile produces.
 type decision struct {
-	finalizer bool // whether the object needs Finalizer
-	call      call
-	spec      admin.StreamSpec      // argument of callCreate
-	change    admin.StreamChange    // argument of callUpdate
-	condition admin.StreamCondition // precondition of callDelete
-	event     *pendingEvent         // recorded after the call succeeds
+	needsFinalizer bool // whether the object needs Finalizer
+	call           call
+	spec           admin.StreamSpec      // argument of callCreate
+	change         admin.StreamChange    // argument of callUpdate
+	condition      admin.StreamCondition // precondition of callDelete
+	event          *pendingEvent         // recorded after the call succeeds
 
-	stopped  *status.StreamProblem // why the stream cannot be managed, or nil
-	settings *status.StreamProblem
-	retry    bool // requeue after RetryInterval
+	blockingProblem *status.StreamProblem // why the stream cannot be managed, or nil
+	settingsProblem *status.StreamProblem
+	retry           bool // requeue after RetryInterval
 }
 
 // pendingEvent is a Kubernetes event that has not been recorded yet.
@@ -59,16 +59,16 @@ type pendingEvent struct {
 
 // decide returns the decision for a FelixStream that is not being deleted.
 func decide(s *snapshot) decision {
-	d := decision{finalizer: s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete}
-	if d.stopped = precheck(s); d.stopped != nil {
+	d := decision{needsFinalizer: s.stream.Spec.DeletionPolicy == v1alpha1.StreamDelete}
+	if d.blockingProblem = precheck(s); d.blockingProblem != nil {
 		return d
 	}
-	if d.stopped = awaitedRestore(s); d.stopped != nil {
+	if d.blockingProblem = awaitedRestore(s); d.blockingProblem != nil {
 		d.retry = true
 		return d
 	}
 	if s.brokerProblem != nil {
-		d.stopped, d.retry = s.brokerProblem, true
+		d.blockingProblem, d.retry = s.brokerProblem, true
 		return d
 	}
 	owner := ""
@@ -76,7 +76,7 @@ func decide(s *snapshot) decision {
 		owner = s.actual.Spec.Owner.UID
 	}
 	if winner := nameWinner(s.contenders, owner); winner != nil && winner.UID != s.stream.UID {
-		d.stopped = newProblem(v1alpha1.ReasonNameConflict, "the older FelixStream %s already uses the stream name %s", winner.Name, wireName(s.stream))
+		d.blockingProblem = newProblem(v1alpha1.ReasonNameConflict, "the older FelixStream %s already uses the stream name %s", winner.Name, wireName(s.stream))
 		return d
 	}
 	switch {
@@ -93,8 +93,8 @@ func decide(s *snapshot) decision {
 func precheck(s *snapshot) *status.StreamProblem {
 	name := s.stream.Spec.BrokerRef.Name
 	switch {
-	case s.database != nil && s.database.invalid != nil:
-		return s.database.invalid
+	case s.database != nil && s.database.invalidRef != nil:
+		return s.database.invalidRef
 	case s.broker == nil:
 		return newProblem(v1alpha1.ReasonBrokerNotFound, "FelixBroker %s does not exist in this namespace", name)
 	case s.broker.IsRelay():
@@ -125,16 +125,16 @@ func awaitedRestore(s *snapshot) *status.StreamProblem {
 func decideCreate(s *snapshot, d decision) decision {
 	switch {
 	case s.broker.DeletionTimestamp != nil:
-		d.stopped = newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
+		d.blockingProblem = newProblem(v1alpha1.ReasonBrokerNotReady, "FelixBroker %s is being deleted", s.broker.Name)
 		return d
-	case unsupported(s.stream) != "":
-		d.stopped = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupported(s.stream))
+	case unsupportedSetting(s.stream) != "":
+		d.blockingProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream was not created", unsupportedSetting(s.stream))
 		return d
 	case s.database.missingProblem() != nil:
-		d.stopped, d.retry = s.database.missingProblem(), true
+		d.blockingProblem, d.retry = s.database.missingProblem(), true
 		return d
 	case s.stream.Status.StreamID != "" && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport:
-		d.stopped = newProblem(v1alpha1.ReasonDrifted, "stream %s (%s) no longer exists on the brokers and is not recreated because driftPolicy is Report",
+		d.blockingProblem = newProblem(v1alpha1.ReasonDrifted, "stream %s (%s) no longer exists on the brokers and is not recreated because driftPolicy is Report",
 			wireName(s.stream), s.stream.Status.StreamID)
 		return d
 	}
@@ -152,13 +152,13 @@ func decideCreate(s *snapshot, d decision) decision {
 // decideUpdate returns the decision for an existing stream that this FelixStream owns.
 func decideUpdate(s *snapshot, d decision) decision {
 	want := desiredSpec(s.stream)
-	if setting := unsupported(s.stream); setting != "" {
-		d.settings = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
+	if setting := unsupportedSetting(s.stream); setting != "" {
+		d.settingsProblem = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported; the stream's settings were not changed", setting)
 		return d
 	}
 	change, diffs := diffSpec(want, s.actual.Spec)
 	if immutable := immutableDiff(want, s.actual.Spec); immutable != "" {
-		d.settings = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", immutable)
+		d.settingsProblem = newProblem(v1alpha1.ReasonInvalid, "the stream differs from the spec: it has %s", immutable)
 	}
 	if len(diffs) == 0 {
 		return d
@@ -166,7 +166,7 @@ func decideUpdate(s *snapshot, d decision) decision {
 	// If the brokers have already confirmed this spec, any difference is drift caused by an external change.
 	drifted := s.stream.Status.Applied == specHash(want)
 	if drifted && s.stream.Spec.DriftPolicy == v1alpha1.DriftReport {
-		d.settings = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
+		d.settingsProblem = newProblem(v1alpha1.ReasonDrifted, "the stream differs from the spec: it has %s", strings.Join(diffs, "; "))
 		return d
 	}
 	change.If = admin.StreamCondition{Incarnation: s.actual.Incarnation, Owner: new(ownerOf(s.stream))}

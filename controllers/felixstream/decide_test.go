@@ -23,12 +23,12 @@ type decisionSummary struct {
 }
 
 func summarize(d decision) decisionSummary {
-	out := decisionSummary{call: d.call, finalizer: d.finalizer, waits: d.retry}
-	if d.stopped != nil {
-		out.stopped = d.stopped.Reason
+	out := decisionSummary{call: d.call, finalizer: d.needsFinalizer, waits: d.retry}
+	if d.blockingProblem != nil {
+		out.stopped = d.blockingProblem.Reason
 	}
-	if d.settings != nil {
-		out.settings = d.settings.Reason
+	if d.settingsProblem != nil {
+		out.settings = d.settingsProblem.Reason
 	}
 	if d.event != nil {
 		out.event = d.event.reason
@@ -153,7 +153,7 @@ func TestStreamChangesAreConditional(t *testing.T) {
 func TestConflictNamesOldestStream(t *testing.T) {
 	s := &snapshot{now: noon, stream: newStream(), broker: newBroker()}
 	s.contenders = []v1alpha1.FelixStream{*s.stream, *newStream(withObjectName("older", time.Hour)), *newStream(withObjectName("oldest", 2*time.Hour))}
-	if got := decide(s).stopped; !strings.Contains(got.Message, "FelixStream oldest ") || !strings.Contains(got.Message, "team/default/orders") {
+	if got := decide(s).blockingProblem; !strings.Contains(got.Message, "FelixStream oldest ") || !strings.Contains(got.Message, "team/default/orders") {
 		t.Errorf("got %q", got.Message)
 	}
 }

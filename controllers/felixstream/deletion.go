@@ -39,17 +39,17 @@ func decideDeletion(s *snapshot) decision {
 	case s.brokerProblem != nil && terminatingFor(s) > deletionTimeout:
 		return abandon("FelixBroker %s did not confirm the deletion within %s", s.broker.Name, deletionTimeout)
 	case s.brokerProblem != nil:
-		return decision{finalizer: true, retry: true, stopped: deletionBlocked(s.brokerProblem)}
+		return decision{needsFinalizer: true, retry: true, blockingProblem: deletionBlockedProblem(s.brokerProblem)}
 	default:
 		return decision{
-			finalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))},
+			needsFinalizer: true, call: callDelete, condition: admin.StreamCondition{Owner: new(ownerOf(s.stream))},
 			event: &pendingEvent{reason: "StreamDeleted", action: "Delete", text: fmt.Sprintf("deleted stream %s and its records", wireName(s.stream))},
 		}
 	}
 }
 
-// deletionBlocked wraps the problem that delays the deletion of a FelixStream.
-func deletionBlocked(cause *status.StreamProblem) *status.StreamProblem {
+// deletionBlockedProblem wraps the problem that delays the deletion of a FelixStream.
+func deletionBlockedProblem(cause *status.StreamProblem) *status.StreamProblem {
 	return newProblem(v1alpha1.ReasonDeleting, "waiting for the brokers to delete the stream: %s", cause.Message)
 }
 

@@ -11,9 +11,9 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// unavailable converts a failed request into a condition. It omits connection errors, whose changing addresses and
+// unavailableProblem converts a failed request into a condition. It omits connection errors, whose changing addresses and
 // ports would cause a status write on every reconcile.
-func unavailable(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
+func unavailableProblem(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
 	response, responded := errors.AsType[*admin.Error](err)
 	switch {
 	case responded:
@@ -39,7 +39,7 @@ type callError struct {
 func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 	response, responded := errors.AsType[*admin.Error](err)
 	if !responded {
-		return callError{problem: unavailable(b, err)}
+		return callError{problem: unavailableProblem(b, err)}
 	}
 	if response.Detail != nil && response.Detail.Reason == "not_finalized" { // not permanent, because finalizing the upgrade resolves it without a spec change
 		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message)}
@@ -52,6 +52,6 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 	case admin.CodeRefused, admin.CodeLimitExceeded, admin.CodeForbidden:
 		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message), permanent: true}
 	default:
-		return callError{problem: unavailable(b, err)}
+		return callError{problem: unavailableProblem(b, err)}
 	}
 }

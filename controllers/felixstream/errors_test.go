@@ -43,7 +43,7 @@ func TestErrorMessagesAreStable(t *testing.T) {
 	var messages []string
 	for _, port := range []string{"40001", "40002"} {
 		err := &fleet.UnreachableError{Broker: metrics, Attempts: []fleet.Attempt{{Pod: "metrics-0", Err: errors.New("read 10.0.0.1:" + port)}}}
-		messages = append(messages, unavailable(newBroker(), err).Message)
+		messages = append(messages, unavailableProblem(newBroker(), err).Message)
 	}
 	if messages[0] != messages[1] {
 		t.Errorf("got %q and %q", messages[0], messages[1])

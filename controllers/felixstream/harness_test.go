@@ -70,7 +70,7 @@ func newTestEnv(t *testing.T, objects ...client.Object) *testEnv {
 	}
 	w := &testEnv{t: t, clock: clocktesting.NewFakeClock(noon), world: fleettest.NewWorld(), heard: &recorder{}}
 	build := fake.NewClientBuilder().WithScheme(scheme).WithStatusSubresource(&v1alpha1.FelixStream{}, &v1alpha1.FelixBroker{})
-	for field, of := range indexes() {
+	for field, of := range fieldIndexers() {
 		build = build.WithIndex(&v1alpha1.FelixStream{}, field, of)
 	}
 	build = build.WithInterceptorFuncs(interceptor.Funcs{

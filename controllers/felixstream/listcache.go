@@ -32,11 +32,11 @@ type listCache struct {
 type cachedList struct {
 	fetchMu sync.Mutex // held during the request; acquired before mu
 
-	mu      sync.Mutex // guards the fields below; not held during I/O
-	at      time.Time  // time of the result; zero if there is none or it was invalidated
-	streams map[admin.Name]admin.Stream
-	err     error
-	changes int // counts the controller's changes, to detect one during a request
+	mu         sync.Mutex // guards the fields below; not held during I/O
+	fetchedAt  time.Time  // time of the result; zero if there is none or it was invalidated
+	streams    map[admin.Name]admin.Stream
+	err        error
+	numChanges int // counts the controller's changes, to detect one during a request
 }
 
 func newListCache(c clock.PassiveClock) *listCache {
@@ -81,7 +81,7 @@ func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge 
 	if o.err != nil {
 		ttl = maxErrorAge
 	}
-	if o.at.IsZero() || now.Sub(o.at) > ttl {
+	if o.fetchedAt.IsZero() || now.Sub(o.fetchedAt) > ttl {
 		return nil, false, nil
 	}
 	if s, ok := o.streams[name]; ok {
@@ -94,20 +94,20 @@ func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge 
 func (o *cachedList) store(streams []admin.Stream, err error, before int, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.at, o.err = now, err
+	o.fetchedAt, o.err = now, err
 	o.streams = make(map[admin.Name]admin.Stream, len(streams))
 	for i := range streams {
 		o.streams[streams[i].Spec.Name] = streams[i]
 	}
-	if o.changes != before {
-		o.at = time.Time{}
+	if o.numChanges != before {
+		o.fetchedAt = time.Time{}
 	}
 }
 
 func (o *cachedList) changeCount() int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.changes
+	return o.numChanges
 }
 
 // recordChange caches a created or updated stream. A nil stream, after a deletion or an error, invalidates the list.
@@ -115,9 +115,9 @@ func (p *listCache) recordChange(broker types.NamespacedName, s *admin.Stream) {
 	o := p.entry(broker)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.changes++
+	o.numChanges++
 	if s == nil || o.streams == nil {
-		o.at = time.Time{}
+		o.fetchedAt = time.Time{}
 		return
 	}
 	o.streams[s.Spec.Name] = *s

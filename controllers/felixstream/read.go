@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// read builds a snapshot from the Kubernetes objects. fetchStream adds the brokers' state.
-func (r *Reconciler) read(ctx context.Context, s *v1alpha1.FelixStream) (*snapshot, error) {
+// readSnapshot builds a snapshot from the Kubernetes objects. fetchStream adds the brokers' state.
+func (r *Reconciler) readSnapshot(ctx context.Context, s *v1alpha1.FelixStream) (*snapshot, error) {
 	out := &snapshot{now: r.cfg.Clock.Now(), stream: s}
 	broker := &v1alpha1.FelixBroker{}
 	switch err := r.cfg.Client.Get(ctx, brokerKey(s), broker); {
@@ -72,7 +72,7 @@ func (r *Reconciler) fetchStream(ctx context.Context, s *snapshot, cluster fleet
 		return cluster.Streams(ctx, "", "")
 	})
 	if err != nil {
-		s.brokerProblem = unavailable(s.broker, err)
+		s.brokerProblem = unavailableProblem(s.broker, err)
 		return
 	}
 	s.actual = actual

@@ -29,7 +29,7 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 		return ctrl.Result{}, fmt.Errorf("felixstream: read %s: %w", req.NamespacedName, err)
 	}
 	stream := viewOf(object)
-	s, err := r.read(ctx, stream)
+	s, err := r.readSnapshot(ctx, stream)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
@@ -39,15 +39,15 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	cluster := r.connect(ctx, s)
 	d := decide(s)
 	// Add the finalizer first, so that a new stream cannot outlive a FelixStream with deletionPolicy Delete.
-	if err := r.setFinalizer(ctx, stream, d.finalizer); err != nil {
+	if err := r.setFinalizer(ctx, stream, d.needsFinalizer); err != nil {
 		return ctrl.Result{}, err
 	}
-	d = r.act(ctx, s, d, cluster)
+	d = r.executeDecision(ctx, s, d, cluster)
 	settled, err := r.writeStatus(ctx, s, d)
 	if err != nil {
 		return ctrl.Result{}, err
 	}
-	d.retry = d.retry || s.actual != nil && d.stopped == nil && !settled
+	d.retry = d.retry || s.actual != nil && d.blockingProblem == nil && !settled
 	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
@@ -63,7 +63,7 @@ func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
 	}
 	if err != nil {
 		ctrl.LoggerFrom(ctx).V(1).Info("cannot create admin API client", "broker", s.broker.Name, "error", err.Error())
-		s.brokerProblem = unavailable(s.broker, err)
+		s.brokerProblem = unavailableProblem(s.broker, err)
 		return nil
 	}
 	if s.stream.DeletionTimestamp == nil {
@@ -86,8 +86,8 @@ func (r *Reconciler) reconcileDeletion(ctx context.Context, s *snapshot) (ctrl.R
 		// precheck failed, so the stream cannot exist. For example, brokers without volumes have no Durable streams.
 		d = decision{}
 	}
-	d = r.act(ctx, s, d, cluster)
-	if !d.finalizer {
+	d = r.executeDecision(ctx, s, d, cluster)
+	if !d.needsFinalizer {
 		r.recordEvent(s.stream, d.event)
 		err := r.setFinalizer(ctx, s.stream, false)
 		return ctrl.Result{}, ignoreNotFound(err)

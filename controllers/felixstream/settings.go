@@ -154,8 +154,8 @@ func specHash(want admin.StreamSpec) string {
 	return hex.EncodeToString(sum[:12])
 }
 
-// unsupported describes a setting that this version does not support, or returns "".
-func unsupported(s *v1alpha1.FelixStream) string {
+// unsupportedSetting describes a setting that this version does not support, or returns "".
+func unsupportedSetting(s *v1alpha1.FelixStream) string {
 	if s.Spec.Retention.OnFull == v1alpha1.RetentionRejectNew && durability(s) == v1alpha1.DurabilityPostgres {
 		return "retention.onFull RejectNew on a PostgreSQL stream (which applications can append to directly)"
 	}

@@ -132,7 +132,7 @@ func TestUnsupportedSettingsAreReported(t *testing.T) {
 			s.Spec.Durability, s.Spec.Retention.OnFull = v1alpha1.DurabilityPostgres, v1alpha1.RetentionRejectNew
 		},
 	} {
-		if got := unsupported(newStream(edit)); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := unsupportedSetting(newStream(edit)); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

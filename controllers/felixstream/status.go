@@ -20,11 +20,11 @@ const fieldManager = desired.FieldManager
 
 // observation builds the input of package status after a decision was executed.
 func observation(s *snapshot, d decision) status.StreamObservation {
-	o := status.StreamObservation{Now: s.now, Stopped: d.stopped, Settings: d.settings}
-	if setting := unsupported(s.stream); setting != "" {
+	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem}
+	if setting := unsupportedSetting(s.stream); setting != "" {
 		o.Unsupported = newProblem(v1alpha1.ReasonNotSupported, "%s is not supported", setting)
 	}
-	if d.stopped != nil || s.actual == nil {
+	if d.blockingProblem != nil || s.actual == nil {
 		return o
 	}
 	o.Actual = s.actual
@@ -57,7 +57,7 @@ func (r *Reconciler) writeStatus(ctx context.Context, s *snapshot, d decision) (
 	if status.SameStream(old, &next) {
 		return settled, nil
 	}
-	if status.SameButNumbers(old, &next) && !r.throttle.due(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
+	if status.SameButNumbers(old, &next) && !r.throttle.isDue(client.ObjectKeyFromObject(s.stream), s.now, r.cfg.NumbersInterval) {
 		return settled, nil
 	}
 	before := r.kind.object(s.stream)
@@ -83,29 +83,29 @@ func isSettled(conditions []metav1.Condition) bool {
 
 // statusThrottle records when each FelixStream's status was last written. A lost record only causes an earlier write.
 type statusThrottle struct {
-	mu   sync.Mutex // guards last; not held during I/O
-	last map[types.NamespacedName]time.Time
+	mu        sync.Mutex // guards last; not held during I/O
+	lastWrite map[types.NamespacedName]time.Time
 }
 
 func newStatusThrottle() *statusThrottle {
-	return &statusThrottle{last: map[types.NamespacedName]time.Time{}}
+	return &statusThrottle{lastWrite: map[types.NamespacedName]time.Time{}}
 }
 
-func (n *statusThrottle) due(stream types.NamespacedName, now time.Time, every time.Duration) bool {
+func (n *statusThrottle) isDue(stream types.NamespacedName, now time.Time, every time.Duration) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return now.Sub(n.last[stream]) >= every
+	return now.Sub(n.lastWrite[stream]) >= every
 }
 
 func (n *statusThrottle) recordWrite(stream types.NamespacedName, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.last[stream] = now
+	n.lastWrite[stream] = now
 }
 
 // forget discards the record of a deleted FelixStream.
 func (n *statusThrottle) forget(stream types.NamespacedName) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.last, stream)
+	delete(n.lastWrite, stream)
 }

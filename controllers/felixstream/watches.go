@@ -33,7 +33,7 @@ const maxRetryDelay = 30 * time.Second
 
 // SetupWithManager registers the controller and its indexes. secrets caches the Secrets labelled for use by FelixStreams.
 func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) error {
-	for field, indexer := range indexes() {
+	for field, indexer := range fieldIndexers() {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), r.kind.newObject(), field, indexer); err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Complete(r)
 }
 
-func indexes() map[string]client.IndexerFunc {
+func fieldIndexers() map[string]client.IndexerFunc {
 	return map[string]client.IndexerFunc{
 		indexBroker: func(o client.Object) []string {
 			if s := viewOf(o); s != nil {
@@ -99,18 +99,18 @@ func (r *Reconciler) contendersOf(ctx context.Context, o client.Object) []reconc
 	if s == nil {
 		return nil
 	}
-	all := r.list(ctx, s.Namespace, indexName, nameKey(s))
-	return requests(all, s.Name)
+	all := r.listOrLog(ctx, s.Namespace, indexName, nameKey(s))
+	return reconcileRequests(all, s.Name)
 }
 
 // streamsOf maps a FelixBroker to its FelixStreams.
 func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile.Request {
-	return requests(r.list(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
+	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
 }
 
-// list reads FelixStreams from the cache and only logs errors. They occur only before the cache has synced, after which
+// listOrLog reads FelixStreams from the cache and only logs errors. They occur only before the cache has synced, after which
 // every FelixStream is enqueued anyway.
-func (r *Reconciler) list(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
+func (r *Reconciler) listOrLog(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
 	views, err := r.listViews(ctx, namespace, field, value)
 	if err != nil {
 		ctrl.LoggerFrom(ctx).Error(err, "cannot list FelixStreams", "namespace", namespace, "field", field, "value", value)
@@ -118,7 +118,7 @@ func (r *Reconciler) list(ctx context.Context, namespace, field, value string) [
 	return views
 }
 
-func requests(streams []v1alpha1.FelixStream, except string) []reconcile.Request {
+func reconcileRequests(streams []v1alpha1.FelixStream, except string) []reconcile.Request {
 	out := make([]reconcile.Request, 0, len(streams))
 	for i := range streams {
 		if s := &streams[i]; s.Name != except {

@@ -62,7 +62,7 @@ func TestStatusUpdatesDoNotEnqueue(t *testing.T) {
 }
 
 func TestIndexesCoverOnlyStreams(t *testing.T) {
-	for field, of := range indexes() {
+	for field, of := range fieldIndexers() {
 		if got := of(newBroker()); got != nil {
 			t.Errorf("%s: got %v", field, got)
 		}
@@ -70,7 +70,7 @@ func TestIndexesCoverOnlyStreams(t *testing.T) {
 			t.Errorf("%s: got %v", field, got)
 		}
 	}
-	if got := indexes()[indexSecret](newStream()); got != nil {
+	if got := fieldIndexers()[indexSecret](newStream()); got != nil {
 		t.Errorf("of a stream in no database: %v", got)
 	}
 }

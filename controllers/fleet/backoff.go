@@ -27,16 +27,16 @@ const (
 	maxBackoffEntries = 512
 )
 
-// errBusy means that a change was not sent because all slots were in use.
-var errBusy = errors.New("too many clusters have admin API changes in progress")
+// errNoFreeSlot means that a change was not sent because all slots were in use.
+var errNoFreeSlot = errors.New("too many clusters have admin API changes in progress")
 
 // backoffState tracks the failures of one ordered list of pods. A different list, or a different order after a pod
 // becomes ready, starts without backoff.
 type backoffState struct {
-	failedPods int // failed attempts since the last response or backoff
-	failures   int // consecutive rounds in which no pod responded
-	until      time.Time
-	lastErr    error
+	failedAttempts int // failed attempts since the last response or backoff
+	failedRounds   int // consecutive rounds in which no pod responded
+	retryAt        time.Time
+	lastErr        error
 }
 
 // SlowOf returns Config.Slow for the given worker count. With three or more workers, slow calls leave at least one
@@ -45,7 +45,7 @@ func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 
 // backoffKey identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
 // changes time out.
-func (c *caller) backoffKey(k callKind) string {
+func (c *clusterClient) backoffKey(k callKind) string {
 	if k == changeCall {
 		return "changing " + strings.Join(c.target.Pods, " ")
 	}
@@ -53,18 +53,18 @@ func (c *caller) backoffKey(k callKind) string {
 }
 
 // checkBackoff returns the last error while the call is in backoff, and nil otherwise.
-func (c *caller) checkBackoff(k callKind, now time.Time) error {
+func (c *clusterClient) checkBackoff(k callKind, now time.Time) error {
 	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if m := l.backoffs[c.backoffKey(k)]; m != nil && now.Before(m.until) {
+	if m := l.backoffs[c.backoffKey(k)]; m != nil && now.Before(m.retryAt) {
 		return m.lastErr
 	}
 	return nil
 }
 
 // acquireSlot acquires a slot and reports whether one was free. Concurrent calls to one FelixBroker share a slot.
-func (c *caller) acquireSlot(k callKind) bool {
+func (c *clusterClient) acquireSlot(k callKind) bool {
 	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *caller) acquireSlot(k callKind) bool {
 	return true
 }
 
-func (c *caller) releaseSlot(k callKind) {
+func (c *clusterClient) releaseSlot(k callKind) {
 	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +89,7 @@ func (c *caller) releaseSlot(k callKind) {
 }
 
 // recordResult updates the backoff state after a call.
-func (c *caller) recordResult(k callKind, began, now time.Time, err error) {
+func (c *clusterClient) recordResult(k callKind, began, now time.Time, err error) {
 	l := c.pool
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,12 +108,12 @@ func (c *caller) recordResult(k callKind, began, now time.Time, err error) {
 		return
 	}
 	// Do not back off after a fast failure, which costs no time, or while untried pods remain.
-	if m.failedPods += len(unreachable.Attempts); now.Sub(began) < c.cfg.fastTimeout() || m.failedPods < len(c.target.Pods) {
+	if m.failedAttempts += len(unreachable.Attempts); now.Sub(began) < c.cfg.fastTimeout() || m.failedAttempts < len(c.target.Pods) {
 		return
 	}
-	m.until, m.lastErr = now.Add(min(minBackoff<<min(m.failures, 10), maxBackoff)), err
-	m.failures++
-	m.failedPods = 0
+	m.retryAt, m.lastErr = now.Add(min(minBackoff<<min(m.failedRounds, 10), maxBackoff)), err
+	m.failedRounds++
+	m.failedAttempts = 0
 }
 
 // fastTimeout returns the time within which a healthy broker responds.

@@ -263,7 +263,7 @@ func TestConcurrentMutationsAreLimited(t *testing.T) {
 			}
 		})
 		synctest.Wait()
-		if err := s.cluster("good-0", "good-0-0").BalanceLeaders(t.Context(), "r"); !errors.Is(err, errBusy) {
+		if err := s.cluster("good-0", "good-0-0").BalanceLeaders(t.Context(), "r"); !errors.Is(err, errNoFreeSlot) {
 			t.Errorf("got %v", err)
 		}
 		if _, err := s.cluster("good-0", "good-0-0").ClusterStatus(t.Context()); err != nil {

@@ -33,8 +33,8 @@ const (
 )
 
 var (
-	errTooLarge        = errors.New("fleet: admin API response exceeds the size limit")
-	errBudgetExhausted = errors.New("fleet: concurrent admin API responses have exhausted the memory budget")
+	errResponseTooLarge = errors.New("fleet: admin API response exceeds the size limit")
+	errBudgetExhausted  = errors.New("fleet: concurrent admin API responses have exhausted the memory budget")
 )
 
 // responseBudget tracks the memory cost of the responses to one call.
@@ -49,7 +49,7 @@ type budgetKey struct{}
 // charge adds cost, and fails if it exceeds the per-call limit or the shared budget.
 func (m *responseBudget) charge(cost int64) error {
 	if m.cost += cost; m.cost > maxResponseCost {
-		return errTooLarge
+		return errResponseTooLarge
 	}
 	more := m.cost - unsharedResponseCost - m.reserved
 	if more <= 0 {
@@ -98,14 +98,14 @@ type countingBody struct {
 // Read implements io.Reader.
 func (b *countingBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if limitErr := b.budget.charge(b.count(p[:n])); limitErr != nil {
+	if limitErr := b.budget.charge(b.costOf(p[:n])); limitErr != nil {
 		return 0, limitErr
 	}
 	return n, err
 }
 
-// count returns the cost of the next bytes of JSON. Invalid JSON costs at least its length.
-func (b *countingBody) count(p []byte) int64 {
+// costOf returns the cost of the next bytes of JSON. Invalid JSON costs at least its length.
+func (b *countingBody) costOf(p []byte) int64 {
 	cost := byteCost * int64(len(p))
 	for _, c := range p {
 		switch {

@@ -36,7 +36,7 @@ func costOf(t *testing.T, answer any) int64 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return (&countingBody{}).count(data)
+	return (&countingBody{}).costOf(data)
 }
 
 func TestResponseCost(t *testing.T) {
@@ -52,11 +52,11 @@ func TestResponseCost(t *testing.T) {
 	// A response that is small on the wire but large in memory is charged for its memory.
 	const n = 1000
 	small := `{"streams":[` + strings.Repeat("{},", n) + `{}]}`
-	if cost := (&countingBody{}).count([]byte(small)); cost < n*entryCost {
+	if cost := (&countingBody{}).costOf([]byte(small)); cost < n*entryCost {
 		t.Errorf("%d empty streams cost %d", n, cost)
 	}
 	text := `{"message":"` + strings.Repeat(`{[\",`, n) + `"}`
-	if cost := (&countingBody{}).count([]byte(text)); cost > byteCost*int64(len(text))+2*objectCost {
+	if cost := (&countingBody{}).costOf([]byte(text)); cost > byteCost*int64(len(text))+2*objectCost {
 		t.Errorf("a text costs %d", cost)
 	}
 }
@@ -99,7 +99,7 @@ func TestOversizedResponsesAreAbandoned(t *testing.T) {
 			line := &http.Transport{}
 			defer line.CloseIdleConnections()
 			_, err := (&admin.Client{BaseURL: pod.URL, HTTP: &http.Client{Transport: countingTransport{line}}}).Streams(ctx, "", "")
-			if !errors.Is(err, errTooLarge) {
+			if !errors.Is(err, errResponseTooLarge) {
 				t.Errorf("got %v", err)
 			}
 			if left := freeBytes.Load(); left < sharedResponseBudget-maxResponseCost || left == sharedResponseBudget {

@@ -15,9 +15,9 @@ type Caches interface {
 	DeleteCache(ctx context.Context, name admin.CacheName, only admin.StreamCondition) error
 }
 
-var _, _ Caches = (*caller)(nil), (*admin.Client)(nil)
+var _, _ Caches = (*clusterClient)(nil), (*admin.Client)(nil)
 
-func (c *caller) Caches(ctx context.Context, tenant, namespace string) (caches []admin.Cache, err error) {
+func (c *clusterClient) Caches(ctx context.Context, tenant, namespace string) (caches []admin.Cache, err error) {
 	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		caches, err = a.Caches(ctx, tenant, namespace)
 		return err
@@ -25,24 +25,24 @@ func (c *caller) Caches(ctx context.Context, tenant, namespace string) (caches [
 	return caches, err
 }
 
-func (c *caller) CreateCache(ctx context.Context, spec admin.CacheSpec, requestID string) (cache admin.Cache, created bool, err error) {
-	err = c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) CreateCache(ctx context.Context, spec admin.CacheSpec, requestID string) (cache admin.Cache, created bool, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		cache, created, err = a.CreateCache(ctx, spec, requestID)
 		return err
 	})
 	return cache, created, err
 }
 
-func (c *caller) UpdateCache(ctx context.Context, name admin.CacheName, change admin.CacheChange) (cache admin.Cache, err error) {
-	err = c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) UpdateCache(ctx context.Context, name admin.CacheName, change admin.CacheChange) (cache admin.Cache, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		cache, err = a.UpdateCache(ctx, name, change)
 		return err
 	})
 	return cache, err
 }
 
-func (c *caller) DeleteCache(ctx context.Context, name admin.CacheName, only admin.StreamCondition) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteCache(ctx, name, only) })
+func (c *clusterClient) DeleteCache(ctx context.Context, name admin.CacheName, only admin.StreamCondition) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteCache(ctx, name, only) })
 }
 
 // CacheEntries returns a Cluster whose stream methods operate on the catalog entries of caches instead of streams. It

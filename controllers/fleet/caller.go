@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// caller implements Cluster by calling the pods of one Target.
-type caller struct {
+// clusterClient implements Cluster by calling the pods of one Target.
+type clusterClient struct {
 	cfg       Config
 	target    Target
 	pool      *connPool
@@ -23,7 +23,7 @@ type caller struct {
 type call func(context.Context, *admin.Client) error
 
 // read performs a read-only call. It first uses the fast timeout, and retries with the full timeout if a slot is free.
-func (c *caller) read(ctx context.Context, request call) error {
+func (c *clusterClient) read(ctx context.Context, request call) error {
 	began := time.Now()
 	if err := c.checkBackoff(readCall, began); err != nil {
 		return err
@@ -43,14 +43,14 @@ func (c *caller) read(ctx context.Context, request call) error {
 	return err
 }
 
-// change performs a mutating call, which always needs a slot.
-func (c *caller) change(ctx context.Context, change call) error {
+// mutate performs a mutating call, which always needs a slot.
+func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	began := time.Now()
 	if err := c.checkBackoff(changeCall, began); err != nil {
 		return err
 	}
 	if !c.acquireSlot(changeCall) {
-		return &UnreachableError{Broker: c.target.Broker, Because: errBusy}
+		return &UnreachableError{Broker: c.target.Broker, Because: errNoFreeSlot}
 	}
 	defer c.releaseSlot(changeCall)
 	err := c.tryEach(ctx, change, c.cfg.ChangeTimeout, c.cfg.ChangeTimeout+c.cfg.AttemptTimeout)
@@ -62,18 +62,18 @@ func (c *caller) change(ctx context.Context, change call) error {
 
 // tryEach tries the pods in turn until one responds. An error that is specific to one broker is returned only if no other
 // pod gives a better response.
-func (c *caller) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
+func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 	unreachable := &UnreachableError{Broker: c.target.Broker}
 	var brokerErr error
-	pods := c.pods()
+	pods := c.orderedPods()
 	for i, pod := range pods {
-		err := c.attempt(ctx, pod, call, attemptTimeout)
+		err := c.callPod(ctx, pod, call, attemptTimeout)
 		response, responded := errors.AsType[*admin.Error](err)
 		switch {
-		case err == nil, responded && !brokerSpecific(response):
-			c.pool.prefer(pod)
+		case err == nil, responded && !isBrokerSpecific(response):
+			c.pool.setPreferredPod(pod)
 			return err
 		case responded && brokerErr == nil:
 			brokerErr = err
@@ -83,7 +83,7 @@ func (c *caller) tryEach(ctx context.Context, call call, attemptTimeout, totalTi
 		}
 		if ctx.Err() != nil {
 			// The remaining pods were not tried and may be healthy, so the next call starts with them.
-			c.pool.prefer(pods[(i+1)%len(pods)])
+			c.pool.setPreferredPod(pods[(i+1)%len(pods)])
 			break
 		}
 	}
@@ -93,8 +93,8 @@ func (c *caller) tryEach(ctx context.Context, call call, attemptTimeout, totalTi
 	return unreachable
 }
 
-// attempt sends a call to one pod.
-func (c *caller) attempt(ctx context.Context, pod string, call call, timeout time.Duration) error {
+// callPod sends a call to one pod.
+func (c *clusterClient) callPod(ctx context.Context, pod string, call call, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ctx, done := withResponseBudget(ctx, c.freeBytes)
@@ -102,8 +102,8 @@ func (c *caller) attempt(ctx context.Context, pod string, call call, timeout tim
 	return call(ctx, &admin.Client{BaseURL: c.target.url(pod), HTTP: c.pool.http})
 }
 
-// pods returns the target's pods, rotated to start with the preferred one.
-func (c *caller) pods() []string {
+// orderedPods returns the target's pods, rotated to start with the preferred one.
+func (c *clusterClient) orderedPods() []string {
 	i := max(0, slices.Index(c.target.Pods, c.pool.preferredPod()))
 	return slices.Concat(c.target.Pods[i:], c.target.Pods[:i])
 }

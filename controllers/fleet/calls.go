@@ -6,10 +6,10 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-var _ Cluster = (*caller)(nil)
+var _ Cluster = (*clusterClient)(nil)
 
 // ClusterStatus returns the status from a broker that can reach the majority or, failing that, the first response.
-func (c *caller) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
+func (c *clusterClient) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error) {
 	var best *admin.ClusterStatus
 	err := c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		st, err := a.ClusterStatus(ctx)
@@ -30,41 +30,41 @@ func (c *caller) ClusterStatus(ctx context.Context) (admin.ClusterStatus, error)
 	return admin.ClusterStatus{}, err
 }
 
-func (c *caller) DrainBroker(ctx context.Context, node, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.DrainBroker(ctx, node, requestID) })
+func (c *clusterClient) DrainBroker(ctx context.Context, node, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.DrainBroker(ctx, node, requestID) })
 }
 
-func (c *caller) UndrainBroker(ctx context.Context, node, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.UndrainBroker(ctx, node, requestID) })
+func (c *clusterClient) UndrainBroker(ctx context.Context, node, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.UndrainBroker(ctx, node, requestID) })
 }
 
-func (c *caller) RemoveBroker(ctx context.Context, node string, force bool, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) RemoveBroker(ctx context.Context, node string, force bool, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		return a.RemoveBroker(ctx, node, force, requestID)
 	})
 }
 
-func (c *caller) MoveReplica(ctx context.Context, group uint32, from, to, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) MoveReplica(ctx context.Context, group uint32, from, to, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		return a.MoveReplica(ctx, group, from, to, requestID)
 	})
 }
 
-func (c *caller) TransferLeader(ctx context.Context, group uint32, to, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) TransferLeader(ctx context.Context, group uint32, to, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		return a.TransferLeader(ctx, group, to, requestID)
 	})
 }
 
-func (c *caller) BalanceLeaders(ctx context.Context, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.BalanceLeaders(ctx, requestID) })
+func (c *clusterClient) BalanceLeaders(ctx context.Context, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.BalanceLeaders(ctx, requestID) })
 }
 
-func (c *caller) SetCluster(ctx context.Context, change admin.ClusterChange, requestID string) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.SetCluster(ctx, change, requestID) })
+func (c *clusterClient) SetCluster(ctx context.Context, change admin.ClusterChange, requestID string) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.SetCluster(ctx, change, requestID) })
 }
 
-func (c *caller) Streams(ctx context.Context, tenant, namespace string) (streams []admin.Stream, err error) {
+func (c *clusterClient) Streams(ctx context.Context, tenant, namespace string) (streams []admin.Stream, err error) {
 	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		streams, err = a.Streams(ctx, tenant, namespace)
 		return err
@@ -72,7 +72,7 @@ func (c *caller) Streams(ctx context.Context, tenant, namespace string) (streams
 	return streams, err
 }
 
-func (c *caller) Stream(ctx context.Context, name admin.Name) (s admin.Stream, err error) {
+func (c *clusterClient) Stream(ctx context.Context, name admin.Name) (s admin.Stream, err error) {
 	err = c.read(ctx, func(ctx context.Context, a *admin.Client) error {
 		s, err = a.Stream(ctx, name)
 		return err
@@ -80,16 +80,16 @@ func (c *caller) Stream(ctx context.Context, name admin.Name) (s admin.Stream, e
 	return s, err
 }
 
-func (c *caller) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (s admin.Stream, created bool, err error) {
-	err = c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (s admin.Stream, created bool, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		s, created, err = a.CreateStream(ctx, spec, requestID)
 		return err
 	})
 	return s, created, err
 }
 
-func (c *caller) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (s admin.Stream, err error) {
-	err = c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (s admin.Stream, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		s, err = a.UpdateStream(ctx, name, change)
 		return err
 	})
@@ -97,6 +97,6 @@ func (c *caller) UpdateStream(ctx context.Context, name admin.Name, change admin
 }
 
 // DeleteStreamIf deletes a stream. A retried request may return not-found, which the caller should treat as success.
-func (c *caller) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
-	return c.change(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteStreamIf(ctx, name, only) })
+func (c *clusterClient) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
+	return c.mutate(ctx, func(ctx context.Context, a *admin.Client) error { return a.DeleteStreamIf(ctx, name, only) })
 }

@@ -62,8 +62,8 @@ func IsUnreachable(err error) bool {
 	return ok
 }
 
-// brokerSpecific reports whether an error may affect only the responding broker, so that another is worth trying.
-func brokerSpecific(e *admin.Error) bool {
+// isBrokerSpecific reports whether an error may affect only the responding broker, so that another is worth trying.
+func isBrokerSpecific(e *admin.Error) bool {
 	switch e.Code {
 	case admin.CodeDraining, admin.CodeNoLeader, admin.CodeOverloaded, admin.CodeShardUnavailable, admin.CodeInternal,
 		admin.CodeStorage, admin.CodeUnauthenticated:

@@ -68,14 +68,14 @@ type Fleet struct {
 	slots     [numCallKinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
 	freeBytes atomic.Int64                // remaining shared response budget
 
-	mu       sync.Mutex // guards clusters; not held during I/O
-	clusters map[types.NamespacedName]*connPool
+	mu    sync.Mutex // guards clusters; not held during I/O
+	pools map[types.NamespacedName]*connPool
 }
 
 // connPool is the connections and call state of one FelixBroker. It is replaced when the client identity changes.
 type connPool struct {
-	identity [sha256.Size]byte
-	http     *http.Client
+	identityDigest [sha256.Size]byte
+	http           *http.Client
 
 	mu        sync.Mutex // guards the fields below; not held during I/O
 	preferred string     // pod to try first; ignored if it is not in the Target
@@ -90,7 +90,7 @@ func New(cfg Config) (*Fleet, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("fleet: %w", err)
 	}
-	f := &Fleet{cfg: cfg.withDefaults(), clusters: map[types.NamespacedName]*connPool{}}
+	f := &Fleet{cfg: cfg.withDefaults(), pools: map[types.NamespacedName]*connPool{}}
 	f.freeBytes.Store(sharedResponseBudget)
 	for k := range f.slots {
 		f.slots[k] = make(chan struct{}, f.cfg.Slow)
@@ -107,7 +107,7 @@ func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fleet: brokers of %s: %w", target.Broker, err)
 	}
-	return &caller{cfg: f.cfg, target: target, pool: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
+	return &clusterClient{cfg: f.cfg, target: target, pool: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
 }
 
 // poolFor returns the pool of a target. It replaces a pool that was created with another identity.
@@ -115,8 +115,8 @@ func (f *Fleet) poolFor(target Target) (*connPool, error) {
 	sum := target.Identity.digest()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	old := f.clusters[target.Broker]
-	if old != nil && old.identity == sum {
+	old := f.pools[target.Broker]
+	if old != nil && old.identityDigest == sum {
 		return old, nil
 	}
 	config, err := target.Identity.tlsConfig()
@@ -125,7 +125,7 @@ func (f *Fleet) poolFor(target Target) (*connPool, error) {
 	}
 	// The custom dialer deliberately selects HTTP/1.1, where a timed-out request closes its connection. HTTP/2 would keep
 	// sending requests on a connection to a deleted pod.
-	l := &connPool{identity: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
+	l := &connPool{identityDigest: sum, backoffs: map[string]*backoffState{}, http: &http.Client{
 		Transport: countingTransport{&http.Transport{
 			DialContext:         f.dial,
 			TLSClientConfig:     config,
@@ -137,7 +137,7 @@ func (f *Fleet) poolFor(target Target) (*connPool, error) {
 		// Brokers never redirect, so a redirect comes from another server and must not be followed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
-	f.clusters[target.Broker] = l
+	f.pools[target.Broker] = l
 	if old != nil {
 		old.http.CloseIdleConnections()
 	}
@@ -151,8 +151,8 @@ func (f *Fleet) dial(ctx context.Context, network, address string) (net.Conn, er
 	return f.cfg.DialContext(ctx, network, address)
 }
 
-// prefer sets the pod that later calls try first.
-func (l *connPool) prefer(pod string) {
+// setPreferredPod sets the pod that later calls try first.
+func (l *connPool) setPreferredPod(pod string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.preferred = pod
@@ -167,8 +167,8 @@ func (l *connPool) preferredPod() string {
 // Forget closes the idle connections to a deleted FelixBroker and discards its state. A later Dial is allowed.
 func (f *Fleet) Forget(broker types.NamespacedName) {
 	f.mu.Lock()
-	l := f.clusters[broker]
-	delete(f.clusters, broker)
+	l := f.pools[broker]
+	delete(f.pools, broker)
 	f.mu.Unlock()
 	if l != nil {
 		l.http.CloseIdleConnections()
@@ -179,8 +179,8 @@ func (f *Fleet) Forget(broker types.NamespacedName) {
 func (f *Fleet) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for broker, l := range f.clusters {
+	for broker, l := range f.pools {
 		l.http.CloseIdleConnections()
-		delete(f.clusters, broker)
+		delete(f.pools, broker)
 	}
 }

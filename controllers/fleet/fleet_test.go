@@ -75,18 +75,18 @@ func TestConnectionsAreReusedAndClosed(t *testing.T) {
 	if err := w.cluster(f, id, 1).BalanceLeaders(t.Context(), "r"); err != nil {
 		t.Fatal(err)
 	}
-	link := f.clusters[metrics]
+	link := f.pools[metrics]
 	w.cluster(f, id, 1)
-	if f.clusters[metrics] != link {
+	if f.pools[metrics] != link {
 		t.Error("the same identity made other connections")
 	}
 	w.cluster(f, w.ca.operator(), 1)
-	if f.clusters[metrics] == link {
+	if f.pools[metrics] == link {
 		t.Error("connections of an old identity are used on")
 	}
 	f.Forget(metrics)
 	f.Forget(metrics)
-	if len(f.clusters) != 0 {
+	if len(f.pools) != 0 {
 		t.Error("something is kept of what was to be forgotten")
 	}
 	if err := w.cluster(f, id, 1).BalanceLeaders(t.Context(), "r"); err != nil {

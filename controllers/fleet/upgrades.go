@@ -11,10 +11,10 @@ type Upgrades interface {
 	Finalize(ctx context.Context, requestID string) (admin.FormatVersions, error)
 }
 
-var _, _ Upgrades = (*caller)(nil), (*admin.Client)(nil)
+var _, _ Upgrades = (*clusterClient)(nil), (*admin.Client)(nil)
 
-func (c *caller) Finalize(ctx context.Context, requestID string) (v admin.FormatVersions, err error) {
-	err = c.change(ctx, func(ctx context.Context, a *admin.Client) error {
+func (c *clusterClient) Finalize(ctx context.Context, requestID string) (v admin.FormatVersions, err error) {
+	err = c.mutate(ctx, func(ctx context.Context, a *admin.Client) error {
 		v, err = a.Finalize(ctx, requestID)
 		return err
 	})

@@ -14,9 +14,9 @@ const (
 	caValidity      = 10 * 365 * 24 * time.Hour
 	caLeafLifetimes = 10
 	// leafBackdate is how far a new leaf's NotBefore lies in the past, so that hosts with slower clocks accept it.
-	clockSkew = time.Hour
+	leafBackdate = time.Hour
 	// caBackdate is the same for a new CA. It is larger, so that a small backward clock step does not replace the CA.
-	caSkew = 24 * time.Hour
+	caBackdate = 24 * time.Hour
 )
 
 // authority is a CA certificate with its private key.
@@ -39,7 +39,7 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 		SerialNumber: number,
 		// The name includes the serial number, so that verifiers can distinguish the CAs during a rotation.
 		Subject:               pkix.Name{CommonName: "felix CA " + number.Text(16)},
-		NotBefore:             now.Add(-caSkew),
+		NotBefore:             now.Add(-caBackdate),
 		NotAfter:              now.Add(max(caValidity, caLeafLifetimes*leaf)),
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
@@ -57,8 +57,8 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	return &authority{cert: cert, key: key}, nil
 }
 
-// signed reports whether this CA signed cert.
-func (a *authority) signed(cert *x509.Certificate) bool {
+// hasSigned reports whether this CA signed cert.
+func (a *authority) hasSigned(cert *x509.Certificate) bool {
 	return a != nil && cert.CheckSignatureFrom(a.cert) == nil
 }
 

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// issue generates a key and a leaf certificate signed by ca.
-func issue(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
+// issueLeaf generates a key and a leaf certificate signed by ca.
+func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
 		return nil, nil, fmt.Errorf("issue certificate %s: %w", l.Name, err)
@@ -30,7 +30,7 @@ func issue(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, 
 	template := &x509.Certificate{
 		SerialNumber:          number,
 		Subject:               pkix.Name{CommonName: l.Subject},
-		NotBefore:             now.Add(-clockSkew),
+		NotBefore:             now.Add(-leafBackdate),
 		NotAfter:              notAfter,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		BasicConstraintsValid: true,
@@ -112,7 +112,7 @@ func matchesLeaf(cert *x509.Certificate, l Leaf) bool {
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth) == l.Client
 }
 
-func sameSet(a, b []string) bool { return slices.Equal(unique(a), unique(b)) }
+func sameSet(a, b []string) bool { return slices.Equal(sortedUnique(a), sortedUnique(b)) }
 
 // withBundle returns a copy of d with a new CA bundle, or d itself if the bundle is unchanged.
 func (d Data) withBundle(bundle []byte) Data {

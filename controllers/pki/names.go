@@ -33,12 +33,12 @@ func Leaves(namespace, headless string, services, hosts []string, server bool) [
 			l.DNS = append(l.DNS, host)
 		}
 	}
-	l.DNS, l.IPs = unique(l.DNS), unique(l.IPs)
+	l.DNS, l.IPs = sortedUnique(l.DNS), sortedUnique(l.IPs)
 	return append(leaves, l)
 }
 
-// unique returns the names sorted and deduplicated, so that reordering them does not cause a reissue.
-func unique(names []string) []string {
+// sortedUnique returns the names sorted and deduplicated, so that reordering them does not cause a reissue.
+func sortedUnique(names []string) []string {
 	names = slices.Clone(names)
 	slices.Sort(names)
 	return slices.Compact(names)

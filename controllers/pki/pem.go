@@ -88,5 +88,5 @@ func newSerial() (*big.Int, error) {
 	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 128))
 }
 
-// serial formats a certificate's serial number as brokers report it.
-func serial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
+// formatSerial formats a certificate's serial number as brokers report it.
+func formatSerial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }

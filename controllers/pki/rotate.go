@@ -25,7 +25,7 @@ const (
 
 // bootstrap creates the first CA or replaces a lost one. A lost CA's certificate is recovered from the leaf Secrets
 // and stays trusted until the rotation completes.
-func (s *state) bootstrap(in *Input) ([]Event, error) {
+func (s *caState) bootstrap(in *Input) ([]Event, error) {
 	ca, err := newAuthority(in.Now, in.Duration)
 	if err != nil {
 		return nil, err
@@ -41,21 +41,21 @@ func (s *state) bootstrap(in *Input) ([]Event, error) {
 			}
 		}
 	}
-	s.since, s.requested = in.Now, in.Rotate
+	s.phaseStart, s.handledRequest = in.Now, in.Rotate
 	if len(s.previous) == 0 {
 		s.current, s.next, s.phase = ca, nil, PhaseStable
-		return []Event{{Reason: EventCACreated, Message: "created CA " + serial(ca.cert)}}, nil
+		return []Event{{Reason: EventCACreated, Message: "created CA " + formatSerial(ca.cert)}}, nil
 	}
 	s.next, s.phase = ca, PhaseTrustBoth
 	return []Event{{Reason: EventCALost, Warning: true, Message: fmt.Sprintf(
-		"the CA private key is missing or invalid; rotating to CA %s, and trusting the old CA until all brokers use the new CA", serial(ca.cert))}}, nil
+		"the CA private key is missing or invalid; rotating to CA %s, and trusting the old CA until all brokers use the new CA", formatSerial(ca.cert))}}, nil
 }
 
 // startRotation starts a rotation if one is due or was requested.
-func (s *state) startRotation(in *Input) ([]Event, error) {
+func (s *caState) startRotation(in *Input) ([]Event, error) {
 	var cause string
 	switch {
-	case in.Rotate != "" && in.Rotate != s.requested:
+	case in.Rotate != "" && in.Rotate != s.handledRequest:
 		cause = "the " + RotateAnnotation + " annotation changed"
 	case !in.Now.Before(s.current.renewAt()):
 		cause = "the current CA expires on " + s.current.cert.NotAfter.UTC().Format(time.DateOnly)
@@ -68,23 +68,23 @@ func (s *state) startRotation(in *Input) ([]Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.next, s.phase, s.since, s.requested = next, PhaseTrustBoth, in.Now, in.Rotate
-	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", serial(next.cert), serial(s.current.cert), cause)}}, nil
+	s.next, s.phase, s.phaseStart, s.handledRequest = next, PhaseTrustBoth, in.Now, in.Rotate
+	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", formatSerial(next.cert), formatSerial(s.current.cert), cause)}}, nil
 }
 
 // promoteNext switches signing to the next CA, and keeps the current one trusted.
-func (s *state) promoteNext(now time.Time) []Event {
+func (s *caState) promoteNext(now time.Time) []Event {
 	if s.current != nil {
 		s.previous = append(s.previous, s.current.cert)
 	}
-	s.current, s.next, s.phase, s.since = s.next, nil, PhaseSignNew, now
-	return []Event{{Reason: EventCARotating, Message: "CA " + serial(s.current.cert) + " now signs certificates; the previous CA is still trusted"}}
+	s.current, s.next, s.phase, s.phaseStart = s.next, nil, PhaseSignNew, now
+	return []Event{{Reason: EventCARotating, Message: "CA " + formatSerial(s.current.cert) + " now signs certificates; the previous CA is still trusted"}}
 }
 
 // dropPrevious stops trusting the previous CAs, which completes the rotation.
-func (s *state) dropPrevious(now time.Time) []Event {
-	s.previous, s.phase, s.since = nil, PhaseStable, now
-	return []Event{{Reason: EventCARotated, Message: "CA rotation is complete; only CA " + serial(s.current.cert) + " is trusted"}}
+func (s *caState) dropPrevious(now time.Time) []Event {
+	s.previous, s.phase, s.phaseStart = nil, PhaseStable, now
+	return []Event{{Reason: EventCARotated, Message: "CA rotation is complete; only CA " + formatSerial(s.current.cert) + " is trusted"}}
 }
 
 // brokerCheck is a requirement that every broker's reported certificates must meet before the next phase.
@@ -138,7 +138,7 @@ func trustsAll(bundle []*x509.Certificate) brokerCheck {
 			return (c.Name == NamePeer || c.Name == nameAdmin) && len(c.Trusts) > 0
 		},
 		passes: func(c admin.Certificate) bool {
-			return !slices.ContainsFunc(bundle, func(ca *x509.Certificate) bool { return !slices.Contains(c.Trusts, serial(ca)) })
+			return !slices.ContainsFunc(bundle, func(ca *x509.Certificate) bool { return !slices.Contains(c.Trusts, formatSerial(ca)) })
 		},
 	}
 }
@@ -148,6 +148,6 @@ func servesLeaves(leaves map[string]*x509.Certificate) brokerCheck {
 	return brokerCheck{
 		description: "uses certificates signed by the new CA",
 		applies:     func(c admin.Certificate) bool { return leaves[c.Name] != nil && c.Serial != "" },
-		passes:      func(c admin.Certificate) bool { return c.Serial == serial(leaves[c.Name]) },
+		passes:      func(c admin.Certificate) bool { return c.Serial == formatSerial(leaves[c.Name]) },
 	}
 }

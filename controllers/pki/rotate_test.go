@@ -22,7 +22,7 @@ func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 		}
 		var of []string
 		for _, c := range certs {
-			of = append(of, serial(c))
+			of = append(of, formatSerial(c))
 		}
 		return of
 	}
@@ -31,7 +31,7 @@ func report(t fatal, node string, leaves map[string]Data) admin.ClusterBroker {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return serial(certs[0])
+		return formatSerial(certs[0])
 	}
 	return admin.ClusterBroker{Node: node, Up: true, Facts: &admin.BrokerFacts{Certificates: []admin.Certificate{
 		{Name: NameServer, Serial: of(NameServer), Trusts: []string{"a CA of the clients'"}},
@@ -238,7 +238,7 @@ func TestNotYetValidCAIsReplaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			in := input()
 			now := in.Now
-			in.Now = now.Add(2 * caSkew)
+			in.Now = now.Add(2 * caBackdate)
 			step(t, &in)
 			if ahead > 0 {
 				in.Now = now

@@ -19,17 +19,17 @@ const (
 	keyRequested = "requested" // the last handled value of RotateAnnotation
 )
 
-// state is the decoded CA Secret. Unparsable entries are treated as missing.
-type state struct {
-	current, next *authority
-	previous      []*x509.Certificate
-	phase         Phase
-	since         time.Time
-	requested     string
+// caState is the decoded CA Secret. Unparsable entries are treated as missing.
+type caState struct {
+	current, next  *authority
+	previous       []*x509.Certificate
+	phase          Phase
+	phaseStart     time.Time
+	handledRequest string
 }
 
-func readState(d Data) state {
-	s := state{phase: Phase(d[keyPhase]), requested: string(d[keyRequested])}
+func readState(d Data) caState {
+	s := caState{phase: Phase(d[keyPhase]), handledRequest: string(d[keyRequested])}
 	s.current = readAuthority(d[keyCACert], d[keyCAKey])
 	s.next = readAuthority(d[keyNextCert], d[keyNextKey])
 	if certs, err := parseCertificates(d[keyPrevious]); err == nil {
@@ -37,7 +37,7 @@ func readState(d Data) state {
 	}
 	// An unparsable time counts as long ago, so only the brokers' reports can delay the next phase.
 	if t, err := time.Parse(time.RFC3339, string(d[keySince])); err == nil {
-		s.since = t
+		s.phaseStart = t
 	}
 	if s.current == nil {
 		// A certificate without its key cannot sign, but must remain trusted.
@@ -65,8 +65,8 @@ func readAuthority(cert, key []byte) *authority {
 }
 
 // encode returns the contents of the CA's Secret, or before if they are unchanged.
-func (s *state) encode(before Data) (Data, error) {
-	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.since.UTC().Format(time.RFC3339)), keyRequested: []byte(s.requested)}
+func (s *caState) encode(before Data) (Data, error) {
+	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.phaseStart.UTC().Format(time.RFC3339)), keyRequested: []byte(s.handledRequest)}
 	for _, a := range []struct {
 		of        *authority
 		cert, key string
@@ -89,8 +89,8 @@ func (s *state) encode(before Data) (Data, error) {
 	return d, nil
 }
 
-// trusted returns all CAs that must be trusted, starting with the signer.
-func (s *state) trusted() []*x509.Certificate {
+// trustedCAs returns all CAs that must be trusted, starting with the signer.
+func (s *caState) trustedCAs() []*x509.Certificate {
 	var certs []*x509.Certificate
 	add := func(c *x509.Certificate) {
 		if !slices.ContainsFunc(certs, c.Equal) {
@@ -109,7 +109,7 @@ func (s *state) trusted() []*x509.Certificate {
 }
 
 // signer returns the CA that signs new leaves. That is the next CA if the current one's key is lost.
-func (s *state) signer() *authority {
+func (s *caState) signer() *authority {
 	if s.current != nil {
 		return s.current
 	}

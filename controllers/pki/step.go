@@ -18,7 +18,7 @@ func Step(in Input) (Output, error) {
 	}
 	s := readState(in.CA)
 	var out Output
-	if err := s.advance(&in, &out); err != nil {
+	if err := s.advancePhase(&in, &out); err != nil {
 		return Output{}, fmt.Errorf("pki: %w", err)
 	}
 	leaves, err := s.issueAll(&in, &out)
@@ -29,7 +29,7 @@ func Step(in Input) (Output, error) {
 		// This check needs the leaves that were just issued.
 		s.finishRotation(&in, &out, leaves)
 	}
-	out.Bundle = encodeCertificates(s.trusted()...)
+	out.Bundle = encodeCertificates(s.trustedCAs()...)
 	for name, d := range out.Leaves {
 		out.Leaves[name] = d.withBundle(out.Bundle)
 	}
@@ -37,12 +37,12 @@ func Step(in Input) (Output, error) {
 		return Output{}, fmt.Errorf("pki: %w", err)
 	}
 	out.Phase = s.phase
-	s.report(&in, &out, leaves)
+	s.fillSummary(&in, &out, leaves)
 	return out, nil
 }
 
-// advance performs the phase transitions that do not depend on the leaves.
-func (s *state) advance(in *Input, out *Output) error {
+// advancePhase performs the phase transitions that do not depend on the leaves.
+func (s *caState) advancePhase(in *Input, out *Output) error {
 	record := func(events []Event, err error) error {
 		out.Events = append(out.Events, events...)
 		return err
@@ -66,7 +66,7 @@ func (s *state) advance(in *Input, out *Output) error {
 	}
 	out.Waits = s.holdMessage(in)
 	if out.Waits == "" {
-		out.Waits = in.pendingBrokers(s.since, trustsAll(s.trusted()))
+		out.Waits = in.pendingBrokers(s.phaseStart, trustsAll(s.trustedCAs()))
 	}
 	if out.Waits == "" {
 		return record(s.promoteNext(in.Now), nil)
@@ -75,10 +75,10 @@ func (s *state) advance(in *Input, out *Output) error {
 }
 
 // finishRotation ends the rotation once all brokers use leaves signed by the new CA.
-func (s *state) finishRotation(in *Input, out *Output, leaves map[string]*x509.Certificate) {
+func (s *caState) finishRotation(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	out.Waits = s.holdMessage(in)
 	if out.Waits == "" {
-		out.Waits = in.pendingBrokers(s.since, servesLeaves(leaves))
+		out.Waits = in.pendingBrokers(s.phaseStart, servesLeaves(leaves))
 	}
 	if out.Waits == "" {
 		out.Events = append(out.Events, s.dropPrevious(in.Now)...)
@@ -86,15 +86,15 @@ func (s *state) finishRotation(in *Input, out *Output, leaves map[string]*x509.C
 }
 
 // holdMessage returns the wait message until the phase has lasted Input.Hold, and "" afterwards.
-func (s *state) holdMessage(in *Input) string {
-	if until := s.since.Add(in.Hold); in.Now.Before(until) {
+func (s *caState) holdMessage(in *Input) string {
+	if until := s.phaseStart.Add(in.Hold); in.Now.Before(until) {
 		return "waiting until " + until.UTC().Format(time.RFC3339) + " for clients to reload the CA bundle"
 	}
 	return ""
 }
 
 // issueAll issues the leaves that are missing, due for renewal or signed by the wrong CA.
-func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, error) {
+func (s *caState) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, error) {
 	out.Leaves = make(map[string]Data, len(in.Wanted))
 	certs := make(map[string]*x509.Certificate, len(in.Wanted))
 	for _, l := range in.Wanted {
@@ -104,7 +104,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 			cause = "the previous certificate was signed by a different CA"
 		}
 		if cause != "" {
-			fresh, c, err := issue(s.signer(), l, in.Now, in.Duration)
+			fresh, c, err := issueLeaf(s.signer(), l, in.Now, in.Duration)
 			if err != nil {
 				return nil, err
 			}
@@ -116,7 +116,7 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 			maps.Copy(merged, fresh)
 			d = merged
 			out.Events = append(out.Events, Event{Reason: EventIssued, Message: fmt.Sprintf(
-				"issued %s certificate %s, valid until %s: %s", l.Name, serial(cert), cert.NotAfter.UTC().Format(time.RFC3339), cause)})
+				"issued %s certificate %s, valid until %s: %s", l.Name, formatSerial(cert), cert.NotAfter.UTC().Format(time.RFC3339), cause)})
 		}
 		out.Leaves[l.Name], certs[l.Name] = d, cert
 	}
@@ -125,14 +125,14 @@ func (s *state) issueAll(in *Input, out *Output) (map[string]*x509.Certificate, 
 
 // acceptsIssuer reports whether the CA that signed a leaf is acceptable. During PhaseTrustBoth, any trusted CA is
 // acceptable. In other phases, only the signing CA is.
-func (s *state) acceptsIssuer(cert *x509.Certificate) bool {
-	if s.signer().signed(cert) {
+func (s *caState) acceptsIssuer(cert *x509.Certificate) bool {
+	if s.signer().hasSigned(cert) {
 		return true
 	}
 	if s.phase != PhaseTrustBoth {
 		return false
 	}
-	for _, c := range s.trusted() {
+	for _, c := range s.trustedCAs() {
 		if cert.CheckSignatureFrom(c) == nil {
 			return true
 		}
@@ -141,22 +141,22 @@ func (s *state) acceptsIssuer(cert *x509.Certificate) bool {
 }
 
 // fillSummary sets out.Certificates and out.Next.
-func (s *state) report(in *Input, out *Output, leaves map[string]*x509.Certificate) {
+func (s *caState) fillSummary(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	ca := s.signer()
-	out.Certificates = []Certificate{describe(NameCA, ca.cert)}
+	out.Certificates = []Certificate{describeCertificate(NameCA, ca.cert)}
 	out.Next = ca.renewAt()
 	for _, l := range in.Wanted {
 		cert := leaves[l.Name]
-		out.Certificates = append(out.Certificates, describe(l.Name, cert))
+		out.Certificates = append(out.Certificates, describeCertificate(l.Name, cert))
 		if at := renewAt(cert, in.RenewBefore); at.Before(out.Next) {
 			out.Next = at
 		}
 	}
-	if s.phase != PhaseStable || in.Rotate != "" && in.Rotate != s.requested {
+	if s.phase != PhaseStable || in.Rotate != "" && in.Rotate != s.handledRequest {
 		out.Next = in.Now.Add(rotationPollInterval)
 	}
 }
 
-func describe(name string, c *x509.Certificate) Certificate {
-	return Certificate{Name: name, Serial: serial(c), NotBefore: c.NotBefore, NotAfter: c.NotAfter}
+func describeCertificate(name string, c *x509.Certificate) Certificate {
+	return Certificate{Name: name, Serial: formatSerial(c), NotBefore: c.NotBefore, NotAfter: c.NotAfter}
 }

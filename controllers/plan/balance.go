@@ -10,9 +10,9 @@ import (
 // balanceInterval is the minimum time between leader balancing requests.
 const balanceInterval = time.Minute
 
-// balance requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also
+// balanceLeaders requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also
 // balance automatically, but too gradually after a rolling update.
-func (v *view) balance() decision {
+func (v *view) balanceLeaders() decision {
 	if _, bad := v.syncProblem(); bad || !v.leadersUnbalanced() || v.Now.Sub(v.Memory.Balanced) < balanceInterval {
 		return decision{}
 	}

@@ -24,8 +24,8 @@ type Desired struct {
 	Survivor string
 }
 
-// defaultTimeout is the default of spec.updateStrategy.perBrokerTimeout.
-const defaultTimeout = 15 * time.Minute
+// defaultPerBrokerTimeout is the default of spec.updateStrategy.perBrokerTimeout.
+const defaultPerBrokerTimeout = 15 * time.Minute
 
 // DesiredOf returns the desired state of b.
 func DesiredOf(b *v1alpha1.FelixBroker) Desired {
@@ -41,7 +41,7 @@ func DesiredOf(b *v1alpha1.FelixBroker) Desired {
 		d.Update = v1alpha1.UpdateOrdered
 	}
 	if d.PerBrokerTimeout <= 0 {
-		d.PerBrokerTimeout = defaultTimeout
+		d.PerBrokerTimeout = defaultPerBrokerTimeout
 	}
 	if s := b.Spec.Storage; s != nil {
 		d.StorageSize = &s.Size

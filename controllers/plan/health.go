@@ -32,9 +32,9 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 		b := &v.Cluster.Brokers[i]
 		pod := podOf(b, v.Name)
 		_, ordinal, ok := splitPodName(pod)
-		if slices.Contains(v.unmatched, b.Node) {
+		if slices.Contains(v.unmatchedNodes, b.Node) {
 			if !b.Up || !b.InSync {
-				return stalled(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
+				return stalledWait(v1alpha1.ReasonBrokerDown, "broker %s is down or out of sync and matches no pod of this StatefulSet; remove it from the cluster if it is permanently lost",
 					b.Node), true
 			}
 			continue
@@ -98,14 +98,14 @@ func (v *view) podProblem(ordinal int32) (Wait, bool) {
 		return v.podTerminatingWait(p), true
 	}
 	if p.Stuck != "" {
-		return stalled(v1alpha1.ReasonBrokerNotRecovering, "pod %s cannot run: %s", name, p.Stuck), true
+		return stalledWait(v1alpha1.ReasonBrokerNotRecovering, "pod %s cannot run: %s", name, p.Stuck), true
 	}
 	cause := v.unhealthyReason(p)
 	if cause == "" {
 		return Wait{}, false
 	}
 	if v.timedOut(p) {
-		return stalled(v1alpha1.ReasonBrokerNotRecovering, "pod %s has been unhealthy since %s, longer than perBrokerTimeout (%s): %s",
+		return stalledWait(v1alpha1.ReasonBrokerNotRecovering, "pod %s has been unhealthy since %s, longer than perBrokerTimeout (%s): %s",
 			name, formatTime(v.unhealthySince(p)), v.want.PerBrokerTimeout, cause), true
 	}
 	return waitFor(v.startingReason(), "pod %s: %s", name, cause), true
@@ -141,28 +141,28 @@ func (v *view) unhealthyReason(p *Pod) string {
 }
 
 // unreadableShards reports whether the broker with the given ordinal has shards that it cannot open or read.
-func (v *view) unreadable(ordinal int32) (Wait, bool) {
+func (v *view) unreadableShards(ordinal int32) (Wait, bool) {
 	b := v.brokers[ordinal]
 	if b == nil || !b.Up || b.Facts == nil || b.Facts.Shards == nil || b.Facts.Shards.Unreadable == 0 {
 		return Wait{}, false
 	}
-	return stalled(v1alpha1.ReasonShardUnavailable, "pod %s cannot read %d of its shards: %s",
+	return stalledWait(v1alpha1.ReasonShardUnavailable, "pod %s cannot read %d of its shards: %s",
 		v.podName(ordinal), b.Facts.Shards.Unreadable, b.Facts.Shards.Problem), true
 }
 
-func (v *view) anyUnreadable() (Wait, bool) {
+func (v *view) firstUnreadableShards() (Wait, bool) {
 	for _, ordinal := range v.ordinals() {
-		if w, bad := v.unreadable(ordinal); bad {
+		if w, bad := v.unreadableShards(ordinal); bad {
 			return w, true
 		}
 	}
 	return Wait{}, false
 }
 
-// working reports whether a pod is healthy and its broker can read all its shards.
-func (v *view) working(p *Pod) bool {
-	_, bad := v.unreadable(p.Ordinal)
-	return !bad && v.healthy(p)
+// isFullyServing reports whether a pod is healthy and its broker can read all its shards.
+func (v *view) isFullyServing(p *Pod) bool {
+	_, bad := v.unreadableShards(p.Ordinal)
+	return !bad && v.isHealthy(p)
 }
 
 // timedOut reports whether a pod has been unhealthy for longer than PerBrokerTimeout.
@@ -192,11 +192,11 @@ func (v *view) podTerminatingWait(p *Pod) Wait {
 	if p.Host != "" {
 		hint = fmt.Sprintf("check node %s, and delete its Node object if the node is permanently lost", p.Host)
 	}
-	return stalled(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, formatTime(p.Terminating), hint)
+	return stalledWait(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, formatTime(p.Terminating), hint)
 }
 
-// healthy reports whether a pod is ready and in sync.
-func (v *view) healthy(p *Pod) bool {
+// isHealthy reports whether a pod is ready and in sync.
+func (v *view) isHealthy(p *Pod) bool {
 	_, bad := v.podProblem(p.Ordinal)
 	return !bad
 }
@@ -204,9 +204,9 @@ func (v *view) healthy(p *Pod) bool {
 // formatTime formats t as an absolute time. A relative time would change the status message in every reconcile.
 func formatTime(t time.Time) string { return t.UTC().Format("15:04:05 UTC on January 2") }
 
-// withoutMajority returns the groups that would lose their majority without node. If exemptSingle is set, it omits groups
+// groupsLosingMajority returns the groups that would lose their majority without node. If exemptSingle is set, it omits groups
 // configured with one replica, which are unavailable during any restart of that replica.
-func withoutMajority(c *admin.ClusterStatus, node string, exemptSingle bool) []uint32 {
+func groupsLosingMajority(c *admin.ClusterStatus, node string, exemptSingle bool) []uint32 {
 	var lost []uint32
 	for i := range c.Groups {
 		g := &c.Groups[i]

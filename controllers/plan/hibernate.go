@@ -29,7 +29,7 @@ func (v *view) hibernate() decision {
 		return r
 	}
 	r.addWaits(progress)
-	if a, ok := v.transferMetadataToFirst(); ok {
+	if a, ok := v.transferMetadataToPodZero(); ok {
 		r.addActions(a)
 		return r
 	}
@@ -54,9 +54,9 @@ func (v *view) awaitTermination(from int32) decision {
 	return blockedOn(w)
 }
 
-// transferMetadataToFirst returns the action that transfers metadata leadership to the broker in pod 0. It returns false if
+// transferMetadataToPodZero returns the action that transfers metadata leadership to the broker in pod 0. It returns false if
 // that broker already leads or cannot lead, in which case hibernation proceeds without a transfer.
-func (v *view) transferMetadataToFirst() (Action, bool) {
+func (v *view) transferMetadataToPodZero() (Action, bool) {
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return nil, false
 	}

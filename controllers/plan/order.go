@@ -29,9 +29,9 @@ const (
 func (v *view) restartPriority(p *Pod) int {
 	b := v.brokers[p.Ordinal]
 	switch {
-	case !v.healthy(p): // This includes the metadata leader, because no other pod may stop until it has recovered.
+	case !v.isHealthy(p): // This includes the metadata leader, because no other pod may stop until it has recovered.
 		return priorityUnhealthy
-	case !v.working(p):
+	case !v.isFullyServing(p):
 		return priorityUnreadable
 	case v.Cluster != nil && b != nil && b.Node == v.Cluster.Leader:
 		return priorityMetadataLeader

@@ -24,15 +24,15 @@ func Next(o Observed, d Desired) Plan {
 			p.Replicas = o.StatefulSet.Replicas
 			v.allowEvictions(&p)
 		}
-		p.Waits = []Wait{stalled(v1alpha1.ReasonPaused, "reconciliation is paused")}
+		p.Waits = []Wait{stalledWait(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
-		p = v.create()
+		p = v.createStatefulSet()
 	case d.State == v1alpha1.StateHibernated:
-		p = v.decide(v.hibernate)
+		p = v.runPlanners(v.hibernate)
 	case d.Survivor != "":
-		p = v.decide(v.scaleUp, v.forceRecovery)
+		p = v.runPlanners(v.scaleUp, v.forceRecovery)
 	default:
-		p = v.decide(v.scaleUp, v.undrain, v.replaceLostVolume, v.revertScaleUp, v.finishScaleDown, v.roll, v.changeQuorum, v.scaleDown, v.balance)
+		p = v.runPlanners(v.scaleUp, v.undrain, v.replaceLostVolume, v.revertScaleUp, v.finishScaleDown, v.roll, v.changeQuorum, v.scaleDown, v.balanceLeaders)
 		v.allowEvictions(&p)
 	}
 	p.Pinned = len(v.endangeredClaims()) > 0
@@ -42,9 +42,9 @@ func Next(o Observed, d Desired) Plan {
 	return p
 }
 
-// decide runs planners until one returns an exclusive decision. It always plans volume expansion, but recreates the
+// runPlanners runs planners until one returns an exclusive decision. It always plans volume expansion, but recreates the
 // StatefulSet only if there is no other action.
-func (v *view) decide(planners ...func() decision) Plan {
+func (v *view) runPlanners(planners ...func() decision) Plan {
 	p := Plan{Replicas: v.replicas()}
 	for _, planner := range planners {
 		r := planner()

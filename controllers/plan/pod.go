@@ -44,7 +44,7 @@ func PodOf(pod *corev1.Pod) (Pod, bool) {
 		return p, true
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-		if cause := stuckContainer(&c); cause != "" {
+		if cause := containerStuckReason(&c); cause != "" {
 			p.Stuck = fmt.Sprintf("container %s: %s", c.Name, cause)
 			break
 		}
@@ -54,26 +54,26 @@ func PodOf(pod *corev1.Pod) (Pod, bool) {
 
 // stuckReasons lists the container waiting reasons that do not resolve automatically.
 var stuckReasons = []string{
-	crashLoop, "ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError",
+	reasonCrashLoop, "ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError",
 	"CreateContainerConfigError", "CreateContainerError", "RunContainerError", "PreStartHookError", "PostStartHookError",
 }
 
-const crashLoop = "CrashLoopBackOff"
+const reasonCrashLoop = "CrashLoopBackOff"
 
 // A container counts as crash-looping, even while it is running, if it has restarted at least crashLoopRestarts times and
 // its last run was shorter than crashLoopRun.
 const (
-	crashLoopRestarts = 3
-	crashLoopRun      = time.Minute
+	crashLoopRestarts   = 3
+	crashLoopMaxRunTime = time.Minute
 )
 
-func stuckContainer(c *corev1.ContainerStatus) string {
+func containerStuckReason(c *corev1.ContainerStatus) string {
 	last := c.LastTerminationState.Terminated
 	switch {
 	case c.State.Waiting != nil && slices.Contains(stuckReasons, c.State.Waiting.Reason):
-		return c.State.Waiting.Reason + withDetail(firstNonEmpty(terminationMessage(last), c.State.Waiting.Message))
-	case !c.Ready && last != nil && c.RestartCount >= crashLoopRestarts && last.FinishedAt.Sub(last.StartedAt.Time) < crashLoopRun:
-		return crashLoop + withDetail(terminationMessage(last)) // matches the waiting state's text, so the status stays stable
+		return c.State.Waiting.Reason + detailSuffix(firstNonEmpty(terminationMessage(last), c.State.Waiting.Message))
+	case !c.Ready && last != nil && c.RestartCount >= crashLoopRestarts && last.FinishedAt.Sub(last.StartedAt.Time) < crashLoopMaxRunTime:
+		return reasonCrashLoop + detailSuffix(terminationMessage(last)) // matches the waiting state's text, so the status stays stable
 	}
 	return ""
 }
@@ -86,7 +86,7 @@ func terminationMessage(t *corev1.ContainerStateTerminated) string {
 	return firstNonEmpty(t.Message, fmt.Sprintf("exit code %d (%s)", t.ExitCode, t.Reason))
 }
 
-func withDetail(text string) string {
+func detailSuffix(text string) string {
 	const maxRunes = 200
 	if text == "" {
 		return ""

@@ -28,7 +28,7 @@ func (v *view) changeQuorum() decision {
 		}
 		return decision{}
 	}
-	if need, active := max(set.Replicas, set.Voters), v.activeBrokers(); active < need {
+	if need, active := max(set.Replicas, set.Voters), v.countActiveBrokers(); active < need {
 		w := waitFor(v1alpha1.ReasonInsufficientBrokers, "replication factor %d and %d metadata voters require %d brokers, but only %d are active",
 			wantFactor, wantVoters, need, active)
 		return blockedOn(w, w.forCondition(v1alpha1.ConditionScaleSafe))
@@ -62,8 +62,8 @@ func (v *view) isDraining(node string) bool {
 	return slices.ContainsFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 
-// activeBrokers returns the number of brokers that are up, in sync and not draining.
-func (v *view) activeBrokers() int32 {
+// countActiveBrokers returns the number of brokers that are up, in sync and not draining.
+func (v *view) countActiveBrokers() int32 {
 	var n int32
 	for i := range v.Cluster.Brokers {
 		if b := &v.Cluster.Brokers[i]; b.Up && b.InSync && !b.Draining {

@@ -23,14 +23,14 @@ func NextRelays(o Observed, d Desired) Plan {
 		if o.StatefulSet != nil {
 			p.Replicas = o.StatefulSet.Replicas
 		}
-		p.Waits = []Wait{stalled(v1alpha1.ReasonPaused, "reconciliation is paused")}
+		p.Waits = []Wait{stalledWait(v1alpha1.ReasonPaused, "reconciliation is paused")}
 	case o.StatefulSet == nil:
 		p = Plan{
 			Replicas: n, Actions: []Action{SetReplicas{To: n}},
 			Waits: []Wait{waitFor(v1alpha1.ReasonCreating, "creating the StatefulSet with %d pods", n)},
 		}
 	default:
-		p = v.decide(func() decision { return v.scaleRelays(n) }, v.rollRelays)
+		p = v.runPlanners(func() decision { return v.scaleRelays(n) }, v.rollRelays)
 	}
 	p.InSync = true // any one relay may be evicted
 	p.Look = requeueDelay(p)
@@ -69,14 +69,14 @@ func (v *view) rollRelays() decision {
 	if !v.StatefulSet.Synced {
 		return blockedOn(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
-	old := v.outdated()
+	old := v.outdatedPods()
 	var r decision
 	if len(old) == 0 || v.want.Update == v1alpha1.UpdateOnDelete {
 		if w, bad := v.worstPodProblem(nil); bad {
 			r.addWaits(w)
 		}
 		if len(old) > 0 {
-			r.addWaits(stalled(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
+			r.addWaits(stalledWait(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		}
 		return r
 	}

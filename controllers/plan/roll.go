@@ -12,7 +12,7 @@ func (v *view) roll() decision {
 	if !v.StatefulSet.Synced {
 		return blockedOn(waitFor(v1alpha1.ReasonRolling, "waiting for the StatefulSet controller to observe the latest generation"))
 	}
-	old := v.outdated()
+	old := v.outdatedPods()
 	if len(old) == 0 {
 		return v.awaitHealthy()
 	}
@@ -21,7 +21,7 @@ func (v *view) roll() decision {
 			return blockedOn(w)
 		}
 		r := v.awaitHealthy()
-		r.addWaits(stalled(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
+		r.addWaits(stalledWait(v1alpha1.ReasonOnDelete, "%d pods are outdated and the update strategy is OnDelete; delete them to apply the update: %s", len(old), podNames(old)))
 		return r
 	}
 	dead := v.deadPods(old)
@@ -36,17 +36,17 @@ func (v *view) roll() decision {
 
 // awaitHealthy returns a decision without actions that reports any unhealthy pod or unreadable shard.
 func (v *view) awaitHealthy() decision {
-	if w, bad := v.syncProblem(v.failedSurplus()...); bad {
+	if w, bad := v.syncProblem(v.failedSurplusOrdinals()...); bad {
 		return blockedOn(w)
 	}
-	if w, bad := v.anyUnreadable(); bad { // an update is not complete while a shard is unreadable
+	if w, bad := v.firstUnreadableShards(); bad { // an update is not complete while a shard is unreadable
 		return decision{waits: []Wait{w}}
 	}
 	return decision{}
 }
 
-// failedSurplus returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for them.
-func (v *view) failedSurplus() []int32 {
+// failedSurplusOrdinals returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for them.
+func (v *view) failedSurplusOrdinals() []int32 {
 	var ordinals []int32
 	for _, ordinal := range v.ordinals() {
 		if ordinal < v.want.Replicas || v.belowMinReplicas() {
@@ -59,9 +59,9 @@ func (v *view) failedSurplus() []int32 {
 	return ordinals
 }
 
-// outdated returns the pods that need replacing because their template is old. It omits a pod that is being drained for a
+// outdatedPods returns the pods that need replacing because their template is old. It omits a pod that is being drained for a
 // scale-down, unless its broker is down, because that broker may need the newest template to finish the drain.
-func (v *view) outdated() []*Pod {
+func (v *view) outdatedPods() []*Pod {
 	var old []*Pod
 	for _, ordinal := range v.ordinals() {
 		p := v.pods[ordinal]
@@ -87,7 +87,7 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 		}
 		w, bad := v.podProblem(ordinal)
 		if !w.Stopped {
-			w, bad = v.unreadable(ordinal)
+			w, bad = v.unreadableShards(ordinal)
 			bad = bad && !replacingDead
 		}
 		if bad {
@@ -103,7 +103,7 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 func (v *view) deadPods(old []*Pod) []*Pod {
 	// A status from a minority is sufficient. A pod that is unready and unreachable serves nothing, and replacing it may
 	// restore quorum.
-	statusKnown := v.Cluster != nil || !v.anyReady()
+	statusKnown := v.Cluster != nil || !v.anyPodReady()
 	var dead []*Pod
 	for _, p := range old {
 		b := v.brokers[p.Ordinal]
@@ -132,7 +132,7 @@ func (v *view) replaceDead(dead []*Pod, old int) decision {
 	return r
 }
 
-func (v *view) anyReady() bool {
+func (v *view) anyPodReady() bool {
 	return slices.ContainsFunc(v.Pods, func(p Pod) bool { return p.Ready })
 }
 
@@ -141,13 +141,13 @@ func (v *view) rollNext(old []*Pod) decision {
 	next := v.restartOrder(old)[0]
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
-	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.singleBroker() && !v.superseded(next) { // The pod may still recover.
+	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.isSingleBroker() && !v.isSuperseded(next) { // The pod may still recover.
 		return blockedOn(w, progress)
 	}
 	if w, ok := v.checkStop(stopRestart, next.Ordinal); !ok {
 		return blockedOn(w, progress)
 	}
-	if v.singleBroker() {
+	if v.isSingleBroker() {
 		return v.rollSingle(next, progress)
 	}
 	if b := v.brokers[next.Ordinal]; b != nil && b.Up {
@@ -175,11 +175,11 @@ func (v *view) rollSingle(p *Pod, progress Wait) decision {
 // isSuperseded reports whether a user probably replaced the template because the outdated pod p failed, so that waiting
 // for p is pointless. This is assumed in two cases: an older, healthy pod has the newest template (a rollback), or no
 // healthy pod is newer than p or shares p's template.
-func (v *view) superseded(p *Pod) bool {
+func (v *view) isSuperseded(p *Pod) bool {
 	untried := true
 	for i := range v.Pods {
 		switch q := &v.Pods[i]; {
-		case q == p || !v.healthy(q):
+		case q == p || !v.isHealthy(q):
 		case q.Revision == v.StatefulSet.UpdateRevision && q.Created.Before(p.Created):
 			return true
 		case q.Revision == p.Revision || q.Created.After(p.Created):
@@ -198,12 +198,12 @@ func (v *view) restartAction(p *Pod) Action {
 }
 
 func (v *view) supervisedWait(p *Pod) Wait {
-	return stalled(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
+	return stalledWait(v1alpha1.ReasonSupervised, "pod %s is the metadata leader and the update strategy is Supervised; delete the pod to continue the update", p.Name)
 }
 
-// singleBroker reports whether the StatefulSet has one replica and the cluster has no other member.
-func (v *view) singleBroker() bool {
-	if v.replicas() != 1 || len(v.unmatched) > 0 {
+// isSingleBroker reports whether the StatefulSet has one replica and the cluster has no other member.
+func (v *view) isSingleBroker() bool {
+	if v.replicas() != 1 || len(v.unmatchedNodes) > 0 {
 		return false
 	}
 	for ordinal := range v.brokers {

@@ -48,7 +48,7 @@ func (v *view) isRepair(kind stopKind, ordinal int32) bool {
 	case stopReplace, stopDiscard, stopEvictDrained:
 		return true
 	case stopRestart:
-		return !v.working(v.pods[ordinal])
+		return !v.isFullyServing(v.pods[ordinal])
 	default:
 		return false
 	}
@@ -73,7 +73,7 @@ func (v *view) checkShards(kind stopKind, ordinal int32) (Wait, bool) {
 	if kind == stopAll || kind == stopEvictUnready || v.isRepair(kind, ordinal) {
 		return Wait{}, true
 	}
-	w, bad := v.anyUnreadable()
+	w, bad := v.firstUnreadableShards()
 	return w, !bad
 }
 
@@ -84,7 +84,7 @@ func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 	case stopRestart:
 		return v.checkRestart(ordinal)
 	case stopReplace:
-		if v.keepsOnlyInMemory(ordinal) {
+		if v.hasMemoryOnlyData(ordinal) {
 			return v.checkDataSurvives(ordinal)
 		}
 	case stopDiscard:
@@ -101,7 +101,7 @@ func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 }
 
 func (v *view) checkRestart(ordinal int32) (Wait, bool) {
-	if v.singleBroker() {
+	if v.isSingleBroker() {
 		return Wait{}, true
 	}
 	if w, bad := v.syncProblem(ordinal); bad {
@@ -111,10 +111,10 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 	if b == nil || !b.Up {
 		return Wait{}, true
 	}
-	if w, ok := v.keepsQuorum(b, true); !ok {
+	if w, ok := v.checkQuorumWithout(b, true); !ok {
 		return w, false
 	}
-	if b.CanStop || len(withoutMajority(v.Cluster, b.Node, false)) > 0 { // Ignore CanStop if only single-replica groups are at risk.
+	if b.CanStop || len(groupsLosingMajority(v.Cluster, b.Node, false)) > 0 { // Ignore CanStop if only single-replica groups are at risk.
 		return Wait{}, true
 	}
 	return waitFor(v1alpha1.ReasonAtQuorumEdge, "broker %s cannot be stopped: %s", b.Node, strings.Join(b.Because, "; ")), false
@@ -126,7 +126,7 @@ func (v *view) checkRemoval(kind stopKind, ordinal int32) (Wait, bool) {
 			return waitFor(v1alpha1.ReasonDraining, "draining broker %s; remaining: %s", b.Node, remaining), false
 		}
 	}
-	w, bad := v.syncProblem(append(v.failedSurplus(), ordinal)...)
+	w, bad := v.syncProblem(append(v.failedSurplusOrdinals(), ordinal)...)
 	return w, !bad
 }
 
@@ -145,25 +145,25 @@ func (v *view) checkEviction() (Wait, bool) {
 		if b.Draining && b.Holds() { // the drain can remove a voter before the budget is updated again
 			return waitFor(v1alpha1.ReasonDraining, "draining broker %s", b.Node), false
 		}
-		if w, ok := v.keepsQuorum(b, !draining); !ok {
+		if w, ok := v.checkQuorumWithout(b, !draining); !ok {
 			return w, false
 		}
 	}
 	return Wait{}, true
 }
 
-// keepsQuorum checks that all groups have a majority without b. See withoutMajority for exemptSingle.
-func (v *view) keepsQuorum(b *admin.ClusterBroker, exemptSingle bool) (Wait, bool) {
-	if lost := withoutMajority(v.Cluster, b.Node, exemptSingle); len(lost) > 0 {
+// checkQuorumWithout checks that all groups have a majority without b. See withoutMajority for exemptSingle.
+func (v *view) checkQuorumWithout(b *admin.ClusterBroker, exemptSingle bool) (Wait, bool) {
+	if lost := groupsLosingMajority(v.Cluster, b.Node, exemptSingle); len(lost) > 0 {
 		return waitFor(v1alpha1.ReasonAtQuorumEdge, "stopping broker %s would leave groups %v without quorum", b.Node, lost), false
 	}
 	return Wait{}, true
 }
 
-// keepsOnlyInMemory reports whether a pod without a volume may store data that another running broker could still copy.
-func (v *view) keepsOnlyInMemory(ordinal int32) bool {
+// hasMemoryOnlyData reports whether a pod without a volume may store data that another running broker could still copy.
+func (v *view) hasMemoryOnlyData(ordinal int32) bool {
 	b := v.brokers[ordinal]
-	return v.want.StorageSize == nil && v.anyReady() && b != nil && !b.Joined.Before(v.pods[ordinal].Created)
+	return v.want.StorageSize == nil && v.anyPodReady() && b != nil && !b.Joined.Before(v.pods[ordinal].Created)
 }
 
 // checkDispensable checks that the other brokers are in sync and that every group has a quorum among them.
@@ -176,13 +176,13 @@ func (v *view) checkDispensable(ordinal int32) (Wait, bool) {
 	}
 	b := v.brokers[ordinal]
 	if b == nil {
-		if len(v.unmatched) > 0 {
-			return stalled(v1alpha1.ReasonBrokerDown, "the pod may belong to one of these brokers, which could not be matched to a pod: %v", v.unmatched), false
+		if len(v.unmatchedNodes) > 0 {
+			return stalledWait(v1alpha1.ReasonBrokerDown, "the pod may belong to one of these brokers, which could not be matched to a pod: %v", v.unmatchedNodes), false
 		}
 		return Wait{}, true
 	}
-	if lost := withoutMajority(v.Cluster, b.Node, false); len(lost) > 0 {
-		return stalled(v1alpha1.ReasonAtQuorumEdge, "without broker %s, groups %v have no quorum", b.Node, lost), false
+	if lost := groupsLosingMajority(v.Cluster, b.Node, false); len(lost) > 0 {
+		return stalledWait(v1alpha1.ReasonAtQuorumEdge, "without broker %s, groups %v have no quorum", b.Node, lost), false
 	}
 	return Wait{}, true
 }
@@ -194,7 +194,7 @@ func (v *view) checkDataSurvives(ordinal int32) (Wait, bool) {
 		return w, ok
 	}
 	if b.Shards > 0 {
-		return stalled(v1alpha1.ReasonBrokerDown, "%d shards are stored only on broker %s", b.Shards, b.Node), false
+		return stalledWait(v1alpha1.ReasonBrokerDown, "%d shards are stored only on broker %s", b.Shards, b.Node), false
 	}
 	for i := range v.Cluster.Moves {
 		if m := &v.Cluster.Moves[i]; m.From == b.Node || m.To == b.Node {

@@ -17,7 +17,7 @@ func (v *view) scaleDown() decision {
 		return decision{}
 	}
 	if v.belowMinReplicas() {
-		w := stalled(v1alpha1.ReasonInsufficientBrokers,
+		w := stalledWait(v1alpha1.ReasonInsufficientBrokers,
 			"cannot scale down to %d brokers: %d are required for replication factor %d and %d metadata voters; keeping %d brokers",
 			v.want.Replicas, v.want.minReplicas(), v.want.ReplicationFactor, v.want.Voters, current)
 		return decision{waits: []Wait{w, w.forCondition(v1alpha1.ConditionScaleSafe)}}
@@ -68,13 +68,13 @@ func (v *view) removeLastPod(last int32, progress Wait, cause string) decision {
 // that template to healthy brokers.
 func (v *view) revertScaleUp() decision {
 	last := v.replicas() - 1
-	if v.replicas() <= v.want.Replicas || v.belowMinReplicas() || len(v.unmatched) > 0 || !v.scaleDownFinished() || v.brokers[last] != nil {
+	if v.replicas() <= v.want.Replicas || v.belowMinReplicas() || len(v.unmatchedNodes) > 0 || !v.scaleDownFinished() || v.brokers[last] != nil {
 		return decision{}
 	}
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return decision{}
 	}
-	if p := v.pods[last]; p == nil || p.Stuck == "" || p.Ready || !p.Terminating.IsZero() || !p.Unplaced && len(v.outdated()) > 0 {
+	if p := v.pods[last]; p == nil || p.Stuck == "" || p.Ready || !p.Terminating.IsZero() || !p.Unplaced && len(v.outdatedPods()) > 0 {
 		return decision{}
 	}
 	if w, ok := v.checkStop(stopReplace, last); !ok {
@@ -86,8 +86,8 @@ func (v *view) revertScaleUp() decision {
 // scaleDownUnmatched continues scaleDown if no broker matches the last pod, which may still be joining the cluster.
 func (v *view) scaleDownUnmatched(last int32, p *Pod) decision {
 	name := v.podName(last)
-	if len(v.unmatched) > 0 {
-		w := stalled(v1alpha1.ReasonInsufficientBrokers, "cannot scale down: pod %s may run one of these brokers, which could not be matched to a pod: %s", name, strings.Join(v.unmatched, ", "))
+	if len(v.unmatchedNodes) > 0 {
+		w := stalledWait(v1alpha1.ReasonInsufficientBrokers, "cannot scale down: pod %s may run one of these brokers, which could not be matched to a pod: %s", name, strings.Join(v.unmatchedNodes, ", "))
 		return blockedOn(w, w.forCondition(v1alpha1.ConditionScaleSafe))
 	}
 	if p != nil && p.Stuck == "" && (p.Ready || !v.timedOut(p)) {

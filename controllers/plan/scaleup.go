@@ -6,9 +6,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// create plans the creation of a missing StatefulSet. The replica count covers every existing pod, because the StatefulSet
+// createStatefulSet plans the creation of a missing StatefulSet. The replica count covers every existing pod, because the StatefulSet
 // controller would immediately delete surplus pods, drained or not.
-func (v *view) create() Plan {
+func (v *view) createStatefulSet() Plan {
 	n := v.want.Replicas
 	_, start := v.checkStart(maxReplicas)
 	if start = start && v.want.State != v1alpha1.StateHibernated; !start {

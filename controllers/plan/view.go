@@ -16,8 +16,8 @@ type view struct {
 	pods map[int32]*Pod
 	// brokers maps pod ordinals to cluster members, whether or not the pod exists. unmatched lists the node IDs of members
 	// that belong to no pod of the StatefulSet.
-	brokers   map[int32]*admin.ClusterBroker
-	unmatched []string
+	brokers        map[int32]*admin.ClusterBroker
+	unmatchedNodes []string
 }
 
 func newView(o Observed, d Desired) *view {
@@ -33,7 +33,7 @@ func newView(o Observed, d Desired) *view {
 		pod := podOf(b, o.Name)
 		_, ordinal, ok := splitPodName(pod)
 		if !ok || BrokerOf(o.Cluster, pod) != b {
-			v.unmatched = append(v.unmatched, b.Node)
+			v.unmatchedNodes = append(v.unmatchedNodes, b.Node)
 			continue
 		}
 		v.brokers[ordinal] = b
@@ -83,7 +83,7 @@ func (v *view) checkMetadataGroup() (Wait, bool) {
 	case v.Cluster == nil:
 		return waitFor(v1alpha1.ReasonNoBroker, "no broker is reachable"), false
 	case v.ClusterID != "" && v.Cluster.Cluster != "" && v.Cluster.Cluster != v.ClusterID && v.want.StorageSize != nil:
-		return stalled(v1alpha1.ReasonForeignCluster, "brokers report cluster ID %s, expected %s; cluster operations are suspended",
+		return stalledWait(v1alpha1.ReasonForeignCluster, "brokers report cluster ID %s, expected %s; cluster operations are suspended",
 			v.Cluster.Cluster, v.ClusterID), false
 	case v.Cluster.Problem == "":
 		return Wait{}, true
@@ -91,7 +91,7 @@ func (v *view) checkMetadataGroup() (Wait, bool) {
 	for i := range v.Cluster.Groups {
 		if g := &v.Cluster.Groups[i]; g.Group == 0 {
 			if up, voters := votersUp(g); voters > 0 && up < voters/2+1 {
-				return stalled(v1alpha1.ReasonQuorumLost,
+				return stalledWait(v1alpha1.ReasonQuorumLost,
 					"the metadata group has lost quorum: %d of %d voters are reachable (%s); bring the unavailable brokers back, because the operator does not force a new quorum",
 					up, voters, v.Cluster.Problem), false
 			}
@@ -117,8 +117,8 @@ func waitFor(reason, format string, args ...any) Wait {
 	return Wait{Condition: v1alpha1.ConditionProgressing, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// stalled returns a Progressing Wait that requires intervention.
-func stalled(reason, format string, args ...any) Wait {
+// stalledWait returns a Progressing Wait that requires intervention.
+func stalledWait(reason, format string, args ...any) Wait {
 	w := waitFor(reason, format, args...)
 	w.Stopped = true
 	return w

@@ -33,8 +33,8 @@ func terminatingWait(claims []*Claim) Wait {
 	for i, c := range claims {
 		names[i] = c.Name
 	}
-	return stalled(v1alpha1.ReasonClaimTerminating,
-		"terminating PVCs: %s; stopping a pod destroys its volume, so do not delete these pods; run 'kubectl felix recover' to see how to save the volumes", abridge(names))
+	return stalledWait(v1alpha1.ReasonClaimTerminating,
+		"terminating PVCs: %s; stopping a pod destroys its volume, so do not delete these pods; run 'kubectl felix recover' to see how to save the volumes", abridgeNames(names))
 }
 
 // checkStart reports whether the first n pods may be created. The StatefulSet would give a broker with a missing PVC an
@@ -50,15 +50,15 @@ func (v *view) checkStart(n int32) (Wait, bool) {
 	if len(vanishing) > 0 {
 		return terminatingWait(vanishing), false
 	}
-	return v.checkMissing(n)
+	return v.checkMissingClaims(n)
 }
 
-func (v *view) checkMissing(n int32) (Wait, bool) {
+func (v *view) checkMissingClaims(n int32) (Wait, bool) {
 	names := v.missingClaimNames(func(c MissingClaim) bool { return c.Retained && c.Ordinal < n })
 	if names == "" {
 		return Wait{}, true
 	}
-	return stalled(v1alpha1.ReasonClaimMissing,
+	return stalledWait(v1alpha1.ReasonClaimMissing,
 		"missing PVCs with retained volumes: %s; the brokers do not start until you recreate the PVCs or delete the volumes; run 'kubectl felix recover' for the steps", names), false
 }
 
@@ -70,7 +70,7 @@ func (v *view) missingClaimNames(match func(MissingClaim) bool) string {
 			names = append(names, fmt.Sprintf("%s (volume %s)", c.Name, c.Volume))
 		}
 	}
-	return abridge(names)
+	return abridgeNames(names)
 }
 
 // reportVolumes adds deleted PVCs to the plan's waits, ahead of all other storage problems.
@@ -80,11 +80,11 @@ func (v *view) reportVolumes(p *Plan) {
 		w := terminatingWait(claims)
 		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady), w.forCondition(v1alpha1.ConditionHealthy))
 	}
-	if w, ok := v.checkMissing(maxReplicas); !ok {
+	if w, ok := v.checkMissingClaims(maxReplicas); !ok {
 		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady))
 	}
 	if names := v.missingClaimNames(func(c MissingClaim) bool { return !c.Retained }); names != "" {
-		w := stalled(v1alpha1.ReasonClaimLost, "deleted PVCs: %s; their brokers will start with empty volumes unless you restore the PVCs", names)
+		w := stalledWait(v1alpha1.ReasonClaimLost, "deleted PVCs: %s; their brokers will start with empty volumes unless you restore the PVCs", names)
 		waits = append(waits, w.forCondition(v1alpha1.ConditionStorageReady))
 	}
 	i := slices.IndexFunc(p.Waits, func(w Wait) bool { return w.Condition == v1alpha1.ConditionStorageReady })
@@ -94,8 +94,8 @@ func (v *view) reportVolumes(p *Plan) {
 	p.Waits = slices.Insert(p.Waits, i, waits...)
 }
 
-// abridge joins the first few names, so that the remedy after them fits into a condition's message.
-func abridge(names []string) string {
+// abridgeNames joins the first few names, so that the remedy after them fits into a condition's message.
+func abridgeNames(names []string) string {
 	const shown = 5
 	if len(names) > shown {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)

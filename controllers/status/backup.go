@@ -117,11 +117,11 @@ func backupStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.BackupStatu
 		case j.Phase == v1alpha1.OperationCompleted && done != nil && !done.Before(&s.LastSuccessTime):
 			s.LastSuccessTime, s.Error = *done, ""
 		case j.Problem != "" && (j.Phase != v1alpha1.OperationFailed || !j.CreationTimestamp.Before(&s.LastSuccessTime)):
-			s.Error = clip("Job " + j.Name + ": " + j.Problem)
+			s.Error = sanitizeMessage("Job " + j.Name + ": " + j.Problem)
 		}
 	}
 	if o.Jobs != nil && o.Jobs.RefusedBackup != "" {
-		s.Error = clip("CronJob " + desired.BackupName(b) + ": " + o.Jobs.RefusedBackup)
+		s.Error = sanitizeMessage("CronJob " + desired.BackupName(b) + ": " + o.Jobs.RefusedBackup)
 	}
 	since := s.LastSuccessTime
 	if since.IsZero() {
@@ -139,24 +139,24 @@ func restoreStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.OperationS
 	case o.Jobs == nil || !b.Restoring():
 		return b.Status.Restore.DeepCopy()
 	case o.Jobs.Restore == nil && o.Jobs.RestoredEarlier:
-		return operation(v1alpha1.OperationCompleted, "the restore was not repeated, because an earlier FelixBroker completed it on these volumes")
+		return newOperationStatus(v1alpha1.OperationCompleted, "the restore was not repeated, because an earlier FelixBroker completed it on these volumes")
 	case o.Jobs.Restore == nil:
-		return operation(v1alpha1.OperationPending, "the restore starts when the brokers are healthy")
+		return newOperationStatus(v1alpha1.OperationPending, "the restore starts when the brokers are healthy")
 	}
 	switch j := o.Jobs.Restore; {
 	case j.Phase == v1alpha1.OperationCompleted:
-		return operation(j.Phase, "the log of Job "+j.Name+" lists the restored streams")
+		return newOperationStatus(j.Phase, "the log of Job "+j.Name+" lists the restored streams")
 	case j.Phase == v1alpha1.OperationFailed:
-		return operation(j.Phase, "the restore failed; to retry, correct spec.restore or delete Job "+j.Name+": "+j.Problem)
+		return newOperationStatus(j.Phase, "the restore failed; to retry, correct spec.restore or delete Job "+j.Name+": "+j.Problem)
 	case j.Problem != "":
-		return operation(v1alpha1.OperationRunning, "Job "+j.Name+" is retrying: "+j.Problem)
+		return newOperationStatus(v1alpha1.OperationRunning, "Job "+j.Name+" is retrying: "+j.Problem)
 	default:
-		return operation(v1alpha1.OperationRunning, "Job "+j.Name+" is restoring streams")
+		return newOperationStatus(v1alpha1.OperationRunning, "Job "+j.Name+" is restoring streams")
 	}
 }
 
-// whileRestoring keeps Progressing from reporting Complete before the restore has completed.
-func whileRestoring(progress conditionState, b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// withRestoreProgress keeps Progressing from reporting Complete before the restore has completed.
+func withRestoreProgress(progress conditionState, b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch s := restoreStatus(b, o); {
 	case !b.Restoring() || s == nil || s.Phase == v1alpha1.OperationCompleted || progress.reason != v1alpha1.ReasonComplete:
 		return progress
@@ -167,6 +167,6 @@ func whileRestoring(progress conditionState, b *v1alpha1.FelixBroker, o *Observa
 	}
 }
 
-func operation(phase v1alpha1.OperationPhase, message string) *v1alpha1.OperationStatus {
-	return &v1alpha1.OperationStatus{Phase: phase, Message: clip(message)}
+func newOperationStatus(phase v1alpha1.OperationPhase, message string) *v1alpha1.OperationStatus {
+	return &v1alpha1.OperationStatus{Phase: phase, Message: sanitizeMessage(message)}
 }

@@ -19,8 +19,8 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 	s := v1alpha1.FelixBrokerStatus{
 		ObservedGeneration:  b.Generation,
 		Replicas:            int32(len(o.Pods)),
-		ReadyReplicas:       readyPods(o.Pods),
-		UpdatedReplicas:     updatedPods(&o),
+		ReadyReplicas:       countReadyPods(o.Pods),
+		UpdatedReplicas:     countUpdatedPods(&o),
 		TargetReplicas:      targetReplicas(b, &o),
 		RecommendedReplicas: recommendedReplicas(b, &o),
 		Selector:            labels.Set(desired.Selector(b)).String(),
@@ -32,14 +32,14 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 		Backup:              backupStatus(b, &o),
 		Restore:             restoreStatus(b, &o),
 		Recovery:            recoveryStatus(b, &o),
-		Conditions:          conditions(b, &o, members),
+		Conditions:          brokerConditions(b, &o, members),
 	}
 	s.Format, _ = Finalization(b, &o, s.Conditions)
 	if o.Cluster != nil {
 		s.MetadataLeader = o.Cluster.Leader
 		s.UnderReplicated = int32(len(replicationOf(o.Cluster).underReplicated))
-		s.Version = clipTo(strings.Join(distinct(members, func(m *admin.ClusterBroker) string { return m.Version }), ", "), 256)
-		s.Zones = int32(len(distinct(members, func(m *admin.ClusterBroker) string { return m.Zone })))
+		s.Version = truncateTo(strings.Join(distinctValues(members, func(m *admin.ClusterBroker) string { return m.Version }), ", "), 256)
+		s.Zones = int32(len(distinctValues(members, func(m *admin.ClusterBroker) string { return m.Zone })))
 	} else {
 		s.UnderReplicated, s.Version, s.Zones = b.Status.UnderReplicated, b.Status.Version, b.Status.Zones
 	}
@@ -48,22 +48,22 @@ func Broker(b *v1alpha1.FelixBroker, o Observation) v1alpha1.FelixBrokerStatus {
 
 // Conditions returns only the conditions of a FelixBroker's status, as Broker computes them.
 func Conditions(b *v1alpha1.FelixBroker, o Observation) []metav1.Condition {
-	return conditions(b, &o, membersOf(b, &o))
+	return brokerConditions(b, &o, membersOf(b, &o))
 }
 
-func conditions(b *v1alpha1.FelixBroker, o *Observation, members []member) []metav1.Condition {
+func brokerConditions(b *v1alpha1.FelixBroker, o *Observation, members []member) []metav1.Condition {
 	states := map[string]conditionState{
-		v1alpha1.ConditionReady:                ready(b, o),
-		v1alpha1.ConditionHealthy:              healthy(b, o, members),
-		v1alpha1.ConditionQuorumHealthy:        quorumHealthy(b, o),
-		v1alpha1.ConditionProgressing:          whileRestoring(progressing(b, o), b, o),
-		v1alpha1.ConditionScaleSafe:            scaleSafe(b, o),
-		v1alpha1.ConditionStorageReady:         storageReady(b, o),
-		v1alpha1.ConditionCertificatesValid:    certificatesValid(b, o, members),
-		v1alpha1.ConditionAutoscalingActive:    autoscaling(b, o),
-		v1alpha1.ConditionUDPBuffersSufficient: udpBuffers(b, o, members),
-		v1alpha1.ConditionHistoryConsistent:    historyConsistent(b, o),
-		v1alpha1.ConditionPaused:               paused(b),
+		v1alpha1.ConditionReady:                readyCondition(b, o),
+		v1alpha1.ConditionHealthy:              healthyCondition(b, o, members),
+		v1alpha1.ConditionQuorumHealthy:        quorumHealthyCondition(b, o),
+		v1alpha1.ConditionProgressing:          withRestoreProgress(progressingCondition(b, o), b, o),
+		v1alpha1.ConditionScaleSafe:            scaleSafeCondition(b, o),
+		v1alpha1.ConditionStorageReady:         storageReadyCondition(b, o),
+		v1alpha1.ConditionCertificatesValid:    certificatesCondition(b, o, members),
+		v1alpha1.ConditionAutoscalingActive:    autoscalingCondition(b, o),
+		v1alpha1.ConditionUDPBuffersSufficient: udpBuffersCondition(b, o, members),
+		v1alpha1.ConditionHistoryConsistent:    historyCondition(b, o),
+		v1alpha1.ConditionPaused:               pausedCondition(b),
 		v1alpha1.ConditionPodTemplateAccepted:  fromProblems(o, v1alpha1.ConditionPodTemplateAccepted, "all spec.podTemplate overrides are accepted"),
 		v1alpha1.ConditionSupported:            fromProblems(o, v1alpha1.ConditionSupported, "all settings in the spec are supported"),
 	}
@@ -71,7 +71,7 @@ func conditions(b *v1alpha1.FelixBroker, o *Observation, members []member) []met
 		overrideForRelays(states, b, o, members)
 	}
 	explainRefusedPods(states, o)
-	return merge(b.Status.Conditions, v1alpha1.BrokerConditions(), states, b.Generation, o.Now)
+	return mergeConditions(b.Status.Conditions, v1alpha1.BrokerConditions(), states, b.Generation, o.Now)
 }
 
 // clusterID returns status.clusterID. It changes only after a forced recovery or a full stop of brokers without
@@ -83,7 +83,7 @@ func clusterID(b *v1alpha1.FelixBroker, o *Observation) string {
 	return o.Cluster.Cluster
 }
 
-func updatedPods(o *Observation) (updated int32) {
+func countUpdatedPods(o *Observation) (updated int32) {
 	if o.StatefulSet == nil {
 		return 0
 	}

@@ -16,11 +16,11 @@ const maxBrokers = 100
 
 // member pairs a pod with the broker that runs in it. Either may be missing.
 type member struct {
-	name   string // the pod's name, or the node ID of a broker that matches no pod
-	pod    *plan.Pod
-	broker *admin.ClusterBroker
-	wanted bool // the ordinal is within the StatefulSet's replica count
-	phase  v1alpha1.BrokerPhase
+	name           string // the pod's name, or the node ID of a broker that matches no pod
+	pod            *plan.Pod
+	broker         *admin.ClusterBroker
+	inReplicaRange bool // the ordinal is within the StatefulSet's replica count
+	phase          v1alpha1.BrokerPhase
 }
 
 // membersOf matches pods with brokers, using plan.BrokerOf. Brokers that match no pod come last.
@@ -32,14 +32,14 @@ func membersOf(b *v1alpha1.FelixBroker, o *Observation) []member {
 	matched := map[string]bool{}
 	var members []member
 	for ordinal := range int32(maxBrokers) {
-		p := member{name: desired.PodName(b, ordinal), wanted: ordinal < wanted}
+		p := member{name: desired.PodName(b, ordinal), inReplicaRange: ordinal < wanted}
 		if i := slices.IndexFunc(o.Pods, func(pod plan.Pod) bool { return pod.Name == p.name }); i >= 0 {
 			p.pod = &o.Pods[i]
 		}
 		if p.broker = plan.BrokerOf(o.Cluster, p.name); p.broker != nil {
 			matched[p.broker.Node] = true
 		}
-		if p.pod != nil || p.broker != nil || p.wanted {
+		if p.pod != nil || p.broker != nil || p.inReplicaRange {
 			members = append(members, p)
 		}
 	}
@@ -99,7 +99,7 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, members []member) [
 		}
 		s.Phase, s.Revision, s.VolumeLost = p.phase, "", ""
 		if i := slices.IndexFunc(o.Claims, func(c plan.Claim) bool { return desired.PodName(b, c.Ordinal) == p.name }); i >= 0 {
-			s.VolumeLost = clip(o.Claims[i].Lost)
+			s.VolumeLost = sanitizeMessage(o.Claims[i].Lost)
 		}
 		if p.pod != nil {
 			s.Revision = p.pod.Revision
@@ -131,8 +131,8 @@ func namesInPhase(members []member, phase v1alpha1.BrokerPhase) []string {
 	return names
 }
 
-// distinct returns the sorted, distinct, non-empty values of a field of the brokers.
-func distinct(members []member, field func(*admin.ClusterBroker) string) []string {
+// distinctValues returns the sorted, distinct, non-empty values of a field of the brokers.
+func distinctValues(members []member, field func(*admin.ClusterBroker) string) []string {
 	var values []string
 	for _, p := range members {
 		if p.broker != nil && field(p.broker) != "" {
@@ -143,7 +143,7 @@ func distinct(members []member, field func(*admin.ClusterBroker) string) []strin
 	return slices.Compact(values)
 }
 
-func readyPods(pods []plan.Pod) (ready int32) {
+func countReadyPods(pods []plan.Pod) (ready int32) {
 	for i := range pods {
 		if pods[i].Ready {
 			ready++

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// certificatesValid reports whether all certificates are valid, including those that brokers have loaded.
-func certificatesValid(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
+// certificatesCondition reports whether all certificates are valid, including those that brokers have loaded.
+func certificatesCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionCertificatesValid); ok {
 		return fromWait(w)
 	}

@@ -50,9 +50,9 @@ func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 	return waits[i], true
 }
 
-// merge builds conditions from states, in the given order of types. lastTransitionTime changes only when the status does,
+// mergeConditions builds conditions from states, in the given order of types. lastTransitionTime changes only when the status does,
 // not when the reason does. Conditions of other types belong to other controllers and are kept at the end.
-func merge(last []metav1.Condition, order []string, states map[string]conditionState, generation int64, now time.Time) []metav1.Condition {
+func mergeConditions(last []metav1.Condition, order []string, states map[string]conditionState, generation int64, now time.Time) []metav1.Condition {
 	out := make([]metav1.Condition, 0, len(order))
 	for _, t := range order {
 		v, ok := states[t]
@@ -60,7 +60,7 @@ func merge(last []metav1.Condition, order []string, states map[string]conditionS
 			continue
 		}
 		c := metav1.Condition{
-			Type: t, Status: v.status, Reason: v.reason, Message: clip(v.message),
+			Type: t, Status: v.status, Reason: v.reason, Message: sanitizeMessage(v.message),
 			ObservedGeneration: generation,
 			// The API server stores whole seconds, so a more precise time would differ after a round trip.
 			LastTransitionTime: metav1.NewTime(now.UTC().Truncate(time.Second)),
@@ -79,19 +79,19 @@ func merge(last []metav1.Condition, order []string, states map[string]conditionS
 }
 
 // maxMessageBytes limits a condition message to a readable length. The API server allows 32768 bytes.
-const maxMessage = 1024
+const maxMessageBytes = 1024
 
-// localAddress matches the local address in an error from package net. Its port differs for each connection.
-var localAddress = regexp.MustCompile(`(\[[0-9a-fA-F:.]+\]|[0-9.]+):\d+->`)
+// localAddressPattern matches the local address in an error from package net. Its port differs for each connection.
+var localAddressPattern = regexp.MustCompile(`(\[[0-9a-fA-F:.]+\]|[0-9.]+):\d+->`)
 
-// clip truncates a message and removes local addresses, which would change it in every reconcile.
-func clip(text string) string {
-	text = localAddress.ReplaceAllString(text, "")
-	return clipTo(text, maxMessage)
+// sanitizeMessage truncates a message and removes local addresses, which would change it in every reconcile.
+func sanitizeMessage(text string) string {
+	text = localAddressPattern.ReplaceAllString(text, "")
+	return truncateTo(text, maxMessageBytes)
 }
 
-// clipTo truncates text to length bytes, at a rune boundary.
-func clipTo(text string, length int) string {
+// truncateTo truncates text to length bytes, at a rune boundary.
+func truncateTo(text string, length int) string {
 	if len(text) <= length {
 		return text
 	}
@@ -102,8 +102,8 @@ func clipTo(text string, length int) string {
 	return text[:end] + "..."
 }
 
-// abridge joins the first few names.
-func abridge(names []string) string {
+// abridgeNames joins the first few names.
+func abridgeNames(names []string) string {
 	const shown = 4
 	if len(names) <= shown {
 		return strings.Join(names, ", ")

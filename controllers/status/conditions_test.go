@@ -14,12 +14,12 @@ func TestClip(t *testing.T) {
 		"read tcp [2001:db8::1]:43210->[2001:db8::2]:5001: closed": "read tcp [2001:db8::2]:5001: closed",
 		"dial tcp 10.1.2.4:5001: connection refused":               "dial tcp 10.1.2.4:5001: connection refused",
 	} {
-		if got := clip(in); got != want {
+		if got := sanitizeMessage(in); got != want {
 			t.Errorf("%q becomes %q, want %q", in, got, want)
 		}
 	}
-	long := clip(strings.Repeat("ü", maxMessage))
-	if len(long) > maxMessage || !utf8.ValidString(long) || !strings.HasSuffix(long, "...") {
+	long := sanitizeMessage(strings.Repeat("ü", maxMessageBytes))
+	if len(long) > maxMessageBytes || !utf8.ValidString(long) || !strings.HasSuffix(long, "...") {
 		t.Errorf("a long message becomes %d bytes, valid: %v", len(long), utf8.ValidString(long))
 	}
 }

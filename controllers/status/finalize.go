@@ -42,7 +42,7 @@ func Finalization(b *v1alpha1.FelixBroker, o *Observation, conditions []metav1.C
 	}
 	switch {
 	case obstacle != "":
-		s.Message = clipTo(obstacle, 1024)
+		s.Message = truncateTo(obstacle, 1024)
 	case !automatic:
 		s.Message = "spec.updateStrategy.finalize is Manual; run 'kubectl felix finalize' when you no longer need to roll back"
 	default:
@@ -60,7 +60,7 @@ func finalizeObstacle(b *v1alpha1.FelixBroker, o *Observation, conditions []meta
 		return "spec.state is " + string(b.Spec.State)
 	case len(o.Cluster.Format.Blockers) > 0:
 		return strings.Join(o.Cluster.Format.Blockers, ", ")
-	case o.StatefulSet == nil || !o.StatefulSet.Synced || int(updatedPods(o)) != len(o.Pods),
+	case o.StatefulSet == nil || !o.StatefulSet.Synced || int(countUpdatedPods(o)) != len(o.Pods),
 		progress == nil || progress.Reason != v1alpha1.ReasonComplete:
 		return "waiting for the rollout or another operation to complete"
 	case !meta.IsStatusConditionTrue(conditions, v1alpha1.ConditionHealthy):

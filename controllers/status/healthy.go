@@ -8,19 +8,19 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// healthy reports whether all brokers are in sync and all groups are fully replicated. It reports the most serious problem.
-func healthy(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
+// healthyCondition reports whether all brokers are in sync and all groups are fully replicated. It reports the most serious problem.
+func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return fromWait(w)
 	}
 	down, joining := namesInPhase(members, v1alpha1.PhaseDown), namesInPhase(members, v1alpha1.PhaseJoining)
 	switch {
-	case b.Spec.State == v1alpha1.StateHibernated && readyPods(o.Pods) == 0:
+	case b.Spec.State == v1alpha1.StateHibernated && countReadyPods(o.Pods) == 0:
 		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	case o.Cluster == nil && b.Status.ClusterID == "":
 		return stateFalse(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && len(down) > 0:
-		return stateFalse(v1alpha1.ReasonBrokerDown, withCause(abridge(down)+": not ready, and no broker is reachable", o.Trouble))
+		return stateFalse(v1alpha1.ReasonBrokerDown, withCause(abridgeNames(down)+": not ready, and no broker is reachable", o.Trouble))
 	case o.Cluster == nil:
 		return stateUnknown(withCause("no broker is reachable", o.Trouble))
 	}
@@ -29,28 +29,28 @@ func healthy(b *v1alpha1.FelixBroker, o *Observation, members []member) conditio
 	impaired := impairedShards(members)
 	switch {
 	case len(r.quorumLost) > 0:
-		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
+		return stateFalse(v1alpha1.ReasonQuorumLost, quorumLostMessage(r.quorumLost))
 	case len(r.leaderless) > 0:
 		return stateFalse(v1alpha1.ReasonLeaderless, describeGroups(r.leaderless)+": no leader")
 	case len(full) > 0:
-		return stateFalse(v1alpha1.ReasonDiskFull, abridge(full)+": disk is full")
+		return stateFalse(v1alpha1.ReasonDiskFull, abridgeNames(full)+": disk is full")
 	case len(down) > 0:
-		return stateFalse(v1alpha1.ReasonBrokerDown, abridge(down)+": down or unreachable")
+		return stateFalse(v1alpha1.ReasonBrokerDown, abridgeNames(down)+": down or unreachable")
 	case len(broken) > 0:
-		return stateFalse(v1alpha1.ReasonBrokerDown, abridge(broken))
+		return stateFalse(v1alpha1.ReasonBrokerDown, abridgeNames(broken))
 	case len(impaired) > 0:
 		return stateFalse(v1alpha1.ReasonShardUnavailable, impaired[0]+moreBrokersSuffix(len(impaired)-1))
 	}
 	if moving := append(namesInPhase(members, v1alpha1.PhaseDraining), namesInPhase(members, v1alpha1.PhaseDrained)...); len(moving) > 0 {
-		return stateFalse(v1alpha1.ReasonDraining, abridge(moving)+": draining or awaiting removal from the cluster")
+		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(moving)+": draining or awaiting removal from the cluster")
 	}
 	switch {
 	case len(joining) > 0:
-		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridge(joining)+": not in sync yet", replicaState(o.Cluster)))
+		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridgeNames(joining)+": not in sync yet", replicaState(o.Cluster)))
 	case len(r.underReplicated) > 0:
 		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
 	case len(o.Cluster.LostStreams) > 0: // last, so that this permanent state does not hide an ongoing failure
-		return stateFalse(v1alpha1.ReasonShardsLost, abridge(o.Cluster.LostStreams)+
+		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
 			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
 	}
 	return asExpected("all brokers are active and all groups are fully replicated")
@@ -97,9 +97,9 @@ func replicaState(c *admin.ClusterStatus) string {
 	return ""
 }
 
-// udpBuffers reports whether the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise the
+// udpBuffersCondition reports whether the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise the
 // kernel's limits.
-func udpBuffers(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
+func udpBuffersCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if b.Spec.State == v1alpha1.StateHibernated && len(o.Pods) == 0 {
 		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
 	}
@@ -130,7 +130,7 @@ func moreBrokersSuffix(n int) string {
 	return fmt.Sprintf("; %d more brokers are affected", n)
 }
 
-func paused(b *v1alpha1.FelixBroker) conditionState {
+func pausedCondition(b *v1alpha1.FelixBroker) conditionState {
 	if b.Spec.State == v1alpha1.StatePaused {
 		return stateTrue(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}

@@ -8,7 +8,7 @@ import (
 
 // historyCondition returns the HistoryConsistent state. It stays False after a diverged replica is rebuilt, until a
 // user deletes the quarantined data, which may contain acknowledged records that the cluster has lost.
-func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+func historyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case b.IsRelay():
 		return asExpected("relays have no replicas")
@@ -25,9 +25,9 @@ func historyConsistent(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	}
 	switch {
 	case len(pending) > 0:
-		return stateFalse(v1alpha1.ReasonDiverged, abridge(pending)+": diverged from the majority and not quarantined yet; check the broker's log")
+		return stateFalse(v1alpha1.ReasonDiverged, abridgeNames(pending)+": diverged from the majority and not quarantined yet; check the broker's log")
 	case len(quarantined) > 0:
-		return stateFalse(v1alpha1.ReasonQuarantined, abridge(quarantined)+": diverged from the majority and was quarantined; "+
+		return stateFalse(v1alpha1.ReasonQuarantined, abridgeNames(quarantined)+": diverged from the majority and was quarantined; "+
 			"export any records that you need, then run `felix cluster delete-quarantine`")
 	}
 	return asExpected("no diverged replica has been detected")

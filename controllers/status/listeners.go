@@ -31,7 +31,7 @@ func listenerStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Listen
 				name = desired.ClientServiceName(b)
 			}
 			if slices.ContainsFunc(o.Services, func(s corev1.Service) bool { return s.Name == name }) {
-				s.Addresses = []string{address(name+"."+b.Namespace+".svc", l.Port)}
+				s.Addresses = []string{joinHostPort(name+"."+b.Namespace+".svc", l.Port)}
 			}
 		}
 		s.Addresses = s.Addresses[:min(len(s.Addresses), maxAddresses)]
@@ -56,9 +56,9 @@ func loadBalancerAddresses(services []corev1.Service, l v1alpha1.Listener) []str
 			switch {
 			case host == "":
 			case s.Labels[desired.LabelPod] == "":
-				common = append(common, address(host, l.Port))
+				common = append(common, joinHostPort(host, l.Port))
 			default:
-				own = append(own, address(host, l.Port))
+				own = append(own, joinHostPort(host, l.Port))
 			}
 		}
 	}
@@ -78,11 +78,13 @@ func nodePortAddresses(o *Observation, name string) []string {
 			continue
 		}
 		for _, host := range o.NodeAddresses {
-			out = append(out, address(host, p.NodePort))
+			out = append(out, joinHostPort(host, p.NodePort))
 		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-func address(host string, port int32) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }
+func joinHostPort(host string, port int32) string {
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
+}

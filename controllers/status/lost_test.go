@@ -11,7 +11,7 @@ import (
 )
 
 func TestLostShardsAreUnhealthy(t *testing.T) {
-	got := healthy(&v1alpha1.FelixBroker{}, &Observation{Cluster: &admin.ClusterStatus{LostStreams: []string{"shop/default/images"}}}, nil)
+	got := healthyCondition(&v1alpha1.FelixBroker{}, &Observation{Cluster: &admin.ClusterStatus{LostStreams: []string{"shop/default/images"}}}, nil)
 	if got.status != metav1.ConditionFalse || got.reason != v1alpha1.ReasonShardsLost || !strings.Contains(got.message, "shop/default/images") {
 		t.Errorf("Healthy is %+v", got)
 	}

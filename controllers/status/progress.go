@@ -4,9 +4,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// progressing reports whether an operation is in progress. False with a reason other than Complete means that an operation
+// progressingCondition reports whether an operation is in progress. False with a reason other than Complete means that an operation
 // has stalled.
-func progressing(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+func progressingCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if b.Spec.State == v1alpha1.StatePaused {
 		return stateFalse(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
 	}
@@ -31,8 +31,8 @@ func progressing(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return stateFalse(v1alpha1.ReasonComplete, "no operation is in progress")
 }
 
-// scaleSafe reports whether the desired broker count can be reached without losing a replica.
-func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// scaleSafeCondition reports whether the desired broker count can be reached without losing a replica.
+func scaleSafeCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionScaleSafe); ok {
 		return fromWait(w)
 	}
@@ -42,8 +42,8 @@ func scaleSafe(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return asExpected("the desired broker count can be reached without losing replicas")
 }
 
-// storageReady reports whether the volumes match the spec.
-func storageReady(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// storageReadyCondition reports whether the volumes match the spec.
+func storageReadyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionStorageReady); ok {
 		return fromWait(w)
 	}

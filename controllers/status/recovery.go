@@ -13,7 +13,7 @@ import (
 func recoveryStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.RecoveryStatus {
 	request := b.Spec.Recovery
 	with := func(phase v1alpha1.OperationPhase, message string) *v1alpha1.RecoveryStatus {
-		return &v1alpha1.RecoveryStatus{Request: *request, OperationStatus: *operation(phase, message)}
+		return &v1alpha1.RecoveryStatus{Request: *request, OperationStatus: *newOperationStatus(phase, message)}
 	}
 	serves := func(p plan.Pod) bool { return p.Name == request.Survivor && p.Ready }
 	switch phase, id := b.RecoveryPhase(), clusterID(b, o); {

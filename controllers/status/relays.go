@@ -27,7 +27,7 @@ func relaysReady(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated:
 		return stateFalse(v1alpha1.ReasonHibernated, "the relays are stopped or stopping for hibernation")
-	case readyPods(o.Pods) == 0:
+	case countReadyPods(o.Pods) == 0:
 		return stateFalse(v1alpha1.ReasonNoBroker, "no relay is ready")
 	}
 	return stateTrue(v1alpha1.ReasonServing, "at least one relay is ready")
@@ -38,17 +38,17 @@ func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, members []member) co
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return fromWait(w)
 	}
-	if b.Spec.State == v1alpha1.StateHibernated && readyPods(o.Pods) == 0 {
+	if b.Spec.State == v1alpha1.StateHibernated && countReadyPods(o.Pods) == 0 {
 		return stateFalse(v1alpha1.ReasonHibernated, "the relays are stopped for hibernation")
 	}
 	if down := namesInPhase(members, v1alpha1.PhaseDown); len(down) > 0 {
-		return stateFalse(v1alpha1.ReasonBrokerDown, abridge(down)+": pod cannot run")
+		return stateFalse(v1alpha1.ReasonBrokerDown, abridgeNames(down)+": pod cannot run")
 	}
 	if leaving := namesInPhase(members, v1alpha1.PhaseDraining); len(leaving) > 0 {
-		return stateFalse(v1alpha1.ReasonDraining, abridge(leaving)+": draining client connections")
+		return stateFalse(v1alpha1.ReasonDraining, abridgeNames(leaving)+": draining client connections")
 	}
 	if joining := namesInPhase(members, v1alpha1.PhaseJoining); len(joining) > 0 {
-		return stateFalse(v1alpha1.ReasonBrokerJoining, abridge(joining)+": not ready")
+		return stateFalse(v1alpha1.ReasonBrokerJoining, abridgeNames(joining)+": not ready")
 	}
 	for _, p := range members {
 		if p.broker != nil && len(p.broker.Because) > 0 {

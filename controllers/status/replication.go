@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// replication lists the groups in each degraded state, in ascending order. A group can be in several lists.
-type replication struct {
+// replicationSummary lists the groups in each degraded state, in ascending order. A group can be in several lists.
+type replicationSummary struct {
 	quorumLost      []uint32 // no majority of voters is reachable
 	leaderless      []uint32
 	underReplicated []uint32 // fewer replicas in sync than desired
@@ -18,8 +18,8 @@ type replication struct {
 }
 
 // replicationOf classifies all groups of a cluster.
-func replicationOf(c *admin.ClusterStatus) replication {
-	var r replication
+func replicationOf(c *admin.ClusterStatus) replicationSummary {
+	var r replicationSummary
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		wanted := wantedReplicas(c, g)
@@ -97,5 +97,5 @@ func describeGroups(groups []uint32) string {
 	if len(groups) == 1 {
 		return "group " + names[0]
 	}
-	return fmt.Sprintf("%d groups (%s)", len(groups), abridge(names))
+	return fmt.Sprintf("%d groups (%s)", len(groups), abridgeNames(names))
 }

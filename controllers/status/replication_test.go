@@ -20,25 +20,25 @@ func TestReplication(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas int
 		group    admin.ClusterGroup
-		want     replication
+		want     replicationSummary
 	}{
-		"three":                {3, group(1, "a", "vvv"), replication{}},
-		"one lags":             {3, group(1, "a", "vvl"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"one is down":          {3, group(1, "a", "vvd"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"two are down":         {3, group(1, "", "vdd"), replication{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"five, one down":       {5, group(1, "a", "vvvvd"), replication{underReplicated: []uint32{1}}},
-		"five, two down":       {5, group(1, "a", "vvvdd"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"nobody leads":         {3, group(1, "", "vvv"), replication{leaderless: []uint32{1}}},
-		"one, as wanted":       {1, group(1, "a", "v"), replication{singleReplica: []uint32{1}}},
-		"one, as wanted, away": {1, group(1, "", "d"), replication{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"one of three":         {3, group(1, "a", "v"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"growing":              {3, group(1, "a", "vnn"), replication{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"nobody":               {3, group(1, "", ""), replication{leaderless: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
-		"shrinking":            {1, group(1, "a", "vvv"), replication{}},
+		"three":                {3, group(1, "a", "vvv"), replicationSummary{}},
+		"one lags":             {3, group(1, "a", "vvl"), replicationSummary{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"one is down":          {3, group(1, "a", "vvd"), replicationSummary{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"two are down":         {3, group(1, "", "vdd"), replicationSummary{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"five, one down":       {5, group(1, "a", "vvvvd"), replicationSummary{underReplicated: []uint32{1}}},
+		"five, two down":       {5, group(1, "a", "vvvdd"), replicationSummary{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"nobody leads":         {3, group(1, "", "vvv"), replicationSummary{leaderless: []uint32{1}}},
+		"one, as wanted":       {1, group(1, "a", "v"), replicationSummary{singleReplica: []uint32{1}}},
+		"one, as wanted, away": {1, group(1, "", "d"), replicationSummary{quorumLost: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"one of three":         {3, group(1, "a", "v"), replicationSummary{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"growing":              {3, group(1, "a", "vnn"), replicationSummary{underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"nobody":               {3, group(1, "", ""), replicationSummary{leaderless: []uint32{1}, underReplicated: []uint32{1}, atQuorumEdge: []uint32{1}}},
+		"shrinking":            {1, group(1, "a", "vvv"), replicationSummary{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := replicationOf(&admin.ClusterStatus{Replicas: c.replicas, Groups: []admin.ClusterGroup{c.group}})
-			if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(replication{})); diff != "" {
+			if diff := cmp.Diff(c.want, got, cmp.AllowUnexported(replicationSummary{})); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})

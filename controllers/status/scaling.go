@@ -41,8 +41,8 @@ func recommendedReplicas(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	return b.Status.RecommendedReplicas
 }
 
-// autoscaling reports whether load metrics are available and the autoscaler acts on them.
-func autoscaling(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// autoscalingCondition reports whether load metrics are available and the autoscaler acts on them.
+func autoscalingCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case autoscale.RulesOf(b).Off():
 		return stateFalse(v1alpha1.ReasonOff, "autoscaling is disabled")

@@ -6,15 +6,15 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ready reports whether the cluster serves clients, which requires a ready broker and a leader for every group.
-func ready(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// readyCondition reports whether the cluster serves clients, which requires a ready broker and a leader for every group.
+func readyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if o.Conflict != "" {
 		return stateFalse(v1alpha1.ReasonNameConflict, o.Conflict)
 	}
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionReady); ok {
 		return fromWait(w)
 	}
-	pods := readyPods(o.Pods)
+	pods := countReadyPods(o.Pods)
 	progress, _ := waitOf(o.Waits, v1alpha1.ConditionProgressing)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && progress.Reason != v1alpha1.ReasonClaimTerminating:
@@ -32,7 +32,7 @@ func ready(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	r := replicationOf(o.Cluster)
 	switch {
 	case len(r.quorumLost) > 0:
-		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
+		return stateFalse(v1alpha1.ReasonQuorumLost, quorumLostMessage(r.quorumLost))
 	case len(r.leaderless) > 0:
 		return stateFalse(v1alpha1.ReasonLeaderless, describeGroups(r.leaderless)+": no leader")
 	case o.Cluster.Problem != "":
@@ -43,13 +43,13 @@ func ready(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return stateTrue(v1alpha1.ReasonServing, "every group has a leader")
 }
 
-// quorumHealthy reports whether every group can tolerate another voter failure.
-func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) conditionState {
+// quorumHealthyCondition reports whether every group can tolerate another voter failure.
+func quorumHealthyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionQuorumHealthy); ok {
 		return fromWait(w)
 	}
 	majority := b.Voters()/2 + 1
-	pods := readyPods(o.Pods)
+	pods := countReadyPods(o.Pods)
 	switch {
 	case b.Spec.State == v1alpha1.StateHibernated && pods == 0:
 		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")
@@ -66,7 +66,7 @@ func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	r := replicationOf(o.Cluster)
 	switch {
 	case len(r.quorumLost) > 0:
-		return stateFalse(v1alpha1.ReasonQuorumLost, lostMessage(r.quorumLost))
+		return stateFalse(v1alpha1.ReasonQuorumLost, quorumLostMessage(r.quorumLost))
 	case len(r.atQuorumEdge) > 0:
 		return stateFalse(v1alpha1.ReasonAtQuorumEdge, describeGroups(r.atQuorumEdge)+": one more broker failure can cause quorum loss")
 	case len(r.singleReplica) > 0:
@@ -75,7 +75,7 @@ func quorumHealthy(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return asExpected("every group can tolerate a broker failure")
 }
 
-func lostMessage(lost []uint32) string {
+func quorumLostMessage(lost []uint32) string {
 	return describeGroups(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
 }
 

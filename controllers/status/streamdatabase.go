@@ -16,7 +16,7 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 				cause = k.Error
 			}
 			return falseCondition(&StreamProblem{
-				Reason: v1alpha1.ReasonDatabaseUnreachable, Message: localAddress.ReplaceAllString(cause, ""),
+				Reason: v1alpha1.ReasonDatabaseUnreachable, Message: localAddressPattern.ReplaceAllString(cause, ""),
 			})
 		}
 	}
@@ -24,7 +24,7 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 	if len(o.Actual.Shards) > 0 {
 		note = o.Actual.Shards[0].Note // such as a new password that fails while the old one still works
 	}
-	return trueCondition(v1alpha1.ReasonAsExpected, singleLine(localAddress.ReplaceAllString(note, "")))
+	return trueCondition(v1alpha1.ReasonAsExpected, singleLine(localAddressPattern.ReplaceAllString(note, "")))
 }
 
 // databaseReady returns the Ready condition of a PostgreSQL stream.

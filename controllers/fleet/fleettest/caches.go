@@ -8,7 +8,7 @@ import (
 
 // Caches implements fleet.Caches.
 func (s *Sim) Caches(_ context.Context, tenant, namespace string) ([]admin.Cache, error) {
-	entries, err := s.entries(tenant, namespace, true)
+	entries, err := s.listEntries(tenant, namespace, true)
 	caches := make([]admin.Cache, len(entries))
 	for i := range entries {
 		caches[i] = admin.CacheOf(entries[i])

@@ -48,7 +48,7 @@ func (s *Sim) SetLeaderless(group uint32, leaderless bool) {
 	} else {
 		delete(s.faults.leaderless, group)
 	}
-	s.elect()
+	s.electLeaders()
 }
 
 // SetDatabases sets the error that all PostgreSQL streams report. An empty string clears it.
@@ -81,7 +81,7 @@ var errConnRefused = errors.New("fleettest: connection refused")
 
 // noLeaderError returns an error if the cluster cannot commit metadata changes. s.mu must be held.
 func (s *Sim) noLeaderError() error {
-	if problem := s.problem(); problem != "" {
+	if problem := s.metadataProblem(); problem != "" {
 		return &admin.Error{Code: admin.CodeNoLeader, Retry: admin.RetryAfter, Message: problem}
 	}
 	return nil

@@ -17,7 +17,7 @@ type group struct {
 // member is a replica of a group.
 type member struct {
 	node     string
-	disk     int // ID of the data directory that the member was added with; it cannot vote without it
+	diskID   int // ID of the data directory that the member was added with; it cannot vote without it
 	voter    bool
 	caughtUp bool
 }
@@ -31,7 +31,7 @@ func (g *group) member(node string) *member {
 	return nil
 }
 
-func (g *group) drop(node string) {
+func (g *group) removeMember(node string) {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.node == node })
 }
 
@@ -52,9 +52,9 @@ func (s *Sim) wantedSize(g *group) int {
 	return groupSize(s.replicas, len(s.brokers))
 }
 
-// retarget chooses each group's replicas. It prefers current replicas, then the least loaded brokers, and uses draining
+// chooseTargets chooses each group's replicas. It prefers current replicas, then the least loaded brokers, and uses draining
 // brokers last. s.mu must be held.
-func (s *Sim) retarget() {
+func (s *Sim) chooseTargets() {
 	load := map[string]int{}
 	for _, g := range s.groups {
 		for _, node := range g.target {
@@ -158,8 +158,8 @@ func (s *Sim) orderTarget(g *group, chosen []string) []string {
 	return slices.Concat(out[i:], out[:i])
 }
 
-// elect removes leaders that can no longer lead and elects new ones where possible. s.mu must be held.
-func (s *Sim) elect() {
+// electLeaders removes leaders that can no longer lead and elects new ones where possible. s.mu must be held.
+func (s *Sim) electLeaders() {
 	for _, g := range s.groups {
 		if g.leader != "" && s.canLead(g, g.leader) && s.hasMajority(g) && !s.faults.leaderless[g.id] {
 			continue
@@ -206,7 +206,7 @@ func (s *Sim) hasMajority(g *group) bool {
 
 // isLive reports whether a member's broker is running with the member's original data directory. s.mu must be held.
 func (s *Sim) isLive(m *member) bool {
-	return s.isUp(m.node) && s.brokers[m.node].disk == m.disk
+	return s.isUp(m.node) && s.brokers[m.node].diskID == m.diskID
 }
 
 // isUp reports whether a broker is running. s.mu must be held.

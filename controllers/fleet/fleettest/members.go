@@ -15,8 +15,8 @@ func (s *Sim) ClusterStatus(context.Context) (admin.ClusterStatus, error) {
 	if err := s.beginRead("ClusterStatus"); err != nil {
 		return admin.ClusterStatus{}, err
 	}
-	if s.speed > 0 {
-		s.step(s.speed)
+	if s.movesPerStep > 0 {
+		s.step(s.movesPerStep)
 	}
 	return s.status(), nil
 }
@@ -36,7 +36,7 @@ func (s *Sim) RemoveBroker(_ context.Context, node string, force bool, _ string)
 	return s.changeBroker("RemoveBroker", node, func(b *broker) error {
 		st := s.brokerStatus(b)
 		if st.Holds() && (!force || st.Replicas > 0) {
-			return refused("broker %s still holds %d replicas and %d shards: drain it first", node, st.Replicas, st.Shards)
+			return refusedError("broker %s still holds %d replicas and %d shards: drain it first", node, st.Replicas, st.Shards)
 		}
 		delete(s.brokers, node)
 		return nil
@@ -48,7 +48,7 @@ func (s *Sim) MoveReplica(_ context.Context, id uint32, from, to, _ string) erro
 	return s.changeGroup("MoveReplica", id, func(g *group) error {
 		i := slices.Index(g.target, from)
 		if i < 0 || slices.Contains(g.target, to) || s.brokers[to] == nil {
-			return refused("group %d cannot move from %s to %s", id, from, to)
+			return refusedError("group %d cannot move from %s to %s", id, from, to)
 		}
 		g.target = slices.Clone(g.target)
 		g.target[i] = to
@@ -63,7 +63,7 @@ func (s *Sim) TransferLeader(_ context.Context, id uint32, to, _ string) error {
 			to = g.target[0]
 		}
 		if m := g.member(to); !s.canLead(g, to) || !m.caughtUp || s.faults.leaderless[id] {
-			return refused("broker %s cannot lead group %d", to, id)
+			return refusedError("broker %s cannot lead group %d", to, id)
 		}
 		s.setLeader(g, to)
 		return nil
@@ -93,7 +93,7 @@ func (s *Sim) SetCluster(_ context.Context, change admin.ClusterChange, _ string
 		return err
 	}
 	if change.Voters != 0 && change.Voters < s.voters {
-		return refused("voters can only grow: there are %d", s.voters)
+		return refusedError("voters can only grow: there are %d", s.voters)
 	}
 	if change.Replicas != 0 {
 		s.replicas = change.Replicas
@@ -139,6 +139,6 @@ func (s *Sim) setLeader(g *group, node string) {
 	}
 }
 
-func refused(format string, args ...any) error {
+func refusedError(format string, args ...any) error {
 	return &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: fmt.Sprintf(format, args...)}
 }

@@ -28,13 +28,13 @@ func (s *Sim) StartIn(node, zone string) {
 	default: // a stopped member restarts
 	}
 	b.up, b.zone = true, zone
-	b.disk = s.disks[node]
+	b.diskID = s.disks[node]
 	for _, g := range s.groups {
 		if m := g.member(node); m != nil {
 			m.caughtUp = false
 		}
 	}
-	s.elect()
+	s.electLeaders()
 }
 
 // SetVersion sets the release version that a broker reports.
@@ -53,7 +53,7 @@ func (s *Sim) Stop(node string) {
 	if b := s.brokers[node]; b != nil {
 		b.up = false
 	}
-	s.elect()
+	s.electLeaders()
 }
 
 // Wipe deletes the data of a stopped broker. The cluster ceases to exist once no member has its data.
@@ -62,7 +62,7 @@ func (s *Sim) Wipe(node string) {
 	defer s.mu.Unlock()
 	s.newDisk(node)
 	for _, b := range s.brokers {
-		if s.disks[b.node] == b.disk {
+		if s.disks[b.node] == b.diskID {
 			return
 		}
 	}
@@ -83,8 +83,8 @@ func (s *Sim) newDisk(node string) {
 
 // bootstrap creates a cluster. s.mu must be held.
 func (s *Sim) bootstrap() {
-	s.bootstraps++
-	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.bootstraps)
+	s.bootstrapCount++
+	s.id = fmt.Sprintf("%s-%d", s.name.Name, s.bootstrapCount)
 	for i := range s.groupCount + 1 {
 		s.groups = append(s.groups, &group{id: uint32(i)})
 	}

@@ -15,28 +15,28 @@ import (
 type Sim struct {
 	name types.NamespacedName
 
-	mu           sync.Mutex
-	id           string // cluster ID; empty before bootstrap and after all data is lost
-	bootstraps   int    // number of bootstraps so far
-	mayBootstrap bool   // whether a broker that finds no cluster bootstraps one
-	replicas     int    // replication factor
-	voters       int    // desired number of metadata voters
-	groupCount   int    // number of Raft groups, excluding the metadata group
-	speed        int    // replica moves per step; at 0, only Step advances the simulation
-	brokers      map[string]*broker
-	groups       []*group              // metadata group first; empty before bootstrap
-	disks        map[string]int        // ID of each node's data directory, which outlives its pod
-	streams      map[string]*stream    // streams by full name
-	lastID       int                   // last ID assigned to a stream incarnation or data directory
-	format       *admin.FormatVersions // format versions; the value is replaced, never modified
-	faults       faults
-	counts       Counts
+	mu             sync.Mutex
+	id             string // cluster ID; empty before bootstrap and after all data is lost
+	bootstrapCount int    // number of bootstraps so far
+	mayBootstrap   bool   // whether a broker that finds no cluster bootstraps one
+	replicas       int    // replication factor
+	voters         int    // desired number of metadata voters
+	groupCount     int    // number of Raft groups, excluding the metadata group
+	movesPerStep   int    // replica moves per step; at 0, only Step advances the simulation
+	brokers        map[string]*broker
+	groups         []*group              // metadata group first; empty before bootstrap
+	disks          map[string]int        // ID of each node's data directory, which outlives its pod
+	streams        map[string]*stream    // streams by full name
+	lastID         int                   // last ID assigned to a stream incarnation or data directory
+	format         *admin.FormatVersions // format versions; the value is replaced, never modified
+	faults         faults
+	counts         Counts
 }
 
 // broker is a member of the cluster.
 type broker struct {
 	node     string
-	disk     int
+	diskID   int
 	up       bool
 	draining bool
 	zone     string
@@ -48,7 +48,7 @@ var _ fleet.Cluster = (*Sim)(nil)
 
 func newSim(name types.NamespacedName) *Sim {
 	return &Sim{
-		name: name, mayBootstrap: true, replicas: 3, voters: 3, groupCount: 8, speed: 64,
+		name: name, mayBootstrap: true, replicas: 3, voters: 3, groupCount: 8, movesPerStep: 64,
 		brokers: map[string]*broker{}, disks: map[string]int{}, streams: map[string]*stream{},
 		faults: faults{lagging: map[string]bool{}, leaderless: map[uint32]bool{}, callErrors: map[string]error{}},
 		counts: Counts{Calls: map[string]int{}},
@@ -75,7 +75,7 @@ func (s *Sim) SetFounding(allowed bool) {
 func (s *Sim) SetSpeed(replicas int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.speed = replicas
+	s.movesPerStep = replicas
 }
 
 // ID returns the cluster ID, or "" if there is no cluster.

@@ -12,8 +12,8 @@ import (
 // fixedTime is used for all timestamps, because the simulation has no clock.
 var fixedTime = time.Date(2026, 11, 30, 0, 0, 0, 0, time.UTC)
 
-// problem returns why metadata changes cannot be committed, or "". s.mu must be held.
-func (s *Sim) problem() string {
+// metadataProblem returns why metadata changes cannot be committed, or "". s.mu must be held.
+func (s *Sim) metadataProblem() string {
 	switch {
 	case s.id == "":
 		return "this broker has not joined the cluster yet"
@@ -26,7 +26,7 @@ func (s *Sim) problem() string {
 
 // status returns the cluster's status as the first running broker reports it. s.mu must be held.
 func (s *Sim) status() admin.ClusterStatus {
-	st := admin.ClusterStatus{Cluster: s.id, Problem: s.problem(), Replicas: s.replicas, Voters: s.voters, Format: s.format}
+	st := admin.ClusterStatus{Cluster: s.id, Problem: s.metadataProblem(), Replicas: s.replicas, Voters: s.voters, Format: s.format}
 	for _, node := range s.nodes() {
 		if s.brokers[node].up && st.Asked == "" {
 			st.Asked = node
@@ -45,7 +45,7 @@ func (s *Sim) status() admin.ClusterStatus {
 func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	host := b.node + "." + s.name.Name + "-brokers." + s.name.Namespace + ".svc:"
 	out := admin.ClusterBroker{
-		Node: b.node, Instance: strconv.Itoa(b.disk), Peer: host + "5002", Client: host + "5000", Zone: b.zone, Version: b.version,
+		Node: b.node, Instance: strconv.Itoa(b.diskID), Peer: host + "5002", Client: host + "5000", Zone: b.zone, Version: b.version,
 		Joined: fixedTime, Draining: b.draining, Up: b.up, InSync: b.up, CanStop: true,
 	}
 	if b.up {
@@ -77,7 +77,7 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 			out.InSync = false
 			out.Because = append(out.Because, fmt.Sprintf("group %d: its replica is lagging", g.id))
 		}
-		if !s.survives(g, b.node) {
+		if !s.keepsMajorityWithout(g, b.node) {
 			out.CanStop = false
 			out.Because = append(out.Because, fmt.Sprintf("group %d: stopping it would leave no majority", g.id))
 		}
@@ -92,9 +92,9 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	return out
 }
 
-// survives reports whether g has a majority of live, caught-up voters without one broker. A group with a single replica
+// keepsMajorityWithout reports whether g has a majority of live, caught-up voters without one broker. A group with a single replica
 // never survives its loss. s.mu must be held.
-func (s *Sim) survives(g *group, without string) bool {
+func (s *Sim) keepsMajorityWithout(g *group, without string) bool {
 	voters, healthy := 0, 0
 	for _, m := range g.members {
 		if m.voter {
@@ -110,7 +110,7 @@ func (s *Sim) survives(g *group, without string) bool {
 func (s *Sim) groupStatus(g *group) admin.ClusterGroup {
 	out := admin.ClusterGroup{Group: g.id, Target: slices.Clone(g.target), Leader: g.leader, Term: g.term, Members: []admin.ClusterMember{}}
 	for _, m := range g.members {
-		status := admin.ClusterMember{Node: m.node, Voter: m.voter, Up: s.isLive(m), CaughtUp: m.caughtUp && s.isLive(m), Instance: strconv.Itoa(m.disk)}
+		status := admin.ClusterMember{Node: m.node, Voter: m.voter, Up: s.isLive(m), CaughtUp: m.caughtUp && s.isLive(m), Instance: strconv.Itoa(m.diskID)}
 		if !status.CaughtUp {
 			status.Lag = 100
 		}

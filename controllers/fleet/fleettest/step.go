@@ -7,7 +7,7 @@ import "slices"
 func (s *Sim) Step() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.step(max(1, s.speed))
+	s.step(max(1, s.movesPerStep))
 }
 
 // step implements Step. s.mu must be held.
@@ -15,9 +15,9 @@ func (s *Sim) step(moves int) {
 	if len(s.groups) == 0 {
 		return
 	}
-	s.elect()
+	s.electLeaders()
 	if s.groups[0].leader != "" || len(s.groups[0].members) == 0 {
-		s.retarget()
+		s.chooseTargets()
 	}
 	for _, g := range s.groups {
 		s.catchUp(g)
@@ -33,7 +33,7 @@ func (s *Sim) step(moves int) {
 	for _, x := range s.streams {
 		s.moveShards(x)
 	}
-	s.elect()
+	s.electLeaders()
 }
 
 // moveShards moves unreplicated shards off draining brokers. s.mu must be held.
@@ -58,7 +58,7 @@ func (s *Sim) catchUp(g *group) {
 	}
 	for _, m := range g.members {
 		if s.isUp(m.node) && !s.isLive(m) { // the broker lost its data and rejoins as a learner
-			m.disk, m.voter, m.caughtUp = s.brokers[m.node].disk, false, false
+			m.diskID, m.voter, m.caughtUp = s.brokers[m.node].diskID, false, false
 			continue
 		}
 		if s.isLive(m) && !s.faults.lagging[m.node] {
@@ -71,7 +71,7 @@ func (s *Sim) catchUp(g *group) {
 func (s *Sim) changeMembership(g *group) bool {
 	if len(g.members) == 0 { // a new group has no data to copy
 		for _, node := range g.target {
-			g.members = append(g.members, &member{node: node, disk: s.brokers[node].disk, voter: true, caughtUp: true})
+			g.members = append(g.members, &member{node: node, diskID: s.brokers[node].diskID, voter: true, caughtUp: true})
 		}
 		return len(g.target) > 0
 	}
@@ -83,7 +83,7 @@ func (s *Sim) changeMembership(g *group) bool {
 		m := g.member(node)
 		switch {
 		case m == nil && s.isUp(node):
-			g.members = append(g.members, &member{node: node, disk: s.brokers[node].disk})
+			g.members = append(g.members, &member{node: node, diskID: s.brokers[node].diskID})
 			return true
 		case m == nil:
 			settled = false
@@ -100,7 +100,7 @@ func (s *Sim) changeMembership(g *group) bool {
 	}
 	for _, m := range slices.Clone(g.members) {
 		if !slices.Contains(g.target, m.node) {
-			g.drop(m.node)
+			g.removeMember(m.node)
 			return true
 		}
 	}

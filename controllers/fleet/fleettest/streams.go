@@ -24,10 +24,10 @@ const durabilityPostgres = "Postgres"
 
 // Streams returns all streams, or those of a tenant and a namespace.
 func (s *Sim) Streams(_ context.Context, tenant, namespace string) ([]admin.Stream, error) {
-	return s.entries(tenant, namespace, false)
+	return s.listEntries(tenant, namespace, false)
 }
 
-func (s *Sim) entries(tenant, namespace string, caches bool) ([]admin.Stream, error) {
+func (s *Sim) listEntries(tenant, namespace string, caches bool) ([]admin.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.beginRead("Streams"); err != nil {

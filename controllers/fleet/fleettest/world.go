@@ -12,16 +12,16 @@ import (
 
 // World is a fleet.Dialer with a simulated cluster for each FelixBroker. It is safe for concurrent use.
 type World struct {
-	mu   sync.Mutex // guards the maps; not held while calling a Sim
-	sims map[types.NamespacedName]*Sim
-	last map[types.NamespacedName]fleet.Target
+	mu          sync.Mutex // guards the maps; not held while calling a Sim
+	sims        map[types.NamespacedName]*Sim
+	lastTargets map[types.NamespacedName]fleet.Target
 }
 
 var _ fleet.Dialer = (*World)(nil)
 
 // NewWorld returns a World without clusters.
 func NewWorld() *World {
-	return &World{sims: map[types.NamespacedName]*Sim{}, last: map[types.NamespacedName]fleet.Target{}}
+	return &World{sims: map[types.NamespacedName]*Sim{}, lastTargets: map[types.NamespacedName]fleet.Target{}}
 }
 
 // Sim returns the cluster of a FelixBroker, creating an empty one if necessary.
@@ -44,7 +44,7 @@ func (w *World) Dial(_ context.Context, target fleet.Target) (fleet.Cluster, err
 	s := w.Sim(target.Broker)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.last[target.Broker] = target
+	w.lastTargets[target.Broker] = target
 	return s, nil
 }
 
@@ -52,6 +52,6 @@ func (w *World) Dial(_ context.Context, target fleet.Target) (fleet.Cluster, err
 func (w *World) Dialed(broker types.NamespacedName) (fleet.Target, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	t, ok := w.last[broker]
+	t, ok := w.lastTargets[broker]
 	return t, ok
 }

@@ -25,7 +25,7 @@ const hedgeDelay = 2 * time.Second
 // adminClients calls the admin APIs of a FelixBroker's pods.
 type adminClients struct {
 	api      *kube.API
-	b        *v1alpha1.FelixBroker
+	broker   *v1alpha1.FelixBroker
 	identity *kube.Identity
 	pods     []string // running pods, ready ones first
 
@@ -39,7 +39,7 @@ func (a *app) connectAdmin(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 	if err != nil {
 		return nil, err
 	}
-	return &adminClients{api: api, b: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
+	return &adminClients{api: api, broker: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
 // runningPods returns the names of the running pods, ready ones first. If pods is nil because they could not be listed, it
@@ -73,12 +73,12 @@ func (q *adminClients) close() {
 	}
 }
 
-func (q *adminClients) admin(pod string) *admin.Client {
+func (q *adminClients) clientFor(pod string) *admin.Client {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	c := q.clients[pod]
 	if c == nil {
-		c = q.api.Admin(q.b, pod, q.identity)
+		c = q.api.Admin(q.broker, pod, q.identity)
 		q.clients[pod] = c
 	}
 	return c
@@ -104,7 +104,7 @@ func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *
 func (q *adminClients) callPod(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	err = call(ctx, q.admin(pod))
+	err = call(ctx, q.clientFor(pod))
 	if err == nil {
 		return false, nil
 	}
@@ -133,7 +133,7 @@ type podResult[T any] struct {
 func callAll[T any](ctx context.Context, q *adminClients, pods []string, call func(context.Context, *admin.Client) (T, error)) []podResult[T] {
 	all := make([]podResult[T], len(pods))
 	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
+	group.SetLimit(maxConcurrentQueries)
 	for i, pod := range pods {
 		all[i].pod = pod
 		group.Go(func() error {
@@ -154,15 +154,15 @@ func clusterStatus(ctx context.Context, c *admin.Client) (admin.ClusterStatus, e
 
 // statusResult is one broker's response to a cluster status request.
 type statusResult struct {
-	st    *admin.ClusterStatus
-	retry bool
-	err   error
+	status *admin.ClusterStatus
+	retry  bool
+	err    error
 }
 
-// cluster returns the status from a broker that has quorum. Failing that, it returns the status that lists the most
+// queryCluster returns the status from a broker that has quorum. Failing that, it returns the status that lists the most
 // members, because an empty broker that is waiting to join also responds. It queries the next broker after an unusable
 // response or after hedgeDelay, so that a dead node does not block the command.
-func (q *adminClients) cluster(ctx context.Context) (*admin.ClusterStatus, error) {
+func (q *adminClients) queryCluster(ctx context.Context) (*admin.ClusterStatus, error) {
 	results := make(chan statusResult, len(q.pods))
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -196,10 +196,10 @@ func (q *adminClients) cluster(ctx context.Context) (*admin.ClusterStatus, error
 				return nil, a.err
 			case a.err != nil:
 				err = a.err
-			case a.st.Leader != "" && a.st.Problem == "":
-				return a.st, nil
-			case minority == nil || len(a.st.Brokers) > len(minority.Brokers):
-				minority = a.st
+			case a.status.Leader != "" && a.status.Problem == "":
+				return a.status, nil
+			case minority == nil || len(a.status.Brokers) > len(minority.Brokers):
+				minority = a.status
 			}
 		}
 		next()

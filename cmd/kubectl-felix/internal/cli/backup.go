@@ -23,7 +23,7 @@ continues if you interrupt the command. 'kubectl felix status' shows the last su
 	w := &waitOptions{}
 	cmd.Flags().BoolVar(&w.noWait, "no-wait", false, "return as soon as the Job is created")
 	cmd.Flags().DurationVar(&w.timeout, "timeout", 0, "maximum time to wait; 0 means no limit")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
 		if err != nil {

@@ -70,7 +70,7 @@ func parentCommand(name, short, example string) *cobra.Command {
 
 func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: s.name + " " + s.args + " [-- FLAGS...]", Short: s.short, ValidArgsFunction: a.completes(names, true),
+		Use: s.name + " " + s.args + " [-- FLAGS...]", Short: s.short, ValidArgsFunction: a.nameCompleter(names, true),
 		Long: s.short + ". Flags after -- are passed to 'felix " + verb + " " + s.name + "'." + connectionHelp,
 	}
 	f := &clientFlags{}
@@ -78,7 +78,7 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		positional, passthrough := splitAtDash(cmd, args)
 		var object []string
-		if f.wire == "" && len(positional) > 0 {
+		if f.wireName == "" && len(positional) > 0 {
 			object, positional = positional[:1], positional[1:]
 		}
 		if len(positional) < s.minArgs || s.maxArgs >= 0 && len(positional) > s.maxArgs {
@@ -89,7 +89,7 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *
 		if err != nil {
 			return err
 		}
-		b, client, err := f.clientOf(ctx, api, a.account, verb, a.env.Suffix(), object)
+		b, client, err := f.resolveClient(ctx, api, a.account, verb, a.env.Suffix(), object)
 		if err != nil {
 			return err
 		}
@@ -108,11 +108,11 @@ func (a *app) clientCommand(verb string, s clientSubcommand, names nameLister) *
 		}
 		defer p.cleanup()
 		if client.Stdin {
-			if err := p.feed(ctx, in); err != nil {
+			if err := p.sendStdin(ctx, in); err != nil {
 				return err
 			}
 		}
-		if err := p.print(ctx, "the command may have taken effect"); s.name != "watch" || ctx.Err() == nil {
+		if err := p.printOutput(ctx, "the command may have taken effect"); s.name != "watch" || ctx.Err() == nil {
 			return err
 		}
 		return nil // Ctrl-C is the usual way to end a watch
@@ -127,7 +127,7 @@ func (a *app) groupListCommand() *cobra.Command {
 		Args: argCount(0, 1),
 	}
 	output := outputFlag(cmd, "json", "yaml")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
@@ -154,7 +154,7 @@ func (a *app) groupListCommand() *cobra.Command {
 			fmt.Fprintf(a.env.Stderr, "warning: the list omits %d unavailable shards\n", list.MissingShards)
 		}
 		if *output != "" {
-			return a.print(*output, list)
+			return a.printEncoded(*output, list)
 		}
 		show.ConsumerGroups(a.env.Stdout, list.Groups)
 		return nil

@@ -30,18 +30,18 @@ const (
 
 // clientFlags are the flags of all client commands.
 type clientFlags struct {
-	broker, wire, via string
-	set               *pflag.FlagSet
-	lifetime          time.Duration
+	broker, wireName, via string
+	flagSet               *pflag.FlagSet
+	lifetime              time.Duration
 }
 
 func (f *clientFlags) register(a *app, cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.broker, "broker", "", "FelixBroker to connect to; requires --wire")
-	cmd.Flags().StringVar(&f.wire, "wire", "", "full name (TENANT/NAMESPACE/NAME) to use instead of a FelixStream or FelixCache; requires --broker")
-	a.completesFlag(cmd, "broker", a.brokerNames)
+	cmd.Flags().StringVar(&f.wireName, "wire", "", "full name (TENANT/NAMESPACE/NAME) to use instead of a FelixStream or FelixCache; requires --broker")
+	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
 	cmd.Flags().DurationVar(&f.lifetime, "for", time.Hour, "maximum duration; the default applies only to a client pod")
 	cmd.Flags().StringVar(&f.via, "via", viaAuto, "how to reach the brokers: port-forward, pod, or auto to try them in that order")
-	f.set = cmd.Flags()
+	f.flagSet = cmd.Flags()
 }
 
 const connectionHelp = `
@@ -50,8 +50,8 @@ The command connects through a port-forward, or runs a temporary client pod if i
 It authenticates as the ServiceAccount given by --account (default "default"), which needs the
 publish, subscribe or manage verb on the FelixStream or FelixCache.`
 
-// clientOf validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
-func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
+// resolveClient validates the flags, and resolves the FelixBroker and the stream or cache for a client command.
+func (f *clientFlags) resolveClient(ctx context.Context, api *kube.API, account, verb, suffix string, args []string) (*v1alpha1.FelixBroker, decide.Client, error) {
 	c := decide.Client{Verb: verb, Suffix: suffix, Account: account, Lifetime: f.lifetime}
 	if c.Account == "" {
 		c.Account = "default"
@@ -66,14 +66,14 @@ func (f *clientFlags) clientOf(ctx context.Context, api *kube.API, account, verb
 	switch {
 	case f.via != viaAuto && f.via != viaForward && f.via != viaPod:
 		return nil, c, usagef("invalid --via %q: expected auto, port-forward or pod", f.via)
-	case (f.wire == "") != (f.broker == ""):
+	case (f.wireName == "") != (f.broker == ""):
 		return nil, c, usagef("--wire and --broker must be used together")
-	case f.wire != "" && len(args) > 0:
+	case f.wireName != "" && len(args) > 0:
 		return nil, c, usagef("specify either a %s or --wire, not both", kind)
-	case f.wire != "":
-		parts := strings.Split(f.wire, "/")
+	case f.wireName != "":
+		parts := strings.Split(f.wireName, "/")
 		if len(parts) != 3 {
-			return nil, c, usagef("invalid --wire %q: expected TENANT/NAMESPACE/STREAM", f.wire)
+			return nil, c, usagef("invalid --wire %q: expected TENANT/NAMESPACE/STREAM", f.wireName)
 		}
 		c.Stream = v1alpha1.WireName{Tenant: parts[0], Namespace: parts[1], Stream: parts[2]}
 	case len(args) == 0:
@@ -153,7 +153,7 @@ func (p *clientPod) cleanup() {
 }
 
 // sendStdin copies in to the pod's standard input.
-func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
+func (p *clientPod) sendStdin(ctx context.Context, in io.Reader) error {
 	err := p.api.Feed(ctx, p.pod.Name, p.pod.Spec.Containers[0].Name, in)
 	switch {
 	case ctx.Err() != nil:
@@ -166,10 +166,10 @@ func (p *clientPod) feed(ctx context.Context, in io.Reader) error {
 
 // printOutput copies the pod's output to standard output, and its error message to standard error. If the output ends
 // while the pod is still running, the returned error includes the advice argument.
-func (p *clientPod) print(ctx context.Context, advice string) error {
+func (p *clientPod) printOutput(ctx context.Context, advice string) error {
 	env := &p.app.env
 	splitter := &logSplitter{w: env.Stdout}
-	err := p.follow(ctx, splitter)
+	err := p.followLog(ctx, splitter)
 	if err == nil {
 		err = p.awaitExit(ctx, podExitTimeout, "pod "+p.pod.Name+" is still running but its output was disconnected; "+advice)
 	}
@@ -180,8 +180,8 @@ func (p *clientPod) print(ctx context.Context, advice string) error {
 	return cmp.Or(err, splitter.flush(to))
 }
 
-// follow copies the pod's log to w until the pod terminates.
-func (p *clientPod) follow(ctx context.Context, w io.Writer) error {
+// followLog copies the pod's log to w until the pod terminates.
+func (p *clientPod) followLog(ctx context.Context, w io.Writer) error {
 	log, err := p.api.Logs(ctx, p.pod.Name, corev1.PodLogOptions{Container: decide.ClientContainer, Follow: true})
 	if err != nil {
 		return err

@@ -24,8 +24,8 @@ import (
 // collector adds the parts of a support bundle to an archive.
 type collector struct {
 	*archive
-	api *kube.API
-	b   *v1alpha1.FelixBroker
+	api    *kube.API
+	broker *v1alpha1.FelixBroker
 }
 
 // collect writes a support bundle. It returns only archive errors, and records unreadable parts as gaps.
@@ -38,18 +38,18 @@ func (a *app) collect(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	err := errors.Join(
 		r.add("status.txt", page.String()),
 		r.add("version.txt", "kubectl felix "+a.env.Version+"\n"),
-		c.objects(snapshot),
-		c.configuration(ctx),
-		c.events(ctx),
+		c.addObjects(snapshot),
+		c.addConfiguration(ctx),
+		c.addEvents(ctx),
 	)
 	if snapshot.Cluster != nil {
-		err = errors.Join(err, c.json("cluster.json", snapshot.Cluster))
+		err = errors.Join(err, c.addJSON("cluster.json", snapshot.Cluster))
 	}
 	for _, pod := range runningPods(b, snapshot.Pods) {
-		err = errors.Join(err, c.metrics(ctx, pod))
+		err = errors.Join(err, c.addMetrics(ctx, pod))
 	}
 	for i := range snapshot.Pods {
-		err = errors.Join(err, c.log(ctx, &snapshot.Pods[i], tail))
+		err = errors.Join(err, c.addLogs(ctx, &snapshot.Pods[i], tail))
 	}
 	if snapshot.Cluster != nil {
 		err = errors.Join(err, a.collectFromBrokers(ctx, c, snapshot.Pods))
@@ -61,7 +61,7 @@ func (a *app) collect(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	return errors.Join(err, r.add("not-in-it.txt", gaps.String()))
 }
 
-func (c *collector) json(name string, value any) error {
+func (c *collector) addJSON(name string, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
 		return fmt.Errorf("report: %s: %w", name, err)
@@ -69,7 +69,7 @@ func (c *collector) json(name string, value any) error {
 	return c.add(name, string(text)+"\n")
 }
 
-func (c *collector) yaml(name string, value any) error {
+func (c *collector) addYAML(name string, value any) error {
 	text, err := yaml.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("report: %s: %w", name, err)
@@ -77,38 +77,38 @@ func (c *collector) yaml(name string, value any) error {
 	return c.add(name, string(text))
 }
 
-// objects adds the FelixBroker and its streams, caches, pods and PVCs.
-func (c *collector) objects(snapshot *show.Snapshot) error {
-	b := c.b.DeepCopy()
+// addObjects adds the FelixBroker and its streams, caches, pods and PVCs.
+func (c *collector) addObjects(snapshot *show.Snapshot) error {
+	b := c.broker.DeepCopy()
 	show.RedactBroker(b)
-	err := c.yaml("felixbroker.yaml", b)
+	err := c.addYAML("felixbroker.yaml", b)
 	for i := range snapshot.Streams {
 		s := snapshot.Streams[i].DeepCopy()
 		show.RedactMeta(&s.ObjectMeta)
-		err = errors.Join(err, c.yaml("streams/"+s.Name+".yaml", s))
+		err = errors.Join(err, c.addYAML("streams/"+s.Name+".yaml", s))
 	}
 	for i := range snapshot.Caches {
 		cache := snapshot.Caches[i].DeepCopy()
 		show.RedactMeta(&cache.ObjectMeta)
-		err = errors.Join(err, c.yaml("caches/"+cache.Name+".yaml", cache))
+		err = errors.Join(err, c.addYAML("caches/"+cache.Name+".yaml", cache))
 	}
 	for i := range snapshot.Pods {
 		p := snapshot.Pods[i].DeepCopy()
 		show.RedactMeta(&p.ObjectMeta)
 		show.RedactPodSpec(&p.Spec)
-		err = errors.Join(err, c.yaml("pods/"+p.Name+".yaml", p))
+		err = errors.Join(err, c.addYAML("pods/"+p.Name+".yaml", p))
 	}
 	for i := range snapshot.Claims {
 		claim := snapshot.Claims[i].DeepCopy()
 		show.RedactMeta(&claim.ObjectMeta)
-		err = errors.Join(err, c.yaml("claims/"+claim.Name+".yaml", claim))
+		err = errors.Join(err, c.addYAML("claims/"+claim.Name+".yaml", claim))
 	}
 	return err
 }
 
-// configuration adds the brokers' configuration. It contains no secrets, which are in separate files.
-func (c *collector) configuration(ctx context.Context) error {
-	m, err := c.api.ConfigMap(ctx, desired.ConfigMapName(c.b))
+// addConfiguration adds the brokers' configuration. It contains no secrets, which are in separate files.
+func (c *collector) addConfiguration(ctx context.Context) error {
+	m, err := c.api.ConfigMap(ctx, desired.ConfigMapName(c.broker))
 	if err != nil {
 		c.addGap(ctx, "configuration", err)
 		return nil
@@ -120,8 +120,8 @@ func (c *collector) configuration(ctx context.Context) error {
 	return all
 }
 
-// events adds the events of the FelixBroker, of objects named after it, and of FelixStreams and FelixCaches.
-func (c *collector) events(ctx context.Context) error {
+// addEvents adds the events of the FelixBroker, of objects named after it, and of FelixStreams and FelixCaches.
+func (c *collector) addEvents(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
 		c.addGap(ctx, "events", err)
@@ -132,7 +132,7 @@ func (c *collector) events(ctx context.Context) error {
 	for i := range all {
 		e := &all[i]
 		o := &e.InvolvedObject
-		if o.Name != c.b.Name && !strings.Contains(o.Name, c.b.Name+"-") && o.Kind != v1alpha1.StreamKind && o.Kind != v1alpha1.CacheKind {
+		if o.Name != c.broker.Name && !strings.Contains(o.Name, c.broker.Name+"-") && o.Kind != v1alpha1.StreamKind && o.Kind != v1alpha1.CacheKind {
 			continue
 		}
 		fmt.Fprintf(&b, "%s %s %s %s/%s: %s\n", eventTime(e).UTC().Format("2006-01-02T15:04:05Z"), e.Type, e.Reason, o.Kind, o.Name, e.Message)
@@ -151,7 +151,7 @@ func eventTime(e *corev1.Event) metav1.Time {
 	return metav1.Time{Time: e.EventTime.Time}
 }
 
-func (c *collector) metrics(ctx context.Context, pod string) error {
+func (c *collector) addMetrics(ctx context.Context, pod string) error {
 	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	m := c.api.Metrics(pod)
@@ -164,8 +164,8 @@ func (c *collector) metrics(ctx context.Context, pod string) error {
 	return c.add("metrics/"+pod+".txt", string(text))
 }
 
-// log adds the tail of a pod's log and, if the pod has restarted, of its previous log.
-func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
+// addLogs adds the tail of a pod's log and, if the pod has restarted, of its previous log.
+func (c *collector) addLogs(ctx context.Context, p *corev1.Pod, tail int64) error {
 	restarted := slices.ContainsFunc(p.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.RestartCount > 0 })
 	var all error
 	for _, previous := range []bool{false, true} {
@@ -193,7 +193,7 @@ func (c *collector) log(ctx context.Context, p *corev1.Pod, tail int64) error {
 
 // collectFromBrokers adds each broker's streams and subscriptions.
 func (a *app) collectFromBrokers(ctx context.Context, c *collector, pods []corev1.Pod) error {
-	q, err := a.connectAdmin(ctx, c.api, c.b, pods)
+	q, err := a.connectAdmin(ctx, c.api, c.broker, pods)
 	if err != nil {
 		c.addGap(ctx, "streams and subscribers", err)
 		return nil
@@ -204,11 +204,11 @@ func (a *app) collectFromBrokers(ctx context.Context, c *collector, pods []corev
 		_, err := q.callPod(ctx, pod, func(ctx context.Context, client *admin.Client) error {
 			streams, err := client.Streams(ctx, "", "")
 			if err == nil {
-				all = errors.Join(all, c.json("brokers/"+pod+"-streams.json", streams))
+				all = errors.Join(all, c.addJSON("brokers/"+pod+"-streams.json", streams))
 			}
 			subscriptions, failed := client.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 500})
 			if failed == nil {
-				all = errors.Join(all, c.json("brokers/"+pod+"-readers.json", subscriptions))
+				all = errors.Join(all, c.addJSON("brokers/"+pod+"-readers.json", subscriptions))
 			}
 			return errors.Join(err, failed)
 		})

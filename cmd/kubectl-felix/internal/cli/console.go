@@ -27,7 +27,7 @@ The printed link contains a random key that works only on this host while the co
 	}
 	port := cmd.Flags().Uint16("port", 0, "local port (default a free port)")
 	noBrowser := cmd.Flags().Bool("no-browser", false, "print the link without opening a browser")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
@@ -71,7 +71,7 @@ The printed link contains a random key that works only on this host while the co
 func connectConsole(ctx context.Context, q *adminClients) (*consoleProxy, error) {
 	proxy := &consoleProxy{key: rand.Text()}
 	for _, pod := range q.pods {
-		c := q.admin(pod)
+		c := q.clientFor(pod)
 		if t, ok := c.HTTP.Transport.(*http.Transport); ok {
 			t.ResponseHeaderTimeout = adminTimeout // a whole-request timeout would end event streams
 		}

@@ -33,10 +33,10 @@ with the highest ordinal.`,
 	undo := f.Bool("undo", false, "cancel the drain and return the broker to service")
 	pause := f.Bool("pause", false, "pause reconciliation of the FelixBroker before draining")
 	w := &waitOptions{}
-	a.completesPods(cmd)
+	a.registerPodCompletion(cmd)
 	f.DurationVar(&w.timeout, "timeout", 0, "maximum time to wait for the drain; 0 means no limit")
 	f.BoolVar(&w.noWait, "no-wait", false, "start the drain and return immediately")
-	a.completesFlag(cmd, "broker", a.brokerNames)
+	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd.Context(), *brokerName, func(ctx context.Context, v *clusterView) error {
 			m, err := decide.Member(v.broker, v.cluster, args[0])
@@ -83,7 +83,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 		return err
 	}
 	defer q.close()
-	c, err := q.cluster(ctx)
+	c, err := q.queryCluster(ctx)
 	if err != nil {
 		return err
 	}
@@ -108,13 +108,13 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 		return err
 	}
 	if first {
-		if err := a.pauseFor(ctx, v); err != nil {
+		if err := a.pauseReconciliation(ctx, v); err != nil {
 			return err
 		}
 	}
 	if err := v.clients.tryEach(ctx, func(ctx context.Context, c *admin.Client) error { return c.DrainBroker(ctx, m.Node, "") }); err != nil {
 		if ctx.Err() != nil {
-			return partiallyDone(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+			return partialErrorf(err, "the drain may continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 		}
 		return err
 	}
@@ -123,7 +123,7 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 		return nil
 	}
 	err = a.poll(ctx, w, "the drain of "+m.Node, func(ctx context.Context) (string, bool, error) {
-		c, err := v.clients.cluster(ctx)
+		c, err := v.clients.queryCluster(ctx)
 		switch {
 		case err != nil && remedyOf(err) != "":
 			return "", false, err
@@ -134,19 +134,19 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 		return progress, done, nil
 	})
 	if err != nil {
-		return partiallyDone(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
+		return partialErrorf(err, "the drain will continue in the background; to cancel it, run 'kubectl felix drain %s --undo'", decide.PodOf(v.broker, m.Node))
 	}
 	fmt.Fprintf(a.env.Stdout, "drained %s; to return it to service, run 'kubectl felix drain %s --undo'\n", m.Node, decide.PodOf(v.broker, m.Node))
 	return nil
 }
 
 // pauseReconciliation pauses the FelixBroker and waits for the operator to observe it, so that a drain is not reverted.
-func (a *app) pauseFor(ctx context.Context, v *clusterView) error {
+func (a *app) pauseReconciliation(ctx context.Context, v *clusterView) error {
 	change, err := decide.State(v.broker, v1alpha1.StatePaused)
 	if err != nil {
 		return err
 	}
-	changed, err := a.change(ctx, v.api, v.broker, change)
+	changed, err := a.applyChange(ctx, v.api, v.broker, change)
 	if err != nil {
 		return err
 	}

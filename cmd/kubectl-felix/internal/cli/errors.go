@@ -80,7 +80,7 @@ type partialError struct {
 func (e *partialError) Error() string { return e.err.Error() }
 func (e *partialError) Unwrap() error { return e.err }
 
-func partiallyDone(err error, format string, args ...any) error {
+func partialErrorf(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -113,8 +113,8 @@ func gapOf(item string, err error) show.Gap {
 	return show.Gap{Item: item, Reason: oneLine(err), Remedy: remedyOf(err)}
 }
 
-// print prints a value as JSON or YAML.
-func (a *app) print(output string, value any) error {
+// printEncoded prints a value as JSON or YAML.
+func (a *app) printEncoded(output string, value any) error {
 	if output == "yaml" {
 		text, err := yaml.Marshal(value)
 		if err != nil {

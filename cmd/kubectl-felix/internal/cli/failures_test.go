@@ -119,7 +119,7 @@ func TestClusterStatusDoesNotWaitForUnresponsiveBroker(t *testing.T) {
 			}),
 		}}
 		began := time.Now()
-		if _, err := q.cluster(t.Context()); err != nil || time.Since(began) >= adminTimeout {
+		if _, err := q.queryCluster(t.Context()); err != nil || time.Since(began) >= adminTimeout {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})

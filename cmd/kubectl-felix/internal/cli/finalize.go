@@ -22,7 +22,7 @@ By default the operator finalizes 24 hours after a healthy rollout; see spec.upd
 		Example: "  kubectl felix finalize",
 		Args:    argCount(0, 1),
 	}
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		name := ""
 		if len(args) > 0 {

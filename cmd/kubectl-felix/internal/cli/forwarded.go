@@ -29,7 +29,7 @@ const (
 // forwardTimeout replaces the client's connection timeouts, which assume a direct network path.
 const forwardTimeout = 15 * time.Second
 
-var errLifetime = errors.New("the command exceeded its maximum duration; increase --for")
+var errLifetimeExceeded = errors.New("the command exceeded its maximum duration; increase --for")
 
 // runForwarded runs the client in this process, through a port-forward. If done is false, nothing was read or
 // published, and the caller runs a client pod.
@@ -49,8 +49,8 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 	defer closeAll()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if f.set.Changed("for") {
-		defer time.AfterFunc(c.Lifetime, func() { cancel(errLifetime) }).Stop()
+	if f.flagSet.Changed("for") {
+		defer time.AfterFunc(c.Lifetime, func() { cancel(errLifetimeExceeded) }).Stop()
 	}
 	env := pubsub.Env{Stdin: in, Stdout: a.env.Stdout, Stderr: writerFunc(func(b []byte) (int, error) {
 		if errors.Is(context.Cause(ctx), errStdoutClosed) { // Suppress errors that a closed stdout pipe caused.
@@ -60,7 +60,7 @@ func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b
 	})}
 	env.Sources.Getenv = a.env.Getenv
 	status, err := pubsub.Run(ctx, env, conn, c.CommandLine())
-	if cause := context.Cause(ctx); errors.Is(cause, errStdoutClosed) || errors.Is(cause, errLifetime) {
+	if cause := context.Cause(ctx); errors.Is(cause, errStdoutClosed) || errors.Is(cause, errLifetimeExceeded) {
 		return true, cause
 	}
 	if status == exitOK {

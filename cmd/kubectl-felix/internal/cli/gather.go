@@ -47,7 +47,7 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 			gap("relay "+r.pod, r.err)
 			s.Cluster.Brokers = append(s.Cluster.Brokers, r.value.Brokers...)
 		}
-	} else if s.Cluster, err = q.cluster(ctx); err != nil {
+	} else if s.Cluster, err = q.queryCluster(ctx); err != nil {
 		gap("groups, lag and disks", err)
 		return s
 	}

@@ -19,9 +19,9 @@ func isTerminal(w any) bool {
 }
 
 // runLiveView redraws the brokers' load on the terminal until the user quits.
-func (a *app) live(ctx context.Context, m *sampler, interval time.Duration) error {
+func (a *app) runLiveView(ctx context.Context, m *sampler, interval time.Duration) error {
 	v := &liveModel{interval: interval, now: a.env.Now, refresh: func() tea.Msg {
-		load, err := m.load(ctx)
+		load, err := m.measureLoad(ctx)
 		return loadMsg{load, err}
 	}}
 	_, err := tea.NewProgram(v, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
@@ -80,12 +80,12 @@ func (v *liveModel) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 
 // View renders on the alternate screen, so that the shell's output is restored on exit.
 func (v *liveModel) View() tea.View {
-	view := tea.NewView(v.text())
+	view := tea.NewView(v.render())
 	view.AltScreen = true
 	return view
 }
 
-func (v *liveModel) text() string {
+func (v *liveModel) render() string {
 	var b strings.Builder
 	b.WriteString(v.now().Format(time.TimeOnly) + "   q to quit\n\n")
 	switch {
@@ -97,11 +97,11 @@ func (v *liveModel) text() string {
 	if v.load != nil {
 		show.Top(&b, *v.load)
 	}
-	return crop(b.String(), v.width, v.height)
+	return cropToScreen(b.String(), v.width, v.height)
 }
 
-// crop truncates text to the screen size. A zero dimension means no limit.
-func crop(text string, width, height int) string {
+// cropToScreen truncates text to the screen size. A zero dimension means no limit.
+func cropToScreen(text string, width, height int) string {
 	lines := strings.Split(text, "\n")
 	if height > 0 && len(lines) > height {
 		lines = lines[:height]

@@ -32,8 +32,8 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 	previous := f.Bool("previous", false, "print the logs of the previous container instance")
 	since := f.Duration("since", 0, "print only lines newer than this duration, such as 10m")
 	tail := f.Int64("tail", -1, "number of recent lines per pod; -1 prints all")
-	a.completesBrokers(cmd)
-	a.completesFlag(cmd, "pod", a.podNames)
+	a.registerBrokerCompletion(cmd)
+	a.registerFlagCompletion(cmd, "pod", a.podNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, err := a.connect()
 		if err != nil {
@@ -67,7 +67,7 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 		if *tail >= 0 {
 			o.TailLines = tail
 		}
-		if err = a.logs(cmd.Context(), api, names, o); cmd.Context().Err() != nil {
+		if err = a.printLogs(cmd.Context(), api, names, o); cmd.Context().Err() != nil {
 			err = nil // Ctrl-C is the usual way to end --follow
 		}
 		return err
@@ -75,8 +75,8 @@ pod, each line is prefixed with the pod name. --follow does not pick up pods cre
 	return cmd
 }
 
-// logs prints the logs of pods in sequence, or concurrently when following. It continues after a pod's log fails.
-func (a *app) logs(ctx context.Context, api *kube.API, names []string, o corev1.PodLogOptions) error {
+// printLogs prints the logs of pods in sequence, or concurrently when following. It continues after a pod's log fails.
+func (a *app) printLogs(ctx context.Context, api *kube.API, names []string, o corev1.PodLogOptions) error {
 	var group errgroup.Group
 	if !o.Follow {
 		group.SetLimit(1)

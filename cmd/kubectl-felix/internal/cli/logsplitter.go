@@ -12,17 +12,17 @@ const errorPrefix = "felix: "
 // logSplitter forwards a pod's log, but withholds a last line that looks like an error. The log merges standard output and
 // standard error, so only the pod's exit status shows where that line belongs.
 type logSplitter struct {
-	w        io.Writer
-	midLine  bool   // part of the current line has been forwarded
-	complete bool   // pending ends with a newline
-	pending  []byte // withheld text that may be an error
+	w            io.Writer
+	midLine      bool   // part of the current line has been forwarded
+	lineComplete bool   // pending ends with a newline
+	pending      []byte // withheld text that may be an error
 }
 
 // Write forwards p, except for a possible final error line.
 func (l *logSplitter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 {
-		if l.complete { // more output follows, so the withheld line is not the last
+		if l.lineComplete { // more output follows, so the withheld line is not the last
 			if err := l.flush(l.w); err != nil {
 				return 0, err
 			}
@@ -34,7 +34,7 @@ func (l *logSplitter) Write(p []byte) (int, error) {
 		}
 		l.pending, p = append(l.pending, p[:end]...), p[end:]
 		if text := string(l.pending); !l.midLine && (strings.HasPrefix(text, errorPrefix) || strings.HasPrefix(errorPrefix, text)) {
-			l.complete = whole
+			l.lineComplete = whole
 			continue
 		}
 		if err := l.flush(l.w); err != nil {
@@ -48,7 +48,7 @@ func (l *logSplitter) Write(p []byte) (int, error) {
 // flush writes the withheld text to w.
 func (l *logSplitter) flush(w io.Writer) error {
 	text := l.pending
-	l.pending, l.complete = nil, false
+	l.pending, l.lineComplete = nil, false
 	if len(text) == 0 {
 		return nil
 	}

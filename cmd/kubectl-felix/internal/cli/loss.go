@@ -56,7 +56,7 @@ func (a *app) readLine(ctx context.Context) (string, error) {
 	}
 }
 
-func (a *app) giveUp(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
+func (a *app) discardVolume(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	g, err := decide.PlanGiveUp(s, o.giveUp)
 	if err != nil {
 		return err

@@ -51,7 +51,7 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 }
 
 // nameCompleter returns a function that completes names from find, only for the first argument if first is set.
-func (a *app) completes(find nameLister, first bool) cobra.CompletionFunc {
+func (a *app) nameCompleter(find nameLister, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -70,21 +70,21 @@ func (a *app) completes(find nameLister, first bool) cobra.CompletionFunc {
 	}
 }
 
-func (a *app) completesBrokers(cmd *cobra.Command) {
-	cmd.ValidArgsFunction = a.completes(a.brokerNames, true)
+func (a *app) registerBrokerCompletion(cmd *cobra.Command) {
+	cmd.ValidArgsFunction = a.nameCompleter(a.brokerNames, true)
 }
 
-func (a *app) completesStreams(cmd *cobra.Command) {
-	cmd.ValidArgsFunction = a.completes(a.streamNames, true)
+func (a *app) registerStreamCompletion(cmd *cobra.Command) {
+	cmd.ValidArgsFunction = a.nameCompleter(a.streamNames, true)
 }
 
-func (a *app) completesPods(cmd *cobra.Command) {
-	cmd.ValidArgsFunction = a.completes(a.podNames, true)
+func (a *app) registerPodCompletion(cmd *cobra.Command) {
+	cmd.ValidArgsFunction = a.nameCompleter(a.podNames, true)
 }
 
-// completesFlag registers completion for a flag. It panics if the flag does not exist.
-func (a *app) completesFlag(cmd *cobra.Command, flag string, find nameLister) {
-	if err := cmd.RegisterFlagCompletionFunc(flag, a.completes(find, false)); err != nil {
+// registerFlagCompletion registers completion for a flag. It panics if the flag does not exist.
+func (a *app) registerFlagCompletion(cmd *cobra.Command, flag string, find nameLister) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, a.nameCompleter(find, false)); err != nil {
 		panic(err)
 	}
 }

@@ -23,16 +23,16 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 	f := &clientFlags{}
 	f.register(a, cmd)
 	file := cmd.Flags().StringP("file", "f", "", "read records from this file, one per line")
-	a.completesStreams(cmd)
+	a.registerStreamCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		positional, passthrough := splitAtDash(cmd, args)
 		var stream, records []string
-		if f.wire == "" && len(positional) > 0 {
+		if f.wireName == "" && len(positional) > 0 {
 			stream, records = positional[:1], positional[1:]
 		} else {
 			records = positional
 		}
-		in, err := a.records(records, *file)
+		in, err := a.openRecords(records, *file)
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 		if err != nil {
 			return err
 		}
-		b, client, err := f.clientOf(ctx, api, a.account, "pub", a.env.Suffix(), stream)
+		b, client, err := f.resolveClient(ctx, api, a.account, "pub", a.env.Suffix(), stream)
 		if err != nil {
 			return err
 		}
@@ -59,10 +59,10 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 			return err
 		}
 		defer p.cleanup()
-		if err := p.feed(ctx, in); err != nil {
+		if err := p.sendStdin(ctx, in); err != nil {
 			return err
 		}
-		if err := p.follow(ctx, a.env.Stderr); err != nil {
+		if err := p.followLog(ctx, a.env.Stderr); err != nil {
 			return err
 		}
 		return p.awaitExit(ctx, podExitTimeout, "pod "+p.pod.Name+" is still running but its output was disconnected; some records may not have been published")
@@ -78,7 +78,7 @@ func (p *clientPod) stdinFailure(ctx context.Context, feedErr error) error {
 	if _, ended := errors.AsType[*statusError](status); status != nil && !ended {
 		return status
 	}
-	if err := p.follow(ctx, p.app.env.Stderr); err != nil {
+	if err := p.followLog(ctx, p.app.env.Stderr); err != nil {
 		return err
 	}
 	if status == nil {
@@ -87,8 +87,8 @@ func (p *clientPod) stdinFailure(ctx context.Context, feedErr error) error {
 	return status
 }
 
-// records returns the input to publish, with one record per line.
-func (a *app) records(given []string, file string) (io.ReadCloser, error) {
+// openRecords returns the input to publish, with one record per line.
+func (a *app) openRecords(given []string, file string) (io.ReadCloser, error) {
 	switch {
 	case len(given) > 0 && file != "":
 		return nil, usagef("specify either RECORD arguments or --file, not both")

@@ -41,25 +41,25 @@ These options list the data that will be lost and require a confirmation phrase.
 	f.StringVar(&o.survivor, "survivor", "", "force a recovery from this pod's volume")
 	f.BoolVar(&o.recreate, "recreate", false, "delete the FelixBroker and all its data, then recreate it")
 	f.StringVar(&o.confirm, "confirm", "", "confirmation phrase, to skip the prompt in scripts")
-	f.StringVar(&o.save, "save", "", "file in which --recreate saves the FelixBroker manifest (default NAME-before-recreate.yaml)")
+	f.StringVar(&o.saveFile, "save", "", "file in which --recreate saves the FelixBroker manifest (default NAME-before-recreate.yaml)")
 	f.DurationVar(&o.wait.timeout, "timeout", 0, "maximum time to wait for --survivor and for each step of --recreate; 0 means no limit")
 	cmd.MarkFlagsMutuallyExclusive("give-up", "survivor", "recreate")
-	a.completesBrokers(cmd)
-	a.completesFlag(cmd, "give-up", a.podNames)
-	a.completesFlag(cmd, "survivor", a.podNames)
+	a.registerBrokerCompletion(cmd)
+	a.registerFlagCompletion(cmd, "give-up", a.podNames)
+	a.registerFlagCompletion(cmd, "survivor", a.podNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
 		if err != nil {
 			return err
 		}
-		s, err := a.snapshot(ctx, api, b)
+		s, err := a.readSnapshot(ctx, api, b)
 		if err != nil {
 			return err
 		}
 		switch {
 		case o.giveUp != "":
-			return a.giveUp(ctx, api, s, o)
+			return a.discardVolume(ctx, api, s, o)
 		case o.survivor != "":
 			return a.forceRecovery(ctx, api, s, o)
 		case o.recreate:
@@ -73,14 +73,14 @@ These options list the data that will be lost and require a confirmation phrase.
 
 // recoverOptions are the flags of the recover command.
 type recoverOptions struct {
-	giveUp, survivor, confirm, save string
-	recreate                        bool
-	wait                            waitOptions
+	giveUp, survivor, confirm, saveFile string
+	recreate                            bool
+	wait                                waitOptions
 }
 
-// snapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because an
+// readSnapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because an
 // unreadable PVC must not be mistaken for a lost one.
-func (a *app) snapshot(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Snapshot, error) {
+func (a *app) readSnapshot(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Snapshot, error) {
 	s := &decide.Snapshot{Broker: b}
 	var err error
 	if s.Pods, err = api.Pods(ctx, b.Name); err != nil {
@@ -99,7 +99,7 @@ func (a *app) snapshot(ctx context.Context, api *kube.API, b *v1alpha1.FelixBrok
 	}
 	defer q.close()
 	s.Queried = true
-	if s.Cluster, err = q.cluster(ctx); err != nil {
+	if s.Cluster, err = q.queryCluster(ctx); err != nil {
 		s.Queried = remedyOf(err) == "" // a permission error does not show that the brokers are down
 		fmt.Fprintf(a.env.Stderr, "cannot query the brokers: %s\n", oneLine(err))
 		return s, nil

@@ -33,11 +33,11 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 	if err := a.confirmLoss(ctx, r.Loss, o.confirm); err != nil {
 		return err
 	}
-	file := o.save
+	file := o.saveFile
 	if file == "" {
 		file = b.Name + "-before-recreate.yaml"
 	}
-	if err := save(file, r.Object); err != nil {
+	if err := saveManifest(file, r.Object); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.env.Stderr, "saved the FelixBroker manifest to %s\n", file)
@@ -53,16 +53,16 @@ func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o
 			return err
 		}
 	}
-	if err := a.replace(ctx, api, b, r.Object, o.wait); err != nil {
-		return partiallyDone(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
+	if err := a.replaceBroker(ctx, api, b, r.Object, o.wait); err != nil {
+		return partialErrorf(err, "to finish manually, run: kubectl delete felixbroker %[1]s -n %[2]s; once it is deleted: kubectl delete persistentvolumeclaims -n %[2]s -l %[3]s; then: kubectl create -f %[4]s",
 			b.Name, b.Namespace, labels.SelectorFromSet(desired.Selector(b)), file)
 	}
 	fmt.Fprintf(a.env.Stdout, "%s/%s was recreated. Once it is ready, the operator recreates its streams and caches empty, except those with driftPolicy Report\n", b.Namespace, b.Name)
 	return nil
 }
 
-// replace deletes a FelixBroker and its PVCs and creates replacement. Each step retries transient API server errors.
-func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, replacement *v1alpha1.FelixBroker, w waitOptions) error {
+// replaceBroker deletes a FelixBroker and its PVCs and creates replacement. Each step retries transient API server errors.
+func (a *app) replaceBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, replacement *v1alpha1.FelixBroker, w waitOptions) error {
 	err := a.poll(ctx, &w, "the deletion of "+b.Name, func(ctx context.Context) (string, bool, error) { return deleteBroker(ctx, api, b) })
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func (a *app) replace(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroke
 	})
 }
 
-func save(file string, b *v1alpha1.FelixBroker) error {
+func saveManifest(file string, b *v1alpha1.FelixBroker) error {
 	text, err := yaml.Marshal(b)
 	if err != nil {
 		return fmt.Errorf("save the FelixBroker: %w", err)
@@ -106,7 +106,7 @@ func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (
 		if err != nil || len(pods) == 0 {
 			return "", err == nil, err
 		}
-		return "waiting for pods to terminate: " + podNames(pods) + " (if a pod's node is permanently lost, run 'kubectl delete pod POD --force')", false, nil
+		return "waiting for pods to terminate: " + joinPodNames(pods) + " (if a pod's node is permanently lost, run 'kubectl delete pod POD --force')", false, nil
 	case err != nil:
 		return "", false, err
 	case now.UID != b.UID:
@@ -119,7 +119,7 @@ func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (
 	return "waiting for the operator to finalize the FelixBroker", false, nil
 }
 
-func podNames(pods []corev1.Pod) string {
+func joinPodNames(pods []corev1.Pod) string {
 	var names []string
 	for i := range pods {
 		names = append(names, pods[i].Name)

@@ -30,7 +30,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 	}
 	to := cmd.Flags().String("to", "", "file to write (default felix-report-NAME-TIME.tar.gz)")
 	tail := cmd.Flags().Int64("tail", 5000, "number of recent lines to collect from each log")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		api, b, err := a.connectTo(ctx, args)
@@ -55,7 +55,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 		if err != nil {
 			return errors.Join(err, os.Remove(file)) // a partial bundle would be misleading
 		}
-		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.files)
+		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.fileCount)
 		for _, g := range archive.gaps {
 			fmt.Fprintf(a.env.Stderr, "not collected: %s: %s\n", g.Item, g.Reason)
 		}
@@ -66,30 +66,30 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 
 // archive writes a tar.gz file with a single top-level directory.
 type archive struct {
-	dir   string
-	at    time.Time
-	zip   *gzip.Writer
-	tar   *tar.Writer
-	files int
-	gaps  []show.Gap
+	dir        string
+	modTime    time.Time
+	gzipWriter *gzip.Writer
+	tarWriter  *tar.Writer
+	fileCount  int
+	gaps       []show.Gap
 }
 
 func newArchive(f *os.File, dir string, at time.Time) *archive {
 	z := gzip.NewWriter(f)
-	return &archive{dir: dir, at: at, zip: z, tar: tar.NewWriter(z)}
+	return &archive{dir: dir, modTime: at, gzipWriter: z, tarWriter: tar.NewWriter(z)}
 }
 
 // add redacts recognizable secrets from text and adds it as a file.
 func (r *archive) add(name, text string) error {
 	text = show.RedactText(text)
-	h := &tar.Header{Name: path.Join(r.dir, name), Mode: 0o600, Size: int64(len(text)), ModTime: r.at}
-	if err := r.tar.WriteHeader(h); err != nil {
+	h := &tar.Header{Name: path.Join(r.dir, name), Mode: 0o600, Size: int64(len(text)), ModTime: r.modTime}
+	if err := r.tarWriter.WriteHeader(h); err != nil {
 		return fmt.Errorf("report: %s: %w", name, err)
 	}
-	if _, err := strings.NewReader(text).WriteTo(r.tar); err != nil {
+	if _, err := strings.NewReader(text).WriteTo(r.tarWriter); err != nil {
 		return fmt.Errorf("report: %s: %w", name, err)
 	}
-	r.files++
+	r.fileCount++
 	return nil
 }
 
@@ -100,4 +100,4 @@ func (r *archive) addGap(ctx context.Context, item string, err error) {
 	}
 }
 
-func (r *archive) close() error { return errors.Join(r.tar.Close(), r.zip.Close()) }
+func (r *archive) close() error { return errors.Join(r.tarWriter.Close(), r.gzipWriter.Close()) }

@@ -25,7 +25,7 @@ Interrupting --wait does not cancel the restart.`,
 	wait := cmd.Flags().Bool("wait", false, "wait until all brokers have restarted")
 	w := &waitOptions{}
 	cmd.Flags().DurationVar(&w.timeout, "timeout", 30*time.Minute, "maximum time to wait with --wait; 0 means no limit")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
 		if err != nil {
@@ -35,7 +35,7 @@ Interrupting --wait does not cancel the restart.`,
 		if err != nil {
 			return err
 		}
-		b, err = a.change(cmd.Context(), api, b, change)
+		b, err = a.applyChange(cmd.Context(), api, b, change)
 		if err != nil || !*wait {
 			return err
 		}

@@ -29,7 +29,7 @@ const defaultPollInterval = time.Second
 func newRoot(env Env) *cobra.Command {
 	// Silence client-go, because the commands report errors themselves.
 	klog.LogToStderr(false)
-	klog.SetOutput(discard{})
+	klog.SetOutput(discardWriter{})
 	a := &app{env: env, flags: genericclioptions.NewConfigFlags(true), pollInterval: defaultPollInterval}
 	root := &cobra.Command{
 		Use: "kubectl-felix", Version: env.Version,
@@ -84,9 +84,9 @@ See docs/reference/kubectl.md for the RBAC permissions that each command needs.`
 	return root
 }
 
-type discard struct{}
+type discardWriter struct{}
 
-func (discard) Write(b []byte) (int, error) { return len(b), nil }
+func (discardWriter) Write(b []byte) (int, error) { return len(b), nil }
 
 // connect returns a client of the API server that the kubeconfig flags select.
 func (a *app) connect() (*kube.API, error) {

@@ -103,7 +103,7 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 	cmd := &cobra.Command{
 		Use: verb + " [NAME]", Short: short, Long: long, Example: "  kubectl felix " + verb + " felix", Args: argCount(0, 1),
 	}
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
 		if err != nil {
@@ -113,7 +113,7 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 		if err != nil {
 			return err
 		}
-		_, err = a.change(cmd.Context(), api, b, change)
+		_, err = a.applyChange(cmd.Context(), api, b, change)
 		return err
 	}
 	return cmd
@@ -124,7 +124,7 @@ const defaultObserveTimeout = 10 * time.Second
 
 // applyChange applies c's patch, if any, and prints c's message. It warns if the operator does not observe the change
 // in time, because the change has no effect until then.
-func (a *app) change(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Change) (*v1alpha1.FelixBroker, error) {
+func (a *app) applyChange(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, c decide.Change) (*v1alpha1.FelixBroker, error) {
 	if c.Patch == nil {
 		fmt.Fprintln(a.env.Stdout, c.Message)
 		return b, nil

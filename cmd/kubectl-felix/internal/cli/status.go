@@ -23,7 +23,7 @@ with the permissions they need.`,
 		Args:    argCount(0, 1),
 	}
 	output := outputFlag(cmd, "wide", "json", "yaml")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, b, err := a.connectTo(cmd.Context(), args)
 		if err != nil {
@@ -35,7 +35,7 @@ with the permissions they need.`,
 		}
 		if *output == "json" || *output == "yaml" {
 			b.ManagedFields = nil
-			return a.print(*output, snapshot.Document())
+			return a.printEncoded(*output, snapshot.Document())
 		}
 		show.Page(a.env.Stdout, snapshot, *output == "wide")
 		return nil

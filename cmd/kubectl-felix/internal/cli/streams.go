@@ -23,7 +23,7 @@ func (a *app) streamsCommand() *cobra.Command {
 		Args:    argCount(0, 1),
 	}
 	output := outputFlag(cmd, "wide", "json", "yaml")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, err := a.connect()
 		if err != nil {
@@ -46,7 +46,7 @@ func (a *app) streamsCommand() *cobra.Command {
 			for i := range all {
 				all[i].ManagedFields = nil
 			}
-			return a.print(*output, struct {
+			return a.printEncoded(*output, struct {
 				v1alpha1.FelixStreamList
 				Caches []v1alpha1.FelixCache `json:"caches,omitempty"`
 			}{v1alpha1.FelixStreamList{Items: all}, caches})

@@ -18,7 +18,7 @@ func (a *app) subCommand() *cobra.Command {
 	count := cmd.Flags().String("count", "", "exit after this many records")
 	end := cmd.Flags().Bool("to-end", false, "exit after the last record that existed when the subscription started")
 	output := outputFlag(cmd, "text", "json", "raw")
-	a.completesStreams(cmd)
+	a.registerStreamCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		positional, passthrough := splitAtDash(cmd, args)
 		if len(positional) > 1 {
@@ -45,7 +45,7 @@ func (a *app) subCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		b, client, err := f.clientOf(ctx, api, a.account, "sub", a.env.Suffix(), positional)
+		b, client, err := f.resolveClient(ctx, api, a.account, "sub", a.env.Suffix(), positional)
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (a *app) subCommand() *cobra.Command {
 			return err
 		}
 		defer p.cleanup()
-		if err := p.print(ctx, "subscribe again with --from set to the next offset"); ctx.Err() == nil {
+		if err := p.printOutput(ctx, "subscribe again with --from set to the next offset"); ctx.Err() == nil {
 			return err
 		}
 		return nil // Ctrl-C is the usual way to end a subscription

@@ -19,8 +19,8 @@ import (
 
 // sampleTimeout limits reading one broker's metrics. maxConcurrent limits the brokers that are queried at once.
 const (
-	sampleTimeout = 10 * time.Second
-	maxConcurrent = 8
+	sampleTimeout        = 10 * time.Second
+	maxConcurrentQueries = 8
 )
 
 func (a *app) topCommand() *cobra.Command {
@@ -38,7 +38,7 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 	once := cmd.Flags().Bool("once", false, "print one snapshot and exit")
 	interval := cmd.Flags().Duration("interval", 2*time.Second, "sampling and refresh interval")
 	limit := cmd.Flags().Int("slow", 10, "maximum number of slow subscribers to show")
-	a.completesBrokers(cmd)
+	a.registerBrokerCompletion(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *interval < 100*time.Millisecond || *limit < 0 {
 			return usagef("--interval must be at least 100ms and --slow must not be negative")
@@ -48,25 +48,25 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 		if err != nil {
 			return err
 		}
-		m := &sampler{app: a, api: api, b: b, limit: *limit, metrics: map[string]*kube.Metrics{}}
+		m := &sampler{app: a, api: api, broker: b, slowLimit: *limit, metrics: map[string]*kube.Metrics{}}
 		defer m.close()
 		if _, err := m.sample(ctx); err != nil {
 			return err
 		}
 		if !*once && *output == "" && isTerminal(a.env.Stdout) {
-			return a.live(ctx, m, *interval)
+			return a.runLiveView(ctx, m, *interval)
 		}
 		select {
 		case <-time.After(*interval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		load, err := m.load(ctx)
+		load, err := m.measureLoad(ctx)
 		if err != nil {
 			return err
 		}
 		if *output != "" {
-			return a.print(*output, load)
+			return a.printEncoded(*output, load)
 		}
 		show.Top(a.env.Stdout, load)
 		return nil
@@ -76,14 +76,14 @@ Rates come from the brokers' metrics endpoint. Listing slow subscribers requires
 
 // sampler repeatedly samples the brokers' metrics for the top command.
 type sampler struct {
-	app     *app
-	api     *kube.API
-	b       *v1alpha1.FelixBroker
-	limit   int
-	clients *adminClients // created on first use
+	app       *app
+	api       *kube.API
+	broker    *v1alpha1.FelixBroker
+	slowLimit int
+	clients   *adminClients // created on first use
 
-	metrics map[string]*kube.Metrics
-	last    map[string]show.Sample
+	metrics     map[string]*kube.Metrics
+	lastSamples map[string]show.Sample
 }
 
 func (m *sampler) close() {
@@ -95,11 +95,11 @@ func (m *sampler) close() {
 	}
 }
 
-// pods lists the pods again for each sample, because they can change. Unready pods are reported as gaps.
-func (m *sampler) pods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
-	pods, err := m.api.Pods(ctx, m.b.Name)
+// listPods lists the pods again for each sample, because they can change. Unready pods are reported as gaps.
+func (m *sampler) listPods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
+	pods, err := m.api.Pods(ctx, m.broker.Name)
 	if err != nil {
-		if len(m.b.Status.Brokers) == 0 {
+		if len(m.broker.Status.Brokers) == 0 {
 			return nil, nil, err
 		}
 		gaps = append(gaps, gapOf("pods", err))
@@ -111,7 +111,7 @@ func (m *sampler) pods(ctx context.Context) (names []string, gaps []show.Gap, er
 			states = append(states, pods[i].Name+": "+state)
 		}
 	}
-	if names = runningPods(m.b, pods); len(names) == 0 {
+	if names = runningPods(m.broker, pods); len(names) == 0 {
 		if len(states) == 0 {
 			states = []string{"no pods found"}
 		}
@@ -123,13 +123,13 @@ func (m *sampler) pods(ctx context.Context) (names []string, gaps []show.Gap, er
 
 // sample reads the metrics of each broker into m.last.
 func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
-	pods, gaps, err := m.pods(ctx)
+	pods, gaps, err := m.listPods(ctx)
 	if err != nil {
 		return nil, err
 	}
 	samples, failed := make([]show.Sample, len(pods)), make([]error, len(pods))
 	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
+	group.SetLimit(maxConcurrentQueries)
 	for i, pod := range pods {
 		if m.metrics[pod] == nil {
 			m.metrics[pod] = m.api.Metrics(pod)
@@ -144,38 +144,38 @@ func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
 		})
 	}
 	_ = group.Wait() // errors are reported as gaps below
-	m.last = map[string]show.Sample{}
+	m.lastSamples = map[string]show.Sample{}
 	for i, pod := range pods {
 		if failed[i] != nil {
 			gaps = append(gaps, gapOf("rates of "+pod, failed[i]))
 			continue
 		}
-		m.last[pod] = samples[i]
+		m.lastSamples[pod] = samples[i]
 	}
 	return gaps, ctx.Err()
 }
 
-// load takes a new sample and returns the rates since the previous one.
-func (m *sampler) load(ctx context.Context) (show.Load, error) {
-	before := m.last
+// measureLoad takes a new sample and returns the rates since the previous one.
+func (m *sampler) measureLoad(ctx context.Context) (show.Load, error) {
+	before := m.lastSamples
 	gaps, err := m.sample(ctx)
 	if err != nil {
 		return show.Load{}, err
 	}
-	l := show.Loads(before, m.last)
+	l := show.Loads(before, m.lastSamples)
 	l.Gaps = gaps
-	if m.limit == 0 {
+	if m.slowLimit == 0 {
 		return l, nil
 	}
 	if m.clients == nil {
-		if m.clients, err = m.app.connectAdmin(ctx, m.api, m.b, nil); err != nil {
+		if m.clients, err = m.app.connectAdmin(ctx, m.api, m.broker, nil); err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers", err))
 			return l, nil
 		}
 	}
 	var all []show.SlowSubscriber
 	// Skip brokers that returned no metrics, because they are probably unreachable.
-	for _, r := range callAll(ctx, m.clients, slices.Sorted(maps.Keys(m.last)), m.slowSubscriptions) {
+	for _, r := range callAll(ctx, m.clients, slices.Sorted(maps.Keys(m.lastSamples)), m.slowSubscriptions) {
 		if r.err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers of "+r.pod, r.err))
 		}
@@ -183,12 +183,12 @@ func (m *sampler) load(ctx context.Context) (show.Load, error) {
 			all = append(all, show.SlowSubscriber{Pod: r.pod, Subscription: s})
 		}
 	}
-	l.Slow = show.Slowest(all, m.limit)
+	l.Slow = show.Slowest(all, m.slowLimit)
 	return l, ctx.Err()
 }
 
 // slowSubscriptions returns a broker's subscriptions with the highest lag.
 func (m *sampler) slowSubscriptions(ctx context.Context, c *admin.Client) ([]admin.Subscription, error) {
-	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.limit})
+	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: m.slowLimit})
 	return list.Subscriptions, err
 }

@@ -32,15 +32,15 @@ func TestTopOnce(t *testing.T) {
 func TestLiveTable(t *testing.T) {
 	v := &liveModel{interval: time.Second, now: func() time.Time { return now }}
 	v.Update(tea.WindowSizeMsg{Width: 12, Height: 6})
-	if got := v.text(); !strings.Contains(got, "collecting") {
+	if got := v.render(); !strings.Contains(got, "collecting") {
 		t.Errorf("before the first rates: %q", got)
 	}
 	v.Update(loadMsg{load: show.Load{Brokers: []show.BrokerLoad{{Pod: "felix-0", RecordsIn: 12}}}})
-	if got := v.text(); !strings.Contains(got, "felix-0") || strings.Contains(got, "CLIENTS") {
+	if got := v.render(); !strings.Contains(got, "felix-0") || strings.Contains(got, "CLIENTS") {
 		t.Errorf("cut to twelve columns: %q", got)
 	}
 	v.Update(loadMsg{err: errNoPods})
-	if got := v.text(); !strings.Contains(got, "felix-0") || !strings.Contains(got, errNoPods.Error()[:12]) {
+	if got := v.render(); !strings.Contains(got, "felix-0") || !strings.Contains(got, errNoPods.Error()[:12]) {
 		t.Errorf("after an error the last table stays: %q", got)
 	}
 }

@@ -25,12 +25,12 @@ off a node while you investigate it.`,
 	}
 	brokerName := cmd.Flags().String("broker", "", "FelixBroker name; required if the namespace has more than one")
 	to := cmd.Flags().String("to", "", "pod name or node ID of the new leader; requires GROUP")
-	a.completesPods(cmd)
-	a.completesFlag(cmd, "to", a.podNames)
-	a.completesFlag(cmd, "broker", a.brokerNames)
+	a.registerPodCompletion(cmd)
+	a.registerFlagCompletion(cmd, "to", a.podNames)
+	a.registerFlagCompletion(cmd, "broker", a.brokerNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withCluster(cmd.Context(), *brokerName, func(ctx context.Context, v *clusterView) error {
-			all, err := transfers(v, args[0], *to)
+			all, err := planTransfers(v, args[0], *to)
 			if err != nil {
 				return err
 			}
@@ -40,7 +40,7 @@ off a node while you investigate it.`,
 	return cmd
 }
 
-func transfers(v *clusterView, target, to string) ([]decide.Transfer, error) {
+func planTransfers(v *clusterView, target, to string) ([]decide.Transfer, error) {
 	if to != "" {
 		m, err := decide.Member(v.broker, v.cluster, to)
 		if err != nil {

@@ -120,8 +120,8 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	}
 	for _, c := range p.Status.ContainerStatuses {
 		switch s := c.State; {
-		case s.Terminated != nil && exitedItself(s.Terminated.Reason):
-			return Progress{Ended: true, Status: s.Terminated.ExitCode, Forbidden: forbidden.MatchString(s.Terminated.Message)}, nil
+		case s.Terminated != nil && exitedOnItsOwn(s.Terminated.Reason):
+			return Progress{Ended: true, Status: s.Terminated.ExitCode, Forbidden: forbiddenPattern.MatchString(s.Terminated.Message)}, nil
 		case s.Terminated != nil:
 			return Progress{}, fmt.Errorf("pod %s was terminated: %s", p.Name, joinReason(s.Terminated.Reason, s.Terminated.Message))
 		case s.Running != nil:
@@ -141,15 +141,15 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	return Progress{}, nil
 }
 
-// forbidden matches the error code in a failed container's termination message, which is the end of its log. It does
+// forbiddenPattern matches the error code in a failed container's termination message, which is the end of its log. It does
 // not match upstream_forbidden, which concerns a relay's permissions.
-var forbidden = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
+var forbiddenPattern = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 
 // fatalWaitReasons lists the container waiting reasons that do not resolve automatically.
 var fatalWaitReasons = []string{"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError", "CreateContainerError"}
 
-// exitedItself reports whether a container's process exited on its own, as opposed to being killed or failing to start.
-func exitedItself(reason string) bool {
+// exitedOnItsOwn reports whether a container's process exited on its own, as opposed to being killed or failing to start.
+func exitedOnItsOwn(reason string) bool {
 	return reason == "" || reason == "Completed" || reason == "Error"
 }
 

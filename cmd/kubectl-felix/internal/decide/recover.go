@@ -44,24 +44,24 @@ func Diagnose(s *Snapshot) Diagnosis {
 		d.Verdict, d.Summary = NotBootstrapped, name+" has never been bootstrapped: there is nothing to recover"
 		d.Options = []string{"check why the pods are not ready: kubectl felix status " + b.Name}
 	case s.hasQuorum():
-		s.withMajority(&d)
-		s.withLostStreams(&d)
-		s.withUnreadableShards(&d)
-	case s.Cluster == nil && (!s.Queried || s.anyReady()):
+		s.diagnoseWithQuorum(&d)
+		s.diagnoseLostStreams(&d)
+		s.diagnoseUnreadableShards(&d)
+	case s.Cluster == nil && (!s.Queried || s.anyPodReady()):
 		d.Verdict = Unknown
 		d.Summary = "no broker could be queried, so it is not known whether " + name + " has quorum"
 		d.Options = []string{"check connectivity and permissions: kubectl felix status " + b.Name}
 	default:
-		s.withoutMajority(&d)
+		s.diagnoseQuorumLoss(&d)
 	}
-	s.withMissingClaims(&d)
-	s.withTerminatingClaims(&d)
+	s.diagnoseMissingClaims(&d)
+	s.diagnoseTerminatingClaims(&d)
 	return d
 }
 
-// anyReady reports whether any pod is ready, in which case a broker should have responded.
-func (s *Snapshot) anyReady() bool {
-	return slices.ContainsFunc(s.Pods, ready)
+// anyPodReady reports whether any pod is ready, in which case a broker should have responded.
+func (s *Snapshot) anyPodReady() bool {
+	return slices.ContainsFunc(s.Pods, isPodReady)
 }
 
 // hasQuorum reports whether the metadata group has a leader and can commit changes.
@@ -69,7 +69,7 @@ func (s *Snapshot) hasQuorum() bool {
 	return s.Cluster != nil && s.Cluster.Leader != "" && s.Cluster.Problem == ""
 }
 
-func (s *Snapshot) withMajority(d *Diagnosis) {
+func (s *Snapshot) diagnoseWithQuorum(d *Diagnosis) {
 	b := s.Broker
 	d.Verdict, d.Summary = Healthy, fmt.Sprintf("%s/%s has quorum and all brokers are up: there is nothing to recover", b.Namespace, b.Name)
 	for _, p := range d.Brokers {
@@ -81,7 +81,7 @@ func (s *Snapshot) withMajority(d *Diagnosis) {
 		switch {
 		case p.Availability == Pending:
 			d.Options = append(d.Options, pendingAdvice(p))
-		case s.volumeLost(p.Pod) != "":
+		case s.volumeLostReason(p.Pod) != "":
 			d.Options = append(d.Options, fmt.Sprintf("%s: the operator replaces the lost volume unless it stores the only copy of a shard; to accept that loss, run 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
 		case p.Availability == Down:
 			d.Options = append(d.Options, fmt.Sprintf("%s: bring its node or volume back online; if the volume is permanently lost, run 'kubectl felix recover %s --give-up %s'", p.Pod, b.Name, p.Pod))
@@ -91,8 +91,8 @@ func (s *Snapshot) withMajority(d *Diagnosis) {
 	}
 }
 
-// withLostStreams adds the streams that a replaced volume cannot recover from its peers.
-func (s *Snapshot) withLostStreams(d *Diagnosis) {
+// diagnoseLostStreams adds the streams that a replaced volume cannot recover from its peers.
+func (s *Snapshot) diagnoseLostStreams(d *Diagnosis) {
 	for _, name := range s.Cluster.LostStreams {
 		d.Verdict = Degraded
 		d.Summary = fmt.Sprintf("%s/%s has quorum, but Durable shards were lost with a broker's volume", s.Broker.Namespace, s.Broker.Name)
@@ -105,7 +105,7 @@ func pendingAdvice(p BrokerState) string {
 	return fmt.Sprintf("%[1]s: wait for its PVC to be bound, or check 'kubectl describe pvc data-%[1]s'", p.Pod)
 }
 
-func (s *Snapshot) withoutMajority(d *Diagnosis) {
+func (s *Snapshot) diagnoseQuorumLoss(d *Diagnosis) {
 	b := s.Broker
 	voters, up, down := 0, 0, 0
 	var pending []string
@@ -144,7 +144,7 @@ func (s *Snapshot) withoutMajority(d *Diagnosis) {
 			}
 		}
 		d.Options = append(d.Options, "if a pod is stuck on a permanently lost node and its volume can be attached elsewhere: kubectl delete pod POD --force")
-		for _, option := range lastResorts(b, d.Brokers) {
+		for _, option := range lastResortOptions(b, d.Brokers) {
 			d.Options = append(d.Options, "only if these volumes are permanently lost, "+option)
 		}
 		d.Options = append(d.Options, "only if these volumes are permanently lost and you have no backup, "+recreateOption)
@@ -158,11 +158,11 @@ func (s *Snapshot) withoutMajority(d *Diagnosis) {
 	d.Verdict = MajorityLost
 	d.Summary = fmt.Sprintf("%s/%s has lost quorum: %s, %d with an intact volume. It cannot recover automatically, "+
 		"and every option can lose acknowledged records", b.Namespace, b.Name, state, up+down)
-	d.Options = append(lastResorts(b, d.Brokers), recreateOption)
+	d.Options = append(lastResortOptions(b, d.Brokers), recreateOption)
 }
 
-// lastResorts returns the options that save some data when a majority of the volumes is lost.
-func lastResorts(b *v1alpha1.FelixBroker, brokers []BrokerState) (options []string) {
+// lastResortOptions returns the options that save some data when a majority of the volumes is lost.
+func lastResortOptions(b *v1alpha1.FelixBroker, brokers []BrokerState) (options []string) {
 	i := slices.IndexFunc(brokers, func(p BrokerState) bool { return p.Availability == Up })
 	if i < 0 {
 		i = slices.IndexFunc(brokers, BrokerState.hasData)

@@ -47,7 +47,7 @@ func Restarted(b *v1alpha1.FelixBroker, pods []corev1.Pod, requestedAt string) (
 	}
 	restarted := 0
 	for _, p := range pods {
-		if ready(p) && p.Annotations[AnnotationRestart] == requestedAt {
+		if isPodReady(p) && p.Annotations[AnnotationRestart] == requestedAt {
 			restarted++
 		}
 	}

@@ -64,7 +64,7 @@ func (s *Snapshot) BrokerStates() []BrokerState {
 }
 
 func (s *Snapshot) availability(pod, claim string) (Availability, string) {
-	if s.up(pod) {
+	if s.isBrokerUp(pod) {
 		return Up, ""
 	}
 	detail := "no pod"
@@ -74,7 +74,7 @@ func (s *Snapshot) availability(pod, claim string) (Availability, string) {
 	if !s.Broker.HasStorage() {
 		return Lost, detail + "; its in-memory data is lost"
 	}
-	lost := s.volumeLost(pod)
+	lost := s.volumeLostReason(pod)
 	i := slices.IndexFunc(s.Claims, func(c corev1.PersistentVolumeClaim) bool { return c.Name == claim })
 	switch {
 	case i < 0:
@@ -93,7 +93,7 @@ func (s *Snapshot) availability(pod, claim string) (Availability, string) {
 
 // volumeLostReason returns why the operator considers a pod's volume lost, or "". The plugin relies on the operator,
 // because most users cannot read Nodes and PersistentVolumes.
-func (s *Snapshot) volumeLost(pod string) string {
+func (s *Snapshot) volumeLostReason(pod string) string {
 	for _, st := range s.Broker.Status.Brokers {
 		if st.Name == pod {
 			return st.VolumeLost
@@ -117,16 +117,16 @@ func (s *Snapshot) claimRecreated(pod string, claim *corev1.PersistentVolumeClai
 	return err == nil && !m.Joined.IsZero() && m.Joined.Before(claim.CreationTimestamp.Time)
 }
 
-// up reports whether a broker is up according to the cluster or, if no broker responded, to its pod's readiness.
-func (s *Snapshot) up(pod string) bool {
+// isBrokerUp reports whether a broker is up according to the cluster or, if no broker responded, to its pod's readiness.
+func (s *Snapshot) isBrokerUp(pod string) bool {
 	if s.Cluster != nil {
 		m, err := Member(s.Broker, s.Cluster, pod)
 		return err == nil && m.Up
 	}
-	return slices.ContainsFunc(s.Pods, func(p corev1.Pod) bool { return p.Name == pod && ready(p) })
+	return slices.ContainsFunc(s.Pods, func(p corev1.Pod) bool { return p.Name == pod && isPodReady(p) })
 }
 
-func ready(p corev1.Pod) bool {
+func isPodReady(p corev1.Pod) bool {
 	return p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
 	})

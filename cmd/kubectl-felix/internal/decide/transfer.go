@@ -46,7 +46,7 @@ func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligibl
 		}
 		var others []string
 		for _, m := range g.Members {
-			if m.Node != node && canLead(g, m.Node) && !draining(c, m.Node) {
+			if m.Node != node && canLead(g, m.Node) && !isDraining(c, m.Node) {
 				others = append(others, m.Node)
 			}
 		}
@@ -61,7 +61,7 @@ func TransferAll(c *admin.ClusterStatus, node string) (all []Transfer, ineligibl
 	return all, ineligible
 }
 
-func draining(c *admin.ClusterStatus, node string) bool {
+func isDraining(c *admin.ClusterStatus, node string) bool {
 	return slices.ContainsFunc(c.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 

@@ -31,8 +31,8 @@ func Reported(b *v1alpha1.FelixBroker, condition, reason string) (message string
 	return c.Message, true
 }
 
-// withTerminatingClaims puts the steps that save the volumes of terminating PVCs before all other options.
-func (s *Snapshot) withTerminatingClaims(d *Diagnosis) {
+// diagnoseTerminatingClaims puts the steps that save the volumes of terminating PVCs before all other options.
+func (s *Snapshot) diagnoseTerminatingClaims(d *Diagnosis) {
 	var claims, volumes []string
 	for _, c := range Terminating(s.Claims) {
 		claims, volumes = append(claims, c.Name), append(volumes, c.Spec.VolumeName)
@@ -55,8 +55,8 @@ func (s *Snapshot) withTerminatingClaims(d *Diagnosis) {
 		"if you deleted a PVC on purpose, delete its pod. The broker restarts empty, and shards that only it stored are lost")
 }
 
-// withMissingClaims replaces the diagnosis of stopped brokers that lack PVCs. Their data may still exist.
-func (s *Snapshot) withMissingClaims(d *Diagnosis) {
+// diagnoseMissingClaims replaces the diagnosis of stopped brokers that lack PVCs. Their data may still exist.
+func (s *Snapshot) diagnoseMissingClaims(d *Diagnosis) {
 	b := s.Broker
 	var missing []string
 	for _, v := range b.Status.Volumes {
@@ -74,8 +74,8 @@ func (s *Snapshot) withMissingClaims(d *Diagnosis) {
 	}
 }
 
-// withUnreadableShards adds the brokers that run but cannot read some of their shards.
-func (s *Snapshot) withUnreadableShards(d *Diagnosis) {
+// diagnoseUnreadableShards adds the brokers that run but cannot read some of their shards.
+func (s *Snapshot) diagnoseUnreadableShards(d *Diagnosis) {
 	for i := range s.Cluster.Brokers {
 		m := &s.Cluster.Brokers[i]
 		if !m.Up || m.Facts == nil || m.Facts.Shards == nil || m.Facts.Shards.Unreadable == 0 {

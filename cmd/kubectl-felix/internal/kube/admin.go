@@ -16,8 +16,8 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxMetrics limits the bytes read from one broker's metrics endpoint.
-const maxMetrics = 32 << 20
+// maxMetricsBytes limits the bytes read from one broker's metrics endpoint.
+const maxMetricsBytes = 32 << 20
 
 // Admin returns an admin API client for the broker in a pod. Release its connections with HTTP.CloseIdleConnections.
 func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, identity *Identity) *admin.Client {
@@ -28,7 +28,7 @@ func (a *API) Admin(b *v1alpha1.FelixBroker, pod string, identity *Identity) *ad
 		transport.TLSClientConfig.Certificates = []tls.Certificate{*identity.cert}
 	}
 	return &admin.Client{
-		BaseURL: "https://" + net.JoinHostPort(host, strconv.Itoa(int(desired.PortAdmin))), TokenSource: identity.tokens,
+		BaseURL: "https://" + net.JoinHostPort(host, strconv.Itoa(int(desired.PortAdmin))), TokenSource: identity.tokenSource,
 		HTTP: &http.Client{Transport: transport},
 	}
 }
@@ -64,7 +64,7 @@ func (m *Metrics) Read(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("read metrics: %s", resp.Status)
 	}
 	var text bytes.Buffer
-	if _, err := io.Copy(&text, io.LimitReader(resp.Body, maxMetrics)); err != nil {
+	if _, err := io.Copy(&text, io.LimitReader(resp.Body, maxMetricsBytes)); err != nil {
 		return nil, fmt.Errorf("read metrics: %w", err)
 	}
 	return text.Bytes(), nil

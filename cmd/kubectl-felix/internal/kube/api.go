@@ -26,9 +26,9 @@ type API struct {
 	// Namespace is the namespace of all requests for namespaced objects.
 	Namespace string
 
-	config *rest.Config
-	groups map[string]rest.Interface // REST clients by API group
-	params runtime.ParameterCodec
+	config      *rest.Config
+	restClients map[string]rest.Interface // REST clients by API group
+	paramCodec  runtime.ParameterCodec
 	// timeout limits each request, except log streams.
 	timeout time.Duration
 }
@@ -55,18 +55,18 @@ func Connect(config *rest.Config, namespace, version string) (*API, error) {
 		return nil, fmt.Errorf("kube: API server: %w", err)
 	}
 	a := &API{
-		Namespace: namespace, config: config, groups: map[string]rest.Interface{}, params: runtime.NewParameterCodec(scheme),
+		Namespace: namespace, config: config, restClients: map[string]rest.Interface{}, paramCodec: runtime.NewParameterCodec(scheme),
 		timeout: cmp.Or(config.Timeout, defaultTimeout),
 	}
 	for _, gv := range []schema.GroupVersion{corev1.SchemeGroupVersion, batchv1.SchemeGroupVersion, v1alpha1.GroupVersion} {
-		if a.groups[gv.Group], err = clientOf(config, gv, shared); err != nil {
+		if a.restClients[gv.Group], err = newRESTClient(config, gv, shared); err != nil {
 			return nil, err
 		}
 	}
 	return a, nil
 }
 
-func clientOf(config *rest.Config, gv schema.GroupVersion, shared *http.Client) (rest.Interface, error) {
+func newRESTClient(config *rest.Config, gv schema.GroupVersion, shared *http.Client) (rest.Interface, error) {
 	own := rest.CopyConfig(config)
 	own.GroupVersion, own.APIPath = &gv, "/apis"
 	if gv.Group == "" {
@@ -97,7 +97,7 @@ const (
 
 // target identifies the resource, subresource and object of a request.
 type target struct {
-	resource, sub, name string
+	resource, subresource, name string
 }
 
 func (t target) group() string {
@@ -110,7 +110,7 @@ func (t target) group() string {
 	return ""
 }
 
-func (a *API) rest(t target) rest.Interface { return a.groups[t.group()] }
+func (a *API) restClient(t target) rest.Interface { return a.restClients[t.group()] }
 
 // withTarget sets the path of a request.
 func (a *API) withTarget(r *rest.Request, t target) *rest.Request {
@@ -118,8 +118,8 @@ func (a *API) withTarget(r *rest.Request, t target) *rest.Request {
 	if t.name != "" {
 		r = r.Name(t.name)
 	}
-	if t.sub != "" {
-		r = r.SubResource(t.sub)
+	if t.subresource != "" {
+		r = r.SubResource(t.subresource)
 	}
 	return r
 }

@@ -12,15 +12,15 @@ import (
 
 // Logs opens a container's log. The caller must close it.
 func (a *API) Logs(ctx context.Context, pod string, o corev1.PodLogOptions) (io.ReadCloser, error) {
-	t := target{resource: pods, sub: "log", name: pod}
-	body, err := a.withTarget(a.rest(t).Get(), t).VersionedParams(&o, a.params).Stream(ctx)
-	return body, a.explain("get", t, err)
+	t := target{resource: pods, subresource: "log", name: pod}
+	body, err := a.withTarget(a.restClient(t).Get(), t).VersionedParams(&o, a.paramCodec).Stream(ctx)
+	return body, a.translateError("get", t, err)
 }
 
 // Feed copies in to a container's standard input and then closes that input.
 func (a *API) Feed(ctx context.Context, pod, container string, in io.Reader) error {
-	t := target{resource: pods, sub: "attach", name: pod}
-	u := a.withTarget(a.rest(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.params).URL()
+	t := target{resource: pods, subresource: "attach", name: pod}
+	u := a.withTarget(a.restClient(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.paramCodec).URL()
 	web, err := remotecommand.NewWebSocketExecutor(a.config, http.MethodGet, u.String())
 	if err != nil {
 		return fmt.Errorf("kube: attach: %w", err)
@@ -34,7 +34,7 @@ func (a *API) Feed(ctx context.Context, pod, container string, in io.Reader) err
 		return fmt.Errorf("kube: attach: %w", err)
 	}
 	if err := executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: in}); err != nil {
-		return a.explain("create", t, normalizeForbidden(err))
+		return a.translateError("create", t, normalizeForbidden(err))
 	}
 	return nil
 }

@@ -25,19 +25,19 @@ func (a *API) PatchBroker(ctx context.Context, name string, change map[string]an
 	}
 	t := target{resource: brokers, name: name}
 	var b v1alpha1.FelixBroker
-	err = a.withTarget(a.rest(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(&b)
-	if err := a.explain("patch", t, err); err != nil {
+	err = a.withTarget(a.restClient(t).Patch(types.MergePatchType), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(&b)
+	if err := a.translateError("patch", t, err); err != nil {
 		return nil, err
 	}
 	return &b, nil
 }
 
 func (a *API) create(ctx context.Context, t target, named string, body, into runtime.Object) error {
-	err := a.withTarget(a.rest(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(into)
+	err := a.withTarget(a.restClient(t).Post(), t).Param("fieldManager", fieldManager).Body(body).Timeout(a.timeout).Do(ctx).Into(into)
 	if apierrors.IsNotFound(err) && t.name == "" {
 		return fmt.Errorf("create %s %s in namespace %s: %w", t.resource, named, a.Namespace, err)
 	}
-	return a.explain("create", t, err)
+	return a.translateError("create", t, err)
 }
 
 // CreateBroker creates a FelixBroker. It succeeds if one exists, because the response to an earlier attempt may have been
@@ -65,11 +65,11 @@ func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	if uid != "" {
 		o.Preconditions = &metav1.Preconditions{UID: &uid}
 	}
-	err := a.withTarget(a.rest(t).Delete(), t).Body(o).Timeout(a.timeout).Do(ctx).Error()
+	err := a.withTarget(a.restClient(t).Delete(), t).Body(o).Timeout(a.timeout).Do(ctx).Error()
 	if apierrors.IsNotFound(err) {
 		return nil
 	}
-	return a.explain("delete", t, err)
+	return a.translateError("delete", t, err)
 }
 
 // DeleteBroker deletes a FelixBroker.

@@ -53,14 +53,14 @@ func (m *MissingError) Error() string {
 	return fmt.Sprintf("there is no %s %s in namespace %s", m.Kind, m.Name, m.Namespace)
 }
 
-// kinds maps resource names to the kinds used in messages.
-var kinds = map[string]string{
+// kindByResource maps resource names to the kinds used in messages.
+var kindByResource = map[string]string{
 	brokers: "FelixBroker", streams: "FelixStream", caches: "FelixCache", pods: "pod", claims: "PersistentVolumeClaim",
 	secrets: "Secret", configMaps: "ConfigMap", accounts: "ServiceAccount", events: "Event",
 }
 
-// explain converts an API server error to a typed error or a clearer message.
-func (a *API) explain(verb string, t target, err error) error {
+// translateError converts an API server error to a typed error or a clearer message.
+func (a *API) translateError(verb string, t target, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -69,15 +69,15 @@ func (a *API) explain(verb string, t target, err error) error {
 		return err
 	case apierrors.IsForbidden(err):
 		resource := t.resource
-		if t.sub != "" {
-			resource += "/" + t.sub
+		if t.subresource != "" {
+			resource += "/" + t.subresource
 		}
 		return &Denied{Verb: verb, Group: t.group(), Resource: resource, Name: t.name, Namespace: a.Namespace, Explanation: err.Error()}
 	case apierrors.IsNotFound(err) && t.name != "":
 		if status, ok := errors.AsType[*apierrors.StatusError](err); ok && status.ErrStatus.Details != nil && status.ErrStatus.Details.Name == "" && t.group() != "" {
 			return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 		}
-		return &MissingError{Kind: kinds[t.resource], Name: t.name, Namespace: a.Namespace}
+		return &MissingError{Kind: kindByResource[t.resource], Name: t.name, Namespace: a.Namespace}
 	case apierrors.IsNotFound(err) && t.group() != "":
 		return fmt.Errorf("resource type %s not found: install the Felix operator and its CRDs", t.resource)
 	case apierrors.IsUnauthorized(err):
@@ -91,8 +91,8 @@ func (a *API) explain(verb string, t target, err error) error {
 // String formats the target as RESOURCE/SUBRESOURCE NAME.
 func (t target) String() string {
 	text := t.resource
-	if t.sub != "" {
-		text += "/" + t.sub
+	if t.subresource != "" {
+		text += "/" + t.subresource
 	}
 	if t.name != "" {
 		text += " " + t.name

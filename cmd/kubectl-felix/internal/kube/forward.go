@@ -25,8 +25,8 @@ const dialTimeout = 15 * time.Second
 
 // Dial connects to a TCP port of a pod, through the API server.
 func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error) {
-	t := target{resource: pods, sub: "portforward", name: pod}
-	dialer, err := a.dialer(a.withTarget(a.rest(t).Post(), t).URL())
+	t := target{resource: pods, subresource: "portforward", name: pod}
+	dialer, err := a.dialer(a.withTarget(a.restClient(t).Post(), t).URL())
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 		conn, protocol, err := dialer.Dial(portforward.PortForwardProtocolV1Name)
 		switch {
 		case err != nil:
-			done <- result{err: a.explain("create", t, normalizeForbidden(err))}
+			done <- result{err: a.translateError("create", t, normalizeForbidden(err))}
 		case protocol != portforward.PortForwardProtocolV1Name:
 			done <- result{err: errors.Join(fmt.Errorf("connect to pod %s: the API server selected the unsupported port-forward protocol %q", pod, protocol), conn.Close())}
 		default:

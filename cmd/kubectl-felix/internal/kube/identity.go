@@ -24,9 +24,9 @@ const tokenLifetime = 10 * time.Minute
 type Identity struct {
 	Name string // describes the identity in messages to the user
 
-	roots  *x509.CertPool
-	tokens func() (string, error) // nil if cert is used
-	cert   *tls.Certificate
+	roots       *x509.CertPool
+	tokenSource func() (string, error) // nil if cert is used
+	cert        *tls.Certificate
 }
 
 // Identify returns the credentials of a ServiceAccount for a FelixBroker, or the operator's if account is empty.
@@ -42,22 +42,22 @@ func (a *API) Identify(ctx context.Context, b *v1alpha1.FelixBroker, account str
 	if err != nil {
 		return nil, err
 	}
-	t := &tokenCache{request: func() (string, error) { return a.token(ctx, b, account) }}
+	t := &tokenCache{request: func() (string, error) { return a.requestToken(ctx, b, account) }}
 	if _, err := t.get(); err != nil {
 		return nil, err
 	}
-	return &Identity{Name: "ServiceAccount " + account, roots: roots, tokens: t.get}, nil
+	return &Identity{Name: "ServiceAccount " + account, roots: roots, tokenSource: t.get}, nil
 }
 
 // Configure sets a client's trusted CAs and token. The identity must be a ServiceAccount.
 func (i *Identity) Configure(cfg *client.Config) {
-	cfg.RootCAs, cfg.TokenSource = i.roots, func(context.Context) (string, error) { return i.tokens() }
+	cfg.RootCAs, cfg.TokenSource = i.roots, func(context.Context) (string, error) { return i.tokenSource() }
 }
 
-// token requests a ServiceAccount token whose audience is this FelixBroker only.
-func (a *API) token(ctx context.Context, b *v1alpha1.FelixBroker, account string) (string, error) {
+// requestToken requests a ServiceAccount token whose audience is this FelixBroker only.
+func (a *API) requestToken(ctx context.Context, b *v1alpha1.FelixBroker, account string) (string, error) {
 	seconds := int64(tokenLifetime / time.Second)
-	t := target{resource: accounts, sub: "token", name: account}
+	t := target{resource: accounts, subresource: "token", name: account}
 	request := &authenticationv1.TokenRequest{Spec: authenticationv1.TokenRequestSpec{
 		Audiences: []string{desired.Audience(b)}, ExpirationSeconds: &seconds,
 	}}
@@ -73,21 +73,21 @@ type tokenCache struct {
 	request func() (string, error)
 
 	mu       sync.Mutex // guards the fields below
-	last     string
+	token    string
 	issuedAt time.Time
 }
 
 func (t *tokenCache) get() (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.last != "" && time.Since(t.issuedAt) < tokenLifetime/2 {
-		return t.last, nil
+	if t.token != "" && time.Since(t.issuedAt) < tokenLifetime/2 {
+		return t.token, nil
 	}
 	token, err := t.request()
 	if err != nil {
 		return "", err
 	}
-	t.last, t.issuedAt = token, time.Now()
+	t.token, t.issuedAt = token, time.Now()
 	return token, nil
 }
 

@@ -15,11 +15,11 @@ import (
 )
 
 func (a *API) get(ctx context.Context, t target, into runtime.Object) error {
-	return a.explain("get", t, a.withTarget(a.rest(t).Get(), t).Timeout(a.timeout).Do(ctx).Into(into))
+	return a.translateError("get", t, a.withTarget(a.restClient(t).Get(), t).Timeout(a.timeout).Do(ctx).Into(into))
 }
 
 func (a *API) list(ctx context.Context, t target, o metav1.ListOptions, into runtime.Object) error {
-	return a.explain("list", t, a.withTarget(a.rest(t).Get(), t).VersionedParams(&o, a.params).Timeout(a.timeout).Do(ctx).Into(into))
+	return a.translateError("list", t, a.withTarget(a.restClient(t).Get(), t).VersionedParams(&o, a.paramCodec).Timeout(a.timeout).Do(ctx).Into(into))
 }
 
 // nonNil turns a successfully read empty list into a non-nil slice, because callers treat nil as unreadable.
@@ -87,8 +87,8 @@ func (a *API) Caches(ctx context.Context, broker string) ([]v1alpha1.FelixCache,
 	return slices.DeleteFunc(all.Items, func(c v1alpha1.FelixCache) bool { return broker != "" && c.Spec.BrokerRef.Name != broker }), nil
 }
 
-// selector returns list options that select the pods and PVCs of a FelixBroker.
-func selector(broker string) metav1.ListOptions {
+// brokerListOptions returns list options that select the pods and PVCs of a FelixBroker.
+func brokerListOptions(broker string) metav1.ListOptions {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Name: broker}}
 	return metav1.ListOptions{LabelSelector: labels.SelectorFromSet(desired.Selector(b)).String()}
 }
@@ -96,7 +96,7 @@ func selector(broker string) metav1.ListOptions {
 // Pods returns the broker pods of a FelixBroker.
 func (a *API) Pods(ctx context.Context, broker string) ([]corev1.Pod, error) {
 	var all corev1.PodList
-	err := a.list(ctx, target{resource: pods}, selector(broker), &all)
+	err := a.list(ctx, target{resource: pods}, brokerListOptions(broker), &all)
 	return nonNil(all.Items, err)
 }
 
@@ -112,7 +112,7 @@ func (a *API) Pod(ctx context.Context, name string) (*corev1.Pod, error) {
 // Claims returns the PVCs of a FelixBroker.
 func (a *API) Claims(ctx context.Context, broker string) ([]corev1.PersistentVolumeClaim, error) {
 	var all corev1.PersistentVolumeClaimList
-	err := a.list(ctx, target{resource: claims}, selector(broker), &all)
+	err := a.list(ctx, target{resource: claims}, brokerListOptions(broker), &all)
 	return nonNil(all.Items, err)
 }
 

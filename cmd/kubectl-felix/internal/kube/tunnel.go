@@ -17,18 +17,18 @@ import (
 )
 
 // maxTunnelConns is the maximum number of concurrent connections through a Tunnel.
-const maxTunneled = 64
+const maxTunnelConns = 64
 
 // Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, round-robin.
 // Unlike `kubectl port-forward`, it outlives any one pod. It adds no credentials.
 type Tunnel struct {
-	api      *API
-	broker   *v1alpha1.FelixBroker
-	listener net.Listener
-	stop     context.CancelFunc
-	running  sync.WaitGroup
-	turn     atomic.Int64
-	failure  atomic.Pointer[error]
+	api        *API
+	broker     *v1alpha1.FelixBroker
+	listener   net.Listener
+	stop       context.CancelFunc
+	goroutines sync.WaitGroup
+	nextPod    atomic.Int64
+	lastErr    atomic.Pointer[error]
 }
 
 // Tunnel starts a tunnel. It lasts until Close, so that an interrupted publisher still receives its acknowledgements.
@@ -39,7 +39,7 @@ func (a *API) Tunnel(ctx context.Context, b *v1alpha1.FelixBroker) (*Tunnel, err
 	}
 	t := &Tunnel{api: a, broker: b, listener: listener}
 	ctx, t.stop = context.WithCancel(context.WithoutCancel(ctx))
-	t.running.Go(func() { t.accept(ctx) })
+	t.goroutines.Go(func() { t.acceptLoop(ctx) })
 	return t, nil
 }
 
@@ -48,7 +48,7 @@ func (t *Tunnel) Addr() string { return t.listener.Addr().String() }
 
 // Err returns the last error from a pod or the API server, or nil. A local client sees only a closed connection.
 func (t *Tunnel) Err() error {
-	if err := t.failure.Load(); err != nil {
+	if err := t.lastErr.Load(); err != nil {
 		return *err
 	}
 	return nil
@@ -58,21 +58,21 @@ func (t *Tunnel) Err() error {
 func (t *Tunnel) Close() {
 	t.stop()
 	_ = t.listener.Close() // fails only if it is already closed
-	t.running.Wait()
+	t.goroutines.Wait()
 }
 
-func (t *Tunnel) accept(ctx context.Context) {
-	slots := make(chan struct{}, maxTunneled)
+func (t *Tunnel) acceptLoop(ctx context.Context) {
+	slots := make(chan struct{}, maxTunnelConns)
 	for {
 		slots <- struct{}{}
 		local, err := t.listener.Accept()
 		if err != nil {
-			t.failure.Store(&err)
+			t.lastErr.Store(&err)
 			return
 		}
-		t.running.Go(func() {
+		t.goroutines.Go(func() {
 			if err := t.forward(ctx, local); err != nil {
-				t.failure.Store(&err)
+				t.lastErr.Store(&err)
 			}
 			_ = local.Close() // a close error is irrelevant once forwarding has ended
 			<-slots
@@ -86,7 +86,7 @@ func (t *Tunnel) forward(ctx context.Context, local net.Conn) error {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _, _ = local.Close(), remote.Close() })()
-	t.running.Go(func() {
+	t.goroutines.Go(func() {
 		_, _ = io.Copy(remote, local) // the other direction reports the pod's error
 		_ = remote.Close()
 	})
@@ -107,5 +107,5 @@ func (t *Tunnel) dial(ctx context.Context) (net.Conn, error) {
 	if len(list) == 0 {
 		return nil, errors.New("no broker pod is ready")
 	}
-	return t.api.Dial(ctx, list[(t.turn.Add(1)-1)%int64(len(list))].Name, desired.QUICPort(t.broker))
+	return t.api.Dial(ctx, list[(t.nextPod.Add(1)-1)%int64(len(list))].Name, desired.QUICPort(t.broker))
 }

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// backups prints the state of backups, the restore and the forced recovery, if they are configured.
-func backups(w io.Writer, st *v1alpha1.FelixBrokerStatus) {
+// printBackups prints the state of backups, the restore and the forced recovery, if they are configured.
+func printBackups(w io.Writer, st *v1alpha1.FelixBrokerStatus) {
 	if s := st.Backup; s != nil {
 		last := "none"
 		if !s.LastSuccessTime.IsZero() {

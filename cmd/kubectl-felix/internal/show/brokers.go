@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// brokerTable prints a row for each broker in the status, with details from its pod and the cluster status.
-func brokerTable(w io.Writer, s *Snapshot, wide bool) {
+// printBrokerTable prints a row for each broker in the status, with details from its pod and the cluster status.
+func printBrokerTable(w io.Writer, s *Snapshot, wide bool) {
 	header := []string{"POD", "PHASE", "ROLE", "LEADS", "REPLICAS", "SHARDS", "IN-SYNC", "CAN-STOP", "CLIENTS", "SUBSCRIBERS", "SUB-LAG", "DISK FREE", "ZONE", "POD STATE", "REASON"}
 	if wide {
 		header = append(header, "NODE ID", "NODE", "VERSION", "UPTIME", "REVISION")
@@ -20,23 +20,23 @@ func brokerTable(w io.Writer, s *Snapshot, wide bool) {
 	t := newTable(header...)
 	for i := range s.Broker.Status.Brokers {
 		b := &s.Broker.Status.Brokers[i]
-		m, p := s.member(b), s.pod(b.Name)
+		m, p := s.findMember(b), s.findPod(b.Name)
 		leads, replicas := b.LeaderCount, b.ReplicaCount
 		if m != nil {
 			leads, replicas = int32(m.Leads), int32(m.Replicas)
 		}
-		row := []any{b.Name, phase(b, m), b.Role, leads, replicas}
+		row := []any{b.Name, brokerPhase(b, m), b.Role, leads, replicas}
 		row = append(row, clusterCells(s, b, m)...)
 		row = append(row, b.Zone, podProblemCell(p, s.Pods != nil), brokerProblem(m))
 		if wide {
 			row = append(row, wideCells(s, b, m, p)...)
 		}
-		t.row(row...)
+		t.addRow(row...)
 	}
 	if len(t.rows) == 0 {
 		return
 	}
-	section(w, "Brokers")
+	printSection(w, "Brokers")
 	t.write(w)
 }
 
@@ -76,8 +76,8 @@ func wideCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker, p 
 	return []any{b.NodeID, node, version, up, b.Revision}
 }
 
-// phase returns a broker's phase, preferring the cluster's current report to the FelixBroker's status.
-func phase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
+// brokerPhase returns a broker's phase, preferring the cluster's current report to the FelixBroker's status.
+func brokerPhase(b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) string {
 	switch {
 	case m != nil && !m.Up:
 		return string(v1alpha1.PhaseDown)

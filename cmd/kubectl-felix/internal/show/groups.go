@@ -8,21 +8,21 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// groupTable prints the groups that need attention, or all groups if wide is set.
-func groupTable(w io.Writer, s *Snapshot, wide bool) {
+// printGroupTable prints the groups that need attention, or all groups if wide is set.
+func printGroupTable(w io.Writer, s *Snapshot, wide bool) {
 	if s.Cluster == nil || len(s.Cluster.Groups) == 0 {
 		return
 	}
-	section(w, "Groups")
+	printSection(w, "Groups")
 	t := newTable("GROUP", "LEADER", "TERM", "MEMBERS", "LAG", "NEXT")
 	normal := 0
 	for i := range s.Cluster.Groups {
 		g := &s.Cluster.Groups[i]
-		if !wide && settled(g) {
+		if !wide && isSettled(g) {
 			normal++
 			continue
 		}
-		t.row(groupRow(g)...)
+		t.addRow(groupRow(g)...)
 	}
 	t.write(w)
 	if normal > 0 {
@@ -37,8 +37,8 @@ func groupTable(w io.Writer, s *Snapshot, wide bool) {
 	}
 }
 
-// settled reports whether a group has a leader, all members in sync and no pending change.
-func settled(g *admin.ClusterGroup) bool {
+// isSettled reports whether a group has a leader, all members in sync and no pending change.
+func isSettled(g *admin.ClusterGroup) bool {
 	if g.Leader == "" || g.Next != "" {
 		return false
 	}

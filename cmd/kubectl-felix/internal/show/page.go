@@ -14,27 +14,27 @@ import (
 
 // Page prints the output of the status command. If wide is set, it includes all conditions and groups, and more columns.
 func Page(w io.Writer, s *Snapshot, wide bool) {
-	headline(w, s)
-	conditions(w, s, wide)
-	brokerTable(w, s, wide)
-	groupTable(w, s, wide)
-	claimTable(w, s, wide)
-	certificateTable(w, s)
+	printHeadline(w, s)
+	printConditions(w, s, wide)
+	printBrokerTable(w, s, wide)
+	printGroupTable(w, s, wide)
+	printClaimTable(w, s, wide)
+	printCertificateTable(w, s)
 	if s.Streams != nil {
-		section(w, "Streams")
+		printSection(w, "Streams")
 		Streams(w, s.Streams, s.Now, wide)
 	}
 	if len(s.Caches) > 0 {
-		section(w, "Caches")
+		printSection(w, "Caches")
 		Caches(w, s.Caches, s.Now, wide)
 	}
 	printGaps(w, s.Gaps)
 }
 
-func section(w io.Writer, title string) { fmt.Fprintf(w, "\n%s\n", title) }
+func printSection(w io.Writer, title string) { fmt.Fprintf(w, "\n%s\n", title) }
 
 // printFormatVersions prints the format versions. It prefers the brokers' response to the status, which may lag.
-func formatVersions(w io.Writer, s *Snapshot) {
+func printFormatVersions(w io.Writer, s *Snapshot) {
 	f := s.Broker.Status.Format
 	if s.Cluster != nil && s.Cluster.Format != nil {
 		if live := s.Cluster.Format; f == nil || int(f.Finalized) != live.Finalized || int(f.Supported) != live.Supported {
@@ -51,7 +51,7 @@ func formatVersions(w io.Writer, s *Snapshot) {
 	fmt.Fprintln(w, line)
 }
 
-func headline(w io.Writer, s *Snapshot) {
+func printHeadline(w io.Writer, s *Snapshot) {
 	b, st := s.Broker, &s.Broker.Status
 	kind := "FelixBroker"
 	if b.IsRelay() {
@@ -69,7 +69,7 @@ func headline(w io.Writer, s *Snapshot) {
 		line += fmt.Sprintf(", in %d zones", st.Zones)
 	}
 	fmt.Fprintln(w, line)
-	if n := readyPods(s); s.Pods != nil && n != int(st.ReadyReplicas) {
+	if n := countReadyPods(s); s.Pods != nil && n != int(st.ReadyReplicas) {
 		fmt.Fprintf(w, "warning: %s ready, so the status is stale; the operator is lagging or not running\n", podCountPhrase(n))
 	}
 	if st.ClusterID != "" {
@@ -82,7 +82,7 @@ func headline(w io.Writer, s *Snapshot) {
 		}
 		fmt.Fprintf(w, "cluster %s, metadata leader: %s\n", st.ClusterID, leader)
 	}
-	formatVersions(w, s)
+	printFormatVersions(w, s)
 	if s.Cluster != nil && s.Cluster.Problem != "" {
 		fmt.Fprintf(w, "metadata changes are unavailable: %s\n", s.Cluster.Problem)
 	}
@@ -92,13 +92,13 @@ func headline(w io.Writer, s *Snapshot) {
 	if st.ObservedGeneration < b.Generation {
 		fmt.Fprintln(w, "warning: the status does not reflect the latest spec; the operator is lagging or not running")
 	}
-	backups(w, st)
+	printBackups(w, st)
 	for _, l := range st.Listeners {
 		fmt.Fprintf(w, "listener %s: %s\n", l.Name, strings.Join(l.Addresses, " "))
 	}
 }
 
-func readyPods(s *Snapshot) (n int) {
+func countReadyPods(s *Snapshot) (n int) {
 	for i := range s.Pods {
 		if s.Pods[i].DeletionTimestamp == nil && podReady(&s.Pods[i]) {
 			n++
@@ -150,8 +150,8 @@ func findCondition(all []metav1.Condition, kind string) *metav1.Condition {
 	return nil
 }
 
-// conditions prints the conditions that need attention, or all conditions if wide is set.
-func conditions(w io.Writer, s *Snapshot, wide bool) {
+// printConditions prints the conditions that need attention, or all conditions if wide is set.
+func printConditions(w io.Writer, s *Snapshot, wide bool) {
 	t := newTable("CONDITION", "STATUS", "REASON", "SINCE", "MESSAGE")
 	normal := 0
 	for _, c := range s.Broker.Status.Conditions {
@@ -159,12 +159,12 @@ func conditions(w io.Writer, s *Snapshot, wide bool) {
 			normal++
 			continue
 		}
-		t.row(c.Type, c.Status, c.Reason, age(s.Now, c.LastTransitionTime.Time), c.Message)
+		t.addRow(c.Type, c.Status, c.Reason, age(s.Now, c.LastTransitionTime.Time), c.Message)
 	}
 	if len(t.rows) == 0 && normal == 0 {
 		return
 	}
-	section(w, "Conditions")
+	printSection(w, "Conditions")
 	t.write(w)
 	if normal > 0 {
 		fmt.Fprintf(w, "%s as expected (-o wide shows all)\n", plural(normal, "condition"))
@@ -187,7 +187,7 @@ func printGaps(w io.Writer, all []Gap) {
 	if len(all) == 0 {
 		return
 	}
-	section(w, "Not shown")
+	printSection(w, "Not shown")
 	for _, g := range all {
 		fmt.Fprintf(w, "%s: %s\n", g.Item, g.Reason)
 		if g.Remedy != "" {

@@ -51,7 +51,7 @@ func Loads(before, after map[string]Sample) Load {
 	for _, pod := range slices.Sorted(maps.Keys(after)) {
 		now, last := after[pod], before[pod]
 		l.Brokers = append(l.Brokers, brokerLoad(pod, last, now))
-		for _, metric := range []string{streamRecords, streamSubscriptions, streamLagMax, droppedByStream} {
+		for _, metric := range []string{metricStreamRecords, metricStreamSubscriptions, metricStreamLagMax, metricStreamDropped} {
 			for stream, value := range now.Streams[metric] {
 				s := byStream[stream]
 				if s == nil {
@@ -59,13 +59,13 @@ func Loads(before, after map[string]Sample) Load {
 					byStream[stream] = s
 				}
 				switch metric {
-				case streamRecords: // every replica of a Quorum stream counts each record, so use the maximum
+				case metricStreamRecords: // every replica of a Quorum stream counts each record, so use the maximum
 					s.Records = max(s.Records, rate(last, now, last.Streams[metric][stream], value))
-				case streamSubscriptions:
+				case metricStreamSubscriptions:
 					s.Subscribers += int(value)
-				case streamLagMax:
+				case metricStreamLagMax:
 					s.Lag = max(s.Lag, uint64(value))
-				case droppedByStream:
+				case metricStreamDropped:
 					s.Dropped += rate(last, now, last.Streams[metric][stream], value)
 				}
 			}
@@ -83,8 +83,8 @@ func Loads(before, after map[string]Sample) Load {
 func brokerLoad(pod string, last, now Sample) BrokerLoad {
 	per := func(metric string) float64 { return rate(last, now, last.Values[metric], now.Values[metric]) }
 	b := BrokerLoad{
-		Pod: pod, RecordsIn: per(publishRecords), BytesIn: per(publishBytes), RecordsOut: per(egressRecords),
-		BytesOut: per(egressBytes), Clients: int(now.Values[connections]),
+		Pod: pod, RecordsIn: per(metricPublishRecords), BytesIn: per(metricPublishBytes), RecordsOut: per(metricEgressRecords),
+		BytesOut: per(metricEgressBytes), Clients: int(now.Values[metricConnections]),
 		NotLive: int(now.States["behind"] + now.States["blocked"]),
 	}
 	for _, n := range now.States {

@@ -16,11 +16,11 @@ import (
 // Redacted replaces each removed secret.
 const Redacted = "REDACTED"
 
-// secretName matches the names of variables, annotations and flags that are likely to contain a secret.
-var secretName = regexp.MustCompile(`(?i)(token|password|passwd|secret|credential|dsn|api[-_]?key|private[-_]?key|authorization)`)
+// secretNamePattern matches the names of variables, annotations and flags that are likely to contain a secret.
+var secretNamePattern = regexp.MustCompile(`(?i)(token|password|passwd|secret|credential|dsn|api[-_]?key|private[-_]?key|authorization)`)
 
-// secretText matches secrets in text: tokens, private keys and values assigned to secret-like names.
-var secretText = []*regexp.Regexp{
+// secretPatterns matches secrets in text: tokens, private keys and values assigned to secret-like names.
+var secretPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`eyJ[A-Za-z0-9_-]{8,}\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*`),
 	regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)`),
 	regexp.MustCompile(`(?i)bearer +[A-Za-z0-9._~+/=-]{8,}`),
@@ -32,13 +32,13 @@ var secretText = []*regexp.Regexp{
 // harmlessValues are never redacted, whatever their key.
 var harmlessValues = []string{"true", "false", "null", "{", "[", "{}", "[]", "|"}
 
-// addressSecret matches the password in scheme://user:password@host.
-var addressSecret = regexp.MustCompile(`([a-z][a-z0-9+.-]*://[^\s:/@]*):[^\s@/]+@`)
+// urlPasswordPattern matches the password in scheme://user:password@host.
+var urlPasswordPattern = regexp.MustCompile(`([a-z][a-z0-9+.-]*://[^\s:/@]*):[^\s@/]+@`)
 
 // RedactText replaces recognizable secrets in text.
 func RedactText(text string) string {
-	text = addressSecret.ReplaceAllString(text, "$1:"+Redacted+"@")
-	for _, r := range secretText {
+	text = urlPasswordPattern.ReplaceAllString(text, "$1:"+Redacted+"@")
+	for _, r := range secretPatterns {
 		text = r.ReplaceAllStringFunc(text, func(found string) string {
 			m := r.FindStringSubmatch(found)
 			switch {
@@ -62,7 +62,7 @@ func RedactMeta(m *metav1.ObjectMeta) {
 func redactAnnotations(all map[string]string) {
 	for k, v := range all {
 		// The last-applied annotation is an unredacted copy of the object.
-		if k == corev1.LastAppliedConfigAnnotation || secretName.MatchString(k) {
+		if k == corev1.LastAppliedConfigAnnotation || secretNamePattern.MatchString(k) {
 			all[k] = Redacted
 			continue
 		}
@@ -146,7 +146,7 @@ func redactHandler(exec *corev1.ExecAction, get *corev1.HTTPGetAction) {
 		return
 	}
 	for i := range get.HTTPHeaders {
-		if h := &get.HTTPHeaders[i]; namesSecret(h.Name) {
+		if h := &get.HTTPHeaders[i]; isSecretName(h.Name) {
 			h.Value = Redacted
 		}
 	}
@@ -155,20 +155,20 @@ func redactHandler(exec *corev1.ExecAction, get *corev1.HTTPGetAction) {
 // redactFlags redacts each argument that follows a flag with a secret-like name.
 func redactFlags(args []string) {
 	for k := 1; k < len(args); k++ {
-		if before := args[k-1]; strings.HasPrefix(before, "-") && !strings.Contains(before, "=") && namesSecret(before) {
+		if before := args[k-1]; strings.HasPrefix(before, "-") && !strings.Contains(before, "=") && isSecretName(before) {
 			args[k] = Redacted
 		}
 	}
 }
 
-// namesSecret reports whether a flag or variable name suggests a secret, rather than the path of a file that contains one.
-func namesSecret(name string) bool {
-	return secretName.MatchString(name) && !strings.HasSuffix(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "_FILE")
+// isSecretName reports whether a flag or variable name suggests a secret, rather than the path of a file that contains one.
+func isSecretName(name string) bool {
+	return secretNamePattern.MatchString(name) && !strings.HasSuffix(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "_FILE")
 }
 
 func redactEnv(all []corev1.EnvVar) {
 	for k := range all {
-		if e := &all[k]; e.Value != "" && namesSecret(e.Name) {
+		if e := &all[k]; e.Value != "" && isSecretName(e.Name) {
 			e.Value = Redacted
 		} else {
 			e.Value = RedactText(e.Value)

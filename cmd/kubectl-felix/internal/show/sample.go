@@ -17,32 +17,32 @@ type Sample struct {
 
 // Metrics that the top command reads.
 const (
-	publishRecords      = "felix_publish_records_total"
-	publishBytes        = "felix_publish_bytes_total"
-	egressRecords       = "felix_egress_records_total"
-	egressBytes         = "felix_egress_bytes_total"
-	connections         = "felix_connections"
-	subscriptions       = "felix_subscriptions"
-	streamRecords       = "felix_stream_records_total"
-	streamSubscriptions = "felix_stream_subscriptions"
-	streamLagMax        = "felix_stream_lag_records_max"
-	droppedByStream     = "felix_subscription_dropped_records_total"
+	metricPublishRecords      = "felix_publish_records_total"
+	metricPublishBytes        = "felix_publish_bytes_total"
+	metricEgressRecords       = "felix_egress_records_total"
+	metricEgressBytes         = "felix_egress_bytes_total"
+	metricConnections         = "felix_connections"
+	metricSubscriptions       = "felix_subscriptions"
+	metricStreamRecords       = "felix_stream_records_total"
+	metricStreamSubscriptions = "felix_stream_subscriptions"
+	metricStreamLagMax        = "felix_stream_lag_records_max"
+	metricStreamDropped       = "felix_subscription_dropped_records_total"
 )
 
 // ReadSample parses the Prometheus text format. It skips unknown lines, because other releases may have other metrics.
 func ReadSample(text []byte, at time.Time) Sample {
 	s := Sample{At: at, Values: map[string]float64{}, Streams: map[string]map[string]float64{}, States: map[string]float64{}}
 	for line := range bytes.Lines(text) {
-		name, labels, value, ok := readLine(string(line))
+		name, labels, value, ok := parseMetricLine(string(line))
 		if !ok {
 			continue
 		}
 		switch name {
-		case publishRecords, publishBytes, egressRecords, egressBytes, connections:
+		case metricPublishRecords, metricPublishBytes, metricEgressRecords, metricEgressBytes, metricConnections:
 			s.Values[name] += value
-		case subscriptions:
+		case metricSubscriptions:
 			s.States[labels["state"]] += value
-		case streamRecords, streamSubscriptions, streamLagMax, droppedByStream:
+		case metricStreamRecords, metricStreamSubscriptions, metricStreamLagMax, metricStreamDropped:
 			if s.Streams[name] == nil {
 				s.Streams[name] = map[string]float64{}
 			}
@@ -52,8 +52,8 @@ func ReadSample(text []byte, at time.Time) Sample {
 	return s
 }
 
-// readLine parses a line of the form NAME{LABEL="VALUE",...} NUMBER.
-func readLine(line string) (name string, labels map[string]string, value float64, ok bool) {
+// parseMetricLine parses a line of the form NAME{LABEL="VALUE",...} NUMBER.
+func parseMetricLine(line string) (name string, labels map[string]string, value float64, ok bool) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
 		return "", nil, 0, false
@@ -64,7 +64,7 @@ func readLine(line string) (name string, labels map[string]string, value float64
 	}
 	name, rest := line[:end], line[end:]
 	if rest[0] == '{' {
-		if labels, rest, ok = readLabels(rest[1:]); !ok {
+		if labels, rest, ok = parseLabels(rest[1:]); !ok {
 			return "", nil, 0, false
 		}
 	}
@@ -73,7 +73,7 @@ func readLine(line string) (name string, labels map[string]string, value float64
 	return name, labels, value, err == nil
 }
 
-func readLabels(text string) (labels map[string]string, rest string, ok bool) {
+func parseLabels(text string) (labels map[string]string, rest string, ok bool) {
 	labels = map[string]string{}
 	for {
 		text = strings.TrimLeft(text, ", ")

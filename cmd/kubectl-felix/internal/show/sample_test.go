@@ -49,8 +49,8 @@ func FuzzReadSample(f *testing.F) {
 func TestLoads(t *testing.T) {
 	sample := func(second int64, in, records, readers float64) Sample {
 		return Sample{
-			At: time.Unix(second, 0), Values: map[string]float64{publishRecords: in, connections: 2},
-			Streams: map[string]map[string]float64{streamRecords: {"s": records}, streamSubscriptions: {"s": readers}},
+			At: time.Unix(second, 0), Values: map[string]float64{metricPublishRecords: in, metricConnections: 2},
+			Streams: map[string]map[string]float64{metricStreamRecords: {"s": records}, metricStreamSubscriptions: {"s": readers}},
 			States:  map[string]float64{"live": 1, "behind": 2},
 		}
 	}

@@ -36,7 +36,7 @@ type Gap struct {
 }
 
 // findPod returns the named pod, or nil if there is none.
-func (s *Snapshot) pod(name string) *corev1.Pod {
+func (s *Snapshot) findPod(name string) *corev1.Pod {
 	for i := range s.Pods {
 		if s.Pods[i].Name == name {
 			return &s.Pods[i]
@@ -45,8 +45,8 @@ func (s *Snapshot) pod(name string) *corev1.Pod {
 	return nil
 }
 
-// member returns the cluster member for an entry of status.brokers, or nil.
-func (s *Snapshot) member(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
+// findMember returns the cluster member for an entry of status.brokers, or nil.
+func (s *Snapshot) findMember(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 	if s.Cluster == nil {
 		return nil
 	}

@@ -6,11 +6,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-func claimTable(w io.Writer, s *Snapshot, wide bool) {
+func printClaimTable(w io.Writer, s *Snapshot, wide bool) {
 	if len(s.Claims) == 0 {
 		return
 	}
-	section(w, "Storage")
+	printSection(w, "Storage")
 	header := []string{"PVC", "STATUS", "SIZE", "REQUESTED"}
 	if wide {
 		header = append(header, "CLASS", "VOLUME", "AGE")
@@ -31,7 +31,7 @@ func claimTable(w io.Writer, s *Snapshot, wide bool) {
 		if wide {
 			row = append(row, claimClass(c), c.Spec.VolumeName, age(s.Now, c.CreationTimestamp.Time))
 		}
-		t.row(row...)
+		t.addRow(row...)
 	}
 	t.write(w)
 }
@@ -51,22 +51,22 @@ func claimClass(c *corev1.PersistentVolumeClaim) string {
 	return *c.Spec.StorageClassName
 }
 
-func certificateTable(w io.Writer, s *Snapshot) {
+func printCertificateTable(w io.Writer, s *Snapshot) {
 	if len(s.Broker.Status.Certificates) == 0 {
 		return
 	}
-	section(w, "Certificates")
+	printSection(w, "Certificates")
 	t := newTable("NAME", "EXPIRES", "IN", "SERIAL")
 	for _, c := range s.Broker.Status.Certificates {
 		if c.NotAfter.IsZero() {
-			t.row(c.Name, "", "", c.Serial)
+			t.addRow(c.Name, "", "", c.Serial)
 			continue
 		}
 		in := "expired"
 		if left := c.NotAfter.Sub(s.Now); left > 0 {
 			in = age(s.Now.Add(left), s.Now)
 		}
-		t.row(c.Name, c.NotAfter.UTC().Format("2006-01-02 15:04"), in, c.Serial)
+		t.addRow(c.Name, c.NotAfter.UTC().Format("2006-01-02 15:04"), in, c.Serial)
 	}
 	t.write(w)
 }

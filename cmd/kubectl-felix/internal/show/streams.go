@@ -19,7 +19,7 @@ func Streams(w io.Writer, all []v1alpha1.FelixStream, now time.Time, wide bool) 
 		fmt.Fprintln(w, "no streams")
 		return
 	}
-	streamTable(w, "STREAM", all, now, wide)
+	printStreamTable(w, "STREAM", all, now, wide)
 }
 
 // Caches prints a table of FelixCaches, with the columns of Streams.
@@ -35,7 +35,7 @@ func Caches(w io.Writer, all []v1alpha1.FelixCache, now time.Time, wide bool) {
 		}
 		s.Status = v1alpha1.FelixStreamStatus{Bytes: c.Status.LogBytes, Shards: c.Status.Shards, ShardSummary: c.Status.ShardSummary, Conditions: c.Status.Conditions}
 	}
-	streamTable(w, "CACHE", streams, now, wide)
+	printStreamTable(w, "CACHE", streams, now, wide)
 }
 
 // ConsumerGroups prints a table of consumer groups.
@@ -46,12 +46,12 @@ func ConsumerGroups(w io.Writer, all []admin.ConsumerGroup) {
 	t := newTable("STREAM", "GROUP", "LAG", "IN-FLIGHT", "DEAD-LETTERS")
 	for i := range all {
 		g := &all[i]
-		t.row(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
+		t.addRow(g.Name, g.Group, g.Lag, g.InFlight, g.DeadLetters)
 	}
 	t.write(w)
 }
 
-func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.Time, wide bool) {
+func printStreamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.Time, wide bool) {
 	header := []string{kind, "READY", "DURABILITY", "SHARDS", "LED", "IN-SYNC", "BYTES", "REASON"}
 	if wide {
 		header = append(header, "BROKER", "FULL NAME", "LEADERS", "AGE")
@@ -59,7 +59,7 @@ func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.
 	t := newTable(header...)
 	for i := range all {
 		s := &all[i]
-		row := []any{s.Name, readyOf(s), s.Spec.Durability}
+		row := []any{s.Name, readyStatus(s), s.Spec.Durability}
 		if c := s.Status.ShardSummary; c != nil {
 			row = append(row, c.Total, c.Led, c.InSync)
 		} else {
@@ -71,14 +71,14 @@ func streamTable(w io.Writer, kind string, all []v1alpha1.FelixStream, now time.
 		}
 		row = append(row, bytes, streamProblem(s))
 		if wide {
-			row = append(row, s.Spec.BrokerRef.Name, s.WireName(), leaders(s), age(now, s.CreationTimestamp.Time))
+			row = append(row, s.Spec.BrokerRef.Name, s.WireName(), formatLeaderCounts(s), age(now, s.CreationTimestamp.Time))
 		}
-		t.row(row...)
+		t.addRow(row...)
 	}
 	t.write(w)
 }
 
-func readyOf(s *v1alpha1.FelixStream) string {
+func readyStatus(s *v1alpha1.FelixStream) string {
 	if c := findCondition(s.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		return string(c.Status)
 	}
@@ -101,7 +101,7 @@ func streamProblem(s *v1alpha1.FelixStream) string {
 }
 
 // formatLeaderCounts returns the number of shards that each broker leads, as NODE=COUNT pairs.
-func leaders(s *v1alpha1.FelixStream) string {
+func formatLeaderCounts(s *v1alpha1.FelixStream) string {
 	counts := map[string]int{}
 	var names []string
 	for _, shard := range s.Status.Shards {

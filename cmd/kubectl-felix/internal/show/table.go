@@ -21,7 +21,7 @@ type table struct {
 
 func newTable(header ...string) *table { return &table{header: header} }
 
-func (t *table) row(cells ...any) {
+func (t *table) addRow(cells ...any) {
 	row := make([]string, len(cells))
 	for i, c := range cells {
 		if row[i] = usertext.Escape(fmt.Sprint(c)); row[i] == "" {
@@ -41,7 +41,7 @@ func (t *table) write(w io.Writer) {
 	for _, row := range append([][]string{t.header}, t.rows...) {
 		var cells []string
 		for i, c := range row {
-			if !t.empty(i) {
+			if !t.isColumnEmpty(i) {
 				cells = append(cells, c)
 			}
 		}
@@ -53,7 +53,7 @@ func (t *table) write(w io.Writer) {
 	}
 }
 
-func (t *table) empty(column int) bool {
+func (t *table) isColumnEmpty(column int) bool {
 	for _, row := range t.rows {
 		if row[column] != "-" {
 			return false

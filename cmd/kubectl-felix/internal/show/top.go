@@ -12,14 +12,14 @@ const maxTopStreams = 20
 func Top(w io.Writer, l Load) {
 	t := newTable("POD", "IN/S", "BYTES IN/S", "OUT/S", "BYTES OUT/S", "CLIENTS", "SUBSCRIBERS", "LAGGING")
 	for _, b := range l.Brokers {
-		t.row(b.Pod, perSecond(b.RecordsIn), Bytes(b.BytesIn), perSecond(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Subscribers, b.NotLive)
+		t.addRow(b.Pod, formatRate(b.RecordsIn), Bytes(b.BytesIn), formatRate(b.RecordsOut), Bytes(b.BytesOut), b.Clients, b.Subscribers, b.NotLive)
 	}
 	t.write(w)
 	if len(l.Streams) > 0 {
-		section(w, "Streams")
+		printSection(w, "Streams")
 		t = newTable("STREAM", "RECORDS/S", "SUBSCRIBERS", "LAG", "DROPPED/S")
 		for _, s := range l.Streams[:min(maxTopStreams, len(l.Streams))] {
-			t.row(s.Stream, perSecond(s.Records), s.Subscribers, s.Lag, perSecond(s.Dropped))
+			t.addRow(s.Stream, formatRate(s.Records), s.Subscribers, s.Lag, formatRate(s.Dropped))
 		}
 		t.write(w)
 		if more := len(l.Streams) - maxTopStreams; more > 0 {
@@ -27,17 +27,17 @@ func Top(w io.Writer, l Load) {
 		}
 	}
 	if len(l.Slow) > 0 {
-		section(w, "Slow subscribers")
+		printSection(w, "Slow subscribers")
 		t = newTable("STREAM", "SHARD", "STATE", "LAG", "DROPPED", "PRINCIPAL", "REMOTE", "POD", "ID")
 		for _, r := range l.Slow {
-			t.row(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
+			t.addRow(r.Name, r.Shard, r.State, r.LagRecords, r.Dropped, r.Principal, r.Remote, r.Pod, r.ID)
 		}
 		t.write(w)
 	}
 	printGaps(w, l.Gaps)
 }
 
-func perSecond(v float64) string {
+func formatRate(v float64) string {
 	switch {
 	case v == 0:
 		return "0"

@@ -29,8 +29,8 @@ type Brokers struct {
 	accounts                []string // ServiceAccounts whose tokens are accepted
 	clientAddr, clientToken string
 	unreachable             bool
-	hung                    []string // pods that never respond
-	refusing                []string // pods that refuse connections
+	hungPods                []string // pods that never respond
+	refusingPods            []string // pods that refuse connections
 	keepDraining            bool     // drains never finish
 }
 
@@ -40,7 +40,7 @@ func newBrokers() (*Brokers, error) {
 		return nil, err
 	}
 	b := &Brokers{Certificates: certificates}
-	b.admin = httptest.NewUnstartedServer(http.HandlerFunc(b.serve))
+	b.admin = httptest.NewUnstartedServer(http.HandlerFunc(b.serveAdmin))
 	b.admin.TLS = &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{certificates.server}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: certificates.roots,
 	}
@@ -61,7 +61,7 @@ func (b *Brokers) addr(pod, port string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.unreachable, slices.Contains(b.refusing, pod):
+	case b.unreachable, slices.Contains(b.refusingPods, pod):
 		return ""
 	case port == "5000":
 		return b.clientAddr
@@ -121,20 +121,20 @@ func (b *Brokers) KeepDraining() {
 func (b *Brokers) Hang(pods ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.hung = pods
+	b.hungPods = pods
 }
 
 // Refuse sets the pods that refuse connections.
 func (b *Brokers) Refuse(pods ...string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refusing = pods
+	b.refusingPods = pods
 }
 
-func (b *Brokers) hangs(pod string) bool {
+func (b *Brokers) isHung(pod string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Contains(b.hung, pod)
+	return slices.Contains(b.hungPods, pod)
 }
 
 // Allow adds ServiceAccounts whose tokens the brokers accept.
@@ -163,7 +163,7 @@ func (b *Brokers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	}
 }
 
-func (b *Brokers) serve(w http.ResponseWriter, r *http.Request) {
+func (b *Brokers) serveAdmin(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(r.TLS.PeerCertificates) == 0 {

@@ -25,13 +25,13 @@ func newCertificates(namespace, name string) (*Certificates, error) {
 	if err != nil {
 		return nil, err
 	}
-	ca := template(1)
+	ca := certTemplate(1)
 	ca.IsCA, ca.BasicConstraintsValid, ca.KeyUsage = true, true, x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, ca, ca, caKey.Public(), caKey)
 	if err != nil {
 		return nil, err
 	}
-	p := &Certificates{CA: block("CERTIFICATE", der), roots: x509.NewCertPool()}
+	p := &Certificates{CA: encodePEM("CERTIFICATE", der), roots: x509.NewCertPool()}
 	p.roots.AppendCertsFromPEM(p.CA)
 	issue := func(c *x509.Certificate) (cert, key []byte, err error) {
 		k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -43,9 +43,9 @@ func newCertificates(namespace, name string) (*Certificates, error) {
 			return nil, nil, err
 		}
 		raw, err := x509.MarshalPKCS8PrivateKey(k)
-		return block("CERTIFICATE", der), block("PRIVATE KEY", raw), err
+		return encodePEM("CERTIFICATE", der), encodePEM("PRIVATE KEY", raw), err
 	}
-	server := template(2)
+	server := certTemplate(2)
 	server.DNSNames = []string{"*." + name + "-brokers." + namespace + ".svc"}
 	cert, key, err := issue(server)
 	if err != nil {
@@ -54,17 +54,17 @@ func newCertificates(namespace, name string) (*Certificates, error) {
 	if p.server, err = tls.X509KeyPair(cert, key); err != nil {
 		return nil, err
 	}
-	p.OperatorCert, p.OperatorKey, err = issue(template(3))
+	p.OperatorCert, p.OperatorKey, err = issue(certTemplate(3))
 	return p, err
 }
 
-func template(serial int64) *x509.Certificate {
+func certTemplate(serial int64) *x509.Certificate {
 	return &x509.Certificate{
 		SerialNumber: big.NewInt(serial), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 }
 
-func block(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }

@@ -11,12 +11,12 @@ import (
 	"k8s.io/streaming/pkg/httpstream/spdy"
 )
 
-// upgrade switches a request to SPDY, and serves its streams as an attach or a port-forward.
-func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
-	s.open.Add(1) // count the connection now, because httptest stops tracking it once it is hijacked
-	defer s.open.Done()
+// serveUpgrade switches a request to SPDY, and serves its streams as an attach or a port-forward.
+func (s *Server) serveUpgrade(w http.ResponseWriter, r *http.Request, q request) {
+	s.openConns.Add(1) // count the connection now, because httptest stops tracking it once it is hijacked
+	defer s.openConns.Done()
 	protocol := "portforward.k8s.io"
-	if q.sub == "attach" {
+	if q.subresource == "attach" {
 		protocol = "v4.channel.k8s.io"
 	}
 	if _, err := httpstream.Handshake(r, w, []string{protocol}); err != nil {
@@ -42,19 +42,19 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, q request) {
 			return
 		}
 	}
-	if q.sub == "attach" {
-		s.feed(q.name, got[corev1.StreamTypeStdin])
+	if q.subresource == "attach" {
+		s.recordStdin(q.name, got[corev1.StreamTypeStdin])
 		_ = got[corev1.StreamTypeError].Close() // an empty error stream means success
 		return
 	}
-	if s.Brokers.hangs(q.name) {
+	if s.Brokers.isHung(q.name) {
 		<-conn.CloseChan()
 		return
 	}
 	s.forward(conn, q.name, got[corev1.StreamTypeError], got[corev1.StreamTypeData])
 }
 
-func (s *Server) feed(pod string, in io.Reader) {
+func (s *Server) recordStdin(pod string, in io.Reader) {
 	text, err := io.ReadAll(in)
 	if err != nil {
 		return

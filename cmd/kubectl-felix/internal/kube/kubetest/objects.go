@@ -11,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// resources maps kinds to resource names.
-var resources = map[string]string{
+// resourceByKind maps kinds to resource names.
+var resourceByKind = map[string]string{
 	"FelixBroker": "felixbrokers", "FelixStream": "felixstreams", "FelixCache": "felixcaches", "Pod": "pods", "PersistentVolumeClaim": "persistentvolumeclaims",
 	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events", "CronJob": "cronjobs", "PersistentVolume": "persistentvolumes",
 }
@@ -28,7 +28,7 @@ func (s *Server) Put(object any) error {
 		return err
 	}
 	kind, _ := fields["kind"].(string)
-	resource := resources[kind]
+	resource := resourceByKind[kind]
 	if resource == "" {
 		return fmt.Errorf("kubetest: kind %q", kind)
 	}
@@ -56,7 +56,7 @@ func nameOf(fields map[string]any) string {
 	return name
 }
 
-func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
+func (s *Server) serveObject(w http.ResponseWriter, r *http.Request, q request) {
 	var body map[string]any
 	if r.Method != http.MethodGet {
 		if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
@@ -74,13 +74,13 @@ func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
 	}
 	switch q.verb {
 	case "list":
-		s.list(w, r, q)
+		s.serveList(w, r, q)
 		return
 	case "get":
 		writeJSON(w, http.StatusOK, found)
 		return
 	case "patch":
-		merge(found, body)
+		applyMergePatch(found, body)
 		writeJSON(w, http.StatusOK, found)
 	case "delete":
 		delete(s.objects, key)
@@ -89,15 +89,15 @@ func (s *Server) object(w http.ResponseWriter, r *http.Request, q request) {
 		}
 		writeJSON(w, http.StatusOK, map[string]any{"apiVersion": "v1", "kind": "Status", "status": "Success"})
 	case "create":
-		body = s.create(q, body)
+		body = s.prepareCreated(q, body)
 		key = q.resource + "/" + nameOf(body)
 		s.objects[key] = body
 		writeJSON(w, http.StatusCreated, body)
 	}
-	s.changed = append(s.changed, q.verb+" "+key)
+	s.changeLog = append(s.changeLog, q.verb+" "+key)
 }
 
-func (s *Server) create(q request, body map[string]any) map[string]any {
+func (s *Server) prepareCreated(q request, body map[string]any) map[string]any {
 	meta, _ := body["metadata"].(map[string]any)
 	meta["uid"] = "uid-of-" + nameOf(body)
 	if q.resource == "jobs" {
@@ -119,10 +119,10 @@ func (s *Server) create(q request, body map[string]any) map[string]any {
 	return out
 }
 
-func (s *Server) list(w http.ResponseWriter, r *http.Request, q request) {
+func (s *Server) serveList(w http.ResponseWriter, r *http.Request, q request) {
 	items := []any{}
 	for _, key := range slices.Sorted(maps.Keys(s.objects)) {
-		if strings.HasPrefix(key, q.resource+"/") && selected(s.objects[key], r.URL.Query().Get("labelSelector")) {
+		if strings.HasPrefix(key, q.resource+"/") && matchesSelector(s.objects[key], r.URL.Query().Get("labelSelector")) {
 			items = append(items, s.objects[key])
 		}
 	}
@@ -130,7 +130,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request, q request) {
 	if q.group != "" {
 		version = q.group + "/v1alpha1"
 	}
-	for k, resource := range resources {
+	for k, resource := range resourceByKind {
 		if resource == q.resource {
 			kind = k + "List"
 		}
@@ -138,7 +138,7 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request, q request) {
 	writeJSON(w, http.StatusOK, map[string]any{"apiVersion": version, "kind": kind, "items": items})
 }
 
-func selected(fields map[string]any, selector string) bool {
+func matchesSelector(fields map[string]any, selector string) bool {
 	meta, _ := fields["metadata"].(map[string]any)
 	labels, _ := meta["labels"].(map[string]any)
 	for want := range strings.SplitSeq(selector, ",") {
@@ -149,8 +149,8 @@ func selected(fields map[string]any, selector string) bool {
 	return true
 }
 
-// merge applies a JSON merge patch.
-func merge(into, patch map[string]any) {
+// applyMergePatch applies a JSON merge patch.
+func applyMergePatch(into, patch map[string]any) {
 	for k, v := range patch {
 		sub, isMap := v.(map[string]any)
 		have, hasMap := into[k].(map[string]any)
@@ -158,7 +158,7 @@ func merge(into, patch map[string]any) {
 		case v == nil:
 			delete(into, k)
 		case isMap && hasMap:
-			merge(have, sub)
+			applyMergePatch(have, sub)
 		default:
 			into[k] = v
 		}

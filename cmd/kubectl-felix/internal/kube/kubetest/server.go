@@ -25,16 +25,16 @@ type Server struct {
 	// Intercept is called before each request is served, and reports whether it has written the response.
 	Intercept func(w http.ResponseWriter, r *http.Request, permission, name string) bool
 
-	http *httptest.Server
-	open sync.WaitGroup // counts the upgraded connections that are still open
+	http      *httptest.Server
+	openConns sync.WaitGroup // counts the upgraded connections that are still open
 
-	mu      sync.Mutex // guards the fields below
-	objects map[string]map[string]any
-	denied  map[string]bool
-	used    map[string]bool
-	changed []string
-	logs    map[string]string
-	stdin   map[string]string
+	mu                sync.Mutex // guards the fields below
+	objects           map[string]map[string]any
+	deniedPermissions map[string]bool
+	usedPermissions   map[string]bool
+	changeLog         []string
+	logs              map[string]string
+	stdin             map[string]string
 }
 
 // New starts a Server.
@@ -44,7 +44,7 @@ func New() (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Brokers: brokers, objects: map[string]map[string]any{}, denied: map[string]bool{}, used: map[string]bool{},
+		Brokers: brokers, objects: map[string]map[string]any{}, deniedPermissions: map[string]bool{}, usedPermissions: map[string]bool{},
 		logs: map[string]string{}, stdin: map[string]string{},
 	}
 	s.http = httptest.NewServer(http.HandlerFunc(s.serve))
@@ -55,7 +55,7 @@ func New() (*Server, error) {
 func (s *Server) Close() {
 	s.http.CloseClientConnections()
 	s.http.Close()
-	s.open.Wait()
+	s.openConns.Wait()
 	s.Brokers.close()
 }
 
@@ -70,7 +70,7 @@ func (s *Server) Deny(permissions ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range permissions {
-		s.denied[p] = true
+		s.deniedPermissions[p] = true
 	}
 }
 
@@ -78,14 +78,14 @@ func (s *Server) Deny(permissions ...string) {
 func (s *Server) UsedPermissions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.used))
+	return slices.Sorted(maps.Keys(s.usedPermissions))
 }
 
 // Changed returns the changes made so far, in order, such as "delete pods/felix-2".
 func (s *Server) Changed() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.changed)
+	return slices.Clone(s.changeLog)
 }
 
 // SetLog sets a pod's log.
@@ -104,23 +104,23 @@ func (s *Server) Stdin(pod string) string {
 
 // request is the parsed verb and path of an API request.
 type request struct {
-	verb, group, resource, name, sub string
+	verb, group, resource, name, subresource string
 }
 
 func (r request) permission() string {
 	p := r.verb + " " + r.resource
-	if r.sub != "" {
-		p += "/" + r.sub
+	if r.subresource != "" {
+		p += "/" + r.subresource
 	}
 	return p
 }
 
-var verbs = map[string]string{http.MethodPost: "create", http.MethodPatch: "patch", http.MethodDelete: "delete", http.MethodGet: "get"}
+var verbByMethod = map[string]string{http.MethodPost: "create", http.MethodPatch: "patch", http.MethodDelete: "delete", http.MethodGet: "get"}
 
-// parse parses the path /api/v1/namespaces/NS/RESOURCE/NAME/SUB, or its equivalent for an API group.
-func parse(r *http.Request) (request, bool) {
+// parseRequest parses the path /api/v1/namespaces/NS/RESOURCE/NAME/SUB, or its equivalent for an API group.
+func parseRequest(r *http.Request) (request, bool) {
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
-	out := request{verb: verbs[r.Method]}
+	out := request{verb: verbByMethod[r.Method]}
 	if len(parts) > 2 && parts[0] == "apis" {
 		out.group, parts = parts[1], append([]string{"api"}, parts[2:]...)
 	}
@@ -136,7 +136,7 @@ func parse(r *http.Request) (request, bool) {
 		out.name = parts[5]
 	}
 	if len(parts) > 6 {
-		out.sub = parts[6]
+		out.subresource = parts[6]
 	}
 	if out.verb == "get" && out.name == "" {
 		out.verb = "list"
@@ -145,20 +145,20 @@ func parse(r *http.Request) (request, bool) {
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	q, ok := parse(r)
+	q, ok := parseRequest(r)
 	if !ok {
 		Fail(w, http.StatusNotFound, "NotFound", "no such path")
 		return
 	}
-	if q.sub == "portforward" || q.sub == "attach" {
+	if q.subresource == "portforward" || q.subresource == "attach" {
 		if r.Method == http.MethodGet { // reject WebSockets, so that the client falls back to SPDY
 			Fail(w, http.StatusBadRequest, "BadRequest", "no websockets here")
 			return
 		}
 	}
 	s.mu.Lock()
-	s.used[q.permission()] = true
-	denied := s.denied[q.permission()]
+	s.usedPermissions[q.permission()] = true
+	denied := s.deniedPermissions[q.permission()]
 	s.mu.Unlock()
 	if s.Intercept != nil && s.Intercept(w, r, q.permission(), q.name) {
 		return
@@ -167,9 +167,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		Fail(w, http.StatusForbidden, "Forbidden", fmt.Sprintf("%s is forbidden: User \"u\" cannot %s resource", q.resource, q.verb))
 		return
 	}
-	switch q.sub {
+	switch q.subresource {
 	case "portforward", "attach":
-		s.upgrade(w, r, q)
+		s.serveUpgrade(w, r, q)
 	case "log":
 		s.mu.Lock()
 		text := s.logs[q.name]
@@ -180,7 +180,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "status": map[string]any{"token": s.Brokers.tokenOf(q.name)},
 		})
 	default:
-		s.object(w, r, q)
+		s.serveObject(w, r, q)
 	}
 }
 
