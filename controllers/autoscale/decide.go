@@ -86,8 +86,7 @@ func (c *decider) decide() Decision {
 	return c.keepCurrent()
 }
 
-// recommend returns the full recommendation. It ignores step sizes and cooldowns, because an external scaler applies its
-// own.
+// recommend returns the full recommendation, ignoring step sizes and cooldowns. An external scaler applies its own.
 func (c *decider) recommend(need int32) Decision {
 	d := c.activeDecision(scalingReason(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need

@@ -165,8 +165,7 @@ const (
 	insertFirst insertPosition = true
 )
 
-// restoreElement replaces the element that matches with own, or inserts own if none does. It reports whether the list
-// changed.
+// restoreElement replaces the matching element with own, or inserts own, and reports whether the list changed.
 func restoreElement[T any](list *[]T, own T, same func(T) bool, missing insertPosition) bool {
 	i := slices.IndexFunc(*list, same)
 	switch {

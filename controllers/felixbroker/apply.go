@@ -25,8 +25,7 @@ import (
 // fieldManager is the operator's server-side apply field manager.
 const fieldManager = desired.FieldManager
 
-// ConflictError reports that an object that a FelixBroker needs has another owner. A retry succeeds once that object is
-// deleted.
+// ConflictError reports that a required object has another owner. A retry succeeds once that object is deleted.
 type ConflictError struct {
 	Kind, Name string
 	Owner      string // empty if the owner is unknown

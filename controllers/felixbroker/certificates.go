@@ -122,8 +122,7 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 			return p, err
 		}
 	}
-	// Store the leaves before the public issuer is added to the bundle, so that the operator does not trust that
-	// issuer.
+	// Store the leaves before adding the public issuer to the bundle, so that the operator does not trust it.
 	err = r.storeLeaves(ctx, b, p)
 	return p, errors.Join(err, r.readPublicCert(ctx, b, p))
 }

@@ -215,8 +215,7 @@ func sameList(want, got []any, owned map[string]any) bool {
 	return found == len(want)
 }
 
-// findElement returns the list element with the given keys, or nil. An omitted key matches, because it has its default
-// value.
+// findElement returns the list element with the given keys, or nil. An omitted key has its default and so matches.
 func findElement(list []any, keys map[string]any) map[string]any {
 	for _, e := range list {
 		m, ok := e.(map[string]any)

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// executeDecision makes the admin API call of a decision. It updates the snapshot from the response and returns the updated decision.
+// executeDecision makes d's admin API call, updates the snapshot from the response and returns the new decision.
 func (r *Reconciler) executeDecision(ctx context.Context, s *snapshot, d decision, cluster fleet.Cluster) decision {
 	var err error
 	switch d.call {

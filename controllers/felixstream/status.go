@@ -83,7 +83,7 @@ func isSettled(conditions []metav1.Condition) bool {
 
 // statusThrottle records when each FelixStream's status was last written. A lost record only causes an earlier write.
 type statusThrottle struct {
-	mu        sync.Mutex // guards last; not held during I/O
+	mu        sync.Mutex // guards lastWrite; not held during I/O
 	lastWrite map[types.NamespacedName]time.Time
 }
 

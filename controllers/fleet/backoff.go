@@ -39,8 +39,7 @@ type backoffState struct {
 	lastErr        error
 }
 
-// SlowOf returns Config.Slow for the given worker count. With three or more workers, slow calls leave at least one
-// free.
+// SlowOf returns Config.Slow for a worker count. With three or more workers, slow calls leave at least one idle.
 func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 
 // backoffKey identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while

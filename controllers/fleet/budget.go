@@ -132,8 +132,7 @@ func (b *countingBody) costOf(p []byte) int64 {
 	return cost
 }
 
-// withResponseBudget returns a context whose responses are charged to freeBytes, and a function that releases the
-// charge.
+// withResponseBudget returns a context that charges responses to freeBytes, and a function that refunds them.
 func withResponseBudget(ctx context.Context, freeBytes *atomic.Int64) (context.Context, func()) {
 	m := &responseBudget{freeBytes: freeBytes}
 	return context.WithValue(ctx, budgetKey{}, m), m.release

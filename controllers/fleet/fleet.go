@@ -68,7 +68,7 @@ type Fleet struct {
 	slots     [numCallKinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
 	freeBytes atomic.Int64                // remaining shared response budget
 
-	mu    sync.Mutex // guards clusters; not held during I/O
+	mu    sync.Mutex // guards pools; not held during I/O
 	pools map[types.NamespacedName]*connPool
 }
 

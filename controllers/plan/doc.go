@@ -14,7 +14,7 @@
 //   - roll replaces outdated pods one at a time.
 //   - changeQuorum changes the replication factor and the number of metadata voters.
 //   - scaleDown drains and removes one pod at a time.
-//   - balance moves leadership to the preferred leaders.
+//   - balanceLeaders moves leadership to the preferred leaders.
 //
 // The first planner that disrupts a broker, or is waiting to, ends the sequence, so only one disruptive operation runs at a
 // time. Hibernation replaces the whole sequence. Volume expansion is always planned, after all other actions.

@@ -61,7 +61,7 @@ var stuckReasons = []string{
 const reasonCrashLoop = "CrashLoopBackOff"
 
 // A container counts as crash-looping, even while it is running, if it has restarted at least crashLoopRestarts times and
-// its last run was shorter than crashLoopRun.
+// its last run was shorter than crashLoopMaxRunTime.
 const (
 	crashLoopRestarts   = 3
 	crashLoopMaxRunTime = time.Minute

@@ -152,7 +152,7 @@ func (v *view) checkEviction() (Wait, bool) {
 	return Wait{}, true
 }
 
-// checkQuorumWithout checks that all groups have a majority without b. See withoutMajority for exemptSingle.
+// checkQuorumWithout checks that all groups have a majority without b. See groupsLosingMajority for exemptSingle.
 func (v *view) checkQuorumWithout(b *admin.ClusterBroker, exemptSingle bool) (Wait, bool) {
 	if lost := groupsLosingMajority(v.Cluster, b.Node, exemptSingle); len(lost) > 0 {
 		return waitFor(v1alpha1.ReasonAtQuorumEdge, "stopping broker %s would leave groups %v without quorum", b.Node, lost), false

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// createStatefulSet plans the creation of a missing StatefulSet. The replica count covers every existing pod, because the StatefulSet
-// controller would immediately delete surplus pods, drained or not.
+// createStatefulSet plans the creation of a missing StatefulSet. The replica count covers every existing pod, because
+// the StatefulSet controller would immediately delete surplus pods, drained or not.
 func (v *view) createStatefulSet() Plan {
 	n := v.want.Replicas
 	_, start := v.checkStart(maxReplicas)

@@ -14,7 +14,7 @@ type view struct {
 
 	want Desired
 	pods map[int32]*Pod
-	// brokers maps pod ordinals to cluster members, whether or not the pod exists. unmatched lists the node IDs of members
+	// brokers maps pod ordinals to cluster members, whether or not the pod exists. unmatchedNodes lists the node IDs of members
 	// that belong to no pod of the StatefulSet.
 	brokers        map[int32]*admin.ClusterBroker
 	unmatchedNodes []string

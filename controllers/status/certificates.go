@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// certificatesCondition reports whether all certificates are valid, including those that brokers have loaded.
+// certificatesCondition is True if all certificates are valid, including those that brokers have loaded.
 func certificatesCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionCertificatesValid); ok {
 		return fromWait(w)

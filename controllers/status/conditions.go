@@ -50,8 +50,8 @@ func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 	return waits[i], true
 }
 
-// mergeConditions builds conditions from states, in the given order of types. lastTransitionTime changes only when the status does,
-// not when the reason does. Conditions of other types belong to other controllers and are kept at the end.
+// mergeConditions builds conditions from states, in the given order of types. lastTransitionTime changes only with the
+// status, not the reason. Conditions of other types belong to other controllers and are kept at the end.
 func mergeConditions(last []metav1.Condition, order []string, states map[string]conditionState, generation int64, now time.Time) []metav1.Condition {
 	out := make([]metav1.Condition, 0, len(order))
 	for _, t := range order {

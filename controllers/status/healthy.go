@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// healthyCondition reports whether all brokers are in sync and all groups are fully replicated. It reports the most serious problem.
+// healthyCondition is True if all brokers are in sync and all groups fully replicated, or names the worst problem.
 func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return fromWait(w)
@@ -97,8 +97,8 @@ func replicaState(c *admin.ClusterStatus) string {
 	return ""
 }
 
-// udpBuffersCondition reports whether the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise the
-// kernel's limits.
+// udpBuffersCondition is True if the kernel granted the UDP buffer sizes that the brokers requested. A pod cannot raise
+// the kernel's limits.
 func udpBuffersCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if b.Spec.State == v1alpha1.StateHibernated && len(o.Pods) == 0 {
 		return stateFalse(v1alpha1.ReasonHibernated, "the brokers are stopped for hibernation")

@@ -4,8 +4,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// progressingCondition reports whether an operation is in progress. False with a reason other than Complete means that an operation
-// has stalled.
+// progressingCondition is True while an operation is in progress. False with a reason other than Complete means that an
+// operation has stalled.
 func progressingCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if b.Spec.State == v1alpha1.StatePaused {
 		return stateFalse(v1alpha1.ReasonPaused, "spec.state is Paused, so the operator only updates the status and the PodDisruptionBudget")
@@ -31,7 +31,7 @@ func progressingCondition(b *v1alpha1.FelixBroker, o *Observation) conditionStat
 	return stateFalse(v1alpha1.ReasonComplete, "no operation is in progress")
 }
 
-// scaleSafeCondition reports whether the desired broker count can be reached without losing a replica.
+// scaleSafeCondition is True if the desired broker count can be reached without losing a replica.
 func scaleSafeCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionScaleSafe); ok {
 		return fromWait(w)
@@ -42,7 +42,7 @@ func scaleSafeCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState 
 	return asExpected("the desired broker count can be reached without losing replicas")
 }
 
-// storageReadyCondition reports whether the volumes match the spec.
+// storageReadyCondition is True if the volumes match the spec.
 func storageReadyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionStorageReady); ok {
 		return fromWait(w)

@@ -41,7 +41,7 @@ func recommendedReplicas(b *v1alpha1.FelixBroker, o *Observation) *int32 {
 	return b.Status.RecommendedReplicas
 }
 
-// autoscalingCondition reports whether load metrics are available and the autoscaler acts on them.
+// autoscalingCondition is True if load metrics are available and the autoscaler acts on them.
 func autoscalingCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	switch {
 	case autoscale.RulesOf(b).Off():

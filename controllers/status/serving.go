@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// readyCondition reports whether the cluster serves clients, which requires a ready broker and a leader for every group.
+// readyCondition is True if the cluster serves clients, which requires a ready broker and a leader for every group.
 func readyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if o.Conflict != "" {
 		return stateFalse(v1alpha1.ReasonNameConflict, o.Conflict)
@@ -43,7 +43,7 @@ func readyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return stateTrue(v1alpha1.ReasonServing, "every group has a leader")
 }
 
-// quorumHealthyCondition reports whether every group can tolerate another voter failure.
+// quorumHealthyCondition is True if every group can tolerate another voter failure.
 func quorumHealthyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionQuorumHealthy); ok {
 		return fromWait(w)

@@ -142,8 +142,7 @@ func (s *Sim) balanceReplicas(load map[string]int) {
 	}
 }
 
-// orderTarget rotates chosen by the group ID to spread leaders, but keeps the preferred leader first. s.mu must be
-// held.
+// orderTarget rotates chosen by group ID to spread leaders, keeping the preferred leader first. s.mu must be held.
 func (s *Sim) orderTarget(g *group, chosen []string) []string {
 	out := slices.Sorted(slices.Values(chosen))
 	if len(out) == 0 {

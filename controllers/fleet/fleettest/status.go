@@ -92,8 +92,8 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 	return out
 }
 
-// keepsMajorityWithout reports whether g has a majority of live, caught-up voters without one broker. A group with a single replica
-// never survives its loss. s.mu must be held.
+// keepsMajorityWithout reports whether g has a majority of live, caught-up voters without the given broker. A group
+// with a single replica never survives its loss. s.mu must be held.
 func (s *Sim) keepsMajorityWithout(g *group, without string) bool {
 	voters, healthy := 0, 0
 	for _, m := range g.members {

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// sampleTimeout limits reading one broker's metrics. maxConcurrent limits the brokers that are queried at once.
+// sampleTimeout limits reading one broker's metrics. maxConcurrentQueries limits parallel broker queries.
 const (
 	sampleTimeout        = 10 * time.Second
 	maxConcurrentQueries = 8

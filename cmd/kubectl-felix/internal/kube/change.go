@@ -40,7 +40,7 @@ func (a *API) create(ctx context.Context, t target, named string, body, into run
 	return a.translateError("create", t, err)
 }
 
-// CreateBroker creates a FelixBroker. It succeeds if one exists, because the response to an earlier attempt may have been
+// CreateBroker creates a FelixBroker. It succeeds if one exists, since an earlier attempt's response may have been
 // lost.
 func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	err := a.create(ctx, target{resource: brokers}, b.Name, b, &v1alpha1.FelixBroker{})
