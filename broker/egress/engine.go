@@ -40,24 +40,25 @@ type Config struct {
 	// SlowConsumerTimeout is how long a write may make no progress (30 s).
 	SlowConsumerTimeout time.Duration
 	// MaxBytesPerConnection (256 MiB) and MaxBytes (1 GiB) limit the unsent bytes that were read from the log, for one
-	// connection and for all. Subscriptions have equal shares.
+	// connection and for all connections. Subscriptions have equal shares.
 	MaxBytesPerConnection, MaxBytes int64
 	// PieceBytes is the size of one Write under load (32 KiB).
 	PieceBytes int
 	// LargeBytes limits the private copies of frames above 256 KiB, which are read from the log or converted (512 MiB).
-	// A connection can use a quarter. Subscriptions wait when it is exhausted.
+	// A connection can use a quarter. Subscriptions wait when this budget is exhausted.
 	LargeBytes int64
 	// LaneBytes limits a lane's writes in flight from the tail ring (64 MiB). With many subscriptions, pieces shrink to
 	// as little as 4 KiB.
 	LaneBytes int64
-	// FlushDelay is the longest that the records of a busy shard wait to share a write (no delay). The limit is 1 s.
+	// FlushDelay is the maximum time that the records of a busy shard wait to share a write (no delay). The limit is 1 s.
 	FlushDelay time.Duration
 }
 
 const (
 	minPiece = 4 << 10
 	maxPage  = 256 << 10
-	// stepBytes is the most that is written under one deadline, so that a slow client can still receive a large frame.
+	// stepBytes is the maximum number of bytes written under one deadline, so that a slow client can still receive a large
+	// frame.
 	stepBytes = 64 << 10
 )
 
@@ -182,7 +183,7 @@ func (e *Engine) Close() {
 type Conn struct {
 	id          uint64
 	pages       shares
-	enginePages *shares // of the engine
+	enginePages *shares // the read-ahead limit that all connections share
 	large       *byteBudget
 	lane        atomic.Pointer[lane]
 }
@@ -196,7 +197,8 @@ func (e *Engine) NewConn(id uint64) *Conn {
 // Subscriptions returns the number of running subscriptions on the connection.
 func (c *Conn) Subscriptions() int { return int(c.pages.subs.Load()) }
 
-// pageBytes returns how much a subscription may read ahead from the log. Equal shares keep it from waiting for others.
+// pageBytes returns how much a subscription may read ahead from the log. Shares are equal, so no subscription waits for
+// another.
 func (c *Conn) pageBytes(piece int) int {
 	share := min(c.pages.perSubscription(), c.enginePages.perSubscription())
 	return int(min(max(share, int64(piece)), maxPage))

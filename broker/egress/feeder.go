@@ -12,8 +12,8 @@ import (
 
 var errRemoved = errors.New("egress: the subscription was removed")
 
-// feeder writes one subscription. Its fields belong to its goroutine while it runs, and to the lane or committer that
-// has borrowed it otherwise.
+// feeder writes one subscription. Its fields belong to its goroutine while it runs. Otherwise they belong to the lane
+// or committer that has borrowed the feeder.
 type feeder struct {
 	engine       *Engine
 	lane         *lane
@@ -27,7 +27,7 @@ type feeder struct {
 	state      feederState        // guarded by group.mu
 	cancelWait context.CancelFunc // ends a wait for memory; guarded by group.mu
 	largeBytes int                // bytes acquired for a large frame
-	deadline   time.Time          // as set on w
+	deadline   time.Time          // the write deadline of w
 
 	// A record that arrives before busyUntil waits for more until flushAt. Guarded by group.mu while parked.
 	busyUntil, flushAt time.Time
@@ -109,8 +109,8 @@ func (f *feeder) write(b []byte) error {
 	return nil
 }
 
-// extendDeadline moves the write deadline at most once per eighth of the timeout, because that costs as much as a small
-// write.
+// extendDeadline moves the write deadline at most once per eighth of the timeout, because setting a deadline costs as
+// much as a small write.
 func (f *feeder) extendDeadline() error {
 	timeout := f.engine.cfg.SlowConsumerTimeout
 	now := time.Now()
@@ -138,7 +138,7 @@ func (f *feeder) endFromError(err error) stream.End {
 	return f.interruptedEnd(stream.EndCancelled, err)
 }
 
-// interruptedEnd returns an end at the cursor that the subscription did not report itself.
+// interruptedEnd returns an end at the cursor, for a failure that the subscription did not report itself.
 func (f *feeder) interruptedEnd(r stream.EndReason, err error) stream.End {
 	return stream.End{Reason: r, Next: f.sub.Info().Next, Err: err}
 }

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// planFlush decides whether the records after p may wait for more. They do if p has several records, which indicates a
-// busy shard. A backlog has waited already, and a record after a pause of FlushDelay counts as a lone one.
+// planFlush decides whether the records after p may be delayed to share a write. They may if p has several records,
+// which indicates a busy shard. A backlog is not delayed, nor is a record that follows a pause of FlushDelay.
 func (f *feeder) planFlush(p stream.Piece) {
 	f.busyUntil, f.flushAt = time.Time{}, time.Time{}
 	if delay := f.engine.cfg.FlushDelay; delay > 0 && p.Records > 1 && p.Next >= f.sub.Shard().Mark() {
@@ -15,7 +15,8 @@ func (f *feeder) planFlush(p stream.Piece) {
 	}
 }
 
-// batching reports whether the feeder has pending records that should wait for more. The first of them starts the delay.
+// batching reports whether the feeder has pending records that should wait for further records. The first pending
+// record starts the delay.
 func (f *feeder) batching() bool {
 	if f.busyUntil.IsZero() || !f.sub.HasPartialBatch(f.pieceBytes()) {
 		return false

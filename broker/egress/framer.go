@@ -28,7 +28,7 @@ func (w noticeFree) Preamble() ([]byte, error) {
 	return nil, nil
 }
 
-// start is the first run of a feeder.
+// start writes any preamble and then runs the feeder.
 func (f *feeder) start() {
 	for framer, more := f.w.(Framer); more; {
 		frames, err := framer.Preamble()

@@ -14,7 +14,7 @@ type LanePolicy uint8
 const (
 	// SubscriberIDHash spreads subscriptions by their id; it is also called Auto.
 	SubscriberIDHash LanePolicy = iota
-	// ConnectionIDHash spreads them by their connection's id.
+	// ConnectionIDHash spreads subscriptions by their connection's id.
 	ConnectionIDHash
 	// RoundRobinPin assigns subscriptions to the lanes in turn.
 	RoundRobinPin
@@ -33,8 +33,8 @@ func ParseLanePolicy(s string) (LanePolicy, bool) {
 	return 0, false
 }
 
-// inlineWakes is the most parked feeders that a committer wakes itself. Using the lane's goroutine would add a wake-up
-// before the first byte.
+// inlineWakes is the maximum number of parked feeders that a committer wakes itself. Using the lane's goroutine would
+// add a wake-up before the first byte.
 const inlineWakes = 8
 
 // lane wakes the feeders of a set of subscriptions.
@@ -51,13 +51,13 @@ type lane struct {
 	done chan struct{}
 }
 
-// group holds a lane's feeders of one shard. The shard wakes it after each commit.
+// group holds a lane's feeders of one shard. The shard wakes the group after each commit.
 type group struct {
 	lane *lane
 	refs int // number of feeders; guarded by lane.mu
 
 	parkedCount atomic.Int32 // len(parked)
-	queued      atomic.Bool  // in lane.dirty
+	queued      atomic.Bool  // the group is in lane.dirty
 	lastServed  atomic.Int64 // when feeders were last served, in nanoseconds after origin
 	origin      time.Time
 
@@ -103,7 +103,7 @@ func (l *lane) join(s *stream.Shard) *group {
 	l.subs.Add(1)
 	g := l.groups[s]
 	if g == nil {
-		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // the first commit counts as a lone one
+		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // the first commit may be written directly
 		l.groups[s] = g
 		s.Watch(g)
 	}
@@ -122,7 +122,7 @@ func (l *lane) leave(g *group, s *stream.Shard) {
 	}
 }
 
-// Wake is called at every commit. It costs one load while all feeders are busy.
+// Wake serves the parked feeders after a commit. It costs one atomic load while all feeders are busy.
 func (g *group) Wake() {
 	n := g.parkedCount.Load()
 	switch {

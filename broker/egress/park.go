@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// directBytes is the most that is written for a parked feeder without waking it. It fits one packet, which quic-go
+	// directBytes is the size limit of a write for a feeder that stays parked. Such a write fits one packet, which quic-go
 	// copies without blocking.
 	directBytes = 1200
 	// directGap is the shortest pause before a commit that is written directly. More frequent commits wake their
@@ -21,9 +21,9 @@ const (
 type feederState uint8
 
 const (
-	running  feederState = iota // in its goroutine
-	parked                      // in group.parked
-	borrowed                    // a lane or committer is writing for it
+	running  feederState = iota // the feeder's goroutine is running
+	parked                      // the feeder is in group.parked
+	borrowed                    // a lane or committer is writing for the feeder
 )
 
 // park suspends the feeder until the next commit or interrupt. It returns false if work is already pending.
@@ -67,8 +67,8 @@ func (g *group) tryPark(f *feeder) bool {
 	return false
 }
 
-// serve handles the parked feeders after a commit. It writes a small, isolated frame for them, and otherwise wakes
-// them.
+// serve handles the parked feeders after a commit. It writes a small, isolated frame directly, and otherwise restarts
+// the feeders' goroutines.
 func (g *group) serve() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.lastServed.Swap(now) > int64(directGap)

@@ -11,7 +11,7 @@ import (
 type timers struct {
 	mu        sync.Mutex
 	alarm     alarm
-	deadlines []time.Time // ascending; one for each pending function
+	deadlines []time.Time // in ascending order, one deadline per pending function
 }
 
 // At calls f on its own goroutine at the deadline.

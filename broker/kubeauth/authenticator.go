@@ -78,7 +78,7 @@ func (a *Authenticator) Close() {
 	a.tasks.Wait()
 }
 
-// starter binds start to a queue.
+// starter returns a function that starts reviews on queue.
 func (a *Authenticator) starter(queue *reviewQueue) func(func(context.Context)) bool {
 	return func(run func(context.Context)) bool { return a.start(queue, run) }
 }

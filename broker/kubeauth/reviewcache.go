@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/ttlcache"
 )
 
-// reviewResult is the result of a review: a value that allows or denies, or err.
+// reviewResult is the result of a review. Unless err is set, allowed reports the decision.
 type reviewResult[V any] struct {
 	value   V
 	allowed bool

@@ -51,7 +51,7 @@ type Config struct {
 
 	// NodeID names this broker in a topology ("broker").
 	NodeID string
-	// Advertise is the host:port that clients receive for this broker. If it is empty, so is the topology, and clients
+	// Advertise is the host:port that clients receive for this broker. If it is empty, the topology is empty and clients
 	// continue to use their configured address.
 	Advertise string
 	// Describe returns a stream's description without opening the stream, which is expensive for a relay. It blocks and
@@ -63,7 +63,7 @@ type Config struct {
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
-	// Inspector serves shard_inspect and subscriptions_list. If it is nil, they are not advertised.
+	// Inspector serves shard_inspect and subscriptions_list. If it is nil, these requests are not advertised.
 	Inspector Inspector
 	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.
 	RelayID string
@@ -74,27 +74,27 @@ type Config struct {
 	Proxy Proxy
 	// RecordPublishers stores the subject of the publisher's token with each batch (false).
 	RecordPublishers bool
-	// Capabilities decides which formats publishes may use. If it is nil, they may use all.
+	// Capabilities decides which formats publishes may use. If it is nil, all formats are allowed.
 	Capabilities *capability.Gate
 	// MetadataEnabled, if set, must also report true for record metadata to be stored. It must not block.
 	MetadataEnabled func() bool
-	// AlwaysProxy uses Proxy for all clients that cannot request it, and sends them no broker addresses (false).
+	// AlwaysProxy uses Proxy for all clients that cannot request proxying themselves, and sends them no broker addresses
+	// (false).
 	AlwaysProxy bool
 	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is
 	// nil, clients are always redirected.
 	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 
-	// MaxConnections limits connections, including handshakes (8192). MaxConnectionsPerAddress limits those of one IPv4
-	// address or IPv6 /64 (half of MaxConnections).
+	// MaxConnections limits connections, including handshakes (8192). MaxConnectionsPerAddress limits the connections of
+	// one IPv4 address or IPv6 /64 (half of MaxConnections).
 	MaxConnections           int
 	MaxConnectionsPerAddress int
 	// MaxStreams limits the bidirectional streams that a client has open on a connection (2048).
 	MaxStreams int
-	// MaxUniStreams limits its unidirectional streams, which are for announcements and unacked publishes (64).
+	// MaxUniStreams limits a connection's unidirectional streams, which are for announcements and unacked publishes (64).
 	MaxUniStreams int
-	// MaxUnauthenticated is how many streams of a connection are read at a time before
-	// one of them has authenticated (16). A connection that opens 16 times as many
-	// until then is closed.
+	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated (16).
+	// A connection is closed if it opens more than 16 times as many streams before then.
 	MaxUnauthenticated int
 	// MaxSubscriptions limits the subscriptions of a connection (1024).
 	MaxSubscriptions int
@@ -141,7 +141,7 @@ type Config struct {
 	// Log receives the server's log messages (discarded).
 	Log *slog.Logger
 
-	flushInterval time.Duration // see connection.Flush; tests lengthen it
+	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it
 }
 
 // Validate reports all problems of the configuration.

@@ -27,10 +27,10 @@ const (
 
 const (
 	// earlyStreams times Config.MaxUnauthenticated limits the streams that a connection opens before it authenticates.
-	// Each costs some kilobytes, and one frame can open thousands.
+	// Each stream costs some kilobytes, and one frame can open thousands.
 	earlyStreams = 16
-	// crowdedShare divides the authentication timeout while connection slots are scarce, so that clients without a
-	// token cannot occupy them.
+	// crowdedShare divides the authentication timeout while connection slots are scarce, so that clients without a token
+	// cannot occupy the slots.
 	crowdedShare = 10
 )
 
@@ -44,8 +44,8 @@ type connection struct {
 
 	authenticated   chan struct{} // closed when the first stream has authenticated
 	authOnce        sync.Once
-	unauthenticated chan struct{} // semaphore of the streams that are read before that
-	early           atomic.Int64  // number of streams that were opened before that
+	unauthenticated chan struct{} // semaphore for the streams that are read before authentication
+	early           atomic.Int64  // number of streams that were opened before authentication
 }
 
 // serve starts a connection. peer is the node ID of an authenticated broker, or empty for a client.
@@ -126,7 +126,7 @@ func (c *connection) Authenticated() {
 
 func (c *connection) RejectProtocol() { c.close(closeNotFelix, "not a felix connection") }
 
-// Shutdown flushes first, because closing a connection discards its unsent bytes.
+// Shutdown implements service.Transport. It flushes first, because closing a connection discards its unsent bytes.
 func (c *connection) Shutdown(ctx context.Context) {
 	c.Flush(ctx)
 	c.close(closeShutdown, "broker shutting down")

@@ -23,7 +23,7 @@ var (
 )
 
 // connLimiter counts connections from their first packet until they close. A connection
-// over the limit is refused before any handshake work is done.
+// over the limit is rejected before any handshake work is done.
 type connLimiter struct {
 	max, perAddr int
 	maxTCP       int // 5/8 of the file descriptors; shard logs use 2/8, which leaves 1/8 for the WAL, peers and probes
@@ -31,8 +31,8 @@ type connLimiter struct {
 
 	mu          sync.Mutex
 	total       int // connections, handshakes included
-	established int // of those, how many completed their handshake
-	tcp         int // of total, how many use TCP
+	established int // connections that have completed their handshake
+	tcp         int // TCP connections, handshakes included
 	byAddr      map[netip.Addr]int
 }
 
@@ -52,7 +52,7 @@ type connSlot struct {
 	established bool
 }
 
-// connContext is quic.Transport's ConnContext.
+// connContext implements quic.Transport.ConnContext.
 func (l *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (context.Context, error) {
 	return l.admit(ctx, info.RemoteAddr)
 }

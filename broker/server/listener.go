@@ -54,8 +54,8 @@ func tlsConfig(cfg *Config) *tls.Config {
 	}
 }
 
-// handshakeTimeout grows with AuthTimeout. Concurrent handshakes share the CPU, so in a large enough burst all of them
-// would exceed a fixed limit together and start again.
+// handshakeTimeout returns the time limit of a handshake, which grows with AuthTimeout. Concurrent handshakes share the
+// CPU, so in a large enough burst all of them would exceed a fixed limit together and start again.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
 
 func quicConfig(cfg *Config, w *windows) *quic.Config {
@@ -74,7 +74,8 @@ func quicConfig(cfg *Config, w *windows) *quic.Config {
 	}
 }
 
-// socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener.
+// socket is the client port: the UDP socket with its QUIC endpoint, and the TCP listener. It also owns the HTTP
+// listener.
 type socket struct {
 	conn      net.PacketConn
 	transport *quic.Transport
@@ -84,8 +85,8 @@ type socket struct {
 	network   Network
 }
 
-// disableBufferWarning keeps quic-go from repeating the warning about socket buffers on the standard log. An
-// environment variable is its only switch.
+// disableBufferWarning keeps quic-go from repeating the warning about socket buffers on the standard log. Only an
+// environment variable can disable that warning.
 var disableBufferWarning = sync.OnceFunc(func() {
 	const name = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(name); !set {

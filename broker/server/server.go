@@ -36,7 +36,7 @@ type Server struct {
 	failOnce sync.Once
 }
 
-// Start opens the listeners and serves until Close. ctx applies only to opening them.
+// Start opens the listeners and serves until Close. ctx applies only to opening the listeners.
 func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (s *Server) acceptFailed(err error) {
 type Stats struct {
 	Connections  int
 	Streams      int   // transport streams, in either direction
-	IngressBytes int64 // of uncommitted publishes
+	IngressBytes int64 // total size of the uncommitted publishes
 }
 
 // Stats returns the current load.

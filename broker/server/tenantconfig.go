@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// TenantLimits limits what each tenant can use of one broker.
+// TenantLimits limits each tenant's use of one broker.
 type TenantLimits struct {
 	// Default applies separately to each tenant that has no entry in Tenants.
 	Default TenantLimit `json:"default,omitzero"`

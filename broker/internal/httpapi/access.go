@@ -92,7 +92,7 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 }
 
 // requireSubscribeOnly keeps powerful tokens out of URLs, which proxies log. An external authorizer cannot list its
-// grants, so it is asked about this stream.
+// grants, so only its permissions for this stream are checked.
 func (r *request) requireSubscribeOnly() *stream.Error {
 	only := r.Principal().GrantsOnly(auth.StreamSubscribe)
 	for _, action := range []auth.Action{auth.StreamPublish, auth.StreamManage} {
@@ -116,7 +116,7 @@ func (r *request) shardCount() (int, error) {
 	return len(st.Places()), nil
 }
 
-// close waits for the request's subscriptions to end.
+// close closes the session and waits for the request's subscriptions to end.
 func (r *request) close() {
 	r.Close()
 	r.conn.Close()

@@ -17,17 +17,17 @@ import (
 
 const (
 	eventStreamType = "text/event-stream"
-	// reconnectDelay is the shortest delay that clients are asked to wait. Jitter doubles it at most.
+	// reconnectDelay is the shortest delay that clients are asked to wait. Jitter adds up to the same amount.
 	reconnectDelay = 500 * time.Millisecond
 	allShards      = -1
 )
 
 // selection is a parsed request for events.
 type selection struct {
-	shard   int // or allShards
+	shard   int // a shard number, or allShards
 	json    bool
 	from    cursor
-	others  wire.Start // for the shards that from does not list
+	others  wire.Start // the position of the shards that from does not list
 	resumed bool       // from is the Last-Event-ID
 }
 
@@ -65,7 +65,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Value
 	return nil
 }
 
-// streamEvents returns an error only if it has not responded.
+// streamEvents serves an event stream. It returns an error only if it has not responded.
 func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selection) error {
 	ctx, abort := context.WithCancel(context.Background()) // a hijacked connection outlives its request
 	defer context.AfterFunc(r.Context(), abort)()
@@ -87,7 +87,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	setEventHeaders(w)
 	if conn := hijack(w, r, h.writeTimeout); conn != nil {
 		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)
-		go f.wait() // the broker waits for the request
+		go f.wait() // the service's shutdown waits until the request is closed
 		return nil
 	}
 	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, h.keepAlive)
@@ -97,7 +97,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 
 func setEventHeaders(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", eventStreamType)
-	w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	w.Header().Set("X-Accel-Buffering", "no") // disables response buffering in nginx
 }
 
 func retryField(atLeast time.Duration) []byte {

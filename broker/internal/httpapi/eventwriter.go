@@ -15,10 +15,10 @@ type eventWriter struct {
 	abort context.CancelFunc
 	sink  sink
 
-	turn      chan struct{} // capacity 1; held while an event is incomplete, and guards the fields below
+	turn      chan struct{} // write lock (capacity 1); held until an event is complete, and guards the fields below
 	cursor    cursor
-	shards    int  // in the response; the cursor of a resumed one can list more
-	wrote     bool // since the last keep-alive check
+	shards    int  // number of shards in the response; a resumed cursor can list more
+	wrote     bool // bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 }
 
@@ -39,7 +39,8 @@ func appendNotice(dst []byte, name string, data any, id cursor) []byte {
 	return append(id.append(append(dst, idField...)), eventEnd...)
 }
 
-// acquire takes the turn, unless the response has ended. The holder's write timeout limits the wait.
+// acquire takes the write lock. It returns false if the response has ended. The lock holder's write timeout limits the
+// wait.
 func (w *eventWriter) acquire() bool {
 	select {
 	case w.turn <- struct{}{}:
@@ -60,7 +61,7 @@ func (w *eventWriter) tryAcquire() bool {
 
 func (w *eventWriter) release() { <-w.turn }
 
-// write requires the turn.
+// write sends b to the sink. The caller holds the write lock.
 func (w *eventWriter) write(b []byte) error {
 	if err := w.ctx.Err(); err != nil {
 		return err
@@ -92,7 +93,7 @@ func (w *eventWriter) sendKeepAlive(interval time.Duration) {
 	}
 }
 
-// extend makes the response cover n shards, and returns the index of the first one that it added.
+// extend makes the response cover n shards, and returns the index of the first added shard.
 func (w *eventWriter) extend(n int) int {
 	if !w.acquire() {
 		return n
@@ -123,7 +124,7 @@ func (w *eventWriter) end(cause error) {
 	w.abort()
 }
 
-// close takes the turn permanently. The response must have been aborted.
+// close takes the write lock permanently and stops the keep-alive timer. The response must have been aborted.
 func (w *eventWriter) close() {
 	w.turn <- struct{}{}
 	w.keepAlive.Stop()

@@ -15,7 +15,8 @@ import (
 const (
 	// startWait is how long a request waits for an unavailable shard before it responds.
 	startWait = 2 * time.Second
-	// resumeWait is how long an open response waits for one. The client then reconnects, perhaps to another broker.
+	// resumeWait is how long an open response waits for an unavailable shard. The client then reconnects, perhaps to
+	// another broker.
 	resumeWait = 10 * time.Second
 
 	firstRetry, lastRetry = 20 * time.Millisecond, 250 * time.Millisecond
@@ -31,14 +32,15 @@ type follower struct {
 	out     eventWriter
 	initial int            // shard count when the response began
 	unwatch func()         // nil unless added shards are watched
-	left    atomic.Int32   // shards that have not ended with the stream's deletion
+	left    atomic.Int32   // number of shards that have not yet reported the stream's deletion
 	tasks   sync.WaitGroup // feeders and attempts to subscribe
 }
 
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
-// subscribeAll completes f.from and subscribes there. An unavailable shard is left nil, so that it does not block the
-// others, unless it is to start at latest: no event id could describe that position.
+// subscribeAll fills in f.from and subscribes at those positions. The subscription of an unavailable shard is nil, so
+// that the other shards can start. If that shard starts at latest, the request fails instead, because no event id could
+// describe the position.
 func (f *follower) subscribeAll() ([]*service.Subscription, error) {
 	shards, err := f.request.shardCount()
 	switch {
@@ -52,7 +54,7 @@ func (f *follower) subscribeAll() ([]*service.Subscription, error) {
 		shards = 1
 	}
 	f.from = f.from.extend(shards, f.others)
-	if len(f.from) > shards { // addShards resumes the others, unless the stream was recreated without them
+	if len(f.from) > shards { // addShards resumes the extra shards, unless the stream was recreated without them
 		f.svc.RefreshShards(f.request.name)
 	}
 	subs, errs := make([]*service.Subscription, shards), make([]error, shards)
@@ -83,7 +85,8 @@ func unavailable(err error) bool {
 	return retryable(err) && classify(err).Code == wire.CodeShardUnavailable
 }
 
-// subscribe retries while the shard is unavailable. When resuming, it skips records that are no longer retained.
+// subscribe subscribes to shard i, and retries while the shard is unavailable. When resuming, it skips records that are
+// no longer retained.
 func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*service.Subscription, error) {
 	var shape stream.Shape = textShape{}
 	if f.json {
@@ -106,7 +109,7 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 	}
 }
 
-// sleep reports whether the response is still open after d.
+// sleep waits for d. It returns false if the response ends first.
 func (f *follower) sleep(d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -141,7 +144,7 @@ func (f *follower) start(to sink, head []byte, subs []*service.Subscription, kee
 		f.unwatch = watch(f.request.name, func(st *stream.Stream) { f.addShards(len(st.Places())) })
 	}
 	if shards, err := f.request.shardCount(); err == nil {
-		f.addShards(shards) // added before the watch began
+		f.addShards(shards) // shards may have been added before the watch began
 	}
 }
 

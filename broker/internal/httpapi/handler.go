@@ -21,8 +21,8 @@ const (
 
 type handler struct {
 	svc          *service.Service
-	keepAlive    time.Duration // between comments on an idle event stream
-	writeTimeout time.Duration // of a write to a subscriber
+	keepAlive    time.Duration // time between keep-alive comments on an idle event stream
+	writeTimeout time.Duration // time limit of one write to a subscriber
 }
 
 // operation is one method of a path in docs/reference/http-api.openapi.yaml.
@@ -41,7 +41,7 @@ var routes = map[string]map[string]operation{
 	},
 }
 
-// NewHandler returns the API's routes, without CORS. They set their own deadlines.
+// NewHandler returns the API's routes, without CORS. The routes set their own deadlines.
 func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout()}, http.NewServeMux()
 	for path, methods := range routes {
@@ -82,7 +82,7 @@ func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[s
 	return op.serve(h, w, r, query)
 }
 
-// intParam returns a query parameter in [least, most], or fallback if it is absent.
+// intParam returns a query parameter in [low, high], or fallback if it is absent.
 func intParam(query url.Values, name string, fallback, least, most int) (int, error) {
 	if !query.Has(name) {
 		return fallback, nil

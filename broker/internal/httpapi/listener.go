@@ -36,7 +36,7 @@ type ListenerConfig struct {
 	Log                        *slog.Logger
 }
 
-// Listener is the API's own port.
+// Listener serves the API on a dedicated port.
 type Listener struct {
 	socket net.Listener
 	server *http.Server
@@ -44,7 +44,7 @@ type Listener struct {
 
 type connKey struct{}
 
-// Listen opens the port. ctx applies only to that.
+// Listen opens the port. ctx applies only to opening it.
 func Listen(ctx context.Context, cfg *ListenerConfig) (*Listener, error) {
 	socket, err := network.Listen(ctx, cfg.Network, &net.ListenConfig{}, cfg.Addr)
 	if err != nil {
@@ -87,7 +87,8 @@ func (l *Listener) StopAccepting() {
 	l.server.SetKeepAlivesEnabled(false)
 }
 
-// Close waits for responses until ctx ends, and then closes the connections. Hijacked ones end with their requests.
+// Close waits for responses until ctx ends, and then closes the connections. Hijacked connections end with their
+// requests.
 func (l *Listener) Close(ctx context.Context) {
 	if l.server.Shutdown(ctx) != nil {
 		_ = l.server.Close() // reports only that the port is already closed

@@ -25,7 +25,7 @@ const maxKeyBytes = 1<<16 - 1
 // upload is the unread body of a publish.
 type upload struct {
 	body   io.Reader
-	length int64 // -1 if it is unknown
+	length int64 // -1 if the length is unknown
 	lines  bool  // each line is a record
 }
 
@@ -83,7 +83,7 @@ func (h *handler) commit(req *request, u *upload, key []byte) (result receipt, e
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(limit); err == nil {
 			received = time.Now()
-			place, err = h.admit(req, p) // the body stays within a budget while it waits
+			place, err = h.admit(req, p) // the body stays charged to a budget during admission
 		}
 		return err
 	})
@@ -123,7 +123,7 @@ func (h *handler) admit(req *request, p *service.Publish) (stream.Place, error) 
 	return place, nil
 }
 
-// size returns the most bytes that records will read. It reads up to peek bytes of a body of unknown length.
+// size returns an upper limit for the size of the body. It reads up to peek bytes of a body of unknown length.
 func (u *upload) size(peek, limit int) (int, error) {
 	switch {
 	case u.length > int64(limit):

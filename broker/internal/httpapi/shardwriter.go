@@ -28,7 +28,7 @@ type shardWriter struct {
 	out   *eventWriter
 	index int
 
-	inEvent bool   // it holds the turn until the event is complete
+	inEvent bool   // an event is incomplete, so this writer holds the write lock
 	field   byte   // first byte of the incomplete line, or 0 between lines
 	id      uint64 // digits of an incomplete id line
 }
@@ -56,7 +56,7 @@ func (s *shardWriter) TryWriteAll(b []byte) error {
 	return s.send(b)
 }
 
-// send requires the turn, and releases it unless b ends inside an event.
+// send writes events. The caller holds the write lock, which send releases unless b ends inside an event.
 func (s *shardWriter) send(b []byte) (err error) {
 	w := s.out
 	if events, whole := bytes.CutSuffix(b, []byte(eventEnd)); whole && !s.inEvent && len(w.cursor) == 1 {

@@ -31,7 +31,8 @@ type connSink struct {
 	timeout time.Duration
 }
 
-// hijack returns nil for HTTP/2 and for connections that Listener did not accept.
+// hijack takes over the request's connection. It returns nil for HTTP/2 and for connections that Listener did not
+// accept.
 func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *connSink {
 	conn, ok := r.Context().Value(connKey{}).(*admittedConn)
 	if !ok {

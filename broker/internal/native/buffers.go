@@ -10,7 +10,8 @@ import (
 // A frame's buffer starts at firstBytes, and then has at most growBy times the bytes received.
 const firstBytes, growBy = service.UncountedFrame, 8
 
-// readPayload reads a frame within the budgets of its tenant and the broker. The caller owns the buffer, also with an error.
+// readPayload reads a frame within the budgets of its tenant and the broker. The caller owns the buffer even after an
+// error.
 func (s *session) readPayload(h wire.Header) (buf *bufpool.Buffer, err error) {
 	err = s.Receive(h.Length, func() error {
 		buf, err = readPayload(s.frames, h)

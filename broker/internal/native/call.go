@@ -29,7 +29,7 @@ func (s *session) responseContext() context.Context {
 	return s.conn.Context()
 }
 
-// admitCall reports whether the caller must serve c. Otherwise it has responded.
+// admitCall reports whether the caller must serve c. If not, admitCall has sent the response.
 func (s *session) admitCall(c *service.Call, pending *service.Batches) bool {
 	response, err := c.Admit(pending)
 	switch {
@@ -66,7 +66,7 @@ func (s *session) callFailure(c *service.Call, err error) wire.Message {
 	return s.errorMessage(c.Classify(err))
 }
 
-// respondToCall waits for the transport unless the response is small and multiplexed.
+// respondToCall sends a call's response. It waits for the transport unless the response is small and multiplexed.
 func (s *session) respondToCall(c *service.Call, m wire.Message) {
 	s.respondVia(func(send func()) { send() }, c, m)
 }
@@ -92,7 +92,7 @@ func (s *session) respondVia(run func(func()), c *service.Call, m wire.Message) 
 	}
 }
 
-// sendResponse returns an error if too many large responses are unread.
+// sendResponse writes an encoded response. It returns an error if too many large responses are unread.
 func (s *session) sendResponse(frame []byte) *stream.Error {
 	if n := int64(len(frame)); n > service.RequestOverhead {
 		if e := s.ReserveResponse(n); e != nil {

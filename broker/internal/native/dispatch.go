@@ -11,10 +11,10 @@ type handler struct {
 	oneWay bool // the request is also valid on a unidirectional stream
 }
 
-// handlers holds the requests that can follow auth, by message type.
+// handlers maps the message type of each request that can follow auth to its handler.
 var handlers = map[string]handler{}
 
-// The feature bits that every broker advertises. init adds those of the shard requests.
+// The feature bits that every broker advertises. init adds the bits of the shard requests.
 var (
 	features = wire.ClusterFeatures | wire.IdempotentFeatures | wire.FeaturePublishPipeline | wire.FeatureStreamPublishWindow |
 		wire.FeatureAckOnCommit | wire.FeatureSubscribeQueue | wire.FeatureCacheShards | wire.FeatureCacheWatch | wire.FeatureCacheWatchRetained

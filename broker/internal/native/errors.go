@@ -18,7 +18,7 @@ func fatal(code wire.Code, format string, args ...any) error {
 	return &fatalError{service.Errorf(code, format, args...)}
 }
 
-// retryAfterMS rounds up, so that a client never retries too early.
+// retryAfterMS returns the retry delay in milliseconds. It rounds up, so that a client never retries too early.
 func retryAfterMS(e *stream.Error) uint64 {
 	return uint64((max(e.RetryAfter, 0) + time.Millisecond - 1) / time.Millisecond)
 }
@@ -47,7 +47,8 @@ func setAckError(ack *wire.Ack, e *stream.Error, offered wire.Flags) {
 	}
 }
 
-// errorText adds the word "forbidden", by which clients without error codes recognize a permanent error.
+// errorText returns the message for a client. It adds the word "forbidden", by which clients without error codes
+// recognize a permanent error.
 func errorText(e *stream.Error) string {
 	text := service.Truncate(e.Message, service.MaxErrorText)
 	if e.Code == wire.CodeForbidden {

@@ -11,11 +11,13 @@ import (
 )
 
 const (
-	// maxMultiplexed limits the multiplexed streams of a connection. A client needs one, and another while replacing it.
+	// maxMultiplexed limits the multiplexed streams of a connection. A client needs one stream, and a second while it
+	// replaces the first.
 	maxMultiplexed = 4
 	// maxIdleWorkers limits the goroutines that all multiplexed streams retain to avoid growing a new stack per request.
 	maxIdleWorkers = 1024
-	// multiplexLeaderWait is short, because these clients retry at another broker, and this one may be partitioned.
+	// multiplexLeaderWait limits a multiplexed request's wait for a leader. It is short, because the client can retry at
+	// another broker and this broker may be partitioned.
 	multiplexLeaderWait = time.Second
 	// A stream gets a larger read buffer, and so larger batches, once a batch has busyBatch calls.
 	busyBatch, busyReadBuffer = 4, 32 << 10
@@ -25,10 +27,10 @@ const (
 type multiplexer struct {
 	s       *session
 	decoder multiplex.Decoder // owned by the read loop
-	idle    chan func()       // received from by idle workers
+	idle    chan func()       // passes a job to an idle worker
 	workers sync.WaitGroup
 	// batches are admitted but not started, and belong to the read loop. Only requests that are already in the read
-	// buffer can join them, so none waits for the network, and the buffer limits their size.
+	// buffer can join them, so no batch waits for the network, and the buffer limits a batch's size.
 	batches service.Batches
 
 	mu    sync.Mutex

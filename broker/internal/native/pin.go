@@ -100,7 +100,7 @@ func (s *session) watchPinned(name stream.Name) {
 	})
 }
 
-// sendShardsChanged does not block and may be called from any goroutine.
+// sendShardsChanged queues a shards_changed notice. It does not block and may be called from any goroutine.
 func (s *session) sendShardsChanged(st *stream.Stream) {
 	s.out.reserve()
 	s.out.ackMessage(&wire.ShardsChanged{Shards: uint32(len(st.Places())), Routing: st.Routing})

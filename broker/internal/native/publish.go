@@ -27,11 +27,11 @@ type publish struct {
 	service.Publish
 	session  *session
 	form     ackForm
-	id       uint64 // of the request
+	id       uint64 // the request ID
 	received time.Time
 	ticket   uint64          // position in the publish window, or 0
-	frame    *bufpool.Buffer // holds the records; nil if they have their own memory
-	ack      wire.Ack        // scratch
+	frame    *bufpool.Buffer // backs the records; nil for a JSON publish
+	ack      wire.Ack        // reused to encode the acknowledgement
 }
 
 var publishPool sync.Pool
@@ -98,7 +98,7 @@ func (s *session) readPublish(h wire.Header) (*publish, stream.Place, error) {
 	return p, s.admitPublish(p, m.Tenant, m.Namespace, m.Stream), nil
 }
 
-// admitPublish returns the shard handle for p, or nil if it has rejected and freed p.
+// admitPublish returns the shard handle for p, or nil if p was rejected and freed.
 func (s *session) admitPublish(p *publish, tenant, namespace, name []byte) stream.Place {
 	s.reserveAck(p)
 	p.Pin = s.pin.forBatch(namespace, name, p.HasProducer)
@@ -137,7 +137,8 @@ func (s *session) shedFrame(h wire.Header, reason metrics.ShedReason) error {
 	return nil
 }
 
-// done responds to a publish and frees it. The goroutine that commits or rejects calls it once. It does not block.
+// done responds to a publish and frees it. The goroutine that commits or rejects the publish calls done once. done does
+// not block.
 func (p *publish) done(r stream.Result) {
 	svc := p.session.svc
 	svc.CountPublish(p.Records, r.Err)

@@ -5,10 +5,10 @@ import "felix.dev/felix/broker/wire"
 // publishWindow is how many publishes a pipelining client may leave unacknowledged on one stream.
 const publishWindow = 256
 
-// ackOrder delays acknowledgements that are ready before those of earlier publishes. The window limits their
-// number. responseWriter.mu guards it.
+// ackOrder delays acknowledgements until all earlier publishes are acknowledged. The window limits the number of
+// delayed acknowledgements. responseWriter.mu guards released and early.
 type ackOrder struct {
-	issued, released uint64 // tickets
+	issued, released uint64 // the last ticket that was issued, and the last that was acknowledged
 	early            map[uint64][]byte
 }
 
@@ -36,7 +36,7 @@ func (s *session) reserveAck(p *publish) {
 	}
 }
 
-// ackInOrder is ack for the publish with a ticket. It retains frame.
+// ackInOrder queues an acknowledgement after those of all lower tickets. It retains frame.
 func (w *responseWriter) ackInOrder(ticket uint64, frame []byte) {
 	w.mu.Lock()
 	o := w.order

@@ -7,8 +7,8 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// redirect returns the response for a shard that this broker does not serve. It names the leader only if its address is
-// known, because a redirected client does not return.
+// redirect returns the response for a shard that this broker does not serve. It names the leader only if the leader's
+// address is known, because a redirected client does not return.
 func (s *session) redirect(leader *stream.Elsewhere) wire.Message {
 	switch {
 	case leader.Lost || leader.Addr == "" || s.alwaysProxied():

@@ -20,7 +20,8 @@ func (s *session) producerInit(m *wire.ProducerInit) error {
 	return s.respond(&wire.ProducerInitOK{RequestID: m.RequestID, ProducerID: binary.BigEndian.Uint64(id[:])}, nil)
 }
 
-// topology lists the brokers in random order, so that the clients of a failed broker do not all move to the same one.
+// topology lists the brokers in random order, so that the clients of a failed broker do not all move to the same
+// broker.
 func (s *session) topology(*wire.Topology) error {
 	var all []wire.Broker
 	if !s.alwaysProxied() {

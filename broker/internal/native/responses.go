@@ -33,24 +33,24 @@ const (
 // stream discards everything.
 type responseWriter struct {
 	out       responseStream
-	limit     int           // of unacked
-	timeout   time.Duration // of a Write
+	limit     int           // maximum value of unacked
+	timeout   time.Duration // time limit of one Write
 	total     *atomic.Int64 // sum of unacked over all streams
 	flush     func()        // writePending, bound once
 	onTimeout func()
 	order     *ackOrder // nil without a publish window
-	deadline  time.Time // as set on out; belongs to the goroutine in writePending
+	deadline  time.Time // the write deadline of out; belongs to the goroutine in writePending
 
 	mu       sync.Mutex
 	changed  sync.Cond
 	pending  []byte
 	spare    []byte
-	unacked  int // reserved acknowledgements that the transport has not accepted
-	queued   int // those of them that are in pending
-	appended uint64
-	written  uint64 // <= appended
+	unacked  int    // reserved acknowledgements that the transport has not accepted
+	queued   int    // the part of unacked that is in pending
+	appended uint64 // responses that have been added to pending
+	written  uint64 // responses that the transport has accepted; at most appended
 	flushing bool   // a goroutine is in writePending
-	err      error  // once it is set, nothing is written and unacked is 0
+	err      error  // once err is set, nothing is written and unacked is 0
 }
 
 func newResponseWriter(out responseStream, limit int, timeout time.Duration, total *atomic.Int64, onTimeout func()) *responseWriter {
@@ -61,8 +61,8 @@ func newResponseWriter(out responseStream, limit int, timeout time.Duration, tot
 }
 
 // awaitCapacity applies backpressure while too many publishes are unacknowledged or too many responses are unread. The
-// session calls it before it acquires anything for a frame. Only the session reserves for publishes, so the capacity
-// remains available. A shards_changed notice may exceed the limit.
+// session calls awaitCapacity before acquiring any budget for a frame. Only the session reserves acknowledgements for
+// publishes, so the capacity remains available. A shards_changed notice may exceed the limit.
 func (w *responseWriter) awaitCapacity() {
 	if w == nil {
 		return
@@ -130,7 +130,7 @@ func (w *responseWriter) ackQueued() {
 // send writes an unreserved response and waits until the transport has accepted it.
 func (w *responseWriter) send(m wire.Message) error { return w.sendFrame(wire.AppendMessage(nil, m)) }
 
-// queue copies an unreserved response, and does not wait.
+// queue copies an unreserved response to pending, and does not wait for the transport.
 func (w *responseWriter) queue(frame []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -204,7 +204,8 @@ func (w *responseWriter) writePending() {
 	w.changed.Broadcast()
 }
 
-// write extends the deadline at most once per eighth of the timeout, because that costs as much as a small write.
+// write passes b to the transport. It extends the deadline at most once per eighth of the timeout, because setting a
+// deadline costs as much as a small write.
 func (w *responseWriter) write(b []byte) error {
 	if now := time.Now(); w.deadline.Sub(now) < w.timeout {
 		w.deadline = now.Add(w.timeout + w.timeout/8)

@@ -36,7 +36,7 @@ type session struct {
 	svc    *service.Service
 	conn   *Conn
 	out    *responseWriter // nil for a unidirectional stream
-	id     uint64          // of the transport stream
+	id     uint64          // the transport stream's ID
 	frames *frameio.Reader
 
 	pin          pin
@@ -190,7 +190,7 @@ func (s *session) readRequest(h wire.Header, decode func(payload []byte)) error 
 	return err
 }
 
-// respond sends e, or m if e is nil. It always returns nil: the stream continues until a read fails.
+// respond sends e, or m if e is nil. It always returns nil, because the stream continues until a read fails.
 func (s *session) respond(m wire.Message, e *stream.Error) error {
 	if e != nil {
 		m = s.errorMessage(e)

@@ -21,7 +21,7 @@ type fixedSubscription struct {
 	shard uint32
 }
 
-// fixedSubscriptions counts the open subscriptions of those clients. The zero value is ready to use.
+// fixedSubscriptions counts the open subscriptions of each fixedSubscriber. The zero value is ready to use.
 type fixedSubscriptions struct {
 	mu   sync.Mutex
 	open map[fixedSubscription]int
@@ -61,8 +61,8 @@ func localShards(st *stream.Stream) (shards []uint32) {
 }
 
 // endOnAddedShards reports added shards to a client that would silently miss their records. One error is enough, so
-// only its subscription to shard 0 ends. A client that leaves out one of this broker's shards has chosen its shards,
-// and continues.
+// only the client's subscription to shard 0 ends. A client that omits one of this broker's shards has selected its
+// shards deliberately, so its subscriptions continue.
 func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) (stop func()) {
 	svc, fixed := s.svc, &s.conn.Protocol.fixed // the subscription outlives the session
 	if svc.Watch == nil || s.Offer.FeaturesHi.Has(wire.FeatureHiResharding) {
@@ -86,7 +86,7 @@ func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) 
 	}
 	unwatch := svc.Watch(st.Name, check)
 	if now, err := svc.Directory.Stream(st.Name); err == nil {
-		check(now) // it may have grown before the watch began
+		check(now) // the stream may have grown before the watch began
 	}
 	return func() {
 		unwatch()

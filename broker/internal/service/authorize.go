@@ -46,8 +46,8 @@ func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t 
 	return p.Decide(ctx, action, authStream(t))
 }
 
-// Authorize returns an error unless the session's principal may perform the action. Operations call it themselves; a
-// protocol needs it only to reject a request early.
+// Authorize returns an error unless the session's principal may perform the action. Operations call Authorize
+// themselves, so a protocol needs it only to reject a request early.
 func (s *Session) Authorize(action auth.Action, t wire.Target) (auth.Decision, *stream.Error) {
 	if t.Tenant != s.principal.Tenant {
 		return auth.Decision{}, forbiddenTenant()
@@ -64,7 +64,7 @@ func (s *Session) Authorize(action auth.Action, t wire.Target) (auth.Decision, *
 	d, err := decideTarget(ctx, s.principal, action, &t)
 	switch {
 	case err != nil:
-		if e, ok := errors.AsType[*stream.Error](err); ok { // concerns the stream, not the authorizer
+		if e, ok := errors.AsType[*stream.Error](err); ok { // the stream's lookup failed, not the authorizer
 			return d, e
 		}
 		s.undecidedUntil = time.Now().Add(authorizerBackoff)
@@ -86,7 +86,8 @@ func describeTarget(t *wire.Target) string {
 	return name
 }
 
-// undecidedError is retryable, because nothing was written and the authorizer may recover or respond to another broker.
+// undecidedError returns the error for a failed authorizer. It is retryable, because nothing was written and the
+// authorizer may recover or respond to another broker.
 func undecidedError() *stream.Error {
 	return retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, authorizerBackoff, "the permission could not be checked")
 }

@@ -10,14 +10,14 @@ import (
 // every frame can eventually be served.
 type Budget struct {
 	limit   int64
-	minCost int64 // the least that one acquisition counts for
-	// failFast is for a resource that can stall on its own. After one wait has timed out, further requests fail at once
-	// until the next release.
+	minCost int64 // minimum number of bytes charged for one acquisition
+	// failFast is set for a resource that can stall, such as a shard. After one wait has timed out, further requests fail
+	// at once until the next release.
 	failFast bool
 
 	mu      sync.Mutex
 	used    int64
-	waiting []*waiter // oldest first; the first one is never overtaken
+	waiting []*waiter // oldest first; no request overtakes the first waiter
 	stalled bool
 }
 
@@ -43,7 +43,7 @@ func (b *Budget) tryLocked(n int64) bool {
 
 func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.limit }
 
-// acquire acquires n bytes, and waits for them as long as wait allows.
+// acquire acquires n bytes, blocking for as long as wait allows. It reports whether it succeeded.
 func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 	n = max(n, b.minCost)
 	b.mu.Lock()
@@ -66,7 +66,7 @@ func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	i := slices.Index(b.waiting, w)
-	if i < 0 { // acquired in the meantime
+	if i < 0 { // wakeWaiters granted the request in the meantime
 		return true
 	}
 	b.waiting = slices.Delete(b.waiting, i, i+1)
@@ -75,7 +75,7 @@ func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 	return false
 }
 
-// Release returns n bytes.
+// Release returns n bytes to the budget.
 func (b *Budget) Release(n int64) {
 	b.mu.Lock()
 	b.used -= max(n, b.minCost)
@@ -102,13 +102,13 @@ func (b *Budget) Used() int64 {
 	return b.used
 }
 
-// Idle reports whether no bytes are acquired. There are no waiters then, because every request fits.
+// Idle reports whether no bytes are acquired. An idle budget has no waiters, because every request fits.
 func (b *Budget) Idle() bool { return b.Used() == 0 }
 
 // WaitBudget is the total time that one request may wait for budgets. The clock starts at the first wait. It is not safe
 // for concurrent use.
 type WaitBudget struct {
-	// Deferred, if set, starts work that the session has postponed, which may occupy the budget that it will wait for.
+	// Deferred, if set, starts the session's postponed work, which may occupy the budget that the session needs.
 	Deferred func()
 
 	limit    time.Duration // 0 means unlimited
@@ -128,7 +128,7 @@ var expiredTimer = func() <-chan time.Time {
 // Reset restores the full time for a new request.
 func (w *WaitBudget) Reset() { w.started, w.expired = false, false }
 
-// StartDeferred must be called before the session blocks.
+// StartDeferred calls Deferred, if it is set. The session must call StartDeferred before it blocks.
 func (w *WaitBudget) StartDeferred() {
 	if w.Deferred != nil {
 		w.Deferred()

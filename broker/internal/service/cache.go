@@ -110,7 +110,7 @@ func counterGet(_ *Call, m *wire.CounterGet, state *shardstate.State) wire.Messa
 	return response
 }
 
-// cacheDirectory returns nil if the directory has no caches.
+// cacheDirectory returns the directory's cache methods, or nil if it has no caches.
 func (s *Service) cacheDirectory() cacheDirectory {
 	caches, _ := s.Directory.(cacheDirectory)
 	return caches

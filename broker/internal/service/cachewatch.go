@@ -26,8 +26,8 @@ type Watch struct {
 	scan     wire.CacheScan
 	scanCall *Call
 	more     bool   // the snapshot has unread pages
-	page     []byte // encoded, and not yet returned by NextPage
-	reserved int64  // in the response budgets
+	page     []byte // the encoded page that NextPage has not returned yet
+	reserved int64  // bytes that the current page occupies in the response budgets
 }
 
 // NewWatch validates a request of size bytes and selects its shard. encode converts a snapshot page for the client.
@@ -143,7 +143,7 @@ func (w *Watch) NextPage(ctx context.Context) (page []byte, err error) {
 		if w.more {
 			_, err = w.readPage(ctx)
 		} else {
-			w.scanCall = nil // it retains the session
+			w.scanCall = nil // frees the session, which the call references
 		}
 	}
 	page, w.page = w.page, nil

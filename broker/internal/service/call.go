@@ -29,7 +29,7 @@ func newRequestBudgets(limit int64) RequestBudgets {
 
 // Call is one shard request. The protocol calls Admit, and then Run or ServeBatch.
 type Call struct {
-	Location // set before a handler runs
+	Location // set before the call's handler runs
 	Target   wire.Target
 	// Offer, subject and connOrder describe the original client, even if the request was forwarded.
 	Offer     wire.Offer
@@ -37,7 +37,7 @@ type Call struct {
 	connOrder uint64
 	hops      uint8
 
-	// ID is for the protocol to match the response to its request.
+	// ID lets the protocol match the response to its request.
 	ID uint64
 	// Redirect reports that the client follows redirects. Otherwise the call is forwarded to the leader if possible.
 	Redirect bool
@@ -45,14 +45,14 @@ type Call struct {
 	LeaderWait time.Duration
 
 	svc     *Service
-	session *Session // after Admit, only its constant fields may be used
+	session *Session // after Admit, only the session's constant fields may be used
 	handler *Handler
 	request wire.ShardRequest
 	size    uint32
 	cost    int64
 }
 
-// NewCall returns the call for a request of size bytes. h is its entry in Handlers.
+// NewCall returns the call for a request of size bytes. h is the request's entry in Handlers.
 func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 	return &Call{
 		Target: m.Target(), Offer: s.Offer, subject: s.principal.Subject, connOrder: s.conn.order, LeaderWait: leaderWait,
@@ -62,7 +62,7 @@ func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 
 // Admit authorizes and validates the call on the session's goroutine. It returns a response if one is available without
 // blocking. If it returns neither a response nor an error, it has acquired the budgets and the call must be served.
-// pending, which may be nil, lists the batches that the call may join. Session.Wait.Deferred may empty it.
+// pending, which may be nil, lists the batches that the call may join. Session.Wait.Deferred may empty pending.
 func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	s, h := c.session, c.handler
 	if e := s.requireCredentials(); e != nil {
@@ -106,8 +106,8 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 	return c.route(ctx)
 }
 
-// Release returns the call's budgets. It precedes the response, so that a client that does not read cannot delay a
-// shutdown.
+// Release releases the call's budgets. Call it before sending the response, so that a client that does not read cannot
+// delay a shutdown.
 func (c *Call) Release() { releaseAll(c.session.inFlight(), c.cost) }
 
 // Withhold returns the error that replaces a response that cannot be sent. The request may have taken effect.
@@ -121,7 +121,7 @@ func (c *Call) Withhold(response wire.Message, e *stream.Error) *stream.Error {
 	return e
 }
 
-// Classify gives an error the retry class that is safe for the request.
+// Classify returns err with the retry class that is safe for the request.
 func (c *Call) Classify(err error) *stream.Error { return classify(err, c.Target.Repeatable) }
 
 func classify(err error, repeatable bool) *stream.Error {
@@ -140,7 +140,8 @@ func classify(err error, repeatable bool) *stream.Error {
 	return &e
 }
 
-// ReserveResponse counts a large response until ReleaseResponse. Both may be called from any goroutine.
+// ReserveResponse charges a large response to the budgets until ReleaseResponse. Both methods may be called from any
+// goroutine.
 func (s *Session) ReserveResponse(n int64) *stream.Error {
 	if !acquireAll(s.unread(), n, nil) {
 		return s.svc.Overloaded("response_queue_full", "too many responses are unread")

@@ -25,7 +25,7 @@ func (c *Call) SetOrigin(o *wire.Origin) {
 }
 
 // delegatedSubject names a relay's client. Any client can claim to be a relay, so the result starts with the
-// authenticated subject, and the claim cannot make it too long to be recorded as a publisher.
+// authenticated subject, and the claimed subject cannot make the result too long to be recorded as a publisher.
 func delegatedSubject(authenticated, claimed string) string {
 	prefix := authenticated + " for "
 	if len(prefix)+len(claimed) <= wire.MaxPublisher {

@@ -32,12 +32,12 @@ type Conn struct {
 	ingress  Budget // publishes that have arrived, and small ones that are arriving
 	uploads  Budget // large frames that are arriving
 	requests RequestBudgets
-	tenants  []*tenant      // whose limits the connection counts against; guarded by tenants.mu
+	tenants  []*tenant      // the tenants that this connection counts against; guarded by tenants.mu
 	feeders  sync.WaitGroup // started subscriptions
 
 	mu            sync.Mutex
 	limiters      map[stream.Place]*shardLimiter
-	subscriptions int // including those that have not started
+	subscriptions int // open subscriptions, started or not
 	started       map[*Subscription]struct{}
 	egress        *egress.Conn      // nil until the first subscription
 	principals    []*auth.Principal // recent authentications, newest first; replaced, never modified
@@ -60,8 +60,8 @@ func (s *Service) Connect(ctx context.Context, remote string, t Transport) (*Con
 	return c, nil
 }
 
-// TrustPeer lets an authenticated broker of this cluster use any stream or cache without a token. It has no tenant
-// limits, because it applies them to its own clients. Call TrustPeer before the first session.
+// TrustPeer lets an authenticated broker of this cluster use any stream or cache without a token. Tenant limits do not
+// apply, because that broker enforces them for its own clients. Call TrustPeer before the first session.
 func (c *Conn) TrustPeer(node string) { c.peer = c.svc.newTenant(node, TenantLimit{}) }
 
 // IsPeer reports whether TrustPeer was called.
@@ -88,7 +88,8 @@ func (c *Conn) ReservedBytes() int64 {
 	return total
 }
 
-// Close waits for the connection's subscriptions to end and unregisters it. Its sessions must be closed.
+// Close waits for the connection's subscriptions to end and unregisters the connection. The caller must close its
+// sessions first.
 func (c *Conn) Close() {
 	c.feeders.Wait()
 	c.leaveTenants()

@@ -27,7 +27,8 @@ func (c *Conn) addPrincipal(p *auth.Principal) {
 	}
 }
 
-// successor returns the connection's most recent valid principal with the identity of ended, or nil if there is none.
+// successor returns the connection's most recent valid principal that has the same identity as ended, or nil if there
+// is none.
 func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	c.mu.Lock()
 	recent := c.principals
@@ -118,7 +119,7 @@ func (sub *Subscription) renewOrEnd(reason auth.Reason) {
 	}
 	sub.stopCredentialChecks()
 	sub.conn.reportEnded(sub.principal, reason)
-	// Every client resubscribes after a reset. It then continues with a new token or receives a typed error.
+	// Every client resubscribes after a reset. The client then continues with a new token or receives a typed error.
 	sub.Stop(stream.EndForbidden)
 }
 

@@ -51,7 +51,7 @@ func relayLoopError() *stream.Error {
 	return retryAfter(wire.CodeShardUnavailable, "relay_loop", relayLoopRetry, "relay chain has a loop or is too long")
 }
 
-// logTarget returns the stream or the whole cache whose log has a name.
+// logTarget returns the target for a log's name, which is a stream or a whole cache.
 func logTarget(name stream.Name) wire.Target {
 	return (&wire.Subscribe{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}).Object()
 }
@@ -64,7 +64,8 @@ func ignoreNotFound(err error) *stream.Error {
 }
 
 // AuthorizeDescribe returns an error unless the session may learn whether a stream or change log exists. A principal
-// may describe everything in its home tenant, and elsewhere only streams that it may read or write.
+// may describe every stream in its home tenant. In other tenants, it may describe only streams that it may read or
+// write.
 func (s *Session) AuthorizeDescribe(name stream.Name) *stream.Error {
 	if e := s.requireCredentials(); e != nil {
 		return e

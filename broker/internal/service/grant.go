@@ -28,7 +28,7 @@ type grant struct {
 	principal *auth.Principal
 	action    auth.Action
 	stream    auth.Stream
-	onRevoke  func() // nil if the holder checks valid instead
+	onRevoke  func() // nil if the grant's user calls valid instead
 
 	ended atomic.Bool
 	until time.Time // when the authorizer is called again; guarded by grantSet.mu
@@ -102,7 +102,7 @@ func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
 			defer cancel()
 			d, err := g.principal.Decide(ctx, g.action, g.stream)
 			switch {
-			case errors.As(err, new(*stream.Error)): // affects only this stream
+			case errors.As(err, new(*stream.Error)): // the error affects only this stream, so the refresh continues
 			case err != nil:
 				return err
 			case d.Allowed:

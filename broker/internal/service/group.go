@@ -49,8 +49,8 @@ func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, e
 	return response, err
 }
 
-// releaseClaims undoes a poll whose response is withheld. Otherwise the client's retries would use up the attempts of
-// records that it never received, and make them dead letters.
+// releaseClaims undoes a poll whose response is withheld. Otherwise the client's retries would use up the delivery
+// attempts of records that the client never received, and turn them into dead letters.
 func (c *Call) releaseClaims(m *wire.GroupRecords) {
 	poll, ok := c.request.(*wire.GroupPoll)
 	if !ok {

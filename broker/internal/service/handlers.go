@@ -7,7 +7,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Handlers holds the shard requests by message type. It is written only during package initialization.
+// Handlers maps the message type of each shard request to its handler. It is written only during package
+// initialization.
 var Handlers = map[string]*Handler{}
 
 // Handler serves requests of any Go type.
@@ -23,11 +24,11 @@ type TypedHandler[M wire.ShardRequest] struct {
 	// the request is routed again.
 	Serve func(context.Context, *Call, M) (wire.Message, error)
 	// ServeAll replaces Serve for requests that are cheaper in batches. All calls have the same shard and message type.
-	// It calls finish once for each of them, on the calling goroutine and before it returns.
+	// ServeAll calls finish once for each call, on the calling goroutine and before it returns.
 	ServeAll func(ctx context.Context, calls []*Call, finish FinishFunc)
 
-	needsLog      bool          // rejects Memory streams
-	responseBytes int64         // reserved while the request is in flight
+	needsLog      bool          // the request is invalid for a Memory stream
+	responseBytes int64         // bytes reserved for the response while the request is in flight
 	validate      func(M) error // if set, checks the request before it is routed
 	// inline, if set, is tried first on the session's goroutine. It must not block, and returns nil to defer to Serve.
 	inline func(*Call, M) wire.Message
@@ -36,7 +37,7 @@ type TypedHandler[M wire.ShardRequest] struct {
 // FinishFunc receives the outcome of a call.
 type FinishFunc func(c *Call, response wire.Message, err error)
 
-// Untyped converts h for the table.
+// Untyped converts h to an entry of Handlers.
 func (h TypedHandler[M]) Untyped() *Handler {
 	untyped := &Handler{
 		Features: h.Features, FeaturesHi: h.FeaturesHi, Action: h.Action, ServeAll: h.ServeAll,
@@ -65,7 +66,7 @@ func handle[M wire.ShardRequest](h TypedHandler[M]) struct{} {
 	return struct{}{}
 }
 
-// As returns a message that was dispatched by its type name as its Go type.
+// As converts a message to the Go type M. The caller must have selected M by the message's type name.
 func As[M wire.Message](m wire.Message) M {
 	v, ok := m.(M)
 	if !ok {

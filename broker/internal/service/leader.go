@@ -21,9 +21,9 @@ const (
 type Location struct {
 	Stream *stream.Stream
 	Index  uint32
-	Place  stream.Place      // the shard handle, or that of its mirror
+	Place  stream.Place      // the handle of the shard or of its mirror
 	Shard  *stream.Shard     // the local shard or mirror
-	Leader *stream.Elsewhere // another broker, or the reason why there is none
+	Leader *stream.Elsewhere // the remote leader, or the reason why there is no leader
 }
 
 // Lookup returns the stream of a target, or the change log of its cache.
@@ -67,7 +67,7 @@ func (l *Location) NewLeader() *stream.Elsewhere {
 	return &stream.Elsewhere{Reason: stream.ReasonMoving} // the routing table has not caught up
 }
 
-// awaitLeader repeats attempt while it reports that its shard has no leader, for at most limit. It returns an error
+// awaitLeader repeats attempt for at most limit, until attempt finds a leader. It returns an error
 // only if a shutdown ends the wait.
 func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
 	for interval := firstLeaderCheck; attempt(); interval = min(2*interval, lastLeaderCheck) {

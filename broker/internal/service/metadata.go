@@ -21,8 +21,8 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 }
 
 // prepareMetadata validates the keys and headers of a publish, and adds its routing key and its
-// publisher. Publishes with only keys were valid before keys were stored, so they lose their keys
-// where a publish with headers is rejected.
+// publisher. If the metadata cannot be stored, a publish with headers is rejected. A publish with only keys loses them
+// instead, because such publishes were valid before brokers stored keys.
 func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
 	// Other clients send a key only for routing, which must not make an upgrade irreversible.
@@ -72,10 +72,11 @@ func (s *Service) requireMetadata() error {
 	return s.Capabilities.Require(capability.RecordMetadata)
 }
 
-// recordsPublisher reports whether subject is stored with its records. A truncated one could name another principal.
+// recordsPublisher reports whether subject is stored with its records. A long subject is omitted, because a truncated
+// subject could name another principal.
 func (s *Service) recordsPublisher(subject string) bool {
 	return s.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject)
 }
 
-// runBytes is the most that a metadata run adds to its only field.
+// runBytes is the maximum encoding overhead of a metadata run that has one field.
 const runBytes = 9

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// pageBytes limits a page, unless its first record is larger.
+	// pageBytes limits the size of a page, unless its first record is larger.
 	pageBytes = 1 << 20
-	// pageBudget limits the pages that are being read or sent.
+	// pageBudget limits the total size of the pages that are being read or sent.
 	pageBudget = 64 << 20
 )
 
-// Page is consecutive records of a shard.
+// Page contains consecutive records of a shard.
 type Page struct {
 	Records []stream.Record
 	// Next is where the following page starts, and End is the committed mark.
@@ -47,7 +47,8 @@ func (src *Source) Read(index uint32, from wire.Start, limit int, respond func(*
 	return nil
 }
 
-// readPage registers a subscription while it reads, which resolves the start and keeps a mirror fed.
+// readPage registers a subscription while it reads. The subscription resolves the start position and keeps a mirror
+// replicating.
 func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, error) {
 	sub, err := src.Subscribe(index, from, nil)
 	if err != nil {

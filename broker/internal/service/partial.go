@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// UncountedFrame is the largest frame that Receive does not count. Stream limits bound those frames instead.
+	// UncountedFrame is the largest frame that Receive does not count. The limit on transport streams bounds the memory of
+	// such frames.
 	UncountedFrame = 8 << 10
-	// LargeFrame is the size above which an arriving frame uses separate budgets, so that it cannot block small ones.
+	// LargeFrame is the size above which an arriving frame uses separate budgets, so that it cannot block small frames.
 	LargeFrame = 64 << 10
 	// stalledFrameAge is how long a frame can take to arrive while other frames are rejected for lack of its memory.
 	stalledFrameAge = 10 * time.Second
@@ -22,7 +23,8 @@ const (
 // ErrNoFrameMemory reports that Receive did not read its frame.
 var ErrNoFrameMemory = errors.New("server: too many frames are partially received")
 
-// frameCost includes the unused part of a frame's buffer and a fixed overhead, which dominate for tiny publishes.
+// frameCost returns the bytes charged for a frame. They include the unused part of a frame's buffer and a fixed
+// overhead, which dominate for tiny publishes.
 func frameCost(length uint32) int64 {
 	const overhead = 512
 	if length > LargeFrame {
@@ -31,7 +33,7 @@ func frameCost(length uint32) int64 {
 	return int64(bufpool.Room(int(length))) + overhead
 }
 
-// frameBudgets limits the memory of partially received frames. Small frames have their own quarter.
+// frameBudgets limits the memory of partially received frames. A quarter is reserved for small frames.
 type frameBudgets struct{ small, large Budget }
 
 func newFrameBudgets(limit int64) frameBudgets {

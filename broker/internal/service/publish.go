@@ -10,7 +10,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Pin is the shard count and routing by which a client batched its keys. The zero value selects those of the stream.
+// Pin is the shard count and routing by which a client batched its keys. The zero value selects the stream's current
+// count and routing.
 type Pin struct {
 	Shards  uint32
 	Routing wire.Routing
@@ -27,7 +28,7 @@ type Publish struct {
 	stream.Publish
 	Pin Pin
 
-	cost int64 // in each budget that is not nil
+	cost int64 // bytes charged to each budget below that is not nil
 
 	upload, conn, connShard, shard, broker *Budget
 }
@@ -75,7 +76,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 			Message: "the stream has fewer shards than the batch was built for, or different routing",
 		}
 	}
-	if s.tenant.limit.PublishBytesPerSecond != 0 { // before the budgets that tenants share
+	if s.tenant.limit.PublishBytesPerSecond != 0 { // a throttled publish must not occupy the shared budgets
 		if e := s.throttle(p.Records.Size()); e != nil {
 			return nil, e
 		}
@@ -120,7 +121,7 @@ func (s *Session) acquireBudgets(p *Publish, l *shardLimiter) *stream.Error {
 	return nil
 }
 
-// Release returns the budgets of p. It does not block.
+// Release releases the budgets that p occupies. It does not block.
 func (p *Publish) Release() {
 	for _, b := range [...]*Budget{p.broker, p.shard, p.connShard, p.conn, p.upload} {
 		if b != nil {
@@ -129,8 +130,8 @@ func (p *Publish) Release() {
 	}
 }
 
-// Commit publishes an admitted batch, waits for the result and returns the first offset. It counts and releases p.
-// The acknowledgement latency is measured from received.
+// Commit publishes an admitted batch, waits for the result and returns the first offset. It records p in the metrics
+// and releases p. The acknowledgement latency is measured from received.
 func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (uint64, error) {
 	result := make(chan stream.Result, 1)
 	p.Done = func(r stream.Result) {

@@ -12,16 +12,16 @@ import (
 // byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and
 // delays the following batches instead.
 type byteRate struct {
-	used float64 // bytes that time has not paid off yet
+	used float64 // the debt in bytes at the time at
 	at   time.Time
 }
 
-// debt returns the bytes that are still unpaid at now.
+// debt returns the published bytes that the rate has not covered by now.
 func (r *byteRate) debt(l *TenantLimit, now time.Time) float64 {
 	return max(0, r.used-now.Sub(r.at).Seconds()*float64(l.PublishBytesPerSecond))
 }
 
-// reserve returns how long a publish of n bytes must wait. It charges nothing if that exceeds maxWait.
+// reserve returns how long a publish of n bytes must wait. It charges nothing if the wait exceeds maxWait.
 func (r *byteRate) reserve(l *TenantLimit, now time.Time, n int, maxWait time.Duration) (wait time.Duration, ok bool) {
 	debt := r.debt(l, now)
 	excess := max(0, debt-float64(cmp.Or(l.PublishBurstBytes, l.PublishBytesPerSecond)))
@@ -33,7 +33,8 @@ func (r *byteRate) reserve(l *TenantLimit, now time.Time, n int, maxWait time.Du
 	return wait, true
 }
 
-// throttle delays a publish to the tenant's rate, which applies backpressure to its stream, or rejects it.
+// throttle enforces the tenant's rate. It delays a publish, which applies backpressure to the client, or rejects the
+// publish if the delay would be too long.
 func (s *Session) throttle(n int) *stream.Error {
 	t := s.tenant
 	t.mu.Lock()

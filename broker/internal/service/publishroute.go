@@ -10,30 +10,31 @@ import (
 const (
 	// maxCachedRoutes limits the routes and the grants that a session caches.
 	maxCachedRoutes = 256
-	// MaxCachedName limits the names that a session retains. No stream has a longer one.
+	// MaxCachedName limits the names that a session retains. No stream has a longer name.
 	MaxCachedName = 1024
-	// Idle shard budgets are evicted when the broker or a connection has this many.
+	// Idle shard budgets are evicted when the broker or a connection has this many of them.
 	maxBrokerLimiters, maxConnLimiters = 4096, 256
-	// shardShare limits one shard to a quarter of Config.MaxUnanswered, so that a stalled shard blocks no other.
+	// shardShare limits one shard to a quarter of Config.MaxUnanswered, so that a stalled shard cannot block other shards.
 	shardShare = 4
 )
 
-// route is a stream that a session may publish to. It is valid while the directory's generation and the grant are.
+// route is a stream that a session may publish to. The route becomes stale when the directory's generation changes or
+// the grant ends.
 type route struct {
 	generation uint64
 	stream     *stream.Stream
 	grant      *grant
-	limiters   []*shardLimiter // by shard; nil until used
+	limiters   []*shardLimiter // indexed by shard; an entry is nil until its first use
 }
 
 // routeCache reduces the authorization and lookup of a known stream to a comparison.
 type routeCache struct {
 	last   *route
 	byName map[string]*route
-	key    []byte // scratch
+	key    []byte // reused buffer for the keys of byName
 }
 
-// Publishable returns a stream, or nil if the session cannot publish to it.
+// Publishable returns the named stream, or nil if the session cannot publish to it.
 func (s *Session) Publishable(name stream.Name) *stream.Stream {
 	if r, e := s.publishRoute([]byte(name.Tenant), []byte(name.Namespace), []byte(name.Stream)); e == nil {
 		return r.stream
@@ -80,7 +81,7 @@ func (s *Session) publishRoute(tenant, namespace, name []byte) (*route, *stream.
 	return r, nil
 }
 
-// shardLimiter limits the publishes in flight to one shard, from one connection and from all of them.
+// shardLimiter limits the publishes in flight to one shard, both from one connection and from all connections.
 type shardLimiter struct {
 	conn   Budget
 	broker *Budget

@@ -28,11 +28,12 @@ const (
 type Service struct {
 	Config
 
-	// UnsentAcks counts the acknowledgements that protocols have yet to pass to their transports. Drain waits for them.
+	// UnsentAcks counts the acknowledgements that protocols have yet to pass to their transports. Drain waits until the
+	// count is 0.
 	UnsentAcks atomic.Int64
 	// OpenStreams counts subscriptions and the transport streams that protocols are reading.
 	OpenStreams atomic.Int64
-	// Requests limits the calls of all clients.
+	// Requests limits the memory of all clients' shard requests.
 	Requests RequestBudgets
 
 	ingress, pages           Budget
@@ -141,7 +142,7 @@ func (s *Service) Drain(ctx context.Context) error {
 	return nil
 }
 
-// Disconnect waits briefly for subscriptions to end, and then shuts down every connection. It follows BeginShutdown.
+// Disconnect waits briefly for subscriptions to end, and then shuts down every connection. Call it after BeginShutdown.
 func (s *Service) Disconnect(ctx context.Context) {
 	conns := s.Conns()
 	delivery, cancel := context.WithTimeout(ctx, subscriberDrainTimeout)
@@ -158,7 +159,7 @@ func (s *Service) Disconnect(ctx context.Context) {
 	wg.Wait()
 }
 
-// Close stops the background tasks, and waits for them and for all connections to be closed.
+// Close stops the background tasks, and waits until they have exited and all connections are closed.
 func (s *Service) Close() {
 	s.stop()
 	s.tasks.Wait()

@@ -32,13 +32,13 @@ type Session struct {
 	svc       *Service
 	conn      *Conn
 	principal *auth.Principal // nil until authenticated
-	home      *tenant         // that the principal belongs to; nil until authenticated, then constant
-	tenant    *tenant         // that the principal works in; nil until a request is authorized
+	home      *tenant         // the principal's home tenant; nil until authenticated, then constant
+	tenant    *tenant         // the tenant that requests address; nil until a request is authorized
 
 	routes          routeCache
-	grants          map[stream.Name]*grant // to publish; nil without an external authorizer
+	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // the authorizer is not called before this time
-	credentialRound uint64                 // in which the principal was last checked
+	credentialRound uint64                 // the round in which the principal last passed its check
 }
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
@@ -52,7 +52,7 @@ func (s *Session) Close() {
 	s.releaseGrants()
 }
 
-// Principal returns nil until the session is authenticated.
+// Principal returns the session's principal, or nil before authentication.
 func (s *Session) Principal() *auth.Principal { return s.principal }
 
 // Authenticate verifies a token and assumes its principal.

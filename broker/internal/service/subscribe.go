@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Source is a stream or a cache's change log that a principal is authorized to read. It outlives its session.
+// Source is a stream or a cache's change log that a principal is authorized to read. A source outlives its session.
 type Source struct {
 	opened  readAccess
 	renewed atomic.Pointer[readAccess] // replaces opened after its token or decision has expired
@@ -177,7 +177,7 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 	return sub, nil
 }
 
-// prepare resolves the start position of a shard whose records are stored elsewhere.
+// prepare resolves the start position of a shard whose records are stored remotely, as for a relay or a mirror.
 func (c *Conn) prepare(place stream.Place, o *stream.SubscribeOptions) error {
 	p, ok := place.(stream.Preparer)
 	if !ok {
@@ -200,7 +200,7 @@ func (sub *Subscription) Cancel() {
 }
 
 // Start delivers records to out until the subscription ends or loses its authorization, and then calls done. If confirm
-// is not nil, it is called before the first write.
+// is not nil, Start calls it before the first write.
 func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stream.End)) {
 	c, svc := sub.conn, sub.conn.svc
 	svc.Metrics.Subscriptions.Started.Inc()

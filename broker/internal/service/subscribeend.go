@@ -50,7 +50,8 @@ func (sub *Subscription) reportEnd(end stream.End) {
 	c.svc.Log.LogAttrs(context.Background(), level, text, attrs...) // c.ctx may have ended
 }
 
-// endMessage warns only of ends that neither the client nor an administrator requested.
+// endMessage returns the log level and message for a reason. It warns only of ends that neither the client nor an
+// administrator requested.
 func endMessage(reason metrics.EndReason) (slog.Level, string) {
 	switch reason {
 	case metrics.EndLagged:

@@ -101,8 +101,8 @@ func (c *Conn) leaveTenants() {
 	}
 }
 
-// joinTenant is called after a successful authorization. A Kubernetes token can name any tenant, so authentication alone
-// must not consume the limits of the tenant that it names.
+// joinTenant counts the connection against the tenant that its requests address. It is called only after a successful
+// authorization. A Kubernetes token can name any tenant, so authentication alone must not consume that tenant's limits.
 func (s *Session) joinTenant() (e *stream.Error) {
 	if s.tenant == nil {
 		s.tenant, e = s.conn.join(s.principal.Tenant)
@@ -131,7 +131,7 @@ func (t *tenant) removeSubscription() {
 	t.subscriptions--
 }
 
-// tenantLimited counts and logs a rejection, and returns it.
+// tenantLimited counts and logs the rejection e, and returns e.
 func (s *Service) tenantLimited(t *tenant, e *stream.Error) *stream.Error {
 	s.Metrics.Sessions.TenantRejected.With(metrics.TenantLimit(e.Reason)).Inc()
 	s.Log.Warn("tenant limit reached", slog.String("tenant", t.name), slog.String("reason", e.Reason))

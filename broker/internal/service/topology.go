@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Brokers returns the brokers that have an advertised address, without this one if it is shutting down.
+// Brokers returns the brokers that have an advertised address. It omits this broker during a shutdown.
 func (s *Service) Brokers() []wire.Broker {
 	all := []wire.Broker{{NodeID: s.NodeID, Addr: s.Advertise}}
 	if s.Cluster {
