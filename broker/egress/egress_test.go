@@ -466,8 +466,8 @@ func TestLaneAssignment(t *testing.T) {
 }
 
 func TestSharesAreEqualAndBounded(t *testing.T) {
-	all := &shares{limit: 64 << 20}
-	c := &Conn{pages: shares{limit: 1 << 20}, enginePages: all}
+	all := &readAheadLimit{limit: 64 << 20}
+	c := &Conn{pages: readAheadLimit{limit: 1 << 20}, enginePages: all}
 	for _, tt := range []struct {
 		here, everywhere int64
 		want             int

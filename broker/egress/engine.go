@@ -119,18 +119,18 @@ type Engine struct {
 	nextLane atomic.Uint64
 	feeders  sync.WaitGroup
 	large    *byteBudget
-	pages    shares
+	pages    readAheadLimit
 	stats    counters
 	timers   timers
 }
 
-// shares divides a read-ahead limit equally among subscriptions.
-type shares struct {
+// readAheadLimit is a byte limit that subscriptions share equally.
+type readAheadLimit struct {
 	limit int64
 	subs  atomic.Int64
 }
 
-func (s *shares) perSubscription() int64 { return s.limit / max(s.subs.Load(), 1) }
+func (s *readAheadLimit) perSubscription() int64 { return s.limit / max(s.subs.Load(), 1) }
 
 type counters struct{ bytes, records, writes atomic.Uint64 }
 
@@ -143,7 +143,7 @@ func New(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	e := &Engine{cfg: cfg, large: newByteBudget(cfg.LargeBytes), pages: shares{limit: cfg.MaxBytes}}
+	e := &Engine{cfg: cfg, large: newByteBudget(cfg.LargeBytes), pages: readAheadLimit{limit: cfg.MaxBytes}}
 	for range cfg.Lanes {
 		e.lanes = append(e.lanes, newLane())
 	}
@@ -182,8 +182,8 @@ func (e *Engine) Close() {
 // Conn holds the egress budgets and the lane of one connection.
 type Conn struct {
 	id          uint64
-	pages       shares
-	enginePages *shares // the read-ahead limit that all connections share
+	pages       readAheadLimit
+	enginePages *readAheadLimit // the read-ahead limit that all connections share
 	large       *byteBudget
 	lane        atomic.Pointer[lane]
 }
@@ -191,7 +191,7 @@ type Conn struct {
 // NewConn returns the state for a new connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
-	return &Conn{id: id, pages: shares{limit: limit}, enginePages: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
+	return &Conn{id: id, pages: readAheadLimit{limit: limit}, enginePages: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
 }
 
 // Subscriptions returns the number of running subscriptions on the connection.

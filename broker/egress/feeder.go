@@ -143,8 +143,8 @@ func (f *feeder) interruptedEnd(r stream.EndReason, err error) stream.End {
 	return stream.End{Reason: r, Next: f.sub.Info().Next, Err: err}
 }
 
-// notify sends a final message and closes the stream.
-func (f *feeder) notify(m wire.Message) {
+// sendLastFrame sends a final message and closes the stream.
+func (f *feeder) sendLastFrame(m wire.Message) {
 	if err := f.write(wire.AppendMessage(nil, m)); err != nil {
 		f.w.CancelWrite(ResetLost)
 		return
@@ -159,16 +159,16 @@ func (f *feeder) finish(e stream.End) stream.End {
 	case last == NoFrame:
 		_ = f.w.Close()
 	case last != nil:
-		f.notify(last)
+		f.sendLastFrame(last)
 	case r == stream.EndLagged:
-		f.notify(&wire.SubscriptionLagged{SubscriptionID: f.sub.ID(), ResumeFrom: e.Next})
+		f.sendLastFrame(&wire.SubscriptionLagged{SubscriptionID: f.sub.ID(), ResumeFrom: e.Next})
 	case r == stream.EndMoved && e.Moved != nil && f.sub.TellMoved():
-		f.notify(&wire.ShardMoved{
+		f.sendLastFrame(&wire.ShardMoved{
 			SubscriptionID: f.sub.ID(), ResumeFrom: &e.Next,
 			NodeID: e.Moved.NodeID, Addr: e.Moved.Addr, Generation: e.Moved.Generation,
 		})
 	case r == stream.EndDeleted && f.sub.TellDeleted():
-		f.notify(&wire.StreamDeleted{SubscriptionID: f.sub.ID()})
+		f.sendLastFrame(&wire.StreamDeleted{SubscriptionID: f.sub.ID()})
 	case r == stream.EndDeleted:
 		_ = f.w.Close()
 	case r == stream.EndCancelled:

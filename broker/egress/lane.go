@@ -91,7 +91,7 @@ func (l *lane) run() {
 		l.mu.Unlock()
 		for _, g := range dirty {
 			g.queued.Store(false)
-			g.serve()
+			g.serveParked()
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (g *group) Wake() {
 	switch {
 	case n == 0:
 	case n <= inlineWakes:
-		g.serve()
+		g.serveParked()
 	case g.queued.CompareAndSwap(false, true):
 		l := g.lane
 		l.mu.Lock()
@@ -158,11 +158,11 @@ func (e *Engine) pickLane(c *Conn, id uint64) *lane {
 	var l *lane
 	switch e.cfg.Policy {
 	case ConnectionIDHash:
-		l = e.lanes[mix(c.id)%n]
+		l = e.lanes[hashID(c.id)%n]
 	case RoundRobinPin:
 		l = e.lanes[e.nextLane.Add(1)%n]
 	default:
-		l = e.lanes[mix(id)%n]
+		l = e.lanes[hashID(id)%n]
 	}
 	if !e.cfg.SpreadConnections && !c.lane.CompareAndSwap(nil, l) {
 		return c.lane.Load()
@@ -170,8 +170,8 @@ func (e *Engine) pickLane(c *Conn, id uint64) *lane {
 	return l
 }
 
-// mix hashes an ID, so that consecutive IDs are spread evenly.
-func mix(x uint64) uint64 {
+// hashID hashes an ID, so that consecutive IDs are spread evenly.
+func hashID(x uint64) uint64 {
 	x ^= x >> 33
 	x *= 0xff51afd7ed558ccd
 	return x ^ x>>33

@@ -67,9 +67,9 @@ func (g *group) tryPark(f *feeder) bool {
 	return false
 }
 
-// serve handles the parked feeders after a commit. It writes a small, isolated frame directly, and otherwise restarts
+// serveParked handles the parked feeders after a commit. It writes a small, isolated frame directly, and otherwise restarts
 // the feeders' goroutines.
-func (g *group) serve() {
+func (g *group) serveParked() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.lastServed.Swap(now) > int64(directGap)
 	g.mu.Lock()

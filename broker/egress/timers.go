@@ -19,7 +19,7 @@ func (t *timers) At(deadline time.Time, f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	time.AfterFunc(time.Until(deadline), func() {
-		t.next()
+		t.advanceAlarm()
 		f()
 	})
 	i, _ := slices.BinarySearchFunc(t.deadlines, deadline, time.Time.Compare)
@@ -29,8 +29,8 @@ func (t *timers) At(deadline time.Time, f func()) {
 	}
 }
 
-// next moves the alarm to the next deadline.
-func (t *timers) next() {
+// advanceAlarm moves the alarm to the next deadline.
+func (t *timers) advanceAlarm() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.deadlines = t.deadlines[1:]; len(t.deadlines) > 0 {

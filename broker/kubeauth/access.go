@@ -58,8 +58,8 @@ func (o objectName) valid() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
 
-// object returns the FelixStream of a stream, or the FelixCache of a cache.
-func (a *Authenticator) object(ctx context.Context, resource string, s auth.Stream) (o objectName, err error) {
+// objectFor returns the FelixStream of a stream, or the FelixCache of a cache.
+func (a *Authenticator) objectFor(ctx context.Context, resource string, s auth.Stream) (o objectName, err error) {
 	find := a.cfg.Object
 	if resource == cacheResource {
 		find = a.cfg.CacheObject
@@ -104,7 +104,7 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	if verb == "" {
 		return auth.Decision{}, nil
 	}
-	o, err := j.authenticator.object(ctx, resourceOf(action), s)
+	o, err := j.authenticator.objectFor(ctx, resourceOf(action), s)
 	if err != nil || !o.valid() {
 		return auth.Decision{}, err
 	}
@@ -139,7 +139,7 @@ func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, nam
 // reviewAccess sends a SubjectAccessReview.
 func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey) reviewResult[struct{}] {
 	var status authorizationv1.SubjectAccessReviewStatus
-	err := a.review(ctx, a.accessQueue, "access", func(ctx context.Context) (err error) {
+	err := a.sendReview(ctx, a.accessQueue, "access", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Access(ctx, authorizationv1.SubjectAccessReviewSpec{
 			User: u.info.Username, UID: u.info.UID, Groups: u.info.Groups, Extra: extraOf(u.info.Extra),
 			ResourceAttributes: &authorizationv1.ResourceAttributes{

@@ -64,8 +64,8 @@ func New(cfg Config) (*Authenticator, error) {
 	newReviewQueue := func() *reviewQueue { return &reviewQueue{inFlight: make(chan struct{}, cfg.MaxAsking)} }
 	a := &Authenticator{cfg: cfg, tokenQueue: newReviewQueue(), accessQueue: newReviewQueue()}
 	a.ctx, a.cancel = context.WithCancel(context.Background())
-	a.tokens = newReviewCache[tokenKey, *user](cfg.MaxTokens, cfg.Now, a.starter(a.tokenQueue))
-	a.access = newReviewCache[accessKey, struct{}](cfg.MaxDecisions, cfg.Now, a.starter(a.accessQueue))
+	a.tokens = newReviewCache[tokenKey, *user](cfg.MaxTokens, cfg.Now, a.reviewStarter(a.tokenQueue))
+	a.access = newReviewCache[accessKey, struct{}](cfg.MaxDecisions, cfg.Now, a.reviewStarter(a.accessQueue))
 	return a, nil
 }
 
@@ -78,14 +78,14 @@ func (a *Authenticator) Close() {
 	a.tasks.Wait()
 }
 
-// starter returns a function that starts reviews on queue.
-func (a *Authenticator) starter(queue *reviewQueue) func(func(context.Context)) bool {
-	return func(run func(context.Context)) bool { return a.start(queue, run) }
+// reviewStarter returns a function that starts reviews on queue.
+func (a *Authenticator) reviewStarter(queue *reviewQueue) func(func(context.Context)) bool {
+	return func(run func(context.Context)) bool { return a.startReview(queue, run) }
 }
 
-// start runs a review on a new goroutine with the configured timeout. It returns false if the queue is full or the
+// startReview runs a review on a new goroutine with the configured timeout. It returns false if the queue is full or the
 // Authenticator is closed.
-func (a *Authenticator) start(queue *reviewQueue, run func(context.Context)) bool {
+func (a *Authenticator) startReview(queue *reviewQueue, run func(context.Context)) bool {
 	if queue.pending.Add(1) > int64(a.cfg.MaxWaiting) {
 		queue.pending.Add(-1)
 		return false
@@ -105,8 +105,8 @@ func (a *Authenticator) start(queue *reviewQueue, run func(context.Context)) boo
 	return true
 }
 
-// review waits for an in-flight slot and then calls send.
-func (a *Authenticator) review(ctx context.Context, queue *reviewQueue, kind string, send func(context.Context) error) error {
+// sendReview waits for an in-flight slot and then calls send.
+func (a *Authenticator) sendReview(ctx context.Context, queue *reviewQueue, kind string, send func(context.Context) error) error {
 	select {
 	case queue.inFlight <- struct{}{}:
 		defer func() { <-queue.inFlight }()

@@ -28,7 +28,7 @@ func (j *authorizer) JudgeStreams(ctx context.Context, action auth.Action, all [
 	namespaceAllowed := make(map[string]bool)
 	for i, s := range all {
 		var err error
-		if objects[i], err = j.authenticator.object(ctx, resource, s); err != nil {
+		if objects[i], err = j.authenticator.objectFor(ctx, resource, s); err != nil {
 			return nil, err
 		}
 		if objects[i].valid() {

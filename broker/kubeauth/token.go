@@ -19,8 +19,8 @@ import (
 // tokenKey is the hash of a token, so that the cache does not store tokens.
 type tokenKey [sha256.Size]byte
 
-// skew is the tolerated difference between the clocks of the API server and the broker.
-const skew = 60 * time.Second
+// clockSkew is the tolerated difference between the clocks of the API server and the broker.
+const clockSkew = 60 * time.Second
 
 var errNoJWT = errors.New("not a JWT")
 
@@ -52,7 +52,7 @@ func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
 	if u.expires.IsZero() {
 		return p
 	}
-	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(skew), Now: a.cfg.Now})
+	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(clockSkew), Now: a.cfg.Now})
 }
 
 // authenticate returns the user that a token belongs to.
@@ -89,7 +89,7 @@ func (a *Authenticator) precheck(token string) (expires time.Time, err error) {
 	}
 	const latest = 253402300799 // the end of the year 9999; clamping avoids overflow
 	expires = time.Unix(int64(max(0, min(*claims.Expires, latest))), 0)
-	if !a.cfg.Now().Before(expires.Add(skew)) {
+	if !a.cfg.Now().Before(expires.Add(clockSkew)) {
 		return expires, &auth.Error{Reason: auth.ReasonExpired}
 	}
 	return expires, nil
@@ -98,7 +98,7 @@ func (a *Authenticator) precheck(token string) (expires time.Time, err error) {
 // reviewToken sends a TokenReview.
 func (a *Authenticator) reviewToken(ctx context.Context, token string, expires time.Time) reviewResult[*user] {
 	var status authenticationv1.TokenReviewStatus
-	err := a.review(ctx, a.tokenQueue, "token", func(ctx context.Context) (err error) {
+	err := a.sendReview(ctx, a.tokenQueue, "token", func(ctx context.Context) (err error) {
 		status, err = a.cfg.Reviews.Token(ctx, authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{a.cfg.Audience}})
 		return err
 	})
@@ -115,7 +115,7 @@ func (a *Authenticator) reviewToken(ctx context.Context, token string, expires t
 	}
 	count.With(metrics.ReviewAllowed).Inc()
 	until := now.Add(a.cfg.AllowFor)
-	if end := expires.Add(skew); !expires.IsZero() && end.Before(until) {
+	if end := expires.Add(clockSkew); !expires.IsZero() && end.Before(until) {
 		until = end
 	}
 	return reviewResult[*user]{value: newUser(status.User, expires), allowed: true, until: until}

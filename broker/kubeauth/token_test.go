@@ -57,7 +57,7 @@ func TestInvalidTokensSkipReview(t *testing.T) {
 		"no audience":      {claims(func(c map[string]any) { delete(c, "aud") }), auth.ReasonAudience},
 		"another audience": {claims(func(c map[string]any) { c["aud"] = []string{"https://kubernetes"} }), auth.ReasonAudience},
 		"odd audience":     {claims(func(c map[string]any) { c["aud"] = 7 }), auth.ReasonAudience},
-		"expired":          {claims(func(c map[string]any) { c["exp"] = epoch.Add(-skew).Unix() }), auth.ReasonExpired},
+		"expired":          {claims(func(c map[string]any) { c["exp"] = epoch.Add(-clockSkew).Unix() }), auth.ReasonExpired},
 		"expired for ages": {claims(func(c map[string]any) { c["exp"] = -1e30 }), auth.ReasonExpired},
 	} {
 		if _, err := w.Verify(t.Context(), "shop", tc.token); reasonOf(err) != tc.want {
@@ -309,11 +309,11 @@ func TestBrokerLacksReviewPermission(t *testing.T) {
 }
 
 func TestPrincipalExpires(t *testing.T) {
-	now := epoch.Add(skew - time.Second)
+	now := epoch.Add(clockSkew - time.Second)
 	a := &Authenticator{cfg: Config{Now: func() time.Time { return now }}}
 	p := a.principal(&user{expires: epoch}, "shop")
 	before := p.Ended()
-	now = epoch.Add(skew)
+	now = epoch.Add(clockSkew)
 	if before != "" || p.Ended() != auth.ReasonExpired || a.principal(&user{}, "shop").Ended() != "" {
 		t.Errorf("within the tolerance %q, after it %q", before, p.Ended())
 	}

@@ -268,7 +268,7 @@ func (c *Config) serviceConfig() *service.Config {
 		IngressBytes: c.IngressBytes, ConnectionIngressBytes: c.ConnectionIngressBytes, ShardIngressBytes: c.ShardIngressBytes,
 		PartialFrameBytes: c.PartialFrameBytes, AuthTimeout: c.AuthTimeout, PrepareWait: c.PrepareWait,
 		PublishIngressWait: c.PublishIngressWait, OverloadRetry: c.OverloadRetry,
-		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.of(tenant)) },
+		TenantLimit: func(tenant string) service.TenantLimit { return service.TenantLimit(c.TenantLimits.forTenant(tenant)) },
 	}
 	if c.Describe != nil {
 		cfg.Describe = func(name stream.Name, via []string) (service.Description, error) {

@@ -42,14 +42,14 @@ type connection struct {
 	path     udp.PathWatch // belongs to Server.watchPaths
 	sessions sync.WaitGroup
 
-	authenticated   chan struct{} // closed when the first stream has authenticated
-	authOnce        sync.Once
-	unauthenticated chan struct{} // semaphore for the streams that are read before authentication
-	early           atomic.Int64  // number of streams that were opened before authentication
+	authenticated    chan struct{} // closed when the first stream has authenticated
+	authOnce         sync.Once
+	unauthenticated  chan struct{} // semaphore for the streams that are read before authentication
+	earlyStreamCount atomic.Int64  // number of streams that were opened before authentication
 }
 
-// serve starts a connection. peer is the node ID of an authenticated broker, or empty for a client.
-func (s *Server) serve(link transport.Conn, peer string) {
+// serveConn starts a connection. peer is the node ID of an authenticated broker, or empty for a client.
+func (s *Server) serveConn(link transport.Conn, peer string) {
 	c := &connection{Conn: link, srv: s, authenticated: make(chan struct{}), unauthenticated: make(chan struct{}, s.cfg.MaxUnauthenticated)}
 	conn, err := s.svc.Connect(link.Context(), link.RemoteAddr().String(), c)
 	if err != nil {
@@ -64,8 +64,8 @@ func (s *Server) serve(link transport.Conn, peer string) {
 	if s.connLimiter.crowded() {
 		timeout /= crowdedShare
 	}
-	deadline := time.AfterFunc(timeout, c.authTimeout)
-	link.HandleStreams(c.accept, func() {
+	deadline := time.AfterFunc(timeout, c.closeIfUnauthenticated)
+	link.HandleStreams(c.acceptStream, func() {
 		deadline.Stop()
 		c.sessions.Wait()
 		s.windows.remove(link)
@@ -73,10 +73,10 @@ func (s *Server) serve(link transport.Conn, peer string) {
 	})
 }
 
-// accept starts the session of a stream.
-func (c *connection) accept(in transport.ReceiveStream, out transport.SendStream) {
+// acceptStream starts the session of a stream.
+func (c *connection) acceptStream(in transport.ReceiveStream, out transport.SendStream) {
 	if !c.isAuthenticated() {
-		if excess := c.early.Add(1) - int64(earlyStreams*c.srv.cfg.MaxUnauthenticated); excess > 0 {
+		if excess := c.earlyStreamCount.Add(1) - int64(earlyStreams*c.srv.cfg.MaxUnauthenticated); excess > 0 {
 			if excess == 1 {
 				c.srv.cfg.Metrics.Sessions.Rejected.With(metrics.RejectProtocol).Inc()
 				c.close(closeUnauthenticated, "too many streams before authentication")
@@ -109,7 +109,7 @@ func (c *connection) isAuthenticated() bool {
 	}
 }
 
-func (c *connection) authTimeout() {
+func (c *connection) closeIfUnauthenticated() {
 	if !c.isAuthenticated() {
 		c.srv.cfg.Metrics.Sessions.Rejected.With(metrics.RejectAuthTimeout).Inc()
 		c.close(closeAuthTimeout, "authentication timeout")

@@ -145,8 +145,8 @@ func addrOf(a net.Addr) netip.Addr {
 	}
 	ip := u.AddrPort().Addr().Unmap().WithZone("")
 	if ip.Is6() {
-		if slot, err := ip.Prefix(64); err == nil {
-			return slot.Addr()
+		if prefix, err := ip.Prefix(64); err == nil {
+			return prefix.Addr()
 		}
 	}
 	return ip

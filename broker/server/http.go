@@ -104,9 +104,9 @@ func httpTLS(cfg *Config) *tls.Config {
 	base.ClientAuth = cfg.ClientAuth.tls()
 	base.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
 	base.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		now := base.Clone()
-		now.ClientCAs = cfg.ClientCAs()
-		return now, nil
+		current := base.Clone()
+		current.ClientCAs = cfg.ClientCAs()
+		return current, nil
 	}
 	return base
 }

@@ -36,7 +36,7 @@ func TestStreamsBeforeAuthenticationBoundary(t *testing.T) {
 	at := openStreams(256)
 	testkit.Eventually(t, "256 streams", func() bool {
 		conns := h.server.connections()
-		return len(conns) == 1 && conns[0].early.Load() == 256
+		return len(conns) == 1 && conns[0].earlyStreamCount.Load() == 256
 	})
 	if code := openStreams(257).closeCode(); code != closeUnauthenticated {
 		t.Errorf("257 streams: close code %d", code)

@@ -94,7 +94,7 @@ var disableBufferWarning = sync.OnceFunc(func() {
 	}
 })
 
-func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *metrics.Metrics) (*socket, error) {
+func listen(ctx context.Context, cfg *Config, limiter *connLimiter, w *windows, m *metrics.Metrics) (*socket, error) {
 	conn, report, tcp, err := bind(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
@@ -119,14 +119,14 @@ func listen(ctx context.Context, cfg *Config, g *connLimiter, w *windows, m *met
 		ReadBuffer: report.ReadBuffer, WriteBuffer: report.WriteBuffer, WantedBuffer: report.Wanted,
 	}}
 	if tcp != nil {
-		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg), tcpConfig(cfg, w), g.admit)
+		s.tcp = tcpmux.NewListener(tcp, tlsConfig(cfg), tcpConfig(cfg, w), limiter.admit)
 		s.listeners = append(s.listeners, s.tcp)
 	}
 	s.transport = &quic.Transport{
 		Conn:                conn,
 		StatelessResetKey:   cfg.StatelessResetKey,
-		ConnContext:         g.connContext,
-		VerifySourceAddress: g.verifyAddress,
+		ConnContext:         limiter.connContext,
+		VerifySourceAddress: limiter.verifyAddress,
 	}
 	listener, err := s.transport.Listen(tlsConfig(cfg), quicConfig(cfg, w))
 	if err != nil {

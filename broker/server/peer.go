@@ -26,6 +26,6 @@ func (s *Server) ServePeer(ctx context.Context, conn net.Conn, node string) {
 		s.cfg.Log.Debug("failed to accept a proxy connection", slog.String("peer", node), slog.Any("error", err))
 		return
 	}
-	s.serve(link, node)
+	s.serveConn(link, node)
 	<-link.Done()
 }

@@ -62,7 +62,7 @@ func Start(ctx context.Context, cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	for _, l := range s.socket.listeners {
-		s.tasks.Go(func() { s.accept(l) })
+		s.tasks.Go(func() { s.acceptLoop(l) })
 	}
 	s.tasks.Go(s.watchPaths)
 	return s, nil
@@ -96,7 +96,7 @@ func (s *Server) Err() error {
 	}
 }
 
-func (s *Server) accept(l transport.Listener) {
+func (s *Server) acceptLoop(l transport.Listener) {
 	for {
 		link, err := l.Accept()
 		if err != nil {
@@ -105,7 +105,7 @@ func (s *Server) accept(l transport.Listener) {
 		}
 		s.connLimiter.markEstablished(link.Context())
 		s.cfg.Metrics.Sessions.Accepted.Inc()
-		s.serve(link, "")
+		s.serveConn(link, "")
 	}
 }
 

@@ -25,7 +25,7 @@ type TenantLimit struct {
 	PublishBurstBytes int64 `json:"publish_burst_bytes,omitempty"`
 }
 
-func (l *TenantLimits) of(tenant string) TenantLimit {
+func (l *TenantLimits) forTenant(tenant string) TenantLimit {
 	if own, ok := l.Tenants[tenant]; ok {
 		return own
 	}

@@ -32,8 +32,8 @@ type request struct {
 	source service.Source // set unless the request is a publish
 }
 
-// open authenticates and authorizes a request. abort must end ctx. The caller must close the result.
-func (h *handler) open(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (_ *request, err error) {
+// openRequest authenticates and authorizes a request. abort must end ctx. The caller must close the result.
+func (h *handler) openRequest(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (_ *request, err error) {
 	principal, _ := r.Context().Value(principalKey{}).(*auth.Principal)
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	subscribeOnly := false

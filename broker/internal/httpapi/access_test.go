@@ -33,7 +33,7 @@ func TestShutdownWhileRequestsOpen(t *testing.T) {
 			r.SetPathValue("tenant", "t")
 			r.SetPathValue("namespace", "n")
 			r.SetPathValue("stream", "s")
-			req, err := h.open(ctx, abort, r, auth.StreamPublish)
+			req, err := h.openRequest(ctx, abort, r, auth.StreamPublish)
 			opened <- struct{}{}
 			if err == nil {
 				<-ctx.Done()

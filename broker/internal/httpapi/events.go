@@ -72,12 +72,12 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	control := http.NewResponseController(w) // its methods fail only on a closed connection
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Now().Add(transferTimeout))
-	req, err := h.open(ctx, abort, r, auth.StreamSubscribe)
+	req, err := h.openRequest(ctx, abort, r, auth.StreamSubscribe)
 	if err != nil {
 		abort()
 		return err
 	}
-	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}}
+	f := &follower{selection: sel, svc: h.svc, request: req, out: eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}}
 	subs, err := f.subscribeAll()
 	if err != nil {
 		abort()

@@ -15,7 +15,7 @@ type eventWriter struct {
 	abort context.CancelFunc
 	sink  sink
 
-	turn      chan struct{} // write lock (capacity 1); held until an event is complete, and guards the fields below
+	writeLock chan struct{} // write lock (capacity 1); held until an event is complete, and guards the fields below
 	cursor    cursor
 	shards    int  // number of shards in the response; a resumed cursor can list more
 	wrote     bool // bytes were written since the last keep-alive check
@@ -39,27 +39,27 @@ func appendNotice(dst []byte, name string, data any, id cursor) []byte {
 	return append(id.append(append(dst, idField...)), eventEnd...)
 }
 
-// acquire takes the write lock. It returns false if the response has ended. The lock holder's write timeout limits the
+// lock takes the write lock. It returns false if the response has ended. The lock holder's write timeout limits the
 // wait.
-func (w *eventWriter) acquire() bool {
+func (w *eventWriter) lock() bool {
 	select {
-	case w.turn <- struct{}{}:
+	case w.writeLock <- struct{}{}:
 		return true
 	case <-w.ctx.Done():
 		return false
 	}
 }
 
-func (w *eventWriter) tryAcquire() bool {
+func (w *eventWriter) tryLock() bool {
 	select {
-	case w.turn <- struct{}{}:
+	case w.writeLock <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (w *eventWriter) release() { <-w.turn }
+func (w *eventWriter) unlock() { <-w.writeLock }
 
 // write sends b to the sink. The caller holds the write lock.
 func (w *eventWriter) write(b []byte) error {
@@ -75,49 +75,49 @@ func (w *eventWriter) write(b []byte) error {
 }
 
 func (w *eventWriter) open(to sink, head []byte, at cursor, keepAlive time.Duration) {
-	w.turn <- struct{}{}
-	defer w.release()
+	w.writeLock <- struct{}{}
+	defer w.unlock()
 	w.sink, w.cursor = to, at
 	w.keepAlive = time.AfterFunc(keepAlive, func() { w.sendKeepAlive(keepAlive) })
 	_ = w.write(appendNotice(append(head, retryField(0)...), "start", map[string]int{"shards": w.shards}, at))
 }
 
 func (w *eventWriter) sendKeepAlive(interval time.Duration) {
-	if !w.acquire() {
+	if !w.lock() {
 		return
 	}
-	defer w.release()
+	defer w.unlock()
 	if w.wrote || w.write([]byte(": keep-alive\n\n")) == nil {
 		w.wrote = false
 		w.keepAlive.Reset(interval)
 	}
 }
 
-// extend makes the response cover n shards, and returns the index of the first added shard.
-func (w *eventWriter) extend(n int) int {
-	if !w.acquire() {
+// addShards makes the response cover n shards, and returns the index of the first added shard.
+func (w *eventWriter) addShards(n int) int {
+	if !w.lock() {
 		return n
 	}
-	defer w.release()
+	defer w.unlock()
 	first := w.shards
 	w.shards, w.cursor = max(first, n), w.cursor.extend(n, earliest)
 	return first
 }
 
-func (w *eventWriter) skip(i int, g gap) {
-	if w.acquire() {
-		defer w.release()
+func (w *eventWriter) sendGap(i int, g gap) {
+	if w.lock() {
+		defer w.unlock()
 		w.cursor[i] = wire.StartAt(g.To)
 		_ = w.write(appendNotice(nil, "gap", g, w.cursor))
 	}
 }
 
-// end sends the last event.
-func (w *eventWriter) end(cause error) {
-	if !w.acquire() {
+// sendEnd sends the last event.
+func (w *eventWriter) sendEnd(cause error) {
+	if !w.lock() {
 		return
 	}
-	defer w.release()
+	defer w.unlock()
 	if w.write(appendNotice(nil, "end", bodyOf(cause), w.cursor)) == nil {
 		w.sink.finish(w.ctx)
 	}
@@ -126,6 +126,6 @@ func (w *eventWriter) end(cause error) {
 
 // close takes the write lock permanently and stops the keep-alive timer. The response must have been aborted.
 func (w *eventWriter) close() {
-	w.turn <- struct{}{}
+	w.writeLock <- struct{}{}
 	w.keepAlive.Stop()
 }

@@ -27,13 +27,13 @@ const (
 type follower struct {
 	selection
 
-	svc     *service.Service
-	request *request
-	out     eventWriter
-	initial int            // shard count when the response began
-	unwatch func()         // nil unless added shards are watched
-	left    atomic.Int32   // number of shards that have not yet reported the stream's deletion
-	tasks   sync.WaitGroup // feeders and attempts to subscribe
+	svc           *service.Service
+	request       *request
+	out           eventWriter
+	initialShards int            // shard count when the response began
+	unwatch       func()         // nil unless added shards are watched
+	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
+	tasks         sync.WaitGroup // feeders and attempts to subscribe
 }
 
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
@@ -127,14 +127,14 @@ func (f *follower) start(to sink, head []byte, subs []*service.Subscription, kee
 			at[i] = wire.StartAt(sub.StartOffset())
 		}
 	}
-	f.left.Store(int32(len(subs)))
-	f.initial, f.out.shards = len(subs), len(subs)
+	f.liveShards.Store(int32(len(subs)))
+	f.initialShards, f.out.shards = len(subs), len(subs)
 	f.out.open(to, head, at, keepAlive)
 	for i, sub := range subs {
 		if sub == nil {
-			f.resume(i, f.from[i])
+			f.resumeShard(i, f.from[i])
 		} else {
-			f.deliver(i, f.from[i], sub)
+			f.startFeeder(i, f.from[i], sub)
 		}
 	}
 	if f.shard != allShards {
@@ -161,60 +161,60 @@ func (f *follower) wait() {
 }
 
 func (f *follower) addShards(shards int) {
-	if shards <= f.initial {
+	if shards <= f.initialShards {
 		return
 	}
 	f.tasks.Go(func() {
 		from := slices.Clone(f.from).extend(shards, earliest)
-		for i := f.out.extend(shards); i < shards; i++ {
-			f.left.Add(1)
-			f.resume(i, from[i])
+		for i := f.out.addShards(shards); i < shards; i++ {
+			f.liveShards.Add(1)
+			f.resumeShard(i, from[i])
 		}
 	})
 }
 
-func (f *follower) resume(i int, from wire.Start) {
+func (f *follower) resumeShard(i int, from wire.Start) {
 	f.tasks.Go(func() {
 		if !f.sleep(firstRetry) {
 			return
 		}
 		sub, err := f.subscribe(i, from, true, resumeWait)
 		if err != nil {
-			f.out.end(err)
+			f.out.sendEnd(err)
 			return
 		}
-		f.deliver(i, from, sub)
+		f.startFeeder(i, from, sub)
 	})
 }
 
-func (f *follower) deliver(i int, from wire.Start, sub *service.Subscription) {
+func (f *follower) startFeeder(i int, from wire.Start, sub *service.Subscription) {
 	if from.Kind == wire.StartOffset && from.Offset < sub.StartOffset() {
-		f.out.skip(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
+		f.out.sendGap(i, gap{Shard: f.shardAt(i), From: from.Offset, To: sub.StartOffset()})
 	}
 	f.tasks.Add(1)
 	sub.Start(&shardWriter{out: &f.out, index: i}, nil, func(end stream.End) {
 		defer f.tasks.Done()
-		f.ended(i, end)
+		f.handleEnd(i, end)
 	})
 }
 
-func (f *follower) ended(i int, end stream.End) {
+func (f *follower) handleEnd(i int, end stream.End) {
 	switch reason := end.Reason.String(); end.Reason {
 	case stream.EndMoved, stream.EndDeposed, stream.EndShutdown, stream.EndTooOld:
-		f.resume(i, wire.StartAt(end.Next))
+		f.resumeShard(i, wire.StartAt(end.Next))
 	case stream.EndCancelled, stream.EndSlow:
 		f.out.abort()
 	case stream.EndDeleted:
-		if f.left.Add(-1) == 0 { // the other shards first deliver their committed records
-			f.out.end(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
+		if f.liveShards.Add(-1) == 0 { // the other shards first deliver their committed records
+			f.out.sendEnd(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
 		}
 	case stream.EndForbidden:
-		f.out.end(f.request.source.RevokedError())
+		f.out.sendEnd(f.request.source.RevokedError())
 	case stream.EndLagged:
-		f.out.end(newError(wire.CodeOverloaded, reason, "the subscriber exceeded its lag limit; resume from the last event id"))
+		f.out.sendEnd(newError(wire.CodeOverloaded, reason, "the subscriber exceeded its lag limit; resume from the last event id"))
 	case stream.EndRemoved:
-		f.out.end(newError(wire.CodeShardUnavailable, reason, "an administrator ended the subscription"))
+		f.out.sendEnd(newError(wire.CodeShardUnavailable, reason, "an administrator ended the subscription"))
 	default:
-		f.out.end(&stream.Error{Code: wire.CodeStorage, Retry: wire.RetryNow, Reason: reason, Message: "the broker could not read the log"})
+		f.out.sendEnd(&stream.Error{Code: wire.CodeStorage, Retry: wire.RetryNow, Reason: reason, Message: "the broker could not read the log"})
 	}
 }

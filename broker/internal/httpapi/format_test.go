@@ -34,11 +34,11 @@ func (s *bufferSink) write(_ context.Context, b []byte) error {
 
 func testWriter(t *testing.T, shards int) (*eventWriter, *bufferSink) {
 	ctx, abort := context.WithCancel(t.Context())
-	w, out := &eventWriter{ctx: ctx, abort: abort, turn: make(chan struct{}, 1)}, new(bufferSink)
+	w, out := &eventWriter{ctx: ctx, abort: abort, writeLock: make(chan struct{}, 1)}, new(bufferSink)
 	w.open(out, nil, cursor(nil).extend(shards, wire.StartAt(7)), time.Hour)
 	t.Cleanup(w.close)
-	w.acquire()
-	defer w.release()
+	w.lock()
+	defer w.unlock()
 	out.Reset()
 	return w, out
 }
@@ -107,7 +107,7 @@ func TestNothingFollowsAnIncompleteEvent(t *testing.T) {
 		t.Error("another shard wrote inside the event")
 	}
 	testkit.Must(t, first.Close())
-	if w.end(invalid("ended")); out.String() != "data: ha" {
+	if w.sendEnd(invalid("ended")); out.String() != "data: ha" {
 		t.Errorf("got %q", out)
 	}
 }

@@ -83,13 +83,13 @@ func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[s
 }
 
 // intParam returns a query parameter in [low, high], or fallback if it is absent.
-func intParam(query url.Values, name string, fallback, least, most int) (int, error) {
+func intParam(query url.Values, name string, fallback, low, high int) (int, error) {
 	if !query.Has(name) {
 		return fallback, nil
 	}
 	n, err := strconv.Atoi(query.Get(name))
-	if err != nil || n < least || n > most {
-		return 0, invalid("%s %.32q: must be an integer from %d to %d", name, query.Get(name), least, most)
+	if err != nil || n < low || n > high {
+		return 0, invalid("%s %.32q: must be an integer from %d to %d", name, query.Get(name), low, high)
 	}
 	return n, nil
 }

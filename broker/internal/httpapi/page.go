@@ -32,7 +32,7 @@ func (h *handler) readPage(w http.ResponseWriter, r *http.Request, query url.Val
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	req, err := h.open(ctx, abort, r, auth.StreamSubscribe)
+	req, err := h.openRequest(ctx, abort, r, auth.StreamSubscribe)
 	if err != nil {
 		return err
 	}

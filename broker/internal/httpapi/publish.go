@@ -55,20 +55,20 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	}
 	ctx, abort := context.WithCancel(r.Context())
 	defer abort()
-	req, err := h.open(ctx, abort, r, auth.StreamPublish)
+	req, err := h.openRequest(ctx, abort, r, auth.StreamPublish)
 	if err != nil {
 		return err
 	}
 	defer req.close()
 	req.Interrupt = func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }
-	result, err := h.commit(req, &upload{body: r.Body, length: r.ContentLength, lines: mediaType == "application/x-ndjson"}, key)
+	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, lines: mediaType == "application/x-ndjson"}, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
 	return err
 }
 
-func (h *handler) commit(req *request, u *upload, key []byte) (result receipt, err error) {
+func (h *handler) commitUpload(req *request, u *upload, key []byte) (result receipt, err error) {
 	limit := h.svc.MaxRecordBytes
 	if u.lines {
 		limit = h.svc.MaxBatchBytes
@@ -83,7 +83,7 @@ func (h *handler) commit(req *request, u *upload, key []byte) (result receipt, e
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(limit); err == nil {
 			received = time.Now()
-			place, err = h.admit(req, p) // the body stays charged to a budget during admission
+			place, err = h.admitPublish(req, p) // the body stays charged to a budget during admission
 		}
 		return err
 	})
@@ -100,7 +100,7 @@ func (h *handler) commit(req *request, u *upload, key []byte) (result receipt, e
 	return result, err
 }
 
-func (h *handler) admit(req *request, p *service.Publish) (stream.Place, error) {
+func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, error) {
 	if e := h.svc.CheckRecords(p.Records); e != nil {
 		if p.Records.Count > 0 {
 			e.Reason = reasonTooLarge
@@ -153,8 +153,8 @@ func (u *upload) records(limit int) (wire.Records, error) {
 	return wire.RecordsOf(body), nil
 }
 
-func (u *upload) read(most int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(u.body, int64(most)))
+func (u *upload) read(limit int) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(u.body, int64(limit)))
 	if err != nil {
 		return nil, invalid("the body is incomplete or arrived too slowly; nothing was written")
 	}

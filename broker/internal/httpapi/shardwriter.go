@@ -34,7 +34,7 @@ type shardWriter struct {
 }
 
 func (s *shardWriter) Write(b []byte) (int, error) {
-	if !s.inEvent && !s.out.acquire() {
+	if !s.inEvent && !s.out.lock() {
 		return 0, s.out.ctx.Err()
 	}
 	if err := s.send(b); err != nil {
@@ -46,11 +46,11 @@ func (s *shardWriter) Write(b []byte) (int, error) {
 // TryWriteAll accepts whole events if they result in one write that does not block.
 func (s *shardWriter) TryWriteAll(b []byte) error {
 	w := s.out
-	if !w.tryAcquire() {
+	if !w.tryLock() {
 		return quic.ErrWouldBlock
 	}
 	if !w.sink.writable() || len(w.cursor) > 1 && len(b)+bytes.Count(b, []byte(eventEnd))*len(w.cursor)*maxOffsetBytes >= spliceBytes {
-		w.release()
+		w.unlock()
 		return quic.ErrWouldBlock
 	}
 	return s.send(b)
@@ -63,15 +63,15 @@ func (s *shardWriter) send(b []byte) (err error) {
 		w.cursor[0] = wire.StartAt(addDigits(0, events[bytes.LastIndexByte(events, ' '):]))
 		err = w.write(b)
 	} else {
-		err = s.splice(b)
+		err = s.rewriteIDs(b)
 	}
 	if !s.inEvent {
-		w.release()
+		w.unlock()
 	}
 	return err
 }
 
-func (s *shardWriter) splice(b []byte) error {
+func (s *shardWriter) rewriteIDs(b []byte) error {
 	w := s.out
 	buf := bufpool.Take(len(b) + spliceBytes)
 	defer buf.Give()
@@ -128,7 +128,7 @@ func (s *shardWriter) Close() error {
 	if s.inEvent {
 		s.inEvent = false
 		s.out.abort()
-		s.out.release()
+		s.out.unlock()
 	}
 	return nil
 }

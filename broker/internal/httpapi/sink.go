@@ -27,7 +27,7 @@ type sink interface {
 // connSink is a hijacked HTTP/1 connection. The body ends with the connection, so events need no chunk framing.
 type connSink struct {
 	raw     *tcpmux.PushConn
-	top     net.Conn // raw, or TLS over it
+	conn    net.Conn // raw, or TLS over it
 	timeout time.Duration
 }
 
@@ -43,7 +43,7 @@ func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *conn
 		return nil
 	}
 	conn.Detach()
-	return &connSink{raw: &conn.PushConn, top: top, timeout: timeout}
+	return &connSink{raw: &conn.PushConn, conn: top, timeout: timeout}
 }
 
 func responseHead(header http.Header) []byte {
@@ -58,12 +58,12 @@ func (s *connSink) write(ctx context.Context, b []byte) error {
 	if err := s.raw.AwaitWritable(ctx, s.timeout); err != nil {
 		return err
 	}
-	return s.raw.Push(s.top, b)
+	return s.raw.Push(s.conn, b)
 }
 
 func (s *connSink) finish(ctx context.Context) {
 	err := s.raw.AwaitWritable(ctx, s.timeout)
-	if secure, ok := s.top.(*tls.Conn); ok && err == nil {
+	if secure, ok := s.conn.(*tls.Conn); ok && err == nil {
 		_ = secure.CloseWrite() // the connection is closed next
 	}
 }
@@ -71,7 +71,7 @@ func (s *connSink) finish(ctx context.Context) {
 func (s *connSink) wait(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = s.raw.Close() })()
 	s.raw.AwaitClose()
-	_ = s.top.Close() // releases the connection's slot
+	_ = s.conn.Close() // releases the connection's slot
 }
 
 // responseSink writes through net/http.

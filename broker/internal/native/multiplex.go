@@ -62,13 +62,13 @@ func (s *session) multiplex(*wire.Multiplex) error {
 		if len(x.batches) == 0 { // otherwise the frame is already buffered, and waiting would delay the batches
 			s.out.awaitCapacity()
 		}
-		if err := x.read(polls, h); err != nil {
+		if err := x.serveFrame(polls, h); err != nil {
 			return err
 		}
 	}
 }
 
-func (x *multiplexer) read(polls context.Context, h wire.Header) error {
+func (x *multiplexer) serveFrame(polls context.Context, h wire.Header) error {
 	s := x.s
 	var f multiplex.Frame
 	var malformed error
@@ -99,13 +99,13 @@ func (x *multiplexer) read(polls context.Context, h wire.Header) error {
 			c.SetOrigin(f.Origin)
 		}
 		if s.admitCall(c, &x.batches) {
-			x.start(polls, c)
+			x.startCall(polls, c)
 		}
 	}
 	return nil
 }
 
-func (x *multiplexer) start(polls context.Context, c *service.Call) {
+func (x *multiplexer) startCall(polls context.Context, c *service.Call) {
 	if c.Target.Wait > 0 {
 		ctx, cancel := context.WithCancel(polls)
 		x.mu.Lock()
@@ -160,11 +160,11 @@ func (x *multiplexer) dispatch(job func()) {
 	select {
 	case x.idle <- job:
 	default:
-		x.workers.Go(func() { x.work(job) })
+		x.workers.Go(func() { x.runWorker(job) })
 	}
 }
 
-func (x *multiplexer) work(job func()) {
+func (x *multiplexer) runWorker(job func()) {
 	idle := &x.s.conn.Protocol.idleWorkers
 	for job != nil {
 		job()

@@ -60,7 +60,7 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	s.watchPinned(name) // before the lookup, so that no change is missed
 	st := s.Publishable(name)
 	if st != nil && !s.pin.Fits(st) {
-		st = s.catchUp(name)
+		st = s.awaitPinnedShards(name)
 	}
 	if st != nil && (uint32(len(st.Places())) != m.Shards || st.Routing != m.Routing) {
 		s.sendShardsChanged(st)
@@ -68,8 +68,8 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	return nil
 }
 
-// catchUp waits briefly for a stream to fit the pin, and returns the result of Publishable.
-func (s *session) catchUp(name stream.Name) *stream.Stream {
+// awaitPinnedShards waits briefly for a stream to fit the pin, and returns the result of Publishable.
+func (s *session) awaitPinnedShards(name stream.Name) *stream.Stream {
 	s.svc.RefreshShards(name)
 	ctx, cancel := context.WithTimeout(s.conn.Context(), catchUpWait)
 	defer cancel()

@@ -55,6 +55,6 @@ func (w *responseWriter) ackInOrder(ticket uint64, frame []byte) {
 			return
 		}
 		delete(o.early, o.released+1)
-		w.queued++
+		w.queuedAcks++
 	}
 }

@@ -32,29 +32,29 @@ const (
 // blocking, and a temporary goroutine passes all pending responses to one Write. The nil writer of a unidirectional
 // stream discards everything.
 type responseWriter struct {
-	out       responseStream
-	limit     int           // maximum value of unacked
-	timeout   time.Duration // time limit of one Write
-	total     *atomic.Int64 // sum of unacked over all streams
-	flush     func()        // writePending, bound once
-	onTimeout func()
-	order     *ackOrder // nil without a publish window
-	deadline  time.Time // the write deadline of out; belongs to the goroutine in writePending
+	out          responseStream
+	limit        int           // maximum value of unacked
+	timeout      time.Duration // time limit of one Write
+	totalUnacked *atomic.Int64 // sum of unacked over all streams
+	flush        func()        // writePending, bound once
+	onTimeout    func()
+	order        *ackOrder // nil without a publish window
+	deadline     time.Time // the write deadline of out; belongs to the goroutine in writePending
 
-	mu       sync.Mutex
-	changed  sync.Cond
-	pending  []byte
-	spare    []byte
-	unacked  int    // reserved acknowledgements that the transport has not accepted
-	queued   int    // the part of unacked that is in pending
-	appended uint64 // responses that have been added to pending
-	written  uint64 // responses that the transport has accepted; at most appended
-	flushing bool   // a goroutine is in writePending
-	err      error  // once err is set, nothing is written and unacked is 0
+	mu         sync.Mutex
+	changed    sync.Cond
+	pending    []byte
+	spare      []byte
+	unacked    int    // reserved acknowledgements that the transport has not accepted
+	queuedAcks int    // the part of unacked that is in pending
+	appended   uint64 // responses that have been added to pending
+	written    uint64 // responses that the transport has accepted; at most appended
+	flushing   bool   // a goroutine is in writePending
+	err        error  // once err is set, nothing is written and unacked is 0
 }
 
 func newResponseWriter(out responseStream, limit int, timeout time.Duration, total *atomic.Int64, onTimeout func()) *responseWriter {
-	w := &responseWriter{out: out, limit: limit, timeout: timeout, total: total, onTimeout: onTimeout}
+	w := &responseWriter{out: out, limit: limit, timeout: timeout, totalUnacked: total, onTimeout: onTimeout}
 	w.changed.L = &w.mu
 	w.flush = w.writePending
 	return w
@@ -82,7 +82,7 @@ func (w *responseWriter) reserve() {
 	w.mu.Lock()
 	if w.err == nil {
 		w.unacked++
-		w.total.Add(1)
+		w.totalUnacked.Add(1)
 	}
 	w.mu.Unlock()
 }
@@ -117,7 +117,7 @@ func (w *responseWriter) ackMessage(m wire.Message) {
 
 // ackQueued counts an appended acknowledgement, unlocks mu and starts a flush if none is running.
 func (w *responseWriter) ackQueued() {
-	w.queued++
+	w.queuedAcks++
 	w.appended++
 	start := !w.flushing
 	w.flushing = true
@@ -178,8 +178,8 @@ func (w *responseWriter) writePending() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for len(w.pending) > 0 && w.err == nil {
-		b, n, upTo := w.pending, w.queued, w.appended
-		w.pending, w.queued, w.spare = w.spare[:0], 0, nil
+		b, n, upTo := w.pending, w.queuedAcks, w.appended
+		w.pending, w.queuedAcks, w.spare = w.spare[:0], 0, nil
 		w.mu.Unlock()
 		err := w.write(b)
 		w.mu.Lock()
@@ -192,7 +192,7 @@ func (w *responseWriter) writePending() {
 		}
 		if w.err == nil {
 			w.unacked -= n
-			w.total.Add(-int64(n))
+			w.totalUnacked.Add(-int64(n))
 		}
 		w.written = upTo
 		w.changed.Broadcast()
@@ -233,8 +233,8 @@ func (w *responseWriter) fail(err error) {
 func (w *responseWriter) failLocked(err error) {
 	if w.err == nil {
 		w.err = err
-		w.total.Add(-int64(w.unacked))
-		w.unacked, w.queued, w.pending, w.spare = 0, 0, nil, nil
+		w.totalUnacked.Add(-int64(w.unacked))
+		w.unacked, w.queuedAcks, w.pending, w.spare = 0, 0, nil, nil
 	}
 	w.changed.Broadcast()
 }

@@ -18,7 +18,7 @@ func (s *session) subscribe(m *wire.Subscribe) error { return s.startSubscriptio
 // writes its hello, responds on the control stream, and only then sends events. The subscription outlives the control
 // stream. watch is nil unless the request was a cache_watch.
 func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) error {
-	sub, st, failure := s.register(m, watch)
+	sub, st, failure := s.registerSubscription(m, watch)
 	if failure != nil {
 		watch.Release()
 		return s.respond(failure, nil)
@@ -33,7 +33,7 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 	var writer egress.Writer = out
 	var response wire.Message
 	if watch == nil {
-		response = s.subscribed(m, sub.Subscription)
+		response = s.subscribedResponse(m, sub.Subscription)
 	} else {
 		writer, response = &watchWriter{out, watch, s.Offer.Features.Has(wire.FeatureShardMoved)}, &watch.Started
 	}
@@ -44,8 +44,8 @@ func (s *session) startSubscription(m *wire.Subscribe, watch *service.Watch) err
 	return nil
 }
 
-// register returns a subscription and its stream, or the error or redirect to respond with.
-func (s *session) register(m *wire.Subscribe, watch *service.Watch) (*service.Subscription, *stream.Stream, wire.Message) {
+// registerSubscription returns a subscription and its stream, or the error or redirect to respond with.
+func (s *session) registerSubscription(m *wire.Subscribe, watch *service.Watch) (*service.Subscription, *stream.Stream, wire.Message) {
 	if s.svc.Draining() { // precedes authorization errors and redirects
 		return nil, nil, s.errorMessage(service.DrainingError())
 	}
@@ -105,7 +105,7 @@ func (s *session) subscribeOptions(m *wire.Subscribe) stream.SubscribeOptions {
 	return o
 }
 
-func (s *session) subscribed(request *wire.Subscribe, sub *stream.Subscription) *wire.Subscribed {
+func (s *session) subscribedResponse(request *wire.Subscribe, sub *stream.Subscription) *wire.Subscribed {
 	m := &wire.Subscribed{SubscriptionID: sub.ID()}
 	if s.Offer.Flags.Has(wire.FlagEventOffsets) {
 		m.StartOffset, m.LiveOffset = new(sub.StartOffset()), new(sub.LiveOffset())

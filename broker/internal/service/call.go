@@ -84,12 +84,12 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 			return nil, e
 		}
 	}
-	if pending == nil || !pending.locate(c) {
+	if pending == nil || !pending.copyLocation(c) {
 		if response := c.tryInline(); response != nil {
 			return response, nil
 		}
 	}
-	if !acquireAll(s.inFlight(), c.cost, &s.Wait) {
+	if !acquireAll(s.inFlightBudgets(), c.cost, &s.Wait) {
 		return nil, c.svc.Overloaded("request_queue_full", "too many requests are in flight")
 	}
 	return nil, nil //nolint:nilnil // the call is admitted
@@ -108,7 +108,7 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 
 // Release releases the call's budgets. Call it before sending the response, so that a client that does not read cannot
 // delay a shutdown.
-func (c *Call) Release() { releaseAll(c.session.inFlight(), c.cost) }
+func (c *Call) Release() { releaseAll(c.session.inFlightBudgets(), c.cost) }
 
 // Withhold returns the error that replaces a response that cannot be sent. The request may have taken effect.
 func (c *Call) Withhold(response wire.Message, e *stream.Error) *stream.Error {
@@ -143,21 +143,21 @@ func classify(err error, repeatable bool) *stream.Error {
 // ReserveResponse charges a large response to the budgets until ReleaseResponse. Both methods may be called from any
 // goroutine.
 func (s *Session) ReserveResponse(n int64) *stream.Error {
-	if !acquireAll(s.unread(), n, nil) {
+	if !acquireAll(s.unreadBudgets(), n, nil) {
 		return s.svc.Overloaded("response_queue_full", "too many responses are unread")
 	}
 	return nil
 }
 
 // ReleaseResponse undoes ReserveResponse.
-func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unread(), n) }
+func (s *Session) ReleaseResponse(n int64) { releaseAll(s.unreadBudgets(), n) }
 
-// inFlight and unread return the request budgets of the session's connection, tenant and broker.
-func (s *Session) inFlight() [3]*Budget {
+// inFlightBudgets and unreadBudgets return the request budgets of the session's connection, tenant and broker.
+func (s *Session) inFlightBudgets() [3]*Budget {
 	return [...]*Budget{&s.conn.requests.InFlight, &s.home.requests.InFlight, &s.svc.Requests.InFlight}
 }
 
-func (s *Session) unread() [3]*Budget {
+func (s *Session) unreadBudgets() [3]*Budget {
 	return [...]*Budget{&s.conn.requests.Unread, &s.home.requests.Unread, &s.svc.Requests.Unread}
 }
 

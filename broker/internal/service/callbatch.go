@@ -6,9 +6,9 @@ import "context"
 // share one leadership check. A request may join only if it had already arrived when the batch began.
 type Batches [][]*Call
 
-// locate reports whether c can join a batch, and if so copies that batch's location to c. The location was resolved
+// copyLocation reports whether c can join a batch, and if so copies that batch's location to c. The location was resolved
 // after c's request arrived.
-func (bs *Batches) locate(c *Call) bool {
+func (bs *Batches) copyLocation(c *Call) bool {
 	for _, batch := range *bs {
 		first, t := batch[0], &c.Target
 		if first.handler == c.handler && first.Target.Name == t.Name && first.Target.Namespace == t.Namespace && first.Target.Tenant == t.Tenant &&

@@ -38,8 +38,8 @@ func delegatedSubject(authenticated, claimed string) string {
 	return hashed[:min(len(hashed), wire.MaxPublisher)]
 }
 
-// locate sets the call's Location.
-func (c *Call) locate() error {
+// resolveShard sets the call's Location.
+func (c *Call) resolveShard() error {
 	st, err := c.svc.Lookup(c.Target)
 	if err != nil {
 		return AsError(err)
@@ -63,7 +63,7 @@ func (c *Call) tryInline() wire.Message {
 	if c.handler.inline == nil && c.handler.ServeAll == nil || c.svc.isRelay() {
 		return nil
 	}
-	if c.locate() == nil && c.Shard != nil && c.handler.inline != nil {
+	if c.resolveShard() == nil && c.Shard != nil && c.handler.inline != nil {
 		return c.handler.inline(c, c.request)
 	}
 	return nil
@@ -75,7 +75,7 @@ func (c *Call) route(ctx context.Context) (response wire.Message, err error) {
 		return c.forward(ctx)
 	}
 	shutdown := c.svc.awaitLeader(ctx, c.LeaderWait, func() bool {
-		response, err = c.attempt(ctx)
+		response, err = c.routeOnce(ctx)
 		return c.AwaitsLeader(err)
 	})
 	switch {
@@ -96,8 +96,8 @@ func (c *Call) AwaitsLeader(err error) bool {
 	return errors.Is(e, stream.ErrNotLeader) || e.Code == wire.CodeShardUnavailable && e.Retry == wire.RetryNow
 }
 
-func (c *Call) attempt(ctx context.Context) (wire.Message, error) {
-	switch err := c.locate(); {
+func (c *Call) routeOnce(ctx context.Context) (wire.Message, error) {
+	switch err := c.resolveShard(); {
 	case err != nil:
 		return nil, err
 	case c.Shard != nil:

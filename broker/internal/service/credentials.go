@@ -105,7 +105,7 @@ func (s *Service) CheckCredentials() {
 	}
 }
 
-func (sub *Subscription) permits(p *auth.Principal) bool {
+func (sub *Subscription) allowedFor(p *auth.Principal) bool {
 	d, err := decideTarget(sub.conn.ctx, p, readAction(&sub.target), &sub.target)
 	return err == nil && d.Allowed
 }
@@ -113,7 +113,7 @@ func (sub *Subscription) permits(p *auth.Principal) bool {
 func (sub *Subscription) renewOrEnd(reason auth.Reason) {
 	// RefreshGrants keeps checking the permissions that an external authorizer decides.
 	next := sub.conn.successor(sub.principal)
-	if next.Judged() || next != nil && sub.permits(next) {
+	if next.Judged() || next != nil && sub.allowedFor(next) {
 		sub.principal = next
 		return
 	}

@@ -108,7 +108,7 @@ func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
 			case d.Allowed:
 				s.grants.extend(g, d.Until)
 			default:
-				s.revoke(g)
+				s.revokeGrant(g)
 			}
 			return nil
 		})
@@ -118,8 +118,8 @@ func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
 	}
 }
 
-// revoke ends a grant, unless it has been released.
-func (s *Service) revoke(g *grant) {
+// revokeGrant ends a grant, unless it has been released.
+func (s *Service) revokeGrant(g *grant) {
 	if g.ended.Swap(true) {
 		return
 	}

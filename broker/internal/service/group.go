@@ -37,7 +37,7 @@ func handleGroup[M wire.ShardRequest](features wire.Features, featuresHi wire.Fe
 
 func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, error) {
 	records, err := c.svc.groups.Poll(ctx, c.Shard, m, &groups.Client{
-		Subject: c.subject, Connection: c.connOrder, Offer: c.Offer, Reserve: c.reserve,
+		Subject: c.subject, Connection: c.connOrder, Offer: c.Offer, Reserve: c.reserveBytes,
 	})
 	response := &wire.GroupRecords{RequestID: m.RequestID, Records: records}
 	if m.Packed && !m.Metadata {
@@ -73,9 +73,9 @@ func (c *Call) releaseClaims(m *wire.GroupRecords) {
 	_, _ = release.route(ctx) // after a failure, the claims expire
 }
 
-// reserve adds n bytes to the call's share of the request budgets, without waiting.
-func (c *Call) reserve(n int64) error {
-	if !acquireAll(c.session.inFlight(), n, nil) {
+// reserveBytes adds n bytes to the call's share of the request budgets, without waiting.
+func (c *Call) reserveBytes(n int64) error {
+	if !acquireAll(c.session.inFlightBudgets(), n, nil) {
 		return c.svc.Overloaded("request_queue_full", "too many polls are in flight")
 	}
 	c.cost += n

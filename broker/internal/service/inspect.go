@@ -72,7 +72,7 @@ func subscriptionPage(all []stream.SubscriptionInfo, m *wire.SubscriptionsList, 
 	var views []wire.SubscriptionView
 	for i := range all {
 		v := subscriptionView(&all[i], now)
-		if selects(&m.Filter, &v) && (m.Cursor == nil || compareCursors(&v.SubscriptionCursor, m.Cursor) > 0) {
+		if filterMatches(&m.Filter, &v) && (m.Cursor == nil || compareCursors(&v.SubscriptionCursor, m.Cursor) > 0) {
 			views = append(views, v)
 		}
 	}
@@ -88,7 +88,7 @@ func subscriptionPage(all []stream.SubscriptionInfo, m *wire.SubscriptionsList, 
 
 func matches[T comparable](want *T, got T) bool { return want == nil || *want == got }
 
-func selects(f *wire.SubscriptionFilter, v *wire.SubscriptionView) bool {
+func filterMatches(f *wire.SubscriptionFilter, v *wire.SubscriptionView) bool {
 	return matches(f.TenantID, v.TenantID) && matches(f.Namespace, v.Namespace) && matches(f.Stream, v.Stream) &&
 		matches(f.Shard, v.Shard) && matches(f.Principal, v.Principal) && (!f.Dropping || v.Dropped > 0)
 }

@@ -12,13 +12,13 @@ import (
 // byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and
 // delays the following batches instead.
 type byteRate struct {
-	used float64 // the debt in bytes at the time at
-	at   time.Time
+	debtBytes float64 // the debt at updatedAt
+	updatedAt time.Time
 }
 
 // debt returns the published bytes that the rate has not covered by now.
 func (r *byteRate) debt(l *TenantLimit, now time.Time) float64 {
-	return max(0, r.used-now.Sub(r.at).Seconds()*float64(l.PublishBytesPerSecond))
+	return max(0, r.debtBytes-now.Sub(r.updatedAt).Seconds()*float64(l.PublishBytesPerSecond))
 }
 
 // reserve returns how long a publish of n bytes must wait. It charges nothing if the wait exceeds maxWait.
@@ -29,7 +29,7 @@ func (r *byteRate) reserve(l *TenantLimit, now time.Time, n int, maxWait time.Du
 	if wait > maxWait {
 		return wait, false
 	}
-	r.used, r.at = debt+float64(n), now
+	r.debtBytes, r.updatedAt = debt+float64(n), now
 	return wait, true
 }
 

@@ -66,9 +66,9 @@ func New(cfg *Config) *Service {
 	s.polls, s.endPolls = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
-	s.every(ctx, grantRefreshInterval, func(now time.Time) { s.RefreshGrants(ctx, now) })
+	s.runPeriodically(ctx, grantRefreshInterval, func(now time.Time) { s.RefreshGrants(ctx, now) })
 	if !s.KeepExpiredSessions {
-		s.every(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
+		s.runPeriodically(ctx, credentialCheckInterval, func(time.Time) { s.CheckCredentials() })
 	}
 	if caches := s.cacheDirectory(); caches != nil {
 		s.tasks.Go(func() { s.caches.Run(ctx, caches.CacheShards) })
@@ -76,8 +76,8 @@ func New(cfg *Config) *Service {
 	return s
 }
 
-// every runs task in the background at each interval until ctx ends.
-func (s *Service) every(ctx context.Context, interval time.Duration, task func(now time.Time)) {
+// runPeriodically runs task in the background at each interval until ctx ends.
+func (s *Service) runPeriodically(ctx context.Context, interval time.Duration, task func(now time.Time)) {
 	s.tasks.Go(func() {
 		for tick := time.Tick(interval); ; {
 			select {

@@ -59,7 +59,7 @@ func (s *Session) Principal() *auth.Principal { return s.principal }
 func (s *Session) Authenticate(tenant, token string) *stream.Error {
 	ctx, cancel := context.WithTimeout(s.conn.ctx, s.svc.AuthTimeout)
 	defer cancel()
-	p, err := s.conn.verify(ctx, tenant, token)
+	p, err := s.conn.verifyToken(ctx, tenant, token)
 	if err != nil {
 		return s.tokenError(err)
 	}
@@ -69,14 +69,14 @@ func (s *Session) Authenticate(tenant, token string) *stream.Error {
 
 // Assume sets a principal that the caller has authenticated, and counts the connection against its home tenant.
 func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
-	if s.home, e = s.conn.join(p.Home()); e == nil {
+	if s.home, e = s.conn.joinTenant(p.Home()); e == nil {
 		s.conn.addPrincipal(p)
 		s.principal = p
 	}
 	return e
 }
 
-func (c *Conn) verify(ctx context.Context, tenant, token string) (*auth.Principal, error) {
+func (c *Conn) verifyToken(ctx context.Context, tenant, token string) (*auth.Principal, error) {
 	if c.IsPeer() {
 		return auth.NewPrincipal("broker:"+c.peer.name, tenant, peerPermissions), nil
 	}

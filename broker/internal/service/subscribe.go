@@ -166,7 +166,7 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 		c.removeSubscription()
 		return nil, e
 	}
-	err := c.prepare(at.Place, &o)
+	err := c.prepareStart(at.Place, &o)
 	if err == nil {
 		sub.Subscription, err = at.Shard.Subscribe(o)
 	}
@@ -177,8 +177,8 @@ func (a *readAccess) register(at *Location, o stream.SubscribeOptions) (*Subscri
 	return sub, nil
 }
 
-// prepare resolves the start position of a shard whose records are stored remotely, as for a relay or a mirror.
-func (c *Conn) prepare(place stream.Place, o *stream.SubscribeOptions) error {
+// prepareStart resolves the start position of a shard whose records are stored remotely, as for a relay or a mirror.
+func (c *Conn) prepareStart(place stream.Place, o *stream.SubscribeOptions) error {
 	p, ok := place.(stream.Preparer)
 	if !ok {
 		return nil

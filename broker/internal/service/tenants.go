@@ -49,8 +49,8 @@ type tenants struct {
 	byName map[string]*tenant
 }
 
-// join counts the connection against a tenant's limit, once, until leaveTenants.
-func (c *Conn) join(name string) (*tenant, *stream.Error) {
+// joinTenant counts the connection against a tenant's limit, once, until leaveTenants.
+func (c *Conn) joinTenant(name string) (*tenant, *stream.Error) {
 	if c.IsPeer() {
 		return c.peer, nil
 	}
@@ -105,7 +105,7 @@ func (c *Conn) leaveTenants() {
 // authorization. A Kubernetes token can name any tenant, so authentication alone must not consume that tenant's limits.
 func (s *Session) joinTenant() (e *stream.Error) {
 	if s.tenant == nil {
-		s.tenant, e = s.conn.join(s.principal.Tenant)
+		s.tenant, e = s.conn.joinTenant(s.principal.Tenant)
 	}
 	return e
 }
