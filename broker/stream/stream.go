@@ -37,12 +37,15 @@ type Stream struct {
 	Incarnation string // differs for each stream ever created under the name
 	Durability  Durability
 	Routing     wire.Routing
-	places      []Place
+	// GroupIncarnation identifies the state of the stream's consumer groups. It defaults to Incarnation. Standalone brokers
+	// that serve one Postgres stream share its groups, so they have the same GroupIncarnation but different Incarnations.
+	GroupIncarnation string
+	places           []Place
 }
 
 // NewStream returns a stream whose shards are places, indexed by shard number.
 func NewStream(n Name, incarnation string, d Durability, r wire.Routing, places []Place) *Stream {
-	return &Stream{Name: n, Incarnation: incarnation, Durability: d, Routing: r, places: places}
+	return &Stream{Name: n, Incarnation: incarnation, GroupIncarnation: incarnation, Durability: d, Routing: r, places: places}
 }
 
 // Places returns the handles of all shards in order. The caller must not modify the slice.

@@ -35,6 +35,12 @@ type access struct {
 // startCluster starts a three-broker cluster. Each member has a client that knows only that broker.
 func startCluster(t *testing.T) []*member {
 	t.Helper()
+	return startMembers(t, func(*broker.Config) {})
+}
+
+// startMembers is like startCluster, but applies change to each broker's configuration.
+func startMembers(t *testing.T, change func(*broker.Config)) []*member {
+	t.Helper()
 	dir := t.TempDir()
 	ca := filepath.Join(dir, "ca")
 	check := func(err error) {
@@ -66,7 +72,7 @@ func startCluster(t *testing.T) []*member {
 		check(pki.Issue(ca, filepath.Join(dir, node, "pki"), node, time.Now()))
 		paths := pki.In(filepath.Join(dir, node, "pki"))
 		peerAddr, addr := testkit.FreeAddr(t), testkit.FreeAddr(t)
-		b, err := broker.Start(bounded(t), broker.Config{
+		cfg := broker.Config{
 			DataDir: filepath.Join(dir, node, "data"), NodeID: node, Listen: addr, Advertise: addr, Admin: broker.Admin{Disabled: true},
 			Auth: broker.Auth{Keys: map[string]string{tenant: keys}}, TLS: broker.TLS{CertFile: served.Cert, KeyFile: served.Key},
 			Streams: broker.StreamDefaults{PollInterval: broker.Duration(time.Second)},
@@ -74,7 +80,9 @@ func startCluster(t *testing.T) []*member {
 				Heartbeat: broker.Duration(time.Second), Groups: 2, Listen: peerAddr, Advertise: peerAddr, Join: join,
 				CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key,
 			},
-		})
+		}
+		change(&cfg)
+		b, err := broker.Start(bounded(t), cfg)
 		check(err)
 		join = append(join, peerAddr)
 		m := &member{Broker: b, addr: addr, client: dial(t, addr, token, served.CA), access: in}

@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"crypto/rand"
+	"errors"
 	"testing"
 	"time"
 
 	"felix.dev/felix/broker/admin"
+	"felix.dev/felix/broker/wire"
 	"felix.dev/felix/client"
 	"felix.dev/felix/internal/testkit"
 )
@@ -64,5 +66,21 @@ func TestSkippedOffsetsAtTheEndAreNotAwaited(t *testing.T) {
 		testkit.Eventually(t, "the broker has read the stream", func() bool { return b.shard(orders).NextOffset == 3 })
 		wantRecords(t, new(b.shard(orders)), b.client, 1, 1)
 		b.restart()
+	}
+}
+
+func TestRecreatedStreamRejectsEarlierDeliveries(t *testing.T) {
+	d, ctx := newDatabase(t), bounded(t)
+	b := startBroker(t)
+	b.create(d)
+	b.publishWithRetry("a")
+	g := b.client.Group(ordersStream, "g")
+	records, err := g.Poll(ctx, 0, client.PollOptions{Wait: patience})
+	testkit.Must(t, err)
+	testkit.Must(t, b.Admin().DeleteStream(ctx, nameOf(orders)))
+	b.create(d)
+	err = g.Ack(ctx, records[0])
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeNotFound {
+		t.Errorf("acknowledge a record of the deleted stream: %v", err)
 	}
 }

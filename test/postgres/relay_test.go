@@ -139,3 +139,28 @@ func TestRelayServesPostgresStream(t *testing.T) {
 	late := subscribe(t, relay.client, client.Earliest())
 	expect(0, late)
 }
+
+func TestRelayAcknowledgesThroughAnyStandaloneBroker(t *testing.T) {
+	d, ctx := newDatabase(t), bounded(t)
+	brokers := startMembers(t, func(c *broker.Config) { c.Cluster = nil })
+	spec := admin.StreamSpec{Name: nameOf(orders), Durability: "Postgres", Database: admin.Database{DSNFile: d.file}}
+	for _, b := range brokers {
+		_, _, err := b.Admin().CreateStream(ctx, spec, rand.Text())
+		testkit.Must(t, err)
+		testkit.Eventually(t, "the stream is available", func() bool {
+			st, err := b.Admin().Stream(ctx, nameOf(orders))
+			return err == nil && st.Shards[0].Error == ""
+		})
+	}
+	relay := startRelay(t, brokers)
+	exec(t, d.connect(), "SELECT felix.append('orders', 'x') FROM generate_series(1, 6)")
+	for _, b := range brokers {
+		for _, path := range [][2]*member{{relay, b}, {b, relay}} {
+			records, err := path[0].client.Group(ordersStream, "g").Poll(ctx, 0, client.PollOptions{Wait: patience})
+			if err != nil || len(records) != 1 || records[0].Incarnation == "" {
+				t.Fatalf("poll: %+v, %v", records, err)
+			}
+			testkit.Must(t, path[1].client.Group(ordersStream, "g").Ack(ctx, records[0]))
+		}
+	}
+}

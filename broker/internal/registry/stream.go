@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"strconv"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/backend"
@@ -55,6 +56,9 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
+		if spec.Durability == catalog.Postgres { // the database stores groups under the stream's name and first offset
+			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
+		}
 	}
 }
 

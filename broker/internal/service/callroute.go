@@ -44,7 +44,7 @@ func (c *Call) resolveShard() error {
 	if err != nil {
 		return AsError(err)
 	}
-	if c.Target.Incarnation != "" && c.Target.Incarnation != st.Incarnation {
+	if c.Target.Incarnation != "" && c.Target.Incarnation != st.GroupIncarnation {
 		return Errorf(wire.CodeNotFound, "stream %s was deleted, and another stream has its name", st.Name)
 	}
 	if c.handler.needsLog && st.Durability == stream.Memory {

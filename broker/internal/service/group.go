@@ -44,7 +44,7 @@ func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, e
 		response.Records, response.Packed = nil, wire.PackGroupRecords(records)
 	}
 	if c.Offer.FeaturesHi.Has(wire.FeatureHiGroupBatch) {
-		response.Incarnation = c.Stream.Incarnation
+		response.Incarnation = c.Stream.GroupIncarnation
 	}
 	return response, err
 }
