@@ -52,6 +52,9 @@ type Config struct {
 
 	First       uint64   // the offset at which a new log starts
 	Incarnation [16]byte // identifies the log; Open rejects segments of another incarnation with ErrFormat
+	// FormerFirsts lists other values that First may have had when an existing log was created. Open does not expect a
+	// state snapshot for an oldest segment that starts at one of them.
+	FormerFirsts []uint64
 
 	// Journal stores FsyncAlways appends until their segment is synced, so that many logs share one sync. If it is
 	// nil, each append syncs its segment. In the other modes Open still replays it, because the log may have used it

@@ -97,14 +97,19 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 			rec.StateFrom = base
 			return i, nil
 		}
-		if i > 0 || base != l.cfg.First { // a log's first segment has no snapshot
+		if i > 0 || !l.startsLog(base) { // a log's first segment has no snapshot
 			l.log.Warn("state snapshot is unusable, trying an older one", "dir", l.cfg.Dir, "offset", base, "err", err)
 		}
 	}
 	rec.StateFrom = segs[0].base
-	rec.StateLost = segs[0].base != l.cfg.First
+	rec.StateLost = !l.startsLog(segs[0].base)
 	if rec.StateLost && unreadable != nil {
 		return 0, l.wrapError("read state snapshot", unreadable)
 	}
 	return 0, nil
+}
+
+// startsLog reports whether base is an offset at which the log can have been created.
+func (l *Log) startsLog(base uint64) bool {
+	return base == l.cfg.First || slices.Contains(l.cfg.FormerFirsts, base)
 }

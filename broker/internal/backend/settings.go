@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"felix.dev/felix/broker/catalog"
 	"felix.dev/felix/broker/internal/capability"
@@ -81,6 +82,11 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		FS: env.FS, Dir: datadir.ShardDir(env.DataDir, e, i), SegmentBytes: env.SegmentBytes, Prefill: true,
 		First: e.NewLogOffset(i), Log: env.Log,
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
+	}
+	if cfg.First != e.FirstOffsets[i] {
+		// Release eedd0898 starts a cache's log at the shard's own first offset. A forced recovery raises NewLogOffset,
+		// which usually was the highest first offset until then.
+		cfg.FormerFirsts = []uint64{e.FirstOffsets[i], slices.Max(e.FirstOffsets)}
 	}
 	if env.Clock != nil {
 		cfg.Now, cfg.Cutoff = env.Clock.Now, env.Clock.Cutoff
