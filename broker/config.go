@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -136,6 +137,16 @@ type Auth struct {
 	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }
 
+// hasTenantBesides reports whether the configuration can authenticate any other tenant.
+func (a *Auth) hasTenantBesides(tenant string) bool {
+	for name := range a.Keys {
+		if name != tenant {
+			return true
+		}
+	}
+	return a.Kubernetes != nil || slices.ContainsFunc(a.OIDC, func(issuer OIDCIssuer) bool { return issuer.Tenant != tenant })
+}
+
 // TenantLimits limits what each tenant can use of one broker.
 type TenantLimits = server.TenantLimits
 
@@ -209,7 +220,9 @@ func (c *Config) setDefaults() {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
 		c.HTTP = devHTTP(c.HTTP)
-		c.Auth.SystemTenant = cmp.Or(c.Auth.SystemTenant, devTenant)
+		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) { // development tokens must not reach other tenants
+			c.Auth.SystemTenant = devTenant
+		}
 	}
 	c.Listen = cmp.Or(c.Listen, net.JoinHostPort(host, "5000"))
 	c.Admin.Listen = cmp.Or(c.Admin.Listen, net.JoinHostPort(host, "5001"))

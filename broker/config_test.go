@@ -102,3 +102,22 @@ func TestValidatePostgres(t *testing.T) {
 		}
 	}
 }
+
+func TestDevIsSystemTenantOnlyWithoutOtherTenants(t *testing.T) {
+	for _, tt := range []struct {
+		auth Auth
+		want string
+	}{
+		{Auth{}, "dev"},
+		{Auth{Keys: map[string]string{"dev": "f"}, OIDC: []OIDCIssuer{{Tenant: "dev"}}}, "dev"},
+		{Auth{Keys: map[string]string{"shop": "f"}}, ""},
+		{Auth{OIDC: []OIDCIssuer{{Tenant: "shop"}}}, ""},
+		{Auth{Kubernetes: &Kubernetes{}}, ""},
+		{Auth{Keys: map[string]string{"shop": "f"}, SystemTenant: "shop"}, "shop"},
+	} {
+		c := Config{Dev: true, Auth: tt.auth}
+		if c.setDefaults(); c.Auth.SystemTenant != tt.want {
+			t.Errorf("%+v: the system tenant is %q, want %q", tt.auth, c.Auth.SystemTenant, tt.want)
+		}
+	}
+}
