@@ -25,7 +25,7 @@ func (a *app) clusterStatus() *cobra.Command {
   MEMBERS    + marks a learner and ! marks an unreachable member
 
 During a rolling restart, wait for IN-SYNC on the restarted broker and CAN-STOP on the next one.
-For a standalone broker, the command shows only the format versions.`,
+The command fails on a standalone broker. To show its format versions, use 'felix cluster finalize --dry-run'.`,
 		Example: "  felix cluster status\n  felix cluster status -o json",
 		Args:    checkArgs(cobra.NoArgs),
 	}
@@ -38,7 +38,7 @@ For a standalone broker, the command shows only the format versions.`,
 			st, err := q.ClusterStatus(ctx)
 			if errors.Is(err, &admin.Error{Code: admin.CodeNotFound}) {
 				if v, verr := q.FormatVersions(ctx); verr == nil {
-					return a.showStandalone(v, output.value)
+					return fmt.Errorf("show cluster: %w (standalone, %s)", err, describeFormat(v))
 				}
 			}
 			if err != nil {
@@ -51,14 +51,6 @@ For a standalone broker, the command shows only the format versions.`,
 		})
 	}
 	return cmd
-}
-
-func (a *app) showStandalone(v admin.FormatVersions, output string) error {
-	if output != "table" {
-		return printAs(a.env.Stdout, output, map[string]any{"standalone": true, "format": v}, nil)
-	}
-	_, err := fmt.Fprintf(a.env.Stdout, "standalone broker\n%s\n", describeFormat(v))
-	return err
 }
 
 // showCluster prints a cluster status as tables.
