@@ -63,32 +63,68 @@ func TestRestoredGroupCrossesTheOffsetGap(t *testing.T) {
 func TestUntilRewindsGroupsThatSkippedTheRestoredRecords(t *testing.T) {
 	t.Parallel()
 	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
-	consume := func(stream, name string, n int) (offsets []uint64) {
-		group := d.records.Group(client.Stream{Namespace: "default", Name: stream}, name)
-		records, err := group.Poll(t.Context(), 0, client.PollOptions{MaxRecords: n})
-		testkit.Must(t, err)
-		for _, record := range records {
-			offsets = append(offsets, record.Offset)
-			testkit.Must(t, group.Ack(t.Context(), record))
-		}
-		return offsets
-	}
 	r.moment()
-	consume("orders", "g", 2)
+	d.consume("orders", "g", 2)
 	r.create(d)
-	consume("orders", "new", 1)
+	d.consume("orders", "new", 1)
 	o := ordersAs("copy")
 	o.Until = r.moment()
 	d.trim("orders", 8)
-	consume("orders", "g", 1)
-	consume("orders", "new", 1)
+	d.consume("orders", "g", 1)
+	d.consume("orders", "new", 1)
 	r.create(d)
 	if got := r.restore(d, o).Streams[0].Warnings; len(got) != 1 {
 		t.Errorf("warnings: %q", got)
 	}
 	for name, want := range map[string][]uint64{"g": {2, 3, 4}, "new": {0, 1, 2}} {
-		if got := consume("copy", name, 3); !slices.Equal(got, want) {
+		if got := d.consume("copy", name, 3); !slices.Equal(got, want) {
 			t.Errorf("group %s received %v, want %v", name, got, want)
 		}
 	}
+}
+
+func TestUntilKeepsGroupsThatRetentionDidNotOvertake(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	r.moment()
+	d.consume("orders", "current", 4)
+	d.consume("orders", "behind", 2)
+	r.create(d)
+	d.consume("orders", "current", 2)
+	testkit.Must(t, d.group("orders", "current").DeadLetter(t.Context(), d.poll("orders", "current", 1)[0]))
+	d.consume("orders", "behind", 3)
+	d.consume("orders", "new", 6)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	r.create(trimmedInGap{d, 4, 4}) // like retention, it raises the oldest offset without a trim
+	r.restore(d, o)
+	for name, want := range map[string][]uint64{"current": {7, 8}, "behind": {2, 3}, "new": {6, 7}} {
+		if got := d.consume("copy", name, 2); !slices.Equal(got, want) {
+			t.Errorf("group %s received %v, want %v", name, got, want)
+		}
+	}
+	if dead, err := d.group("copy", "current").DeadLetters(t.Context(), 0); err != nil || !slices.Equal(dead, []uint64{6}) {
+		t.Errorf("dead letters: %v, %v", dead, err)
+	}
+}
+
+func (d *deployment) group(stream, name string) *client.Group {
+	return d.records.Group(client.Stream{Namespace: "default", Name: stream}, name)
+}
+
+func (d *deployment) poll(stream, group string, n int) []client.Delivery {
+	d.t.Helper()
+	records, err := d.group(stream, group).Poll(d.t.Context(), 0, client.PollOptions{MaxRecords: n})
+	testkit.Must(d.t, err)
+	return records
+}
+
+// consume acknowledges up to n records and returns their offsets.
+func (d *deployment) consume(stream, group string, n int) (offsets []uint64) {
+	d.t.Helper()
+	for _, record := range d.poll(stream, group, n) {
+		offsets = append(offsets, record.Offset)
+		testkit.Must(d.t, d.group(stream, group).Ack(d.t.Context(), record))
+	}
+	return offsets
 }

@@ -74,8 +74,10 @@ type shardBackup struct {
 	State map[string]object `json:"state,omitempty"`
 
 	earlierTable shardTable // the earlier backup's table, if a restore prepended that backup's chunks
-	// groupsFrom is the earlier backup's copy of the shard, if its consumer groups replace those in State.
-	groupsFrom *shardBackup
+	// rewoundGroups names the consumer groups whose entries in State are replaced by those of groupsFrom, the earlier
+	// backup's copy of the shard.
+	rewoundGroups map[string]bool
+	groupsFrom    *shardBackup
 }
 
 // chunksStart returns the first offset that the chunks contain.

@@ -101,10 +101,6 @@ func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visi
 	return nil
 }
 
-func isGroupState(c shardstate.Change) bool {
-	return c.Table == shardstate.TableGroups || c.Table == shardstate.TableDeadLetters
-}
-
 // restoreState imports the state of a shard whose restored records end at next.
 func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
 	if len(shard.State) == 0 || next > shard.Next { // an earlier run has finished the shard
@@ -112,14 +108,11 @@ func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, s
 	}
 	state := &stateImport{broker: w.broker, ref: ref, table: make(shardTable)}
 	err := w.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
-		if shard.groupsFrom != nil {
-			entries = slices.DeleteFunc(entries, isGroupState)
-		}
-		return state.add(ctx, entries)
+		return state.add(ctx, slices.DeleteFunc(entries, shard.isRewound))
 	})
 	if err == nil && shard.groupsFrom != nil {
 		err = w.eachStatePage(ctx, shard.groupsFrom, func(entries []shardstate.Change) error {
-			return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !isGroupState(c) }))
+			return state.add(ctx, slices.DeleteFunc(entries, func(c shardstate.Change) bool { return !shard.isRewound(c) }))
 		})
 	}
 	if err != nil {

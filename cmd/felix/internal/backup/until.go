@@ -11,7 +11,6 @@ import (
 	"felix.dev/felix/broker/admin"
 	"felix.dev/felix/broker/seglog"
 	"felix.dev/felix/internal/logpage"
-	"felix.dev/felix/internal/shardstate"
 )
 
 // timeline contains the backups of one stream name just before and just after the restore time. Either may be nil.
@@ -175,6 +174,7 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 			after.Shards, after.Spec.Shards = after.Shards[:len(before.Shards)], before.Spec.Shards
 		}
 	}
+	later := after.Spec.Retention
 	// Use the higher limits, because a limit that was lowered after --until could remove the restored records.
 	if a, b := &after.Spec.Retention, before.Spec.Retention; a.MaxBytes != b.MaxBytes || a.MaxAge != b.MaxAge {
 		a.MaxBytes, a.MaxAge = higherLimit(a.MaxBytes, b.MaxBytes), higherLimit(a.MaxAge, b.MaxAge)
@@ -183,10 +183,11 @@ func (r *Repository) merge(ctx context.Context, before, after *restoreSource, un
 		}
 		after.warnf("its retention differs between backups %s and %s, so the higher limits were restored", before.backup, after.backup)
 	}
+	limitLowered := later.MaxBytes != after.Spec.Retention.MaxBytes || later.MaxAge != after.Spec.Retention.MaxAge
 	for i := range after.Shards {
 		var err error
 		if i < len(before.Shards) {
-			err = r.mergeShard(ctx, before, after, i, until)
+			err = r.mergeShard(ctx, before, after, i, until, limitLowered)
 		} else {
 			err = r.warnTrimmed(ctx, after, i, until)
 		}
@@ -206,7 +207,7 @@ func higherLimit[T ~int64](a, b T) T {
 }
 
 // mergeShard modifies shard i of after, using the same shard of before, so that it has the records it had at until.
-func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time) (err error) {
+func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSource, i int, until time.Time, limitLowered bool) (err error) {
 	a, b := &before.Shards[i], &after.Shards[i]
 	continues, err := r.isContinuation(ctx, a, b)
 	if err != nil || continues && b.First <= a.First {
@@ -224,7 +225,7 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	case table.trimmedTo(b.First) && !table.trimmedAtOrAfter(end) && b.First > a.First: // the trim happened before until, so keep it
 	case continues:
 		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
-			err = r.useEarlierGroups(ctx, before, after, i)
+			err = r.rewindGroups(ctx, before, after, i, limitLowered || table.trimmedAtOrAfter(end))
 		}
 		older := slices.DeleteFunc(slices.Clone(a.Chunks), func(c chunk) bool { return c.First >= b.First })
 		b.First, b.Chunks = a.First, append(older, b.Chunks...)
@@ -238,28 +239,6 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 		err = r.warnTrimmed(ctx, after, i, until)
 	}
 	return err
-}
-
-// useEarlierGroups selects the earlier backup's consumer groups for a shard that regains removed records. The later
-// backup's groups may have skipped those records, and do not record whether they acknowledged them.
-func (r *Repository) useEarlierGroups(ctx context.Context, before, after *restoreSource, i int) error {
-	warning := fmt.Sprintf("its consumer groups were restored as of backup %s, so that they receive the records that were removed later; "+
-		"a newer group starts at the oldest record; to skip records, use 'felix group seek'", before.backup)
-	for _, shard := range []*shardBackup{&before.Shards[i], &after.Shards[i]} {
-		err := r.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
-			if slices.ContainsFunc(entries, isGroupState) {
-				after.Shards[i].groupsFrom = &before.Shards[i]
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	if after.Shards[i].groupsFrom != nil && !slices.Contains(after.warnings, warning) {
-		after.warnings = append(after.warnings, warning)
-	}
-	return nil
 }
 
 // isContinuation reports whether b's records follow those of a without a gap and without a volume rollback.

@@ -1,0 +1,81 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"felix.dev/felix/internal/shardstate"
+)
+
+// groupFormat is the version of a stored consumer group. See docs/internals/formats/consumer-group.md.
+const groupFormat = 1
+
+// rewindGroups selects the consumer groups that may have skipped the records that a shard regains. They are restored
+// from the earlier backup, because a group's state does not distinguish skipped records from acknowledged ones.
+//
+// A group that the earlier backup lacks starts again only if undoesRemoval is set, which means that the restore undoes a
+// trim or a lower retention limit. Otherwise, ordinary retention would make every such group replay the whole shard.
+func (r *Repository) rewindGroups(ctx context.Context, before, after *restoreSource, i int, undoesRemoval bool) error {
+	a, b := &before.Shards[i], &after.Shards[i]
+	earlier, err := r.readGroups(ctx, a)
+	if err != nil {
+		return err
+	}
+	later, err := r.readGroups(ctx, b)
+	if err != nil {
+		return err
+	}
+	b.rewoundGroups = make(map[string]bool)
+	for name, state := range later {
+		old, existed := earlier[name]
+		if existed && firstUnfinished(old) < b.First && !bytes.Equal(old, state) || !existed && undoesRemoval {
+			b.rewoundGroups[name], b.groupsFrom = true, a
+		}
+	}
+	warning := fmt.Sprintf("the consumer groups that may have skipped restored records were restored as of backup %s, "+
+		"or start at the oldest record if they are newer; to skip records, use 'felix group seek'", before.backup)
+	if b.groupsFrom != nil && !slices.Contains(after.warnings, warning) {
+		after.warnings = append(after.warnings, warning)
+	}
+	return nil
+}
+
+// readGroups returns the stored progress of a shard's consumer groups by name.
+func (r *Repository) readGroups(ctx context.Context, shard *shardBackup) (map[string][]byte, error) {
+	groups := make(map[string][]byte)
+	err := r.eachStatePage(ctx, shard, func(entries []shardstate.Change) error {
+		for _, c := range entries {
+			if c.Table == shardstate.TableGroups {
+				groups[c.Key] = bytes.Clone(c.Value)
+			}
+		}
+		return nil
+	})
+	return groups, err
+}
+
+// firstUnfinished returns the lowest offset that a stored group has not finished, or 0 if its format is unknown.
+func firstUnfinished(group []byte) uint64 {
+	rest, ok := bytes.CutPrefix(group, []byte{groupFormat})
+	if !ok {
+		return 0
+	}
+	read := func() uint64 {
+		v, n := binary.Uvarint(rest)
+		rest = rest[max(n, 0):]
+		return v
+	}
+	next, _, open := read(), read(), read()
+	if open == 0 {
+		return next
+	}
+	return read() // the start of the first run
+}
+
+// isRewound reports whether an entry belongs to a consumer group that is restored from the earlier backup.
+func (s *shardBackup) isRewound(c shardstate.Change) bool {
+	return (c.Table == shardstate.TableGroups || c.Table == shardstate.TableDeadLetters) && s.rewoundGroups[c.Key]
+}
