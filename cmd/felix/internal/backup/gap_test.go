@@ -50,3 +50,27 @@ func TestEarlierReleaseTrimmedIntoGap(t *testing.T) {
 	r.restore(d, ordersAs("incremental"))
 	d.wantEvents("incremental", want)
 }
+
+func TestUntilKeepsEarlierTrimIntoGap(t *testing.T) {
+	t.Parallel()
+	d, r := withOrders(t, 10, 0), openRepository(t, t.TempDir())
+	r.moment()
+	r.create(d)
+	testkit.Must(t, d.DeleteStream(t.Context(), named("orders")))
+	r.restore(d, RestoreOptions{})
+	d.publish("orders", 2, 0)
+	d.consume("orders", "g", 1)
+	r.create(d)
+	d.trim("orders", 11)
+	d.consume("orders", "g", 1)
+	o := ordersAs("copy")
+	o.Until = r.moment()
+	r.create(d)
+	if got := r.restore(d, o).Streams[0]; len(got.Warnings) > 0 {
+		t.Errorf("restored the trimmed records: %+v", got)
+	}
+	d.wantEvents("copy", d.events("orders"))
+	if got := d.consume("copy", "g", 5); len(got) != 1 {
+		t.Errorf("the group received %v, want only the last record", got)
+	}
+}

@@ -67,7 +67,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			return Restored{}, err
 		}
 		for i := range s.Shards {
-			if err := r.startAfterGap(ctx, &s.Shards[i]); err != nil {
+			shard := &s.Shards[i] // earlier releases stored a first offset inside a gap after a trim
+			if shard.First, err = r.afterGap(ctx, shard.Chunks, shard.First); err != nil {
 				return Restored{}, shardError(s.Spec.Name, i, err)
 			}
 		}
@@ -122,19 +123,18 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	return result, nil
 }
 
-// startAfterGap moves shard.First to the end of the offset gap that contains it, if there is one. Earlier releases
-// could store such an offset after a trim.
-func (r *Repository) startAfterGap(ctx context.Context, shard *shardBackup) error {
-	for _, c := range shard.Chunks {
-		if c.First < shard.First && shard.First < c.Next && seglog.MayHaveGap(c.First, c.Next) {
+// afterGap returns the end of the offset gap among chunks that contains offset, or offset if there is none.
+func (r *Repository) afterGap(ctx context.Context, chunks []chunk, offset uint64) (uint64, error) {
+	for _, c := range chunks {
+		if c.First < offset && offset < c.Next && seglog.MayHaveGap(c.First, c.Next) {
 			records, err := r.readChunk(ctx, c)
-			if end, inside := seglog.GapEnd(records, shard.First); inside {
-				shard.First = end
+			if end, inside := seglog.GapEnd(records, offset); inside {
+				return end, err
 			}
-			return err
+			return offset, err
 		}
 	}
-	return nil
+	return offset, nil
 }
 
 // firstOffsetRejection returns an error if err means that a Postgres stream cannot begin at its original offset.

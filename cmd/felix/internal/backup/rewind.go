@@ -32,8 +32,8 @@ func (t shardTable) trimmedAtOrAfter(offset uint64) bool {
 	return t[shardstate.KeyControlRun].Version > offset || t[shardstate.KeyTrim].Version > offset
 }
 
-// trimmedTo reports whether a trim removed all records below offset.
-func (t shardTable) trimmedTo(offset uint64) bool { return t[shardstate.KeyTrim].Version >= offset }
+// trimOffset returns the offset that the newest trim requested, or 0 if there was no trim.
+func (t shardTable) trimOffset() uint64 { return t[shardstate.KeyTrim].Version }
 
 // readShardTable returns a shard's TableShard entries, which are at the start of its first state page.
 func (r *Repository) readShardTable(ctx context.Context, shard *shardBackup) (shardTable, error) {

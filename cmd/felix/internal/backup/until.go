@@ -221,8 +221,12 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	if err != nil {
 		return err
 	}
+	trimmedTo, err := r.afterGap(ctx, slices.Concat(a.Chunks, b.Chunks), table.trimOffset()) // a trim into a gap removes the whole gap
+	if err != nil {
+		return err
+	}
 	switch {
-	case table.trimmedTo(b.First) && !table.trimmedAtOrAfter(end) && b.First > a.First: // the trim happened before until, so keep it
+	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First: // the trim happened before until, so keep it
 	case continues:
 		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
 			err = r.rewindGroups(ctx, before, after, i, limitLowered || table.trimmedAtOrAfter(end))
