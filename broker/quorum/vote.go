@@ -43,6 +43,7 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 	if !g.mayVoteFor(candidate) {
 		return ballot{}, nil
 	}
+	b.forgetStaleLeader()
 	// raft rejects a candidate whose ID is not a voter in the local configuration, which may be outdated. It takes the
 	// candidate's identity from Addr.
 	v.ID = anyVoter(g.raft.GetConfiguration().Configuration())
@@ -60,6 +61,17 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}, err
 	}
 	return ballot{}, errOrMalformed(err)
+}
+
+// forgetStaleLeader clears the leader of a candidate. raft records the sender of a snapshot, or of entries during a
+// leadership transfer, as the leader without ending the candidacy. Only a follower forgets a silent leader, so the
+// candidate would reject every vote request. An empty request without a sender clears the leader.
+func (b *inbox) forgetStaleLeader() {
+	r := b.g.raft
+	term := r.CurrentTerm()
+	if leader, _ := r.LeaderWithID(); leader != "" && r.State() == raft.Candidate {
+		_, _ = b.dispatch(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}}, nil) // fails only during shutdown
+	}
 }
 
 func anyVoter(c raft.Configuration) []byte {

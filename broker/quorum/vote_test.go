@@ -279,3 +279,37 @@ func TestLeaderFailsDuringARemoval(t *testing.T) {
 		c.put("after", c.others(leader)...)
 	})
 }
+
+// raft lets a candidate record a leader without stepping down, and rejects pre-votes while it has one.
+func TestCandidateForgetsLeaderBeforeVoting(t *testing.T) {
+	t.Parallel()
+	testkit.Simulate(t, func(t *testing.T) {
+		c, leader, candidate := newManualCluster(t)
+		other, r := c.hosts[2].group, candidate.group.raft
+		deliver := func(command any) {
+			done := make(chan raft.RPCResponse, 1)
+			candidate.group.trans.incoming <- raft.RPC{Command: command, RespChan: done}
+			<-done
+		}
+		c.nw.Isolate(candidate.name)
+		term := r.CurrentTerm() + 1
+		deliver(&raft.TimeoutNowRequest{RPCHeader: rpcHeader(leader.group.trans.self)})
+		testkit.Eventually(t, "the election", func() bool { return r.CurrentTerm() == term })
+		deliver(&raft.AppendEntriesRequest{RPCHeader: rpcHeader(leader.group.trans.self), Term: term})
+		if _, id := r.LeaderWithID(); r.State() != raft.Candidate || id == "" {
+			t.Fatalf("want a candidate with a leader, got %v with %q", r.State(), id)
+		}
+		time.Sleep(time.Minute) // its vote requests fail
+		c.nw.Rejoin(candidate.name)
+
+		last := other.log.position()
+		request := &raft.RequestPreVoteRequest{Term: term + 1, LastLogIndex: last.index, LastLogTerm: last.term}
+		var response raft.RequestPreVoteResponse
+		testkit.Eventually(t, "a response", func() bool {
+			return other.trans.RequestPreVote("", raft.ServerAddress(candidate.group.trans.self), request, &response) == nil
+		})
+		if !response.Granted {
+			t.Error("the pre-vote was rejected")
+		}
+	})
+}

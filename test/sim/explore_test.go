@@ -26,6 +26,7 @@ const fixedSeeds = 12
 // failedSeeds have each found a fault. A change to the way that a run draws its steps changes their schedules.
 var failedSeeds = append([]uint64{
 	304935007, // a broker spins on a peer connection that timed out during a call
+	238138587, // a candidate that has recorded a leader rejects every pre-vote; depends on goroutine order
 }, seedsWithoutWrongClocks...)
 
 // seedsWithoutWrongClocks are failed seeds whose schedules a wrong clock would change, because it moves leaders.
