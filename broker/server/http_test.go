@@ -198,6 +198,16 @@ func TestHTTPRequests(t *testing.T) {
 	}
 }
 
+func TestHTTPStoresKeyOfEveryLine(t *testing.T) {
+	eachHTTPProtocol(t, egress.Config{}, func(t *testing.T, f *httpFixture) {
+		f.memory("s", 1, nil)
+		f.check("POST s/records?key=k", strings.NewReader("a\nb\n"), 200, `"count":2`, "Content-Type:application/x-ndjson")
+		for offset := range 2 {
+			f.check(fmt.Sprint("GET s/records?limit=1&from=", offset), nil, 200, `"key":"k"`)
+		}
+	})
+}
+
 func TestHTTPResumesFromEveryEventID(t *testing.T) {
 	eachHTTPProtocol(t, egress.Config{}, func(t *testing.T, f *httpFixture) {
 		f.memory("s", 3, nil)

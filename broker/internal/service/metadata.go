@@ -27,7 +27,7 @@ func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys
 	r := &p.Records
 	// Other clients send a key only for routing, which must not make an upgrade irreversible.
 	requested := storeKeys || len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
-	if len(r.Meta) == 0 && p.Keyed && (p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
+	if len(r.Meta) == 0 && p.Keyed && (storeKeys || p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
 		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
 	}
 	if len(r.Meta) == 0 && !s.RecordPublishers {

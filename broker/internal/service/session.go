@@ -19,7 +19,7 @@ var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream
 type Session struct {
 	// Offer lists the optional fields that the client understands. It must not change after the first request.
 	Offer wire.Offer
-	// StoreKeys requests that the key of a single record is stored, not only used for routing. Offer can also request it.
+	// StoreKeys is true if the key of a publish is the key of all its records, and is stored with them.
 	StoreKeys bool
 	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request, to end the session
 	// on an error. Operations then skip their own check, which could fail just after the protocol's check has passed.
