@@ -22,9 +22,11 @@ type conditionState struct {
 func stateTrue(reason, message string) conditionState {
 	return conditionState{metav1.ConditionTrue, reason, message}
 }
+
 func stateFalse(reason, message string) conditionState {
 	return conditionState{metav1.ConditionFalse, reason, message}
 }
+
 func stateUnknown(message string) conditionState {
 	return conditionState{metav1.ConditionUnknown, v1alpha1.ReasonUnknown, message}
 }
