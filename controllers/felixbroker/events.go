@@ -184,7 +184,7 @@ const maxEventNoteBytes = 1024
 
 func (r *Reconciler) recordEvent(b *v1alpha1.FelixBroker, kind, reason, note string) {
 	if len(note) > maxEventNoteBytes {
-		note = note[:maxEventNoteBytes-3] + "..."
+		note = strings.ToValidUTF8(note[:maxEventNoteBytes-3], "") + "..."
 	}
 	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", note)
 }
