@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// appendBufs pools the buffers in which write groups are encoded. All logs share it, because most of a
-// broker's logs are idle at any moment. Buffers above maxPooledAppendBuf are not returned to it.
+// appendBufs pools the buffers in which Append encodes records. All logs share the pool, because most of a broker's
+// logs are idle at any moment. Buffers larger than maxPooledAppendBuf are not pooled.
 var appendBufs = sync.Pool{New: func() any { return new([]byte) }}
 
 const maxPooledAppendBuf = 4 << 20
@@ -17,8 +17,8 @@ const maxPooledAppendBuf = 4 << 20
 // caller may retry later. Append does not retain recs or their frames. It must not be called concurrently.
 func (l *Log) Append(recs []Record) error { return l.append(recs, false) }
 
-// AppendLogged appends records that are already durable in the caller's own log, so they commit without a sync. Until
-// Sync has covered them, the caller must append them again after a crash.
+// AppendLogged appends records that are already durable in the caller's own log, so they commit without a sync. If the
+// broker crashes before Sync has covered the records, the caller must append them again.
 func (l *Log) AppendLogged(recs []Record) error { return l.append(recs, true) }
 
 func (l *Log) append(recs []Record, logged bool) error {
@@ -103,8 +103,8 @@ func (l *Log) append(recs []Record, logged bool) error {
 	return nil
 }
 
-// indexRecord adds a written record to the active segment's index. Only a new entry needs idxMu, because
-// readers use no other field of that index.
+// indexRecord adds the record written at pos to the active segment's index and returns the position after it. It locks
+// idxMu only to add an index entry, because readers use no other field of the active index.
 func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	end = pos + recordHeaderLen + int64(len(r.Frame))
 	if r.HasProducer {

@@ -41,7 +41,7 @@ type Config struct {
 	Dir string // the log's own directory; created if missing
 
 	// SegmentBytes is the size at which a segment rolls, 64 MiB by default. MaxBytes reduces it to an eighth
-	// of that limit, but not below 64 KiB. An append is never split, so a large one can exceed it.
+	// of that limit, but not below 64 KiB. An append is never split, so a large append can exceed this size.
 	SegmentBytes int64
 	IndexEvery   int           // bytes between entries of the sparse index; defaults to 64 KiB
 	Fsync        Fsync         // defaults to FsyncAlways
@@ -62,13 +62,13 @@ type Config struct {
 	Journal    Journal
 	JournalMax int
 
-	MaxBytes int64         // retention removes the oldest segments while the log is larger; 0 means no limit
-	MaxAge   time.Duration // retention removes segments whose newest record is older; 0 means no limit
-	KeepAll  bool          // MaxBytes removes nothing, and the owner must limit its appends; see Log.Expire
+	MaxBytes int64         // size limit; retention removes the oldest segments to meet it; 0 means no limit
+	MaxAge   time.Duration // age limit; retention removes segments whose newest record is older; 0 means no limit
+	KeepAll  bool          // disables removal by MaxBytes, so the owner must limit its appends; see Log.Expire
 
-	// MayPunch reports whether retention may free the start of a segment by punching a hole,
-	// which makes it a version 2 segment. While it reports false, a trim that needs a hole
-	// returns an error. If it is nil, space is freed in whole segments.
+	// MayPunch reports whether retention may free the start of a segment by punching a hole in the file, which changes
+	// the segment's format to version 2. While MayPunch reports false, a trim that needs a hole returns an error. If
+	// MayPunch is nil, space is freed only in whole segments.
 	MayPunch func() bool
 
 	// RestoreState is called by Open with the newest intact state snapshot, before any call of OnRecover. If
@@ -77,8 +77,8 @@ type Config struct {
 	// OnRecover is called by Open for each record after that snapshot, or for each record of the last segment
 	// if RestoreState is nil. The record's Frame is valid only during the call.
 	OnRecover func(Record)
-	// SnapshotState is called when a segment rolls, which can happen inside Append before its records are
-	// written. The state must cover all records of earlier appends and none of the current one.
+	// SnapshotState returns the owner's state. It is called when a segment rolls, which can happen inside Append before
+	// the records are written. The state must cover all earlier appends, but not the append in progress.
 	SnapshotState func() []byte
 
 	// Committed is called with the first uncommitted offset whenever it increases, possibly before the
@@ -99,7 +99,7 @@ type Config struct {
 	Now func() time.Time // defaults to time.Now
 	Log *slog.Logger     // if nil, nothing is logged
 
-	prefill prefillSizes // overridden by tests
+	prefill prefillSizes // preallocation sizes; only tests override the defaults
 }
 
 // Validate reports all problems in the configuration.
@@ -170,7 +170,6 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// segmentBytesFor returns the segment size of a log that is limited to maxBytes.
 func segmentBytesFor(configured, maxBytes int64) int64 {
 	if maxBytes <= 0 {
 		return configured

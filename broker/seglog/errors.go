@@ -22,7 +22,7 @@ var (
 	ErrPoisoned = errors.New("seglog: poisoned by an earlier write failure, until it is reopened")
 	// ErrClosed reports that the log is closed. It is not retryable.
 	ErrClosed = errors.New("seglog: closed")
-	// ErrFormat reports a file of another format, version or log incarnation. No file was modified.
+	// ErrFormat reports a file with an unexpected format, version or log incarnation. No file was modified.
 	ErrFormat = errors.New("seglog: not a segment of this log")
 )
 

@@ -15,7 +15,7 @@ func (l *Log) Expire() error {
 		return nil
 	}
 	_, rollErr := l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
-	_, err := l.Trim() // runs even if the roll failed, because it can free a full disk
+	_, err := l.Trim() // Trim runs even if the roll failed, because it can free space on a full disk
 	return errors.Join(rollErr, err)
 }
 
@@ -26,7 +26,7 @@ func (l *Log) rollIf(cond func(w *writer) bool) (attempted bool, err error) {
 	defer l.appendMu.Unlock()
 	w := l.active.Load()
 	if l.Err() != nil || w == nil || w.seg.end.Load() <= segmentHeaderLen || !cond(w) {
-		return false, nil // the next append reports any error of the log
+		return false, nil // if l.Err is set, the next append reports that error
 	}
 	l.discardPrepared()                         // an idle log would otherwise retain its preallocated space indefinitely
 	_, err = l.prepareAppend(math.MaxInt64 / 2) // a size that fits in no segment forces the roll

@@ -12,7 +12,7 @@ import (
 type Feature uint8
 
 const (
-	// FeatureState means that the log is incomplete without its shard's state.
+	// FeatureState means that the log is incomplete without the shard state that is stored in StateDirName.
 	FeatureState Feature = iota
 	// FeatureMetadata means that records can have keys, headers and publishers.
 	FeatureMetadata
@@ -25,11 +25,11 @@ const StateDirName = "state"
 // markerVersion is the segment version of a feature marker.
 const markerVersion = 3
 
-// base returns the offset that names the feature's marker. The marker looks like a segment of an
+// base returns the base offset in the name of the feature's marker file. The file looks like a segment of an
 // unsupported version, so a release that does not know the feature refuses to open the log.
 func (f Feature) base() uint64 { return math.MaxUint64 - uint64(f) }
 
-// Requires reports whether the log has a feature's marker.
+// Requires reports whether Require has marked the log as using f.
 func (l *Log) Requires(f Feature) bool { return l.features[f].Load() }
 
 // Require durably marks the log as using a feature. Calls for one feature must not overlap.
@@ -37,7 +37,7 @@ func (l *Log) Require(f Feature) error {
 	if l.Requires(f) {
 		return nil
 	}
-	if l.active.Load() == nil { // Open cannot create the directory on a full disk
+	if l.active.Load() == nil { // Open may have failed to create the directory because the disk was full
 		if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
 			return l.wrapNonFatal("create directory", err)
 		}
@@ -52,7 +52,7 @@ func (l *Log) Require(f Feature) error {
 	return nil
 }
 
-// Requires reports whether the log in dir, which need not be open, has a feature's marker.
+// Requires reports whether the log in dir, which need not be open, is marked as using f.
 func Requires(fsys vfs.FS, dir string, f Feature) (bool, error) {
 	ls, err := listDir(fsys, dir)
 	return ls.features[f], err

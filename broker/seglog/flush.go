@@ -23,14 +23,14 @@ func (l *Log) waitSync() error {
 	return l.failure
 }
 
-// flushState is the flusher's private state. Close uses it after the flusher has stopped.
+// flushState is state that only the flusher goroutine uses. Close takes it over after the flusher has stopped.
 type flushState struct {
 	committed       uint64 // the last offset passed to Config.Committed
-	failureReported bool   // Log.failure has been passed to Config.Committed
+	failureReported bool   // whether Log.failure has been passed to Config.Committed
 	resets          uint64 // the last observed value of Log.resetCount
 
 	timer         *time.Timer   // fires when the next FsyncInterval sync is due
-	armedInterval time.Duration // the interval that timer is running for, or 0
+	armedInterval time.Duration // the interval with which timer was started, or 0 if timer is not running
 	syncResult    chan error
 	runningSync   *syncTask // the sync in progress on another goroutine, which sends its result to syncResult
 }
@@ -49,7 +49,7 @@ func (l *Log) runFlusher() {
 func (l *Log) flushUntilIdle(st *flushState) bool {
 	st.syncResult, st.timer = make(chan error, 1), time.NewTimer(time.Hour)
 	st.timer.Stop()
-	// The idle check shares the signal channel, which keeps a timer out of every select.
+	// After workerLinger the loop may exit. The timer wakes it through the signal channel, which saves a select case.
 	var lingered atomic.Bool
 	linger := time.AfterFunc(workerLinger, func() {
 		lingered.Store(true)
@@ -78,8 +78,8 @@ func (l *Log) flushUntilIdle(st *flushState) bool {
 	}
 }
 
-// flush starts a sync if one is due or requested. The sync runs inline unless commits may have to be reported
-// while it is in progress.
+// flush starts a sync if one is due or requested. The sync runs on the flusher's goroutine, unless the flusher may have
+// to report commits while the sync is in progress.
 func (l *Log) flush(st *flushState, due bool) {
 	requested := l.syncRequested()
 	policy := l.policy.Load()
@@ -108,7 +108,7 @@ func (l *Log) flush(st *flushState, due bool) {
 		return
 	}
 	st.runningSync = &t
-	go func() { st.syncResult <- t.sync() }() // received by the flusher or finalFlush
+	go func() { st.syncResult <- t.sync() }() // the flusher or finalFlush receives the result
 }
 
 // finalFlush syncs and reports all remaining records after the flusher has stopped.
@@ -187,7 +187,8 @@ func (l *Log) reportCommitted(st *flushState) {
 	l.mu.Lock()
 	err, resets := l.failure, l.resetCount
 	l.mu.Unlock()
-	// The offsets are loaded before the policy, so that written excludes appends after a change to FsyncAlways.
+	// The offsets are loaded before the policy. Otherwise a concurrent switch to FsyncAlways could let the variable
+	// written include newer appends, which would be reported as committed before their sync.
 	next, written := l.durable.Load(), l.next.Load()
 	if l.policy.Load().mode != FsyncAlways && err == nil {
 		next = written

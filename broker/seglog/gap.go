@@ -14,14 +14,14 @@ const (
 	MinGap = 10 * gapUnit
 	// MinGapEnd is the lowest offset at which a gap ends. A log that ends below it has no gaps.
 	MinGapEnd = 1_000_000_000 * gapUnit
-	// fastShardGap is the number of offsets to skip in a shard whose offsets have overtaken the clock.
+	// fastShardGap is the number of offsets to skip in a shard whose offsets exceed the time in Unix microseconds.
 	fastShardGap = 1_000_000 * gapUnit
 )
 
-// ResumeOffset returns the offset at which a shard continues after it lost an unknown number of
-// records beyond highest. The offset follows the clock, one per microsecond, so a second recovery
-// from the same copy also skips the offsets assigned after the first. It stays below 2^53, which
-// every JSON parser represents exactly.
+// ResumeOffset returns the offset at which a shard continues after it lost an unknown number of records beyond highest.
+// The result is based on the time in Unix microseconds, so a second recovery from the same copy of the log also skips
+// the offsets assigned since the first recovery. The result stays below 2^53, so every JSON parser represents it
+// exactly.
 func ResumeOffset(now time.Time, highest uint64) uint64 {
 	clock := uint64(max(now.UnixMicro(), MinGapEnd))
 	if highest > clock+2*MinGap {
@@ -52,8 +52,9 @@ func validGap(base uint64, count uint32) bool {
 // MayHaveGap reports whether a gap fits into the offsets [from, to).
 func MayHaveGap(from, to uint64) bool { return to > from && to-from >= MinGap && to >= MinGapEnd }
 
-// GapEnd returns the end of the gap that contains offset, if one of records is such a gap. It excludes the first offset
-// of a gap, like Gaps.End. A gap record cannot be sliced, so a copy that would begin inside it must begin at its end.
+// GapEnd searches records for a gap record that contains offset, and returns the end of that gap. Like Gaps.End, it
+// excludes the gap's first offset. A gap record cannot be split, so a copy of the log that would begin inside a gap
+// must begin at the gap's end.
 func GapEnd(records []Record, offset uint64) (end uint64, ok bool) {
 	for i := range records {
 		if r := &records[i]; r.Kind == KindGap && r.Base < offset && offset < r.Next() {
@@ -68,8 +69,8 @@ type Gaps struct{ ranges []gapRange }
 
 type gapRange struct{ from, to uint64 }
 
-// End returns the end of the gap that contains offset. The first offset of a gap is excluded: it
-// is the position of a subscriber that has read every earlier record.
+// End returns the end of the gap that contains offset. A gap's first offset does not count as inside the gap, because
+// it is the normal position of a subscriber that has read every earlier record.
 func (g *Gaps) End(offset uint64) (end uint64, ok bool) {
 	for _, r := range g.all() {
 		if r.from < offset && offset < r.to {
@@ -79,7 +80,7 @@ func (g *Gaps) End(offset uint64) (end uint64, ok bool) {
 	return 0, false
 }
 
-// Rewind returns the start of the gaps that end at offset, or offset if there are none.
+// Rewind returns the start of the consecutive gaps that end at offset. If no gap ends there, it returns offset.
 func (g *Gaps) Rewind(offset uint64) uint64 {
 	for _, r := range slices.Backward(g.all()) {
 		if r.to == offset {
@@ -115,7 +116,7 @@ func (l *Log) addGap(r *Record) {
 		return
 	}
 	earlier := slices.DeleteFunc(slices.Clone(l.gaps.Load().all()), func(g gapRange) bool {
-		return g.to > r.Base // the gap predates a Reset
+		return g.to > r.Base // a gap that ends beyond r.Base is left over from before a Reset
 	})
 	l.gaps.Store(&Gaps{append(earlier, gapRange{r.Base, r.Next()})})
 }
@@ -132,7 +133,7 @@ func (l *Log) findGaps() error {
 		}
 		switch {
 		case len(records) == 0:
-			at = l.segmentAfter(at) // subscribers receive the corruption error when they read there
+			at = l.segmentAfter(at) // skip the corrupt segment; subscribers receive the error when they read it
 		case records[0].Kind == KindGap:
 			l.addGap(&records[0])
 			at = records[0].Next()

@@ -40,7 +40,6 @@ func (x *index) needsEntry(pos int64, every int) bool {
 	return pos-last >= int64(every)
 }
 
-// extend updates the totals for one more record.
 func (x *index) extend(next uint64, time, end int64) {
 	x.end, x.next = end, next
 	x.newest = max(x.newest, time)

@@ -38,7 +38,7 @@ type inspector struct {
 	listing        dirListing
 	report         Report
 	visit          func(Record) error
-	hasIncarnation bool // report.Incarnation is set
+	hasIncarnation bool // whether report.Incarnation has been read from a segment header
 }
 
 // addProblem records a problem that would stop a reader or Open, and updates the verdict.
@@ -115,7 +115,7 @@ func (in *inspector) checkSegment(i int, base uint64) error {
 	if err != nil {
 		return fmt.Errorf("seglog: inspect: %w", err)
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	size, err := f.Size()
 	if err != nil {
 		return fmt.Errorf("seglog: inspect %s: %w", path, err)
@@ -217,7 +217,6 @@ func (row *SegmentReport) countRecords(sc *scanner, visit func(Record) error) er
 	}
 }
 
-// noteLeftovers adds a note for each file that belongs to no segment.
 func (in *inspector) noteLeftovers() {
 	for suffix, bases := range map[string][]uint64{indexSuffix: in.listing.indexes, stateSuffix: in.listing.states} {
 		for _, base := range bases {

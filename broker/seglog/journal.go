@@ -4,12 +4,12 @@ import (
 	"slices"
 )
 
-// Journal is a log's view of a write-ahead log that many logs share. An append becomes durable there before its
-// segment is synced. The log releases records once its segment has them on disk, and Open replays the rest.
+// Journal is a log's view of a write-ahead log that many logs share. An append becomes durable in the journal before
+// its segment is synced. The log releases records once they are synced in the segment, and Open replays the rest.
 type Journal interface {
-	// Append copies data, the encoded records of the offsets [from, next), and returns before it is durable.
-	// The journal later calls done once with the result, in append order; done must not block. If Append
-	// returns false, it has done nothing and the log must sync its segment instead.
+	// Append copies data, the encoded records of the offsets [from, next), and returns before the copy is durable. The
+	// journal later calls done once with the result, in append order; done must not block. If Append returns false, it
+	// has done nothing and the log must sync its segment instead.
 	Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool
 	// Replay calls f for each stored append, in append order. It may include appends that were released or
 	// never reported as durable.
@@ -24,13 +24,15 @@ type Journal interface {
 // offsetRange is the offset range [from, next).
 type offsetRange struct{ from, next uint64 }
 
-// tryJournal passes an append that was written to the segment to the journal, and reports whether the journal
-// accepted it. Otherwise the append needs a sync of the segment.
+// tryJournal offers the journal an append that is already written to the segment, and reports whether the journal
+// accepted it. If not, the append becomes durable only when the segment is synced.
 func (l *Log) tryJournal(from, next uint64, data []byte) bool {
 	if l.cfg.Journal == nil || l.policy.Load().mode != FsyncAlways || len(data) > l.cfg.JournalMax {
 		return false
 	}
-	if l.synced.Load() < l.loggedEnd.Load() { // recovery would find a gap before these records
+	// Records from AppendLogged are not in the journal. Until they are synced, a crash could lose them, and recovery
+	// would then discard the journaled records that follow.
+	if l.synced.Load() < l.loggedEnd.Load() {
 		return false
 	}
 	l.journalInFlight.Add(1)
@@ -41,8 +43,8 @@ func (l *Log) tryJournal(from, next uint64, data []byte) bool {
 	return false
 }
 
-// onJournalResult receives the result of a journaled append. If the journal failed, the records are still in the
-// segment, so it schedules a sync of the segment.
+// onJournalResult receives the result of a journaled append. If the journal failed, onJournalResult schedules a sync of
+// the segment, which also contains the records.
 func (l *Log) onJournalResult(from, next uint64, err error) {
 	if err != nil {
 		storeMax(&l.syncTarget, next)

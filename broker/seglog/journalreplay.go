@@ -12,7 +12,7 @@ import (
 // journalSummary describes the journal's records during recovery.
 type journalSummary struct {
 	next    uint64 // end of the contiguous records in the segments and the journal together
-	stable  uint64 // all lower offsets were durable in the segments
+	stable  uint64 // offset below which all records are known to have been durable in the segments
 	highest uint64 // end of the journal's highest record
 }
 
@@ -25,7 +25,7 @@ func (l *Log) scanJournal(s *segment, end uint64) (journalSummary, error) {
 	}
 	err := l.cfg.Journal.Replay(func(from, next uint64, data []byte) error {
 		if next <= s.base {
-			return nil // belongs to an earlier segment, which was synced completely
+			return nil // the append belongs to an earlier segment, which was synced completely
 		}
 		return forEachJournaledRecord(s, from, next, data, func(h *recordHeader, _ []byte) error {
 			journaled.stable = max(journaled.stable, h.stable)
@@ -84,9 +84,9 @@ func forEachJournaledRecord(s *segment, from, next uint64, data []byte, f func(h
 	return nil
 }
 
-// restoreFromJournal writes the records that only the journal has to their original positions in the last
-// segment. This cannot be deferred, because they were acknowledged and the owner must receive them during
-// Open. The pending repair syncs them.
+// restoreFromJournal copies the records that exist only in the journal to their original positions in the last segment.
+// The copy cannot be deferred, because the records were acknowledged and the owner must receive them during Open.
+// runRepair syncs them later.
 func (l *Log) restoreFromJournal(s *segment, r *repair, rec *Recovery) error {
 	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {
@@ -114,7 +114,7 @@ func (l *Log) writeJournaled(f vfs.File, s *segment, r *repair, rec *Recovery) e
 		}
 		return forEachJournaledRecord(s, from, upTo, data, func(h *recordHeader, record []byte) error {
 			if h.base != next {
-				return nil // already in the segment, or after a gap
+				return nil // the record is already in the segment, or follows missing records
 			}
 			pos := s.end.Load()
 			if _, err := f.WriteAt(record, pos); err != nil {

@@ -23,16 +23,16 @@ const (
 // The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
 // docs/internals/locks.md). listMu and mu are never held across disk I/O. Readers never take appendMu or trimMu.
 type Log struct {
-	cfg Config // the fields limits, policy and segmentBytes override the settings that can change
+	cfg Config // the configuration passed to Open; limits, policy and segmentBytes hold later changes
 	fs  vfs.FS
 	log *slog.Logger
 
 	// appendMu serializes appends, rolls, Reset and Close, and guards the next two fields.
 	appendMu      iolock.Mutex
-	pendingRepair *repair // must be completed before the next append; nil if there is none
-	badTail       bool    // a failed append left bytes after the end, which must be truncated first
+	pendingRepair *repair // repair to complete before the next append; nil if there is none
+	badTail       bool    // whether a failed append left bytes that the next append must first truncate
 
-	// dirSyncNeeded is set while the newest segment's name may not be durable. Only the appender stores it.
+	// dirSyncNeeded is set while the newest segment's directory entry may not be durable. Only the appender changes it.
 	dirSyncNeeded atomic.Bool
 
 	// active is the writer of the newest segment. It is nil until the first segment is created or the pending
@@ -69,13 +69,13 @@ type Log struct {
 	failure        error         // wraps ErrPoisoned once set; never cleared
 	prepared       *preparedFile // a zero-filled file for the next segment
 	unfinalized    []*writer     // closed segments that await finalizeClosed
-	journaledSpans []offsetRange // ascending ranges that are durable in the journal but follow a gap
+	journaledSpans []offsetRange // ascending ranges that are durable in the journal but follow non-durable records
 	resetCount     uint64        // number of calls of Reset
 	closed         bool
 
 	journalDone     func(from, next uint64, err error) // l.onJournalResult, bound once to avoid an allocation per append
 	journalInFlight atomic.Int64                       // journaled appends whose result is pending
-	bypassedJournal atomic.Bool                        // the last append bypassed the journal
+	bypassedJournal atomic.Bool                        // whether the last append bypassed the journal
 
 	features  [featureCount]atomic.Bool
 	loggedEnd atomic.Uint64 // offset after the last record passed to AppendLogged
@@ -87,15 +87,15 @@ type Log struct {
 	policy     atomic.Pointer[syncPolicy]
 	flushState flushState // owned by the flusher
 
-	preparedCount  uint64      // numbers the prepared files; owned by the maintainer
+	preparedCount  uint64      // sequence number in the name of the last preparedFile; owned by the maintainer
 	lastTrimError  string      // the last retention error; owned by the maintainer
 	prefillRetryAt time.Time   // earliest next attempt to preallocate; owned by the maintainer
 	ageTimer       *time.Timer // wakes the maintainer to apply the age limit; owned by the maintainer
-	ageDue         atomic.Bool // ageTimer has fired
+	ageDue         atomic.Bool // set when ageTimer fires, and cleared by the maintainer
 
 	syncMu    iolock.Mutex // serializes Sync and Reset
 	trimMu    iolock.Mutex // serializes retention
-	unlinking *segment     // removed from segs, but its file is not yet durably deleted; guarded by trimMu
+	unlinking *segment     // segment removed from segs whose file is not yet durably deleted; guarded by trimMu
 
 	maxSegmentBytes atomic.Int64 // Config.SegmentBytes before MaxBytes reduced it
 	segmentBytes    atomic.Int64 // the size at which segments roll
@@ -107,15 +107,15 @@ type Log struct {
 	lastEarlyRoll atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
 	// ageLowered is set when the age limit is reduced, and cleared once the newly expired records are freed.
 	ageLowered  atomic.Bool
-	rollBlocked atomic.Bool // retention's last roll failed on a full disk
-	head        headRecord  // guarded by trimMu
+	rollBlocked atomic.Bool // whether the last roll that retention attempted failed on a full disk
+	head        headRecord  // cached first retained record, for age checks; guarded by trimMu
 
 	syncs           atomic.Uint64
 	syncNanos       atomic.Int64
 	appendedBytes   atomic.Int64
 	appends         atomic.Uint64
 	trimmedSegments atomic.Uint64
-	corruptReads    atomic.Uint64 // reads that ended in a CorruptionError
+	corruptReads    atomic.Uint64 // number of reads that ended in a CorruptionError
 }
 
 // Open opens the log in cfg.Dir, creating it if necessary. It repairs the effects of a crash and describes
@@ -200,7 +200,6 @@ func (l *Log) poison(err error) {
 	l.flusher.wake() // the flusher reports the failure to the owner
 }
 
-// storeMax atomically raises the counter to v if it is lower.
 func storeMax(counter *atomic.Uint64, v uint64) {
 	for {
 		old := counter.Load()
@@ -255,7 +254,7 @@ func (l *Log) writeMark() {
 		return
 	}
 	if readMark(l.fs, l.cfg.Dir, l.cfg.Incarnation) == next {
-		return // nothing was appended since the last Close
+		return // the mark is current, because nothing was appended since the last Close
 	}
 	err := vfs.WriteFileAtomic(l.fs, filepath.Join(l.cfg.Dir, markName), appendMark(nil, next, l.cfg.Incarnation), filePerm)
 	if err != nil {
@@ -267,10 +266,10 @@ func (l *Log) writeMark() {
 type Stats struct {
 	Oldest, Next, Durable uint64
 	Segments              int
-	Bytes                 int64 // records and headers, excluding preallocated space
+	Bytes                 int64 // size of the records and headers, excluding preallocated space
 	Appends               uint64
 	AppendedBytes         int64
-	Syncs                 uint64 // segment syncs for appended records
+	Syncs                 uint64 // number of segment syncs for appended records
 	SyncTime              time.Duration
 	TrimmedSegments       uint64
 	DamagedReads          uint64
@@ -304,8 +303,8 @@ type sealedBytes struct {
 	bytes int64
 }
 
-// size returns the total size of all segments. Limits are checked against it on every append, so it caches the
-// size of the closed segments.
+// size returns the total size of all segments. Every append compares the result with the size limit, so the size of the
+// closed segments is cached.
 func (l *Log) size() int64 {
 	segs := l.segs.Load()
 	if len(*segs) == 0 {

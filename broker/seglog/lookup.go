@@ -42,7 +42,7 @@ func (l *Log) loadIndex(s *segment, f vfs.File) error {
 			_ = l.writeIndex(s, x) // a failure is harmless, because the index can be rebuilt again
 		}
 	}
-	if x.next == following.base && s.end.Swap(x.end) != x.end { // a crash left preallocated space
+	if x.next == following.base && s.end.Swap(x.end) != x.end { // the file size included preallocated space
 		l.sealedSize.Store(nil)
 	}
 	s.idx = x
@@ -79,7 +79,8 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 	if l.corrupt != nil {
 		return l.corrupt
 	}
-	// Survey treats an index as proof of a later segment, so that segment's name must be durable first.
+	// Survey treats an index file as proof that the segment has a successor, so the successor's directory entry must be
+	// durable first.
 	if l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 			return err
@@ -88,7 +89,7 @@ func (l *Log) writeIndex(s *segment, x *index) error {
 	path := l.path(s.base, indexSuffix)
 	size := indexHeaderLen + len(x.entries)*indexEntryLen + 4
 	err := vfs.WriteFileUnsynced(l.fs, path, appendIndex(make([]byte, 0, size), s.base, l.cfg.Incarnation, x), filePerm)
-	if err == nil && s.isRemoved() { // retention may have deleted the index before this write
+	if err == nil && s.isRemoved() { // retention removed s meanwhile, so the new index file would be orphaned
 		_ = l.fs.Remove(path)
 	}
 	return err

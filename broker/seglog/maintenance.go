@@ -12,7 +12,7 @@ import (
 // prefillSizes controls when and how far a segment is preallocated with zeros.
 type prefillSizes struct {
 	startAt  int64 // segment size at which preallocation starts; most logs stay smaller
-	min, max int64 // limits of the preallocated length, which otherwise equals the used size
+	min, max int64 // limits of the space to preallocate; between them, it equals the bytes already used
 	chunk    int64 // bytes per write and sync, which limits how long an append can wait
 }
 
@@ -21,7 +21,7 @@ var defaultPrefill = prefillSizes{startAt: 64 << 10, min: 1 << 20, max: 16 << 20
 // prefillRetryDelay is how long preallocation pauses after an error.
 const prefillRetryDelay = 10 * time.Second
 
-// targetAhead returns how many bytes to preallocate beyond a segment's current size, used.
+// targetAhead returns how many bytes to preallocate for a segment that contains used bytes.
 func (p *prefillSizes) targetAhead(used int64) int64 {
 	if used < p.startAt {
 		return 0
@@ -109,14 +109,15 @@ func (l *Log) finalizeClosed() bool {
 		w.seg.idxMu.Lock()
 		w.seg.newest.Store(w.seg.idx.newest)
 		if err := l.writeIndex(w.seg, w.seg.idx); err == nil {
-			w.seg.idx = nil // reloaded on demand
+			w.seg.idx = nil // the index is reloaded from its file when a reader needs it
 		}
 		w.seg.idxMu.Unlock()
 	}
 	return len(closed) > 0
 }
 
-// preallocate extends the zeros of the active segment. Once that is half full, it also prepares the next one.
+// preallocate writes more zeros at the end of the active segment. Once the segment is half full, preallocate also
+// prepares a zero-filled file for the next segment.
 func (l *Log) preallocate() error {
 	w := l.active.Load()
 	if w == nil {
@@ -144,7 +145,7 @@ func (l *Log) prefillSegment(w *writer, limit int64) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // only zeros were written
+	defer func() { _ = f.Close() }() // only zeros were written, so a close error loses nothing
 	zeros := make([]byte, l.cfg.prefill.chunk)
 	for !l.isStopping() && w.seg.following.Load() == nil {
 		from, to, ok := w.prefill.beginChunk(limit, l.cfg.prefill.chunk)
@@ -209,11 +210,10 @@ func (l *Log) takePrepared() *preparedFile {
 	return p
 }
 
-// discardPrepared removes the file that was preallocated for the next segment, if any.
 func (l *Log) discardPrepared() {
 	if p := l.takePrepared(); p != nil {
 		_ = p.file.Close()
-		_ = l.fs.Remove(p.path) // Open also removes it
+		_ = l.fs.Remove(p.path) // if the removal fails, the next Open deletes the file
 	}
 }
 

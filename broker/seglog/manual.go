@@ -8,7 +8,6 @@ import (
 	"slices"
 )
 
-// errNotManual reports a call that is valid only in FsyncManual mode.
 var errNotManual = errors.New("seglog: manual removal requires FsyncManual mode")
 
 // Sync blocks until all records appended before the call are synced in their segment. Appends and retention
@@ -57,7 +56,7 @@ func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual
 	}
-	rollErr := l.rollBefore(offset) // on a full disk, the roll may succeed only after the removal
+	rollErr := l.rollBefore(offset) // a failed roll must not prevent the removal, which can free a full disk
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
 	if err := l.Err(); err != nil && !errors.Is(err, ErrPoisoned) {
@@ -68,17 +67,17 @@ func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	return removed, errors.Join(rollErr, err)
 }
 
-// Reset removes all records and state snapshots from a log in FsyncManual mode and restarts it at base. After
-// a retryable error the log is empty in memory, and the next Append or Reset retries the removal. A crash
-// during Reset leaves a prefix of the old records, or an empty log at Config.First. The owner can detect the
-// missing end and must call Reset again.
+// Reset removes all records and state snapshots from a log in FsyncManual mode and restarts the log at base. After a
+// retryable error the log is empty in memory, and the next Append or Reset retries the removal. A crash during Reset
+// leaves a prefix of the old records, or an empty log at Config.First. The owner can detect that the log ends too
+// early, and must then call Reset again.
 func (l *Log) Reset(base uint64) error {
 	if l.cfg.Fsync != FsyncManual {
 		return errNotManual
 	}
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	l.syncMu.Lock() // excludes Sync; trimMu excludes retention
+	l.syncMu.Lock() // syncMu blocks Sync during the reset, and trimMu blocks retention
 	defer l.syncMu.Unlock()
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()

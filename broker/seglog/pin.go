@@ -1,6 +1,6 @@
 package seglog
 
-// pin exempts records from the size limit.
+// pin lets the records from offset on exceed the size limit by up to extraBytes.
 type pin struct {
 	offset     uint64
 	extraBytes int64

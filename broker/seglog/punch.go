@@ -20,11 +20,11 @@ const (
 	reasonEndsInHole = "the file ends before its first record"
 )
 
-// errPunchDeferred reports that Config.MayPunch forbids a needed hole. Without an error, the owner would not retry for
-// an idle log.
+// errPunchDeferred reports that retention needs to punch a hole but Config.MayPunch forbids it. The error makes the
+// owner retry later, even if the log is idle.
 var errPunchDeferred = errors.New("seglog: retention: part of a segment cannot be freed until the upgrade is finalized with 'felix cluster finalize'")
 
-// Punched reports whether the oldest segment has a hole, which gives its header version 2.
+// Punched reports whether retention has punched a hole in the oldest segment, which then has format version 2.
 func (l *Log) Punched() bool {
 	segs := *l.segs.Load()
 	return len(segs) > 0 && segs[0].first().pos > segmentHeaderLen
@@ -59,7 +59,7 @@ func (l *Log) punchOldest() error {
 			start = e
 		}
 	}
-	// After Open this repeats the last punch, which a crash may have interrupted.
+	// punchedPos is 0 after Open, so the last punch is repeated in case a crash interrupted it.
 	if start.pos == segmentHeaderLen || start.pos == s.punchedPos {
 		return nil
 	}
@@ -71,11 +71,11 @@ func (l *Log) punchOldest() error {
 	return nil
 }
 
-// punchLimit returns the offset below which records are due to be punched, or 0.
+// punchLimit returns the offset below which records should be freed by punching a hole, or 0 if no hole is needed.
 func (l *Log) punchLimit() uint64 {
 	offset := min(l.Oldest(), l.synced.Load())
 	switch limit := l.retention().trimBytes(); {
-	case l.rollBlocked.Load(): // the owner's state cannot be stored until space is freed
+	case l.rollBlocked.Load(): // the disk is too full for a new state snapshot, so ignore stateFrom
 		return offset
 	case l.ageLowered.Load(), limit > 0 && l.size() > limit:
 		return min(offset, l.stateFrom.Load())
@@ -90,7 +90,7 @@ func (l *Log) punch(s *segment, start indexEntry) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // the header is synced, and the hole need not be
+	defer func() { _ = f.Close() }() // the header is synced below, and the hole does not have to be durable
 	if err := vfs.PunchHole(f, punchProbePos, punchAlign); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (l *Log) punch(s *segment, start indexEntry) error {
 	}
 	active := s.following.Load() == nil
 	if err := f.Datasync(); err != nil {
-		if active { // the failed sync also covered records
+		if active { // the failed sync also covered appended records, whose durability is now unknown
 			l.poison(fmt.Errorf("%w: flush %s: %w", ErrPoisoned, s.path, err))
 		}
 		return err

@@ -17,8 +17,8 @@ const minReadBytes = 4096
 
 // Page is a sequence of event frames with contiguous offsets.
 type Page struct {
-	// Skipped is the number of control-record offsets directly before First. It excludes offsets that an earlier, empty
-	// page already skipped.
+	// Skipped is the number of offsets directly before First that belong to control records. It excludes offsets that
+	// an earlier page without frames has already reported.
 	Skipped uint64
 	First   uint64 // offset of the first event in Frames
 	Next    uint64 // offset at which to continue reading
@@ -34,12 +34,12 @@ type Page struct {
 	Times Times
 }
 
-// Cursor reads a log sequentially. It caches its file position, so a subsequent Read costs one file read and
-// no index lookup. It pins nothing between reads and needs no Close. If retention removes its position, Read
+// Cursor reads a log sequentially. It caches its file position, so a subsequent Read costs one file read and no index
+// lookup. It holds no resources between reads and needs no Close. If retention removes the record at the cursor, Read
 // returns a *TooOldError. A Cursor is not safe for concurrent use.
 type Cursor struct {
-	// AskAbove is the size in bytes of the largest frame that Read returns despite a lower maxBytes. For a
-	// larger frame, Read sets Page.Need. Zero means no limit. Set it before the first Read.
+	// AskAbove limits the size in bytes of a single frame that Read returns although the frame exceeds maxBytes. For a
+	// larger frame, Read sets Page.Need instead. Zero means no limit. Set AskAbove before the first Read.
 	AskAbove int
 	// WithTimes makes Read fill Page.Times.
 	WithTimes bool
@@ -47,11 +47,11 @@ type Cursor struct {
 	l    *Log
 	next uint64 // offset to deliver next
 
-	seg       *segment // nil if the position must be looked up
+	seg       *segment // segment that contains pos; nil if the position must be looked up
 	pos       int64    // file position of a record in seg
 	posOffset uint64   // base offset of the record at pos; at most next
 
-	times *Times // reused by each Read; a pointer keeps Cursor comparable
+	times *Times // buffer for Page.Times, reused by each Read; a pointer keeps Cursor comparable
 }
 
 // NewCursor returns a cursor that begins at the given offset.
@@ -102,7 +102,7 @@ func (c *Cursor) Read(limit uint64, maxBytes int, buf []byte) (Page, error) {
 		}
 		stop, err := c.readNext(limit, maxBytes, &buf, &page)
 		if err != nil {
-			c.next, c.seg = start, nil // the read may have passed control records
+			c.next, c.seg = start, nil // undo any advance past control records
 			return Page{First: start, Next: start, Frames: buf[:0]}, c.countError(err)
 		}
 		if stop {
@@ -141,7 +141,7 @@ func (c *Cursor) readNext(limit uint64, maxBytes int, buf *[]byte, page *Page) (
 	if err != nil {
 		return false, err
 	}
-	if !ok { // removed by retention; the next lookup uses the remaining segments
+	if !ok { // retention removed s, so Read repeats the lookup in the remaining segments
 		c.seg = nil
 		return false, nil
 	}
@@ -181,7 +181,7 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 		need, stop, err := c.parse(raw, min(limit, endOffset), maxBytes, page)
 		switch {
 		case page.Records > 0:
-			return stop, nil // the next read encounters any error after these records again
+			return stop, nil // return these records first; if err is set, the next Read reports it
 		case err != nil:
 			return false, err
 		case stop && endOffset <= limit && c.next < endOffset:
@@ -201,7 +201,6 @@ func (c *Cursor) readSegment(f vfs.File, limit uint64, maxBytes int, buf *[]byte
 	}
 }
 
-// fetch reads n bytes at the cursor's position.
 func (c *Cursor) fetch(f vfs.File, n int64, buf *[]byte) ([]byte, error) {
 	if n <= 0 {
 		return nil, nil
@@ -296,7 +295,7 @@ func (c *Cursor) parse(raw []byte, limit uint64, maxBytes int, page *Page) (need
 // corruptionError returns the error for an unreadable record at the cursor's position.
 func (c *Cursor) corruptionError(reason error) *CorruptionError {
 	if known := c.l.corrupt; known != nil && known.Segment == c.seg.base && known.Offset == c.posOffset {
-		corruption := *known // the error from Open has more detail
+		corruption := *known // the error that Open recorded for this record has more detail
 		return &corruption
 	}
 	text := reason.Error()

@@ -27,7 +27,7 @@ const (
 type Record struct {
 	Kind        Kind
 	Base        uint64 // first offset of the record
-	Count       uint32 // number of offsets, at least 1; a gap counts in millions, so use Next
+	Count       uint32 // number of offsets, at least 1; in millions for KindGap, so use Next to find the end
 	TimeMicros  int64  // append time in Unix microseconds
 	HasProducer bool
 	Producer    uint64
@@ -50,8 +50,8 @@ func (r *Record) HasMetadata() bool {
 // Validate returns the error with which a log that ends at r.Base would reject the record, or nil.
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 
-// RecordsFrom drops the offsets below offset from contiguous records. If offset is inside a batch, it replaces
-// that element of records with the rest of the batch.
+// RecordsFrom returns the part of the contiguous records that starts at offset. If offset is inside a batch,
+// RecordsFrom modifies that element of records so that it contains only the rest of the batch.
 func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	for len(records) > 0 && records[0].Next() <= offset {
 		records = records[1:]
@@ -95,8 +95,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seedOf returns the checksum seed that ties a record header to its segment. If a client publishes bytes
-// copied from another log or segment, the search of a corrupt tail therefore cannot mistake them for records.
+// seedOf returns the checksum seed that ties a record header to its segment. A client may publish bytes copied from
+// another log or segment. The seed keeps recovery from mistaking such bytes for records when it searches a corrupt
+// tail.
 func seedOf(incarnation [16]byte, segment uint64) uint32 {
 	var b [24]byte
 	copy(b[:], incarnation[:])

@@ -37,7 +37,8 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 	return out, buf, nil
 }
 
-// segmentRecords reads records from s. retry reports that retention removed them and the lookup must be repeated.
+// segmentRecords reads records from s. retry reports that retention removed them, so the caller must look up from
+// again.
 func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {
@@ -61,7 +62,7 @@ func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) 
 		h, body, err := sc.readRecord()
 		if err != nil {
 			if len(out) > 0 {
-				break // the next read encounters the error again
+				break // return the records read so far; the next read reports the error
 			}
 			if s.isDiscarded(sc.pos) {
 				return nil, buf, true, nil

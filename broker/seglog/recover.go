@@ -32,7 +32,8 @@ func (l *Log) recover() (Recovery, error) {
 	}
 	for _, base := range ls.indexes {
 		// An index is written only after its segment's name is durable, and is deleted after the segment. An index
-		// beyond the last segment therefore proves that a segment is missing, unless the log can be reset.
+		// beyond the last segment therefore proves that a segment is missing. The check is skipped in FsyncManual mode,
+		// because such a log can be reset.
 		if l.cfg.Fsync == FsyncManual {
 			break
 		}
@@ -54,7 +55,7 @@ func (l *Log) recover() (Recovery, error) {
 	}
 	l.synced.Store(l.next.Load())
 	if p := l.pendingRepair; p != nil && p.seg != nil {
-		l.synced.Store(min(l.next.Load(), p.stable)) // the later records count as unsynced until runRepair succeeds
+		l.synced.Store(min(l.next.Load(), p.stable)) // records from p.stable on are unsynced until runRepair succeeds
 	}
 	l.durable.Store(l.synced.Load())
 
@@ -101,8 +102,8 @@ func (l *Log) openSegments(ls *dirListing) ([]*segment, error) {
 	return segs, nil
 }
 
-// CorruptHeader returns the first segment header that Open could not read, or nil. Recovery.Corruption covers only the
-// segments that recovery had to scan.
+// CorruptHeader returns the error for the first segment header that Open could not read, or nil. In contrast,
+// Recovery.Corruption covers only the segments that recovery had to scan.
 func (l *Log) CorruptHeader() *CorruptionError {
 	for _, s := range *l.segs.Load() {
 		if s.headerErr != nil {
@@ -119,7 +120,7 @@ func (l *Log) checkHeader(s *segment) (size int64, err error) {
 	if err != nil {
 		return 0, l.wrapError("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	size, err = f.Size()
 	if err != nil {
 		return 0, l.wrapError("open segment", err)
@@ -147,7 +148,7 @@ func (l *Log) recoverSegments(segs []*segment, floor uint64, rec *Recovery) erro
 	}
 	l.stateFrom.Store(rec.StateFrom)
 	if l.cfg.RestoreState != nil && rec.StateFrom < l.Oldest() {
-		rec.StateLost = true // records were punched on a full disk before a newer snapshot could be stored
+		rec.StateLost = true // retention freed records on a full disk before a snapshot could cover them
 	}
 	for i, s := range segs[:len(segs)-1] {
 		err := l.checkSealed(s, i >= from, i == len(segs)-2, rec)
@@ -166,8 +167,8 @@ func (l *Log) setCorrupt(corruption *CorruptionError) {
 	}
 }
 
-// scan indexes records until the scanner returns an error, which it returns. stable is the highest stable
-// offset in their headers. If deliver is set, it passes each record to Config.OnRecover.
+// scan indexes records until the scanner fails, and returns the scanner's error. stable is the highest offset that any
+// record header reports as durable. If deliver is set, scan passes each record to Config.OnRecover.
 func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable uint64, err error) {
 	x = &index{end: sc.pos, next: sc.next}
 	for {
@@ -199,7 +200,7 @@ func (l *Log) recoverLast(s *segment, floor uint64, rec *Recovery) error {
 	if err != nil {
 		return l.wrapError("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	size := s.end.Load()
 	sc := newScanner(f, size, s.seed, s.first().pos, s.first().offset)
 	defer sc.close()

@@ -24,10 +24,10 @@ type Recovery struct {
 // Cut describes a torn tail: the bytes that a crash left after the last complete record. Under FsyncAlways,
 // they contain no committed data.
 type Cut struct {
-	Segment uint64 // base offset
+	Segment uint64 // base offset of the segment with the torn tail
 	Pos     int64  // file position of the torn tail
 	Offset  uint64 // first missing offset, at which the log continues
-	Bytes   int64  // length up to the last nonzero byte
+	Bytes   int64  // length of the torn tail, up to its last nonzero byte
 	Reason  string // the reason that no record could be read at Pos
 }
 

@@ -21,7 +21,8 @@ func Remove(fsys vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	// Delete the files that prove a segment's existence first, so that a partly removed log does not look corrupt.
+	// Delete the marks, indexes and snapshots first. Open treats them as evidence that segments existed, so a partly
+	// removed log would otherwise look corrupt.
 	var first []string
 	if ls.hasStartMark {
 		first = append(first, startName)

@@ -10,11 +10,11 @@ import (
 // repair is the work that must be completed after Open or Reset before the log accepts appends.
 type repair struct {
 	seg      *segment // the last segment, or nil if the first segment must be created
-	purge    bool     // the log was reset, and its old files must be deleted first
-	truncate bool     // the bytes after the segment's end must be truncated
+	purge    bool     // whether the files from before a Reset must be deleted first
+	truncate bool     // whether a torn tail after the segment's last record must be truncated
 	stable   uint64   // first offset not known to be durable
-	// staleJournal is set if the journal has appends after a gap. They must be discarded before their offsets
-	// are reassigned.
+	// staleJournal is set if the journal has appends that follow lost records. Those appends must be discarded before
+	// their offsets are reassigned.
 	staleJournal bool
 	// rewriteFrom is the position of the first record not known to be durable. The records from there on are
 	// rewritten before the sync, because an earlier failed sync may have left them only in the page cache,

@@ -35,9 +35,9 @@ type Report struct {
 	Verdict     Verdict
 	Incarnation [16]byte
 	Oldest      uint64
-	Next        uint64 // end of the sequentially readable records
+	Next        uint64 // offset after the last record that a sequential reader can reach
 	Records     uint64
-	Bytes       int64 // records and headers, excluding preallocated space
+	Bytes       int64 // size of the records and headers, excluding preallocated space
 	Segments    []SegmentReport
 	Problem     *Problem // the first corruption, otherwise a torn tail, otherwise nil
 	Notes       []string // harmless anomalies, such as leftover files
@@ -51,14 +51,14 @@ type SegmentReport struct {
 	Bytes          int64  // size up to the end of the last record
 	FileBytes      int64
 	Oldest, Newest time.Time // earliest and latest record time; zero if there are no records
-	IndexOK        bool      // the index is valid; always true for the active segment, which needs none
-	StateOK        bool      // the state snapshot is valid; a log's first segment never has one
+	IndexOK        bool      // whether the index is valid; always true for the active segment
+	StateOK        bool      // whether the state snapshot is valid; a log's first segment has none
 	Problem        *Problem
 }
 
 // Problem describes where and why a log is unreadable.
 type Problem struct {
-	Segment uint64 // base offset
+	Segment uint64 // base offset of the affected segment
 	Pos     int64
 	Offset  uint64
 	Reason  string

@@ -43,16 +43,16 @@ func (l *Log) retention() *Retention { return cmp.Or(l.ownerLimits.Load(), l.lim
 
 func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
 
-// Expired returns the offset after the last record that was found to exceed the age limit
-// since Open. Unlike Oldest, the size limit does not advance it.
+// Expired returns the offset after the last record that was found to exceed the age limit since Open. The size limit
+// advances Oldest, but does not affect Expired.
 func (l *Log) Expired() uint64 { return l.expiredEnd.Load() }
 
-// AdvanceOldest moves Oldest past the records that exceed the retention limits, but not beyond committed. This includes
-// expired records in the active segment. It does not write to segments, so it works on a full disk and must be repeated
+// AdvanceOldest moves Oldest past the records that exceed the retention limits, including expired records in the active
+// segment, but not beyond committed. It does not write to segments, so it works on a full disk and must be repeated
 // after Open. RollTrimmed and Trim free the space.
 //
-// It returns the time until another call can have an effect, which is 0 if that is
-// unknown. again is false if the log needs no further call under its current limits.
+// wait is the time until another call can have an effect, or 0 if that time is unknown. again is false if the log needs
+// no further call under its current limits.
 func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, err error) {
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
@@ -75,7 +75,8 @@ func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, e
 	return 0, true, nil
 }
 
-// earlyRollInterval keeps a short age limit from rolling a busy log at every check.
+// earlyRollInterval is the minimum time between rolls for retention. Without it, a short age limit would roll a busy
+// log at every check.
 const earlyRollInterval = time.Minute
 
 // RollTrimmed rolls the active segment if Trim cannot otherwise remove the records below Oldest. That is the case if

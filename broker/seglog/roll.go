@@ -83,7 +83,7 @@ func (l *Log) createSegment(base uint64) (*writer, error) {
 	}
 	if err != nil {
 		_ = w.file.Close()
-		_ = l.fs.Remove(tmp) // Open also removes it
+		_ = l.fs.Remove(tmp) // if the removal fails, the next Open deletes the file
 		return nil, l.wrapNonFatal("create segment", err)
 	}
 	if err = l.fs.SyncDir(l.cfg.Dir); err != nil {

@@ -58,7 +58,7 @@ func (s *scanner) readRecord() (h recordHeader, body []byte, err error) {
 		return h, nil, err
 	}
 	if isZero(b) {
-		// This is a clean end only if no data follows the zeros, which classifyTail checks.
+		// Zeros end the records cleanly only if no data follows them. classifyTail checks for such data.
 		return h, nil, errEnd
 	}
 	if len(b) >= recordHeaderLen && b[17]&flagProducer != 0 {

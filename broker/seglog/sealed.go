@@ -29,7 +29,7 @@ func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) erro
 	if err != nil {
 		return l.wrapError("open segment", err)
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	sc := newScanner(f, s.end.Load(), s.seed, s.first().pos, s.first().offset)
 	defer sc.close()
 	x, _, err := l.scan(sc, deliver, rec)

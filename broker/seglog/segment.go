@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-var zeroBlock [4096]byte // read-only
+var zeroBlock [4096]byte // zeros that isZero compares against; never modified
 
 func isZero(b []byte) bool {
 	for len(b) > 0 {
@@ -36,11 +36,12 @@ type segment struct {
 	// a segment closed before Open, it is the file size until the index is loaded, and can include
 	// preallocated zeros.
 	end atomic.Int64
-	// start is the first record after a hole, or nil. It only advances, and is stored under idxMu before the punch.
+	// start locates the first record after a punched hole, and is nil if there is no hole. It only advances, and is
+	// stored under idxMu before the hole is punched.
 	start      atomic.Pointer[indexEntry]
-	punchedPos int64 // the start position whose hole this process has punched; guarded by trimMu
-	// following is the next segment, set once when this one is closed. This segment then contains exactly the
-	// offsets below following.base, all synced.
+	punchedPos int64 // end position of the last hole punched since Open; guarded by trimMu
+	// following is the next segment. It is set once, when the log rolls. From then on this segment contains exactly the
+	// offsets [base, following.base), all synced.
 	following atomic.Pointer[segment]
 	// newest is the latest record time in Unix microseconds. It is noTime until the segment is closed and its
 	// index has been finalized or loaded.
@@ -49,18 +50,17 @@ type segment struct {
 	mu      iolock.Mutex // guards the fields of this group; may be held while opening the file
 	file    vfs.File     // shared by readers; opened on demand
 	refs    int          // number of reads in progress
-	removed bool         // removed by retention; the last release closes the file
-	closed  bool         // the log is closed; the last release closes the file
+	removed bool         // whether retention removed the segment; the last reader then closes the file
+	closed  bool         // whether the log is closed; the last reader then closes the file
 
 	// idxMu guards idx. In the active segment it guards only idx.entries, because only the appender uses the
 	// other fields. It may be held while a closed segment's index is read or rebuilt.
 	idxMu iolock.Mutex
-	idx   *index // nil if not loaded; never nil for the active segment
+	idx   *index // the sparse index; nil if not loaded, but never nil for the active segment
 }
 
 const noTime = math.MinInt64
 
-// first returns the location of the segment's first record.
 func (s *segment) first() indexEntry {
 	if e := s.start.Load(); e != nil {
 		return *e
@@ -83,8 +83,8 @@ func (s *segment) seek(offset uint64) indexEntry {
 // isDiscarded reports whether retention has removed the bytes at pos, which explains a failed read.
 func (s *segment) isDiscarded(pos int64) bool { return pos < s.first().pos || s.isRemoved() }
 
-// writer is the appender's and flusher's view of the active segment. Only the flusher syncs its handle,
-// because the kernel reports a write-back error once per handle and the flusher must receive it.
+// writer is the appender's and flusher's view of the active segment. Only the flusher syncs the writer's file handle,
+// because the kernel reports a write-back error only once per handle and the flusher must receive that error.
 type writer struct {
 	seg     *segment
 	file    vfs.File
@@ -108,7 +108,7 @@ func (w *writer) close() {
 	w.flushMu.Lock()
 	defer w.flushMu.Unlock()
 	w.closed = true
-	_ = w.file.Close() // the file is synced, or the log is poisoned
+	_ = w.file.Close() // a close error adds nothing: the file is already synced, or the log is poisoned
 }
 
 // acquire returns the readers' handle, which stays open until release. ok is false if retention has removed
@@ -194,6 +194,6 @@ func (s *segment) closeFileLocked() {
 	if s.file == nil {
 		return
 	}
-	_ = s.file.Close() // opened read-only
+	_ = s.file.Close() // a close error on a read-only file loses nothing
 	s.file = nil
 }

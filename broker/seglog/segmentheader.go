@@ -26,7 +26,7 @@ import (
 const (
 	segmentHeaderLen = 64
 	formatVersion    = 1
-	punchedVersion   = 2 // used only in segment headers
+	punchedVersion   = 2 // version of a segment that starts with a hole; other files never use it
 	segmentMagic     = "FELIXSEG"
 )
 
@@ -37,7 +37,6 @@ type segmentHeader struct {
 	start       indexEntry // the first record of a punched segment; zero otherwise
 }
 
-// first returns the location of the segment's first record.
 func (h *segmentHeader) first() indexEntry {
 	return cmp.Or(h.start, indexEntry{offset: h.base, pos: segmentHeaderLen})
 }

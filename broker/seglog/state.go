@@ -75,9 +75,9 @@ func (l *Log) writeState(base uint64) error {
 	return vfs.WriteFileSynced(l.fs, l.path(base, stateSuffix), data, filePerm)
 }
 
-// restoreState passes the newest intact snapshot to the owner and returns the index of the first segment to
-// replay. It skips a snapshot with an I/O error like a corrupt one. If that would lose state, it returns the
-// error instead, because a later Open may be able to read the snapshot.
+// restoreState passes the newest intact snapshot to the owner and returns the index of the first segment to replay. A
+// snapshot that is corrupt or unreadable is skipped. If skipping an unreadable snapshot would lose state, restoreState
+// returns the I/O error instead, because a later Open may be able to read the snapshot.
 func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error) {
 	if l.cfg.RestoreState == nil {
 		rec.StateFrom = segs[len(segs)-1].base
@@ -97,7 +97,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 			rec.StateFrom = base
 			return i, nil
 		}
-		if i > 0 || !l.startsLog(base) { // a log's first segment has no snapshot
+		if i > 0 || !l.startsLog(base) { // no warning for a log's first segment, which has no snapshot
 			l.log.Warn("state snapshot is unusable, trying an older one", "dir", l.cfg.Dir, "offset", base, "err", err)
 		}
 	}

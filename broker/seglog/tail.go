@@ -12,9 +12,9 @@ import (
 // tail describes the bytes after the last valid record of the last segment. At most one of torn and corruption
 // is set, and neither for a clean end.
 type tail struct {
-	torn       *Cut             // the bytes were never known to be durable
-	corruption *CorruptionError // durable records are unreadable
-	next       uint64           // with corruption, the highest offset known to have been written
+	torn       *Cut             // set if the bytes are the remains of a write that was never known to be durable
+	corruption *CorruptionError // set if records that were durable are unreadable
+	next       uint64           // highest offset known to have been written; set only with corruption
 }
 
 // classifyTail examines the bytes after the position at which scanErr ended the scan of the last segment.
@@ -75,12 +75,12 @@ func lastNonZero(f vfs.File, from, size int64) (int64, error) {
 
 // tailEvidence summarizes the valid record headers found after an unreadable position.
 type tailEvidence struct {
-	stable uint64 // highest stable offset in those headers
-	next   uint64 // highest end offset of their records
+	stable uint64 // highest offset that any of the headers reports as durable
+	next   uint64 // highest end offset of the records that the headers describe
 }
 
 // searchLaterHeaders searches for record headers after an unreadable position. A header has its own checksum, seeded
-// for this segment, so any match was written by this log and its stable offset is valid even if its body is
+// for this segment, so a matching header was written by this log and can be trusted even if the record's body is
 // corrupt. The search tries every byte position, because the length fields may be corrupt.
 func searchLaterHeaders(f vfs.File, from, size int64, seed uint32, next uint64) (tailEvidence, error) {
 	var ev tailEvidence
@@ -94,7 +94,7 @@ func searchLaterHeaders(f vfs.File, from, size int64, seed uint32, next uint64) 
 		}
 		b = b[:n]
 		for i := 0; i+recordHeaderLen <= n; {
-			if b[i+16] == 0 { // a zero kind is invalid; this check skips zeros cheaply
+			if b[i+16] == 0 { // byte 16 is the kind, which is never 0 in a header; this skips zeros cheaply
 				i++
 				continue
 			}

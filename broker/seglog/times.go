@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// Times maps the offsets of a run of batches to their append times.
+// Times maps the offsets of consecutive batches to their append times.
 type Times []timeChange
 
 type timeChange struct {
@@ -40,7 +40,7 @@ func (l *Log) findNewestTime() {
 		if x == nil {
 			var err error
 			if x, err = readIndex(l.fs, l.path(s.base, indexSuffix), s.base, l.cfg.Incarnation); err != nil {
-				continue // an older segment still gives a lower bound
+				continue // fall back to an older segment, whose time is a lower bound
 			}
 		}
 		if x.records > 0 {

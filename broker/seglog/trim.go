@@ -59,17 +59,17 @@ func (l *Log) newestTimeOf(s *segment) (int64, error) {
 	if err != nil {
 		return 0, l.wrapError("retention", err)
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()
-	if s.idx != nil { // just closed; the maintainer has not written the index yet
+	if s.idx != nil { // the index is still in memory, for example because s was just closed
 		return s.idx.newest, nil
 	}
 	if err := l.loadIndex(s, f); err != nil {
 		return 0, err
 	}
 	t := s.newest.Load()
-	s.idx = nil // reloaded on demand
+	s.idx = nil // the index is reloaded from its file when a reader needs it
 	return t, nil
 }
 
@@ -80,7 +80,7 @@ func (l *Log) detachOldest() {
 	segs := *l.segs.Load()
 	rest := append([]*segment(nil), segs[1:]...)
 	l.segs.Store(&rest)
-	storeMax(&l.oldest, rest[0].base) // TrimTo may already have advanced it further
+	storeMax(&l.oldest, rest[0].base) // TrimTo may already have advanced l.oldest further
 	for i, s := range l.idleSegments {
 		if s == segs[0] {
 			l.idleSegments = append(l.idleSegments[:i], l.idleSegments[i+1:]...)
@@ -96,7 +96,7 @@ func (l *Log) unlinkTrimmed() error {
 	if s == nil {
 		return nil
 	}
-	// A power loss must not remove the name of the only remaining segment.
+	// The only remaining segment's name must be durable first, or a power loss could leave no segment at all.
 	if len(*l.segs.Load()) == 1 && l.dirSyncNeeded.Load() {
 		if err := l.fs.SyncDir(l.cfg.Dir); err != nil {
 			return l.wrapError("retention", err)

@@ -11,7 +11,7 @@ import (
 // records in a segment that is too large for maxBytes. If all is set, the age limit applies to individual
 // records, and an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
-	if all && maxAge > 0 { // TrimTo retries a failed roll
+	if all && maxAge > 0 { // the roll's error is ignored, because TrimTo retries the roll
 		_, _ = l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
 	}
 	l.trimMu.Lock()
@@ -55,7 +55,7 @@ func (l *Log) sizeTrimPoint(maxBytes int64) (point uint64, err error) {
 		s, active := segs[i], i == len(segs)-1
 		newest := active || segs[i+1].base == l.Next()
 		if isOversized(s, maxBytes) && s.headerErr == nil && (newest || excess < s.size()) {
-			if active { // the roll that follows adds a header
+			if active { // trimming the active segment requires a roll, which adds a segment header
 				excess += segmentHeaderLen
 			}
 			inside, err := l.offsetAt(s, s.first().pos+excess)
@@ -137,7 +137,7 @@ func (l *Log) ageTrimPoint(point uint64, maxAge time.Duration, all bool) (uint64
 	return l.firstRetained(segs[0], point, maxAge)
 }
 
-// headRecord caches the time of the first retained record, so that checking an idle log reads nothing.
+// headRecord caches the time of the first retained record, so that an age check of an idle log needs no disk read.
 type headRecord struct {
 	valid  bool
 	offset uint64
@@ -154,7 +154,7 @@ func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint
 	if from >= next || s.headerErr != nil {
 		return from, nil //nolint:nilerr // a corrupt segment expires as a whole
 	}
-	// Records after corruption expire with their segment.
+	// The scan stops at a corrupt record, so the records after it expire only together with the whole segment.
 	e, err := l.findRecord(s, func(e indexEntry) bool { return e.offset <= from }, func(h *recordHeader, _ int64) bool {
 		if h.base < next && (h.next() <= from || l.exceedsAge(h.time, maxAge)) {
 			return false

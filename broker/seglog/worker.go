@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// workerLinger is the flusher goroutine's minimum lifetime, so that a busy log does not start one per append.
+// workerLinger is the flusher goroutine's minimum lifetime, so that a busy log does not start a goroutine per append.
 const workerLinger = 250 * time.Millisecond
 
 // worker runs a loop on a goroutine that exists only while there is work, because goroutine stacks would otherwise
 // dominate an idle log's memory. The loop receives from signal, and returns when tryExit reports true or the log is
 // stopping.
 type worker struct {
-	signal  chan struct{} // capacity 1
-	running atomic.Bool   // written under mu
+	signal  chan struct{} // holds at most one pending wake-up
+	running atomic.Bool   // whether the loop's goroutine is running; written under mu
 
 	mu   sync.Mutex
-	loop func() // nil before enable and after stop
+	loop func() // the function that the goroutine runs; nil before enable and after stop
 	wg   sync.WaitGroup
 }
 
@@ -56,7 +56,8 @@ func (w *worker) wake() {
 func (w *worker) tryExit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.running.Store(false) // cleared first, so that a concurrent wake is seen below or restarts the loop
+	// Clear running before checking signal. A concurrent wake then either leaves a visible signal or restarts the loop.
+	w.running.Store(false)
 	pending := len(w.signal) > 0
 	w.running.Store(pending)
 	return !pending

@@ -49,7 +49,7 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func WriteFileUnsynced(fsys FS, name string, data []byte, perm fs.FileMode) erro
 func replaceFile(fsys FS, name string, data []byte, perm fs.FileMode, sync bool) error {
 	tmp := name + TempSuffix
 	if err := writeTemp(fsys, tmp, data, perm, sync); err != nil {
-		_ = fsys.Remove(tmp) // best effort; the directory's owner also removes it at start-up
+		_ = fsys.Remove(tmp) // best effort; the directory's owner also removes temporary files at start-up
 		return err
 	}
 	if err := fsys.Rename(tmp, name); err != nil {
@@ -153,8 +153,8 @@ func MkdirAllSync(fsys FS, dir string, perm fs.FileMode) error {
 	return nil
 }
 
-// isUnsyncable reports whether a SyncDir error shows that this process cannot write to the directory. It
-// therefore created no names there that need a sync.
+// isUnsyncable reports whether a SyncDir error shows that this process cannot write to the directory. The process then
+// cannot have created names there, so the directory needs no sync.
 func isUnsyncable(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL)
 }
@@ -173,8 +173,8 @@ func IsOutOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// PunchHole frees the disk space of a range of f, which then reads as zeros. The file keeps its
-// size. The error matches errors.ErrUnsupported if f or its file system cannot do that.
+// PunchHole frees the disk space of a range of f, which then reads as zeros. The file keeps its size. The error matches
+// errors.ErrUnsupported if f or its file system does not support holes.
 func PunchHole(f File, offset, length int64) error {
 	if p, ok := f.(interface {
 		PunchHole(offset, length int64) error

@@ -7,23 +7,22 @@ const maxRetainedBuf = 8 << 20
 
 // batch accumulates the records that one commit writes.
 type batch struct {
-	buf        []byte // starts with space for the header
+	buf        []byte // the encoded records, preceded by space for the batch header
 	records    uint32
-	waiters    []waiter // in record order
-	startsFile bool     // the batch starts a new file
+	waiters    []waiter // appends to notify after the commit, in record order
+	startsFile bool     // whether the log rolls to a new file before writing this batch
 }
 
-// waiter is an append that awaits a commit. Journal.Append is notified through done, and blocking operations
-// through result.
+// waiter is an append that awaits a commit. The result goes to the callback done for Journal.Append, and to the channel
+// result for blocking operations.
 type waiter struct {
 	owner  owner
-	upTo   uint64 // the offset or index up to which the append pins the file, or 0
+	upTo   uint64 // the append's end offset or last index, which pins the file; 0 if it stores no data
 	from   uint64
 	done   func(from, next uint64, err error)
 	result chan<- commitResult
 }
 
-// commitResult is the result of a commit.
 type commitResult struct {
 	err  error
 	file *file
@@ -48,8 +47,8 @@ func (b *batch) reset() {
 
 func (b *batch) empty() bool { return b.records == 0 }
 
-// beginAppend waits until the pending batch has capacity for size bytes, declares the owner's id in it and
-// returns it. On success it returns with mu held, and the caller must call endAppend.
+// beginAppend waits until the pending batch has capacity for size bytes and returns that batch. It adds a record that
+// binds o's id to its key, if the file has none yet. On success mu is held, and the caller must call endAppend.
 func (l *Log) beginAppend(o owner, size int) (*batch, error) {
 	s := o.base()
 	if size > maxItemBytes {

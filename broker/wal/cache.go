@@ -14,7 +14,7 @@ func cachedSize(e *Entry) int64 { return entryOverhead + int64(len(e.Data)+len(e
 
 // get returns the cached entry at index. last is the store's last index.
 func (c *cache) get(index, last uint64) (Entry, bool) {
-	back := last - index // distance from the last entry
+	back := last - index
 	if n := uint64(len(c.entries)); back < n {
 		return c.entries[n-1-back], true
 	}
@@ -39,7 +39,7 @@ func (c *cache) shrink() {
 	c.drop(n)
 }
 
-// drop evicts the first n entries. Their slots are freed when the slice is next reallocated.
+// drop evicts the first n entries. Their slice elements are freed when the slice is next reallocated.
 func (c *cache) drop(n int) {
 	clear(c.entries[:n])
 	c.entries = c.entries[n:]

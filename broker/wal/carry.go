@@ -1,8 +1,8 @@
 package wal
 
-// Carry rewrites the journal's unreleased records at the end of the log, so that they no longer pin old files.
-// Use it when the journal's own log is corrupt or not open and so cannot release them. The caller must not
-// append to the journal meanwhile.
+// Carry rewrites the journal's unreleased records at the end of the write-ahead log, so that they no longer pin old
+// files. Use it when the segment log that owns the journal is corrupt or not open, and so cannot release the records.
+// The caller must not append to the journal meanwhile.
 func (j *Journal) Carry() error {
 	l := j.l
 	l.mu.Lock()

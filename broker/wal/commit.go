@@ -30,8 +30,8 @@ func (l *Log) runCommitter() {
 	}
 }
 
-// takeBatch returns the pending batch, or nil if it need not be written yet. A batch without waiters is
-// written only if it is the last one or if it blocks an append.
+// takeBatch returns the pending batch, or nil if the batch need not be written yet. A batch without waiters is written
+// only when the log is closing (last) or when an append is blocked because the batch is full.
 func (l *Log) takeBatch(last bool) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,7 +86,7 @@ func (l *Log) notifyWaiters(waiters []waiter, o commitResult) {
 		if w := &waiters[i]; w.done != nil {
 			w.done(w.from, w.upTo, o.err)
 		} else {
-			w.result <- o // buffered, so it never blocks
+			w.result <- o // the channel is buffered, so the send never blocks
 		}
 	}
 }
@@ -152,7 +152,7 @@ func (l *Log) failBatch(b *batch, err error) {
 	l.mu.Lock()
 	later := l.pending
 	l.pending = newBatch()
-	l.declareEpoch++ // the declarations in both batches never reached the file
+	l.declareEpoch++ // the discarded batches may have declared owner ids, so declare all ids again
 	l.plannedEnd = l.cfg.FileBytes
 	if l.active != nil {
 		l.plannedEnd = l.active.end.Load()

@@ -41,15 +41,16 @@ type Config struct {
 	// CacheBytes limits the memory for the recent entries of all stores together. It defaults to 32 MiB. A
 	// negative value disables the cache.
 	CacheBytes int64
-	// Alone is the time without appends from other keys after which Journal.Append declines, because a single
-	// log can sync its own file as cheaply. It defaults to 200 ms. A negative value disables this.
+	// Alone is how long one key may be the only writer before Journal.Append starts to return false. A sole writer
+	// gains nothing from group commit and can sync its own file instead. Alone defaults to 200 ms. If it is negative,
+	// Journal.Append also accepts a sole writer's appends.
 	Alone time.Duration
 
-	// Pressure, if set, is called with the keys that pin the oldest file while the log exceeds MaxBytes, and
-	// again every second until that ends. It runs on its own goroutine and may block. Close waits for it.
+	// Pressure, if set, is called every second while the log exceeds MaxBytes. It receives the keys that pin the oldest
+	// file, whose owners should release data. It runs on its own goroutine and may block. Close waits for it.
 	Pressure func(keys []string)
-	// Reclaim is like Pressure, but is called below MaxBytes while most writes are state writes.
-	// It receives each key's highest index or offset in the oldest file. It may be nil.
+	// Reclaim, if set, is like Pressure, but is called below MaxBytes while most writes change shard state (see
+	// NoteState). It receives each key's highest index or offset in the oldest file.
 	Reclaim func(pins map[string]uint64)
 	// Synced, if set, receives the duration and result of each file sync. It must not block or call the log.
 	Synced func(took time.Duration, err error)
@@ -57,7 +58,7 @@ type Config struct {
 	Now func() time.Time // defaults to time.Now
 	Log *slog.Logger     // if nil, nothing is logged
 
-	random io.Reader // overridden by tests
+	random io.Reader // source of log ids and file salts; only tests override it
 }
 
 // Validate reports all problems in the configuration.

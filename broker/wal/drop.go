@@ -11,7 +11,7 @@ import (
 // dropRetryDelay is how long the cleaner waits after it failed to drop a file.
 const dropRetryDelay = time.Second
 
-// runCleaner drops unpinned files, oldest first, and triggers pressure if the log is still too large.
+// runCleaner drops unpinned files, oldest first. If the log is still too large, it wakes runPressure.
 func (l *Log) runCleaner() {
 	defer l.wg.Done()
 	timer := time.NewTimer(dropRetryDelay)
@@ -22,7 +22,7 @@ func (l *Log) runCleaner() {
 		select {
 		case <-l.wakeCleaner:
 		case <-timer.C:
-		case <-l.committerDone: // the committer has finished its last commit
+		case <-l.committerDone: // the log is closing, so drop files one last time
 			stop = true
 		}
 		msg := ""
@@ -49,9 +49,9 @@ func (l *Log) overLimit() bool {
 	return len(l.files) > 1 && l.bytesLocked() > l.cfg.MaxBytes
 }
 
-// dropFiles removes unpinned files from the front of the log and retains some as spares. It never drops the
-// active file or a file of a poisoned log. Each rename is durable before the next, so the remaining file
-// numbers are always consecutive.
+// dropFiles removes unpinned files from the front of the log and retains some of them for reuse. It never drops the
+// active file or a file of a poisoned log. A file is dropped by renaming it, and each rename is durable before the
+// next, so the remaining file numbers are always consecutive.
 func (l *Log) dropFiles() error {
 	for {
 		f := l.nextDroppableFile()

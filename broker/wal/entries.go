@@ -26,13 +26,13 @@ type Entries struct {
 	writeMu       iolock.Mutex // serializes changes; held while waiting for a commit
 	result        chan commitResult
 	positions     []uint32 // positions of the current append's entries in their batch; guarded by writeMu
-	partialAppend bool     // a failed append left some of its entries in the log; guarded by writeMu
+	partialAppend bool     // whether a failed append left some entries in the files; guarded by writeMu
 
 	appendingFrom uint64        // first index of the append in progress, or 0; guarded by Log.mu
-	first, last   atomic.Uint64 // 0 if the store is empty; written under mu
+	first, last   atomic.Uint64 // lowest and highest index; 0 if the store is empty; written under mu
 
 	mu    sync.Mutex // guards refs and cache; never held across I/O
-	refs  []entryRef // one for each index from first to last
+	refs  []entryRef // the location of each entry from first to last
 	cache cache
 }
 
@@ -76,10 +76,10 @@ func (e *Entries) Get(index uint64) (Entry, error) {
 	current, ok := e.refLocked(index)
 	e.mu.Unlock()
 	if !ok {
-		return Entry{}, ErrNotFound // removed during the read, possibly together with its file
+		return Entry{}, ErrNotFound // the entry was removed during the read, so ignore any read error
 	}
 	if current != ref {
-		return e.Get(index) // replaced during the read
+		return e.Get(index) // the entry was replaced during the read, so read the new one
 	}
 	return entry, err
 }
@@ -108,8 +108,8 @@ func (e *Entries) read(ref entryRef, index uint64) (Entry, error) {
 	return r.entry(), nil
 }
 
-// Append durably adds entries. The first must directly follow Last, or have any index from 1 if the store is
-// empty. After an error the store contains none of them, although some may reappear after a crash. The cache
+// Append durably adds entries. The first entry must directly follow Last. If the store is empty, it may have any index
+// from 1. After an error the store contains none of the entries, although some may reappear after a crash. The cache
 // retains Data and Ext, so the caller must not modify them.
 func (e *Entries) Append(entries []Entry) error {
 	if len(entries) == 0 {

@@ -12,7 +12,7 @@ type file struct {
 	number     uint64
 	path       string
 	reader     vfs.File
-	writer     vfs.File // may be the same handle as reader; nil if this process has not opened the file for writing
+	writer     vfs.File // write handle, possibly the same as reader; nil until this process writes to the file
 	seed       uint32
 	firstBatch uint64
 
@@ -21,13 +21,13 @@ type file struct {
 
 	// pins maps each owner to its highest offset or index in this file. It is guarded by Log.mu.
 	pins    map[owner]uint64
-	renamed bool // renamed to a spare, possibly not yet durably; owned by the cleaner
+	renamed bool // whether the file was renamed for reuse, possibly not yet durably; owned by the cleaner
 }
 
 func (f *file) close() {
-	_ = f.reader.Close() // committed data is synced, or the log is poisoned
+	_ = f.reader.Close() // a close error adds nothing: committed data is synced, or the log is poisoned
 	if f.writer != nil {
-		_ = f.writer.Close() // a harmless second Close if both are the same handle
+		_ = f.writer.Close() // fails harmlessly if writer is the same handle as reader
 	}
 }
 
@@ -61,7 +61,7 @@ const (
 	preallocMax   = 1 << 20
 )
 
-var zeros [64 << 10]byte // read-only
+var zeros [64 << 10]byte // source of zeros for preallocation; never modified
 
 // preallocate writes zeros after end if the write up to end has extended the file. An error does not fail the commit.
 func (f *file) preallocate(end, limit int64) error {

@@ -50,7 +50,8 @@ func encodeFileHeader(h *fileHeader) []byte {
 	return b
 }
 
-// seed returns the checksum seed that ties batches to this use of the file.
+// seed returns the checksum seed for the file's batches. A recycled file gets a new seed, so its old batches are
+// invalid.
 func (h *fileHeader) seed() uint32 { return crc32.Checksum(encodeFileHeader(h)[16:56], castagnoli) }
 
 var errBadFileHeader = errors.New("file header is corrupt")

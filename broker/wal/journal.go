@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Journal stores the records of one log until that log has synced them in its own files. One goroutine at a
-// time may append. Other methods are safe for concurrent use.
+// Journal stores the records of another log until that log has synced them in its own files. One goroutine at a time
+// may append. Other methods are safe for concurrent use.
 type Journal struct {
 	ownerBase
 
@@ -14,7 +14,7 @@ type Journal struct {
 	released  uint64
 	highest   uint64       // highest end offset appended since the last Discard
 	recovered []journalRef // unreleased records found by Open; nil once modified is set
-	modified  bool         // the journal has changed since Open, so Replay must rescan the files
+	modified  bool         // whether the journal has changed since Open, so that Replay must rescan the files
 }
 
 // journalRef is the location of a journal record.
@@ -140,7 +140,7 @@ func (j *Journal) Replay(f func(from, next uint64, data []byte) error) error {
 	modified, released := j.modified, j.released
 	var found []journalRef
 	for _, at := range j.recovered {
-		if j.pins(at.file.pins[j]) { // an unpinned file can be dropped at any time
+		if j.pins(at.file.pins[j]) { // skip unpinned files, which the cleaner can drop at any time
 			found = append(found, at)
 		}
 	}

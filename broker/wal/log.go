@@ -31,13 +31,13 @@ type Log struct {
 	spares         []spareFile
 	blockedAppends int    // number of appends waiting on batchTaken
 	pending        *batch // the batch for the next commit
-	freeBatch      *batch // replaces pending when a commit starts; nil during the commit
-	plannedEnd     int64  // position after the last batch that the committer has taken
-	declareEpoch   uint64 // incremented on a roll or failed batch, after which ids must be declared again
-	failure        error  // wraps ErrPoisoned once set; never cleared
+	freeBatch      *batch // empty batch that replaces pending when a commit starts; nil during the commit
+	plannedEnd     int64  // end position of the active file once the commit in progress is written
+	declareEpoch   uint64 // incremented by a roll or failed batch; each owner then declares its id again
+	failure        error  // the error that poisoned the log; wraps ErrPoisoned and is never cleared
 	closing        bool
 
-	reclaiming bool         // the last complete file contains mostly state writes; guarded by mu
+	reclaiming bool         // whether the last complete file contains mostly state writes; guarded by mu
 	stateBytes atomic.Int64 // bytes of state writes in the active file
 
 	// After Open, the committer owns this group. active is the last element of files, or nil if there is none.
@@ -45,8 +45,8 @@ type Log struct {
 	id            [16]byte
 	nextBatch     uint64  // number of the next batch
 	lastFile      uint64  // number of the newest file
-	pendingRepair *repair // must be completed before the next write; nil if there is none
-	dirSyncNeeded bool    // file names may not be durable yet
+	pendingRepair *repair // repair to complete before the next write; nil if there is none
+	dirSyncNeeded bool    // whether the directory has file names that may not be durable yet
 
 	lastAppender       atomic.Pointer[ownerBase] // the owner of the latest append
 	lastAppenderChange atomic.Int64              // when lastAppender last changed, in nanoseconds since start; 0 if never
@@ -60,7 +60,7 @@ type Log struct {
 	closeOnce     iolock.Once
 	closeErr      error
 
-	spareCount    uint64 // numbers the spare files; owned by the cleaner
+	spareCount    uint64 // sequence number in the name of the last spare file; owned by the cleaner
 	lastDropError string // last logged error of dropFiles; owned by the cleaner
 	commits       atomic.Uint64
 	syncs         atomic.Uint64
@@ -146,7 +146,7 @@ type Stats struct {
 	Commits       uint64 // batches written and synced
 	Syncs         uint64 // file syncs, including those of new file headers
 	SyncTime      time.Duration
-	Appends       uint64 // journal appends and entries
+	Appends       uint64 // number of journal appends plus number of appended entries
 	AppendedBytes int64
 	Dropped       uint64   // files dropped after their data was released
 	Pinned        []string // keys that pin the oldest file; empty if there is only one file

@@ -27,7 +27,6 @@ func fileName(number uint64) string { return fmt.Sprintf("%0*d%s", numberDigits,
 
 func (l *Log) path(number uint64) string { return filepath.Join(l.cfg.Dir, fileName(number)) }
 
-// dirListing is the contents of a log's directory.
 type dirListing struct {
 	files []uint64 // file numbers in ascending order
 	temps []string // unfinished and spare files, which contain no needed data

@@ -8,8 +8,8 @@ import (
 // owner is the writer of one key: a Journal or an Entries.
 type owner interface {
 	base() *ownerBase
-	// pins reports whether the owner still needs a file that has its data up to the offset or index upTo. The
-	// caller holds Log.mu.
+	// pins reports whether the owner still needs a file in which its highest offset or index is upTo. The caller holds
+	// Log.mu.
 	pins(upTo uint64) bool
 }
 
@@ -19,11 +19,11 @@ type ownerBase struct {
 	key      string
 	keySpace uint8
 
-	checkpointBytes *atomic.Int64 // estimated cost of the owner's next checkpoint, set by NoteState
+	checkpointBytes *atomic.Int64 // estimated size of the owner's next checkpoint, set by NoteState
 
 	// Guarded by Log.mu.
 	id            uint32
-	declaredEpoch uint64 // the value of Log.declareEpoch when id was last declared
+	declaredEpoch uint64 // Log.declareEpoch when a record last bound id to key
 	forgotten     bool
 }
 

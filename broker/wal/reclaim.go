@@ -3,12 +3,12 @@ package wal
 // A state write changes an owner's shard state, and one small checkpoint replaces any number of them. While state
 // writes dominate, the log uses small files and reclaims them long before it reaches MaxBytes.
 const (
-	// smallFiles is the ratio of FileBytes to the size of a small file. Once the log has this many files, new files get
-	// the full size, which limits open descriptors.
+	// smallFiles is the ratio of FileBytes to the size of a small file. Once the log has this many files, new files
+	// grow to FileBytes, which limits the number of open file descriptors.
 	smallFiles = 16
-	// retainedFiles is the number of small files that stay available to lagging followers.
+	// retainedFiles is the number of small files that are not reclaimed, so that lagging followers can read them.
 	retainedFiles = 2
-	// checkpointsPerFile is the maximum number of checkpoints requested per small file of excess log size.
+	// checkpointsPerFile limits the checkpoints requested for each small file that the log has beyond retainedFiles.
 	checkpointsPerFile = 8
 	// writeOverhead is the approximate framing size in bytes of a write that is alone in its batch.
 	writeOverhead = 128
@@ -31,8 +31,9 @@ func (l *Log) rollDueLocked() bool {
 		l.plannedEnd >= l.cfg.FileBytes/smallFiles && len(l.files) < smallFiles && l.mostlyStateLocked()
 }
 
-// reclaimablePins returns the pins to pass to Config.Reclaim, or nil if no reclaim is due. The more checkpoint work the
-// oldest file needs, the further the log must have grown beyond that file.
+// reclaimablePins returns the pins to pass to Config.Reclaim, or nil if no reclaim is due. Freeing the oldest file
+// costs one checkpoint for each owner that pins it, so a reclaim is due only once the log has grown enough to justify
+// that cost.
 func (l *Log) reclaimablePins() map[string]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

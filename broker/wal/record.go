@@ -56,7 +56,7 @@ type record struct {
 	kind          kind
 	typ           uint8
 	id            uint32
-	first, second uint64 // journal: from and next; entry: index and term; other kinds: first is the offset or index
+	first, second uint64 // journal: from and next; entry: index and term; release or truncate: first is the bound
 	time          int64
 	data          []byte // the payload, or the key of a declaration
 	ext           []byte
@@ -70,7 +70,6 @@ var (
 	errEntryCRC    = errors.New("an entry's checksum does not match")
 )
 
-// parseRecord decodes the record at the start of b into r.
 func parseRecord(b []byte, r *record) error {
 	if len(b) < prefixLen {
 		return errShortRecord

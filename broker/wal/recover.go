@@ -178,7 +178,6 @@ func (l *Log) readFile(f *file, rec *Recovery) (*scanner, error) {
 	}
 }
 
-// applyRecordLocked applies a recovered record to the in-memory state.
 func (l *Log) applyRecordLocked(owners ownersByID, f *file, r *record) error {
 	if r.kind == kindDeclare {
 		if r.typ == spaceJournal {

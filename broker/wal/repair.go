@@ -7,7 +7,7 @@ import (
 
 // repair is the work that must be completed after Open before the log accepts appends.
 type repair struct {
-	createDir bool // the directory may not exist yet
+	createDir bool // whether the log's directory may still have to be created
 	// pos and size locate the last batch. It is rewritten before the sync, because an earlier failed sync may
 	// have left it only in the page cache, marked as clean.
 	pos, size int64

@@ -2,8 +2,8 @@ package wal
 
 import "errors"
 
-// rescanJournal scans the files for the records of a journal that has changed since Open. It is needed only in
-// the rare case that an owner reopens its own log.
+// rescanJournal scans the files for the records of a journal that has changed since Open. The scan is needed only in
+// the rare case that a segment log is reopened while the write-ahead log stays open.
 func (l *Log) rescanJournal(j *Journal) ([]journalRef, error) {
 	type part struct {
 		f   *file

@@ -20,8 +20,8 @@ type spareFile struct {
 
 const maxSpares = 2
 
-// roll starts the next file. Only the committer and Open call it. The file gets its name after its header is
-// synced, and receives batches after its name is durable. An error up to and including the rename leaves the
+// roll starts the next file. Only the committer and Open call it. The new file is renamed into place after its header
+// is synced, and receives batches only after the rename is durable. An error up to and including the rename leaves the
 // old file active.
 func (l *Log) roll() error {
 	var nonce [8]byte
@@ -49,7 +49,7 @@ func (l *Log) roll() error {
 	}
 	if err != nil {
 		f.close()
-		_ = l.fs.Remove(tmp) // Open also removes it
+		_ = l.fs.Remove(tmp) // if the removal fails, the next Open deletes the file
 		return l.wrapNonFatal("create file", err)
 	}
 	l.lastFile = h.number
@@ -64,7 +64,6 @@ func (l *Log) roll() error {
 	return l.syncDirIfNeeded()
 }
 
-// syncDirIfNeeded syncs the directory if a file name may not be durable yet.
 func (l *Log) syncDirIfNeeded() error {
 	if !l.dirSyncNeeded {
 		return nil
@@ -79,7 +78,7 @@ func (l *Log) syncDirIfNeeded() error {
 // RemoveSpares frees the space of the files that the log retains for reuse.
 func (l *Log) RemoveSpares() error {
 	for s, ok := l.takeSpare(); ok; s, ok = l.takeSpare() {
-		if err := l.fs.Remove(s.path); err != nil { // the next Open removes it
+		if err := l.fs.Remove(s.path); err != nil { // after a failure, the next Open deletes the file
 			return l.wrapError("remove a spare file", err)
 		}
 	}
@@ -98,7 +97,6 @@ func (l *Log) takeSpare() (spareFile, bool) {
 	return s, true
 }
 
-// makeDir durably creates the log's directory.
 func (l *Log) makeDir() error {
 	if err := vfs.MkdirAllSync(l.fs, l.cfg.Dir, dirPerm); err != nil {
 		return l.wrapNonFatal("create directory", err)

@@ -96,8 +96,8 @@ func (s *scanner) readBatch(f func(*record) error) (bool, error) {
 	return true, nil
 }
 
-// hasLaterBatch reports whether the rest of the file contains the header of a batch numbered above next. A
-// batch is written only after its predecessor is synced, so this proves that the unreadable batch was durable.
+// hasLaterBatch reports whether the rest of the file contains the header of a batch numbered above s.next. A batch is
+// written only after its predecessor is synced, so such a header proves that the unreadable batch was durable.
 func (s *scanner) hasLaterBatch() (bool, error) {
 	for pos := s.pos; pos < s.window.size; {
 		b, err := s.window.peek(pos, readWindowLen)

@@ -109,6 +109,6 @@ func (e *Entries) removeTo(index uint64) {
 	e.cache.removeTo(index, last)
 	removed := index - first
 	clear(e.refs[:removed])
-	e.refs = e.refs[removed:] // the array is freed when a later append reallocates it
+	e.refs = e.refs[removed:] // the removed refs are freed when a later append reallocates the slice
 	e.first.Store(index)
 }

@@ -41,8 +41,8 @@ func (n *node) write(b []byte, off int64) {
 func (n *node) truncate(size int64) {
 	oldLen := int64(len(n.data))
 	n.data = resize(n.data, int(size))
-	// Mark the range dirty, so that its old durable contents remain until the next sync and are then
-	// overwritten even if the file has grown again.
+	// Mark the resized range dirty. Its old durable contents then survive until the next sync, which overwrites them
+	// even if the file has grown again.
 	n.markDirty(min(size, oldLen), max(size, oldLen))
 }
 
@@ -60,7 +60,7 @@ func (n *node) punch(from, to int64) {
 	}
 }
 
-// persistSector copies sector s to the durable contents, without extending them.
+// persistSector copies sector s to the durable contents. It does not change the durable file size.
 func (n *node) persistSector(s int64) {
 	from := s * sectorLen
 	if to := min(from+sectorLen, int64(len(n.data)), int64(len(n.disk))); from < to {

@@ -37,10 +37,10 @@ func (o Op) String() string {
 // Fault describes an injected failure of an operation.
 type Fault struct {
 	Op    Op
-	Name  func(name string) bool // selects paths, or all if nil; receives the new path of a rename or link
-	Skip  int                    // number of matching calls that succeed first
+	Name  func(name string) bool // selects the paths that fail, or all if nil; a rename or link passes its new path
+	Skip  int                    // number of matching calls that succeed before the first failure
 	Times int                    // number of calls that fail; 0 means one, and a negative value means all
-	Err   error                  // defaults to EIO
+	Err   error                  // the error to return; defaults to EIO
 	Bytes int                    // for OpWrite, the number of bytes written before the failure
 }
 
@@ -149,11 +149,11 @@ func (f *FS) enter(op Op, name string) *Fault {
 		f.mu.Unlock()
 		select {
 		case h.entered <- name:
-		default: // the test is not draining the channel
+		default: // the channel is full because the test does not read it, so drop the name
 		}
 		<-h.released
 		f.mu.Lock()
-		i = -1 // restart, because f.holds has changed
+		i = -1 // restart the loop, because releasing h removed it from f.holds
 	}
 	for _, fault := range f.faults {
 		if fault.Op != op || fault.Times == 0 || (fault.Name != nil && !fault.Name(name)) {

@@ -8,7 +8,6 @@ import (
 
 const sectorLen = 512
 
-// file is an open file handle.
 type file struct {
 	fs               *FS
 	node             *node
@@ -20,7 +19,8 @@ type file struct {
 
 func (f *file) Name() string { return f.name }
 
-// enter calls FS.enter and fails if the file is closed. It returns with the file system's mu held.
+// enter counts the operation and returns the fault to apply, or an error if the file is closed. It returns with the
+// file system's mu held.
 func (f *file) enter(op Op) (*Fault, error) {
 	fault := f.fs.enter(op, f.name)
 	if f.closed {

@@ -49,7 +49,6 @@ func splitPath(name string) []string {
 	return strings.Split(clean, "/")
 }
 
-// find returns the node at the given path.
 func (f *FS) find(name string) (*node, error) {
 	n := f.root
 	for _, part := range splitPath(name) {
@@ -81,8 +80,8 @@ func (f *FS) parent(name string) (*node, string, error) {
 	return n, parts[len(parts)-1], nil
 }
 
-// beginOp calls enter and returns the injected error. If write is set, it also fails on a read-only file system.
-// It returns with mu held.
+// beginOp counts an operation and returns its injected error, if any. If write is set, it also fails on a read-only
+// file system. It returns with mu held.
 func (f *FS) beginOp(op Op, name string, write bool) error {
 	if fault := f.enter(op, name); fault != nil {
 		return pathErr(op, name, fault.Err)

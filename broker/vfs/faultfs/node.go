@@ -14,7 +14,7 @@ type node struct {
 	disk  []byte             // durable contents
 	dirty map[int64]struct{} // sectors that the next sync copies from data to disk
 
-	holes map[int64]struct{} // sectors of data that use no space
+	holes map[int64]struct{} // sectors of data that were punched and do not count against SetSpace
 
 	syncFailures int // number of failed syncs
 
