@@ -45,8 +45,8 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 	}
 }
 
-// write calls do with a connection after acquiring a slot in the pool's write share. waitCtx limits only the wait for
-// the slot. The database enforces the statement timeout.
+// write calls do with a pooled connection, after waiting for one of the connection slots reserved for writes. waitCtx
+// limits only the wait for the slot. The database enforces the statement timeout.
 func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
 	p, err := l.db.readyPool()
 	if err != nil {
@@ -68,7 +68,7 @@ func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.C
 	return err
 }
 
-// publish appends batches and fills in results. The database deduplicates idempotent batches.
+// publish runs sql, a call of felix.publish, and fills in results. The database deduplicates idempotent batches.
 func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result, sql string, metadata ...any) error {
 	n := len(batch)
 	idempotent, counts := make([]bool, n), make([]int32, n)
@@ -103,7 +103,6 @@ func (l *Log) publish(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publ
 	return nil
 }
 
-// payloadsOf returns the payloads of all batches in order.
 func payloadsOf(batch []*stream.Publish) [][]byte {
 	n := 0
 	for _, pub := range batch {
@@ -118,7 +117,7 @@ func payloadsOf(batch []*stream.Publish) [][]byte {
 	return out
 }
 
-// resultOf converts a result row of felix.publish.
+// resultOf converts a row returned by felix.publish to the result for the publisher.
 func resultOf(offset uint64, outcome string, expected uint64) stream.Result {
 	switch outcome {
 	case "gap":

@@ -11,12 +11,13 @@ import (
 
 // Config applies to all databases of a broker. Zero values select the defaults, shown in parentheses.
 type Config struct {
-	// PollInterval is how often streams are read without a notification, and how often the database and its DSN file
-	// are checked (5s).
+	// PollInterval is how often each stream is read if no notification arrives, and how often the database and its DSN
+	// file are checked (5s).
 	PollInterval time.Duration
 	// StatementTimeout limits every statement (10s).
 	StatementTimeout time.Duration
-	// MaxConns limits the connections to one database, excluding the listener's (8). It is raised to MinConns if lower.
+	// MaxConns limits the connections to one database, excluding the LISTEN connection (8). A value below MinConns is
+	// raised to MinConns.
 	MaxConns int
 	// CacheBytes limits the history page cache of each database (16 MiB).
 	CacheBytes int64
@@ -25,7 +26,7 @@ type Config struct {
 
 	Metrics *metrics.Postgres // optional
 	Log     *slog.Logger      // optional
-	// Jitter returns a number in [0,1) that spreads polls. Defaults to math/rand.
+	// Jitter returns a number in [0,1) that randomizes poll intervals. Defaults to math/rand.
 	Jitter func() float64
 }
 
@@ -66,7 +67,7 @@ type StreamConfig struct {
 	DSNFile string
 	// Stream is the stream's name in the database.
 	Stream string
-	// First is the first offset of this incarnation. Lower offsets belong to earlier incarnations.
+	// First is the stream's first offset. Lower offsets belong to deleted streams of the same name.
 	First uint64
 	// Shard configures the stream's shard.
 	Shard stream.Config

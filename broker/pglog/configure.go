@@ -23,7 +23,6 @@ func (l *Log) Configure(cfg StreamConfig) error {
 	return nil
 }
 
-// openShard creates the shard with the current settings.
 func (l *Log) openShard(next uint64) error {
 	l.configMu.Lock()
 	defer l.configMu.Unlock()

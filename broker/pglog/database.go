@@ -22,7 +22,7 @@ type database struct {
 	lastError      atomic.Pointer[errorBox] // set while the database is unusable
 	reloadErr      atomic.Pointer[errorBox] // set while the DSN file is unusable and the previous pool stays in use
 	listenErr      atomic.Pointer[errorBox] // set while the listener is not connected
-	readOnlyErr    atomic.Pointer[errorBox] // set from a publish to a read-only server until the server is writable
+	readOnlyErr    atomic.Pointer[errorBox] // set when a publish finds the server read-only, until it is writable
 	rowSecurityErr atomic.Pointer[errorBox] // set while a row-level security policy may hide rows
 
 	mu   sync.Mutex // guards logs
@@ -76,7 +76,8 @@ func (d *database) run(ctx context.Context) {
 	}
 }
 
-// setError stores err in slot and logs only changes. When an error clears, it wakes all tailers.
+// setError stores err in slot, and logs a message only if the error has changed. When an error clears, setError wakes
+// the tailer goroutine of every stream.
 func (d *database) setError(slot *atomic.Pointer[errorBox], err error, failedMsg, recoveredMsg string) {
 	prev := slot.Load()
 	switch {
@@ -97,7 +98,7 @@ func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error 
 	if current == nil {
 		return err
 	}
-	// The previous pool may still work even if the current file does not.
+	// An unusable DSN file is only a warning, because the pool from the previous file may still work.
 	d.setError(&d.reloadErr, err, "failed to reload the DSN file, using the previous connection string", "DSN file is usable again")
 	filtered, err := current.check(ctx)
 	if err != nil {
@@ -107,7 +108,8 @@ func (d *database) check(ctx context.Context, files *reload.Value[*pool]) error 
 	return d.checkWritable(ctx, current)
 }
 
-// switchPool creates a pool for src and installs it. It replaces an existing pool only if the new one passes a check.
+// switchPool creates a pool for src and installs it. An existing pool is replaced only if the new pool passes a health
+// check.
 func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error) {
 	next, err := d.cfg.newPool(src)
 	if err != nil {
@@ -123,7 +125,7 @@ func (d *database) switchPool(ctx context.Context, src dsnSource) (*pool, error)
 	}
 	d.pool.Store(next)
 	if current != nil {
-		d.tasks.Go(current.Close) // Close waits for connections in use
+		d.tasks.Go(current.Close) // close in the background, because Close waits for connections in use
 		wake(d.poolChanged)
 	}
 	return next, nil
@@ -143,7 +145,6 @@ func (d *database) reportFailure() {
 	wake(d.checkNow)
 }
 
-// wakeAll wakes the tailers of all streams.
 func (d *database) wakeAll() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -32,7 +32,7 @@ func ReadDSN(path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
 	}
-	defer func() { _ = f.Close() }() // the file was only read
+	defer func() { _ = f.Close() }() // a close error on a read-only file loses nothing
 	b, err := io.ReadAll(io.LimitReader(f, maxDSN+1))
 	if err != nil {
 		return "", fmt.Errorf("pglog: DSN file: %w", err)
@@ -52,7 +52,8 @@ func ReadDSN(path string) (string, error) {
 func parseDSN(dsn string) (*pgxpool.Config, error) {
 	cfg, err := pgxpool.ParseConfig(dsn)
 	if err != nil {
-		// pgx's own message quotes the connection string. The cause of a TLS error names at most a file.
+		// Do not return err, because pgx quotes the connection string in it. The cause of a TLS error is safe to
+		// return, because it names at most a file.
 		if cause := errors.Unwrap(err); cause != nil && strings.HasSuffix(err.Error(), "failed to configure TLS ("+cause.Error()+")") {
 			return nil, fmt.Errorf("pglog: TLS settings of the connection string (sslmode, sslrootcert, sslcert, sslkey): %w", cause)
 		}

@@ -28,7 +28,7 @@ func (e *SchemaError) Error() string {
 type WentBackError struct {
 	Stream     string
 	Seen, Next uint64
-	Other      bool // the log has reached Seen, but the record before that offset differs
+	Other      bool // whether the log has reached Seen but has a different record just before that offset
 }
 
 func (e *WentBackError) Error() string {
@@ -55,8 +55,8 @@ func quoteLiteral(text string) string {
 	return "'" + text + "'"
 }
 
-// RecordTooLargeError reports a row that does not fit in an event frame. Such a row was inserted by bypassing the
-// table's constraint.
+// RecordTooLargeError reports a row that does not fit in an event frame. Such a row can exist only if an insert
+// bypassed the table's constraint.
 type RecordTooLargeError struct {
 	Stream string
 	Offset uint64
@@ -67,8 +67,8 @@ func (e *RecordTooLargeError) Error() string {
 	return fmt.Sprintf("pglog: the record at offset %d of stream %q has %d bytes and exceeds the frame limit: delete the row so that subscribers can continue", e.Offset, e.Stream, e.Bytes)
 }
 
-// BehindError reports that a stream is behind the first offset that the catalog requires. The broker cannot advance it,
-// because its role is not felix_owner or the database is a replica.
+// BehindError reports that a stream's next offset is below the first offset that the catalog requires. The broker
+// cannot advance the stream, because the broker's role is not felix_owner or the database is a replica.
 type BehindError struct {
 	Stream      string
 	Next, First uint64
@@ -91,10 +91,10 @@ var (
 	// ErrClosed means that Close was called. It is not retryable.
 	ErrClosed = errors.New("pglog: closed")
 
-	// errUnavailable wraps the reason why a database is unusable. The publish was not sent.
+	// errUnavailable wraps the reason why a database is unusable. An operation that fails with it was never sent.
 	errUnavailable = errors.New("pglog: the database is unavailable")
 
-	// errBusy means that other streams occupy the whole write share.
+	// errBusy means that other streams are using all the connections reserved for writes.
 	errBusy = errors.New("pglog: all publish connections are in use by other streams of the database")
 
 	errNotConnected = errors.New("pglog: not connected to the database yet")

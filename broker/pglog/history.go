@@ -13,7 +13,8 @@ const (
 	// historyWait limits how long a history read waits for an unavailable database. The subscription then ends and the
 	// client resubscribes.
 	historyWait = 10 * time.Second
-	// maxUnreservedFrame is the largest frame that Read returns beyond maxBytes. For a larger one, it sets Page.Need.
+	// maxUnreservedFrame is the largest frame that Read returns although it exceeds maxBytes. For a larger frame, Read
+	// sets Page.Need instead.
 	maxUnreservedFrame = 256 << 10
 )
 
@@ -30,8 +31,8 @@ func (h history) Reader(from uint64) stream.Reader {
 // Oldest implements stream.History.
 func (h history) Oldest() uint64 { return h.l.oldest.Load() }
 
-// RecordsEnd implements stream.Sparse. It can be below the committed mark: deleting a stream skips an offset, and
-// another broker may do so after the stream was recreated.
+// RecordsEnd implements stream.Sparse. The result can be below the committed mark, because deleting a stream skips an
+// offset, and another broker may perform that deletion after the stream was recreated.
 func (h history) RecordsEnd() uint64 { return h.l.recordsEnd.Load() }
 
 // Close implements stream.History.
@@ -117,7 +118,7 @@ func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 		if err == nil {
 			return pg, nil
 		}
-		if r.l.isClosing() { // the stream is closing
+		if r.l.isClosing() {
 			return nil, seglog.ErrClosed
 		}
 		if canceled := sleep(r.ctx, wait.NextBackOff(), r.l.tailerDone); canceled || ctx.Err() != nil {
@@ -126,13 +127,13 @@ func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 	}
 }
 
-// loadPage reads a history page from the database.
 func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
 	p, err := l.db.readyPool()
 	if err != nil {
 		return nil, err
 	}
-	if t := l.lastError.Load(); t != nil && isRollback(t.err) { // only the tailer clears a rollback error
+	// After a database rollback, history reads fail until runTailer accepts the log again.
+	if t := l.lastError.Load(); t != nil && isRollback(t.err) {
 		return nil, t.err
 	}
 	if err := p.history.acquire(ctx); err != nil {
@@ -150,7 +151,7 @@ func (l *Log) loadPage(ctx context.Context, from, below uint64) (*page, error) {
 		l.wake()
 		return nil, err
 	}
-	if pg.next < below { // the page came from a lagging replica
+	if pg.next < below { // the database lacks served offsets, as on a lagging replica
 		return nil, &WentBackError{Stream: l.cfg.Stream, Seen: below, Next: pg.next}
 	}
 	l.advanceOldest(pg.oldest)

@@ -47,10 +47,10 @@ func (d *database) listen(ctx context.Context) {
 // errPoolChanged ends a listener connection when the pool is replaced.
 var errPoolChanged = errors.New("pglog: the DSN file has changed")
 
-// listenOnce opens a connection and receives notifications until it fails or the pool is replaced.
+// listenOnce opens a connection and receives notifications until the connection fails or the pool is replaced.
 func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) error {
 	cfg := p.Config().ConnConfig
-	cfg.OnNotification = nil              // without a callback, pgx buffers notifications
+	cfg.OnNotification = nil              // remove the pool's callback, so that pgx buffers notifications
 	c, err := pgx.ConnectConfig(ctx, cfg) // cfg.ConnectTimeout limits the attempt at each address
 	if err != nil {
 		return fmt.Errorf("pglog: listen: %w", err)
@@ -72,7 +72,7 @@ func (d *database) listenOnce(ctx context.Context, p *pool, r backoff.BackOff) e
 	defer d.cfg.Metrics.Listeners.Dec()
 	r.Reset()
 	d.setError(&d.listenErr, nil, "", "listening for database notifications")
-	d.wakeAll() // notifications sent before LISTEN were missed
+	d.wakeAll() // make the tailers poll, because notifications sent before LISTEN were missed
 	listenCtx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	d.tasks.Go(func() {

@@ -18,12 +18,12 @@ type Log struct {
 	log       *slog.Logger
 	wakeup    chan struct{}
 
-	configMu  sync.Mutex                   // orders Configure and the creation of the shard
+	configMu  sync.Mutex                   // serializes Configure with the creation of the shard
 	settings  atomic.Pointer[StreamConfig] // current values of the fields that Configure changes
 	retainNow chan struct{}
 
 	shard     atomic.Pointer[stream.Shard] // nil until the stream has been opened in the database
-	watermark atomic.Pointer[watermark]    // set before shard; written only by the tailer
+	watermark atomic.Pointer[watermark]    // how far the log was served; set before shard; written only by the tailer
 	opened    chan struct{}                // closed once shard is set
 	lastError atomic.Pointer[streamError]
 	id        atomic.Int64 // the stream's ID in the database, or 0 if not yet known
@@ -34,7 +34,7 @@ type Log struct {
 
 	publisher  publisher
 	state      stateStore
-	rolledBack bool // a rollback was detected and is unresolved; used only by the tailer
+	rolledBack bool // whether a detected database rollback is still unresolved; used only by the tailer
 
 	stop       context.CancelFunc
 	tailerDone chan struct{} // closed when the tailer exits
@@ -42,14 +42,14 @@ type Log struct {
 	once       sync.Once
 }
 
-// streamError is a persistent error and the time at which the stream began to fail.
+// streamError is the stream's current error and the time at which the stream began to fail.
 type streamError struct {
 	err   error
 	since time.Time
 }
 
-// Open starts serving a stream without waiting for the database. Shard returns nil until the database has been reached,
-// which has no time limit.
+// Open starts serving a stream without waiting for the database. The Log retries indefinitely to reach the database,
+// and its Shard method returns nil until then.
 func (d *Databases) Open(cfg StreamConfig) *Log {
 	db := d.acquire(cfg.DSNFile)
 	ctx, stop := context.WithCancel(context.Background())
@@ -86,7 +86,7 @@ func (l *Log) Trouble() (error, time.Time) { //nolint:revive,staticcheck // the 
 	return nil, time.Time{}
 }
 
-// writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent it.
+// writeError returns the error that prevents publishing, or nil. A transient read failure does not prevent publishing.
 func (l *Log) writeError() error {
 	if _, err := l.db.readyPool(); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (l *Log) writeError() error {
 // Bytes returns the payload bytes that the database retains for the stream.
 func (l *Log) Bytes() int64 { return l.bytes.Load() }
 
-// setError stores the tailer's latest result and logs only changes.
+// setError stores the tailer's latest result, and logs a message only if the result has changed.
 func (l *Log) setError(err error) {
 	prev := l.lastError.Load()
 	switch {
@@ -118,8 +118,8 @@ func (l *Log) setError(err error) {
 
 func (l *Log) wake() { wake(l.wakeup) }
 
-// Stop stops the tailer and waits for it. If the shard does not exist by then, it never will. Records that were already
-// fed remain readable.
+// Stop stops the goroutine that reads new records from the database, and waits for it. If the shard has not been
+// created by then, it never will be. Records that the shard has already received remain readable.
 func (l *Log) Stop() {
 	l.stop()
 	<-l.tailerDone
@@ -149,9 +149,9 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// EndAt returns the final offset of a stream that is being deleted. No subscriber on any broker has read beyond it. The
-// database skips an offset, so that later records belong to the next incarnation. If the database does not respond
-// before ctx ends, EndAt returns the local committed mark plus a safety margin.
+// EndAt returns the final offset of a stream that is being deleted. No subscriber on any broker has read beyond that
+// offset. The database skips one offset, so that later records belong to the next stream of this name. If the database
+// does not respond before ctx ends, EndAt returns the local committed mark plus a safety margin.
 func (l *Log) EndAt(ctx context.Context) uint64 {
 	const margin = 1 << 20 // allows for records that other brokers may have served
 	end := l.cfg.First

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// metadataSchemaVersion is the schema version that stores keys, headers and publishers.
+// metadataSchemaVersion is the first schema version that stores keys, headers and publishers.
 const metadataSchemaVersion = 3
 
 const publishMetadataSQL = "SELECT log_offset, outcome, expected FROM felix.publish($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)"

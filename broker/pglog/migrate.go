@@ -22,8 +22,9 @@ type Migrated struct{ From, To int }
 
 // MigrateOptions configures a migration. The zero value is usable.
 type MigrateOptions struct {
-	// Isolate revokes the privileges of the server-wide roles felix_append, felix_read and felix_owner in this database,
-	// which leaves the database's own roles. The migration fails if a connected user would lose access.
+	// Isolate revokes the privileges of the server-wide roles felix_append, felix_read and felix_owner in this
+	// database, so that only the database-specific roles have access. The migration fails if a connected user would
+	// lose access.
 	Isolate bool
 	// LockWait limits how long a migration retries to lock a table that is in use, for example by pg_dump. Appends
 	// continue meanwhile. Defaults to DefaultLockWait.
@@ -96,7 +97,8 @@ func (o MigrateOptions) migrate(ctx context.Context, src dsnSource) (Migrated, e
 	return done, nil
 }
 
-// versionInTx is readSchemaVersion for use in a transaction, which a query on a missing table would abort.
+// versionInTx is like readSchemaVersion, but first checks that the version table exists. A query on a missing table
+// would abort the transaction.
 func versionInTx(ctx context.Context, tx pgx.Tx) (version, serves int, err error) {
 	var exists bool
 	if err := tx.QueryRow(ctx, "SELECT pg_catalog.to_regclass('felix.schema_versions') IS NOT NULL").Scan(&exists); err != nil || !exists {
@@ -129,7 +131,8 @@ func (o MigrateOptions) statements(from int) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if table := migrations[i].lockedTable; table != "" && from > 0 { // no other session can see a new schema
+		// A first installation needs no lock, because no other session can see the new schema yet.
+		if table := migrations[i].lockedTable; table != "" && from > 0 {
 			fmt.Fprintf(&b, "SET LOCAL felix.lock_table = %s;\nSET LOCAL felix.lock_wait = '%d ms';\n%s\n",
 				quoteLiteral(table), cmp.Or(o.LockWait, DefaultLockWait).Milliseconds(), lockSQL)
 		}

@@ -11,7 +11,7 @@ func (l *Log) open(ctx context.Context, p *pool) error {
 	defer cancel()
 	_, err := p.Exec(ctx, "SELECT felix.open_stream($1, $2)", l.cfg.Stream, int64(l.cfg.First))
 	p.resetIfReadOnly(err)
-	if err != nil && !isWriteDenied(err) { // a read-only broker continues if the stream is already at First
+	if err != nil && !isWriteDenied(err) { // a broker without write access continues if the stream has reached First
 		return err
 	}
 	pg, rerr := p.read(ctx, l.cfg.Stream, 0, 0, 1, 1, 0)
@@ -39,6 +39,6 @@ func (l *Log) open(ctx context.Context, p *pool) error {
 		l.cfg.Opened()
 	}
 	l.setError(nil) // clear the error only now that the stream is usable
-	close(l.opened) // last, so that waiters observe the effects of cfg.Opened
+	close(l.opened) // closed last, so that waiters observe the effects of cfg.Opened
 	return nil
 }

@@ -15,8 +15,8 @@ const (
 	pageBytes = 1 << 20
 )
 
-// The query for an earlier schema also returns the schema version, so that the metadata of records
-// appended directly after a migration is not missed.
+// readWithoutMetadataSQL is for schemas before metadataSchemaVersion. It also returns the schema version, so that a
+// read directly after a migration can switch to readSQL instead of missing the records' metadata.
 var (
 	readSQL = fmt.Sprintf(readTemplate, "0", "key, headers, publisher",
 		" + coalesce(octet_length(key), 0) + coalesce(octet_length(headers), 0)")
@@ -56,12 +56,12 @@ ORDER BY r.log_offset`
 type page struct {
 	id           int64
 	from         uint64 // the requested offset
-	to           uint64 // runs contains every record in [from, to)
+	to           uint64 // end of the range that the page covers; runs has every record in [from, to)
 	next, oldest uint64
 	recordsEnd   uint64 // the offset after the stream's newest record, or 0 if it has none
 	bytes        int64
 	dropped      bool
-	markTime     pgtype.Int8 // append time of the record before the watermark, if it exists
+	markTime     pgtype.Int8 // append time of the record before read's mark argument; null if there is none
 	runs         []run
 	records      int
 	size         int64

@@ -43,7 +43,7 @@ func (c *pageCache) get(l *Log, at, limit uint64, load func(from, below uint64) 
 		if err != nil || p.to > at || from == at {
 			return p, err
 		}
-		from = at // large records ended the aligned page before at
+		from = at // the aligned page reached its byte limit before at, so load a page that starts at at
 	}
 }
 
@@ -86,7 +86,6 @@ func (c *pageCache) put(k pageKey, p *page) {
 	}
 }
 
-// evict removes all pages of a stream.
 func (c *pageCache) evict(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

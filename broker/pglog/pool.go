@@ -22,15 +22,14 @@ type pool struct {
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
 	resetLimiter rate.Sometimes
-	// History reads, publishes and retention can block for a long time. Each is limited to a share of the connections,
-	// so that some remain for tailers and health checks.
+	// History reads, publishes and retention can block for a long time. Each of them may use only a share of the
+	// connections, so that some connections remain for reading new records and for health checks.
 	history, writes, retention connShare
 }
 
 // connShare is a semaphore that limits the connections of one kind of operation.
 type connShare chan struct{}
 
-// acquire waits for a slot in the share.
 func (s connShare) acquire(ctx context.Context) error {
 	select {
 	case s <- struct{}{}:
@@ -42,7 +41,8 @@ func (s connShare) acquire(ctx context.Context) error {
 
 func (s connShare) release() { <-s }
 
-// MinConns is the minimum pool size: one connection for each share, and one for tailers and health checks.
+// MinConns is the minimum pool size. It allows one connection each for history reads, writes and retention, and one for
+// reading new records and for health checks.
 const MinConns = 4
 
 func (c *Config) shares() (history, writes, retention int) {
@@ -60,10 +60,10 @@ func (c *Config) newPool(src dsnSource) (*pool, error) {
 	cfg.MaxConnIdleTime = 5 * time.Minute
 	cfg.MaxConnLifetime = time.Hour
 	cfg.MaxConnLifetimeJitter = 10 * time.Minute
-	// A pooler can pass on notifications for other sessions, which pgx would buffer without limit.
+	// Discard notifications. A pooler can forward those meant for other sessions, and pgx would buffer them forever.
 	cfg.ConnConfig.OnNotification = func(*pgconn.PgConn, *pgconn.Notification) {}
 	cfg.AfterConnect = c.prepare
-	// The pool needs no deadline, because database.close closes it and each statement has its own.
+	// The context needs no deadline, because database.close closes the pool and each statement has its own timeout.
 	p, err := pgxpool.NewWithConfig(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("pglog: connections: %w", err)
@@ -84,7 +84,7 @@ func (c *Config) newPool(src dsnSource) (*pool, error) {
 func (p *pool) check(ctx context.Context) (filteredTables, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.checkTimeout)
 	defer cancel()
-	filtered, err := p.checkRowSecurity(ctx) // first, because it may hide the schema version
+	filtered, err := p.checkRowSecurity(ctx) // checked first, because row security may hide the schema version
 	if err != nil {
 		return nil, err
 	}

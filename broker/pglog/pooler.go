@@ -22,8 +22,8 @@ const (
 var errProbeNotDelivered = errors.New("a test notification did not arrive, as with a pooler in transaction mode; " +
 	"connect directly or use session mode")
 
-// probeNotifications verifies that c receives notifications. A pooler in transaction mode accepts LISTEN and then delivers nothing.
-// A direct connection, which has the process ID that the server announced, needs no test.
+// probeNotifications verifies that c receives notifications. A pooler in transaction mode accepts LISTEN and then
+// delivers nothing. The test is skipped for a direct connection, which is recognized by its backend process ID.
 func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	var pid int64
 	if err := c.QueryRow(ctx, "SELECT pg_catalog.pg_backend_pid()", pgx.QueryExecModeSimpleProtocol).Scan(&pid); err != nil {
@@ -55,7 +55,7 @@ func (p *pool) probeNotifications(ctx context.Context, c *pgx.Conn) error {
 	}
 }
 
-// explainPooler adds the remedy to an error that a pooler without support for prepared statements causes.
+// explainPooler adds the remedy to err if the cause is a connection pooler that does not support prepared statements.
 func explainPooler(err error) error {
 	if state := sqlStateOf(err); state == stateDuplicateStatement || state == stateNoStatement {
 		return fmt.Errorf("%w; for a pooler in transaction mode, add default_query_exec_mode=exec to the connection string", err)

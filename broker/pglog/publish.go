@@ -22,7 +22,7 @@ type publisher struct {
 
 	mu      sync.Mutex // guards the fields below
 	pending []*stream.Publish
-	bytes   int // stored size of pending
+	bytes   int // total storedSize of the pending publishes
 	running bool
 	closed  bool
 }
@@ -75,7 +75,7 @@ func (p *publisher) run() {
 	}
 }
 
-// takeBatch dequeues the publishes for one transaction. If there are none, run must exit.
+// takeBatch dequeues the publishes for one transaction. If there are none, it clears p.running, so run must exit.
 func (p *publisher) takeBatch() []*stream.Publish {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +91,6 @@ func (p *publisher) takeBatch() []*stream.Publish {
 	return batch
 }
 
-// close rejects further publishes.
 func (p *publisher) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

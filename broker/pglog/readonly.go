@@ -8,8 +8,8 @@ import (
 // minResetInterval is the minimum time between reconnects to a server that stays read-only.
 const minResetInterval = 500 * time.Millisecond
 
-// resetIfReadOnly replaces the pool's connections if a write failed on a read-only server. During a failover the
-// primary's address can lead to a standby, and connections opened then would stay there.
+// resetIfReadOnly replaces the pool's connections if err shows a read-only server, and reports whether it does. During
+// a failover the primary's address can lead to a standby, and connections opened then would stay on the standby.
 func (p *pool) resetIfReadOnly(err error) bool {
 	if sqlStateOf(err) != stateReadOnly {
 		return false
@@ -25,7 +25,8 @@ func (d *database) recordWrite(p *pool, err error) {
 	}
 }
 
-// checkWritable keeps reconnecting after a rejected publish until the address leads to a primary.
+// checkWritable follows up on a publish that a read-only server rejected. It replaces the pool's connections at each
+// health check until they reach a writable server.
 func (d *database) checkWritable(ctx context.Context, p *pool) error {
 	if d.readOnlyErr.Load() == nil {
 		return nil

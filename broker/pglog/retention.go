@@ -7,12 +7,13 @@ import (
 )
 
 const (
-	// maxRetentionInterval is the longest interval between retention runs. If several brokers run at once, one does the work.
+	// maxRetentionInterval is the longest interval between retention runs. If several brokers start a run at the same
+	// time, only one of them deletes records.
 	maxRetentionInterval = 30 * time.Second
 	// retentionBatchRows limits the records that one transaction deletes.
 	retentionBatchRows = 1000
-	// retainIdleFactor multiplies the interval if the broker may not write, or if the stream has no retention limits
-	// and only producer state can expire.
+	// retainIdleFactor lengthens the retention interval when there is little to do: the broker has no write access, or
+	// the stream has no retention limits and only its producer state can expire.
 	retainIdleFactor = 20
 )
 
@@ -51,7 +52,7 @@ func (l *Log) runRetention(ctx context.Context) {
 func (l *Log) trimAll(ctx context.Context) error {
 	for {
 		p, err := l.db.readyPool()
-		if err != nil || l.shard.Load() == nil || l.writeError() != nil { // never trim a log that may have been replaced
+		if err != nil || l.shard.Load() == nil || l.writeError() != nil { // never trim after a possible database rollback
 			return nil //nolint:nilerr // the health check reports the error
 		}
 		n, err := l.trim(ctx, p)

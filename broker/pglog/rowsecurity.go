@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// rowSecuritySQL lists the tables that brokers read directly and that row-level security filters for this role: first
-// those without any readable row, then those with a conditional policy.
+// rowSecuritySQL finds the tables that brokers read directly and that row-level security filters for this role. The
+// first column lists the tables that are completely hidden, and the second lists those with a conditional policy.
 const rowSecuritySQL = `
 SELECT coalesce(array_agg(name ORDER BY name) FILTER (WHERE NOT readable), '{}'),
 	coalesce(array_agg(name ORDER BY name) FILTER (WHERE readable AND NOT complete), '{}')

@@ -45,7 +45,7 @@ var rolesSQL string
 //go:embed access/lock.sql
 var lockSQL string
 
-// sql returns the migration's statements, followed by one that records the new version.
+// sql returns the migration's statements, followed by an INSERT that records the new version.
 func (m *migration) sql() (string, error) {
 	b, err := migrationFiles.ReadFile(m.file)
 	if err != nil {
@@ -67,8 +67,8 @@ const (
 	stateNoColumn   = "42703"
 )
 
-// readSchemaVersion returns a database's schema version and the oldest SchemaVersion that it is compatible with. Both are 0 if
-// there is no schema.
+// readSchemaVersion returns a database's schema version, and the oldest SchemaVersion whose brokers can use that
+// schema. Both are 0 if there is no schema.
 func readSchemaVersion(ctx context.Context, q queryer) (version, serves int, err error) {
 	err = q.QueryRow(ctx, "SELECT version, serves FROM felix.schema_versions ORDER BY version DESC LIMIT 1").Scan(&version, &serves)
 	switch {
@@ -80,7 +80,6 @@ func readSchemaVersion(ctx context.Context, q queryer) (version, serves int, err
 	return version, serves, nil
 }
 
-// isUndefinedObject reports whether err concerns a missing schema, table, function or column.
 func isUndefinedObject(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains([]string{stateNoSchema, stateNoTable, stateNoFunction, stateNoColumn}, e.Code)

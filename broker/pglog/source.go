@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// caSuffix turns the name of a DSN file into the name of its optional CA bundle.
+	// caSuffix is appended to the name of a DSN file to get the name of its optional CA bundle.
 	caSuffix   = ".ca.crt"
 	maxCABytes = 1 << 20
 )
@@ -24,7 +24,8 @@ const (
 // dsnSource is the content of a DSN file and of its CA bundle. A change of either replaces the pool.
 type dsnSource struct{ dsn, ca string }
 
-// newSourceReloader returns a reloader that calls connect when the source at path changes, until connect succeeds.
+// newSourceReloader returns a reloader that calls connect when the DSN file at path or its CA bundle changes. If
+// connect fails, the next reload calls it again.
 func newSourceReloader(path string, connect func(dsnSource) (*pool, error)) *reload.Value[*pool] {
 	return reload.New(reload.Config[*pool]{
 		Read: func() ([][]byte, error) {

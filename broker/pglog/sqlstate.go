@@ -44,8 +44,8 @@ func isRequestError(err error) bool {
 	return isWriteDenied(err) || strings.HasPrefix(s, "UF") || s == stateCancelled || s == stateLock || errors.Is(err, errBusy)
 }
 
-// publishError converts err to the error that the publisher receives. The outcome is unknown only if the statement may
-// have been committed, which is not the case when the server rejected it.
+// publishError converts err to the error that the publisher receives. It reports an unknown outcome only if the
+// statement may have been committed. A statement that the server rejected was not committed.
 func publishError(err error) *stream.Error {
 	out := &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryAfter, RetryAfter: time.Second, Reason: "postgres", Err: err}
 	state := sqlStateOf(err)

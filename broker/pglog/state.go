@@ -27,9 +27,9 @@ const stateSchemaVersion = 4
 type stateStore struct {
 	l            *Log
 	cached       atomic.Pointer[shardstate.View]
-	transactSlot connShare // limits Transact to one connection
+	transactSlot connShare // semaphore that limits Transact to one connection
 
-	deriveMu sync.Mutex // serializes shardstate batches
+	deriveMu sync.Mutex // serializes derive, which builds a new state from an old one
 
 	mu      sync.Mutex
 	pending []submission
@@ -140,7 +140,7 @@ func (s *stateStore) load(ctx context.Context, c *pgxpool.Conn, base *shardstate
 	case view.Sum() == uint64(checksum):
 		s.cached.Store(new(view))
 		return view, now, nil
-	case base != nil: // tombstones have expired, or the database was rolled back
+	case base != nil: // checksum mismatch: tombstones expired or the database was rolled back, so reload everything
 		return s.load(ctx, c, nil)
 	}
 	return view, now, &stream.Error{Code: wire.CodeStorage, Retry: wire.RetryFatal, Message: "felix.state_entries does not match its checksum"}
@@ -154,7 +154,8 @@ func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batc
 	return b.Finish()
 }
 
-// refreshStates keeps the RecentState of all streams current until ctx ends. The tailers report database errors.
+// refreshStates periodically reloads the cached shard state of all streams until ctx ends. It does not report database
+// errors, because each stream's tailer goroutine does.
 func (d *database) refreshStates(ctx context.Context) {
 	for wait := d.cfg.PollInterval; !sleep(ctx, jittered(wait, d.cfg.Jitter), nil); {
 		wait = d.cfg.PollInterval

@@ -58,7 +58,7 @@ func (s *stateStore) close() {
 	s.closed = true
 }
 
-// runPending commits all queued commands in one transaction, until there are none.
+// runPending repeatedly commits all queued commands in one transaction, until the queue is empty.
 func (s *stateStore) runPending() {
 	for {
 		s.mu.Lock()
@@ -161,7 +161,7 @@ func (s *stateStore) store(ctx context.Context, c *pgxpool.Conn, oldRevision uin
 		return &stream.Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: "a Postgres stream cannot store control records"}
 	}
 	if len(t.records) > 0 {
-		// Without a producer, a batch cannot be rejected individually.
+		// The results are ignored, because only idempotent batches can be rejected individually and these are not.
 		if err := s.l.publishAll(ctx, c, t.records, make([]stream.Result, len(t.records))); err != nil {
 			return err
 		}

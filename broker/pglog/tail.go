@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// runTailer is the tailer. It opens the stream, retrying indefinitely, and then feeds the shard at each wake-up and poll
-// interval until ctx ends.
+// runTailer is the goroutine that copies new records from the database to the shard. It opens the stream, retrying
+// indefinitely, and then reads at each wake-up and poll interval until ctx ends.
 func (l *Log) runTailer(ctx context.Context) {
 	interval := l.db.cfg.PollInterval
 	r := newBackoff(interval)
@@ -93,7 +93,8 @@ func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 	}
 	l.advanceOldest(pg.oldest)
 	l.recordsEnd.Store(max(l.recordsEnd.Load(), pg.recordsEnd))
-	if oldest := min(pg.oldest, pg.next); oldest > prev.mark { // retention overtook the tailer, so subscribers receive a gap
+	// If retention removed records before the tailer read them, subscribers receive a gap.
+	if oldest := min(pg.oldest, pg.next); oldest > prev.mark {
 		if err := s.Jump(oldest); err != nil {
 			return false, err
 		}
@@ -112,7 +113,7 @@ func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 	if pg.dropped {
 		return false, ErrNoStream
 	}
-	if pg.to > s.Mark() { // skipped offsets, which will never have records
+	if pg.to > s.Mark() { // advance past offsets that the database skipped, which never get records
 		if err := s.Feed(pg.to, 0, nil); err != nil {
 			return false, err
 		}
@@ -122,8 +123,8 @@ func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 }
 
 // checkRollback verifies that a page belongs to the log that subscribers have read. After a rollback, the log is
-// accepted again once it reaches the watermark without a conflicting record. The tail ring is then discarded, so that
-// new subscribers do not receive records that the database has lost.
+// accepted again once it reaches prev.mark without a conflicting record. The shard's tail ring is then discarded, so
+// that new subscribers do not receive records that the database has lost.
 func (l *Log) checkRollback(s *stream.Shard, prev *watermark, pg *page) error {
 	err := prev.check(l.cfg.Stream, pg)
 	if err == nil && l.rolledBack && prev.trimmed(pg) {
@@ -141,7 +142,6 @@ func (l *Log) checkRollback(s *stream.Shard, prev *watermark, pg *page) error {
 	return nil
 }
 
-// advanceOldest raises the oldest readable offset.
 func (l *Log) advanceOldest(oldest uint64) {
 	oldest = max(oldest, l.cfg.First)
 	if oldest > l.oldest.Load() {

@@ -7,9 +7,10 @@ import "github.com/jackc/pgx/v5/pgtype"
 // A watermark is immutable.
 type watermark struct {
 	mark uint64
-	// lastRecordTime is that record's append time. If it is null and maybeTrimmed is false, the offset has no record and never will.
+	// lastRecordTime is the append time of the record at mark-1. If it is null and maybeTrimmed is false, that offset
+	// has no record and never will.
 	lastRecordTime pgtype.Int8
-	// maybeTrimmed is set if the offset has no record now, but retention may have removed one.
+	// maybeTrimmed is set if offset mark-1 has no record now, but retention may have removed one.
 	maybeTrimmed bool
 }
 
@@ -30,7 +31,7 @@ func (s *watermark) check(stream string, pg *page) error {
 	return nil
 }
 
-// trimmed reports whether retention has removed the record that identifies the log.
+// trimmed reports whether pg shows that retention has removed the record at mark-1.
 func (s *watermark) trimmed(pg *page) bool {
 	return !pg.markTime.Valid && s.mark > 0 && pg.oldest >= s.mark
 }

@@ -49,7 +49,6 @@ func Start(ctx context.Context, dir string, settings ...string) (*Server, error)
 	return s, s.Run(ctx)
 }
 
-// init runs initdb.
 func (s *Server) init(ctx context.Context) error {
 	if err := s.account.chown(s.dir); err != nil {
 		return err
@@ -187,7 +186,7 @@ func (s *Server) shutdown(signal syscall.Signal) error {
 	return err
 }
 
-// freePort reserves a loopback port, which stays available while the server is stopped.
+// freePort reserves a loopback port, so that the server can reuse the port after a restart.
 func freePort() (int, error) {
 	addr, err := freeport.Reserve()
 	if err != nil {

@@ -42,7 +42,6 @@ func (a *account) apply(c *exec.Cmd) {
 	}
 }
 
-// chown transfers ownership of path to the account.
 func (a *account) chown(path string) error {
 	if a == nil {
 		return nil
