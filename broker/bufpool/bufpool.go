@@ -8,14 +8,14 @@ import (
 const (
 	minBufferBytes = 512
 	maxPooledBytes = 4 << 20
-	sizeClasses    = 14 // 512 B, 1 KiB, ... 4 MiB
+	sizeClasses    = 14 // number of power-of-two buffer sizes, from 512 B to 4 MiB
 )
 
-// pools has one pool for each power-of-two size. The pools are global because, like the heap, idle memory belongs to
-// the process.
+// pools has one pool for each power-of-two size. The pools are global so that all users in the process share idle
+// buffers.
 var pools [sizeClasses]sync.Pool
 
-// Buffer is a pooled slice. The struct is pooled with the slice, so that returning it does not allocate.
+// Buffer is a pooled slice. The struct is pooled with the slice, so that Give does not allocate.
 type Buffer struct{ B []byte }
 
 func classOf(n int) int {

@@ -24,7 +24,7 @@ func (t *Transport) acceptLoop() {
 		case err == nil:
 			s := newSocket(raw, t.cfg.DeadAfter)
 			if !t.trackHandshake(s) || !t.startGoroutine(func() { t.serveConn(s) }) {
-				_ = s.Close() // the transport is closed
+				_ = s.Close() // the transport is closed, so drop the connection
 			}
 		case t.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
@@ -39,8 +39,8 @@ func (t *Transport) acceptLoop() {
 	}
 }
 
-// trackHandshake registers a connection whose hello is still outstanding. At the limit it closes the oldest such
-// connection, so that idle connections cannot lock out real peers. It returns false if the transport is closed.
+// trackHandshake registers a connection that has not yet sent its hello message. At MaxHandshakes it closes the oldest
+// such connection, so that idle connections cannot lock out real peers. It returns false if the transport is closed.
 func (t *Transport) trackHandshake(s *socket) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -48,7 +48,7 @@ func (t *Transport) trackHandshake(s *socket) bool {
 		return false
 	}
 	if len(t.handshakes) >= t.cfg.MaxHandshakes {
-		_ = t.handshakes[0].Close() // its handshake fails and logs the error
+		_ = t.handshakes[0].Close() // that connection's serveConn then fails and logs the error
 		t.handshakes = slices.Delete(t.handshakes, 0, 1)
 	}
 	t.handshakes = append(t.handshakes, s)
@@ -79,7 +79,7 @@ func (t *Transport) serveConn(s *socket) {
 // serverHandshake performs the TLS handshake, reads the hello and responds. On error it closes the connection.
 func (t *Transport) serverHandshake(s *socket) (*Conn, error) {
 	if err := s.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
-		_ = s.Close() // err takes precedence
+		_ = s.Close() // report the deadline error instead of a close error
 		return nil, err
 	}
 	tlsConn := tls.Server(s, t.tlsConfig(x509.ExtKeyUsageClientAuth, ""))
@@ -96,7 +96,7 @@ func (t *Transport) serverHandshake(s *socket) (*Conn, error) {
 		if errors.Is(err, ErrProtocol) {
 			t.reject(s, tlsConn, reason, err)
 		}
-		_ = s.Close() // err takes precedence
+		_ = s.Close() // report the hello's error instead of a close error
 		return nil, fmt.Errorf("hello: %w", err)
 	}
 	c := &Conn{Conn: &corkedConn{Conn: tlsConn, socket: s}, tlsConn: tlsConn, Node: h.from, Kind: h.kind, Target: h.target, incoming: true, socket: s}
@@ -128,7 +128,7 @@ func (t *Transport) validateHello(h *hello, tlsConn *tls.Conn) (Reason, error) {
 	if h.to != "" && h.to != t.cfg.NodeID {
 		return RefusedNode, fmt.Errorf("local node is %q, but the hello is addressed to %q", t.cfg.NodeID, h.to)
 	}
-	// The TLS handshake guarantees a peer certificate.
+	// The index is safe, because the TLS handshake requires a peer certificate.
 	if leaf := tlsConn.ConnectionState().PeerCertificates[0]; !pki.Names(leaf, h.from) {
 		return RefusedCertificate, fmt.Errorf("the certificate names %v %v, but the hello is from %q", leaf.DNSNames, leaf.URIs, h.from)
 	}

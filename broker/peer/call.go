@@ -9,7 +9,7 @@ import (
 )
 
 // Call sends req to a node as JSON and decodes the response into resp, unless resp is nil. An error response is
-// returned as an *Error. An error like those of Dial means that the call was not executed. Other transport errors wrap
+// returned as an *Error. The errors documented at Dial mean that the call was not executed. Other transport errors wrap
 // ErrUnanswered or ErrTooLarge. If ctx has no deadline, Config.CallTimeout applies.
 func (t *Transport) Call(ctx context.Context, node, method string, req, resp any) error {
 	// The prefix keeps pool keys for nodes distinct from those for addresses, which contain no space.

@@ -14,7 +14,7 @@ type callConn struct {
 	pool             *callPool
 	maxBytes         int
 	awaitingResponse atomic.Bool
-	responses        chan response // the response to the pending call; a send never blocks
+	responses        chan response // delivers the response to the pending call; buffered, so a send never blocks
 	idleTimer        *time.Timer   // closes the connection after IdleTimeout; guarded by callPools.mu
 	readDone         chan struct{} // closed when the reader exits
 	err              error         // the reader's error; set before readDone is closed
@@ -27,7 +27,7 @@ func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 		c.err = c.readResponses()
 		close(c.readDone)
 		t.calls.removeIdle(c)
-		_ = c.Close() // the connection has already failed
+		_ = c.Close() // the connection has already failed, so a close error adds nothing
 	})
 	if !ok {
 		return nil
@@ -49,8 +49,8 @@ func (c *callConn) readResponses() error {
 	}
 }
 
-// roundTrip sends a call and waits for the response. If sent is false, the call was not executed. On error it closes
-// the connection.
+// roundTrip sends a call and waits for the response. If sent is false, the call was not executed. After an error the
+// connection is closed.
 func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, sent bool, err error) {
 	c.awaitingResponse.Store(true)
 	stop := context.AfterFunc(ctx, c.abort)
@@ -60,7 +60,7 @@ func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, 
 			c.abort()
 		}
 		if err != nil {
-			_ = c.Close() // err takes precedence
+			_ = c.Close() // report the call's error instead of a close error
 		}
 	}()
 	if _, err := c.Write(r.encode()); err != nil {
@@ -72,14 +72,14 @@ func (c *callConn) roundTrip(ctx context.Context, r *request) (reply *response, 
 	case <-c.readDone:
 	}
 	select {
-	case a := <-c.responses: // the connection closed just after the response
+	case a := <-c.responses: // a response may have arrived just before the connection closed
 		return &a, true, nil
 	default:
 		return nil, true, causeOr(ctx, c.err)
 	}
 }
 
-// causeOr returns the context's cause if it has ended, and err otherwise.
+// causeOr returns the cause of ctx if ctx has ended, and err otherwise.
 func causeOr(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

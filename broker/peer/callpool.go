@@ -18,12 +18,12 @@ type callPools struct {
 	closed bool
 }
 
-// callPool exists while its destination has pending calls or idle connections.
+// callPool holds the call connections to one destination. It exists while there are pending calls or idle connections.
 type callPool struct {
 	dest  string
 	slots chan struct{} // semaphore for calls in flight
-	refs  int           // calls that are in flight or waiting for a slot
-	idle  []*callConn   // most recently used last
+	refs  int           // number of calls that are in flight or waiting for a slot
+	idle  []*callConn   // idle connections, most recently used last
 }
 
 // acquire waits for an in-flight slot in the destination's pool.
@@ -94,7 +94,7 @@ func (p *callPools) putIdle(c *callConn, idleFor time.Duration) {
 	defer p.mu.Unlock()
 	select {
 	case <-c.readDone:
-		return // the reader closes the connection
+		return // the connection has failed, and its reader goroutine closes it
 	default:
 	}
 	if p.closed || c.ctx.Err() != nil || len(c.pool.idle) >= maxIdleConns {
@@ -109,8 +109,8 @@ func (p *callPools) putIdle(c *callConn, idleFor time.Duration) {
 	c.pool.idle = append(c.pool.idle, c)
 }
 
-// closeIdle closes a pool's idle connections after a call received no response. The peer may have moved to another
-// address without closing any of them.
+// closeIdle closes a pool's idle connections after a call received no response. They are probably dead too, because the
+// peer may have moved to another address without closing them.
 func (p *callPools) closeIdle(pool *callPool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Requests of up to smallCallBytes bypass the memory budget, which fits maxLargeCalls requests of the maximum size.
+// Requests of up to smallCallBytes need no memory reservation. Larger requests share Transport.largeCallBudget, which
+// is sized for maxLargeCalls requests of the maximum size.
 const (
 	smallCallBytes = 64 << 10
 	maxLargeCalls  = 16
@@ -42,7 +43,7 @@ func (t *Transport) serveCalls(ctx context.Context, c *Conn) {
 	}()
 	err := s.serve(ctx)
 	cancel()
-	_ = c.Close() // unblocks the reader
+	_ = c.Close() // closing the connection unblocks readRequests
 	<-done
 	if err != nil && t.ctx.Err() == nil {
 		t.cfg.Log.Warn("RPC connection closed", slog.String("node", c.Node), slog.Any("error", err))
@@ -99,7 +100,7 @@ func (s *callServer) serve(ctx context.Context) error {
 		s.t.largeCallBudget.Release(r.reserved)
 		s.busy.Store(false)
 		if ctx.Err() != nil {
-			continue // the caller has disconnected
+			continue // skip the response, because the caller has disconnected
 		}
 		if err := s.write(b); err != nil {
 			return fmt.Errorf("response to %s: %w", r.method, err)

@@ -37,8 +37,8 @@ type Config struct {
 
 	// HandshakeTimeout limits connection setup on both sides: dialing, TLS, the hello and its response [5 s].
 	HandshakeTimeout time.Duration
-	// DeadAfter closes an incoming or outgoing connection whose peer accepts no data for this long, because its host is
-	// down or its process hangs. Linux only [10 s].
+	// DeadAfter is how long a peer may accept no data before its connection is closed. A peer stops accepting data when
+	// its host is down or its process hangs. Linux only [10 s].
 	DeadAfter time.Duration
 	// MaxHandshakes limits the incoming connections that have not sent a hello. At the limit, a new connection closes
 	// the oldest one [128].
@@ -60,8 +60,8 @@ type Config struct {
 }
 
 const (
-	// maxNameBytes limits the bytes of a node or cluster ID, and maxTargetBytes those of a target. The limits are needed because
-	// a hello is read before its sender is identified.
+	// maxNameBytes limits the length of a node or cluster ID, and maxTargetBytes the length of Conn.Target. The limits
+	// are needed because a hello is read before its sender is identified.
 	maxNameBytes   = 128
 	maxTargetBytes = 1024
 )

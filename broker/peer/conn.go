@@ -24,7 +24,7 @@ const (
 // 30 s.
 type Conn struct {
 	net.Conn // the TLS connection
-	// Node is the remote node. Kind and Target come from the hello.
+	// Node is the ID of the remote node. Kind and Target are the values that the dialing side passed to Dial.
 	Node   string
 	Kind   Kind
 	Target string
@@ -47,7 +47,7 @@ func (c *Conn) Close() error {
 		err = c.Conn.Close()
 		c.unregister()
 	})
-	// A closing alert that cannot be sent is not an error, because the peer would not receive it.
+	// Failing to send the TLS closing alert is not an error, because the peer is no longer reading.
 	if errors.Is(err, net.ErrClosed) || isTimeout(err) {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (c *Conn) Close() error {
 // abort interrupts pending reads and writes. The connection's owner must still call Close.
 func (c *Conn) abort() {
 	c.cancel()
-	_ = c.socket.Close() // the connection's users receive an error in any case
+	_ = c.socket.Close() // pending reads and writes fail even if Close returns an error
 }
 
 func isTimeout(err error) bool {

@@ -57,13 +57,12 @@ func (t *Transport) dial(ctx context.Context, addr, node string, kind Kind, targ
 	case errors.As(err, &refused):
 		return nil, err
 	case ctx.Err() != nil:
-		// err is only a consequence of the ended context.
+		// Report the context's cause, because err only results from the interrupted dial.
 		return nil, fmt.Errorf("%s: %w: %w", addr, ErrUnreachable, context.Cause(ctx))
 	}
 	return nil, fmt.Errorf("%s: %w", addr, classifyDialError(err))
 }
 
-// connect dials addr and performs the client handshake.
 func (t *Transport) connect(ctx context.Context, addr string, h hello) (*Conn, error) {
 	raw, err := t.cfg.DialNet(ctx, addr)
 	if err != nil {
@@ -72,7 +71,7 @@ func (t *Transport) connect(ctx context.Context, addr string, h hello) (*Conn, e
 	s := newSocket(raw, t.cfg.DeadAfter)
 	c, err := t.clientHandshake(ctx, s, addr, h)
 	if err != nil {
-		_ = s.Close() // err takes precedence
+		_ = s.Close() // report the handshake's error instead of a close error
 		return nil, err
 	}
 	return c, nil
@@ -111,7 +110,7 @@ func (t *Transport) clientHandshake(ctx context.Context, s *socket, addr string,
 		return nil, err
 	}
 	if !stop() {
-		_ = c.Close() // the context closed the socket
+		_ = c.Close() // ctx ended and has already closed the socket; this call unregisters c
 		return nil, ctx.Err()
 	}
 	if err := c.SetDeadline(time.Time{}); err != nil {

@@ -11,8 +11,8 @@ var (
 	ErrUnreachable = errors.New("peer unreachable")
 	// ErrUnanswered means that a call was sent but no response arrived. The call may have been executed.
 	ErrUnanswered = errors.New("call was sent but no response was received")
-	// ErrCertificate means that one side rejected the other's certificate or has none. A retry can succeed only after
-	// the certificates change.
+	// ErrCertificate means that one side rejected the other's certificate, or that a side has no certificate. A retry
+	// can succeed only after the certificates change.
 	ErrCertificate = errors.New("peer certificate not accepted")
 	// ErrProtocol means that the remote side violated or does not implement this protocol.
 	ErrProtocol = errors.New("not a felix peer")
@@ -32,7 +32,7 @@ const (
 	RefusedCluster     Reason = 3 // the cluster IDs differ
 	RefusedNode        Reason = 4 // the node is not the one that was dialed
 	RefusedCertificate Reason = 5 // the certificate does not match the claimed node ID
-	RefusedKind        Reason = 6 // the kind has no handler
+	RefusedKind        Reason = 6 // the connection's Kind has no handler
 	RefusedBusy        Reason = 7 // too many connections
 	RefusedClosing     Reason = 8 // the broker is shutting down
 )

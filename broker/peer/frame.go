@@ -38,7 +38,8 @@ func (r *request) encode() []byte {
 	return append(b, r.body...)
 }
 
-// readRequest reads a request whose body has at most limit bytes. It calls admit before allocating memory.
+// readRequest reads a request whose body has at most limit bytes. Before allocating memory it passes the frame's size
+// to admit, which can block or reject the request.
 func readRequest(r io.Reader, limit int, admit func(n int) error) (request, error) {
 	frame, err := readFrame(r, 4+1+maxMethodBytes+limit, admit)
 	if err != nil {
@@ -55,7 +56,6 @@ func readRequest(r io.Reader, limit int, admit func(n int) error) (request, erro
 	return request{timeout: timeout, method: string(method), body: body}, nil
 }
 
-// encodeResponse encodes the response to a call.
 func encodeResponse(status byte, body []byte) []byte {
 	b := make([]byte, 0, 4+1+len(body))
 	b = binary.BigEndian.AppendUint32(b, uint32(1+len(body)))

@@ -22,13 +22,13 @@ type hello struct {
 	kind    Kind
 	cluster string
 	from    string
-	to      string // empty if any node is acceptable
+	to      string // ID of the expected remote node; empty if any node is acceptable
 	target  string
 }
 
 // helloResponse accepts or rejects a hello.
 type helloResponse struct {
-	reason  Reason // 0 if the connection is accepted
+	reason  Reason // the reason for the rejection; 0 if the connection is accepted
 	node    string
 	cluster string
 	message string
@@ -97,7 +97,8 @@ func (e versionError) Error() string {
 
 func (e versionError) Is(target error) bool { return target == ErrProtocol }
 
-// readHandshake reads a hello or its response. The code is valid even with a versionError.
+// readHandshake reads a hello or its response. code is the hello's Kind or the response's Reason, and is valid even if
+// err is a versionError.
 func readHandshake(r io.Reader) (code byte, f fieldReader, err error) {
 	var header [helloHeaderLen]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {

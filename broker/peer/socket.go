@@ -16,7 +16,7 @@ import (
 const (
 	// recordBytes is the plaintext size of a full TLS record.
 	recordBytes = 16 << 10
-	// corkBytes limits the plaintext sent in one system call, so that it fits a 128 KiB buffer after encryption.
+	// corkBytes limits the plaintext sent in one system call, so that the encrypted data fits a 128 KiB buffer.
 	corkBytes = 7 * recordBytes
 )
 
@@ -82,7 +82,8 @@ func (s *socket) send(p []byte) (n int, _ error) {
 	return n, s.err
 }
 
-// SetWriteDeadline shortens the time that TLS allows for its closing alert, so that an unresponsive peer does not block Close.
+// SetWriteDeadline sets the write deadline. During Close it shortens the time that TLS allows for its closing alert, so
+// that an unresponsive peer does not block Close.
 func (s *socket) SetWriteDeadline(at time.Time) error {
 	if latest := time.Now().Add(closeAlertTimeout); s.closing.Load() && at.After(latest) {
 		at = latest
@@ -93,11 +94,12 @@ func (s *socket) SetWriteDeadline(at time.Time) error {
 // shutdown closes a socket after the final message was written.
 func (s *socket) shutdown(tlsConn *tls.Conn) {
 	s.closing.Store(true)
-	_ = tlsConn.CloseWrite() // drain closes the socket in any case
+	_ = tlsConn.CloseWrite() // if the TLS closing alert fails, drain still closes the socket
 	s.drain()
 }
 
-// drain half-closes the socket and discards input before closing it, so that the peer can read the data already sent.
+// drain half-closes the socket, discards pending input and then closes the socket. Closing with unread input would
+// reset the connection before the peer can read the data already sent.
 func (s *socket) drain() {
 	if tcp, ok := s.Conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && tcp.SetReadDeadline(time.Now().Add(drainTimeout)) == nil {
 		_, _ = io.CopyN(io.Discard, tcp, drainBytes)

@@ -31,14 +31,14 @@ func (t *Transport) tlsConfig(usage x509.ExtKeyUsage, node string) *tls.Config {
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{protocol},
 		ClientAuth: tls.RequireAnyClientCert,
-		// Certificates identify nodes instead of hosts, so verify replaces the standard verification.
+		// Certificates identify nodes instead of hosts, so Transport.verify replaces the standard verification.
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the whole chain and the node's name
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			return t.verify(cs, usage, node)
 		},
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return localCert() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return localCert() },
-		// A resumed session would bypass changes to the trusted CAs.
+		// Disable session resumption, because a resumed session would bypass changes to the trusted CAs.
 		SessionTicketsDisabled: true,
 	}
 }

@@ -69,9 +69,9 @@ func Listen(ctx context.Context, cfg Config) (*Transport, error) {
 // Addr returns the listener's address.
 func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
-// Handle registers h for incoming connections of a kind other than KindCall. Kinds without a handler are rejected. h
-// owns the connection and must close it or pass it on. The context ends when the connection or the transport is closed.
-// h must then return, because Close waits for it.
+// Handle registers h for incoming connections of a kind other than KindCall. Connections of a kind without a handler
+// are rejected. The handler owns the connection and must close it or pass it on. The handler's context ends when the
+// connection or the transport is closed. The handler must then return, because Close waits for it.
 func (t *Transport) Handle(kind Kind, h func(ctx context.Context, c *Conn)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,7 +12,7 @@ const maxCachedAddrs = 1 << 16
 // cause most of the broker's garbage.
 type addrCache map[netip.AddrPort]*net.UDPAddr
 
-// get returns an address that must not be modified.
+// get returns from as a *net.UDPAddr. The result is shared and must not be modified.
 func (c *addrCache) get(from netip.AddrPort) *net.UDPAddr {
 	addr := (*c)[from]
 	if addr == nil {

@@ -13,11 +13,11 @@ type Conn struct {
 	c   *net.UDPConn
 	raw syscall.RawConn
 
-	batch *ipv4.PacketConn // used for reads without GRO
-	gro   *groReader       // nil if GRO is disabled
+	batch *ipv4.PacketConn // performs batched reads if GRO is disabled
+	gro   *groReader       // performs reads if GRO is enabled; otherwise nil
 
-	largeHandshakes *handshakeBuffers // nil without Options.LargeHandshakes
-	scatter         *scatterReader    // nil without Options.LargeHandshakes
+	largeHandshakes *handshakeBuffers // buffers for large handshakes; nil without Options.LargeHandshakes
+	scatter         *scatterReader    // reads large handshakes without GRO; nil if largeHandshakes is nil
 
 	// writeMsg is writeMsgUDP unless a test replaces it.
 	writeMsg func(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error)
@@ -110,7 +110,7 @@ func (c *Conn) writeMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err e
 		}
 		return c.c.WriteMsgUDPAddrPort(b, oob, ap)
 	}
-	return c.c.WriteMsgUDP(b, oob, addr) // an address without an IP means the local host
+	return c.c.WriteMsgUDP(b, oob, addr) // package net treats an address without an IP as the local host
 }
 
 // WriteTo sends one datagram.

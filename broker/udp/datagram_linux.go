@@ -54,8 +54,8 @@ func (d *datagram) prepare(b, oob []byte, addrLen uint32) {
 	d.header.SetControllen(len(oob))
 }
 
-// trySend sends b without blocking and reports whether it did. Otherwise the caller uses package net, which waits or
-// reports the error.
+// trySend sends b without blocking and reports whether it succeeded. If not, the caller repeats the send through
+// package net, which waits for buffer space or reports the error.
 func trySend(socket syscall.RawConn, b, oob []byte, to netip.AddrPort) bool {
 	if to.Addr().Zone() != "" {
 		return false
@@ -81,7 +81,7 @@ func (d *datagram) receive(socket syscall.RawConn, b, oob []byte) (n, oobn int, 
 	return int(d.n), int(d.header.Controllen), sockaddr(&d.addr), nil
 }
 
-// sockaddr decodes a sockaddr_in or sockaddr_in6. A zone is the interface's index.
+// sockaddr decodes a sockaddr_in or sockaddr_in6. An IPv6 zone is returned as the interface's index, not its name.
 func sockaddr(b *[unix.SizeofSockaddrInet6]byte) netip.AddrPort {
 	port := binary.BigEndian.Uint16(b[2:])
 	if binary.NativeEndian.Uint16(b[:]) == unix.AF_INET {

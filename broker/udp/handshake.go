@@ -11,9 +11,9 @@ const (
 	// MTU discovery raises the size after the handshake.
 	InitialPacketSize = 1200
 
-	// maxHandshakeBytes is the size limit of a handshake datagram. When the published clients
-	// dial a loopback address, they pad these to 4096 bytes (16336 on macOS). quic-go reads
-	// 1452 bytes, and can advertise that limit only during the handshake.
+	// maxHandshakeBytes is the size limit of a handshake datagram. When the published clients dial a loopback address,
+	// they pad handshake datagrams to 4096 bytes (16336 on macOS). quic-go reads only 1452 bytes of a datagram, and a
+	// client learns that limit only during the handshake.
 	maxHandshakeBytes = 16 << 10
 
 	// remoteHandshakeRate is the number of large datagrams accepted per second from other
@@ -25,18 +25,17 @@ const (
 	longHeader = 0x80
 )
 
-// handshakeBuffers allocates buffers for handshake datagrams that do not fit the reader's.
+// handshakeBuffers allocates buffers for handshake datagrams that are too large for the buffers that quic-go supplies.
 type handshakeBuffers struct {
-	windowStart time.Time // start of the current second
+	windowStart time.Time // start of the current one-second window of remoteHandshakeRate
 	remoteCount int       // buffers allocated for other hosts since windowStart
 }
 
-// grow replaces buffers[0] with a buffer of size bytes if a handshake datagram needs it,
-// and reports whether it did. head is the start of the datagram. A nil h never grows.
+// grow replaces buffers[0] with a new buffer of size bytes if a handshake datagram does not fit, and reports whether it
+// did. head is the start of the datagram. If h is nil, grow does nothing.
 //
-// The buffer is never reused, because quic-go queues packets without copying them.
-// quic-go pools the original through a separate reference, and resets buffers[0] before
-// its next read.
+// The new buffer is never reused, because quic-go queues packets without copying them. The original buffer is not lost:
+// quic-go pools it through a separate reference, and resets buffers[0] before the next read.
 func (h *handshakeBuffers) grow(buffers [][]byte, head []byte, size int, from net.Addr) bool {
 	if h == nil || len(buffers) != 1 || size <= len(buffers[0]) || size > maxHandshakeBytes ||
 		len(head) == 0 || head[0]&longHeader == 0 || !h.admit(from) {

@@ -43,8 +43,8 @@ func Listen(ctx context.Context, addr string, o Options) (*Conn, Report, error) 
 	return conn, report, nil
 }
 
-// quicGoWarningEnv is the environment variable that disables quic-go's own warning about small buffers, which would
-// duplicate that of warnUndersized.
+// quicGoWarningEnv is the environment variable that disables quic-go's own warning about small buffers. warnUndersized
+// sets it to avoid a duplicate warning.
 const quicGoWarningEnv = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 
 // warnUndersized logs that the buffers are too small. Without a logger, it leaves quic-go's warning enabled.

@@ -36,8 +36,8 @@ func (o Options) Validate() error {
 
 // Report lists the socket options in effect.
 type Report struct {
-	GRO bool // the kernel coalesces received datagrams
-	GSO bool // segmentation offload is available; quic-go makes the same check
+	GRO bool // whether the kernel coalesces received datagrams
+	GSO bool // whether the kernel supports the segmentation offload that quic-go uses for sends
 	// ReadBuffer and WriteBuffer are the effective sizes, or 0 if unknown.
 	ReadBuffer, WriteBuffer int
 	// Wanted is the larger of the two requested sizes.

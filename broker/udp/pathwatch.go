@@ -12,23 +12,24 @@ const (
 	// A path is dead after no acknowledgement for pathTimeout or pathTimeoutRTTs round trips, whichever is longer.
 	pathTimeout     = 3 * time.Second
 	pathTimeoutRTTs = 8
-	// minUnackedBytes is the size of two full packets. An endpoint that sends only ACKs elicits an ACK itself before it
-	// has sent this much.
+	// minUnackedBytes is how much must be sent before an acknowledgement is expected: two full packets. Packets with
+	// only ACKs are not acknowledged, but an endpoint requests an acknowledgement before it has sent this much.
 	minUnackedBytes = 2 * 1280
 )
 
-// PathWatch detects a path that drops a connection's outgoing packets while incoming packets still arrive. The path's
-// MTU has fallen below the discovered size, or one direction is cut. quic-go never lowers its packet size, and does not
-// time out while it receives packets, so writes would block forever. A new connection discovers the MTU again.
+// PathWatch detects a path that drops a connection's outgoing packets while incoming packets still arrive. That happens
+// when the path's MTU falls below the discovered size or one direction is cut. quic-go never lowers its packet size,
+// and does not time out while it receives packets, so writes would block forever. A new connection discovers the MTU
+// again.
 //
 // The zero value is ready for use. A PathWatch serves one connection and is not safe for concurrent use.
 type PathWatch struct {
 	started          bool
-	rtt              [3]time.Duration // latest RTT, smoothed RTT and deviation; changes with every acknowledgement
+	rtt              [3]time.Duration // latest RTT, smoothed RTT and deviation; a change shows that an ACK arrived
 	sentAtLastAck    uint64           // bytes sent when rtt last changed
-	ackDueSince      time.Time        // the last check at which no acknowledgement was due
+	ackDueSince      time.Time        // time of the last check at which no acknowledgement was due
 	receivedBaseline uint64           // packets received when an acknowledgement first became due
-	hasBaseline      bool             // receivedBaseline has been recorded
+	hasBaseline      bool             // whether receivedBaseline has been recorded
 }
 
 // Dead reports whether the connection's statistics show a failed path. Call it about every PathWatchInterval.
@@ -38,7 +39,7 @@ func (w *PathWatch) Dead(now time.Time, s quic.ConnectionStats) bool {
 		*w = PathWatch{started: true, rtt: rtt, ackDueSince: now, sentAtLastAck: s.BytesSent}
 		return false
 	}
-	if s.BytesSent < w.sentAtLastAck+minUnackedBytes { // idle time does not count against the next burst
+	if s.BytesSent < w.sentAtLastAck+minUnackedBytes { // no ACK is due yet, so restart the timeout
 		w.ackDueSince = now
 		return false
 	}

@@ -6,7 +6,7 @@ import "golang.org/x/net/ipv4"
 // buffer to each message, so ordinary datagrams are still read in batches and not copied.
 type scatterReader struct {
 	messages []ipv4.Message
-	overflow [][]byte // one for each message
+	overflow [][]byte // one overflow buffer for each element of messages
 }
 
 func (r *scatterReader) readBatch(c *ipv4.PacketConn, ms []ipv4.Message, flags int, large *handshakeBuffers) (int, error) {

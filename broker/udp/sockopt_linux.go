@@ -31,8 +31,9 @@ func gsoEnabled(rc syscall.RawConn) bool {
 	return err == nil && serr == nil
 }
 
-// gsoError converts EINVAL from a segmented send to EIO. Kernels and drivers return either when they cannot segment for
-// a destination, possibly only after a route change. quic-go disables GSO on EIO, but closes the connection on EINVAL.
+// gsoError converts EINVAL from a segmented send to EIO. Kernels and drivers return either error when they cannot
+// segment for a destination, possibly only after a route change. quic-go disables GSO on EIO, but closes the connection
+// on EINVAL.
 func gsoError(err error, oob []byte) error {
 	serr, ok := errors.AsType[*os.SyscallError](err)
 	if !ok || !errors.Is(serr.Err, unix.EINVAL) || !hasSegmentSize(oob) {
@@ -78,7 +79,7 @@ func setBuffer(rc syscall.RawConn, opt, force, wanted int) int {
 		if size = get(); size >= wanted {
 			return
 		}
-		// Failures are visible in the resulting size.
+		// Try to exceed the system limit, and fall back to the ordinary option. A failure shows in the size read below.
 		if unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, force, wanted) != nil {
 			_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, opt, wanted)
 		}

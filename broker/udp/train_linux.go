@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxTrain fits the largest UDP payload, which is the most that one read returns.
+	// maxTrain is the size of the read buffer. It fits the largest UDP payload, which is the most that one read
+	// returns.
 	maxTrain = 1 << 16
 	// oobSpace fits the control messages of one read: segment size, ECN and packet info.
 	oobSpace = 256
@@ -19,8 +20,8 @@ const (
 // train is the result of one GRO read: coalesced datagrams with the same sender and control messages. Each has seg
 // bytes, except that the last may be shorter.
 type train struct {
-	data  []byte // not yet delivered
-	empty bool   // a zero-length datagram is pending
+	data  []byte // the datagrams that have not been delivered yet
+	empty bool   // whether a zero-length datagram is waiting to be delivered
 	seg   int
 	oob   []byte // control messages to pass on, excluding UDP_GRO
 	addr  *net.UDPAddr
@@ -49,7 +50,7 @@ func (t *train) load(data, oob []byte, addr *net.UDPAddr) {
 	}
 }
 
-// next moves the next datagram of the train to m.
+// next copies the next undelivered datagram to m and advances past it.
 func (t *train) next(m *ipv4.Message) {
 	seg := t.data[:min(t.seg, len(t.data))]
 	t.data, t.empty = t.data[len(seg):], false
@@ -62,7 +63,7 @@ func (t *train) next(m *ipv4.Message) {
 	}
 	m.NN = copy(m.OOB, t.oob)
 	if m.NN < len(t.oob) {
-		// A partial control message would cause a parse error.
+		// m.OOB is too small. Pass only whole control messages, because a partial one would cause a parse error.
 		m.NN = wholeMessages(m.OOB, t.oob)
 		m.Flags |= unix.MSG_CTRUNC
 	}
@@ -85,7 +86,7 @@ func wholeMessages(dst, oob []byte) int {
 	return n
 }
 
-// groReader reads from a socket with UDP_GRO and splits the trains.
+// groReader reads from a socket with UDP_GRO and splits each coalesced read (a train) into its datagrams.
 type groReader struct {
 	socket syscall.RawConn
 	call   *datagram
@@ -99,8 +100,8 @@ func newGROReader(socket syscall.RawConn) *groReader {
 	return &groReader{socket: socket, call: newDatagram(), buf: make([]byte, maxTrain), oob: make([]byte, oobSpace)}
 }
 
-// readBatch delivers datagrams from the current train, and waits for a new train only if it is exhausted. It does not
-// read again to fill ms, because that could block.
+// readBatch delivers the remaining datagrams of the last read, and reads from the socket only if there are none. It
+// does not read again to fill ms, because a second read could block.
 func (r *groReader) readBatch(ms []ipv4.Message, large *handshakeBuffers) (int, error) {
 	if len(ms) == 0 {
 		return 0, nil

@@ -82,7 +82,7 @@ func socketPair(ctx context.Context) (local, near net.Conn, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	// The connection is already in the accept queue.
+	// Accept cannot block indefinitely, because the dialed connection is already in the accept queue.
 	for {
 		if near, err = l.Accept(); err != nil {
 			return nil, nil, errors.Join(err, local.Close())
@@ -90,7 +90,7 @@ func socketPair(ctx context.Context) (local, near net.Conn, err error) {
 		if near.RemoteAddr().String() == local.LocalAddr().String() {
 			return local, near, nil
 		}
-		_ = near.Close() // an unrelated connection
+		_ = near.Close() // some other dialer connected to the port, so keep accepting
 	}
 }
 
@@ -98,7 +98,7 @@ func socketPair(ctx context.Context) (local, near net.Conn, err error) {
 type proxy struct {
 	link      link
 	near, far net.Conn
-	stranded  bool // guarded by Network.mu
+	stranded  bool // whether Strand has permanently stalled the connection; guarded by Network.mu
 	done      chan struct{}
 	once      sync.Once
 }
@@ -106,7 +106,7 @@ type proxy struct {
 func (r *proxy) close() {
 	r.once.Do(func() {
 		close(r.done)
-		_ = r.near.Close() // both endpoints observe the close
+		_ = r.near.Close() // closing both sockets lets both brokers observe the close
 		_ = r.far.Close()
 	})
 }
@@ -141,7 +141,7 @@ func (n *Network) startProxy(l link, near, far net.Conn) bool {
 // newDirection returns one direction of a proxy, with a deterministic random source.
 func (n *Network) newDirection(r *proxy, l link, from, to net.Conn, count uint64) *direction {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(l.from + "\x00" + l.to)) // never fails
+	_, _ = h.Write([]byte(l.from + "\x00" + l.to)) // writing to a hash never fails
 	return &direction{
 		network: n, proxy: r, link: l, from: from, to: to,
 		chunks: make(chan chunk, maxQueuedChunks),

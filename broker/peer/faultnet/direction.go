@@ -18,11 +18,11 @@ type direction struct {
 	link     link
 	from, to net.Conn
 	chunks   chan chunk
-	random   *rand.Rand // used only by read
+	random   *rand.Rand // source of jitter and random closes; used only by the read method
 }
 
 type chunk struct {
-	data []byte // nil at end of stream
+	data []byte // the bytes to deliver; nil marks the end of the stream
 	due  time.Time
 }
 

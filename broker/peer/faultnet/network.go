@@ -38,8 +38,8 @@ type link struct{ from, to string }
 
 func (l link) reverse() link { return link{l.to, l.from} }
 
-// New returns a network that is closed when the test ends, and logs its seed. If seed is 0, it uses $FELIX_SEED or a
-// random seed.
+// New returns a network that is closed when the test ends. If seed is 0, New uses $FELIX_SEED or a random seed. It logs
+// the seed that it uses.
 func New(tb TB, seed uint64) *Network {
 	tb.Helper()
 	if s, err := strconv.ParseUint(os.Getenv("FELIX_SEED"), 10, 64); seed == 0 && err == nil {
@@ -83,7 +83,6 @@ func (n *Node) Resolve(node string) (addr string, ok bool) {
 	return addr, ok
 }
 
-// close closes all connections and waits for their proxies.
 func (n *Network) close() {
 	n.mu.Lock()
 	n.closed = true

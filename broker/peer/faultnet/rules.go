@@ -6,7 +6,7 @@ import "time"
 type rule struct {
 	cut           bool
 	delay, jitter time.Duration
-	closeOneIn    int // each chunk closes its connection with probability 1/oneIn
+	closeOneIn    int // if positive, each chunk closes its connection with probability 1/closeOneIn
 }
 
 // Cut blocks traffic between a and b in both directions.

@@ -18,14 +18,14 @@ const (
 	caCert = "ca.crt"
 	caKey  = "ca.key"
 
-	// caValidity is long because replacing the CA involves every broker.
+	// caValidity is long because replacing the CA requires a change on every broker.
 	caValidity = 10 * 365 * 24 * time.Hour
 	// clockSkew backdates new certificates, so that brokers with slower clocks accept them.
 	clockSkew = time.Hour
 )
 
-// CreateCA creates the CA of a new cluster. Every broker needs dir/ca.crt, and none needs dir/ca.key. If either file
-// exists, CreateCA returns an error that wraps fs.ErrExist.
+// CreateCA creates the CA of a new cluster in dir. Every broker needs ca.crt, but no broker needs ca.key. If either
+// file exists, CreateCA returns an error that wraps fs.ErrExist.
 func CreateCA(dir string, now time.Time) error {
 	certFile, keyFile := filepath.Join(dir, caCert), filepath.Join(dir, caKey)
 	for _, name := range []string{certFile, keyFile} {
@@ -84,7 +84,7 @@ func loadCA(dir string) (cert *x509.Certificate, pemText []byte, key crypto.Sign
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("CA key %s: %w", keyFile, err)
 	}
-	// During a CA rotation, the file also contains the other CA.
+	// Find the certificate that matches the key. During a CA rotation, the file contains both the old and the new CA.
 	for _, c := range certs {
 		if public, ok := c.PublicKey.(interface{ Equal(x crypto.PublicKey) bool }); ok && public.Equal(key.Public()) {
 			return c, pemText, key, nil

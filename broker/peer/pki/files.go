@@ -14,9 +14,9 @@ import (
 
 // Paths names the certificate files of a broker.
 type Paths struct {
-	CA   string // one or more trusted CA certificates
-	Cert string // the node's certificate, followed by any intermediates
-	Key  string // the certificate's private key
+	CA   string // file with one or more trusted CA certificates
+	Cert string // file with the node's certificate, followed by any intermediates
+	Key  string // file with the certificate's private key
 }
 
 // In returns the paths of the files that Issue writes to dir.
@@ -25,13 +25,12 @@ func In(dir string) Paths {
 }
 
 // Files provides a node's certificate and trusted CAs. Every call rereads the files. If they are invalid, the last
-// valid version stays in use. It is safe for concurrent use.
+// valid version stays in use. Files is safe for concurrent use.
 type Files struct {
 	pair *reload.Value[*tls.Certificate]
 	cas  *reload.Value[caBundle]
 }
 
-// caBundle is a parsed CA file.
 type caBundle struct {
 	pool    *x509.CertPool
 	serials []string

@@ -35,7 +35,6 @@ func readFile(name string) ([]byte, error) {
 	return usertext.ReadFile(name)
 }
 
-// parsePool parses one or more CA certificates.
 func parsePool(text []byte) (*x509.CertPool, error) {
 	certs, err := parseCertificates(text)
 	if err != nil {
