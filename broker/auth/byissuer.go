@@ -17,8 +17,8 @@ type TokenVerifier interface {
 	VerifyBearer(ctx context.Context, token string) (*Principal, error)
 }
 
-// ByIssuer passes JWTs whose iss claim is not [Issuer] to Others, and all other tokens to Signed. The unverified claim
-// is used only to select the verifier.
+// ByIssuer selects a verifier by a token's unverified iss claim. JWTs whose issuer is not [Issuer] go to Others. All
+// other tokens, including malformed ones, go to Signed.
 type ByIssuer struct {
 	Signed *Verifier
 	Others TokenVerifier
@@ -38,14 +38,14 @@ func (b ByIssuer) verifierFor(token string) TokenVerifier {
 	if claims, ok := Peek(token); ok && claims.Issuer != Issuer {
 		return b.Others
 	}
-	return b.Signed // Signed reports why a malformed token is invalid
+	return b.Signed // also handles a token that is not a JWT, and reports why it is invalid
 }
 
 // Peeked contains the unverified claims of a token.
 type Peeked struct {
 	Issuer  string   `json:"iss"`
 	Expires *float64 `json:"exp"`
-	// Audience is not decoded, because RFC 7519 allows a string or a list.
+	// Audience is left as raw JSON, because RFC 7519 allows a string or a list.
 	Audience json.RawMessage `json:"aud"`
 }
 

@@ -21,6 +21,6 @@ func newCacheKey(tenant, token string) cacheKey {
 type verifyResult struct {
 	principal *Principal
 	rejection *Error
-	keySet    *KeySet   // the keys that were used
+	keySet    *KeySet   // the keys used for the verification; the result is stale once they change
 	expires   time.Time // when the cached result expires
 }

@@ -33,8 +33,8 @@ func Reasons() []Reason {
 	}
 }
 
-// Error reports a rejected token and never contains the token. Clients receive the code unauthenticated with the retry
-// class fatal, because only a different token can succeed.
+// Error reports a rejected token and never contains the token. Clients receive it as a non-retryable "unauthenticated"
+// error, because only a different token can succeed.
 type Error struct {
 	Reason Reason
 	Err    error // optional detail

@@ -60,7 +60,7 @@ const maxKeyFileBytes = 1 << 20
 // FileKeys is a KeySource that reads one JWKS file per tenant and reloads it on change. If a file becomes unreadable
 // or has no usable key, its previous keys stay in use.
 type FileKeys struct {
-	files map[string]*reload.Value[*KeySet] // by tenant
+	files map[string]*reload.Value[*KeySet] // each tenant's reloadable key file
 }
 
 // NewFileKeys reads all files. It fails if any of them is unusable.
@@ -86,8 +86,8 @@ func NewFileKeys(cfg FileKeysConfig) (*FileKeys, error) {
 	return f, nil
 }
 
-// keyFile returns the reloader of a tenant's keys. The KeySet is replaced only when the file's content changes, which
-// matters because a new KeySet invalidates the tenant's cached tokens.
+// keyFile returns the reloader of a tenant's keys. The KeySet is replaced only when the file's content changes, because
+// a new KeySet invalidates the tenant's cached tokens.
 func (c FileKeysConfig) keyFile(tenant string) *reload.Value[*KeySet] {
 	path := c.Paths[tenant]
 	wrap := func(err error) error {

@@ -76,8 +76,8 @@ func (p *Principal) Home() string {
 	return p.Tenant
 }
 
-// Decide returns whether the principal may perform action on a stream, and when that decision expires. Without a Judge
-// it is equivalent to AllowsStream. With a Judge, access is not restricted to p.Tenant.
+// Decide returns whether the principal may perform action on a stream, and when that decision expires. Without a Judge,
+// Decide is equivalent to AllowsStream. With a Judge, access is not restricted to p.Tenant.
 func (p *Principal) Decide(ctx context.Context, action Action, s Stream) (Decision, error) {
 	if !p.Judged() {
 		return Decision{Allowed: p.AllowsStream(action, s.Tenant, s.Namespace, s.Name)}, nil
@@ -97,8 +97,8 @@ func (p *Principal) DecideEach(ctx context.Context, action Action, all []Stream)
 	return allowed, nil
 }
 
-// DecideCluster asks the principal's Judge whether it may view or, if change is set, modify the cluster. It denies a
-// principal without a Judge; the admin server authorizes signed tokens itself.
+// DecideCluster asks the principal's Judge whether the principal may view the cluster or, if change is set, modify it.
+// A principal without a Judge is denied, because the admin server authorizes signed tokens itself.
 func (p *Principal) DecideCluster(ctx context.Context, change bool) (Decision, error) {
 	if !p.Judged() {
 		return Decision{}, nil

@@ -15,7 +15,7 @@ const MaxKeys = 64
 
 // Key is a public key that verifies a tenant's tokens.
 type Key struct {
-	ID     string // the kid header; a key without an ID is tried after those that match
+	ID     string // matched against a token's kid header to choose which key to try first; may be empty
 	Public ed25519.PublicKey
 }
 
@@ -57,7 +57,7 @@ func (s *KeySet) candidates(kid string) []ed25519.PublicKey {
 	return out
 }
 
-// findSigner returns the key that signed a token that the set has already verified.
+// findSigner returns the key in s that signed t. The token must already have been verified against s.
 func (s *KeySet) findSigner(t *jwt.Token) ed25519.PublicKey {
 	kid, _ := t.Header["kid"].(string)
 	keys := s.candidates(kid)

@@ -18,13 +18,13 @@ const (
 
 // Claims specifies the content of a new token.
 type Claims struct {
-	Subject     string    // required
-	Tenant      string    // required
-	Audience    string    // defaults to AudienceBroker
-	Permissions []string  // each is action:resource; an unknown action is an error
-	IssuedAt    time.Time // required
-	NotBefore   time.Time // omitted if zero
-	Expires     time.Time // required, after IssuedAt
+	Subject     string    // the sub claim; required
+	Tenant      string    // the tid claim; required
+	Audience    string    // the aud claim; defaults to AudienceBroker
+	Permissions []string  // the perms claim; each is action:resource, with a known action
+	IssuedAt    time.Time // the iat claim; required
+	NotBefore   time.Time // the nbf claim; omitted if zero
+	Expires     time.Time // the exp claim; required, and must be after IssuedAt
 	ID          string    // the jti claim; omitted if empty
 }
 
@@ -66,7 +66,7 @@ func Mint(key SigningKey, c Claims) (string, error) {
 	body := struct {
 		tokenClaims
 
-		// Earlier brokers reject the array that RegisteredClaims would encode.
+		// Encode aud as a string, because earlier releases reject the array that RegisteredClaims would produce.
 		Audience string `json:"aud"`
 	}{tokenClaims{Tenant: c.Tenant, Permissions: c.Permissions}, aud}
 	body.RegisteredClaims = jwt.RegisteredClaims{

@@ -15,7 +15,7 @@ const (
 	StreamSubscribe Action = "stream.subscribe" // implies group.consume
 	StreamManage    Action = "stream.manage"    // implies group.manage and stream.trim
 	StreamTrim      Action = "stream.trim"
-	NodeView        Action = "node.view" // only on the literal resource cluster:*
+	NodeView        Action = "node.view" // can be granted only on the literal resource cluster:*
 	CacheRead       Action = "cache.read"
 	CacheWrite      Action = "cache.write"
 	CacheManage     Action = "cache.manage"
@@ -99,7 +99,7 @@ func (g grants) matches(action Action, resource string) bool {
 type pattern struct {
 	first, last string
 	middle      []string
-	exact       bool // the pattern has no wildcard and equals first
+	exact       bool // whether the pattern has no wildcard, so that a resource must equal first
 }
 
 func compilePattern(s string) pattern {

@@ -12,9 +12,9 @@ type Principal struct {
 	// Expires is the token's exp claim. Access can end at a different time, which Ended reports.
 	Expires time.Time
 
-	lifetime   *Lifetime // nil if access never ends
+	lifetime   *Lifetime // when the principal's access ends; nil if it never does
 	grants     grants
-	judge      Judge  // nil if the permissions are in grants
+	judge      Judge  // external authorizer; nil if the permissions are in grants
 	homeTenant string // the tenant that the principal belongs to; set only with judge
 }
 

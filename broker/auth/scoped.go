@@ -21,8 +21,8 @@ func (a Action) OnCache() bool { return a == CacheRead || a == CacheWrite || a =
 type grant struct {
 	pattern
 
-	// scoped reports that the resource is a cache key or a group. The parent and the item are then matched separately,
-	// so that a slash in a key cannot make it match the pattern of another cache.
+	// scoped reports that the pattern names a cache key or a consumer group. The cache or stream (parent) and the key
+	// or group (item) are then matched separately, so that a key with a slash cannot match another cache's pattern.
 	scoped bool
 	parent pattern
 	item   string
@@ -45,8 +45,8 @@ func cutItem(resource string) (parent, item string, ok bool) {
 	return resource[:len(resource)-len(parts[3])-1], parts[3], true
 }
 
-// allowsGroup reports whether action is granted on a resource of the form group:tenant/namespace/stream/group. If the
-// principal has grants on some groups of a stream, its grants on the stream itself are ignored.
+// allowsGroup reports whether action is granted on a resource of the form group:tenant/namespace/stream/group. A grant
+// on the stream covers all its groups, unless the principal also has grants on specific groups of that stream.
 func (g grants) allowsGroup(action Action, resource string) bool {
 	parent, group, ok := cutItem(resource)
 	if !ok {
@@ -81,8 +81,8 @@ func (g grants) allowsKey(action Action, cache, key string, prefix bool) bool {
 	})
 }
 
-// DecideCache authorizes action on a cache key or, if prefix is set, on all keys that begin with key. An empty prefix
-// covers the whole cache. An external authorizer always decides for the whole cache.
+// DecideCache authorizes action on a cache key or, if prefix is set, on all keys that begin with key. With prefix, an
+// empty key means the whole cache. An external authorizer always decides for the whole cache.
 func (p *Principal) DecideCache(ctx context.Context, action Action, cache Stream, key string, prefix bool) (Decision, error) {
 	if p.Judged() {
 		return p.judge.JudgeStream(ctx, action, cache)

@@ -27,13 +27,12 @@ func GenerateKey(random io.Reader) (SigningKey, error) {
 
 // Public returns the public key that verifies k's signatures.
 func (k SigningKey) Public() Key {
-	pub, _ := k.Private.Public().(ed25519.PublicKey) // the assertion cannot fail
+	pub, _ := k.Private.Public().(ed25519.PublicKey) // an Ed25519 private key always returns this type
 	return Key{ID: k.ID, Public: pub}
 }
 
 const pemType = "PRIVATE KEY"
 
-// marshalPEM encodes the private key as PKCS #8 in PEM.
 func (k SigningKey) marshalPEM() ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(k.Private)
 	if err != nil {

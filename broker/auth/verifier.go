@@ -81,9 +81,9 @@ type Verifier struct {
 	parser *jwt.Parser
 
 	mu       sync.Mutex
-	accepted *ttlcache.Cache[cacheKey, verifyResult] // guarded by mu
-	rejected *ttlcache.Cache[cacheKey, verifyResult] // guarded by mu
-	flights  map[flightKey]*verification             // guarded by mu; verifications in progress
+	accepted *ttlcache.Cache[cacheKey, verifyResult] // cached valid tokens; guarded by mu
+	rejected *ttlcache.Cache[cacheKey, verifyResult] // cached rejected tokens; guarded by mu
+	flights  map[flightKey]*verification             // verifications in progress; guarded by mu
 }
 
 type flightKey struct {

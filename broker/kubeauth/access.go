@@ -52,8 +52,8 @@ type objectName struct{ namespace, name string }
 // maxName is the maximum length of a Kubernetes object name.
 const maxName = 253
 
-// valid reports whether an object with this name can exist. The API server would interpret an empty name as all
-// objects.
+// valid reports whether an object with this name can exist. An empty name must not be reviewed, because the API server
+// would interpret it as all objects.
 func (o objectName) valid() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
@@ -90,7 +90,6 @@ func verbOf(action auth.Action) string {
 	return ""
 }
 
-// resourceOf returns the Kubernetes resource on which an action is granted.
 func resourceOf(action auth.Action) string {
 	if action.OnCache() {
 		return cacheResource
@@ -136,7 +135,6 @@ func (a *Authenticator) decide(ctx context.Context, u *user, verb, resource, nam
 	return auth.Decision{Allowed: result.allowed, Until: result.until}, nil
 }
 
-// reviewAccess sends a SubjectAccessReview.
 func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey) reviewResult[struct{}] {
 	var status authorizationv1.SubjectAccessReviewStatus
 	err := a.sendReview(ctx, a.accessQueue, "access", func(ctx context.Context) (err error) {
@@ -156,7 +154,7 @@ func (a *Authenticator) reviewAccess(ctx context.Context, u *user, k *accessKey)
 		return reviewResult[struct{}]{err: err}
 	case !status.Allowed || status.Denied:
 		count.With(metrics.ReviewDenied).Inc()
-		if k.objectKey != "" { // a namespace-wide denial is not final: per-object reviews follow
+		if k.objectKey != "" { // a namespace-wide denial is not logged, because per-object reviews follow
 			a.cfg.Log.Info("permission denied by Kubernetes", slog.String("user", u.info.Username), slog.String("verb", k.verb),
 				slog.String("resource", k.resource+"."+group), slog.String("namespace", k.namespace), slog.String("name", k.objectKey),
 				slog.String("detail", status.Reason+status.EvaluationError))

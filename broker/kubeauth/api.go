@@ -27,7 +27,7 @@ type Server struct {
 	DialTimeout time.Duration
 	// UserAgent identifies the broker in the API server's logs.
 	UserAgent string
-	// Log, if set, receives a failure to reload a TokenFile that the broker has to decode.
+	// Log, if set, receives errors from reloading a TokenFile that is in UTF-16 or has a byte order mark.
 	Log *slog.Logger
 }
 

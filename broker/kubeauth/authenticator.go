@@ -21,7 +21,7 @@ type Authenticator struct {
 	ctx    context.Context // parent of all reviews; canceled by Close
 	cancel context.CancelFunc
 
-	mu     sync.Mutex // guards closed, and orders tasks.Go before Close waits
+	mu     sync.Mutex // guards closed, so that no review starts after Close begins to wait
 	closed bool
 	tasks  sync.WaitGroup
 
@@ -35,7 +35,7 @@ type Authenticator struct {
 // reviewQueue queues the review requests of one kind.
 type reviewQueue struct {
 	inFlight chan struct{} // semaphore for requests to the API server
-	pending  atomic.Int64  // reviews that are queued or in flight
+	pending  atomic.Int64  // number of reviews that are queued or in flight
 }
 
 var _ auth.TokenVerifier = (*Authenticator)(nil)
@@ -78,7 +78,6 @@ func (a *Authenticator) Close() {
 	a.tasks.Wait()
 }
 
-// reviewStarter returns a function that starts reviews on queue.
 func (a *Authenticator) reviewStarter(queue *reviewQueue) func(func(context.Context)) bool {
 	return func(run func(context.Context)) bool { return a.startReview(queue, run) }
 }
@@ -105,7 +104,7 @@ func (a *Authenticator) startReview(queue *reviewQueue, run func(context.Context
 	return true
 }
 
-// sendReview waits for an in-flight slot and then calls send.
+// sendReview calls send once fewer than MaxAsking reviews of the queue are in flight.
 func (a *Authenticator) sendReview(ctx context.Context, queue *reviewQueue, kind string, send func(context.Context) error) error {
 	select {
 	case queue.inFlight <- struct{}{}:

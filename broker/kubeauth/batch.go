@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// batchConcurrency limits the concurrent reviews for one list of streams, which leaves most of MaxAsking for
-	// publishers.
+	// batchConcurrency limits the concurrent reviews for one list of streams. It is well below Config.MaxAsking, so
+	// that a long list does not delay the reviews for publishers.
 	batchConcurrency = 8
 	// maxObjectReviews limits the per-object reviews for one list of streams.
 	maxObjectReviews = 256

@@ -26,10 +26,10 @@ type Config struct {
 	// services are rejected. Required.
 	Audience string
 	// Object returns the FelixStream on which a stream's permissions are checked. It is called for every decision and
-	// should normally be fast. An error leaves the request undecided. By default, the object has the stream's name and
-	// its namespace is the tenant.
+	// should be fast. An error fails the check with a retryable auth.UndecidedError. By default, the object has the
+	// stream's name, and its Kubernetes namespace is the tenant.
 	Object func(ctx context.Context, tenant, namespace, stream string) (objectNamespace, object string, err error)
-	// CacheObject is Object for the FelixCache of a cache, with the same default.
+	// CacheObject is like Object, but returns the FelixCache of a cache. It has the same default.
 	CacheObject func(ctx context.Context, tenant, namespace, cache string) (objectNamespace, object string, err error)
 	// BrokerNamespace and Broker name the FelixBroker on which cluster permissions are checked. If they are empty, all
 	// cluster permissions are denied.

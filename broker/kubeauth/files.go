@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// decodeFiles makes cfg work with a CA or token file that has a byte order mark or is in UTF-16. client-go reads files
-// in plain UTF-8 itself.
+// decodeFiles makes cfg work with a CA or token file that has a byte order mark or is in UTF-16. Files in plain UTF-8
+// are left for client-go to read.
 func decodeFiles(cfg *rest.Config, log *slog.Logger) error {
 	ca, err := decodeIfNeeded(cfg.CAFile)
 	if err != nil {

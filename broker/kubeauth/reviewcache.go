@@ -13,7 +13,7 @@ type reviewResult[V any] struct {
 	value   V
 	allowed bool
 	until   time.Time
-	err     error // the review failed; such a result is not cached
+	err     error // set if the review request failed; such a result is not cached
 }
 
 // reviewCache serves one kind of review from its cache or from the API server. Concurrent
@@ -23,9 +23,9 @@ type reviewCache[K comparable, V any] struct {
 	now   func() time.Time
 
 	mu      sync.Mutex
-	allowed *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
-	denied  *ttlcache.Cache[K, reviewResult[V]] // guarded by mu
-	flights map[K]chan *reviewResult[V]         // guarded by mu; pending reviews, each with a channel for its result
+	allowed *ttlcache.Cache[K, reviewResult[V]] // cached positive results; guarded by mu
+	denied  *ttlcache.Cache[K, reviewResult[V]] // cached negative results; guarded by mu
+	flights map[K]chan *reviewResult[V]         // the result channel of each pending review; guarded by mu
 }
 
 func newReviewCache[K comparable, V any](limit int, now func() time.Time, start func(func(context.Context)) bool) *reviewCache[K, V] {

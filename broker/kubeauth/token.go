@@ -95,7 +95,6 @@ func (a *Authenticator) precheck(token string) (expires time.Time, err error) {
 	return expires, nil
 }
 
-// reviewToken sends a TokenReview.
 func (a *Authenticator) reviewToken(ctx context.Context, token string, expires time.Time) reviewResult[*user] {
 	var status authenticationv1.TokenReviewStatus
 	err := a.sendReview(ctx, a.tokenQueue, "token", func(ctx context.Context) (err error) {
@@ -127,7 +126,7 @@ func rejectionReason(s *authenticationv1.TokenReviewStatus, audience string) aut
 	case !s.Authenticated:
 		return auth.ReasonReview
 	case !slices.Contains(s.Audiences, audience):
-		// An authenticator without audience support validated the token for the API server's own audience.
+		// An API server authenticator that ignores audiences accepted the token, so it may not be meant for Felix.
 		return auth.ReasonAudience
 	case s.User.Username == "":
 		return auth.ReasonSubject
@@ -141,7 +140,7 @@ type user struct {
 	namespace string // the ServiceAccount's namespace; empty for other users
 	id        [sha256.Size]byte
 	expires   time.Time
-	rejection auth.Reason // set only if the token was rejected
+	rejection auth.Reason // why the token was rejected; empty if it was accepted
 }
 
 // credentialID is the key of the extra user attribute that differs for each token.

@@ -11,11 +11,11 @@ import (
 
 // CollectorConfig limits the series that one scrape exports.
 type CollectorConfig struct {
-	// MaxSubscriptions limits the subscriptions with their own series, chosen by highest lag. Defaults to 20. A
-	// negative value exports none.
+	// MaxSubscriptions limits how many subscriptions get their own series. Those with the highest lag are chosen.
+	// Defaults to 20. If it is negative, no subscription gets its own series.
 	MaxSubscriptions int
-	// MaxStreams limits the streams with their own series. The others share the label OtherStreams. Defaults to 500. A
-	// negative value exports none.
+	// MaxStreams limits how many streams get their own series. The others share the label OtherStreams. Defaults to
+	// 500. If it is negative, no stream gets its own series.
 	MaxStreams int
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// maxGroupSeries limits the series of each consumer group metric to those with the highest lag.
+// maxGroupSeries limits the number of series of each consumer group metric. Those with the highest lag are exported.
 const maxGroupSeries = 2000
 
 // ConsumerGroupState is the progress of a consumer group on one shard.

@@ -5,8 +5,8 @@ import "github.com/prometheus/client_golang/prometheus"
 // otherLabel replaces label values outside a fixed set.
 const otherLabel = "other"
 
-// Counters has one counter for each value in a fixed set of label values. All are exported from the start, so that
-// rates include the first event.
+// Counters has one counter for each value in a fixed set of label values. All counters are exported as zero from the
+// start, so that a rate query includes the first event.
 type Counters[L ~string] struct {
 	byValue map[L]prometheus.Counter
 	vec     *prometheus.CounterVec

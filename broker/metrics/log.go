@@ -18,8 +18,8 @@ const (
 // Log contains the metrics of shard logs and the write-ahead log.
 type Log struct {
 	Appends prometheus.Counter
-	Sync    prometheus.Histogram // seconds
-	WALSync prometheus.Histogram // seconds
+	Sync    prometheus.Histogram // latency of segment syncs, in seconds
+	WALSync prometheus.Histogram // latency of write-ahead log syncs, in seconds
 	Errors  Counters[LogErrorKind]
 	Trimmed prometheus.Counter
 }

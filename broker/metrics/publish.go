@@ -29,7 +29,7 @@ type ShedReason string
 const (
 	ShedProcessBytes    ShedReason = "process_bytes"    // the broker's byte budget
 	ShedConnectionBytes ShedReason = "connection_bytes" // the connection's byte budget
-	ShedPartialFrames   ShedReason = "partial_frames"   // budget for frames being received
+	ShedPartialFrames   ShedReason = "partial_frames"   // the byte budget for partially received frames
 	ShedShardQueue      ShedReason = "shard_queue"      // the shard's queue limit
 	ShedReaders         ShedReason = "readers"          // a subscriber with onFull Block did not catch up in time
 	ShedStreamFull      ShedReason = "stream_full"      // the retention limit of a stream with onFull RejectNew
@@ -41,7 +41,7 @@ type Publish struct {
 	Records  prometheus.Counter
 	Bytes    *Total
 	Shed     Counters[ShedReason]
-	Ack      prometheus.Histogram // seconds
+	Ack      prometheus.Histogram // time from receiving a publish to acknowledging it, in seconds
 }
 
 func newPublish(b *builder) Publish {

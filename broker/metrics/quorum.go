@@ -15,8 +15,8 @@ const (
 // Quorum contains the metrics of Raft groups.
 type Quorum struct {
 	Proposals   Counters[ProposalResult]
-	Commit      prometheus.Histogram // seconds
-	Store       prometheus.Histogram // seconds
+	Commit      prometheus.Histogram // time from proposing an entry to applying it, in seconds
+	Store       prometheus.Histogram // time to persist entries, in seconds
 	Leaderships prometheus.Counter
 	Snapshots   prometheus.Counter
 	Installs    prometheus.Counter
@@ -36,7 +36,7 @@ func newQuorum(b *builder) Quorum {
 
 // ClusterState is a broker's view of its cluster at the time of a scrape.
 type ClusterState struct {
-	// Leading, Following and Learning count this broker's replicas by role, including that of the metadata group.
+	// Leading, Following and Learning count this broker's Raft replicas by role, including its metadata group replica.
 	Leading, Following, Learning int
 	Leaderless                   int    // local replicas whose group has no known leader
 	Stuck                        int    // local replicas whose disk or state machine is stalled
@@ -44,7 +44,7 @@ type ClusterState struct {
 	BrokersUp, BrokersDown       int
 	Draining                     int // brokers that are being drained
 	Diverged                     int // diverged replicas in the cluster, including quarantined ones
-	RemovedData                  int // quarantined data directories with records, left when this broker was removed
+	RemovedData                  int // directories with records, quarantined when this broker was removed
 }
 
 var (

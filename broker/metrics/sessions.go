@@ -7,8 +7,8 @@ type RejectReason string
 
 // Reasons for rejecting a connection.
 const (
-	RejectConnections RejectReason = "connection_limit" // the broker's limit
-	RejectAddress     RejectReason = "address_limit"    // the limit for one remote address
+	RejectConnections RejectReason = "connection_limit" // the broker's connection limit was reached
+	RejectAddress     RejectReason = "address_limit"    // the connection limit for one remote address was reached
 	RejectHandshake   RejectReason = "handshake"        // TLS or ALPN negotiation failed
 	RejectAuthTimeout RejectReason = "auth_timeout"     // the client did not authenticate in time
 	RejectAuth        RejectReason = "unauthenticated"
@@ -31,7 +31,7 @@ var authResults = []AuthResult{
 	"expired", "not_yet_valid", "issuer", "audience", "subject", "tenant", "review",
 }
 
-// TenantLimit is the error reason of a request that a tenant's limit rejected.
+// TenantLimit identifies the per-tenant limit that caused a request to be rejected.
 type TenantLimit string
 
 // Sessions contains the metrics of connections and authentication. The server updates them.

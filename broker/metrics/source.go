@@ -17,7 +17,7 @@ type Source interface {
 type State struct {
 	Ready             bool
 	Connections       int
-	StreamsOpen       int   // QUIC streams in either direction
+	StreamsOpen       int   // number of open QUIC streams, in either direction
 	IngressBytes      int64 // bytes of admitted publishes that are still in flight
 	Egress            EgressTotals
 	WAL               WALState
@@ -39,9 +39,9 @@ type WALState struct {
 
 // StreamState contains the totals of a stream's shards.
 type StreamState struct {
-	Stream         string // tenant/namespace/stream
+	Stream         string // the stream's full name, as tenant/namespace/stream
 	LogBytes       int64
-	TailBytes      int64     // bytes in tail rings
+	TailBytes      int64     // bytes of recent records cached in memory (the tail rings)
 	Records        uint64    // records committed since the broker started
 	DroppedRecords uint64    // records dropped for lagging subscriptions since the broker started
 	Problems       []Problem // one entry for each affected shard
@@ -69,8 +69,8 @@ func Problems() []Problem {
 // SubscriptionState is the state of one active subscription.
 type SubscriptionState struct {
 	ID         uint64
-	Stream     string // tenant/namespace/stream
-	State      string // one of SubscriptionStates
+	Stream     string // the stream's full name, as tenant/namespace/stream
+	State      string // one of the values that SubscriptionStates returns
 	LagRecords uint64
 }
 

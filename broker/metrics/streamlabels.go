@@ -6,19 +6,18 @@ import "maps"
 // name, which always contains slashes.
 const OtherStreams = "(other)"
 
-// streamLabels decides which streams have their own series and keeps the exported counters monotonic. A label's counter
-// is the sum of the increases of its streams between scrapes, while they had that label. It is not safe for concurrent
-// use.
+// streamLabels decides which streams have their own series, and keeps the exported counters monotonic. At each scrape,
+// it adds each stream's increase since the previous scrape to the counters of the stream's current label. It is not
+// safe for concurrent use.
 type streamLabels struct {
 	max         int
 	previous    map[string]streamCounters // each stream's counters at the previous scrape
 	ownSeries   map[string]streamCounters // exported counters of streams with their own series
 	otherSeries streamCounters            // exported counters of OtherStreams
 
-	otherSeriesUsed bool // once exported, OtherStreams appears in every later scrape
+	otherSeriesUsed bool // whether OtherStreams was ever exported; if so, every later scrape includes it
 }
 
-// streamCounters are the counters of one stream or label.
 type streamCounters struct{ records, dropped uint64 }
 
 func newStreamLabels(limit int) *streamLabels {
@@ -33,8 +32,8 @@ type streamSeries struct {
 	lagSum, lagMax      uint64
 }
 
-// scrape returns the series to export, by label. A stream keeps its own series until it is deleted. The slot then
-// passes to the next stream without one.
+// scrape returns the series to export, by label. A stream keeps its own series until the stream is deleted. Another
+// stream can then get its own series instead.
 func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 	seen := make(map[string]streamCounters, len(streams))
 	for _, s := range streams {
@@ -75,7 +74,7 @@ func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 	return out
 }
 
-// assignLabel returns a stream's label, and assigns it its own series if a slot is free.
+// assignLabel returns a stream's label. A stream gets its own label if fewer than b.max streams have one.
 func (b *streamLabels) assignLabel(stream string) string {
 	if _, ok := b.ownSeries[stream]; ok {
 		return stream

@@ -7,13 +7,13 @@ type EndReason string
 
 // Reasons for the end of a subscription.
 const (
-	EndClient     EndReason = "client"        // the subscriber closed the stream
+	EndClient     EndReason = "client"        // the subscriber closed its QUIC stream
 	EndConnection EndReason = "connection"    // the connection was closed
 	EndLagged     EndReason = "lagged"        // the lag limit was exceeded; the subscriber received a resume offset
-	EndSlow       EndReason = "slow_consumer" // a write made no progress in time
+	EndSlow       EndReason = "slow_consumer" // a write to the subscriber made no progress in time
 	EndTooOld     EndReason = "too_old"       // retention removed the next record
 	EndDeleted    EndReason = "stream_deleted"
-	EndAdmin      EndReason = "admin" // ended through the admin API
+	EndAdmin      EndReason = "admin" // an administrator ended it through the admin API
 	EndShutdown   EndReason = "shutdown"
 	EndStorage    EndReason = "storage"   // the log could not be read
 	EndMoved      EndReason = "moved"     // the subscriber was redirected to the shard's new broker
