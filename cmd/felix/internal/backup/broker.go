@@ -17,7 +17,7 @@ import (
 
 const (
 	requestTimeout = time.Minute
-	// retryTimeout is long enough to outlast an election or a broker restart.
+	// retryTimeout limits the retries of one admin request. It outlasts an election or a broker restart.
 	retryTimeout = 2 * time.Minute
 	// retryNoticeDelay is how long a request is retried before the user is notified.
 	retryNoticeDelay = 2 * time.Second
@@ -46,7 +46,9 @@ func listStreams(ctx context.Context, b Broker) ([]admin.Stream, error) {
 		if reached = true; err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) { // a relay's list is incomplete and shows no logs
+		// Only a relay has an upstream check. A relay cannot be backed up, because it lists only some streams and no
+		// logs.
+		if slices.ContainsFunc(readiness.Checks, func(c admin.Check) bool { return c.Name == "upstream" }) {
 			return nil, errors.New("the admin address belongs to a relay; use that of a broker")
 		}
 		for _, check := range readiness.Checks {

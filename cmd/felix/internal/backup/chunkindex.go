@@ -18,7 +18,7 @@ import (
 type chunkIndex struct {
 	store  objstore.Store
 	chunks []storedChunk // sorted by sum
-	// leftovers are Felix files that no manifest can list, such as those of interrupted writes.
+	// leftovers are files that Felix wrote but no manifest can reference, such as those of interrupted writes.
 	leftovers []objstore.Info
 }
 
@@ -54,7 +54,7 @@ func (r *Repository) listChunks(ctx context.Context) (chunkIndex, error) {
 
 // find returns the index of an object in chunks, or -1 if it is absent, and whether it has the expected size.
 func (in chunkIndex) find(o object) (i int, intact bool) {
-	sum, _ := parseDigest(o.SHA256) // already validated when the manifest was read
+	sum, _ := parseDigest(o.SHA256) // cannot fail: the digest was validated when the manifest was read
 	i, ok := slices.BinarySearchFunc(in.chunks, sum, func(c storedChunk, sum [sha256.Size]byte) int { return bytes.Compare(c.sum[:], sum[:]) })
 	if !ok {
 		return -1, false
@@ -62,8 +62,8 @@ func (in chunkIndex) find(o object) (i int, intact bool) {
 	return i, int64(in.chunks[i].size) == o.Bytes
 }
 
-// isReusable reports whether a new backup can reference a stored object. Archived objects do not qualify, because they
-// are at best temporarily readable.
+// isReusable reports whether a new backup can reference a stored object. An object in an archive storage class, such as
+// Glacier, does not qualify, because it is readable only while temporarily restored.
 func (in chunkIndex) isReusable(o object) bool {
 	i, intact := in.find(o)
 	return intact && !in.chunks[i].archived

@@ -30,13 +30,12 @@ type Created struct {
 	UploadedBytes int64 `json:"uploaded_bytes"`
 }
 
-// backupRun is the state of a backup in progress.
 type backupRun struct {
 	*Repository
 
 	broker   Broker
-	stored   chunkIndex               // chunks that existed at the start; empty for a full backup
-	previous map[string][]shardBackup // shards of the previous backup, by incarnation
+	stored   chunkIndex               // chunks that were in the store when the backup started; empty for a full backup
+	previous map[string][]shardBackup // shards of the previous backup, by stream incarnation
 	uploaded atomic.Int64
 }
 
@@ -116,7 +115,8 @@ func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, e
 	return plan, nil
 }
 
-// isLost reports whether a shard's only copy is permanently gone. Brokers report that only as text.
+// isLost reports whether a shard's only copy is permanently gone. It matches the error text, because brokers have no
+// error code for this condition.
 func isLost(shard admin.Shard) bool {
 	return strings.Contains(shard.Error, "were lost with its broker's volume")
 }

@@ -13,11 +13,13 @@ import (
 // groupFormat is the version of a stored consumer group. See docs/internals/formats/consumer-group.md.
 const groupFormat = 1
 
-// rewindGroups selects the consumer groups that may have skipped the records that a shard regains. They are restored
-// from the earlier backup, because a group's state does not distinguish skipped records from acknowledged ones.
+// rewindGroups sets rewoundGroups for shard i of after. A point-in-time restore can bring back records that were
+// removed between the two backups, and a consumer group may have skipped those records. Such a group is restored from
+// the earlier backup, because its state does not distinguish skipped records from acknowledged ones.
 //
-// A group that the earlier backup lacks starts again only if undoesRemoval is set, which means that the restore undoes a
-// trim or a lower retention limit. Otherwise, ordinary retention would make every such group replay the whole shard.
+// A group that the earlier backup lacks restarts at the oldest record only if undoesRemoval is set, which means that
+// the restore undoes a trim or a lower retention limit. Without that condition, ordinary retention would make every
+// such group replay the whole shard.
 func (r *Repository) rewindGroups(ctx context.Context, before, after *restoreSource, i int, undoesRemoval bool) error {
 	a, b := &before.Shards[i], &after.Shards[i]
 	earlier, err := r.readGroups(ctx, a)
@@ -72,7 +74,7 @@ func firstUnfinished(group []byte) uint64 {
 	if open == 0 {
 		return next
 	}
-	return read() // the start of the first run
+	return read() // the first offset of the first range of unfinished records
 }
 
 // isRewound reports whether an entry belongs to a consumer group that is restored from the earlier backup.

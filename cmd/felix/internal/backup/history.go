@@ -9,11 +9,11 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// loadHistory reads the earlier backups of this deployment, back to the newest one that has notes. It sets c.previous,
-// and returns the incarnations in those backups that have since been deleted.
+// loadHistory reads the earlier backups of this deployment, newest first, until it finds one whose manifest has a notes
+// section. It sets c.previous, and returns the stream incarnations in those backups that have since been deleted.
 //
-// A backup belongs to this deployment if it shares an incarnation with streams or with a newer backup of this
-// deployment. Unusable backups are ignored, so that they cannot block a new backup.
+// A backup belongs to this deployment if it shares an incarnation with the streams argument or with a newer backup of
+// this deployment. Unusable backups are ignored, so that they cannot block a new backup.
 func (c *backupRun) loadHistory(ctx context.Context, streams []admin.Stream, full bool) (deleted []string, _ error) {
 	ids, err := c.listIDs(ctx)
 	if err != nil || len(streams) == 0 {
@@ -67,7 +67,7 @@ func (c *backupRun) loadHistory(ctx context.Context, streams []admin.Stream, ful
 	return deleted, nil
 }
 
-// confirmDeleted distinguishes a deleted stream from one that the caller's token cannot see.
+// confirmDeleted reports whether a stream is really deleted, as opposed to hidden from the caller's token.
 func confirmDeleted(ctx context.Context, b Broker, ref admin.ShardRef) (bool, error) {
 	_, err := retry(ctx, func(ctx context.Context) (admin.LogPage, error) { return b.ReadLog(ctx, ref, 0) })
 	if e, ok := errors.AsType[*admin.Error](err); err == nil || ok && e.Retry == admin.RetryFatal {

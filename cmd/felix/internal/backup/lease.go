@@ -14,8 +14,8 @@ import (
 	"felix.dev/felix/cmd/felix/internal/objstore"
 )
 
-// A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune. Each operation writes
-// its own lease and then lists the other kind, so at least one of them detects an overlap.
+// A backup in progress uses chunks that no manifest lists yet, so it must not overlap a prune. A backup and a prune
+// each write their own lease and then list the other's leases, so at least one of them detects an overlap.
 const (
 	leaseFolder          = "leases"
 	createLeaseSuffix    = ".felix-create"
@@ -32,11 +32,14 @@ type lease struct {
 	*Repository
 
 	prefix, kind string
-	contended    bool         // a lease of the conflicting kind was active at the start
-	renewedAt    atomic.Int64 // Unix seconds, because the monotonic clock stops while a host sleeps
-	renewErr     atomic.Pointer[error]
+	contended    bool // whether a lease of the conflicting kind was active when this lease was acquired
+	// renewedAt is the last renewal in Unix seconds. The monotonic clock is unsuitable, because it stops while a host
+	// sleeps.
+	renewedAt atomic.Int64
+	renewErr  atomic.Pointer[error]
 
-	// These are object keys. The previous object is kept, because a listing that overlaps a renewal could miss both.
+	// previous and current are the object keys of the last two renewals, and attempted is the key of an unconfirmed
+	// write. The previous object is kept so that a listing that overlaps a renewal sees at least one object.
 	previous, current, attempted string
 }
 
@@ -107,7 +110,7 @@ func (r *Repository) withLease(ctx context.Context, kind, conflictingKind string
 	defer abort()
 	defer func() {
 		cancel(nil)
-		// Let a renewal in flight finish. Otherwise the store could apply it after the removal.
+		// Let a renewal in flight finish. Otherwise the store could apply the renewal after the lease is deleted.
 		defer time.AfterFunc(leaseReleaseTimeout, abort).Stop()
 		renewer.Wait()
 		l.deleteKeys(ctx, l.previous, l.current, l.attempted)
@@ -122,8 +125,8 @@ func (r *Repository) withLease(ctx context.Context, kind, conflictingKind string
 	return err
 }
 
-// hasConflict reports whether a lease of conflictingKind is active, and deletes expired ones. It measures their age
-// against l's own object, so that only the store's clock matters.
+// hasConflict reports whether a lease of conflictingKind is active, and deletes expired leases. It measures a lease's
+// age against the modification time of l's own object, so that only the store's clock matters.
 func (l *lease) hasConflict(ctx context.Context, conflictingKind string) (bool, error) {
 	var leases []objstore.Info
 	if err := l.Store.List(ctx, leaseFolder, func(o objstore.Info) { leases = append(leases, o) }); err != nil {

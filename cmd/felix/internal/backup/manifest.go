@@ -36,36 +36,36 @@ type header struct {
 	NotesSHA256 string          `json:"notes_sha256,omitempty"`
 }
 
-// manifest is the body of a manifest file. A field that is added to it or to its parts must be added to bodyDecoder.
+// manifest is the body of a manifest file. When you add a field here or to a nested type, add it to bodyDecoder too.
 type manifest struct {
 	ID      string         `json:"id"`
 	Created time.Time      `json:"created"`
 	Streams []streamBackup `json:"streams"`
 
-	notes *notes // nil if an earlier release wrote the manifest
+	notes *notes // optional metadata; nil if an earlier release wrote the manifest
 }
 
 // notes contains optional metadata. It is stored outside the body, because older releases reject unknown body fields.
 type notes struct {
-	Streams map[string]streamNotes `json:"streams"` // by incarnation
+	Streams map[string]streamNotes `json:"streams"` // keyed by stream incarnation
 	// Deleted lists the incarnations in earlier backups that the broker confirmed as deleted.
 	Deleted []string `json:"deleted,omitempty"`
 }
 
 type streamNotes struct {
 	Created     time.Time `json:"created,omitzero"`
-	FirstOffset uint64    `json:"first_offset,omitempty"` // Postgres streams only
+	FirstOffset uint64    `json:"first_offset,omitempty"` // offset at which a Postgres stream began; unset for other streams
 }
 
 type streamBackup struct {
 	Spec        admin.StreamSpec `json:"spec"`
 	Incarnation string           `json:"incarnation"`
 	Highest     uint64           `json:"highest_offset"`
-	Shards      []shardBackup    `json:"shards,omitempty"` // Durable and Quorum streams only
+	Shards      []shardBackup    `json:"shards,omitempty"` // set only for Durable and Quorum streams
 }
 
 type shardBackup struct {
-	First  uint64  `json:"first_offset"` // may lie inside the first chunk
+	First  uint64  `json:"first_offset"` // first offset to restore; the first chunk may start earlier
 	Next   uint64  `json:"next_offset"`
 	Tail   string  `json:"tail,omitempty"` // tailDigest of the last record
 	Chunks []chunk `json:"chunks,omitempty"`
@@ -73,7 +73,8 @@ type shardBackup struct {
 	// kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
 
-	earlierTable shardTable // the earlier backup's table, if a restore prepended that backup's chunks
+	// earlierTable is the earlier backup's TableShard state. It is set if a restore prepended that backup's chunks.
+	earlierTable shardTable
 	// rewoundGroups names the consumer groups whose entries in State are replaced by those of groupsFrom, the earlier
 	// backup's copy of the shard.
 	rewoundGroups map[string]bool
@@ -121,7 +122,7 @@ func (m *manifest) encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The body can be large, so it is encoded in place.
+	// The body can be large, so encode it directly after the header to avoid a copy.
 	file := bytes.NewBuffer(append(head[:len(head)-1], `,"body":`...))
 	start := file.Len()
 	if err := json.NewEncoder(file).Encode(m); err != nil {
@@ -137,7 +138,8 @@ func (m *manifest) encode() ([]byte, error) {
 	return data, err
 }
 
-// chunks yields every object that the stream's backup depends on. A state object has no offsets or records.
+// chunks yields every object that the stream's backup depends on. It yields a state object as a chunk with no offsets
+// or records.
 func (s *streamBackup) chunks() iter.Seq[chunk] {
 	return func(yield func(chunk) bool) {
 		for _, shard := range s.Shards {

@@ -17,7 +17,7 @@ import (
 // visitor receives the parts of a manifest as they are read, so that the manifest need not fit in
 // memory. The parts are not verified until the read has succeeded. The zero value retains everything.
 type visitor struct {
-	// chunk, if set, receives each chunk and state object, which are then not stored in the shard.
+	// chunk, if set, receives each chunk and state object. The decoded shard then omits them.
 	chunk func(chunk)
 	// stream, if set, receives each stream after its chunks. The stream is then not stored in the manifest.
 	stream func(*streamBackup)
@@ -45,7 +45,7 @@ func decodeEnvelope(r io.Reader, v visitor) (*manifest, error) {
 	}
 	m, sum := new(manifest), &bodyHash{hash: sha256.New()}
 	d := bodyDecoder{Decoder: json.NewDecoder(io.TeeReader(rest, sum)), visitor: v}
-	d.DisallowUnknownFields() // a restore must not drop a stream setting silently
+	d.DisallowUnknownFields() // reject unknown fields, so that a restore never drops a stream setting silently
 	decodeErr := d.decodeBody(m)
 	if _, err := io.Copy(sum, rest); err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func readHeader(r io.Reader) (h header, _ io.Reader, _ error) {
 			return h, nil, err
 		}
 	}
-	_, err := d.Token() // the closing brace
+	_, err := d.Token() // consume the closing brace
 	return h, d.Buffered(), err
 }
 
@@ -115,11 +115,11 @@ func (r *errorRecorder) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// bodyHash hashes its input except for the end of the envelope: a brace and any white space.
+// bodyHash hashes a manifest's body. It excludes the final brace and white space, which close the enclosing object.
 type bodyHash struct {
 	hash hash.Hash
 	size int64
-	tail []byte // not hashed yet
+	tail []byte // trailing input that is not hashed yet, because it may be the end of the file
 }
 
 func (b *bodyHash) Write(p []byte) (int, error) {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// PruneOptions selects the backups to retain. A backup that matches either rule is retained. So are
-// the newest backup, the newest complete one that has records, and the last copy of each stream
-// whose deletion no later backup has recorded.
+// PruneOptions selects the backups to retain. A backup that matches either rule is retained. Prune also always retains
+// the newest backup and the newest complete backup that has records. It retains the last copy of a stream too, unless a
+// later backup recorded that the stream was deleted.
 type PruneOptions struct {
 	Keep             int
 	KeepWithin       time.Duration
@@ -22,7 +22,8 @@ type Pruned struct {
 	Kept       []string `json:"kept"`
 	Deleted    []string `json:"deleted"`
 	FreedBytes int64    `json:"freed_bytes"`
-	// LastCopies maps each backup that was retained only because it has the last copy of some streams to their names.
+	// LastCopies lists the backups that were retained only because they contain the last copy of a stream. It maps each
+	// backup's id to the names of those streams.
 	LastCopies map[string][]string `json:"last_copies,omitempty"`
 	// Deferred is set if unused chunks were not deleted because a backup is in progress.
 	Deferred bool `json:"deferred,omitempty"`
@@ -45,13 +46,16 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (result Pruned, 
 		if l.contended {
 			result.Deferred, result.FreedBytes, unused = true, 0, nil
 		}
-		for _, id := range slices.Backward(result.Deleted) { // oldest first, so that the record of a stream's deletion outlives its copies
+		// Delete the oldest backup first, so that a backup that records a stream's deletion outlives the stream's
+		// copies.
+		for _, id := range slices.Backward(result.Deleted) {
 			if err := r.Store.Delete(ctx, manifestKey(id)); err != nil {
 				return err
 			}
 		}
 		for _, key := range unused {
-			if err := l.checkValid(); err != nil { // once the lease lapses, a new backup may reuse the chunk
+			// Stop if the lease has expired, because a new backup may then reuse the chunk.
+			if err := l.checkValid(); err != nil {
 				return err
 			}
 			if err := r.Store.Delete(ctx, key); err != nil {
@@ -103,7 +107,7 @@ func (r *Repository) planPrune(ctx context.Context, o PruneOptions) (plan Pruned
 
 // backupUsage describes the chunks and streams of one backup, for pruning.
 type backupUsage struct {
-	*manifest // Streams is not populated
+	*manifest // the backup's manifest, read without its Streams field
 
 	chunks                 []int32           // indexes into chunkIndex.chunks
 	intactStreams          map[string]string // names of the streams with no missing objects, by incarnation
@@ -130,19 +134,18 @@ func (r *Repository) readUsage(ctx context.Context, id string, stored chunkIndex
 	return b, err
 }
 
-// prunePlanner decides which backups to retain.
 type prunePlanner struct {
 	PruneOptions
 
 	now                   time.Time
 	plan                  Pruned
 	keptBackupWithRecords bool
-	covered               map[string]bool // incarnations that were deleted or are in a retained backup
+	covered               map[string]bool // stream incarnations that were deleted or are already in a retained backup
 }
 
 // decide adds b to the plan and reports whether it is retained. It must be called for each backup, newest first.
 func (p *prunePlanner) decide(b *backupUsage) bool {
-	// Scheduled backups of an emptied cluster must not displace the last useful one.
+	// Retain one complete backup with records, so that scheduled backups of an emptied cluster cannot displace it.
 	useful := b.hasRecords && !b.incomplete
 	keep := len(p.plan.Kept) < max(p.Keep, 1) || p.KeepWithin > 0 && p.now.Sub(b.Created) < p.KeepWithin || useful && !p.keptBackupWithRecords
 	if !keep && !p.DeleteLastCopies {

@@ -41,7 +41,6 @@ type RestoredStream struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// streamRestorer restores the shards of one stream.
 type streamRestorer struct {
 	*Repository
 
@@ -67,7 +66,9 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			return Restored{}, err
 		}
 		for i := range s.Shards {
-			shard := &s.Shards[i] // earlier releases stored a first offset inside a gap after a trim
+			// Earlier releases could store a first offset inside an offset gap after a trim. Move it to the end of the
+			// gap.
+			shard := &s.Shards[i]
 			if shard.First, err = r.afterGap(ctx, shard.Chunks, shard.First); err != nil {
 				return Restored{}, shardError(s.Spec.Name, i, err)
 			}
@@ -84,7 +85,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	// Create all streams first, so that after an interruption each unfinished stream is marked as pending and no
 	// application can take its name.
 	streams := make([]admin.Stream, len(plan))
-	refused := make([]error, len(plan)) // a rejected stream must not prevent restoring the others
+	// Rejections are collected per stream, so that one rejected stream does not prevent restoring the others.
+	refused := make([]error, len(plan))
 	for i := range plan {
 		if p := &plan[i]; !p.skip {
 			streams[i], err = retry(ctx, func(ctx context.Context) (admin.Stream, error) { return b.BeginRestore(ctx, p.request) })
@@ -99,7 +101,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 			continue
 		}
 		w := &streamRestorer{Repository: r, broker: b, stream: streams[i], until: o.Until}
-		if w.stream.Spec.CatalogName().IsCache() { // a cache cannot be rewound
+		// Changes to a cache cannot be undone, so restore the whole backup regardless of o.Until.
+		if w.stream.Spec.CatalogName().IsCache() {
 			w.until = time.Time{}
 		}
 		if w.stream.Restore.Pending {
@@ -123,7 +126,8 @@ func (r *Repository) Restore(ctx context.Context, b Broker, o RestoreOptions) (R
 	return result, nil
 }
 
-// afterGap returns the end of the offset gap among chunks that contains offset, or offset if there is none.
+// afterGap returns the first offset after the offset gap that contains offset. It returns offset unchanged if the
+// chunks have no such gap.
 func (r *Repository) afterGap(ctx context.Context, chunks []chunk, offset uint64) (uint64, error) {
 	for _, c := range chunks {
 		if c.First < offset && offset < c.Next && seglog.MayHaveGap(c.First, c.Next) {
@@ -144,7 +148,8 @@ func firstOffsetRejection(p *streamRestore, err error) error {
 		return nil
 	case e.Detail != nil && e.Detail.Reason == admin.ReasonFirstOffset:
 		return err
-	case strings.Contains(e.Message, "got 1 first offsets for a Postgres stream"): // earlier releases give no reason
+	// Earlier releases do not set Detail.Reason, so match their error text.
+	case strings.Contains(e.Message, "got 1 first offsets for a Postgres stream"):
 		return fmt.Errorf("stream %s began at offset %d, which the broker cannot check until you upgrade it, "+
 			"so the stream could have other records and lack its consumer groups and commit values", p.request.Spec.Name, p.FirstOffset)
 	}

@@ -37,7 +37,7 @@ type restoreSource struct {
 
 	backup     string    // id of the backup that contains the data
 	backupTime time.Time // start time of that backup
-	baseBackup string    // id of an earlier backup that was merged in, if any
+	baseBackup string    // id of the earlier backup that a point-in-time restore merged in, or ""
 	warnings   []string
 }
 
@@ -106,7 +106,6 @@ func (r *Repository) selectSources(ctx context.Context, o *RestoreOptions) (sele
 	return selection{}, fmt.Errorf("found no backup that contains the streams %v", missing)
 }
 
-// streamRestore is the plan for one stream.
 type streamRestore struct {
 	*restoreSource
 

@@ -19,7 +19,6 @@ const (
 	maxRestarts = 8
 )
 
-// shardCopy backs up one shard.
 type shardCopy struct {
 	*backupRun
 
@@ -42,7 +41,8 @@ func (w *shardCopy) readPage(ctx context.Context, from uint64) (page, error) {
 	}
 	w.hasState = w.hasState || p.HasState
 	records, err := logpage.Parse(p.Records)
-	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside { // earlier releases can report an oldest offset inside a gap
+	// Earlier releases can report an oldest offset inside an offset gap. Read again from the end of the gap.
+	if end, inside := seglog.GapEnd(records, p.OldestOffset); inside {
 		rest, err := w.readPage(ctx, end)
 		rest.oldest = max(rest.oldest, end)
 		return rest, err
@@ -61,7 +61,7 @@ func (w *shardCopy) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if p.oldest > w.result.Next { // the records copied so far have expired
+		if p.oldest > w.result.Next { // the broker has since removed the records copied so far
 			if restarts++; restarts > maxRestarts {
 				return errors.New("retention removes records faster than the backup copies them; raise the limit or use --exclude")
 			}
@@ -71,7 +71,7 @@ func (w *shardCopy) run(ctx context.Context) error {
 			end = p.next
 		}
 		if w.result.Next < end {
-			// A committed mark never lies inside a record.
+			// Drop the records at or after the committed mark. The mark is always on a record boundary.
 			records := slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })
 			if err := w.appendRecords(ctx, records); err != nil {
 				return err
@@ -99,7 +99,8 @@ func (w *shardCopy) reusePrevious(ctx context.Context) (unchanged bool, err erro
 		return false, err
 	}
 	first := p.oldest
-	if first < old.Chunks[0].First { // the previous backup read a log that lacked its oldest segments
+	// The shard has older records than the previous backup, which must have read a log without its oldest segments.
+	if first < old.Chunks[0].First {
 		return false, nil
 	}
 	chunks := slices.DeleteFunc(slices.Clone(old.Chunks), func(c chunk) bool { return c.Next <= first })

@@ -20,7 +20,7 @@ const stateHeader = "FELIXBST\x00\x01"
 // stateKind returns the key of a page in shardBackup.State.
 func stateKind(page int) string { return "tables/" + strconv.Itoa(page) }
 
-// hasUnknownState reports whether State contains anything but consecutive pages.
+// hasUnknownState reports whether State has any key other than those of consecutively numbered state pages.
 func (s *shardBackup) hasUnknownState() bool {
 	for i := range len(s.State) {
 		if _, ok := s.State[stateKind(i)]; !ok {
@@ -37,7 +37,7 @@ func (w *shardCopy) copyState(ctx context.Context) error {
 		if e, ok := errors.AsType[*admin.Error](err); !ok || e.Code != admin.CodeConflict {
 			break
 		}
-		pages, end, err = w.uploadState(ctx) // a leader change invalidated the snapshot
+		pages, end, err = w.uploadState(ctx) // a leader change invalidated the snapshot, so take a new one
 	}
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (w *shardCopy) copyState(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if first := min(p.oldest, end); first > w.result.Next { // the records copied so far have expired
+		if first := min(p.oldest, end); first > w.result.Next { // the broker has since removed the records copied so far
 			w.result, w.buf = shardBackup{First: first, Next: first}, w.buf[:0]
 		} else if err := w.appendRecords(ctx, slices.DeleteFunc(p.records, func(r seglog.Record) bool { return r.Base >= end })); err != nil {
 			return err
@@ -103,7 +103,8 @@ func (r *Repository) eachStatePage(ctx context.Context, shard *shardBackup, visi
 
 // restoreState imports the state of a shard whose restored records end at next.
 func (w *streamRestorer) restoreState(ctx context.Context, ref admin.ShardRef, shard *shardBackup, next uint64) error {
-	if len(shard.State) == 0 || next > shard.Next { // an earlier run has finished the shard
+	// There is no state to import, or an earlier run of the restore has already finished the shard.
+	if len(shard.State) == 0 || next > shard.Next {
 		return nil
 	}
 	state := &stateImport{broker: w.broker, ref: ref, table: make(shardTable)}
@@ -129,7 +130,8 @@ type stateImport struct {
 	broker Broker
 	ref    admin.ShardRef
 	page   []byte
-	// table is buffered and sent last, because the broker removes records as soon as it receives a trim.
+	// table buffers the TableShard entries. They are sent last, because the broker removes records as soon as it
+	// receives a trim.
 	table shardTable
 }
 

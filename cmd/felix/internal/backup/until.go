@@ -105,7 +105,7 @@ func (r *Repository) streamAt(ctx context.Context, l timeline, o *RestoreOptions
 	case before != nil && before.Incarnation == after.Incarnation:
 		return r.merge(ctx, before, after, o.Until)
 	}
-	created := after.Created.After(o.Until) // false if the backup has no notes
+	created := after.Created.After(o.Until) // false if the manifest has no notes section, which stores the creation time
 	if before != nil && created {
 		return before.warnRestoredAsOfBackup("it was recreated after --until"), nil
 	}
@@ -221,12 +221,14 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	if err != nil {
 		return err
 	}
-	trimmedTo, err := r.afterGap(ctx, slices.Concat(a.Chunks, b.Chunks), table.trimOffset()) // a trim into a gap removes the whole gap
+	// A trim to an offset inside an offset gap removes the whole gap.
+	trimmedTo, err := r.afterGap(ctx, slices.Concat(a.Chunks, b.Chunks), table.trimOffset())
 	if err != nil {
 		return err
 	}
 	switch {
-	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First: // the trim happened before until, so keep it
+	// The trim happened before until, so the trimmed records are not restored.
+	case trimmedTo >= b.First && !table.trimmedAtOrAfter(end) && b.First > a.First:
 	case continues:
 		if b.earlierTable, err = r.readShardTable(ctx, a); err == nil {
 			err = r.rewindGroups(ctx, before, after, i, limitLowered || table.trimmedAtOrAfter(end))
@@ -245,7 +247,8 @@ func (r *Repository) mergeShard(ctx context.Context, before, after *restoreSourc
 	return err
 }
 
-// isContinuation reports whether b's records follow those of a without a gap and without a volume rollback.
+// isContinuation reports whether the records of the later backup b continue those of a, with no records missing in
+// between and no volume rollback.
 func (r *Repository) isContinuation(ctx context.Context, a, b *shardBackup) (bool, error) {
 	if a.Next < b.chunksStart() || a.Next > b.Next {
 		return false, nil

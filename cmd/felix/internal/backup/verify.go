@@ -44,14 +44,14 @@ func (r *Repository) List(ctx context.Context) ([]Summary, error) {
 	})
 }
 
-// Verify reads every record of one backup, or of all if id is empty. The summaries report the
-// backups that cannot be restored, and the error reports a failure of the store.
+// Verify reads every record of one backup, or of all backups if id is empty. The summaries report the backups that
+// cannot be restored, and the error reports a failure of the store.
 func (r *Repository) Verify(ctx context.Context, id string) ([]Summary, error) {
 	ids, err := r.selectIDs(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	var verified sync.Map // chunks already verified through another backup
+	var verified sync.Map // chunks that were already verified as part of another backup
 	return summarize(ids, func(id string) (Summary, error) {
 		m, err := r.readManifest(ctx, id, visitor{})
 		if err != nil {
@@ -96,7 +96,7 @@ func summarize(ids []string, check func(id string) (Summary, error)) ([]Summary,
 		switch {
 		case isUnusable(err):
 			sum.Error = err.Error()
-		case errors.Is(err, fs.ErrNotExist) && len(ids) > 1: // pruned since the listing
+		case errors.Is(err, fs.ErrNotExist) && len(ids) > 1: // the backup was pruned after it was listed
 			continue
 		case err != nil:
 			return nil, err

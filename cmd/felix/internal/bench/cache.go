@@ -38,7 +38,7 @@ func cacheDefaults(watchers int) params {
 	}
 }
 
-// cacheLoad runs a closed loop of cache requests on --publishers goroutines. Each value starts with its key's number.
+// cacheLoad runs a closed loop of cache requests on --publishers goroutines. Each value starts with its key's index.
 type cacheLoad struct {
 	*session
 

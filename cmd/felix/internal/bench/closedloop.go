@@ -12,10 +12,9 @@ import (
 // ackCounts counts the responses that a closed-loop publisher has received.
 type ackCounts struct {
 	acked   int64
-	retried int64 // retryable rejections; the records were published again
+	retried int64 // number of retryable rejections, after which the record was published again
 }
 
-// inflightRecord is a published record that awaits its acknowledgement.
 type inflightRecord struct {
 	pending *client.Pending
 	sent    time.Duration

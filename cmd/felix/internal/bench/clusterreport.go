@@ -17,7 +17,7 @@ type clusterReport struct {
 	Brokers []memberReport `json:"brokers"`
 	// Syncs is the number of write-ahead log and segment syncs on all brokers.
 	Syncs float64 `json:"syncs"`
-	// SyncTime is the median sync time of the idle disk. P50PerSync is the median latency as a multiple of it.
+	// SyncTime is the median fsync time of the idle disk. P50PerSync is the run's median latency divided by SyncTime.
 	SyncTime   float64 `json:"disk_sync_p50_us"`
 	P50PerSync float64 `json:"p50_per_disk_sync"`
 }
@@ -46,7 +46,7 @@ func (c *cluster) currentLeader(ctx context.Context) string {
 	if err != nil {
 		return ""
 	}
-	defer func() { _ = all.Close() }() // the client published nothing
+	defer func() { _ = all.Close() }() // the client published nothing, so a close error loses no data
 	name := c.created[0]
 	owners, err := all.ShardOwners(ctx, client.Stream{Namespace: name.Namespace, Name: name.Stream})
 	if err != nil || len(owners) != 1 {
@@ -67,7 +67,6 @@ func (c *cluster) memberUsage() (brokers []memberReport, syncs float64) {
 	return brokers, syncs
 }
 
-// summarize adds the cluster's lines to the text summary.
 func (c *clusterReport) summarize(line func(name, format string, args ...any), r *report) {
 	cores := func(cpu float64) string { return fmt.Sprintf("%.2f", cpu/r.ElapsedS) }
 	var each []string

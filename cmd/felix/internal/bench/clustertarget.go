@@ -38,7 +38,7 @@ type member struct {
 // memberSample is a broker's cumulative usage at one point in time.
 type memberSample struct {
 	usage usage
-	syncs float64 // cumulative number of syncs
+	syncs float64 // number of fsyncs since the broker started
 }
 
 // balanceTimeout limits the wait for leaders to be spread evenly over the brokers. After it expires, the
@@ -107,7 +107,7 @@ func (c *cluster) balanceLeaders(ctx context.Context) error {
 	if st, err := admin.ClusterStatus(ctx); err == nil {
 		for _, g := range st.Groups {
 			if g.Group != 0 && len(g.Target) > 0 && g.Leader != g.Target[0] {
-				// If the transfer is rejected, the cluster performs it later.
+				// Ignore a rejection, because the cluster's own balancing performs the transfer later.
 				_ = admin.TransferLeader(ctx, g.Group, g.Target[0], fmt.Sprintf("bench-%d", g.Group))
 			}
 		}
@@ -173,7 +173,7 @@ func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, er
 	}
 }
 
-// entryAddrs returns the address of the leader or of one follower, as --through selects.
+// entryAddrs returns the address that clients connect to: the leader's or one follower's, as --through selects.
 func (c *cluster) entryAddrs(leader string) []string {
 	addrs := c.files.Addrs()
 	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.entryRole == throughLeader) })
@@ -222,7 +222,6 @@ const (
 	metricLogSyncs   = "felix_log_sync_seconds_count"
 )
 
-// syncs returns the number of syncs that the broker has performed.
 func (m *member) syncs(ctx context.Context) (float64, error) {
 	values, err := scrape(ctx, m.admin, metricWALCommits, metricLogSyncs)
 	if err != nil {
@@ -236,7 +235,8 @@ func (m *member) syncs(ctx context.Context) (float64, error) {
 func (c *cluster) Close() error {
 	c.closeIdle()
 	for _, m := range c.members {
-		_ = m.cmd.Process.Kill() // fails only if the process has already exited, which Close reports below
+		// Kill fails only if the process has already exited. The next loop reports an unclean exit.
+		_ = m.cmd.Process.Kill()
 	}
 	var errs []error
 	for _, m := range c.members {

@@ -161,8 +161,8 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 		o.Seed = rand.Uint64() >> 11 //nolint:gosec // seeds test data; limited to the 53 bits that JSON numbers preserve
 	}
 	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, progress: newProgress(os.Stderr)}
-	// Only an explicit flag selects a running broker. An environment variable or default context file must not
-	// direct load at one by accident.
+	// Only an explicit flag selects a running broker, so that an environment variable or the default context file
+	// cannot send load to a real broker by accident.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {
 		if restartDurability[o.Scenario] != "" {
 			return &UsageError{fmt.Errorf("%s starts its own brokers and does not accept --addr or --context", o.Scenario)}

@@ -14,7 +14,6 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// direction specifies whether higher or lower values of a metric are better.
 type direction int8
 
 const (
@@ -55,7 +54,6 @@ var comparedMetrics = []struct {
 // object is a report decoded as generic JSON.
 type object = map[string]any
 
-// readReports reads one or more concatenated JSON reports from a file.
 func readReports(name string) ([]object, error) {
 	b, err := usertext.ReadFile(name)
 	if err != nil {

@@ -14,7 +14,7 @@ const (
 	consumeTimeout  = 5 * time.Minute
 )
 
-// consume fills a stream and measures the time until a consumer group has acknowledged all of it.
+// consume fills a stream and measures the time until a consumer group has acknowledged every record.
 func (b *bench) consume(ctx context.Context) (*report, error) {
 	if b.p.Streams != 1 || b.p.Fanout != 1 || b.p.Durability == durabilityMemory {
 		return nil, &UsageError{errors.New("consume requires one durable or quorum stream and --fanout 1")}

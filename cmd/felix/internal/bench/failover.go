@@ -16,7 +16,7 @@ import (
 
 const (
 	failoverStream = "failover"
-	// killTimeout limits one kill, including the recovery from the previous one.
+	// killTimeout limits one leader kill, including the time that the cluster needs to recover from the previous kill.
 	killTimeout = time.Minute
 )
 
@@ -97,7 +97,7 @@ func failoverLeader(ctx context.Context, c *devcluster.Cluster) (*devcluster.Bro
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = conn.Close() }() // nothing is in flight
+	defer func() { _ = conn.Close() }() // no request is in flight, so a close error is harmless
 	for {
 		owners, err := conn.ShardOwners(ctx, client.Stream{Namespace: catalog.DefaultNamespace, Name: failoverStream})
 		if len(owners) == 1 && owners[0].Addr != "" {

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// idleReport is the broker's cost of subscriptions that receive no records.
+// idleReport describes the broker memory used by subscriptions that receive no records.
 type idleReport struct {
 	Subscriptions int   `json:"subscriptions"`
 	Before        int64 `json:"broker_rss_before_bytes"`
 	After         int64 `json:"broker_rss_after_bytes"`
-	// Each is the RSS growth per subscription. Trimmed is the same after free memory was returned to the
+	// Each is the RSS growth per subscription. Trimmed is the growth after the broker has returned free memory to the
 	// operating system, which an idle broker eventually does automatically.
 	Each       float64 `json:"broker_rss_bytes_per_subscription"`
 	Trimmed    float64 `json:"broker_rss_bytes_per_subscription_trimmed"`
@@ -74,7 +74,8 @@ func (s *session) measureIdleSubscriptions(ctx context.Context) (*idleReport, er
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.target.usage(ctx, sampleEnd); err != nil { // writes the heap profile, if requested
+	// The sampleEnd command makes the broker write its heap profile, if one was requested.
+	if _, err := s.target.usage(ctx, sampleEnd); err != nil {
 		return nil, err
 	}
 	n := float64(s.p.subscriptions())

@@ -91,7 +91,6 @@ func (s *session) verifyStreams(ctx context.Context) (*report, error) {
 	return s.publishAcked(ctx)
 }
 
-// summarize adds the idle cluster's lines to the text summary.
 func (i *idleClusterReport) summarize(line func(name, format string, args ...any)) {
 	line("created", "%d streams in %.1f s", i.Streams, i.Create)
 	line("idle", "%.2f %% of one core for all brokers, %.0f data syncs, %.0f context switches/s, over %.0f s", i.CPU, i.Syncs, i.Switches, i.Seconds)

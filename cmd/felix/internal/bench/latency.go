@@ -20,7 +20,7 @@ const (
 // recorder collects latencies. It is sharded, so that subscribers rarely contend for a lock.
 type recorder struct {
 	base         time.Time     // origin of the run's clock
-	measureFrom  atomic.Int64  // records scheduled earlier are ignored; MaxInt64 until begin
+	measureFrom  atomic.Int64  // start of the measurement, or MaxInt64 before begin; earlier records are ignored
 	slotDuration time.Duration // time covered by one plot column; 0 disables the plot
 	shards       [recorderShards]recorderShard
 }
@@ -29,7 +29,8 @@ type recorderShard struct {
 	mu            sync.Mutex
 	fromScheduled *hdrhistogram.Histogram // latency from the scheduled send time
 	fromSend      *hdrhistogram.Histogram // latency from the Publish call
-	// slots has one lower-precision histogram of the scheduled latency per plot column, allocated on demand.
+	// slots has one lower-precision histogram per plot column, allocated on demand. Each records latency from the
+	// scheduled send time.
 	slots []*hdrhistogram.Histogram
 	_     [64]byte
 }
@@ -48,10 +49,9 @@ func newRecorder(base time.Time, plot time.Duration) *recorder {
 	return r
 }
 
-// now returns the time on the run's clock, which is never 0.
+// now returns the time since base. It is never 0, because 0 marks a record without a timestamp.
 func (r *recorder) now() time.Duration { return time.Since(r.base) + 1 }
 
-// begin starts the measurement.
 func (r *recorder) begin() { r.measureFrom.Store(int64(r.now())) }
 
 // record adds the latency of a record that arrived at now.
@@ -64,7 +64,7 @@ func (r *recorder) record(shard int, st stamp, now time.Duration) {
 	us := clampMicros(now - st.scheduledAt)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The value was clamped to the histogram's range, so these cannot fail.
+	// The value was clamped to the histogram's range, so RecordValue cannot fail.
 	_ = s.fromScheduled.RecordValue(us)
 	_ = s.fromSend.RecordValue(clampMicros(now - st.scheduledAt - st.sendDelay))
 	if r.slotDuration == 0 {
@@ -97,7 +97,7 @@ func summarize(h *hdrhistogram.Histogram) quantiles {
 	}
 }
 
-// summary merges the shards. It returns the latencies from the scheduled and from the actual send time.
+// summary merges the recorder's histograms. It returns the latencies from the scheduled and the actual send time.
 func (r *recorder) summary() (due, sent quantiles) {
 	d := hdrhistogram.New(1, histogramMax, histogramDigits)
 	s := hdrhistogram.New(1, histogramMax, histogramDigits)

@@ -84,7 +84,8 @@ func (s *session) publishAtRate(ctx context.Context, d time.Duration, _ uint64) 
 	if err != nil {
 		return err
 	}
-	// Wait out the last period so that it is measured too. At a low rate, keep-alives are much of the broker's cost.
+	// Wait until the end of the duration, so that the idle time after the last record is measured too. At a low rate,
+	// keep-alives account for much of the broker's CPU time.
 	if err := sleep(ctx, start+d-s.clock.now()); err != nil {
 		return err
 	}

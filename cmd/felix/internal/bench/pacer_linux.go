@@ -11,9 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pacer performs precise short waits. Go timers can wake an idle process up to a millisecond late, which would
-// dominate open-loop latencies, so it reads a timerfd through the network poller instead. It is not safe for
-// concurrent use.
+// pacer performs precise short waits by reading a timerfd through the network poller. Go timers can wake an idle
+// process up to a millisecond late, which would dominate open-loop latencies. A pacer is not safe for concurrent use.
 type pacer struct {
 	f  *os.File
 	fd int

@@ -73,7 +73,7 @@ type params struct {
 	Through    string  `json:"through,omitempty"` // whether clients connect to the leader or a follower
 	OnFull     string  `json:"on_full"`
 	Compress   bool    `json:"compress,omitempty"`
-	Queue      int     `json:"queue_entries"` // 0 uses the broker's default, raised to fit the window
+	Queue      int     `json:"queue_entries"` // subscriber queue limit; 0 uses the broker's default, raised to fit Window
 	Duration   seconds `json:"duration_s"`
 	Warmup     seconds `json:"warmup_s"`
 	Volume     int64   `json:"volume"` // minimum number of bytes to publish, regardless of the duration
@@ -84,7 +84,7 @@ type params struct {
 	Kills      int     `json:"kills,omitempty"`
 	Seed       uint64  `json:"seed"`
 
-	Transport client.Transport `json:"transport,omitempty"` // empty means QUIC
+	Transport client.Transport `json:"transport,omitempty"` // client transport; empty means QUIC
 }
 
 // Limits of a run, and the broker defaults on which they depend.
@@ -115,7 +115,7 @@ func (p *params) minFanout() int {
 	return 1
 }
 
-// windowRecords returns the window size in records.
+// windowRecords returns the number of records by which publishers may run ahead of the slowest healthy subscriber.
 func (p *params) windowRecords() int { return max(minWindowRecords, p.Window/p.Size) }
 
 // queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy subscriber can

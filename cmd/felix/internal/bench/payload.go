@@ -42,8 +42,8 @@ type record struct {
 type pattern struct {
 	run   uint16
 	size  int
-	bytes []byte // every record body is a slice of it
-	// Bodies start within the first span bytes, and consecutive ones are stride bytes apart.
+	bytes []byte // buffer from which every record body is sliced
+	// Record bodies start within the first span bytes of the buffer. Consecutive bodies start stride bytes apart.
 	span, stride uint64
 }
 
@@ -77,8 +77,8 @@ type verdict uint8
 
 const (
 	verdictValid   verdict = iota
-	verdictForeign         // from another run or program
-	verdictCorrupt         // from this run, but with different contents
+	verdictForeign         // the payload is from another run or program
+	verdictCorrupt         // the payload is from this run, but its contents are wrong
 )
 
 func (p *pattern) read(payload []byte) (record, verdict) {

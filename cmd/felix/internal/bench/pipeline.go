@@ -34,7 +34,7 @@ func (l *pipeline) runDuring(ctx context.Context, f func(context.Context) error)
 	command := func(args ...string) *exec.Cmd {
 		args = append(args, failoverStream, "--quiet", "--context", l.contextFile, "--transport", string(l.p.Transport))
 		cmd := exec.CommandContext(ctx, exe, args...) //nolint:gosec // runs this executable
-		// These variables would override the context file and could name another cluster.
+		// Remove the FELIX_* variables, which would override the context file and could select another cluster.
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "FELIX_") })
 		cmd.Stderr = os.Stderr
 		return cmd
@@ -82,7 +82,7 @@ func (l *pipeline) verify(sub *exec.Cmd) error {
 	if err := sub.Start(); err != nil {
 		return err
 	}
-	defer func() { _, _ = sub.Process.Kill(), sub.Wait() }() // the subprocess prints its own errors
+	defer func() { _, _ = sub.Process.Kill(), sub.Wait() }() // the errors are ignored, because the subprocess prints its own
 	for lines := bufio.NewReader(out); ; l.received.Add(1) {
 		got, err := lines.ReadString('\n')
 		if err != nil {
@@ -94,7 +94,7 @@ func (l *pipeline) verify(sub *exec.Cmd) error {
 	}
 }
 
-// awaitNext waits for a line that is written after the call.
+// awaitNext waits until `felix sub` prints a line that was written to `felix pub` after this call began.
 func (l *pipeline) awaitNext(ctx context.Context) error { return l.awaitReceived(ctx, l.sent.Load()+1) }
 
 func (l *pipeline) awaitReceived(ctx context.Context, n int64) error {

@@ -45,7 +45,7 @@ func startProcess(ctx context.Context, command, env []string) (*process, error) 
 	if err != nil {
 		return nil, fmt.Errorf("bench: broker process: %w", err)
 	}
-	cmd.Cancel = in.Close // a killed process would not remove its data directory
+	cmd.Cancel = in.Close // close standard input instead of killing, so that the process removes its data directory
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("bench: broker process: %w", err)

@@ -27,7 +27,7 @@ func (o *profiler) sample(m samplePoint) (usage, error) {
 			return usage{}, err
 		}
 	case sampleEnd:
-		u := ownUsage() // sample first, to exclude the cost of writing the profile
+		u := ownUsage() // sample the usage first, to exclude the cost of writing the profile
 		return u, o.end()
 	default:
 		return usage{}, fmt.Errorf("unknown command %q", m)

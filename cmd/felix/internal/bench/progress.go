@@ -12,7 +12,7 @@ import (
 
 const (
 	progressInterval = 500 * time.Millisecond
-	// progressAfter is the minimum duration of a phase that gets a progress line.
+	// progressAfter is the minimum duration that a phase must have for a progress line to be shown.
 	progressAfter = 2 * time.Second
 )
 

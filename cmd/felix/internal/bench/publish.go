@@ -66,7 +66,7 @@ func (s *session) publishAcked(ctx context.Context) (*report, error) {
 	return r, errors.Join(err, sum.err())
 }
 
-// endOffsets returns the current end of each stream, which is where the run's records start.
+// endOffsets returns the current end offset of each stream. The run's records will start at those offsets.
 func (s *session) endOffsets(ctx context.Context) ([]uint64, error) {
 	c, err := s.dial(ctx)
 	if err != nil {

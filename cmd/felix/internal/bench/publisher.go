@@ -30,10 +30,10 @@ type publisher struct {
 	seq uint64
 }
 
-// phaseLimit ends a phase once both the time and the record count are reached.
+// phaseLimit ends a phase (warm-up or measurement) once both the end time and the record count are reached.
 type phaseLimit struct {
-	until   time.Time // if zero, only records applies
-	records uint64    // per publisher and phase
+	until   time.Time // earliest end time; if zero, only the record count applies
+	records uint64    // minimum number of records that each publisher sends in the phase
 }
 
 // clockCheckBytes is the number of bytes that a publisher sends between two reads of the clock.
@@ -83,7 +83,6 @@ func (p *publisher) publishAtRate(ctx context.Context, start time.Duration, peri
 	return p.flush(ctx)
 }
 
-// send passes a record to the client.
 func (p *publisher) send(ctx context.Context, r record) error {
 	p.pattern.write(p.buf, r)
 	if _, err := p.pub.Publish(ctx, client.Message{Payload: p.buf}); err != nil {

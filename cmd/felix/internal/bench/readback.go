@@ -57,7 +57,7 @@ func (b *readback) read(ctx context.Context, c *client.Client, stream client.Str
 		cancel()
 		if err != nil {
 			if ctx.Err() == nil && rctx.Err() != nil {
-				return nil // the totals report the missing records
+				return nil // the read timed out; computeTotals reports the missing records
 			}
 			return fmt.Errorf("bench: read back: %w", err)
 		}
@@ -88,7 +88,6 @@ func (b *readback) observe(payload []byte) {
 	}
 }
 
-// computeTotals returns the final totals.
 func (b *readback) computeTotals() totals {
 	a := b.totals
 	a.Unaccounted = a.Expected - b.expired - a.Delivered

@@ -29,7 +29,7 @@ type report struct {
 	P999   float64 `json:"p999_us"`
 	Max    float64 `json:"max_us"`
 	Timed  int64   `json:"timed"`
-	Sent50 float64 `json:"p50_from_send_us"` // latency from the actual send time
+	Sent50 float64 `json:"p50_from_send_us"` // median latency, measured from the actual send time
 	Sent99 float64 `json:"p99_from_send_us"`
 
 	Published   int64 `json:"published"`

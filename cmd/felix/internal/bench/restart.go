@@ -9,11 +9,11 @@ import (
 )
 
 // reconnectTimeout replaces the client's timeouts in the reconnect scenario. Thousands of clients share the load
-// generator's CPU, so the defaults would expire because of the generator alone.
+// generator's CPU, so the default timeouts would expire even if the broker were fast.
 const reconnectTimeout = 2 * time.Minute
 
-// reconnectKeepAlive stops connected clients from starving the others. At the default, 10,000 clients would send 7,700
-// keep-alives a second.
+// reconnectKeepAlive is a long keep-alive interval, so that connected clients leave CPU for those still reconnecting.
+// At the default interval, 10,000 clients would send 7,700 keep-alives a second.
 const reconnectKeepAlive = 15 * time.Second
 
 // replay fills the streams, restarts the broker to empty its tail rings, and reads the streams from the start.

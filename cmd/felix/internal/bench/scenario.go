@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// bench runs scenarios.
 type bench struct {
 	p params
-	// start provides the broker to measure. Runs that are compared with each other each get a new one.
+	// start provides the broker to measure. When runs are compared, start is called once for each run.
 	start    func(context.Context) (target, error)
 	progress *progress
 	plot     bool
@@ -112,8 +111,8 @@ func (b *bench) runDelivery(ctx context.Context, stalled int) (*report, error) {
 			r.Stalled = &late
 		}
 		if b.p.Scenario != scenarioLatency || b.p.Rate == 0 {
-			// The publisher waits for the slowest healthy subscriber, so none may lose records. An open-loop
-			// publisher does not wait.
+			// Except in an open-loop run, the publisher waits for the slowest healthy subscriber, so no healthy
+			// subscriber may lose records.
 			err = errors.Join(err, s.checkNoDrops(healthy))
 		}
 		return r, errors.Join(err, healthy.err(), late.err())
@@ -131,5 +130,5 @@ func (b *bench) measureDelivery(ctx context.Context, s *session, stalled int, wa
 	return s.measure(ctx, work)
 }
 
-// fanoutSampleEvery is the sampling interval of a fan-out: one in this many records is timed.
+// fanoutSampleEvery specifies that one in this many records of a fan-out run carries a timestamp.
 const fanoutSampleEvery = 64

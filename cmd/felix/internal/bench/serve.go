@@ -27,10 +27,10 @@ const maxStreams = maxPublishers + 1
 type brokerOptions struct {
 	dir    string // parent of the data directory
 	config string
-	// member is the configuration file of a cluster member, which is used unchanged.
+	// member is the path of a cluster member's configuration file. The broker uses that file unchanged.
 	member                 string
 	cpuProfile, memProfile string
-	// listen and adminListen are the previous addresses, which a restart reuses.
+	// listen and adminListen are the addresses of the broker's previous start, which a restart reuses.
 	listen, adminListen string
 }
 
@@ -115,7 +115,7 @@ func shutDown(ctx context.Context, b *broker.Broker) error {
 	defer cancel()
 	err := b.Shutdown(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = nil // a subscriber was still connected, and its remaining records no longer matter
+		err = nil // shutdown timed out waiting for a subscriber, which is harmless because the run is over
 	}
 	return err
 }

@@ -31,7 +31,7 @@ type session struct {
 
 	clients     []*client.Client
 	subscribers []*subscriber
-	// windows and publishers are ordered like streams.
+	// windows and publishers are in the same order as streams.
 	windows    []*window
 	publishers []*publisher
 	// running tracks the subscribers' goroutines.
@@ -53,7 +53,6 @@ func newSession(ctx context.Context, p *params, t target, prog *progress) (*sess
 	return s, nil
 }
 
-// dial opens another connection to the broker.
 func (s *session) dial(ctx context.Context) (*client.Client, error) {
 	cs, err := s.dialMany(ctx, 1)
 	if err != nil {
@@ -66,7 +65,7 @@ func (s *session) dial(ctx context.Context) (*client.Client, error) {
 const parallelDials = 16
 
 // manyQUICConns is the number of QUIC connections at which default keep-alives alone can saturate the load generator.
-// Runs with at least this many use the timeouts of the reconnect scenario.
+// Runs with at least this many connections use the timeouts of the reconnect scenario.
 const manyQUICConns = 5000
 
 // dialMany opens n connections, at least one.
@@ -94,8 +93,8 @@ func (s *session) dialMany(ctx context.Context, n int) ([]*client.Client, error)
 	return cs, nil
 }
 
-// subscribe opens fanout subscriptions on each stream, and marks the first `stalled` of them as stalled. It creates a
-// window for each stream that tracks the healthy subscriptions.
+// subscribe opens `fanout` subscriptions on each stream, and marks the first `stalled` of them as stalled. For each
+// stream it creates a window, which limits how far publishers run ahead of the healthy subscriptions.
 func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bool) error {
 	clients, err := s.dialMany(ctx, s.p.Conns)
 	if err != nil {
@@ -103,7 +102,7 @@ func (s *session) subscribe(ctx context.Context, fanout, stalled int, wakeups bo
 	}
 	s.subscribers = make([]*subscriber, fanout*len(s.streams))
 	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(32) // more concurrent subscribes would only queue
+	g.SetLimit(32) // additional concurrent subscribe requests would only wait in a queue
 	for i := range s.subscribers {
 		at := i / fanout
 		r := &subscriber{
@@ -226,7 +225,7 @@ func (s *session) delivered() int64 {
 	return n
 }
 
-// published returns the number of published records. It may be called only between phases.
+// published returns the number of published records. It must not be called while publishers are running.
 func (s *session) published() int64 {
 	var n int64
 	for _, p := range s.publishers {

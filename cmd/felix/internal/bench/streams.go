@@ -47,7 +47,7 @@ func (s *session) measureStreams(ctx context.Context, before *usage, took time.D
 	if err != nil {
 		return nil, err
 	}
-	// The first streams stay empty until verifyStreams uses them.
+	// Skip the first streamsToVerify streams, which must stay empty until verifyStreams publishes to them.
 	if err := s.publishToEach(ctx, s.streams[min(len(s.streams), streamsToVerify):]); err != nil {
 		return nil, err
 	}

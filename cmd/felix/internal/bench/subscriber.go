@@ -18,7 +18,7 @@ type subscriber struct {
 	tally   *tally
 	window  *window
 	sub     batchSource
-	stalled bool // not read during the measurement
+	stalled bool // whether the subscription is deliberately left unread during the measurement
 	started bool
 }
 

@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-// writeSummary prints the report as human-readable text.
 func (r *report) writeSummary(w io.Writer) {
 	p := &r.Params
 	line := func(name, format string, args ...any) {

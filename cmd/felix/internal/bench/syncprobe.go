@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// The probe overwrites zeroed blocks and syncs after each, as the write-ahead log does.
+// probeSync overwrites zeroed blocks and syncs after each block, as the write-ahead log does.
 const (
 	probeBlockSize = 4 << 10
 	probeCount     = 200

@@ -14,7 +14,7 @@ import (
 type tally struct {
 	// delivered counts the records that arrived once and in order. The publisher's window polls it.
 	delivered atomic.Int64
-	// ended is set if the subscription ends early. The window then no longer waits for it.
+	// ended is set if the subscription ends early. Publishers then no longer wait for this subscription.
 	ended atomic.Bool
 	_     [48]byte // padding that prevents false sharing
 
@@ -22,22 +22,22 @@ type tally struct {
 	// firstPublisher is the ID of the stream's first publisher. nextSeq is each publisher's expected sequence number.
 	firstPublisher uint16
 	nextSeq        []uint64
-	// latency, if set, records the latencies in the given shard.
+	// latency, if not nil, records the delivery latencies. shard selects which of the recorder's histograms to use.
 	latency *recorder
 	shard   int
 	// start is the offset of the first expected record, if startKnown is set.
 	start      uint64
 	startKnown bool
 
-	// These count the received records that are not included in delivered.
+	// These counters classify the received records that are not included in delivered.
 	duplicates, reordered, corrupt, foreign int64
 	// gaps counts the records that the broker or client reported as missed. skipped counts offsets without an event.
 	gaps, skipped int64
 	// lagged counts the lag notices, and resumeFrom is the offset in the last one.
 	lagged     int64
 	resumeFrom uint64
-	// lostErr is set if the subscription ended without a lag notice. If it is resumable, position is the first
-	// undelivered offset.
+	// lostErr is the error that ended the subscription, if it ended without a lag notice. If resumable is set, position
+	// is the first undelivered offset.
 	lostErr   error
 	position  uint64
 	resumable bool
@@ -49,7 +49,7 @@ func newTally(p *pattern, first uint16, publishers int) *tally {
 
 // observe verifies and counts a batch. It is the hot path of every subscriber.
 func (t *tally) observe(events []client.Event) {
-	var now time.Duration // read at most once, and only for a timestamped record
+	var now time.Duration // current time; read at most once per batch, and only if a record has a timestamp
 	var fresh int64
 	for i := range events {
 		e := &events[i]
@@ -62,7 +62,7 @@ func (t *tally) observe(events []client.Event) {
 		}
 		p := int(r.publisher) - int(t.firstPublisher)
 		if p < 0 || p >= len(t.nextSeq) {
-			t.foreign++ // published to another stream
+			t.foreign++ // the record's publisher belongs to another stream
 			continue
 		}
 		if r.seq < t.nextSeq[p] {
@@ -152,9 +152,9 @@ func (t *tally) computeTotals(counts []uint64) totals {
 	return a
 }
 
-// recordsBefore returns the number of records, delivered or in a gap, before the offset at which the
-// subscription ended. A resume offset that was already delivered causes only a duplicate and is not a loss.
-// One that is too high leaves records unaccounted for.
+// recordsBefore returns the number of records, delivered or reported as a gap, that precede end, the subscription's
+// resume offset. If end is too low, resuming would only repeat records, so the actual count is used. If end is too
+// high, the result includes records that were never delivered, and the run fails.
 func (t *tally) recordsBefore(end uint64) int64 {
 	return max(int64(end-t.start)-t.skipped, t.delivered.Load()+t.gaps)
 }

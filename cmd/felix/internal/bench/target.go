@@ -25,7 +25,7 @@ const (
 	sampleAfterGC   samplePoint = "collect" // collect garbage first
 	sampleAfterTrim samplePoint = "trim"    // also return free memory to the operating system
 	sampleBegin     samplePoint = "begin"   // start the measurement: reset the peak RSS and start the profile
-	sampleRestart   samplePoint = "restart" // restart with the same ports and data, then begin
+	sampleRestart   samplePoint = "restart" // restart the broker with the same ports and data, then act as sampleBegin
 	sampleEnd       samplePoint = "end"     // end the measurement
 )
 
@@ -76,7 +76,6 @@ func (a *brokerAccess) streams(ctx context.Context, p *params) ([]client.Stream,
 	return out, nil
 }
 
-// spec returns the specification of a stream for this run.
 func (p *params) spec(name admin.Name) admin.StreamSpec {
 	s := admin.StreamSpec{Name: name, Durability: string(catalog.Memory), Queue: admin.Queue{Entries: p.queueEntries()}}
 	s.Queue.OnFull = map[string]string{
@@ -121,7 +120,6 @@ func (a *brokerAccess) udpOffload(ctx context.Context) (gso, gro *bool) {
 	return on(gaugeGSO), on(gaugeGRO)
 }
 
-// deleteStreams deletes the streams that the run created.
 func (a *brokerAccess) deleteStreams(ctx context.Context) error {
 	var errs []error
 	for _, n := range a.created {
@@ -148,8 +146,9 @@ func (a *brokerAccess) closeIdle() {
 // externalTarget is a running broker that the benchmark did not start.
 type externalTarget struct {
 	brokerAccess
-	stream string // an existing stream, or the prefix of several that end in -0, -1, ...
-	pid    int    // 0 if unknown
+	// name of an existing stream, or the common prefix of streams whose names end in -0, -1, ...
+	stream string
+	pid    int // process ID of the broker; 0 if unknown
 }
 
 // externalFlags contains the flags that select a running broker.

@@ -69,7 +69,7 @@ func parseStatus(b []byte) (rss, peak int64) {
 	return rss, peak
 }
 
-// resetPeakRSS resets this process's peak RSS. If the kernel rejects that, the reported peak can only be too high.
+// resetPeakRSS resets this process's peak RSS. A failure is ignored, because it can only overstate the reported peak.
 func resetPeakRSS() {
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)
 }
@@ -98,7 +98,7 @@ func processUsage(pid int) (usage, error) {
 func parseStat(b []byte) (cpu float64, err error) {
 	i := bytes.LastIndexByte(b, ')')
 	fields := strings.Fields(string(b[i+1:]))
-	const utime, stime = 11, 12 // counted from the field after the name
+	const utime, stime = 11, 12 // field indexes, counted from the field after the process name
 	if i < 0 || len(fields) <= stime {
 		return 0, fmt.Errorf("unexpected stat line %q", b)
 	}

@@ -15,28 +15,28 @@ const (
 	// defaultStallTimeout exceeds the time that a broker may wait, under any overflow policy, before it
 	// disconnects a slow subscriber.
 	defaultStallTimeout = 40 * time.Second
-	// pollInterval is how often a blocked publisher checks the window. Waking it instead would add work to
-	// every subscriber for every batch.
+	// pollInterval is how often a blocked publisher checks the window. Publishers poll because a wake-up signal would
+	// add work to every subscriber for every batch.
 	pollInterval = 200 * time.Microsecond
 )
 
 // window limits the records that are published but not yet delivered to a stream's slowest healthy subscriber.
 // The stream's publishers share it.
 type window struct {
-	size    int64 // in records
+	size    int64 // maximum number of undelivered records
 	tallies []*tally
 	// stallTimeout limits the time without progress while deliveries are outstanding.
 	stallTimeout time.Duration
 	sent         atomic.Int64
 	minDelivered atomic.Int64 // lower bound on the delivered count of every active subscriber
 
-	// wake, if not nil, is signalled by subscribers, so that pollInterval does not limit a small closed loop.
+	// wake, if not nil, is signalled by subscribers after each batch, so that polling does not slow a small window.
 	wake    chan struct{}
 	waiting atomic.Bool
 
 	mu sync.Mutex
-	// slowest is the index of the tally that last blocked the window. It is checked first, so an unsuccessful
-	// poll usually reads one counter.
+	// slowest is the index of the subscriber that last blocked the publishers. That subscriber is checked first, so an
+	// unsuccessful poll usually reads one counter.
 	slowest int
 }
 
@@ -63,7 +63,8 @@ func (w *window) acquire(ctx context.Context) error {
 func (w *window) wait(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Wait for capacity for several records. A publisher that is released for each record sends batches of one.
+	// Wait until the window has capacity for several records. A publisher that resumed after every delivery would send
+	// batches of one record.
 	slack := w.size / 16
 	if w.wake != nil {
 		slack = 0
@@ -88,8 +89,8 @@ func (w *window) wait(ctx context.Context) error {
 	}
 }
 
-// pause waits until the next check is due. It has a timeout even with wake-ups, because a subscription that
-// has ended sends none.
+// pause waits until the window should be checked again. It times out even if wake is set, because a subscription that
+// has ended never signals wake.
 func (w *window) pause(ctx context.Context) error {
 	d := pollInterval
 	if w.wake != nil {

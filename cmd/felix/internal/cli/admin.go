@@ -19,7 +19,6 @@ type adminClient struct {
 	settings *settings.Settings
 }
 
-// withAdmin runs f with a client for the configured admin API.
 func (a *app) withAdmin(ctx context.Context, f func(context.Context, adminClient) error) error {
 	s, err := a.resolveSettings()
 	if err != nil {

@@ -51,7 +51,7 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 		defer store.Close()
 		progress := term.NewLoggedProgress(a.env.Stderr, "backup "+cmd.Name())
 		var mu sync.Mutex
-		shown := map[string]bool{} // many shards can wait for the same broker
+		shown := map[string]bool{} // notices already printed; many shards can report the same delay
 		ctx := backup.WithNotices(cmd.Context(), func(text string) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -73,7 +73,8 @@ func withTarget[T any](a *app, cmd *cobra.Command, run func(context.Context, *ba
 	return cmd
 }
 
-// withAdminAnyTenant is withAdmin for commands that span tenants and need one only to complete a stream name.
+// withAdminAnyTenant is like withAdmin but does not require a configured tenant. It serves commands that span tenants
+// and use the configured tenant only to qualify stream names.
 func (a *app) withAdminAnyTenant(f func(adminClient) error) error {
 	s, err := a.resolveSettings()
 	if err != nil {

@@ -23,7 +23,9 @@ func findRunningBroker(dir string) (dataDir, process string) {
 	}
 	for ; ; at = filepath.Dir(at) {
 		if offline.IsDataDir(at) {
-			if !isLocked(filepath.Join(at, "lock")) { // also the case for quarantined data inside a running broker's directory
+			// Check only the nearest data directory, so quarantined data inside a running broker's directory counts as
+			// unlocked.
+			if !isLocked(filepath.Join(at, "lock")) {
 				return "", ""
 			}
 			if pid, err := os.ReadFile(filepath.Join(at, "lock")); err == nil && len(pid) > 1 {

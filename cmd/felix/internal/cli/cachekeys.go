@@ -47,7 +47,7 @@ func (a *app) withCache(cmd *cobra.Command, arg string, f func(context.Context, 
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // every request has completed
+	defer func() { _ = c.Close() }() // every request has completed, so a close error is harmless
 	if err := f(cmd.Context(), c.Cache(name.Namespace, name.Name)); err != nil {
 		return cacheError{err}
 	}

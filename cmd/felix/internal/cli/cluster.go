@@ -75,7 +75,8 @@ func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clust
 			return st, fmt.Errorf("%s: %w", operation, err)
 		case done:
 			return st, nil
-		case line != lastLine && ctx.Err() == nil: // a request cut short by --timeout is not progress
+		// If --timeout interrupted the request, line describes that error instead of progress, so it is not printed.
+		case line != lastLine && ctx.Err() == nil:
 			lastLine = line
 			fmt.Fprintln(a.env.Stderr, line)
 		}
@@ -87,8 +88,8 @@ func (a *app) awaitClusterOperation(ctx context.Context, q adminClient, w *clust
 	}
 }
 
-// pollProgress fetches the progress once. It reports a retryable error as a progress line, because the
-// operation continues without this broker.
+// pollProgress fetches the progress once. It returns a retryable error as a progress line, because the operation
+// continues even while the queried broker is unavailable.
 func (a *app) pollProgress(ctx context.Context, q adminClient, progress progressFunc) (st admin.ClusterStatus, line string, done bool, err error) {
 	request, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -129,7 +130,7 @@ func (a *app) completeBrokers(cmd *cobra.Command) {
 // brokerNames returns the names of the cluster's brokers, or nil if the request fails.
 func (a *app) brokerNames(cmd *cobra.Command) []string {
 	var names []string
-	_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // completion ignores errors
+	_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // shell completion has no way to show an error
 		ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 		defer cancel()
 		st, err := q.ClusterStatus(ctx)
@@ -141,7 +142,6 @@ func (a *app) brokerNames(cmd *cobra.Command) []string {
 	return names
 }
 
-// findBroker returns the broker with the given node ID, or nil if there is none.
 func findBroker(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	for i := range st.Brokers {
 		if st.Brokers[i].Node == node {
@@ -151,7 +151,6 @@ func findBroker(st *admin.ClusterStatus, node string) *admin.ClusterBroker {
 	return nil
 }
 
-// findGroup returns the Raft group with the given ID, or nil if there is none.
 func findGroup(st *admin.ClusterStatus, id uint32) *admin.ClusterGroup {
 	for i := range st.Groups {
 		if st.Groups[i].Group == id {

@@ -20,7 +20,6 @@ const (
 	maxCertDays     = 10 * 365
 )
 
-// nodeIDPattern matches a valid node ID.
 var nodeIDPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (a *app) clusterCerts() *cobra.Command {

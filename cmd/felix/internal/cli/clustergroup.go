@@ -26,7 +26,7 @@ group's replica in the opposite direction.`,
 	for _, flag := range []string{"from", "to"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			return a.brokerNames(cmd), cobra.ShellCompDirectiveNoFileComp
-		}) // fails only for a flag that does not exist
+		}) // registration fails only for a flag that does not exist
 	}
 	wait := newClusterWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -57,7 +57,6 @@ group's replica in the opposite direction.`,
 	return cmd
 }
 
-// moveProgress reports the progress of a replica move.
 func moveProgress(id uint32, from, to string) progressFunc {
 	return func(st admin.ClusterStatus) (string, bool) {
 		g := findGroup(&st, id)

@@ -121,8 +121,8 @@ func (a *app) recoverCluster(ctx context.Context, cfg broker.Config, confirmed s
 	return nil
 }
 
-// checkSurvivor reads a broker's data. It returns an error if the recovery could not finish, and
-// otherwise the streams that lose Durable shards and the Durable shards that are corrupt.
+// checkSurvivor inspects the data of the surviving broker. It returns the streams that would lose Durable shards and
+// the Durable shards that are corrupt, or an error if the recovery could not finish.
 func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []string, _ error) {
 	if dataDir, process := findRunningBroker(cfg.DataDir); dataDir != "" {
 		fmt.Fprintf(a.env.Stderr, "the data was not checked, because a broker%s is using %s\n", process, dataDir)
@@ -145,7 +145,8 @@ func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []st
 		}
 	}
 	if log := dir.WAL(); log != nil {
-		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil { // not fatal: the recovery checks the catalog itself
+		// A failure here is only a warning, because the recovery checks the catalog itself.
+		if lost, err = broker.StreamsLostInRecovery(*cfg, log); err != nil {
 			fmt.Fprintf(a.env.Stderr, "cannot list the streams that lose Durable shards: %s\n", oneLine(err))
 		}
 	}
@@ -156,7 +157,8 @@ func (a *app) checkSurvivor(cfg *broker.Config, node string) (lost, corrupt []st
 func (a *app) prompt(ctx context.Context, text string) (string, error) {
 	fmt.Fprint(a.env.Stderr, text)
 	typed := make(chan string, 1)
-	go func() { // a read from a terminal cannot be cancelled; it ends with the process
+	// A read from a terminal cannot be cancelled. If ctx ends first, this goroutine may run until the process exits.
+	go func() {
 		lines := bufio.NewScanner(a.env.Stdin)
 		lines.Scan()
 		typed <- strings.TrimSpace(lines.Text())

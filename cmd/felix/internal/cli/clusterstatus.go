@@ -53,7 +53,6 @@ The command fails on a standalone broker. To show its format versions, use 'feli
 	return cmd
 }
 
-// showCluster prints a cluster status as tables.
 func showCluster(w io.Writer, st *admin.ClusterStatus, style term.Style) error {
 	leader := st.Leader
 	if leader == "" {

@@ -18,7 +18,7 @@ func (a *app) completeStreams(cmd *cobra.Command, maxArgs int) {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		var names []string
-		_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // completion ignores errors
+		_ = a.withAdmin(cmd.Context(), func(ctx context.Context, q adminClient) error { // shell completion has no way to show an error
 			ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 			defer cancel()
 			streams, err := q.Streams(ctx, q.tenant, "")

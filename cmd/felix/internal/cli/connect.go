@@ -17,7 +17,6 @@ func (a *app) addConnectionFlags(cmd *cobra.Command) {
 	_ = cmd.Flags().SetAnnotation("verbose", settings.Annotation, []string{"true"}) // fails only for a flag that does not exist
 }
 
-// dial connects to the configured broker.
 func (a *app) dial(ctx context.Context) (*client.Client, error) {
 	if a.existingClient != nil {
 		return a.existingClient, nil
@@ -38,7 +37,6 @@ func (a *app) dial(ctx context.Context) (*client.Client, error) {
 	return c, explainAuthError(s, err)
 }
 
-// resolveSettings resolves the connection settings of this invocation.
 func (a *app) resolveSettings() (*settings.Settings, error) {
 	return settings.Resolve(a.connFlags, a.env.Sources)
 }

@@ -121,7 +121,6 @@ func slowDemoError(results []demo.Result) error {
 	return failedChecksError(broken)
 }
 
-// failedChecksError returns an error that lists the failed checks, or nil if there are none.
 func failedChecksError(broken []string) error {
 	if len(broken) == 0 {
 		return nil

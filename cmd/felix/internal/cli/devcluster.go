@@ -106,7 +106,7 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	ended := make(chan *devcluster.Broker, len(c.Brokers))
 	for _, b := range c.Brokers {
 		go func() {
-			<-b.Exited() // the deferred Stop ensures that this returns
+			<-b.Exited() // the deferred Stop ends every broker, so this goroutine cannot leak
 			ended <- b
 		}()
 	}
@@ -127,7 +127,8 @@ func (a *app) runCluster(ctx context.Context, c *devcluster.Cluster, asDefault b
 	return errors.New("all brokers have exited")
 }
 
-// printClusterInfo prints the brokers and commands to try. selector is appended to the commands that use the cluster.
+// printClusterInfo prints the brokers and suggested commands. selector contains the flags that select this cluster, and
+// is appended to each command that connects to it.
 func (a *app) printClusterInfo(c *devcluster.Cluster, style term.Style, selector string) {
 	t := term.NewTable("BROKER", "CLIENT", "ADMIN", "PEER", "PID", "LOG")
 	var urls []string

@@ -116,7 +116,7 @@ func oneLine(err error) string {
 var (
 	// packagePrefix matches the package names that start error messages.
 	packagePrefix = regexp.MustCompile(`(^|: )(?:felix|broker|admin|server|catalog|stream|auth|seglog|udp|egress|bench|yaml): `)
-	// repeatedUnreachable matches the nested message that results from a list with one address.
+	// repeatedUnreachable matches the doubled "no broker can be reached" message that a single address produces.
 	repeatedUnreachable = regexp.MustCompile(`(no broker can be reached: )(?:\S+: )no broker can be reached: `)
 )
 
@@ -165,7 +165,8 @@ func remedy(err error) string {
 	case errors.As(err, &refused) && refused.Retry == wire.RetryFatal:
 		return ""
 	case errors.As(err, &refused) && refused.Code != 0 && errors.Is(refused, client.ErrRetryable):
-		return retry // even inside a ConnectError, because a response shows that the address is right
+		// This case precedes ConnectError, because any response from a broker shows that the address is correct.
+		return retry
 	case errors.As(err, new(*client.ConnectError)):
 		return "check --addr and that the broker is running"
 	case errors.Is(err, client.ErrRetryable), errors.Is(err, context.DeadlineExceeded):

@@ -20,7 +20,7 @@ import (
 
 type exportOptions struct {
 	data        string
-	name        admin.Name // an empty tenant matches any
+	name        admin.Name // stream to export; an empty tenant matches any tenant
 	incarnation string
 	shard       int
 	from        uint64

@@ -51,7 +51,7 @@ func (a *app) withGroup(cmd *cobra.Command, run func(context.Context, selectedGr
 		if err != nil {
 			return err
 		}
-		defer func() { _ = c.Close() }() // no request is in flight
+		defer func() { _ = c.Close() }() // no request is in flight, so a close error is harmless
 		shards, err := shardsToRead(cmd.Context(), c, stream, &subOptions{shard: *shard})
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (a *app) groupList() *cobra.Command {
 			if len(args) > 0 {
 				name, err := q.parseStreamName(args[0])
 				if err == nil {
-					_, err = q.Stream(ctx, name) // distinguishes a misspelled stream from one without groups
+					_, err = q.Stream(ctx, name) // fetch the stream to distinguish a misspelled name from a stream without groups
 				}
 				if err != nil {
 					return err

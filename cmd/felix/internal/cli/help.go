@@ -117,7 +117,7 @@ func splitFlags(cmd *cobra.Command) (own, connection []flagHelp) {
 		if f.Hidden {
 			return
 		}
-		// pflag only formats value types and defaults for a whole set.
+		// pflag formats value types and defaults only for a whole flag set, so put the flag in a set of its own.
 		single := pflag.NewFlagSet("", pflag.ContinueOnError)
 		single.AddFlag(f)
 		syntax, description, _ := strings.Cut(strings.TrimSpace(single.FlagUsages()), "  ")

@@ -19,10 +19,10 @@ import (
 // input provides the records to publish from arguments, files or standard input.
 type input struct {
 	args      []string
-	files     []string // "-" is standard input
+	files     []string // files to read; "-" is standard input
 	stdin     io.Reader
-	whole     bool   // each file is one record, instead of each line
-	exact     bool   // keep a byte order mark, carriage returns and trailing empty lines
+	whole     bool   // whether each file, instead of each line, is one record
+	exact     bool   // whether to keep a byte order mark, carriage returns and trailing empty lines
 	key       []byte // key of all records, if keyed is set
 	keyed     bool
 	headers   []client.Header
@@ -153,8 +153,8 @@ func isCRText(data []byte) bool {
 		!slices.ContainsFunc(data, func(b byte) bool { return b < ' ' && b != '\r' && b != '\t' })
 }
 
-// dashInput is standard input that an argument of "-" selected. Empty input is an error, because the dash may have
-// been meant as data.
+// dashInput reads standard input when an argument is "-". Empty input is an error, because the user may have meant the
+// dash as a literal payload.
 type dashInput struct {
 	stdin   io.Reader
 	started bool

@@ -58,7 +58,8 @@ func (a *app) inspectDataDir(root string) ([]inspectedLog, error) {
 	return logs, nil
 }
 
-// addState adds the result of reading a shard's state. It returns err unless that indicates lost or corrupt data.
+// addState adds a shard's state key counts to log. If err indicates lost or corrupt state, addState records it in the
+// verdict. It returns any other error.
 func (log *inspectedLog) addState(state *shardstate.State, err error) error {
 	if err != nil && !statelog.Lost(err) {
 		return err

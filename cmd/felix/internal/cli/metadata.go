@@ -59,7 +59,6 @@ func newJSONMetadata(m *client.Metadata) (out jsonMetadata) {
 	return out
 }
 
-// parseHeaders parses the values of --header.
 func parseHeaders(values []string) ([]client.Header, error) {
 	headers := make([]client.Header, len(values))
 	var encoded wire.Headers
@@ -80,7 +79,6 @@ func parseHeaders(values []string) ([]client.Header, error) {
 	return headers, nil
 }
 
-// parseSince parses the value of --since.
 func parseSince(text string, now time.Time) (time.Time, error) {
 	if d, err := parse.Duration(text); err == nil && d >= 0 {
 		return now.Add(-d), nil

@@ -106,7 +106,7 @@ func (a *app) pub(ctx context.Context, stream client.Stream, o *pubOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the publishers are closed first
+	defer func() { _ = c.Close() }() // the publishers are closed first and report their own errors
 	var probe *client.Publisher
 	if !o.publisher.Idempotent {
 		if probe, err = c.NewPublisher(stream, client.PublisherConfig{}); err != nil {

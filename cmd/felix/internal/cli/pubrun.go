@@ -16,18 +16,19 @@ type pubRun struct {
 	progress       *term.Progress
 	begin          time.Time
 	pending        chan inflightRecord
-	firstFailure   chan struct{} // closed at the first failure
+	firstFailure   chan struct{} // closed when the first record fails
 	done           chan struct{}
 	largestPayload int // largest payload size so far; used only by publishInput
-	// firstPublisher, if set, is a plain publisher for the first record. With --unacked, its acknowledgement reveals a
-	// missing stream or permission. Otherwise it avoids a producer ID request when there is only one record.
+	// firstPublisher, if set, is a non-idempotent publisher that sends only the first record and awaits its
+	// acknowledgement. With --unacked, that acknowledgement reveals a missing stream or permission. Without --unacked,
+	// firstPublisher saves the producer ID request when the input has only one record.
 	firstPublisher *client.Publisher
 
 	// The collectAcks goroutine writes these fields. Read them only after wait.
 	acked                int
 	bytes                uint64 // payload bytes of the acknowledged records
 	failed               int
-	firstErr             error // the first failure
+	firstErr             error // error of the first record that failed
 	firstErrLocation     string
 	ackedLater           int // acknowledged records that follow the first failure
 	hasOffsets           bool
@@ -35,7 +36,6 @@ type pubRun struct {
 	lastResult           time.Time
 }
 
-// inflightRecord is a published record that awaits its acknowledgement.
 type inflightRecord struct {
 	*client.Pending
 
@@ -96,8 +96,9 @@ func (t *pubRun) publishInput(ctx context.Context, p *client.Publisher, o *pubOp
 	}
 }
 
-// publish sends one record. The broker's record size limit is unknown here, so a record larger than all before it is
-// sent alone and awaited. A rejection then affects no earlier record, and no later record has been sent.
+// publish sends one record. The broker's record size limit is unknown here, so a record that is larger than every
+// earlier record is sent alone and awaited. If the broker rejects it, no earlier record is affected and no later record
+// has been sent.
 func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord) error {
 	alone := len(m.Payload) > t.largestPayload
 	if t.firstPublisher != nil {
@@ -123,7 +124,7 @@ func (t *pubRun) publish(ctx context.Context, p *client.Publisher, m inputRecord
 func (t *pubRun) collectAcks() {
 	defer close(t.done)
 	for p := range t.pending {
-		// The publisher has its own timeout for every record.
+		// Wait needs no deadline, because the publisher has its own timeout for every record.
 		receipt, err := p.Wait(context.Background())
 		t.lastResult = time.Now()
 		if err != nil {
@@ -170,7 +171,8 @@ func (t *pubRun) summary(stream client.Stream, o *pubOptions) string {
 	}
 	fmt.Fprintf(&b, "%s %s (%s) to %s in %s", verb, term.Plural(t.acked, "record"), term.Bytes(t.bytes), formatStream(stream.Namespace, stream.Name), term.Duration(took))
 	switch keyed := o.keyed || o.separator != ""; {
-	case !t.hasOffsets || o.publisher.Unacked || keyed: // keyed records span shards with independent offsets
+	// Print no offsets if they are unknown, or if keyed records may span shards with independent offsets.
+	case !t.hasOffsets || o.publisher.Unacked || keyed:
 	case t.minOffset == t.maxOffset:
 		fmt.Fprintf(&b, ", offset %d", t.minOffset)
 	default:

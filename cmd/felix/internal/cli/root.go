@@ -17,7 +17,7 @@ type app struct {
 	env       Env
 	connFlags settings.Flags
 	verbose   bool
-	// connected, if set, is used instead of the connection settings.
+	// existingClient, if set, is used instead of dialing with the connection settings.
 	existingClient *client.Client
 }
 

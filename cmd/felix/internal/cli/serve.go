@@ -84,7 +84,6 @@ Flags override the YAML file given with --config. See docs/reference/configurati
 	return cmd
 }
 
-// serveFlags registers the flags that configure a broker.
 func serveFlags(cmd *cobra.Command) *serveOptions {
 	o := &serveOptions{
 		clientAuth: enumFlag{allowed: []string{"None", "Optional", "Required"}},
@@ -118,11 +117,11 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 		var err error
 		if cfg, err = broker.ReadConfig(o.config); err != nil {
 			if _, unread := errors.AsType[*fs.PathError](err); !unread {
-				err = &usageError{err} // the usage exit status signals to a supervisor that a restart cannot help
+				err = &usageError{err} // exit with the usage status, which signals to a supervisor that a restart cannot help
 			}
 			return cfg, err
 		}
-		// A file without data_dir uses the default directory. Only --data "" disables disk storage.
+		// A configuration file without data_dir uses the default directory. Only --data "" disables disk storage.
 		if given("data") || cfg.DataDir == "" {
 			cfg.DataDir = o.data
 		}
@@ -184,7 +183,7 @@ func (a *app) brokerConfig(o *serveOptions, given func(flag string) bool) (broke
 // logger returns a logger for standard error. By default it writes text to a terminal and JSON otherwise.
 func (a *app) logger(o *serveOptions) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(o.logLevel.value)) // the flag accepts only valid levels
+	_ = level.UnmarshalText([]byte(o.logLevel.value)) // cannot fail: the flag accepts only valid levels
 	options := &slog.HandlerOptions{Level: level}
 	if o.logFormat.value == "text" || o.logFormat.value == "auto" && term.IsTerminal(a.env.Stderr) {
 		return slog.New(slog.NewTextHandler(a.env.Stderr, options))
@@ -201,7 +200,7 @@ func (a *app) serve(ctx context.Context, cfg broker.Config) error {
 		a.printDevInfo(b, cfg)
 	}
 	exited := make(chan error, 1)
-	go func() { exited <- b.Wait() }() // returns no later than Shutdown
+	go func() { exited <- b.Wait() }() // Wait returns once the broker has shut down, so this goroutine cannot leak
 	select {
 	case <-ctx.Done():
 		cfg.Log.Info("broker is shutting down")

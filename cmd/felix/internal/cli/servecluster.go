@@ -8,7 +8,6 @@ import (
 	"felix.dev/felix/broker"
 )
 
-// clusterOptions contains the cluster flags of `felix serve`.
 type clusterOptions struct {
 	member bool
 	join   []string

@@ -11,7 +11,6 @@ import (
 	"felix.dev/felix/cmd/felix/internal/settings"
 )
 
-// relayOptions contains the relay flags of `felix serve`.
 type relayOptions struct {
 	relay      bool
 	upstream   []string
@@ -66,7 +65,7 @@ func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
 		u.Tokens[tenant] = path
 	}
 	if !dataGiven && cfg.TLS.CertFile != "" {
-		cfg.DataDir = "" // a relay needs the directory only for a self-signed certificate
+		cfg.DataDir = "" // a relay uses its data directory only for a self-signed certificate, which is not needed here
 	}
 	cfg.Relay = &r
 	return nil

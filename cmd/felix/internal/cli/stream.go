@@ -99,7 +99,7 @@ leader changes and trims write.`,
 				return fmt.Errorf("list streams: %w", err)
 			}
 			if streams == nil {
-				streams = []admin.Stream{} // [] in JSON, not null
+				streams = []admin.Stream{} // encode an empty list as [] instead of null
 			}
 			if len(streams) == 0 && output.value == "table" {
 				hint := "create one with 'felix stream create NAME'"

@@ -31,7 +31,6 @@ type streamFlags struct {
 	codec      enumFlag
 }
 
-// Flag names.
 const (
 	flagShards     = "shards"
 	flagMaxBytes   = "retain-bytes"
@@ -103,8 +102,8 @@ func (s *streamFlags) orDefault(name string, c *enumFlag) string {
 	return ""
 }
 
-// retentionOnFull returns the policy as brokers report it, with "" for the default, so that setting the
-// current value is not a change.
+// retentionOnFull returns the policy for a full stream in the form that brokers report, which is "" for the default. An
+// update to the current policy therefore compares as unchanged.
 func (s *streamFlags) retentionOnFull() string {
 	if s.whenFull.value == admin.DropOldest {
 		return ""
@@ -112,7 +111,7 @@ func (s *streamFlags) retentionOnFull() string {
 	return s.whenFull.value
 }
 
-// compression returns the codec to send. It returns "" for the default, because older brokers reject the field.
+// compression returns the codec to send. For no compression it returns "", because older brokers reject the field.
 func (s *streamFlags) compression() string {
 	if s.codec.value == admin.CompressionNone {
 		return ""

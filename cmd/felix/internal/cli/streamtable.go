@@ -35,7 +35,6 @@ func streamTable(streams []admin.Stream) *term.Table {
 	return t
 }
 
-// describeStream prints a stream's settings and shards.
 func describeStream(w io.Writer, s admin.Stream) error {
 	about := term.NewTable("STREAM", s.Spec.String())
 	about.Row("durability", s.Spec.Durability)

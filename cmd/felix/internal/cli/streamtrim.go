@@ -48,7 +48,7 @@ func (a *app) trim(ctx context.Context, stream client.Stream, trim client.Trim, 
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // no request is in flight
+	defer func() { _ = c.Close() }() // no request is in flight, so a close error is harmless
 	shown := formatStream(stream.Namespace, stream.Name)
 	if !shardGiven {
 		shards, err := c.Shards(ctx, stream)

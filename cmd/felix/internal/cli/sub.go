@@ -16,8 +16,8 @@ import (
 type subOptions struct {
 	group    string
 	from     client.Start
-	since    *time.Time // if set, overrides from
-	shard    int        // -1 selects all shards
+	since    *time.Time // time to start reading at; if set, it overrides the from field
+	shard    int        // shard to read; -1 selects all shards
 	output   string
 	count    uint64
 	timeout  time.Duration
@@ -105,7 +105,8 @@ Output formats:
 }
 
 func parseStart(s string) (client.Start, error) {
-	switch name, _ := parse.Enum(s, "latest", "earliest"); name { // any other text must be an offset
+	// The error is ignored, because any other text is parsed as an offset.
+	switch name, _ := parse.Enum(s, "latest", "earliest"); name {
 	case "latest":
 		return client.Latest(), nil
 	case "earliest":
@@ -126,7 +127,7 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // no request is in flight
+	defer func() { _ = c.Close() }() // no request is in flight, so a close error is harmless
 	shards, err := shardsToRead(ctx, c, stream, o)
 	if err != nil {
 		return err
@@ -155,7 +156,7 @@ func shardsToRead(ctx context.Context, c *client.Client, stream client.Stream, o
 	all, err := c.Shards(ctx, stream)
 	var unsupported *client.UnsupportedError
 	switch {
-	case errors.As(err, &unsupported): // an older broker, whose streams have one shard
+	case errors.As(err, &unsupported): // the broker predates sharding, so the stream has one shard
 		all.Count = 1
 	case err != nil:
 		return nil, err

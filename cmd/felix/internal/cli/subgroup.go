@@ -55,7 +55,7 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 		}
 		return stopped
 	})
-	clear(r.next) // a group has no single next offset
+	clear(r.next) // discard the next offsets, because a group has no single offset to resume from
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.CodeNotFound {
 		return r.classifyEnd(ctx, io.EOF)
 	}
@@ -65,8 +65,8 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 
-// reportRemoved prints a notice if the offsets that were skipped before a delivery include removed records.
-// Delivery.Skipped also counts control records and offset gaps, so only a read can distinguish them.
+// reportRemoved prints a notice if records were removed from the offsets that the group skipped before delivery d.
+// Delivery.Skipped also counts control records and offset gaps, so reportRemoved must read the stream to find out.
 func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
 	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
 		return

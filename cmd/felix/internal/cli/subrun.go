@@ -42,11 +42,11 @@ type subRun struct {
 	begin     time.Time
 	endReason string // the reason that reading ended, for error messages
 
-	mu               sync.Mutex // guards the remaining fields and orders writes to both outputs
+	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
 	out              *bufio.Writer
 	printer          printer
 	progress         *term.Progress
-	historyRemaining uint64 // number of unread records below the live offsets
+	historyRemaining uint64 // number of unread records that were already stored when the subscriptions began
 	received         uint64
 	bytes            uint64
 	gaps             uint64
@@ -103,7 +103,7 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *errgroup.Group, known uint32) error {
 	for s, err := range c.FollowShards(ctx, r.stream, known, r.subscribeConfig) {
 		if _, ok := errors.AsType[*client.UnsupportedError](err); ok {
-			return nil // the broker has no sharded streams
+			return nil // the broker does not support sharding, so no shard can be added
 		}
 		if err != nil && ctx.Err() == nil {
 			// The open subscriptions may still work. Warn even with --quiet, because records may be missed.
@@ -221,7 +221,7 @@ func (r *subRun) printBatch(s *client.Subscription, shard uint32, events []clien
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.idleTimer != nil {
-		r.idleTimer.Stop() // a blocked standard output is not an idle stream
+		r.idleTimer.Stop() // time spent blocked on standard output must not count towards the idle timeout
 		defer r.idleTimer.Reset(r.opts.timeout)
 	}
 	printed, skipped := 0, uint64(0)

@@ -31,7 +31,8 @@ func (a *app) printSuggestions(w io.Writer, style term.Style, contextFile string
 	fmt.Fprintf(w, "%s\n", t)
 }
 
-// printConsoleLink prints a link that signs in with the token of a development context, unless the admin API is disabled.
+// printConsoleLink prints a web console link that signs in with the token of a development context. It prints nothing
+// if the admin API is disabled.
 func printConsoleLink(w io.Writer, contextFile string) {
 	file, err := settings.ReadContextFile(contextFile)
 	if err != nil || file.Admin == "" {

@@ -29,7 +29,6 @@ type shownToken struct {
 	Signature string `json:"signature"`
 }
 
-// tokenClaims contains the JWT claims of a Felix token.
 type tokenClaims struct {
 	jwt.RegisteredClaims
 

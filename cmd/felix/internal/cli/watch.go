@@ -18,7 +18,7 @@ func (a *app) watchSubscribers(ctx context.Context, o *subsOptions, fetch fetchS
 	if !term.IsTerminal(a.env.Stdout) || o.output.value != "table" {
 		return a.repeatSubscribers(ctx, o, fetch)
 	}
-	list, err := fetch(ctx) // reports configuration errors before taking over the screen
+	list, err := fetch(ctx) // fetch once now, to report configuration errors before the live view takes over the screen
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func (a *app) watchSubscribers(ctx context.Context, o *subsOptions, fetch fetchS
 		},
 	}
 	_, err = tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
-	if err != nil && ctx.Err() == nil { // otherwise the user pressed Ctrl-C
+	if err != nil && ctx.Err() == nil { // an error after ctx has ended only means that the user pressed Ctrl-C
 		return err
 	}
 	return nil

@@ -32,7 +32,6 @@ type FailoverConfig struct {
 	Log *slog.Logger
 }
 
-// Time limits of the failover demo.
 const (
 	// minTimePerKill is the minimum time per kill, which covers normal operation, the outage and the restart.
 	minTimePerKill = 8 * time.Second
@@ -114,7 +113,6 @@ func Failover(ctx context.Context, cfg FailoverConfig) (r FailoverResult, err er
 	return f.result(), nil
 }
 
-// failover is the state of one run of Failover.
 type failover struct {
 	cfg     FailoverConfig
 	cluster *devcluster.Cluster
@@ -172,7 +170,7 @@ func (f *failover) run(ctx context.Context) error {
 func (f *failover) connect(ctx context.Context) error {
 	addrs := f.cluster.Addrs()
 	for i := range addrs {
-		// List this broker first and the others as fallbacks, like a typical configuration.
+		// List this broker first and the others as fallbacks, as a typical client configuration does.
 		c, err := client.Dial(ctx, client.Config{
 			Addrs: append(append([]string{}, addrs[i:]...), addrs[:i]...), Tenant: devcluster.Tenant, Token: f.cluster.Token,
 			CAFile: f.cluster.CAFile, Log: f.cfg.Log,
@@ -204,7 +202,7 @@ func (f *failover) close() {
 		r.close()
 	}
 	for _, c := range f.clients {
-		_ = c.Close() // all results are already counted
+		_ = c.Close() // all results are already counted, so a close error is harmless
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// A publisher has at most publishWindow publishes in flight, and sends that many every burstInterval. Publishing at
-// full speed would measure the host's load instead of the failover.
+// A publisher has at most publishWindow publishes in flight, and sends publishWindow records every burstInterval.
+// Publishing at full speed would measure the host's load instead of the failover.
 const (
 	publishWindow = 64
 	burstInterval = 50 * time.Millisecond
@@ -44,7 +44,6 @@ func (p *seqPublisher) open(c *client.Client, stream client.Stream) (err error) 
 	return err
 }
 
-// inflightRecord is a published record that awaits its acknowledgement.
 type inflightRecord struct {
 	at      time.Time
 	pending *client.Pending
@@ -141,7 +140,7 @@ type seqChecker struct {
 
 	mu sync.Mutex
 	// mu guards the remaining fields.
-	next                          map[uint32]uint64 // next expected number of each source; absent means 1
+	next                          map[uint32]uint64 // next expected number from each publisher; a missing entry means 1
 	received, duplicates, missing uint64
 	resumes                       int
 }

@@ -15,7 +15,7 @@ type FailoverResult struct {
 	Published    uint64          `json:"published"`
 	Acknowledged uint64          `json:"acknowledged"`
 	Failed       uint64          `json:"failed"` // publishes that failed despite retries
-	Lost         uint64          `json:"lost"`   // maximum over all subscribers
+	Lost         uint64          `json:"lost"`   // acknowledged records that never arrived, as the maximum over all subscribers
 	Repeated     uint64          `json:"repeated"`
 	Readers      []CounterResult `json:"readers"`
 	Kills        []Kill          `json:"kills"`
@@ -89,7 +89,6 @@ func WriteFailover(w io.Writer, r FailoverResult, paint Paint) error {
 	return err
 }
 
-// failoverTable formats r as human-readable text.
 func failoverTable(r FailoverResult, paint Paint) string {
 	count := func(n uint64) string {
 		if n == 0 {

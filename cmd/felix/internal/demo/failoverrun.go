@@ -29,11 +29,11 @@ func startLoad(ctx context.Context, cancel context.CancelCauseFunc, publishers [
 	for _, r := range readers {
 		l.reading.Go(func() {
 			for ctx.Err() == nil {
-				// readUntilCaughtUp returns whenever the subscriber has caught up.
+				// readUntilCaughtUp returns each time the subscriber catches up, so it is called in a loop.
 				if err := r.readUntilCaughtUp(ctx, publishers); err != nil && ctx.Err() == nil {
 					cancel(err)
 				}
-				_ = pause(ctx, time.Millisecond) // the loop condition checks ctx
+				_ = pause(ctx, time.Millisecond) // pause fails only if ctx has ended, which the loop condition checks
 			}
 		})
 	}

@@ -57,8 +57,8 @@ func (f *failover) awaitNewLeader(ctx context.Context, old string) string {
 	}
 }
 
-// awaitNextAck waits until every publisher has an acknowledgement for a record published after at. It returns the shortest
-// such delay, which is the stream's outage. The longer ones can include reconnecting to another broker.
+// awaitNextAck waits until every publisher has an acknowledgement for a record published after the given time. It
+// returns the shortest delay, which is the stream's outage. Longer delays can include reconnecting to another broker.
 func (f *failover) awaitNextAck(ctx context.Context, at time.Time) (time.Duration, error) {
 	limit := time.NewTimer(settleTimeout)
 	defer limit.Stop()
@@ -88,8 +88,8 @@ func (f *failover) awaitNextAck(ctx context.Context, at time.Time) (time.Duratio
 	}
 }
 
-// awaitFullWindow waits briefly for a full window of publishes in flight, so that the kill interrupts them. It
-// returns their number.
+// awaitFullWindow waits briefly until the maximum number of publishes is in flight, so that the kill interrupts them.
+// It returns the number in flight.
 func (f *failover) awaitFullWindow(ctx context.Context) int {
 	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < publishWindow; {
 		if pause(ctx, 100*time.Microsecond) != nil {

@@ -20,7 +20,7 @@ import (
 // helloStream is the stream that a development broker creates.
 const helloStream = "demo"
 
-// shownRecords is the number of records printed. Later ones are hidden so that the suggested commands stay visible.
+// shownRecords limits the number of records printed, so that the suggested commands stay on screen.
 const shownRecords = 6
 
 // HelloConfig configures Hello. A zero field selects its default.
@@ -61,7 +61,6 @@ func Hello(ctx context.Context, cfg HelloConfig) (err error) {
 	return h.run(ctx, l)
 }
 
-// hello is the state of one run of Hello.
 type hello struct {
 	cfg HelloConfig
 
@@ -103,7 +102,7 @@ func (h *hello) run(ctx context.Context, l *localBroker) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the subscribers have stopped
+	defer func() { _ = c.Close() }() // the subscribers have stopped, so a close error is harmless
 	stream := client.Stream{Namespace: namespace, Name: helloStream}
 	admin := "none"
 	if addr := l.AdminAddr(); addr != nil {
@@ -117,10 +116,10 @@ func (h *hello) run(ctx context.Context, l *localBroker) error {
 		if subs[i], err = c.Subscribe(ctx, stream, client.SubscribeConfig{Start: from}); err != nil {
 			return err
 		}
-		defer func() { _ = subs[i].Close() }() // its subscriber has stopped
+		defer func() { _ = subs[i].Close() }() // Close never fails
 	}
 	h.shown = map[uint64]string{}
-	if h.cfg.For > 0 { // starts after connecting, which can be slow on a busy host
+	if h.cfg.For > 0 { // start the time limit only now, because connecting can be slow on a busy host
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, h.cfg.For)
 		defer cancel()
@@ -216,7 +215,7 @@ func (h *hello) publish(ctx context.Context, c *client.Client, stream client.Str
 	}
 }
 
-// printSuggestions prints the commands to try, and stops printing records so that they stay visible.
+// printSuggestions prints the commands to try. It also stops the printing of records, which would scroll them away.
 func (h *hello) printSuggestions(ctx context.Context, l *localBroker) {
 	h.awaitLines(ctx)
 	h.mu.Lock()

@@ -28,7 +28,6 @@ type localBroker struct {
 	contextFile string
 }
 
-// startLocal starts a broker in development mode.
 func startLocal(ctx context.Context, cfg broker.Config) (*localBroker, error) {
 	cfg.Dev = true
 	b, err := broker.Start(ctx, cfg)

@@ -39,7 +39,6 @@ type PostgresConfig struct {
 	Log   *slog.Logger // if nil, nothing is logged
 }
 
-// postgresDemo is the state of one run of Postgres.
 type postgresDemo struct {
 	PostgresConfig
 
@@ -139,7 +138,7 @@ func (d *postgresDemo) run(ctx context.Context, l *localBroker) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // the subscriptions are closed first
+	defer func() { _ = c.Close() }() // the subscriptions are closed first, so a close error is harmless
 	for range 3 {
 		sub, err := c.Subscribe(ctx, client.Stream{Namespace: namespace, Name: d.name}, client.SubscribeConfig{Start: client.Earliest()})
 		if err != nil {
@@ -193,7 +192,7 @@ func (d *postgresDemo) placeOrder(ctx context.Context, id int, item, endStatemen
 	if err != nil {
 		return time.Time{}, fmt.Errorf("demo: %w", err)
 	}
-	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // has no effect after a commit
+	defer func() { _ = tx.Rollback(context.WithoutCancel(ctx)) }() // Rollback has no effect after a commit
 	for _, set := range settings {
 		if _, err := tx.Exec(ctx, set); err != nil {
 			return time.Time{}, fmt.Errorf("demo: %w", err)
@@ -261,8 +260,8 @@ func (d *postgresDemo) showRollback(ctx context.Context) error {
 	return d.expectRecord(ctx, since, "via NOTIFY")
 }
 
-// blockConnections makes the database reject new connections, so that the listener cannot reconnect. It
-// returns a function that undoes this. A database that the user provided is not changed.
+// blockConnections makes the database reject new connections, so that the broker's LISTEN connection cannot reconnect.
+// The returned function allows connections again. A database that the user provided is not changed.
 func (d *postgresDemo) blockConnections(ctx context.Context) (via string, open func() error, err error) {
 	if d.server == nil {
 		return "via polling or after the listener reconnected", func() error { return nil }, nil
@@ -288,7 +287,7 @@ func (d *postgresDemo) showListenerLoss(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = open() }() // needed only if the demo fails before the call below
+	defer func() { _ = open() }() // allow connections again if the demo fails before the call to open below
 	var cut int
 	if err := d.db.QueryRow(ctx, terminateListenersSQL).Scan(&cut); err != nil {
 		return fmt.Errorf("demo: %w", err)

@@ -26,7 +26,7 @@ func (p *publisher) run(ctx context.Context, c *client.Client, stream client.Str
 	p.rejections = map[string]uint64{}
 	batch := batchRecords(p.size)
 	pub, err := c.NewPublisher(stream, client.PublisherConfig{
-		// Each full batch is sent immediately as one publish. Only the last one lingers.
+		// Each full batch is sent immediately as one publish. Only the final, partial batch waits for Linger.
 		MaxBatchRecords: batch, MaxBatchBytes: 2*batchBytes + 16*batch, Linger: 50 * time.Millisecond,
 	})
 	if err != nil {

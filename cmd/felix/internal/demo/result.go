@@ -41,8 +41,8 @@ type ReaderResult struct {
 	Name     string `json:"name"`
 	Received uint64 `json:"received"` // distinct records
 	Expected uint64 `json:"expected"`
-	Gaps     uint64 `json:"gaps"`    // missed offsets
-	Repeats  uint64 `json:"repeats"` // duplicated offsets or records
+	Gaps     uint64 `json:"gaps"`    // number of offsets that the subscriber missed
+	Repeats  uint64 `json:"repeats"` // number of offsets or records received more than once
 	Lagged   []Lag  `json:"lagged,omitempty"`
 }
 

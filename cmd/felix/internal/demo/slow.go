@@ -21,10 +21,10 @@ import (
 // The limits are small, so that a modest volume fills every window and buffer between broker and subscriber.
 const (
 	stalledWindow = 64 << 10 // receive window of the stalled subscriber
-	healthyWindow = 16 << 20 // large, so that a pause of the host does not disconnect a healthy subscriber
-	queueBatches  = 32       // subscriber lag limit
+	healthyWindow = 16 << 20 // receive window of healthy subscribers; large, so that a host pause does not disconnect them
+	queueBatches  = 32       // number of batches by which a subscriber may lag
 	queueBytes    = 2 << 20
-	tailBytes     = 512 << 10 // below queueBytes, so that catching up must read from disk
+	tailBytes     = 512 << 10 // size of the broker's tail ring; less than queueBytes, so that catching up must read from disk
 	batchBytes    = 64 << 10
 	// bufferSlack allows for the data in socket, broker and client buffers.
 	bufferSlack = 1 << 20
@@ -102,7 +102,6 @@ func minRecords(size int) int {
 	return (2*inFlight + size - 1) / size
 }
 
-// batchRecords returns the number of records per batch.
 func batchRecords(size int) int { return min(max(batchBytes/size, 1), 1024) }
 
 // SlowConsumer stalls one of three subscribers under each overflow policy. It returns an error only if the
@@ -120,7 +119,7 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	l, err := startLocal(ctx, broker.Config{
 		DataDir: dir, Listen: "127.0.0.1:0", Admin: broker.Admin{Disabled: true}, Log: cfg.Log,
 		Streams: broker.StreamDefaults{BlockTimeout: broker.Duration(blockTimeout), PublishWait: broker.Duration(publishWait)},
-		// The stalled subscriber must reach the lag limit before this timeout.
+		// Use a long timeout, so that the stalled subscriber reaches the lag limit first.
 		Egress: broker.Egress{SlowConsumerTimeout: broker.Duration(10 * time.Minute)},
 	})
 	if err != nil {
@@ -137,7 +136,6 @@ func SlowConsumer(ctx context.Context, cfg SlowConfig) (results []Result, err er
 	return results, nil
 }
 
-// runPolicy runs the demo for one policy.
 func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy string) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.Within)
 	defer cancel()
@@ -156,12 +154,12 @@ func runPolicy(ctx context.Context, l *localBroker, cfg SlowConfig, policy strin
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = fast.Close() }() // all results are already counted
+	defer func() { _ = fast.Close() }() // all results are already counted, so a close error is harmless
 	slow, err := dial(ctx, l, stalledWindow)
 	if err != nil {
 		return r, err
 	}
-	defer func() { _ = slow.Close() }() // all results are already counted
+	defer func() { _ = slow.Close() }() // all results are already counted, so a close error is harmless
 
 	stream := client.Stream{Namespace: name.Namespace, Name: name.Stream}
 	readers := []*subscriber{

@@ -25,7 +25,7 @@ type subscriber struct {
 
 	sub        *client.Subscription
 	next       uint64 // next expected offset
-	seen       []bool // indexed by record number
+	seen       []bool // whether each record has arrived, indexed by record number
 	received   uint64
 	gaps       uint64 // number of missed offsets
 	duplicates uint64

@@ -173,7 +173,7 @@ func (b *Broker) Signal(s syscall.Signal) error {
 // Kill sends SIGKILL and waits for the process to exit. It does nothing if the broker is not running.
 func (b *Broker) Kill() {
 	if r := b.currentProcess(); r != nil {
-		_ = r.cmd.Process.Kill() // fails if the process has already exited
+		_ = r.cmd.Process.Kill() // Kill fails only if the process has already exited
 		<-r.exited
 	}
 }

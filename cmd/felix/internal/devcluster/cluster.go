@@ -34,17 +34,18 @@ type Config struct {
 	Dir string
 	// Brokers is the number of brokers. It defaults to 3.
 	Brokers int
-	// Port is the first broker's client port. Its admin and peer ports are Port+1 and Port+2, and each further broker
-	// adds 10. It defaults to 5000, or to arbitrary free ports if any of the default ports is in use.
+	// Port is the first broker's client port. That broker's admin and peer ports are Port+1 and Port+2, and each
+	// further broker's ports are 10 higher. Port defaults to 5000. If any default port is in use, arbitrary free ports
+	// are chosen.
 	Port int
-	// FreePorts selects arbitrary free ports instead.
+	// FreePorts selects arbitrary free ports instead of ports based on Port.
 	FreePorts bool
-	// HTTP enables the HTTP data API. Listen is the first broker's address and each further broker adds 10, unless the
-	// port is 0. As in development mode, the host defaults to loopback, and loopback uses plain HTTP.
+	// HTTP enables the HTTP data API. Listen is the first broker's address. Each further broker's port is 10 higher,
+	// unless the port is 0. As in development mode, the host defaults to loopback, and loopback uses plain HTTP.
 	HTTP *broker.HTTP
 	// SharedKey is the file of a second signing key that the brokers trust. It is created if it is missing.
 	SharedKey string
-	// Binary is the path of the felix executable. It defaults to the running one.
+	// Binary is the path of the felix executable. It defaults to the current executable.
 	Binary string
 	// Change, if set, modifies each broker's configuration before it is written.
 	Change func(node string, cfg *broker.Config)

@@ -25,8 +25,8 @@ func (c *Cluster) writeFiles(cfg *Config, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	// Clients verify a broker's loopback address against the name localhost. They trust a separate CA, so that a
-	// client-facing certificate cannot be used to join the cluster.
+	// Clients verify a broker's loopback address against the name localhost. The client-facing certificate has a
+	// different CA from the peer certificates, so that it cannot be used to join the cluster.
 	serving, err := ensureCertificate(filepath.Join(c.Dir, "tls", "ca"), filepath.Join(c.Dir, "tls"), "localhost", now)
 	if err != nil {
 		return err
@@ -129,7 +129,6 @@ func (c *Cluster) writeKeys(sharedKey string, now time.Time) (jwks string, err e
 	return jwks, err
 }
 
-// writeContext writes the context file for the CLI.
 func (c *Cluster) writeContext() error {
 	admins := make([]string, len(c.Brokers))
 	for i, b := range c.Brokers {
@@ -161,7 +160,7 @@ func (c *Cluster) CopyContext(path string) error {
 	if err != nil {
 		return err
 	}
-	text, err := yaml.Marshal(context) // ReadContextFile made the CA path absolute
+	text, err := yaml.Marshal(context) // the copy is valid in any directory, because ReadContextFile made the CA path absolute
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 
 func splitHTTPAddr(addr string) (string, int, error) {
 	const maxPort = 65535 - 10*maxBrokers
-	name, text, _ := net.SplitHostPort(addr) // an error leaves the port empty
+	name, text, _ := net.SplitHostPort(addr) // on an error, text is empty and is rejected as a port
 	port, err := strconv.Atoi(text)
 	if err != nil || port < 0 || port > maxPort {
 		return "", 0, fmt.Errorf("HTTP address %q: expected HOST:PORT or :PORT, with a port of up to %d", addr, maxPort)

@@ -3,7 +3,7 @@ package gctune
 import "time"
 
 const (
-	// GOGC is lowered, down to minPercent, as long as collections stay at least quietInterval apart.
+	// The tuner lowers GOGC, down to minPercent, as long as collections would stay at least quietInterval apart.
 	quietInterval = 20 * time.Second
 	minPercent    = 25
 
@@ -19,8 +19,8 @@ func targetPercent(live, rate float64) int {
 	return int(min(max(defaultPercent*rate*quietInterval.Seconds()/live, minPercent), defaultPercent))
 }
 
-// worthReleasing reports whether a quiet heap retains more than its goal, as it does after a burst of handshakes. The runtime
-// would take minutes to return that memory.
+// worthReleasing reports whether GOGC is lowered and the resident heap exceeds the heap goal, as it does after a burst
+// of handshakes. Left alone, the runtime would take minutes to return that memory to the operating system.
 func worthReleasing(live, resident float64, percent int) bool {
 	return percent < defaultPercent && resident > live*float64(defaultPercent+percent)/defaultPercent+minHeap
 }

@@ -21,7 +21,8 @@ const TokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token" //nolint
 
 const (
 	tableName = "node-zones.json"
-	// maxWait exceeds the kubelet's default period for updating a ConfigMap volume, which is 60 to 90 seconds.
+	// maxWait limits the wait for the node to appear in the zone table. It exceeds the 60 to 90 seconds that the
+	// kubelet takes by default to update a ConfigMap volume.
 	maxWait      = 100 * time.Second
 	pollInterval = 250 * time.Millisecond
 )

@@ -48,10 +48,12 @@ func selectProvider(getenv func(string) string) (_ credentials.Provider, source 
 	switch provider, err := profileProvider(getenv); {
 	case provider != nil:
 		return provider, fmt.Sprintf("get the credentials of AWS profile %q", cmp.Or(name, "default")), nil
-	case err != nil && (name != "" || webIdentity == ""): // AWS tools also prefer a web identity to the default profile
+	// Ignore an error in the default profile if a web identity is configured, because AWS tools prefer the web
+	// identity.
+	case err != nil && (name != "" || webIdentity == ""):
 		return nil, "", err
 	}
-	// The library's IAM provider ignores AWS_EC2_METADATA_DISABLED.
+	// Check AWS_EC2_METADATA_DISABLED here, because the library's IAM provider ignores it.
 	workload := cmp.Or(webIdentity, getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
 	if workload == "" && strings.EqualFold(getenv("AWS_EC2_METADATA_DISABLED"), "true") {
 		return nil, "", errors.New(noCredentialsMessage)
@@ -77,7 +79,8 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 	}
 	for _, candidate := range candidates {
 		file, err := ini.LoadSources(ini.LoadOptions{SkipUnrecognizableLines: true}, candidate.Filename)
-		// A container's home directory is often unusable, which matters only if the user selected the profile or the file.
+		// A container's home directory is often unreadable. That is an error only if the user selected the profile or
+		// file.
 		selected := getenv("AWS_PROFILE") != "" || candidate.Filename == getenv("AWS_SHARED_CREDENTIALS_FILE") || candidate.Filename == getenv("AWS_CONFIG_FILE")
 		if errors.Is(err, fs.ErrNotExist) || !selected && (errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR)) {
 			continue
@@ -88,7 +91,7 @@ func profileProvider(getenv func(string) string) (provider credentials.Provider,
 		exists = exists || file.HasSection(candidate.Profile)
 		has := file.Section(candidate.Profile).HasKey
 		for _, setting := range []string{"role_arn", "sso_session", "sso_account_id", "login_session"} {
-			// Tools such as credential helpers store the keys of an SSO profile in the credentials file.
+			// An SSO profile is usable if a credential helper has stored keys for it. A profile with role_arn never is.
 			if has(setting) && (provider == nil || setting == "role_arn") {
 				return nil, fmt.Errorf("AWS profile %q uses %s, which felix does not support; "+
 					`export its credentials with: eval "$(aws configure export-credentials --format env)"`, name, setting)

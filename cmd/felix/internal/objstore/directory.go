@@ -23,7 +23,7 @@ func (d directory) Put(ctx context.Context, key string, data []byte) error {
 		return context.Cause(ctx)
 	}
 	dir := filepath.Dir(d.path(key))
-	// The name is unique because concurrent backups can write the same key.
+	// The temporary file needs a unique name, because concurrent backups can write the same key.
 	f, err := os.CreateTemp(dir, "*"+PartialSuffix)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = vfs.MkdirAllSync(vfs.OS, dir, 0o750); err == nil {
@@ -78,7 +78,7 @@ func (d directory) List(ctx context.Context, folder string, visit func(Info)) er
 		for _, name := range names {
 			key := folder + "/" + name
 			switch info, err := os.Stat(d.path(key)); {
-			case errors.Is(err, fs.ErrNotExist): // deleted since the directory was read
+			case errors.Is(err, fs.ErrNotExist): // the file was deleted after the directory was read
 			case err != nil:
 				return err
 			case info.Mode().IsRegular():

@@ -28,7 +28,7 @@ const operationTimeout = 5 * time.Minute
 // S3Options overrides the standard AWS environment variables.
 type S3Options struct {
 	Endpoint string // defaults to AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon S3
-	Region   string // tried first; defaults to AWS_REGION, AWS_DEFAULT_REGION or the bucket's location
+	Region   string // region to try first; defaults to AWS_REGION, AWS_DEFAULT_REGION or the bucket's location
 	CAFile   string // defaults to AWS_CA_BUNDLE or the system's roots
 }
 
@@ -44,7 +44,8 @@ type bucket struct {
 
 type regionalClient struct {
 	*minio.Client
-	// uploadClient does not retry, because the library would rewind a body that the transport may still be reading.
+	// uploadClient has the library's retries disabled, because a retry would rewind a request body that the transport
+	// may still be reading.
 	uploadClient *minio.Client
 	region       string
 }
@@ -137,7 +138,8 @@ func (b *bucket) List(ctx context.Context, folder string, visit func(Info)) erro
 	}
 }
 
-// listFrom visits the objects that o selects and returns the last key visited. It retries only before the first object.
+// listFrom visits the objects that o selects and returns the last key visited. It retries a failure only if no object
+// has been visited yet.
 func (b *bucket) listFrom(ctx context.Context, o minio.ListObjectsOptions, visit func(Info)) (last string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()

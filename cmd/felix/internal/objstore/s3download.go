@@ -11,7 +11,8 @@ import (
 // downloadAttempts is the maximum number of consecutive connections that may fail without delivering data.
 const downloadAttempts = 3
 
-// download reads an object. After a lost connection, which the library does not retry, it resumes at its offset.
+// download reads an object. The library does not retry a lost connection, so download reopens the object at the offset
+// that it has reached.
 type download struct {
 	connect      func() error
 	wrapError    func(error) error
@@ -49,7 +50,7 @@ func (d *download) request(ctx context.Context, client *minio.Client, bucket, ke
 		err = errors.New("the response has no Content-Length")
 	case d.offset == 0:
 		d.size = info.Size
-	case info.Size == d.size: // the server ignores ranges
+	case info.Size == d.size: // the server ignored the Range header and sent the whole object, so skip the bytes already read
 		_, err = io.CopyN(io.Discard, body, d.offset)
 	}
 	if err != nil {

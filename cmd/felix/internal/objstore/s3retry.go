@@ -22,8 +22,8 @@ const retryTimeout = 2 * time.Minute
 // firstContactTimeout replaces retryTimeout until the server has responded once.
 const firstContactTimeout = 2 * time.Second
 
-// retry repeats an idempotent request while its failure is transient. It switches to the bucket's
-// region if the server names another one.
+// retry repeats an idempotent request while its failure is transient. If the server reports that the bucket is in
+// another region, retry switches to that region.
 func (b *bucket) retry(ctx context.Context, request func(*regionalClient) error) error {
 	policy := backoff.NewExponentialBackOff()
 	policy.MaxInterval = 5 * time.Second

@@ -33,7 +33,7 @@ type Store interface {
 type Info struct {
 	Key      string
 	Size     int64
-	Modified time.Time // according to the store's clock
+	Modified time.Time // modification time, according to the store's clock
 	// Archived is set for storage classes such as Glacier, whose objects are readable only while temporarily restored.
 	Archived bool
 }

@@ -30,7 +30,7 @@ type DataDir struct {
 	Faults []Fault
 
 	root string
-	wal  *wal.Log // nil if it is unreadable
+	wal  *wal.Log // write-ahead log, opened read-only; nil if it is missing or unreadable
 }
 
 // Fault is a file or directory that prevents a broker or one of its Raft groups from starting.
@@ -49,7 +49,7 @@ type Shard struct {
 	Replicated bool
 	// Stray is set if the broker is standalone and its catalog does not list the log.
 	Stray bool
-	// Loss describes missing segments. It is nil if there are none.
+	// Loss describes the log's missing segments. It is nil if no segment is missing.
 	Loss *inventory.LossError
 }
 
@@ -158,7 +158,8 @@ func (d *DataDir) checkInstance() {
 	}
 }
 
-// expectedLogs returns the logs by relative path. Like a broker, it reads the inventory, or else the catalog.
+// expectedLogs returns the logs that should exist, by relative path. As a broker does, it reads them from the
+// inventory, or from the catalog if there is no inventory.
 func (d *DataDir) expectedLogs(state *catalog.State) (map[string]inventory.Log, error) {
 	logs, err := inventory.List(vfs.OS, d.root)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -45,7 +45,8 @@ const attemptTimeout = 4 * time.Second
 var errNoResponse = errors.New("no response")
 
 // failoverTransport sends each request to the first reachable broker, since any broker can serve the cluster's admin
-// API. Once sent, only GET requests are retried. A readiness request selects the first broker that is ready.
+// API. A request that has already been sent is retried on another broker only if it is a GET. A readiness request
+// selects the first broker that is ready.
 type failoverTransport struct {
 	*http.Transport
 
@@ -71,7 +72,7 @@ func newFailoverTransport(t *http.Transport, urls []string) (*failoverTransport,
 func (a *failoverTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	first := int(a.preferred.Load())
 	var errs []error
-	var notReady *http.Response // returned if no broker is ready
+	var notReady *http.Response // a negative readiness response, which is returned if no broker is ready
 	for n := range a.brokers {
 		i := (first + n) % len(a.brokers)
 		req := r.Clone(r.Context())

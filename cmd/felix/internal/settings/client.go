@@ -100,8 +100,8 @@ func (s *Settings) Admin() (*admin.Client, error) {
 	return client, nil
 }
 
-// adminUsesCertificate reports whether the client certificate authenticates to the admin API. With a token it is not
-// presented, because the admin listener may not trust the CA that issues certificates for the client port.
+// adminUsesCertificate reports whether the client certificate authenticates to the admin API. If a token is set, the
+// certificate is not presented, because the admin listener may not trust the CA of the client port's certificates.
 func (s *Settings) adminUsesCertificate() bool { return s.Token.Value == "" && s.CertFile.Value != "" }
 
 // adminTLS reads the trusted CAs and the client certificate.

@@ -59,7 +59,8 @@ func (e *MissingError) Error() string {
 
 // Resolve looks up every setting. A missing setting is not an error, because commands require different ones.
 func Resolve(f Flags, src Sources) (*Settings, error) {
-	getenv := func(name string) string { return strings.TrimSpace(src.Getenv(name)) } // an env file may have CRLF
+	// Trim white space, because an environment file with CRLF line endings leaves a CR in each value.
+	getenv := func(name string) string { return strings.TrimSpace(src.Getenv(name)) }
 	path := f.Context
 	if path == "" {
 		path = getenv(EnvContext)
@@ -68,7 +69,8 @@ func Resolve(f Flags, src Sources) (*Settings, error) {
 	if path == "" {
 		searched = src.defaultContextFiles()
 		path = findContextFile(searched)
-		// A container under an arbitrary UID may be denied access to /data. Ignore that if an address is given.
+		// A container that runs under an arbitrary UID may be unable to read the default context file under /data.
+		// Ignore the permission error if a flag or environment variable gives an address.
 		addressed := len(f.Addr) > 0 || cmp.Or(f.Admin, getenv(EnvAddr), getenv(EnvAdmin)) != ""
 		if _, err := os.Stat(path); addressed && errors.Is(err, fs.ErrPermission) {
 			path = ""

@@ -17,7 +17,7 @@ type Progress struct {
 	mu  sync.Mutex
 	bar *progressbar.ProgressBar // nil after Done or without a terminal
 	out *delayedWriter
-	log func(n int) // replaces the bar if there is no terminal; may be nil
+	log func(n int) // prints progress lines instead of the bar if there is no terminal; may be nil
 }
 
 // delayedWriter discards writes before a given time. The bar can then run from the start, which keeps its rate
@@ -54,7 +54,8 @@ func NewLoggedProgress(w io.Writer, label string) *Progress {
 	return &Progress{log: func(n int) {
 		if done += n; time.Since(last) >= 10*time.Second {
 			last = time.Now()
-			_, _ = fmt.Fprintf(w, "%s: %s so far\n", label, Plural(done, "record")) // progress is advisory
+			// A failure to print progress must not fail the operation.
+			_, _ = fmt.Fprintf(w, "%s: %s so far\n", label, Plural(done, "record"))
 		}
 	}}
 }
@@ -74,7 +75,7 @@ func (p *Progress) Add(n int) {
 		p.log(n)
 	}
 	if p.bar != nil {
-		_ = p.bar.Add(n) // fails only beyond the total, which may be an estimate
+		_ = p.bar.Add(n) // Add fails only if the count exceeds the total, which may be an estimate
 	}
 }
 

@@ -39,7 +39,6 @@ func NewTable(columns ...string) *Table {
 	return t
 }
 
-// isColumnEmpty reports whether a column is empty in every row.
 func (t *Table) isColumnEmpty(column int) bool {
 	return !slices.ContainsFunc(t.rows, func(r table.Row) bool { return column < len(r) && r[column] != "" })
 }
@@ -51,7 +50,7 @@ type Painted string
 func (t *Table) Row(cells ...any) {
 	row := make(table.Row, len(cells))
 	for i, cell := range cells {
-		row[i] = cell // numbers keep their type, which aligns them
+		row[i] = cell // keep the cell's type, because the table aligns numbers by type
 		if painted, ok := cell.(Painted); ok {
 			row[i] = string(painted)
 		} else if plain := fmt.Sprint(cell); usertext.Escape(plain) != plain {
