@@ -26,13 +26,11 @@ func main() {
 	os.Exit(1)
 }
 
-// usageError is an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
 func (e *usageError) Unwrap() error { return e.err }
 
-// options are the parsed command-line flags.
 type options struct {
 	pairs   int
 	timeout time.Duration

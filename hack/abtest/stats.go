@@ -65,7 +65,8 @@ type pairedResult struct {
 	p, spread        float64
 }
 
-// pairedTest returns false if a value is not positive, such as a drop count of 0, because it has no logarithm.
+// pairedTest runs a paired t-test on the log ratios b/a. It returns false if any value is not positive, such as a drop
+// count of 0, because such a value has no logarithm.
 func pairedTest(a, b sample, alpha float64) (pairedResult, bool) {
 	logs := make(sample, len(a))
 	for i := range a {

@@ -14,7 +14,6 @@ const (
 	generatedTag = "// Code generated "
 )
 
-// goFile is a Go file of the repository.
 type goFile struct {
 	path      string
 	lines     int

@@ -13,8 +13,8 @@ const module = "felix.dev/felix"
 // layers assigns each package a layer. A package may import only Felix packages in strictly lower layers. A
 // subdirectory belongs to the layer of its listed parent.
 //
-// Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that each new one is assigned
-// deliberately.
+// Every package under api/, broker/, client/, cmd/ and controllers/ must be covered, so that the layer of each new
+// package is a deliberate choice.
 var layers = map[string]int{
 	"broker/wire":    0,
 	"broker/vfs":     0,
@@ -171,7 +171,7 @@ var allowedModules = map[string][]string{
 	"broker/peer/pki":      {},
 	"broker/peer/faultnet": {},
 	"broker/auth":          {"github.com/golang-jwt/jwt/v5", "golang.org/x/sync"},
-	// The typed clients are excluded, because they link every Kubernetes API type.
+	// The typed Kubernetes clients are not allowed, because they link every Kubernetes API type into the binary.
 	"broker/kubeauth": {
 		"golang.org/x/sync", "k8s.io/api/authentication/v1", "k8s.io/api/authorization/v1", "k8s.io/apimachinery", "k8s.io/client-go/rest",
 	},
@@ -230,8 +230,8 @@ func isLayered(path string) bool {
 	return slices.Contains([]string{"api", "broker", "client", "cmd", "controllers"}, first)
 }
 
-// layerKey returns the deepest entry of layers that contains path. The entries "broker" and "controllers" match only
-// themselves, not their subdirectories.
+// layerKey returns the longest key of the layers map that is path or a parent of path. The keys "broker" and
+// "controllers" match only themselves, not their subdirectories.
 func layerKey(path string) (string, bool) {
 	keys := slices.SortedFunc(maps.Keys(layers), func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	for _, key := range keys {

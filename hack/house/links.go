@@ -42,7 +42,8 @@ func brokenLinks(files map[string][]byte) []string {
 			check(name, link)
 		}
 		for line := range bytes.Lines(source) {
-			if !bytes.Contains(line, []byte("docs/")) { // the expression has no literal prefix and scans slowly
+			// Skip most lines cheaply. manualPath is slow to match, because it has no literal prefix.
+			if !bytes.Contains(line, []byte("docs/")) {
 				continue
 			}
 			for _, m := range manualPath.FindAllSubmatch(line, -1) {

@@ -21,18 +21,18 @@ type command struct {
 	name       string
 	tool       tool
 	args       []string
-	singleProc bool // also run the load generator with GOMAXPROCS=1
+	singleProc bool // whether the load generator also runs with GOMAXPROCS=1
 	// maxFiles limits the file descriptors of each process. If 0, the limit is inherited.
 	maxFiles int
 	// derive, if set, adds metrics that are computed from the reported ones.
 	derive func(metrics)
 }
 
-// group is a set of commands that run back to back.
+// group is a set of commands that run back to back, so that their results can be compared.
 type group struct {
 	name     string
 	commands []command
-	// firstRoundOnly limits the group to the first round, because its commands take many samples themselves.
+	// firstRoundOnly runs the group once instead of in every round, because its commands take many samples themselves.
 	firstRoundOnly bool
 }
 
@@ -50,12 +50,12 @@ type relation uint8
 const (
 	atLeast relation = iota
 	atMost
-	// reportOnly has no threshold.
+	// reportOnly marks a result that is printed but has no threshold.
 	reportOnly
 )
 
-// cell defines a row of the table. limit is the threshold for the ratio of product (Felix) to reference, or for the
-// product's value if there is no reference.
+// cell defines a row of the results table. limit is the threshold for the ratio of Felix's result (product) to the
+// reference result, or for Felix's result alone if there is no reference.
 type cell struct {
 	group     string
 	name      string
@@ -105,12 +105,12 @@ func (p *plan) addReportCell(group, name, unit string, product metricRef, refere
 // settings are the parameters of the plan.
 type settings struct {
 	duration        time.Duration // length of each run
-	warmup          time.Duration // 0 means a quarter of duration
+	warmup          time.Duration // length of the warm-up; 0 means a quarter of duration
 	dir             string        // directory for durable data
 	idleSubscribers int           // subscriptions in the idle case
 	manySubscribers int           // subscriptions in the case where 10% stall
 	streams         int           // streams in the many-streams cases
-	binary          string        // path of felix
+	binary          string        // path of the felix executable
 }
 
 func (s settings) felixCommand(args ...string) command {
@@ -147,13 +147,12 @@ func formatSize(n int) string {
 
 var caseSets []func(settings, *plan)
 
-// addCases registers a function that adds cases to the plan. Its result lets a package-level declaration call it.
+// addCases registers a function that adds cases to the plan. Its result exists only to allow `var _ = addCases(...)`.
 func addCases(add func(settings, *plan)) bool {
 	caseSets = append(caseSets, add)
 	return true
 }
 
-// newPlan returns all benchmark cases.
 func newPlan(s settings) *plan {
 	p := &plan{}
 	s.fanoutCases(p)
@@ -284,7 +283,7 @@ func (s settings) latencyCases(p *plan) {
 		s.felixCommand("latency", "--size", "256", "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String(), "--warmup", "0s"),
 		s.natsFanoutCommand(nats, 1, 256, "--rate", strconv.Itoa(perSecond), "--duration", (2*s.duration).String()))
 	for _, q := range []string{"p50", "p99"} {
-		// The reference measures latency from the actual send time, not the scheduled one.
+		// The reference program measures latency from the actual send time, so use Felix's equivalent figure.
 		p.addRatioCell(name, name+", "+q, "us", metricRef{command: felixName, key: q + "_from_send_us"}, metricRef{command: nats, key: q + "_from_send_us"}, atMost, 1.25)
 	}
 }

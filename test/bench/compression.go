@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// NATS does not compress deliveries to clients, so the content of its payloads does not matter.
+// These cases measure compression. NATS does not compress deliveries, so its runs need no compressible payloads.
 var _ = addCases(func(s settings, p *plan) {
 	const name, label = comparePrefix + "compressed fan-out", "4096 B x 100, JSON, compressed"
 	load := []string{"fanout", "--size", "4096", "--fanout", "100", "--window", "2097152"}

@@ -2,7 +2,7 @@ package main
 
 import "math"
 
-// The estimate assumes relays with 4 cores and 8 GiB, and leaves half of each for failover and bursts.
+// The estimate assumes relays with 4 cores and 8 GiB, and reserves half of the CPU and memory for failover and bursts.
 const (
 	usableCores = 2
 	usableBytes = 4 << 30
@@ -11,7 +11,7 @@ const (
 
 // estimateRelays adds to m the number of relays needed for a million subscribers, by linear extrapolation.
 func (w workload) estimateRelays(m metrics) {
-	cores := m[efficiency.key] * float64(w.rate) // CPU seconds per million deliveries, times millions per second
+	cores := m[efficiency.key] * float64(w.rate) // CPU seconds per million deliveries, times millions of deliveries per second
 	memory := m[residentSet.key] / float64(w.subscribers) * 1e6
 	m[relaysKey] = math.Ceil(max(cores/usableCores, memory/usableBytes))
 }

@@ -9,7 +9,8 @@ import (
 	"slices"
 )
 
-// openRaw opens the -raw results file for appending. It returns the stored runs if keep is set, or else truncates it.
+// openRaw opens the -raw results file for appending. If keep is set, it returns the stored runs. Otherwise it truncates
+// the file.
 func openRaw(name string, keep bool) (*os.File, []result, error) {
 	flags := os.O_RDWR | os.O_CREATE | os.O_APPEND
 	if !keep {

@@ -30,7 +30,7 @@ func parseLine(out []byte) (metrics, error) {
 	for _, kv := range pairPattern.FindAllSubmatch(lines[len(lines)-1], -1) {
 		f, err := strconv.ParseFloat(string(kv[2]), 64)
 		if err != nil {
-			continue // matches the pattern but is not a number
+			continue // the value matches pairPattern but is not a number
 		}
 		name := string(kv[1])
 		if a, ok := metricAliases[name]; ok {

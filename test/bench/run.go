@@ -16,7 +16,7 @@ import (
 // result is the stored record of one run of one command.
 type result struct {
 	Round   int             `json:"round"`
-	Fresh   bool            `json:"fresh,omitempty"` // supersedes the group's earlier runs
+	Fresh   bool            `json:"fresh,omitempty"` // whether this run supersedes the group's earlier runs
 	Group   string          `json:"group"`
 	Command string          `json:"command"`
 	Line    string          `json:"line"` // the command line
@@ -30,11 +30,11 @@ type result struct {
 }
 
 type runner struct {
-	paths         map[tool]string // a tool without a path is skipped
+	paths         map[tool]string // executable of each tool; the commands of a tool without a path are skipped
 	timeout       time.Duration
 	raw           io.Writer // receives a JSON line for each run
 	log           io.Writer
-	earlierRounds map[string]int // number of earlier rounds of each group; new rounds are numbered from there
+	earlierRounds map[string]int // rounds of each group that earlier invocations stored; new rounds continue the numbering
 }
 
 // runnableCommands returns the commands of g whose tools are available.

@@ -14,7 +14,8 @@ var _ = addCases(func(s settings, p *plan) {
 		return s.peerCommand(felixName, slices.Concat(load, []string{"--felix", s.binary})...)
 	}
 	for _, w := range []workload{{256, s.manySubscribers, 10}, {256, s.manySubscribers, 0}, {256, s.idleSubscribers, 1}, {256, s.idleSubscribers, 0}} {
-		pace, factor, delay := "saturated", 2.0, "5ms" // the delay saves centrifuge CPU only if it can batch
+		// Only saturated runs give centrifuge a write delay, because only there can it batch writes and save CPU.
+		pace, factor, delay := "saturated", 2.0, "5ms"
 		if w.rate > 0 {
 			pace, factor, delay = fmt.Sprintf("at %d/s", w.rate), 1.2, "0s"
 		}

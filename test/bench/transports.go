@@ -12,9 +12,10 @@ import (
 const (
 	// comparePrefix starts the name of every group that `make bench-compare` runs.
 	comparePrefix = "compare: "
-	// connectionsConfig is relative to the repository's root.
+	// connectionsConfig is the path of a broker configuration file, relative to the repository's root.
 	connectionsConfig = "test/bench/connections.yaml"
-	// A paced fan-out needs several records, and time for both servers to settle after the handshakes.
+	// A rate-limited fan-out must last long enough to send several records and let both servers settle after
+	// handshakes.
 	pacedDuration = 3 * time.Second
 	pacedWarmup   = 3 * time.Second
 )
@@ -24,7 +25,7 @@ var transports = [...]string{"tcp", "quic"}
 // workload is a fan-out with one connection per subscriber. A rate of 0 saturates the subscribers.
 type workload struct{ size, subscribers, rate int }
 
-// metricSpec is a figure that both Felix and the peer report.
+// metricSpec is a metric that both Felix and the compared system report.
 type metricSpec struct {
 	name, unit, key string
 	inverse         bool
@@ -41,7 +42,8 @@ var (
 // factors has one value per entry of transports.
 type factors = [len(transports)]float64
 
-// target is the factor by which Felix should be better than the peer. A factor of 0 only reports the ratio.
+// target is the factor by which Felix should outperform the compared system. With a factor of 0, the ratio is reported
+// but not checked.
 type target struct {
 	metricSpec
 	factors factors
@@ -74,7 +76,8 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup
 	}
 	n := strconv.Itoa(w.subscribers)
-	// NATS buffers the window once per subscriber, and a larger total slows it down.
+	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and more than 200
+	// MiB in total slows it down.
 	window := min(4<<20, 200<<20/max(w.subscribers, 1))
 	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
 	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The paths, or sequences of blocks, that a marker can name.
+// These are the path names that a marker can use. A path is a sequence of blocks that run in order.
 const (
 	Laptop  = "laptop"
 	Cluster = "cluster"

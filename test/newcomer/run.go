@@ -137,7 +137,7 @@ func (t *terminal) stop() error {
 	if t == nil {
 		return nil
 	}
-	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // already exited
+	if syscall.Kill(-t.cmd.Process.Pid, syscall.SIGINT) != nil { // the server has already exited
 		return t.earlyExitError(<-t.exited)
 	}
 	killTimer := time.AfterFunc(stopTimeout, func() { _ = syscall.Kill(-t.cmd.Process.Pid, syscall.SIGKILL) })

@@ -16,8 +16,8 @@ const (
 	centrifugeChannel = "s"
 )
 
-// The server uses the library's SSE handler and memory broker. It has no authentication, history, recovery or ping,
-// and a write may hold any number of messages.
+// This subcommand runs a centrifuge server with the library's SSE handler and memory broker. The server has no
+// authentication, history, recovery or ping, and no limit on the messages per write.
 var _ = register(centrifugeCommand, func(f *flag.FlagSet) scenario {
 	addr := f.String("addr", "127.0.0.1:0", "address to listen on")
 	delay := f.Duration("write-delay", 0, "time to collect messages for one write")

@@ -13,7 +13,8 @@ import (
 var _ = register("consume", func(f *flag.FlagSet) scenario {
 	volume := f.Int("volume", 32<<20, "bytes to store and consume")
 	return func(ctx context.Context, o options) (_ metrics, err error) {
-		o.noSync = o.replicas == 1 // a single server would sync each record, and filling is not measured
+		// Disable fsync on a single server, which would sync every record. Filling the stream is not measured.
+		o.noSync = o.replicas == 1
 		srv, err := startJetStream(ctx, o)
 		if err != nil {
 			return nil, err
@@ -58,7 +59,7 @@ func drainConsumer(ctx context.Context, consumer jetstream.Consumer, records int
 	defer cancel()
 	received, all := 0, make(chan struct{})
 	running, err := consumer.Consume(func(m jetstream.Msg) {
-		_ = m.Ack() // a failed ack stalls the acknowledgement floor, which is checked below
+		_ = m.Ack() // a failed ack stops the acknowledgement floor from advancing, which the check below detects
 		if received++; received == records {
 			close(all)
 		}

@@ -16,13 +16,13 @@ type deployment struct {
 	processes []*process
 	tls       *tls.Config
 	addr      string // address for new connections
-	dir       string // data directory; empty without JetStream
+	dir       string // data directory; empty if JetStream is disabled
 }
 
 // startServer starts core NATS.
 func startServer() (*deployment, error) { return deploy(1, "", false) }
 
-// deploy starts n servers, each named after its client address. It takes ownership of dir.
+// deploy starts n servers, each named after its client address. The deployment removes dir when it stops.
 func deploy(n int, dir string, syncAlways bool) (_ *deployment, err error) {
 	d := &deployment{dir: dir}
 	defer func() {

@@ -39,7 +39,8 @@ func (d *deployment) awaitPlacement(ctx context.Context) error {
 	defer js.Conn().Close()
 	probe := jetstream.StreamConfig{Name: "PROBE", Storage: jetstream.MemoryStorage, Replicas: len(d.processes)}
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // a cluster without a leader does not respond
+		// Use a short timeout per attempt, because a cluster without a leader does not respond.
+		attempt, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		_, err = js.CreateStream(attempt, probe)
 		cancel()
 		if err == nil {
@@ -49,7 +50,6 @@ func (d *deployment) awaitPlacement(ctx context.Context) error {
 	return fmt.Errorf("wait for JetStream: %w", err)
 }
 
-// connectJetStream opens a new connection.
 func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
 	conn, err := d.connect()
 	if err != nil {
@@ -58,8 +58,8 @@ func (d *deployment) connectJetStream() (jetstream.JetStream, error) {
 	return jetstream.New(conn, jetstream.WithPublishAsyncTimeout(timeout))
 }
 
-// createStream creates a stream for subject on all servers. The returned connection and all later ones go to the
-// stream's leader, as Felix's do.
+// createStream creates a stream for subject, replicated on all servers. The returned connection and all later
+// connections use the stream's leader, as Felix's clients do.
 func (d *deployment) createStream(ctx context.Context) (jetstream.JetStream, jetstream.Stream, error) {
 	first, err := d.connectJetStream()
 	if err != nil {

@@ -25,7 +25,7 @@ var (
 		return closedLoop(b.o, b.d, kvWorkers, func(int) error { return b.put(ctx) })
 	}))
 	_ = register("cache-get", kvScenario(1, kvGet))
-	// With less history than the window, NATS would skip overwritten values, which Felix delivers.
+	// Keep the maximum history per key. With less, a NATS watcher would skip overwritten values that Felix delivers.
 	_ = register("cache-watch", kvScenario(jetstream.KeyValueMaxHistory, kvWatch))
 )
 
@@ -102,7 +102,7 @@ func kvGet(ctx context.Context, b *bucket) (metrics, error) {
 	return closedLoop(b.o, b.d, kvWorkers, func(int) error {
 		_, err := b.kv.Get(ctx, b.nextKey())
 		if errors.Is(err, jetstream.ErrKeyNotFound) && time.Now().Before(measured) {
-			return nil // followers serve reads, and may not have every key yet
+			return nil // ignore a missing key during the warm-up: followers serve reads and may not have every key yet
 		}
 		return err
 	})

@@ -33,7 +33,7 @@ type scenario func(context.Context, options) (metrics, error)
 
 var scenarios = map[string]func(*flag.FlagSet) scenario{}
 
-// register adds a subcommand. setup declares its flags. The result lets a package-level declaration call register.
+// register adds a subcommand. setup declares its flags. The result exists only to allow `var _ = register(...)`.
 func register(name string, setup func(*flag.FlagSet) scenario) bool {
 	scenarios[name] = setup
 	return true

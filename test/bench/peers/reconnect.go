@@ -33,7 +33,9 @@ var _ = register("reconnect", func(f *flag.FlagSet) scenario {
 			return nil, err
 		}
 		return srv.measure(request{Restart: true}, func() (int, error) {
-			for range l.fanout { // core NATS does not deliver earlier records
+			// Wait until every subscriber has resubscribed, because core NATS does not deliver records published
+			// earlier.
+			for range l.fanout {
 				select {
 				case err := <-resubscribed:
 					if err != nil {

@@ -14,7 +14,7 @@ import (
 var _ = register("replay", func(f *flag.FlagSet) scenario {
 	volume := f.Int("volume", 64<<20, "bytes to store and replay")
 	return func(ctx context.Context, o options) (_ metrics, err error) {
-		o.noSync = true // writing is not measured
+		o.noSync = true // skip fsync, because filling the stream is not measured
 		srv, err := startJetStream(ctx, o)
 		if err != nil {
 			return nil, err

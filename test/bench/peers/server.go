@@ -19,13 +19,13 @@ type serverConfig struct {
 	Identity          identity
 	Port, ClusterPort int
 	Routes            []int
-	StoreDir          string // enables JetStream
+	StoreDir          string // JetStream data directory; empty disables JetStream
 	SyncAlways        bool
 }
 
 type request struct {
 	Restart    bool
-	SyncAlways bool // takes effect with a restart
+	SyncAlways bool // whether JetStream syncs every write; applied only together with Restart
 }
 
 type usage struct {

@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// sseMarker occurs once in each record and nowhere else, so counting it costs the same for both servers.
+	// sseMarker occurs once in each record and nowhere else. Subscribers count markers instead of parsing events, so
+	// that receiving costs the same with both servers.
 	sseMarker = "~"
 	// sseBatch is the number of records in a saturating publish. Two batches are in flight.
 	sseBatch = 64
-	// stallBytes is several times the socket buffer capacity of a stalled subscriber.
+	// stallBytes is the volume needed to stall a subscriber. It is several times the capacity of the socket buffers.
 	stallBytes = 1 << 20
 	sseDialers = 8
 )
@@ -64,7 +65,7 @@ type sseLoad struct {
 	disconnected atomic.Bool
 }
 
-// connect returns connections that have received their first event, with which both servers confirm a subscription.
+// connect opens n subscriptions and waits for the first event on each, which confirms the subscription.
 func (l *sseLoad) connect(ctx context.Context, n int) ([]net.Conn, error) {
 	s, conns := &l.server, make([]net.Conn, n)
 	return conns, inParallel(sseDialers, func(worker int) (err error) {
@@ -159,7 +160,7 @@ func (l *sseLoad) measureStall(ctx context.Context, n int) (metrics, error) {
 	}
 	during, duringErr := l.measure(ctx)
 	for _, conn := range stalled {
-		_ = conn.Close() // the server may have closed it
+		_ = conn.Close() // the server may already have closed the stalled connection
 	}
 	after, err := l.measure(ctx)
 	during["slow.healthy_rate_kept"] = 2 * during["msgs_per_s"] / (before["msgs_per_s"] + after["msgs_per_s"])

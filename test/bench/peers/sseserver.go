@@ -29,10 +29,11 @@ type sseServer struct {
 	tls                        *tls.Config
 	client                     *http.Client
 	cmd                        *exec.Cmd
-	writeDelay                 time.Duration // applies only to centrifuge
+	writeDelay                 time.Duration // time for which centrifuge batches writes; unused for Felix
 }
 
-// start runs the felix binary, or centrifuge if its path is empty. The caller must call stop even after an error.
+// start runs the Felix binary at the path felix, or centrifuge if that path is empty. The caller must call stop even
+// after an error.
 func (s *sseServer) start(ctx context.Context, parent, felix string) (err error) {
 	if s.dir, err = os.MkdirTemp(parent, "sse"); err != nil {
 		return err
@@ -44,7 +45,7 @@ func (s *sseServer) start(ctx context.Context, parent, felix string) (err error)
 	if s.tls, err = id.config(); err != nil {
 		return err
 	}
-	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // shortens the set-up, which is not measured
+	s.tls.CurvePreferences = []tls.CurveID{tls.X25519} // X25519 speeds up the handshakes, which are not measured
 	s.client = &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls}, Timeout: timeout}
 	ports, err := freePorts(2)
 	if err = errors.Join(err,
@@ -141,7 +142,8 @@ func (s *sseServer) post(ctx context.Context, url, contentType string, body []by
 func (s *sseServer) usage() (usage, error) {
 	pid := s.cmd.Process.Pid
 	var cpu unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil { // the id that clock_getcpuclockid(3) returns on Linux
+	// The expression computes the process's CPU clock ID, as clock_getcpuclockid(3) does on Linux.
+	if err := unix.ClockGettime(int32(^pid<<3|2), &cpu); err != nil {
 		return usage{}, err
 	}
 	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))

@@ -19,7 +19,7 @@ import (
 // for concurrent use.
 type Cache struct {
 	clock, puts           atomic.Int64
-	acknowledged, watched sync.Map // map each written value to its version
+	acknowledged, watched sync.Map // version of each written value, as acknowledged to the writer and as seen by Watch
 
 	mu      sync.Mutex
 	ops     []porcupine.Operation
@@ -27,7 +27,7 @@ type Cache struct {
 }
 
 func parseCacheValue(value []byte) int64 {
-	n, _ := strconv.ParseInt(string(value), 10, 64) // an absent key is 0
+	n, _ := strconv.ParseInt(string(value), 10, 64) // the empty value of an absent key parses as 0
 	return n
 }
 
@@ -35,8 +35,9 @@ func parseCacheValue(value []byte) int64 {
 func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPause time.Duration, readOnly bool) {
 	seen := map[string]client.CacheEntry{}
 	for key := 0; ctx.Err() == nil; time.Sleep(time.Duration(rng.Int64N(int64(maxPause)))) {
-		if rng.IntN(4) == 0 { // change keys rarely, so that conditional writes often succeed
-			// The keys shift over time, because the check is exponential in a key's unknown outcomes.
+		if rng.IntN(4) == 0 { // switch to another key only occasionally, so that conditional writes often succeed
+			// Move to new keys over time. The cost of the linearizability check is exponential in the number of
+			// operations on one key whose outcome is unknown.
 			key = int(h.puts.Load()/25) + rng.IntN(8)
 		}
 		op := cacheOp{kind: cacheOpKind(rng.IntN(int(counterAdd) + 1)), key: strconv.Itoa(key)}
@@ -46,7 +47,8 @@ func (h *Cache) Work(ctx context.Context, c *client.Cache, rng *rand.Rand, maxPa
 		call := h.clock.Add(1)
 		err := h.execute(ctx, c, &op, call, seen)
 		op.applied, op.unknown = err == nil, errors.Is(err, client.ErrOutcomeUnknown)
-		// Any other error guarantees that nothing was written. Omitting the operation makes the check verify that.
+		// Any other error guarantees that nothing was written. Such an operation is left out of the history, so the
+		// check fails if it did take effect.
 		if op.applied || op.unknown || errors.As(err, new(*client.CacheConflictError)) {
 			h.record(op, call)
 		}

@@ -29,7 +29,7 @@ type cacheOp struct {
 
 	got     int64
 	applied bool
-	unknown bool // the operation may take effect at any later time
+	unknown bool // whether the outcome is unknown, so that the operation may take effect at any later time
 }
 
 var cacheModel = porcupine.Model{

@@ -31,9 +31,9 @@ type observation struct {
 // shardHistory collects the observations of one shard.
 type shardHistory struct {
 	shard Shard
-	// recordAt maps each offset to its record, and observations maps each record to its offsets.
+	// recordAt maps each offset to its record, and observations maps each record to the offsets at which it was seen.
 	recordAt      map[uint64]ID
-	firstObserver map[uint64]string // the first observer of each offset
+	firstObserver map[uint64]string // name of the client that first saw each offset, for reports
 	observations  map[ID][]observation
 	// publishes is indexed by record, and sources by source number.
 	publishes map[ID]*Publish
@@ -162,7 +162,7 @@ func (b *shardHistory) checkFinal(f *violationList, final Final) {
 			continue
 		}
 		if _, ok := final.Records[o]; ok {
-			continue // observe has already compared the records
+			continue // the final log has this offset, and observe has already compared the two records
 		}
 		id := b.recordAt[o]
 		p := b.publishes[id]
@@ -171,7 +171,7 @@ func (b *shardHistory) checkFinal(f *violationList, final Final) {
 		case acked:
 			how = "was acknowledged"
 		case o >= final.End:
-			continue // it was appended after the final read
+			continue // the record was appended after the final read
 		}
 		f.add(Lost, b.shard, "%s %s at offset %d and is not in the final log of %s, which has [%d,%d)", id, how, o, final.Via, final.Oldest, final.End)
 	}

@@ -20,7 +20,7 @@ type Group struct {
 type groupRecord struct {
 	attempts map[uint32]bool
 	handled  bool
-	acked    int // the value of Group.acks after the first confirmed acknowledgement, or 0
+	acked    int // value of Group.acks after this record's first confirmed acknowledgement, or 0 if there was none
 }
 
 func (g *Group) record(id string) *groupRecord {
@@ -40,7 +40,7 @@ func (g *Group) Published(id string) {
 	g.published = append(g.published, id)
 }
 
-// Acks returns the number of records with a confirmed acknowledgement. It is the history's clock.
+// Acks returns the number of records with a confirmed acknowledgement. The history uses this count as a logical clock.
 func (g *Group) Acks() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -14,7 +14,6 @@ type Shard struct {
 // String returns "stream/shard".
 func (s Shard) String() string { return fmt.Sprintf("%s/%d", s.Stream, s.Number) }
 
-// compareShards orders shards by stream and number.
 func compareShards(a, b Shard) int {
 	return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Number, b.Number))
 }
@@ -57,9 +56,9 @@ type Source struct {
 type Publish struct {
 	ID      ID
 	Call    int64
-	Return  int64 // Never if there was no response
+	Return  int64 // time of the response, or Never if there was none
 	Outcome Outcome
-	Offset  uint64 // valid if Outcome is Acked
+	Offset  uint64 // acknowledged offset; valid only if Outcome is Acked
 }
 
 // Reader is the history of a subscription or of a final read.
@@ -84,8 +83,8 @@ type Delivery struct {
 	At      int64
 	Offset  uint64
 	ID      ID
-	Skipped uint64 // control records immediately before this one
-	Gap     uint64 // records reported as missed immediately before this one
+	Skipped uint64 // number of control records immediately before this event
+	Gap     uint64 // number of records reported as missed immediately before this event
 }
 
 // Final is a shard's log at the end of a test, read through one broker.

@@ -16,8 +16,8 @@ const maxLinearizabilityOps = 1500
 type logOp struct {
 	kind   opKind
 	offset uint64
-	// prevEnd is the offset after the preceding record, so the offsets in [prevEnd, offset) are control records. It
-	// lets the search prune every order that contradicts the log.
+	// prevEnd is the offset after the preceding record, so the offsets in [prevEnd, offset) are control records. With
+	// prevEnd, the search can discard early every operation order that contradicts the log.
 	prevEnd uint64
 }
 

@@ -7,7 +7,8 @@ import (
 
 // interval is an operation with a position in a log, which lasted from call to done.
 type interval struct {
-	// position is 2*offset+1 for a record, and 2*offset for a subscription that starts at that record.
+	// position orders the operations in the log. It is 2*offset+1 for the append of a record, and 2*offset for a
+	// subscription that starts at that record, so that the subscription precedes the append.
 	position    uint64
 	call, done  int64
 	name        string
@@ -16,8 +17,8 @@ type interval struct {
 
 func (i interval) offset() uint64 { return i.position / 2 }
 
-// checkRealTime reports operations that completed before another began, yet follow it in the log. An append completes
-// at its acknowledgement or its first delivery, whichever is earlier.
+// checkRealTime reports each operation that completed before a second operation began, yet follows the second in the
+// log. An append completes at its acknowledgement or its first delivery, whichever is earlier.
 func checkRealTime(h History, f *violationList) {
 	for shard, ops := range intervals(h) {
 		// Scan backwards, tracking the earliest completion among the operations later in the log.
@@ -40,7 +41,6 @@ func checkRealTime(h History, f *violationList) {
 	}
 }
 
-// shardOffset is an offset in a shard.
 type shardOffset struct {
 	shard  Shard
 	offset uint64

@@ -80,7 +80,7 @@ func (p Published) recordOutcome(o Outcome, offset uint64) {
 	if o == Acked {
 		p.r.acked.Add(1)
 	}
-	if o != Unknown { // a publish with an unknown outcome may still take effect
+	if o != Unknown { // a publish with an unknown outcome may still take effect, so its return time stays Never
 		e.Return = now
 	}
 }

@@ -36,7 +36,6 @@ func (v Violation) String() string { return fmt.Sprintf("%s: %s: %s", v.Shard, v
 // maxViolations limits the report, because one fault can cause many violations.
 const maxViolations = 64
 
-// violationList collects violations.
 type violationList struct{ list []Violation }
 
 func (f *violationList) add(k Kind, s Shard, format string, args ...any) {

@@ -85,7 +85,7 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 		frames.scan(buf[:n])
 		if n > 0 {
 			if _, werr := out.Write(buf[:n]); werr != nil {
-				return // the AfterFunc above logs the cause
+				return // the AfterFunc above logs why the write failed
 			}
 		}
 		var reset *quic.StreamError
@@ -94,7 +94,7 @@ func (c *connection) copy(name string, dir direction, in source, out sink) {
 			continue
 		case errors.Is(err, io.EOF):
 			c.printer.printf("c%d %s %s FIN%s", c.id, name, dir, frames.describePartialFrame())
-			_ = out.Close() // the peer may have disconnected
+			_ = out.Close() // the error is ignored, because the peer may have disconnected
 		case errors.As(err, &reset) && reset.Remote:
 			c.printer.printf("c%d %s %s reset, code %d%s", c.id, name, dir, reset.ErrorCode, frames.describePartialFrame())
 			out.CancelWrite(reset.ErrorCode)

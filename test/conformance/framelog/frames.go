@@ -39,7 +39,7 @@ type frameScanner struct {
 	current        wire.Header
 	payload        []byte // the leading bytes of the current payload
 	remainingBytes int    // payload bytes not yet received
-	desynchronized bool   // the frame boundaries are no longer known
+	desynchronized bool   // whether the scanner has lost track of the frame boundaries
 }
 
 // maxJSONBytes is the number of bytes to print of a JSON message.

@@ -109,8 +109,8 @@ func quicConfig() *quic.Config {
 // connection pairs a client's connection with the proxy's connection to the broker.
 type connection struct {
 	id         int
-	downstream *quic.Conn // to the client
-	upstream   *quic.Conn // to the broker
+	downstream *quic.Conn // connection to the client
+	upstream   *quic.Conn // connection to the broker
 	printer    *printer
 
 	copies  sync.WaitGroup
@@ -156,7 +156,7 @@ func (c *connection) propagateClose(side string, closed, other *quic.Conn) {
 	cause := context.Cause(closed.Context())
 	c.printer.printf("c%d closed by the %s: %v", c.id, side, cause)
 	if app, ok := errors.AsType[*quic.ApplicationError](cause); ok {
-		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // it may already be closed
+		_ = other.CloseWithError(app.ErrorCode, app.ErrorMessage) // the other connection may already be closed
 		return
 	}
 	_ = other.CloseWithError(0, "framelog: the other side is gone")

@@ -37,7 +37,6 @@ func (s *Sim) setFault(m map[string]bool, key string, on bool) {
 	s.Wake()
 }
 
-// currentFaults returns a copy of the injected failures.
 func (s *Sim) currentFaults() faults {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -41,7 +41,7 @@ func (s *Sim) syncPods(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// schedule binds a pod to its own node once its PVCs are bound.
+// schedule binds a pod to a dedicated node once the pod's PVCs are bound.
 func (s *Sim) schedule(ctx context.Context, pod *corev1.Pod, injected faults) error {
 	if injected.pending[pod.Name] {
 		return s.setPodStatus(ctx, pod, corev1.PodPending, corev1.PodCondition{
@@ -187,7 +187,6 @@ func notReadyCondition(reason string) corev1.PodCondition {
 	return corev1.PodCondition{Type: corev1.PodReady, Status: corev1.ConditionFalse, Reason: reason}
 }
 
-// isPodReady reports whether the pod's Ready condition is true.
 func isPodReady(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue

@@ -39,10 +39,9 @@ type Sim struct {
 	faults  faults
 }
 
-// process is the process running in a pod.
 type process struct {
 	uid   string
-	ready bool // as last written to the pod's status
+	ready bool // readiness that was last written to the pod's status
 }
 
 // New returns a Sim, which is inactive until Run is called.

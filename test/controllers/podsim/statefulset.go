@@ -156,7 +156,7 @@ func (s *Sim) updateSetStatus(ctx context.Context, set *appsv1.StatefulSet) erro
 	status := &set.Status
 	status.ObservedGeneration, status.UpdateRevision = set.Generation, revision(set)
 	if status.CurrentRevision == "" {
-		status.CurrentRevision = status.UpdateRevision // with OnDelete updates, it never changes afterwards
+		status.CurrentRevision = status.UpdateRevision // with the OnDelete strategy, CurrentRevision is set once and never changes
 	}
 	status.Replicas, status.ReadyReplicas, status.AvailableReplicas, status.UpdatedReplicas, status.CurrentReplicas = 0, 0, 0, 0, 0
 	for i := range pods {

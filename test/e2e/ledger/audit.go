@@ -3,7 +3,7 @@ package ledger
 // Audit checks a second read of the whole stream against the ledger.
 type Audit struct {
 	ledger *Ledger
-	seen   []map[uint64]bool // indexed by publisher
+	seen   []map[uint64]bool // record numbers seen, indexed by publisher
 	// Read counts the records of this run. Repeated and Misplaced have the same meaning as in report.Report.
 	Read, Repeated, Misplaced uint64
 }

@@ -12,7 +12,7 @@ type Follower struct {
 
 	mu sync.Mutex
 	// mu guards the following fields.
-	first, next []uint64 // indexed by publisher; next is 0 until the first record
+	first, next []uint64 // first received and next expected record number, by publisher; next is 0 until a record arrives
 	counts      Followed
 }
 

@@ -31,7 +31,7 @@ type Ledger struct {
 // publisherState tracks one publisher. Its slices are indexed by record number.
 type publisherState struct {
 	state           []recordFlags
-	offset          []uint64 // the offset plus 1, or 0 if unknown
+	offset          []uint64 // each record's offset plus 1, or 0 if the offset is unknown
 	lastAck         time.Time
 	highestReceived int // the highest record number received, or -1
 	unknown         uint64
@@ -100,7 +100,8 @@ func (l *Ledger) Acked(publisher int, number, offset uint64, now time.Time) {
 	a.lastAck = now
 }
 
-// checkOffset stores a record's offset or compares it with the stored one. The caller must hold l.mu.
+// checkOffset stores a record's offset the first time that it is seen, and later compares new offsets with the stored
+// value. The caller must hold l.mu.
 func (l *Ledger) checkOffset(a *publisherState, number, offset uint64) {
 	switch a.offset[number] {
 	case 0:

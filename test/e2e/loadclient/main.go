@@ -26,7 +26,6 @@ func main() {
 	os.Exit(code)
 }
 
-// settings are the parsed command-line flags.
 type settings struct {
 	addrs             []string
 	tenant            string

@@ -53,7 +53,6 @@ func (n *progress) fillReport(out *report.Report) {
 	}
 }
 
-// warn records a recoverable problem.
 func (n *progress) warn(format string, args ...any) {
 	line := time.Now().UTC().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
 	n.mu.Lock()

@@ -20,7 +20,7 @@ func (r *run) publish(ctx context.Context, c *client.Client, stream client.Strea
 	defer cancel(nil)
 	over := make(chan struct{})
 	defer close(over)
-	go func() { // a failed subscriber ends the run
+	go func() { // stop the run if a subscriber fails
 		select {
 		case err := <-ended:
 			cancel(fmt.Errorf("a reader ended: %w", err))
@@ -54,11 +54,10 @@ func (r *run) runPublisher(ctx context.Context, c *client.Client, stream client.
 	taking.Wait()
 	closing, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	_ = pub.Close(closing) // unacknowledged publishes are already counted
+	_ = pub.Close(closing) // the error is ignored, because collectAcks counts the unacknowledged publishes
 	return errors.Join(err, refused)
 }
 
-// pendingPublish is a publish that awaits its acknowledgement.
 type pendingPublish struct {
 	number  uint64
 	pending *client.Pending
@@ -89,8 +88,8 @@ func (r *run) send(ctx context.Context, pub *client.Publisher, id int, unacked c
 	return nil
 }
 
-// collectAcks records the outcome of each publish. It returns an error only if no publish was acknowledged, because the
-// test otherwise needs the results of the remaining records.
+// collectAcks records the outcome of each publish. A failed publish is only counted, so that the test still gets the
+// results of the remaining records. collectAcks returns an error only if no publish was acknowledged.
 func (r *run) collectAcks(ctx context.Context, id int, unacked <-chan pendingPublish) error {
 	var acked bool
 	var first error

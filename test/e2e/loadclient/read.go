@@ -60,8 +60,8 @@ func (rd *subscriber) read(ctx context.Context) error {
 	}
 }
 
-// audit rereads the run's records through new subscriptions. They must match the live deliveries even if the shards'
-// leaders have changed.
+// audit rereads the run's records through new subscriptions. The records must match the live deliveries even if the
+// shards' leaders have changed.
 func (r *run) audit(ctx context.Context, readers []*subscriber) error {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()

@@ -82,7 +82,7 @@ func (r *run) publishAndAudit(ctx context.Context) error {
 }
 
 // connect retries until a broker accepts the client and knows the stream, because the client may start before its
-// stream and permissions exist. With --once, a forbidden error is final, because the test expects it.
+// stream and permissions exist. With --once, a forbidden error is not retried, because the test expects that error.
 func (r *run) connect(ctx context.Context, stream client.Stream) (*client.Client, uint32, error) {
 	var c *client.Client
 	var shards uint32

@@ -10,7 +10,7 @@ type Pause struct {
 	Longest time.Duration `json:"longest"`
 	// Began is the start of the pause.
 	Began time.Time `json:"began"`
-	// Who is the number of the publisher, shard or crowd subscriber that waited.
+	// Who identifies the waiting client: a publisher's index, a shard number or, with --crowd, a subscriber's index.
 	Who int `json:"who"`
 }
 

@@ -29,7 +29,7 @@ var toolSettings = []string{"FELIX_TOOLS_DIR", "FELIX_FROM_SOURCE"}
 // Runner holds the settings that programs run with.
 type Runner struct {
 	Dir   string
-	Env   []string // added to the inherited environment
+	Env   []string // variables added to the inherited environment
 	Stdin io.Reader
 }
 
@@ -73,7 +73,7 @@ type Process struct {
 	cmd            *exec.Cmd
 	stdout, stderr syncBuffer
 	done           chan struct{}
-	err            error // valid once done is closed
+	err            error // the process's exit error; valid once done is closed
 }
 
 // Start runs a program in the background. If the test fails, the end of its standard error is logged.
