@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// adminTimeout limits one admin API call to one broker.
 const adminTimeout = 12 * time.Second
 
 // hedgeDelay is how long a status request may be in flight before the next broker is also queried.
@@ -27,7 +26,7 @@ type adminClients struct {
 	api      *kube.API
 	broker   *v1alpha1.FelixBroker
 	identity *kube.Identity
-	pods     []string // running pods, ready ones first
+	pods     []string // names of the running pods, with the ready pods first
 
 	mu      sync.Mutex // guards clients
 	clients map[string]*admin.Client
@@ -42,8 +41,8 @@ func (a *app) connectAdmin(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 	return &adminClients{api: api, broker: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
-// runningPods returns the names of the running pods, ready ones first. If pods is nil because they could not be listed, it
-// returns the names in the status.
+// runningPods returns the names of the running pods, ready pods first. If pods is nil because the pods could not be
+// listed, it returns the pod names in the FelixBroker's status.
 func runningPods(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
 	var names, unready []string
 	if pods == nil {
@@ -84,11 +83,10 @@ func (q *adminClients) clientFor(pod string) *admin.Client {
 	return c
 }
 
-// errNoPods is returned when there is no running pod to query.
 var errNoPods = errors.New("no broker pod is running")
 
-// tryEach calls one broker after another until a call succeeds or fails definitively. A missing permission ends the
-// attempts, because all pods require the same one.
+// tryEach calls one broker after another until a call succeeds or fails with an error that is not worth retrying. A
+// missing permission ends the attempts, because every pod requires the same permission.
 func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *admin.Client) error) error {
 	err := errNoPods
 	for _, pod := range q.pods {
@@ -100,7 +98,7 @@ func (q *adminClients) tryEach(ctx context.Context, call func(context.Context, *
 	return err
 }
 
-// callPod calls one broker, and reports whether the error is worth retrying on another.
+// callPod calls the broker in one pod, and reports whether a failed call is worth retrying on another broker.
 func (q *adminClients) callPod(ctx context.Context, pod string, call func(context.Context, *admin.Client) error) (retry bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -122,7 +120,6 @@ func (q *adminClients) callPod(ctx context.Context, pod string, call func(contex
 	return true, fmt.Errorf("query the broker in pod %s: %w", pod, err)
 }
 
-// podResult is the result of a call to the broker in one pod.
 type podResult[T any] struct {
 	pod   string
 	value T
@@ -144,7 +141,7 @@ func callAll[T any](ctx context.Context, q *adminClients, pods []string, call fu
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are in the results
+	_ = group.Wait() // the goroutines never fail; each stores its error in its podResult
 	return all
 }
 
@@ -152,16 +149,15 @@ func clusterStatus(ctx context.Context, c *admin.Client) (admin.ClusterStatus, e
 	return c.ClusterStatus(ctx)
 }
 
-// statusResult is one broker's response to a cluster status request.
 type statusResult struct {
 	status *admin.ClusterStatus
 	retry  bool
 	err    error
 }
 
-// queryCluster returns the status from a broker that has quorum. Failing that, it returns the status that lists the most
-// members, because an empty broker that is waiting to join also responds. It queries the next broker after an unusable
-// response or after hedgeDelay, so that a dead node does not block the command.
+// queryCluster returns the cluster status from a broker that has quorum. If there is none, it returns the status that
+// lists the most members, because an empty broker that is waiting to join also responds. It queries the next broker
+// after an unusable response or after hedgeDelay, so that a dead node does not block the command.
 func (q *adminClients) queryCluster(ctx context.Context) (*admin.ClusterStatus, error) {
 	results := make(chan statusResult, len(q.pods))
 	var group sync.WaitGroup

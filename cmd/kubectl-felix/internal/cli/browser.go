@@ -11,8 +11,9 @@ import (
 	"runtime"
 )
 
-// openBrowser opens a link with program, or with the system's default browser. Other users can read a
-// command line, so the browser receives a private file that redirects to the link. cleanup removes it.
+// openBrowser opens a link with program, or with the system's default browser. Other users can read a command line, so
+// the link is not passed as an argument. The browser opens an owner-only file that redirects to the link, and cleanup
+// removes that file.
 func openBrowser(ctx context.Context, program, link string) (cleanup func(), err error) {
 	file, err := os.CreateTemp("", "felix-console-*.html")
 	if err != nil {

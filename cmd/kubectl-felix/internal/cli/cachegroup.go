@@ -15,7 +15,8 @@ import (
 // clientSubcommand describes a subcommand of felix cache or felix group that the plugin runs.
 type clientSubcommand struct {
 	name, args, short string
-	// minArgs and maxArgs limit the arguments after the cache or stream. If maxArgs is negative, there is no limit.
+	// minArgs and maxArgs limit the number of arguments after the cache or stream name. A negative maxArgs is
+	// unlimited.
 	minArgs, maxArgs int
 }
 
@@ -55,7 +56,6 @@ func (a *app) groupCommand() *cobra.Command {
 	return cmd
 }
 
-// parentCommand returns a command that has only subcommands.
 func parentCommand(name, short, example string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short, Example: example, Args: cobra.ArbitraryArgs,

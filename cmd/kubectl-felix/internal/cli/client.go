@@ -19,16 +19,16 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// Timeouts for the steps of a client pod's life.
+// Timeouts for the operations on a temporary client pod.
 const (
 	podCreateTimeout = 30 * time.Second
 	podStartTimeout  = 2 * time.Minute
 	podExitTimeout   = time.Minute
-	// stdinFailureTimeout limits the wait for a pod whose input could not be sent, because it may wait for input forever.
+	// stdinFailureTimeout limits the wait for a pod to exit after sending its standard input failed. Such a pod may
+	// otherwise wait for input forever.
 	stdinFailureTimeout = 5 * time.Second
 )
 
-// clientFlags are the flags of all client commands.
 type clientFlags struct {
 	broker, wireName, via string
 	flagSet               *pflag.FlagSet
@@ -102,7 +102,6 @@ func accountRemedy(account string) string {
 	return fmt.Sprintf("the client ran as ServiceAccount %q; select another with --account, or grant it the publish, subscribe or manage verb on the FelixStream or FelixCache", account)
 }
 
-// clientPod is a temporary pod that runs a client command.
 type clientPod struct {
 	app *app
 	api *kube.API
@@ -130,8 +129,8 @@ func (a *app) startClient(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 	return p, nil
 }
 
-// create creates the pod. It ignores cancellation, so that an interrupt cannot leave an unknown pod behind. If the outcome
-// is unknown, it deletes the pod by name.
+// create creates the pod. It ignores cancellation, so that an interrupt cannot leave behind a pod that the command does
+// not know about. If the request fails in a way that may still have created the pod, create deletes the pod by name.
 func (p *clientPod) create(ctx context.Context, pod *corev1.Pod) (*corev1.Pod, error) {
 	createCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), podCreateTimeout)
 	defer cancel()
@@ -152,7 +151,6 @@ func (p *clientPod) cleanup() {
 	}
 }
 
-// sendStdin copies in to the pod's standard input.
 func (p *clientPod) sendStdin(ctx context.Context, in io.Reader) error {
 	err := p.api.Feed(ctx, p.pod.Name, p.pod.Spec.Containers[0].Name, in)
 	switch {
@@ -180,7 +178,6 @@ func (p *clientPod) printOutput(ctx context.Context, advice string) error {
 	return cmp.Or(err, splitter.flush(to))
 }
 
-// followLog copies the pod's log to w until the pod terminates.
 func (p *clientPod) followLog(ctx context.Context, w io.Writer) error {
 	log, err := p.api.Logs(ctx, p.pod.Name, corev1.PodLogOptions{Container: decide.ClientContainer, Follow: true})
 	if err != nil {

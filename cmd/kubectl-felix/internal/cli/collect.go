@@ -21,14 +21,14 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// collector adds the parts of a support bundle to an archive.
 type collector struct {
 	*archive
 	api    *kube.API
 	broker *v1alpha1.FelixBroker
 }
 
-// collect writes a support bundle. It returns only archive errors, and records unreadable parts as gaps.
+// collect writes a support bundle to r. It fails only if the archive cannot be written. Cluster data that cannot be
+// read is listed in the bundle as missing.
 func (a *app) collect(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker, r *archive, tail int64) error {
 	c := &collector{r, api, b}
 	snapshot := a.gather(ctx, api, b)
@@ -77,7 +77,6 @@ func (c *collector) addYAML(name string, value any) error {
 	return c.add(name, string(text))
 }
 
-// addObjects adds the FelixBroker and its streams, caches, pods and PVCs.
 func (c *collector) addObjects(snapshot *show.Snapshot) error {
 	b := c.broker.DeepCopy()
 	show.RedactBroker(b)
@@ -106,7 +105,8 @@ func (c *collector) addObjects(snapshot *show.Snapshot) error {
 	return err
 }
 
-// addConfiguration adds the brokers' configuration. It contains no secrets, which are in separate files.
+// addConfiguration adds the brokers' configuration file to the bundle. The file contains no secrets, because brokers
+// read those from separate files.
 func (c *collector) addConfiguration(ctx context.Context) error {
 	m, err := c.api.ConfigMap(ctx, desired.ConfigMapName(c.broker))
 	if err != nil {
@@ -120,7 +120,8 @@ func (c *collector) addConfiguration(ctx context.Context) error {
 	return all
 }
 
-// addEvents adds the events of the FelixBroker, of objects named after it, and of FelixStreams and FelixCaches.
+// addEvents adds the Kubernetes events of the FelixBroker, of objects named after the FelixBroker, and of FelixStreams
+// and FelixCaches.
 func (c *collector) addEvents(ctx context.Context) error {
 	all, err := c.api.Events(ctx)
 	if err != nil {
@@ -140,7 +141,6 @@ func (c *collector) addEvents(ctx context.Context) error {
 	return c.add("events.txt", b.String())
 }
 
-// eventTime returns the time at which an event was last observed.
 func eventTime(e *corev1.Event) metav1.Time {
 	switch {
 	case !e.LastTimestamp.IsZero():

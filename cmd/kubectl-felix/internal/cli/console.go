@@ -67,13 +67,15 @@ The printed link contains a random key that works only on this host while the co
 	return cmd
 }
 
-// connectConsole returns a proxy that starts with a responsive broker. Missing permissions are reported here, in the terminal.
+// connectConsole returns a proxy whose first target is a broker that has responded. Calling a broker now reports a
+// missing permission in the terminal instead of the browser.
 func connectConsole(ctx context.Context, q *adminClients) (*consoleProxy, error) {
 	proxy := &consoleProxy{key: rand.Text()}
 	for _, pod := range q.pods {
 		c := q.clientFor(pod)
 		if t, ok := c.HTTP.Transport.(*http.Transport); ok {
-			t.ResponseHeaderTimeout = adminTimeout // a whole-request timeout would end event streams
+			// Limit only the wait for headers, because a timeout on the whole request would cut off event streams.
+			t.ResponseHeaderTimeout = adminTimeout
 		}
 		proxy.brokers = append(proxy.brokers, c)
 	}

@@ -22,8 +22,8 @@ var consoleRequests = []string{
 	"POST /v1/streams/{tenant}/{namespace}/{stream}/records",
 }
 
-// consoleProxy adds the user's broker credentials to a browser's requests. Other local users
-// and web pages can reach its port too, so each API request must carry the session key.
+// consoleProxy adds the user's broker credentials to a browser's requests. Other local users and web pages can also
+// reach the proxy's port, so each API request must carry the session key.
 type consoleProxy struct {
 	key     string
 	brokers []*admin.Client
@@ -57,7 +57,7 @@ func (p *consoleProxy) authenticate(w http.ResponseWriter, r *http.Request) {
 	p.forward(w, r)
 }
 
-// forward sends a request to the current broker. After a failure, the console's retry goes to the next broker.
+// forward sends a request to the current broker. A failure selects the next broker for the console's retry.
 func (p *consoleProxy) forward(w http.ResponseWriter, r *http.Request) {
 	current := p.current.Load()
 	broker := p.brokers[current]
@@ -78,10 +78,12 @@ func (p *consoleProxy) forward(w http.ResponseWriter, r *http.Request) {
 	}
 	proxy := httputil.ReverseProxy{
 		Transport: broker.HTTP.Transport, ErrorHandler: fail,
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // the console shows interrupted responses
+		// Discard the proxy's log, because the console itself reports interrupted responses.
+		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
-			r.Out.Header = http.Header{} // drops the session key and the cookies of other local applications
+			// Do not send the session key, or the cookies of other local applications, to the broker.
+			r.Out.Header = http.Header{}
 			if token != "" {
 				r.Out.Header.Set("Authorization", "Bearer "+token)
 			}

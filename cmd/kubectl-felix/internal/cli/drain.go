@@ -13,7 +13,6 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// pauseTimeout limits the wait for the operator to observe a pause.
 const pauseTimeout = time.Minute
 
 func (a *app) drainCommand() *cobra.Command {
@@ -76,7 +75,7 @@ func (a *app) withCluster(ctx context.Context, name string, do func(context.Cont
 	}
 	pods, err := api.Pods(ctx, b.Name)
 	if err != nil && len(b.Status.Brokers) == 0 {
-		return err // the status lists no pods to fall back on
+		return err // without the pod list or status.brokers, no pod names are known
 	}
 	q, err := a.connectAdmin(ctx, api, b, pods)
 	if err != nil {
@@ -128,7 +127,8 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 		case err != nil && remedyOf(err) != "":
 			return "", false, err
 		case err != nil:
-			return oneLine(err), false, nil // the brokers may be only briefly unreachable
+			// Keep polling, because the brokers may be only briefly unreachable.
+			return oneLine(err), false, nil
 		}
 		progress, done := decide.Drained(c, m.Node)
 		return progress, done, nil
@@ -140,7 +140,8 @@ func (a *app) drain(ctx context.Context, v *clusterView, m *admin.ClusterBroker,
 	return nil
 }
 
-// pauseReconciliation pauses the FelixBroker and waits for the operator to observe it, so that a drain is not reverted.
+// pauseReconciliation pauses the FelixBroker and waits until the operator has observed the pause. Otherwise the
+// operator would revert a manual drain.
 func (a *app) pauseReconciliation(ctx context.Context, v *clusterView) error {
 	change, err := decide.State(v.broker, v1alpha1.StatePaused)
 	if err != nil {

@@ -24,7 +24,6 @@ const (
 	exitUsage   = 2
 )
 
-// usageError is an invalid command line.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -70,8 +69,8 @@ func printError(ctx context.Context, w io.Writer, cmd *cobra.Command, err error)
 	return exitFailure
 }
 
-// partialError is an error after which an operation continues in the background or must be finished manually. Its advice is
-// printed even if the command was interrupted.
+// partialError is the error of an operation that continues in the background or must be finished manually. The advice
+// on how to proceed is printed even if the command was interrupted.
 type partialError struct {
 	err    error
 	advice string
@@ -113,7 +112,6 @@ func gapOf(item string, err error) show.Gap {
 	return show.Gap{Item: item, Reason: oneLine(err), Remedy: remedyOf(err)}
 }
 
-// printEncoded prints a value as JSON or YAML.
 func (a *app) printEncoded(output string, value any) error {
 	if output == "yaml" {
 		text, err := yaml.Marshal(value)

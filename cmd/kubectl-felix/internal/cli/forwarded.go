@@ -32,7 +32,7 @@ const forwardTimeout = 15 * time.Second
 var errLifetimeExceeded = errors.New("the command exceeded its maximum duration; increase --for")
 
 // runForwarded runs the client in this process, through a port-forward. If done is false, nothing was read or
-// published, and the caller runs a client pod.
+// published, and the caller must run the client in a pod instead.
 func (a *app) runForwarded(ctx context.Context, api *kube.API, f *clientFlags, b *v1alpha1.FelixBroker, c decide.Client, in io.Reader) (done bool, _ error) {
 	if f.via == viaPod {
 		return false, nil
@@ -103,7 +103,7 @@ func (a *app) dialForwarded(ctx context.Context, api *kube.API, b *v1alpha1.Feli
 		return nil, nil, err
 	}
 	return conn, func() {
-		_ = conn.Close() // the command has reported its outcome
+		_ = conn.Close() // the command has already reported its result, so a close error is irrelevant
 		tunnel.Close()
 	}, nil
 }

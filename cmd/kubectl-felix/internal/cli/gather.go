@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// gather collects the state of a FelixBroker. Parts that cannot be read are recorded as gaps instead of errors.
+// gather collects the state of a FelixBroker for display. It never fails: each part that cannot be read is listed in
+// Snapshot.Gaps with the reason.
 func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) *show.Snapshot {
 	s := &show.Snapshot{Now: a.env.Now(), Broker: b}
 	gap := func(item string, err error) {
@@ -41,7 +42,8 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 		return s
 	}
 	defer q.close()
-	if b.IsRelay() { // relays form no cluster, so each reports only itself
+	// Relays do not form a cluster, so each relay has to be queried for its own status.
+	if b.IsRelay() {
 		s.Cluster = &admin.ClusterStatus{}
 		for _, r := range callAll(ctx, q, q.pods, clusterStatus) {
 			gap("relay "+r.pod, r.err)
@@ -60,7 +62,6 @@ func (a *app) gather(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker
 	return s
 }
 
-// subscriberSummary returns a broker's number of subscriptions and their highest lag.
 func subscriberSummary(ctx context.Context, c *admin.Client) (show.Subscribers, error) {
 	list, err := c.Subscriptions(ctx, admin.SubscriptionQuery{Sort: admin.SortLag, Limit: 1})
 	r := show.Subscribers{Total: list.Total}
@@ -70,7 +71,7 @@ func subscriberSummary(ctx context.Context, c *admin.Client) (show.Subscribers, 
 	return r, err
 }
 
-// livePods returns the pods whose brokers the cluster reports as up. Querying the others would only time out.
+// livePods returns the pods whose brokers the cluster reports as up. Requests to the other pods would only time out.
 func livePods(b *v1alpha1.FelixBroker, c *admin.ClusterStatus, pods []string) []string {
 	var all []string
 	for _, pod := range pods {

@@ -12,7 +12,6 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/show"
 )
 
-// isTerminal reports whether w is a terminal.
 func isTerminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
@@ -25,7 +24,8 @@ func (a *app) runLiveView(ctx context.Context, m *sampler, interval time.Duratio
 		return loadMsg{load, err}
 	}}
 	_, err := tea.NewProgram(v, tea.WithContext(ctx), tea.WithInput(a.env.Stdin), tea.WithOutput(a.env.Stdout), tea.WithoutSignalHandler()).Run()
-	if err != nil && ctx.Err() == nil { // An error after Ctrl-C is a normal exit.
+	// Ignore the error after Ctrl-C, which is a normal way to exit.
+	if err != nil && ctx.Err() == nil {
 		return err
 	}
 	return nil
@@ -46,7 +46,7 @@ type liveModel struct {
 	refresh       tea.Cmd
 	width, height int
 
-	load *show.Load // nil before the first refresh
+	load *show.Load // most recent measurement; nil before the first refresh
 	err  error
 }
 

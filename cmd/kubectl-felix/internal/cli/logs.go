@@ -107,7 +107,7 @@ func (a *app) printLogs(ctx context.Context, api *kube.API, names []string, o co
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are collected in the failed slice
+	_ = group.Wait() // the goroutines never fail; they add their errors to the failed slice
 	return errors.Join(failed...)
 }
 
@@ -129,7 +129,6 @@ func copyLog(ctx context.Context, api *kube.API, pod, prefix string, o corev1.Po
 	return n, nil
 }
 
-// lineWriter writes whole lines and is safe for concurrent use.
 type lineWriter struct {
 	mu sync.Mutex // guards w
 	w  io.Writer

@@ -9,13 +9,13 @@ import (
 // errorPrefix starts each error message of the felix command.
 const errorPrefix = "felix: "
 
-// logSplitter forwards a pod's log, but withholds a last line that looks like an error. The log merges standard output and
-// standard error, so only the pod's exit status shows where that line belongs.
+// logSplitter forwards a pod's log, but withholds the last line if it looks like an error message. The log merges
+// standard output and standard error, so only the pod's exit status shows which of the two that line came from.
 type logSplitter struct {
 	w            io.Writer
 	midLine      bool   // part of the current line has been forwarded
-	lineComplete bool   // pending ends with a newline
-	pending      []byte // withheld text that may be an error
+	lineComplete bool   // whether pending ends with a newline
+	pending      []byte // withheld text that may be the final error message
 }
 
 // Write forwards p, except for a possible final error line.
@@ -45,7 +45,6 @@ func (l *logSplitter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// flush writes the withheld text to w.
 func (l *logSplitter) flush(w io.Writer) error {
 	text := l.pending
 	l.pending, l.lineComplete = nil, false

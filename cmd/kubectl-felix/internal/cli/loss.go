@@ -32,8 +32,8 @@ func (a *app) confirmLoss(ctx context.Context, l decide.Loss, given string) erro
 	return nil
 }
 
-// readLine reads a line of standard input. A terminal read cannot be interrupted, so after cancellation its goroutine
-// remains until the process exits.
+// readLine reads a line of standard input. A terminal read cannot be interrupted, so after cancellation the reading
+// goroutine remains until the process exits.
 func (a *app) readLine(ctx context.Context) (string, error) {
 	type result struct {
 		text string
@@ -64,7 +64,8 @@ func (a *app) discardVolume(ctx context.Context, api *kube.API, s *decide.Snapsh
 	if err := a.confirmLoss(ctx, g.Loss, o.confirm); err != nil {
 		return err
 	}
-	if g.ClaimUID != "" { // Kubernetes removes the PVC after the pod has terminated
+	// Delete the PVC first. Kubernetes keeps it until the pod has terminated.
+	if g.ClaimUID != "" {
 		if err := api.DeleteClaim(ctx, g.Claim, g.ClaimUID); err != nil {
 			return err
 		}

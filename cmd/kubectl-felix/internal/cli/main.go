@@ -27,7 +27,8 @@ type Env struct {
 // command, which then cleans up. A second signal ends the process immediately.
 func Main(version string) int {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, so that the process outlives its terminal
+	// Under nohup, SIGHUP must stay ignored so that the process outlives its terminal.
+	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)

@@ -9,10 +9,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// completionTimeout limits the API requests for shell completion.
 const completionTimeout = 3 * time.Second
 
-// nameLister lists the names of objects for shell completion.
 type nameLister func(context.Context, *kube.API) ([]string, error)
 
 func (*app) brokerNames(ctx context.Context, api *kube.API) (names []string, err error) {
@@ -39,7 +37,7 @@ func (*app) cacheNames(ctx context.Context, api *kube.API) (names []string, err 
 	return names, err
 }
 
-// podNames returns the broker pods in the FelixBrokers' status, which needs no permission on pods.
+// podNames returns the broker pod names from the status of each FelixBroker, so it needs no permission to list pods.
 func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err error) {
 	all, err := api.Brokers(ctx)
 	for i := range all {
@@ -50,7 +48,8 @@ func (*app) podNames(ctx context.Context, api *kube.API) (names []string, err er
 	return names, err
 }
 
-// nameCompleter returns a function that completes names from find, only for the first argument if first is set.
+// nameCompleter returns a shell completion function that offers the names that find lists. If first is set, only the
+// first argument is completed.
 func (a *app) nameCompleter(find nameLister, first bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if first && len(args) > 0 {

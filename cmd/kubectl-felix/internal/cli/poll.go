@@ -9,7 +9,6 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// waitOptions specifies whether and how long a command waits.
 type waitOptions struct {
 	timeout time.Duration
 	noWait  bool
@@ -52,7 +51,6 @@ func (a *app) poll(ctx context.Context, w *waitOptions, operation string, check 
 	}
 }
 
-// abortError returns the error for a wait that was cancelled or timed out.
 func (w *waitOptions) abortError(ctx context.Context, operation, lastProgress string) error {
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return ctx.Err()

@@ -48,7 +48,8 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 		}
 		client.Args, client.Stdin = passthrough, true
 		if len(records) > 0 && records[len(records)-1] == "" {
-			// Without --exact, felix pub drops trailing empty lines. Older images lack it, so pass it only if needed.
+			// Without --exact, felix pub drops trailing empty lines. Older images do not support the flag, so pass it
+			// only when the last record is empty.
 			client.Args = append([]string{"--exact"}, passthrough...)
 		}
 		if done, err := a.runForwarded(ctx, api, f, b, client, in); done {
@@ -70,8 +71,8 @@ is one record. Flags after -- are passed to 'felix pub'.` + connectionHelp,
 	return cmd
 }
 
-// stdinFailure returns the error for a pod whose input could not be sent. If the pod has already failed, its own message
-// and exit status take precedence.
+// stdinFailure returns the error for a pod whose input could not be sent. If the pod has already failed, the pod's
+// error message and exit status take precedence over feedErr.
 func (p *clientPod) stdinFailure(ctx context.Context, feedErr error) error {
 	unsent := "send records to pod " + p.pod.Name + ": " + oneLine(feedErr)
 	status := p.awaitExit(ctx, stdinFailureTimeout, unsent)

@@ -71,15 +71,14 @@ These options list the data that will be lost and require a confirmation phrase.
 	return cmd
 }
 
-// recoverOptions are the flags of the recover command.
 type recoverOptions struct {
 	giveUp, survivor, confirm, saveFile string
 	recreate                            bool
 	wait                                waitOptions
 }
 
-// readSnapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because an
-// unreadable PVC must not be mistaken for a lost one.
+// readSnapshot reads the state for a diagnosis. Unlike gather, it fails if any Kubernetes object is unreadable, because
+// an unreadable PVC must not be mistaken for a lost PVC.
 func (a *app) readSnapshot(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (*decide.Snapshot, error) {
 	s := &decide.Snapshot{Broker: b}
 	var err error
@@ -108,7 +107,7 @@ func (a *app) readSnapshot(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 	return s, nil
 }
 
-// ownedShards returns the unreplicated shards of each node, or nil if they cannot be listed.
+// ownedShards returns the unreplicated shards of each broker by node ID, or nil if they cannot be listed.
 func ownedShards(ctx context.Context, q *adminClients) map[string][]string {
 	var all []admin.Stream
 	err := q.tryEach(ctx, func(ctx context.Context, c *admin.Client) (err error) {

@@ -17,12 +17,13 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// recreate deletes a FelixBroker with its data and creates it again. It saves the manifest to a file first, so that the
-// user can finish manually after an interruption.
+// recreate deletes a FelixBroker with its data and creates the FelixBroker again. The manifest is saved to a file
+// first, so that the user can finish manually after an interruption.
 func (a *app) recreate(ctx context.Context, api *kube.API, s *decide.Snapshot, o *recoverOptions) error {
 	b := s.Broker
 	var err error
-	if s.Caches, err = api.Caches(ctx, b.Name); err != nil { // an older installation lacks the CRD or the permission
+	// Continue without the FelixCaches, because an older installation lacks their CRD or the permission to list them.
+	if s.Caches, err = api.Caches(ctx, b.Name); err != nil {
 		s.CachesUnknown = true
 		fmt.Fprintf(a.env.Stderr, "cannot list the FelixCaches: %s\n", oneLine(err))
 	}
@@ -96,7 +97,8 @@ func saveManifest(file string, b *v1alpha1.FelixBroker) error {
 	return nil
 }
 
-// deleteBroker requests the deletion of a FelixBroker, and reports whether it and its pods no longer exist.
+// deleteBroker requests the deletion of a FelixBroker, and reports whether the FelixBroker and its pods no longer
+// exist.
 func deleteBroker(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (progress string, done bool, err error) {
 	now, err := api.Broker(ctx, b.Name)
 	_, missing := errors.AsType[*kube.MissingError](err)

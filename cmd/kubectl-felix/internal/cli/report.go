@@ -53,7 +53,7 @@ streams, pods, ServiceAccounts and nodes are not. Review the bundle before shari
 			err = ctx.Err()
 		}
 		if err != nil {
-			return errors.Join(err, os.Remove(file)) // a partial bundle would be misleading
+			return errors.Join(err, os.Remove(file)) // remove the file, because a partial bundle would be misleading
 		}
 		fmt.Fprintf(a.env.Stdout, "%s: %d files\n", file, archive.fileCount)
 		for _, g := range archive.gaps {
@@ -93,7 +93,7 @@ func (r *archive) add(name, text string) error {
 	return nil
 }
 
-// addGap records a part that could not be collected. It ignores a nil error.
+// addGap records that item could not be collected because of err. It does nothing if err is nil.
 func (r *archive) addGap(ctx context.Context, item string, err error) {
 	if err != nil && ctx.Err() == nil {
 		r.gaps = append(r.gaps, gapOf(item, err))

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// selectBroker returns the named FelixBroker, which requires the get permission. Without a name it returns the only one in
-// the namespace, which requires list.
+// selectBroker returns the FelixBroker named in args, which requires the get permission. If args is empty, it returns
+// the only FelixBroker in the namespace, which requires the list permission.
 func selectBroker(ctx context.Context, api *kube.API, args []string) (*v1alpha1.FelixBroker, error) {
 	if len(args) > 0 {
 		return api.Broker(ctx, args[0])
@@ -21,7 +21,6 @@ func selectBroker(ctx context.Context, api *kube.API, args []string) (*v1alpha1.
 	return decide.OnlyBroker(all, api.Namespace)
 }
 
-// connectTo creates an API client and returns the FelixBroker that args select.
 func (a *app) connectTo(ctx context.Context, args []string) (*kube.API, *v1alpha1.FelixBroker, error) {
 	api, err := a.connect()
 	if err != nil {

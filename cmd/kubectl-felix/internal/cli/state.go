@@ -57,7 +57,7 @@ policy Retain.`,
 	return cmd
 }
 
-// awaitHibernation waits until no broker pod exists and the operator will not create one.
+// awaitHibernation waits until all broker pods have terminated and the operator will not create any more.
 func (a *app) awaitHibernation(ctx context.Context, args []string, w *waitOptions) error {
 	api, b, err := a.connectTo(ctx, args)
 	if err != nil {
@@ -69,7 +69,8 @@ func (a *app) awaitHibernation(ctx context.Context, args []string, w *waitOption
 			return "", false, err
 		}
 		if message, blocked := decide.Reported(now, v1alpha1.ConditionProgressing, v1alpha1.ReasonClaimTerminating); blocked {
-			// The status may predate a change of the reclaim policy.
+			// The operator reports that a terminating PVC blocks hibernation. Check the volumes directly, because the
+			// user may have changed their reclaim policy since that report.
 			if _, err := checkHibernation(ctx, api, now); err != nil {
 				return "", false, fmt.Errorf("%w; the request stays pending until you run 'kubectl felix wake'", err)
 			}
@@ -119,7 +120,6 @@ func (a *app) stateCommand(verb, short, long string, to func(*v1alpha1.FelixBrok
 	return cmd
 }
 
-// defaultObserveTimeout is the Env.ObserveTimeout that Main uses.
 const defaultObserveTimeout = 10 * time.Second
 
 // applyChange applies c's patch, if any, and prints c's message. It warns if the operator does not observe the change
@@ -141,7 +141,7 @@ func (a *app) applyChange(ctx context.Context, api *kube.API, b *v1alpha1.FelixB
 	return changed, nil
 }
 
-// awaitObserved waits until the operator has observed the generation of changed.
+// awaitObserved waits until status.observedGeneration reaches the generation of the FelixBroker changed.
 func (a *app) awaitObserved(ctx context.Context, api *kube.API, changed *v1alpha1.FelixBroker, w *waitOptions, operation string) error {
 	return a.poll(ctx, w, operation, func(ctx context.Context) (string, bool, error) {
 		now, err := api.Broker(ctx, changed.Name)

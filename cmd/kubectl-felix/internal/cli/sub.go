@@ -66,7 +66,6 @@ func (a *app) subCommand() *cobra.Command {
 	return cmd
 }
 
-// splitAtDash returns the arguments before and after "--".
 func splitAtDash(cmd *cobra.Command, args []string) (positional, passthrough []string) {
 	if at := cmd.ArgsLenAtDash(); at >= 0 {
 		return args[:at], args[at:]

@@ -80,7 +80,7 @@ type sampler struct {
 	api       *kube.API
 	broker    *v1alpha1.FelixBroker
 	slowLimit int
-	clients   *adminClients // created on first use
+	clients   *adminClients // admin API clients; nil until first needed
 
 	metrics     map[string]*kube.Metrics
 	lastSamples map[string]show.Sample
@@ -95,7 +95,8 @@ func (m *sampler) close() {
 	}
 }
 
-// listPods lists the pods again for each sample, because they can change. Unready pods are reported as gaps.
+// listPods returns the pods to sample, and a Gap for each unready pod. It is called for each sample, because the pods
+// can change.
 func (m *sampler) listPods(ctx context.Context) (names []string, gaps []show.Gap, err error) {
 	pods, err := m.api.Pods(ctx, m.broker.Name)
 	if err != nil {
@@ -121,7 +122,7 @@ func (m *sampler) listPods(ctx context.Context) (names []string, gaps []show.Gap
 	return names, gaps, nil
 }
 
-// sample reads the metrics of each broker into m.last.
+// sample reads the metrics of each broker into m.lastSamples.
 func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
 	pods, gaps, err := m.listPods(ctx)
 	if err != nil {
@@ -143,7 +144,7 @@ func (m *sampler) sample(ctx context.Context) (gaps []show.Gap, err error) {
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are reported as gaps below
+	_ = group.Wait() // the goroutines never fail; their errors are reported below
 	m.lastSamples = map[string]show.Sample{}
 	for i, pod := range pods {
 		if failed[i] != nil {
@@ -174,7 +175,7 @@ func (m *sampler) measureLoad(ctx context.Context) (show.Load, error) {
 		}
 	}
 	var all []show.SlowSubscriber
-	// Skip brokers that returned no metrics, because they are probably unreachable.
+	// Query only the brokers that returned metrics, because the others are probably unreachable.
 	for _, r := range callAll(ctx, m.clients, slices.Sorted(maps.Keys(m.lastSamples)), m.slowSubscriptions) {
 		if r.err != nil {
 			l.Gaps = append(l.Gaps, gapOf("slow subscribers of "+r.pod, r.err))

@@ -12,8 +12,9 @@ import (
 	"felix.dev/felix/cmd/kubectl-felix/internal/kube"
 )
 
-// checkHibernation returns an error if stopping the pods of b could destroy a volume. Otherwise it returns the terminating
-// PVCs, whose volumes are all retained. It does not rely on the operator, which may be too old to check.
+// checkHibernation returns an error if stopping the pods of b could destroy a volume. Otherwise it returns the
+// terminating PVCs, whose volumes all have the reclaim policy Retain. The plugin checks this itself, because an older
+// operator may not.
 func checkHibernation(ctx context.Context, api *kube.API, b *v1alpha1.FelixBroker) (terminating []string, _ error) {
 	if !b.HasStorage() {
 		return nil, nil

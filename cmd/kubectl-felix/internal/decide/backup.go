@@ -11,7 +11,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// BackupJob returns a manual run of the backup CronJob. The CronJob owns it, so its history limits apply.
+// BackupJob returns a Job for a manual run of the backup CronJob. The CronJob owns the Job, so the CronJob's history
+// limits apply to it.
 func BackupJob(b *v1alpha1.FelixBroker, cron *batchv1.CronJob, suffix string) (*batchv1.Job, error) {
 	if !metav1.IsControlledBy(cron, b) {
 		return nil, refuse("", "CronJob %s does not belong to FelixBroker %s", cron.Name, b.Name)

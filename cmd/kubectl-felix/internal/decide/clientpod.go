@@ -52,10 +52,12 @@ func (c *Client) podArgs() []string {
 }
 
 // ClientPod returns a pod that runs a client command with the brokers' image, for when a port-forward is unavailable.
-// It has only its ServiceAccount's token, whereas a shell in a broker's pod would expose the broker's keys and volume.
+// The pod's only credential is its ServiceAccount token. Running the client in a broker's pod instead would expose the
+// broker's keys and volume.
 func ClientPod(b *v1alpha1.FelixBroker, c Client) *corev1.Pod {
 	yes, no, grace := true, false, int64(5)
-	// Copy the brokers' user IDs and placement, which the namespace's policies are known to admit.
+	// Copy the brokers' user IDs and scheduling constraints, because the namespace's admission policies already accept
+	// them.
 	brokers := desired.PodSpec(b)
 	ids := cmp.Or(brokers.SecurityContext, &corev1.PodSecurityContext{})
 	deadline, expires := int64(c.Lifetime/time.Second), int64(3600)
@@ -141,8 +143,8 @@ func ClientProgress(p *corev1.Pod) (Progress, error) {
 	return Progress{}, nil
 }
 
-// forbiddenPattern matches the error code in a failed container's termination message, which is the end of its log. It does
-// not match upstream_forbidden, which concerns a relay's permissions.
+// forbiddenPattern matches the error code "forbidden" in a failed container's termination message, which is the end of
+// the container's log. The pattern excludes upstream_forbidden, which concerns a relay's permissions.
 var forbiddenPattern = regexp.MustCompile(`(?m)^felix: .*\bforbidden\b`)
 
 // fatalWaitReasons lists the container waiting reasons that do not resolve automatically.

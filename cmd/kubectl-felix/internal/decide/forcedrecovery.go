@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ForcedRecovery is a request to continue a cluster from one broker's volume.
+// ForcedRecovery is a request to restart a cluster that has lost quorum from the volume of one surviving broker.
 type ForcedRecovery struct {
 	Loss
 	Request v1alpha1.Recovery
@@ -56,7 +56,8 @@ func PlanForcedRecovery(s *Snapshot, survivor string) (ForcedRecovery, error) {
 
 func (p BrokerState) hasData() bool { return p.Availability == Up || p.Availability == Down }
 
-// Recovered reports whether the operator has completed a request. It returns an error if the operator never will.
+// Recovered reports whether the operator has completed the forced recovery request. It returns an error if the request
+// can no longer complete.
 func Recovered(b *v1alpha1.FelixBroker, request v1alpha1.Recovery) (progress string, done bool, err error) {
 	switch phase := b.RecoveryPhase(); {
 	case phase == "" || *b.Spec.Recovery != request:

@@ -17,13 +17,13 @@ type Loss struct {
 	Phrase string
 }
 
-// GiveUp is a plan to discard a broker's volume. Its PVC and pod are deleted, and the broker rejoins empty and copies
-// replicated data from its peers. The operator does this automatically only if no data would be lost.
+// GiveUp is a plan to discard a broker's volume. The broker's PVC and pod are deleted, and the broker rejoins empty and
+// copies replicated data from its peers. The operator discards a volume automatically only if no data would be lost.
 type GiveUp struct {
 	Loss
 	Pod, Claim       string
-	PodUID, ClaimUID types.UID // empty if the object does not exist
-	TerminatingOn    string    // node on which the pod is already terminating, if any
+	PodUID, ClaimUID types.UID // UIDs of the pod and the PVC; empty if that object does not exist
+	TerminatingOn    string    // Kubernetes node of the pod if it is already terminating, otherwise empty
 }
 
 // PlanGiveUp allows discarding a broker's volume only while every group has a majority without that broker.

@@ -91,7 +91,8 @@ func (s *Snapshot) diagnoseWithQuorum(d *Diagnosis) {
 	}
 }
 
-// diagnoseLostStreams adds the streams that a replaced volume cannot recover from its peers.
+// diagnoseLostStreams adds to d the streams whose data was on a replaced volume and cannot be copied from other
+// brokers.
 func (s *Snapshot) diagnoseLostStreams(d *Diagnosis) {
 	for _, name := range s.Cluster.LostStreams {
 		d.Verdict = Degraded
@@ -176,7 +177,6 @@ func lastResortOptions(b *v1alpha1.FelixBroker, brokers []BrokerState) (options 
 	return append(options, restoreAdvice(b))
 }
 
-// restoreAdvice explains how to restore volume snapshots.
 func restoreAdvice(b *v1alpha1.FelixBroker) string {
 	return fmt.Sprintf(`with volume snapshots, restore the volumes of all brokers from the same backup (docs/operations/backup-restore.md):
       1. Stop all clients. Run 'kubectl felix hibernate %[1]s --wait'.

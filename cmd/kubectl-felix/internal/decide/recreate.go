@@ -11,14 +11,16 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Recreate is a plan to delete a FelixBroker and all its PVCs and create it again empty. The object must be recreated
-// because a FelixBroker bootstraps a cluster only once.
+// Recreate is a plan to delete a FelixBroker and all its PVCs, and to create an empty FelixBroker of the same name.
+// Deleting only the PVCs is not enough, because a FelixBroker bootstraps a cluster only once.
 type Recreate struct {
 	Loss
 	Object *v1alpha1.FelixBroker // the FelixBroker to create
-	// Unprotect reports that spec.deletionPolicy must be Delete, because FelixStreams or FelixCaches would block the deletion.
+	// Unprotect reports that spec.deletionPolicy must first be set to Delete. Otherwise FelixStreams or FelixCaches
+	// would block the deletion.
 	Unprotect bool
-	// Discard reports that storage.whenDeleted must be Delete, because terminating PVCs would block the deletion.
+	// Discard reports that storage.whenDeleted must first be set to Delete. Otherwise terminating PVCs would block the
+	// deletion.
 	Discard bool
 }
 
@@ -53,7 +55,7 @@ func PlanRecreate(s *Snapshot) (Recreate, error) {
 // dataLosses lists the streams and caches whose contents are lost with the cluster.
 func dataLosses(s *Snapshot) (losses []string) {
 	for i := range s.Streams {
-		if st := &s.Streams[i]; !st.InDatabase() { // records in a database survive
+		if st := &s.Streams[i]; !st.InDatabase() { // records in PostgreSQL are not lost with the cluster
 			losses = append(losses, fmt.Sprintf("all records of stream %s (%s%s)", st.Name, st.Spec.Durability, reportedSize(st.Status.Bytes)))
 		}
 	}

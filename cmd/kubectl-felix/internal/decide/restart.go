@@ -11,9 +11,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// AnnotationRestart records the time of the last restart request. Setting it in spec.podTemplate makes all pods outdated,
-// so the operator performs a normal rolling update: one pod at a time, leaders last and after a leadership transfer, and
-// only while the other brokers are in sync.
+// AnnotationRestart records the time of the last restart request. Setting it in spec.podTemplate makes all pods
+// outdated, so the operator performs a normal rolling update. That update restarts one pod at a time while the other
+// brokers are in sync, and restarts leaders last, after transferring their leadership.
 const AnnotationRestart = "felix.dev/restarted-at"
 
 // Restart returns the change that requests a rolling restart.

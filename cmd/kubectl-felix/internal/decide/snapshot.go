@@ -17,8 +17,9 @@ type Snapshot struct {
 	Pods    []corev1.Pod
 	Claims  []corev1.PersistentVolumeClaim
 	Streams []v1alpha1.FelixStream
-	Cluster *admin.ClusterStatus // nil if no broker responded
-	// Queried reports that the user had the credentials to query the brokers. Otherwise a nil Cluster proves nothing.
+	Cluster *admin.ClusterStatus // cluster status from a broker; nil if no broker responded
+	// Queried reports that the user had the credentials to query the brokers. If it is false, a nil Cluster does not
+	// mean that the brokers are down.
 	Queried bool
 	// Owned lists the unreplicated shards of each node, as TENANT/NAMESPACE/STREAM#SHARD. It is nil if they are unknown.
 	Owned map[string][]string
@@ -117,7 +118,8 @@ func (s *Snapshot) claimRecreated(pod string, claim *corev1.PersistentVolumeClai
 	return err == nil && !m.Joined.IsZero() && m.Joined.Before(claim.CreationTimestamp.Time)
 }
 
-// isBrokerUp reports whether a broker is up according to the cluster or, if no broker responded, to its pod's readiness.
+// isBrokerUp reports whether the cluster status lists a pod's broker as up. If no broker responded, it uses the pod's
+// readiness instead.
 func (s *Snapshot) isBrokerUp(pod string) bool {
 	if s.Cluster != nil {
 		m, err := Member(s.Broker, s.Cluster, pod)

@@ -56,12 +56,14 @@ func Hibernated(b *v1alpha1.FelixBroker) (progress string, done bool, err error)
 	case b.Status.Replicas > 0:
 		return fmt.Sprintf("broker pods remaining: %d", b.Status.Replicas), false, nil
 	}
-	// With these reasons, the StatefulSet may still have replicas or the operator could not count the pods.
+	// Hibernation is not complete while the reason is Hibernating (the StatefulSet may still have replicas) or Failed
+	// (the operator could not count the pods).
 	return c.Message, c.Reason != v1alpha1.ReasonHibernating && c.Reason != v1alpha1.ReasonFailed, nil
 }
 
-// Leave returns the change that sets spec.state back to Reconcile if it currently equals from. It refuses in the other
-// inactive state, so that resume does not wake hibernated brokers and wake does not end a pause.
+// Leave returns the change that sets spec.state back to Reconcile if the current state is from. It returns an error if
+// the FelixBroker is hibernated and from is Paused, or the reverse. The resume command therefore does not wake
+// hibernated brokers, and the wake command does not end a pause.
 func Leave(b *v1alpha1.FelixBroker, from v1alpha1.State) (Change, error) {
 	switch have := stateOf(b); have {
 	case v1alpha1.StateReconcile:

@@ -65,7 +65,6 @@ func isDraining(c *admin.ClusterStatus, node string) bool {
 	return slices.ContainsFunc(c.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 
-// canLead reports whether node is currently eligible to lead g.
 func canLead(g *admin.ClusterGroup, node string) bool {
 	return slices.ContainsFunc(g.Members, func(m admin.ClusterMember) bool {
 		return m.Node == node && m.Voter && m.Up && m.CaughtUp && m.State == ""

@@ -55,7 +55,8 @@ func (s *Snapshot) diagnoseTerminatingClaims(d *Diagnosis) {
 		"if you deleted a PVC on purpose, delete its pod. The broker restarts empty, and shards that only it stored are lost")
 }
 
-// diagnoseMissingClaims replaces the diagnosis of stopped brokers that lack PVCs. Their data may still exist.
+// diagnoseMissingClaims replaces the diagnosis if stopped brokers have no PVCs, because the data may still exist on the
+// PersistentVolumes.
 func (s *Snapshot) diagnoseMissingClaims(d *Diagnosis) {
 	b := s.Broker
 	var missing []string

@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxMetricsBytes limits the bytes read from one broker's metrics endpoint.
 const maxMetricsBytes = 32 << 20
 
 // Admin returns an admin API client for the broker in a pod. Release its connections with HTTP.CloseIdleConnections.
@@ -41,7 +40,7 @@ func (a *API) transport(pod string, port int32) *http.Transport {
 	}
 }
 
-// Metrics reads the metrics of one pod. It reuses its connection, because each new one needs a port-forward.
+// Metrics reads the metrics of one pod. It reuses its connection, because each new connection needs a port-forward.
 type Metrics struct{ http http.Client }
 
 // Metrics returns a metrics client for a pod. The endpoint requires no credentials.

@@ -112,7 +112,6 @@ func (t target) group() string {
 
 func (a *API) restClient(t target) rest.Interface { return a.restClients[t.group()] }
 
-// withTarget sets the path of a request.
 func (a *API) withTarget(r *rest.Request, t target) *rest.Request {
 	r = r.NamespaceIfScoped(a.Namespace, t.resource != volumes).Resource(t.resource)
 	if t.name != "" {

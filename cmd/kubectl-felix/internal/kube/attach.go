@@ -17,7 +17,7 @@ func (a *API) Logs(ctx context.Context, pod string, o corev1.PodLogOptions) (io.
 	return body, a.translateError("get", t, err)
 }
 
-// Feed copies in to a container's standard input and then closes that input.
+// Feed attaches to a container, copies the reader to the container's standard input, and then closes that input.
 func (a *API) Feed(ctx context.Context, pod, container string, in io.Reader) error {
 	t := target{resource: pods, subresource: "attach", name: pod}
 	u := a.withTarget(a.restClient(t).Post(), t).VersionedParams(&corev1.PodAttachOptions{Container: container, Stdin: true}, a.paramCodec).URL()

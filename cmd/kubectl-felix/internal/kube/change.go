@@ -14,7 +14,6 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// fieldManager is the field manager of the plugin's changes.
 const fieldManager = "kubectl-felix"
 
 // PatchBroker applies a merge patch to a FelixBroker.
@@ -40,8 +39,8 @@ func (a *API) create(ctx context.Context, t target, named string, body, into run
 	return a.translateError("create", t, err)
 }
 
-// CreateBroker creates a FelixBroker. It succeeds if one exists, since an earlier attempt's response may have been
-// lost.
+// CreateBroker creates a FelixBroker. It also succeeds if the FelixBroker already exists, because an earlier attempt
+// may have created it and lost the response.
 func (a *API) CreateBroker(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	err := a.create(ctx, target{resource: brokers}, b.Name, b, &v1alpha1.FelixBroker{})
 	if apierrors.IsAlreadyExists(err) {
@@ -59,7 +58,7 @@ func (a *API) CreatePod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error)
 	return &created, nil
 }
 
-// remove deletes an object. A non-empty uid is a precondition. It succeeds if the object does not exist.
+// remove deletes an object. If uid is not empty, the object must have that UID. A missing object is not an error.
 func (a *API) remove(ctx context.Context, t target, uid types.UID) error {
 	o := &metav1.DeleteOptions{}
 	if uid != "" {

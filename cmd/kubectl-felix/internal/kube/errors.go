@@ -16,9 +16,9 @@ import (
 // Denied is the error for a missing RBAC permission. A retry cannot succeed until the permission is granted.
 type Denied struct {
 	Verb        string
-	Group       string // empty for the core API group
-	Resource    string // including any subresource, such as pods/log
-	Name        string // empty for a request on the collection
+	Group       string // API group of the resource; empty for the core group
+	Resource    string // resource with any subresource, such as pods/log
+	Name        string // name of the object; empty for a request on the collection
 	Namespace   string
 	Explanation string // the API server's message
 }
@@ -53,7 +53,6 @@ func (m *MissingError) Error() string {
 	return fmt.Sprintf("there is no %s %s in namespace %s", m.Kind, m.Name, m.Namespace)
 }
 
-// kindByResource maps resource names to the kinds used in messages.
 var kindByResource = map[string]string{
 	brokers: "FelixBroker", streams: "FelixStream", caches: "FelixCache", pods: "pod", claims: "PersistentVolumeClaim",
 	secrets: "Secret", configMaps: "ConfigMap", accounts: "ServiceAccount", events: "Event",

@@ -20,7 +20,6 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 )
 
-// dialTimeout limits the time to establish a port-forward.
 const dialTimeout = 15 * time.Second
 
 // Dial connects to a TCP port of a pod, through the API server.
@@ -37,7 +36,8 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 		err  error
 	}
 	done := make(chan result, 1)
-	go func() { // httpstream.Dialer takes no context
+	// Dial in a goroutine, because httpstream.Dialer cannot be cancelled through a context.
+	go func() {
 		conn, protocol, err := dialer.Dial(portforward.PortForwardProtocolV1Name)
 		switch {
 		case err != nil:
@@ -55,7 +55,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 	case <-ctx.Done():
 		go func() {
 			if r := <-done; r.conn != nil {
-				_ = r.conn.Close() // the caller has given up
+				_ = r.conn.Close() // ctx was cancelled, so no caller will use this connection
 			}
 		}()
 		return nil, fmt.Errorf("connect to pod %s: %w", pod, ctx.Err())
@@ -102,7 +102,7 @@ func newPodConn(conn httpstream.Connection, pod string, port int32) (net.Conn, e
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
 	}
-	_ = errStream.Close() // the error stream is only read
+	_ = errStream.Close() // close the sending side, because the error stream is only read
 	data, err := stream(corev1.StreamTypeData)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to pod %s: %w", pod, err), conn.Close())
@@ -161,7 +161,7 @@ func (c *podConn) Write(b []byte) (int, error) {
 
 // Close closes the connection and its port-forward.
 func (c *podConn) Close() error {
-	_ = c.data.Reset() // unsent data must not delay the close
+	_ = c.data.Reset() // reset the stream, so that unsent data does not delay the close
 	return c.conn.Close()
 }
 

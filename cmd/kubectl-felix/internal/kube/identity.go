@@ -25,11 +25,12 @@ type Identity struct {
 	Name string // describes the identity in messages to the user
 
 	roots       *x509.CertPool
-	tokenSource func() (string, error) // nil if cert is used
+	tokenSource func() (string, error) // returns a ServiceAccount token; nil for the operator's certificate
 	cert        *tls.Certificate
 }
 
-// Identify returns the credentials of a ServiceAccount for a FelixBroker, or the operator's if account is empty.
+// Identify returns the credentials of a ServiceAccount for a FelixBroker, or the operator's client certificate if
+// account is empty.
 func (a *API) Identify(ctx context.Context, b *v1alpha1.FelixBroker, account string) (*Identity, error) {
 	if account == "" {
 		return a.operatorIdentity(ctx, b)

@@ -22,7 +22,8 @@ func (a *API) list(ctx context.Context, t target, o metav1.ListOptions, into run
 	return a.translateError("list", t, a.withTarget(a.restClient(t).Get(), t).VersionedParams(&o, a.paramCodec).Timeout(a.timeout).Do(ctx).Into(into))
 }
 
-// nonNil turns a successfully read empty list into a non-nil slice, because callers treat nil as unreadable.
+// nonNil turns a successfully read empty list into a non-nil slice, because callers take nil to mean that the list
+// could not be read.
 func nonNil[T any](items []T, err error) ([]T, error) {
 	if err == nil && items == nil {
 		items = []T{}
@@ -87,7 +88,6 @@ func (a *API) Caches(ctx context.Context, broker string) ([]v1alpha1.FelixCache,
 	return slices.DeleteFunc(all.Items, func(c v1alpha1.FelixCache) bool { return broker != "" && c.Spec.BrokerRef.Name != broker }), nil
 }
 
-// brokerListOptions returns list options that select the pods and PVCs of a FelixBroker.
 func brokerListOptions(broker string) metav1.ListOptions {
 	b := &v1alpha1.FelixBroker{ObjectMeta: metav1.ObjectMeta{Name: broker}}
 	return metav1.ListOptions{LabelSelector: labels.SelectorFromSet(desired.Selector(b)).String()}

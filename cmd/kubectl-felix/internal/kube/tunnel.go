@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxTunnelConns is the maximum number of concurrent connections through a Tunnel.
 const maxTunnelConns = 64
 
 // Tunnel forwards connections from a loopback port to the client port of a FelixBroker's ready pods, round-robin.
@@ -31,7 +30,8 @@ type Tunnel struct {
 	lastErr    atomic.Pointer[error]
 }
 
-// Tunnel starts a tunnel. It lasts until Close, so that an interrupted publisher still receives its acknowledgements.
+// Tunnel starts a tunnel to b. The tunnel stays open until Close, even if ctx is cancelled, so that an interrupted
+// publisher still receives its acknowledgements.
 func (a *API) Tunnel(ctx context.Context, b *v1alpha1.FelixBroker) (*Tunnel, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -46,7 +46,8 @@ func (a *API) Tunnel(ctx context.Context, b *v1alpha1.FelixBroker) (*Tunnel, err
 // Addr returns the local address.
 func (t *Tunnel) Addr() string { return t.listener.Addr().String() }
 
-// Err returns the last error from a pod or the API server, or nil. A local client sees only a closed connection.
+// Err returns the last error from a pod or the API server, or nil. Use it to explain a failure, because the tunnel's
+// client sees only a closed connection.
 func (t *Tunnel) Err() error {
 	if err := t.lastErr.Load(); err != nil {
 		return *err
@@ -87,7 +88,7 @@ func (t *Tunnel) forward(ctx context.Context, local net.Conn) error {
 	}
 	defer context.AfterFunc(ctx, func() { _, _ = local.Close(), remote.Close() })()
 	t.goroutines.Go(func() {
-		_, _ = io.Copy(remote, local) // the other direction reports the pod's error
+		_, _ = io.Copy(remote, local) // the copy from the pod to the client reports any error of the pod
 		_ = remote.Close()
 	})
 	_, err = io.Copy(local, remote)

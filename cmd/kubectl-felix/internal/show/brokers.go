@@ -40,7 +40,7 @@ func printBrokerTable(w io.Writer, s *Snapshot, wide bool) {
 	t.write(w)
 }
 
-// clusterCells returns the cells that come from the brokers rather than from Kubernetes.
+// clusterCells returns the table cells whose values the brokers report, as opposed to those read from Kubernetes.
 func clusterCells(s *Snapshot, b *v1alpha1.BrokerStatus, m *admin.ClusterBroker) []any {
 	if m == nil {
 		return []any{"", "", "", "", "", "", ""}

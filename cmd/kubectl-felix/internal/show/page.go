@@ -33,7 +33,8 @@ func Page(w io.Writer, s *Snapshot, wide bool) {
 
 func printSection(w io.Writer, title string) { fmt.Fprintf(w, "\n%s\n", title) }
 
-// printFormatVersions prints the format versions. It prefers the brokers' response to the status, which may lag.
+// printFormatVersions prints the format versions. It prefers the brokers' response to the FelixBroker's status, which
+// may be out of date.
 func printFormatVersions(w io.Writer, s *Snapshot) {
 	f := s.Broker.Status.Format
 	if s.Cluster != nil && s.Cluster.Format != nil {

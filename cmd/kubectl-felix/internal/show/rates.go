@@ -102,7 +102,8 @@ func rate(last, now Sample, before, after float64) float64 {
 	return (after - before) / seconds
 }
 
-// Slowest returns up to limit subscribers, highest lag first. It omits those that have no lag or drops and are not blocked.
+// Slowest returns up to limit subscribers, highest lag first. It omits subscribers that have no lag, have dropped no
+// records and are not blocked.
 func Slowest(all []SlowSubscriber, limit int) []SlowSubscriber {
 	slow := slices.DeleteFunc(slices.Clone(all), func(r SlowSubscriber) bool {
 		return r.LagRecords == 0 && r.Dropped == 0 && r.State != "blocked"

@@ -68,7 +68,7 @@ func parseMetricLine(line string) (name string, labels map[string]string, value 
 			return "", nil, 0, false
 		}
 	}
-	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ") // a timestamp may follow
+	number, _, _ := strings.Cut(strings.TrimSpace(rest), " ") // drop the optional timestamp after the value
 	value, err := strconv.ParseFloat(number, 64)
 	return name, labels, value, err == nil
 }

@@ -13,13 +13,13 @@ import (
 type Snapshot struct {
 	Now         time.Time
 	Broker      *v1alpha1.FelixBroker
-	Pods        []corev1.Pod                   // nil if the pods could not be listed
-	Claims      []corev1.PersistentVolumeClaim // nil if the PVCs could not be listed
-	Streams     []v1alpha1.FelixStream         // nil if the FelixStreams could not be listed
+	Pods        []corev1.Pod                   // broker pods; nil if they could not be listed
+	Claims      []corev1.PersistentVolumeClaim // broker PVCs; nil if they could not be listed
+	Streams     []v1alpha1.FelixStream         // FelixStreams of the FelixBroker; nil if they could not be listed
 	Caches      []v1alpha1.FelixCache
-	Cluster     *admin.ClusterStatus   // nil if no broker could be queried
-	Subscribers map[string]Subscribers // keyed by pod name; nil if no broker could be queried
-	Gaps        []Gap                  // the missing parts, with reasons
+	Cluster     *admin.ClusterStatus   // cluster status; nil if no broker could be queried
+	Subscribers map[string]Subscribers // subscriptions by pod name; nil if no broker could be queried
+	Gaps        []Gap                  // parts that could not be read, with the reasons
 }
 
 // Subscribers summarizes the subscriptions of one broker.
@@ -35,7 +35,6 @@ type Gap struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// findPod returns the named pod, or nil if there is none.
 func (s *Snapshot) findPod(name string) *corev1.Pod {
 	for i := range s.Pods {
 		if s.Pods[i].Name == name {
@@ -45,7 +44,6 @@ func (s *Snapshot) findPod(name string) *corev1.Pod {
 	return nil
 }
 
-// findMember returns the cluster member for an entry of status.brokers, or nil.
 func (s *Snapshot) findMember(b *v1alpha1.BrokerStatus) *admin.ClusterBroker {
 	if s.Cluster == nil {
 		return nil

@@ -13,7 +13,6 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// table is a text table in kubectl's column layout.
 type table struct {
 	header []string
 	rows   [][]string
@@ -75,7 +74,6 @@ func Bytes(n float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", n), ".0") + " " + "KMGTPE"[unit:unit+1] + "iB"
 }
 
-// plural formats a count with its noun, such as "1 broker" or "2 brokers".
 func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -83,7 +81,6 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// age formats the time since then as kubectl does, or returns "" for the zero time.
 func age(now, then time.Time) string {
 	if then.IsZero() {
 		return ""

@@ -5,7 +5,6 @@ import (
 	"io"
 )
 
-// maxTopStreams limits the streams that Top prints.
 const maxTopStreams = 20
 
 // Top prints the output of the top command.

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Brokers is one fake broker that serves all pods of the FelixBroker shop/felix.
+// Brokers fakes the brokers of the FelixBroker "felix" in namespace "shop". One fake broker responds for all pods.
 type Brokers struct {
 	Certificates *Certificates
 
@@ -31,7 +31,7 @@ type Brokers struct {
 	unreachable             bool
 	hungPods                []string // pods that never respond
 	refusingPods            []string // pods that refuse connections
-	keepDraining            bool     // drains never finish
+	keepDraining            bool     // whether drains stay in progress forever
 }
 
 func newBrokers() (*Brokers, error) {

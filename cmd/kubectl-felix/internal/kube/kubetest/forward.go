@@ -80,7 +80,7 @@ func (s *Server) forward(conn httpstream.Connection, pod string, errStream, data
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = io.Copy(c, data) // either side may close first
+		_, _ = io.Copy(c, data) // a copy error only means that one side closed the connection
 		_ = c.Close()
 	}()
 	_, _ = io.Copy(data, c)

@@ -11,7 +11,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// resourceByKind maps kinds to resource names.
 var resourceByKind = map[string]string{
 	"FelixBroker": "felixbrokers", "FelixStream": "felixstreams", "FelixCache": "felixcaches", "Pod": "pods", "PersistentVolumeClaim": "persistentvolumeclaims",
 	"Secret": "secrets", "ConfigMap": "configmaps", "Event": "events", "CronJob": "cronjobs", "PersistentVolume": "persistentvolumes",
@@ -149,7 +148,6 @@ func matchesSelector(fields map[string]any, selector string) bool {
 	return true
 }
 
-// applyMergePatch applies a JSON merge patch.
 func applyMergePatch(into, patch map[string]any) {
 	for k, v := range patch {
 		sub, isMap := v.(map[string]any)

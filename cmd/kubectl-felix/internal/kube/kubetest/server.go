@@ -102,7 +102,6 @@ func (s *Server) Stdin(pod string) string {
 	return s.stdin[pod]
 }
 
-// request is the parsed verb and path of an API request.
 type request struct {
 	verb, group, resource, name, subresource string
 }
