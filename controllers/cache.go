@@ -27,11 +27,11 @@ func Scheme() (*runtime.Scheme, error) {
 	return scheme, nil
 }
 
-// appName is the value of the name label that desired.Selector matches.
 const appName = "felix"
 
-// ManagerCache returns the options of the manager's informer cache, limited to namespaces if there are any. For built-in
-// kinds, the cache stores only objects with the operator's labels. Other objects are read from the API server on demand.
+// ManagerCache returns the options of the manager's informer cache. An empty namespaces list means all namespaces. For
+// built-in kinds, the cache stores only objects with the operator's labels. Other objects are read from the API server
+// on demand.
 func ManagerCache(namespaces []string) cache.Options {
 	managed := cache.ByObject{Label: labels.SelectorFromSet(labels.Set{desired.LabelManagedBy: desired.FieldManager})}
 	// Pods and PVCs carry the StatefulSet's selector labels, which do not include the managed-by label.
@@ -57,7 +57,7 @@ func ManagerCache(namespaces []string) cache.Options {
 // manager's cache, which supports only one selector per kind. The operator caches no other user Secrets.
 type postgresSecretCache struct{ cache.Cache }
 
-// GetCache lets the manager start this cache together with its own, before any controller reads from it.
+// GetCache lets the manager start this cache together with the manager's cache, before any controller runs.
 func (g postgresSecretCache) GetCache() cache.Cache { return g.Cache }
 
 // postgresSecretCacheOptions selects the labelled Secrets in namespaces, or in all namespaces if there are none.

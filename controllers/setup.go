@@ -118,7 +118,6 @@ func Setup(mgr ctrl.Manager, cfg Config) error {
 	return felixstream.SetupCaches(mgr, streams, cmp.Or(cfg.Namespaces...))
 }
 
-// addPostgresSecretCache creates a postgresSecretCache and adds it to the manager.
 func addPostgresSecretCache(mgr ctrl.Manager, namespaces []string) (cache.Cache, error) {
 	options := postgresSecretCacheOptions(namespaces)
 	options.Scheme, options.Mapper, options.HTTPClient = mgr.GetScheme(), mgr.GetRESTMapper(), mgr.GetHTTPClient()

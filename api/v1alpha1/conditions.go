@@ -1,6 +1,6 @@
 package v1alpha1
 
-// Condition types of a FelixBroker. All are set from the first reconcile.
+// Condition types of a FelixBroker. The operator sets all of them, starting with the first reconcile.
 const (
 	// ConditionReady is True for a FelixBroker that serves clients and has a leader in every Raft group, and for a
 	// FelixStream that accepts publishes and subscriptions.
@@ -72,7 +72,7 @@ const (
 	ReasonPaused       = "Paused"
 	ReasonDeleting     = "Deleting"
 	ReasonNameConflict = "NameConflict" // an object or stream of that name has another owner
-	ReasonAsExpected   = "AsExpected"   // nothing is wrong
+	ReasonAsExpected   = "AsExpected"   // the condition found no problem
 )
 
 // Reasons for the Ready condition of a FelixBroker.
@@ -94,7 +94,7 @@ const (
 	ReasonShardUnavailable = "ShardUnavailable" // a broker cannot open, read or append to a shard
 	ReasonAtQuorumEdge     = "AtQuorumEdge"     // one more failure would lose quorum
 	ReasonLeaderless       = "Leaderless"       // a group has no leader
-	ReasonUpstreamTrouble  = "UpstreamTrouble"  // relays cannot use their upstream
+	ReasonUpstreamTrouble  = "UpstreamTrouble"  // the relays report a problem with their upstream cluster
 	ReasonNotReplicated    = "NotReplicated"    // configured with one voter, so no failure is tolerated
 )
 
@@ -147,7 +147,7 @@ const (
 	ReasonMetricsMissing = "MetricsMissing"
 	ReasonAtLimit        = "AtLimit"
 	ReasonCooldown       = "Cooldown"
-	ReasonHeld           = "Held" // a scale-down is waiting for another operation
+	ReasonHeld           = "Held" // a scale-down is postponed until another operation has finished
 )
 
 // Reasons for the HistoryConsistent condition.

@@ -89,7 +89,6 @@ func (s *FelixStream) Default() {
 	setDefault(&s.Spec.DriftPolicy, DriftCorrect)
 }
 
-// setDefault sets field to value if the field has its zero value.
 func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {

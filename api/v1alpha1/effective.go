@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// Defaults that the accessors apply to unset fields.
+// Defaults that accessors such as FelixBroker.Replicas return for unset spec fields.
 const (
 	defaultVoters            = 3
 	defaultReplicationFactor = 3
@@ -57,8 +57,8 @@ func (b *FelixBroker) Groups() int32 {
 	return valueOr(b.Spec.Quorum.Groups, defaultGroups)
 }
 
-// Bytes returns q in bytes, rounded up and capped at math.MaxInt64. Quantity.Value overflows instead, which would
-// turn a huge retention limit into a tiny one.
+// Bytes returns q in bytes, rounded up and capped at math.MaxInt64. Use it instead of Quantity.Value, which overflows
+// and would turn a huge retention limit into a tiny one.
 func Bytes(q resource.Quantity) int64 {
 	if q.CmpInt64(math.MaxInt64) >= 0 {
 		return math.MaxInt64

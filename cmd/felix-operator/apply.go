@@ -20,11 +20,10 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// applyCommand is the subcommand that applies manifests and exits. The chart's Job for FelixBrokers and FelixStreams uses
-// it, because the image has no kubectl.
+// applyCommand is the subcommand that applies manifests and exits. The Helm chart runs it in a Job to create
+// FelixBrokers and FelixStreams, because the operator's image has no kubectl.
 const applyCommand = "apply"
 
-// applyOptions are the arguments of `felix-operator apply`.
 type applyOptions struct {
 	files        []string
 	fieldManager string
@@ -64,8 +63,8 @@ func parseApply(args []string) (applyOptions, error) {
 	return o, nil
 }
 
-// applyFiles applies the objects in the files in order, and stops at the first one that is rejected. A conflict with
-// another field manager is an error, and is not forced except for CRDs.
+// applyFiles applies the objects in the files in order, and stops at the first rejected object. A conflict with another
+// field manager is an error, except for a CRD, whose conflicting fields are overwritten.
 func applyFiles(ctx context.Context, cluster *rest.Config, o applyOptions, out io.Writer) error {
 	objects, err := readObjects(o.files)
 	if err != nil {
@@ -103,7 +102,7 @@ func (o applyOptions) apply(ctx context.Context, c client.Client, object *unstru
 		if err == nil || final || isRejection(err) && time.Since(began) >= o.rejectionGrace {
 			return err
 		}
-		// Prefer the last real error to one that the timeout caused.
+		// Keep the previous attempt's error if this attempt failed only because the timeout expired.
 		if last == nil || ctx.Err() == nil {
 			last = err
 		}
@@ -122,14 +121,13 @@ func (o applyOptions) applyOnce(ctx context.Context, c client.Client, object *un
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(object.DeepCopy()), client.FieldOwner(o.fieldManager))
 }
 
-// isRejection reports whether the API server evaluated the object and rejected it. The API server reports an unknown
-// field as an internal error.
+// isRejection reports whether the API server evaluated the object and rejected it. One internal error counts as a
+// rejection, because that is how the API server reports an unknown field.
 func isRejection(err error) bool {
 	return apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsForbidden(err) ||
 		apierrors.IsInternalError(err) && strings.Contains(err.Error(), "field not declared in schema")
 }
 
-// readObjects parses all YAML or JSON documents in the files.
 func readObjects(files []string) ([]unstructured.Unstructured, error) {
 	var objects []unstructured.Unstructured
 	for _, name := range files {

@@ -17,8 +17,8 @@ var (
 	errDivergedCRD = errors.New("the installed CRD and the new one each have fields that the other lacks")
 )
 
-// applyCRD applies a CRD unless that would remove a field, which the API server would erase from every object. It
-// forces ownership of conflicting fields, because field managers cannot share a schema.
+// applyCRD applies a CRD unless the new schema lacks an installed field, because the API server would erase that field
+// from every object. The apply is forced, because field managers cannot share a schema.
 func applyCRD(ctx context.Context, c client.Client, crd *unstructured.Unstructured, manager string) error {
 	installed := &unstructured.Unstructured{}
 	installed.SetGroupVersionKind(crd.GroupVersionKind())
@@ -31,7 +31,8 @@ func applyCRD(ctx context.Context, c client.Client, crd *unstructured.Unstructur
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(crd.DeepCopy()), client.FieldOwner(manager), client.ForceOwnership)
 }
 
-// checkUpgrade returns errNewerCRD or errDivergedCRD if installed has a field that next lacks. Releases only add fields.
+// checkUpgrade returns errNewerCRD or errDivergedCRD if installed has a field that next lacks. Releases only add
+// fields, so next is then not an upgrade.
 func checkUpgrade(installed, next *unstructured.Unstructured) error {
 	have, want := crdFields(installed), crdFields(next)
 	removed := slices.IndexFunc(have, func(field string) bool { return !slices.Contains(want, field) })
@@ -68,7 +69,6 @@ func crdFields(crd *unstructured.Unstructured) (fields []string) {
 	return fields
 }
 
-// jsonMember returns a member of a JSON object, or nil if there is none.
 func jsonMember(object any, name string) any {
 	members, _ := object.(map[string]any)
 	return members[name]

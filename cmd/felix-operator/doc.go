@@ -13,5 +13,5 @@
 //
 // # Goroutines
 //
-// The controller manager owns all goroutines. At shutdown, main waits for it for at most --shutdown-timeout.
+// The controller manager owns all goroutines. At shutdown, main waits for the manager for at most --shutdown-timeout.
 package main

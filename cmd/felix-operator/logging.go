@@ -9,7 +9,6 @@ import (
 	ctrl "sigs.k8s.io/controller-runtime"
 )
 
-// newLogger returns the process's logger.
 func newLogger(w io.Writer, o options) *slog.Logger {
 	var level slog.Level
 	// options.validate has already checked the level.

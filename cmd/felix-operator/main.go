@@ -61,7 +61,6 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, connect f
 	return 0
 }
 
-// runApply implements the apply subcommand.
 func runApply(ctx context.Context, args []string, stdout, stderr io.Writer, connect func() (*rest.Config, error)) int {
 	o, err := parseApply(args)
 	switch {

@@ -17,7 +17,6 @@ import (
 	"felix.dev/felix/controllers"
 )
 
-// leaseName is the name of the leader election Lease.
 const leaseName = "felix-operator"
 
 // namespaceFile is the file in which the kubelet provides a pod's namespace.
@@ -32,8 +31,8 @@ func namespaceOfPod(path string) (string, error) {
 	return strings.TrimSpace(string(text)), nil
 }
 
-// runManager runs the controllers until ctx is cancelled. It returns an error if they cannot start or the Lease is lost.
-// The process must then exit, because another one may be reconciling.
+// runManager runs the controllers until ctx is cancelled. It returns an error if they cannot start or the Lease is
+// lost. The process must then exit, because another operator replica may be reconciling.
 func runManager(ctx context.Context, cluster *rest.Config, o options, log *slog.Logger) error {
 	bridge := setLibraryLoggers(log)
 	scheme, err := controllers.Scheme()

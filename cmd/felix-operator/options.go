@@ -15,7 +15,6 @@ import (
 	"felix.dev/felix/internal/flagparse"
 )
 
-// options are the operator's command-line flags.
 type options struct {
 	namespaces      []string
 	namespace       string
@@ -55,7 +54,6 @@ func (o *options) flags() *pflag.FlagSet {
 	return flags
 }
 
-// usage returns the text of --help.
 func usage() string {
 	return "Usage: felix-operator [flags]\n       felix-operator apply [flags] FILE...\n\nRun the FelixBroker, FelixStream and FelixCache controllers, using KUBECONFIG or the in-cluster configuration.\n\nFlags:\n" +
 		new(options).flags().FlagUsages()

@@ -18,7 +18,8 @@ type Input struct {
 	// Ready lists the ready pods, and Samples the load that their brokers report.
 	Ready   []string
 	Samples []Sample
-	// Busy explains why a scale-down must wait, or is empty. It must not contain values that vary over time.
+	// Busy explains why a scale-down must wait, or is empty. The text appears in a condition, so values that vary over
+	// time would cause repeated status writes.
 	Busy string
 	// Memory comes from the previous Decision, and is zero if there was none.
 	Memory Memory
@@ -53,7 +54,6 @@ func Decide(in Input) Decision {
 	return d
 }
 
-// decider contains the working state of one call to Decide.
 type decider struct {
 	*Input
 	demand
@@ -64,7 +64,8 @@ type decider struct {
 func (c *decider) decide() Decision {
 	bounded := c.clamp(c.Current)
 	if bounded != c.Current {
-		// A changed range takes effect at once, regardless of load. The planner still scales safely.
+		// Move a count that is outside the configured range into it at once, regardless of load. Package plan still
+		// drains each broker before removing it.
 		d := c.activeDecision(scalingReason(c.Current, bounded), "the broker count is outside the autoscaling range of %d to %d", c.Rules.Min, c.Rules.Max)
 		d.Target, d.Recommended = bounded, bounded
 		d.Change = fmt.Sprintf("scaling from %d to %d brokers: the autoscaling range is %d to %d", c.Current, bounded, c.Rules.Min, c.Rules.Max)
@@ -86,14 +87,16 @@ func (c *decider) decide() Decision {
 	return c.keepCurrent()
 }
 
-// recommend returns the full recommendation, ignoring step sizes and cooldowns. An external scaler applies its own.
+// recommend returns the decision for Recommend mode. It ignores step sizes and cooldowns, because the external scaler
+// that acts on the recommendation has its own.
 func (c *decider) recommend(need int32) Decision {
 	d := c.activeDecision(scalingReason(c.Current, need), "%d brokers are recommended for the current load; spec.replicas is %d", need, c.Current)
 	d.Recommended = need
 	return d
 }
 
-// missingMetricsReason returns why the load is unknown, or "" if it is known or new brokers are still warming up.
+// missingMetricsReason returns why the load is unknown. It returns "" if the load is known, or is missing only for
+// brokers that started too recently to report it.
 func (c *decider) missingMetricsReason() string {
 	switch {
 	case c.unmeasurableReason != "":
@@ -131,8 +134,8 @@ func (c *decider) decideWithoutMetrics(cause string) Decision {
 	return d
 }
 
-// recordDemand adds the current demand to the stabilization windows. While a broker is warming up, the measured load is
-// only a lower bound, which can justify a scale-up but not a scale-down.
+// recordDemand adds the current demand to the stabilization windows. While a new broker has not reported its load, the
+// measured total is only a lower bound, which can justify a scale-up but not a scale-down.
 func (c *decider) recordDemand() {
 	if c.freshCount > 0 {
 		c.memory.up = c.memory.up.add(c.Now, c.upCount, c.Rules.Up.Window, lowest)
@@ -195,8 +198,8 @@ func (c *decider) keepCurrent() Decision {
 	return c.activeDecision(v1alpha1.ReasonAsExpected, "keeping the broker count at %d; the autoscaling range is %d to %d", c.Current, c.Rules.Min, c.Rules.Max)
 }
 
-// mayScaleUp reports whether the cooldown has ended, and the brokers of the previous step are ready or have had a full
-// window to start.
+// mayScaleUp reports whether the next scale-up may start. The cooldown must have ended, and the brokers added last must
+// be ready or have had a full stabilization window to start.
 func (c *decider) mayScaleUp() bool {
 	if c.inCooldown(c.Rules.Up) {
 		return false

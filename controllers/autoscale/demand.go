@@ -7,11 +7,10 @@ import (
 	"strings"
 )
 
-// headroom is the fraction of its target that a metric may reach after a scale-down. Without it, a load near the threshold
-// would cause the count to flap.
+// headroom is the fraction of a metric's target that the metric may reach after a scale-down. Without this margin, a
+// load near the target would cause the broker count to flap.
 const headroom = 0.9
 
-// demand summarizes the current load.
 type demand struct {
 	// upCount is the broker count that the load requires, and downCount the count that also leaves headroom. Neither is
 	// limited to the configured range.
@@ -19,8 +18,8 @@ type demand struct {
 	// dominant is the metric that requires the most brokers, and dominantValue is its average per broker.
 	dominant      Metric
 	dominantValue float64
-	// freshCount counts the brokers with a current load. missingPods lists the pods whose load is overdue. warmingUp
-	// reports that some brokers are too new to have a load.
+	// freshCount is the number of brokers with a recent load measurement. missingPods lists the pods whose measurement
+	// is overdue. warmingUp reports that some brokers started too recently to have a measurement.
 	freshCount  int
 	missingPods []string
 	warmingUp   bool
@@ -28,7 +27,6 @@ type demand struct {
 	unmeasurableReason string
 }
 
-// measureDemand sums the brokers' loads and computes the demand.
 func (m Memory) measureDemand(in *Input) demand {
 	var f demand
 	var known []load
@@ -82,7 +80,6 @@ func (f demand) describe() string {
 	return fmt.Sprintf("%s is %s per broker (target %s)", f.dominant.Type, formatSI(f.dominantValue), formatSI(f.dominant.Target))
 }
 
-// formatSI formats v with three significant digits and an SI suffix.
 func formatSI(v float64) string {
 	for _, unit := range []struct {
 		of   float64
@@ -95,7 +92,6 @@ func formatSI(v float64) string {
 	return fmt.Sprintf("%.3g", v)
 }
 
-// abridgeNames joins the first few names.
 func abridgeNames(names []string) string {
 	const shown = 4
 	if len(names) <= shown {

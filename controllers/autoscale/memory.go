@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// Memory carries samples and timers from one decision to the next. It may be discarded at any time, which only restarts the
+// Memory carries samples and timers from one decision to the next. Discarding a Memory is safe, and only restarts the
 // stabilization windows and timers.
 type Memory struct {
 	brokers map[string]reading // sampling state by pod name
-	// up records the lowest demand in each interval, and down the highest.
+	// up and down are the stabilization windows. up records the lowest demand in each interval, and down the highest.
 	up, down window
 	// createdAt is when the Memory was created. lastChange is when the broker count last changed.
 	createdAt, lastChange time.Time
@@ -18,25 +18,27 @@ type Memory struct {
 	metrics      []Metric // the metrics for which the windows were recorded
 }
 
-// windowEntry is the broker count required during one interval of a window.
 type windowEntry struct {
 	from, to time.Time
 	need     int32
 }
 
-// window is a history of demand without gaps, oldest first. It is never modified in place.
+// window is a stabilization window: a continuous history of the required broker count, oldest first. It is never
+// modified in place.
 type window []windowEntry
 
 // maxEntries limits the size of a window. Demand within one interval is merged into a single entry.
 const maxEntries = 240
 
-// add returns the window with the current demand appended and entries older than length dropped. A gap resets the window.
+// add returns the window with need appended and entries older than length dropped. If the last entry is stale or the
+// clock went backwards, the window starts again.
 func (w window) add(now time.Time, need int32, length time.Duration, combine func(...int32) int32) window {
 	last := len(w) - 1
 	if last >= 0 && (now.Sub(w[last].to) > staleAfter || now.Before(w[last].to)) {
 		w, last = nil, -1
 	}
-	// Keep one older entry to show that the window is full.
+	// Keep the entry that starts at or before the beginning of the window, so that aggregate sees the whole length
+	// covered.
 	begin := 0
 	for begin < last && now.Sub(w[begin+1].from) >= length {
 		begin++
@@ -54,7 +56,8 @@ func (w window) add(now time.Time, need int32, length time.Duration, combine fun
 	return append(out, windowEntry{from: now, to: now, need: need})
 }
 
-// aggregate combines the demand over the past length of time. It returns false if the window does not cover it all.
+// aggregate combines the demand recorded during the last length of time. It returns false if the recorded history is
+// shorter than that.
 func (w window) aggregate(now time.Time, length time.Duration, combine func(...int32) int32) (int32, bool) {
 	if len(w) == 0 || now.Sub(w[0].from) < length {
 		return 0, false

@@ -26,7 +26,7 @@ type reading struct {
 	// the broker's clock. The two clocks are never compared.
 	receivedAt time.Time
 	sampledAt  time.Time
-	base       Sample // start of the next rate interval
+	base       Sample // sample against which the next rates are computed
 	load       load
 	hasLoad    bool // whether the load field has been computed
 }
@@ -56,18 +56,17 @@ func (r reading) withSample(now time.Time, s Sample) reading {
 	}}
 }
 
-// countersBelow reports whether any counter of s is lower than in base.
 func (s Sample) countersBelow(base Sample) bool {
 	return s.IngressBytes < base.IngressBytes || s.EgressBytes < base.EgressBytes || s.CPUSeconds < base.CPUSeconds
 }
 
-// A load that is not updated for staleAfter is ignored. After warmupTime, a ready broker should have reported two samples.
+// A broker's load is ignored once it is older than staleAfter. warmupTime is how long a broker that has become ready
+// may take to report the two samples that a rate needs.
 const (
 	staleAfter = 2 * Period
 	warmupTime = 3 * Period
 )
 
-// isFresh reports whether the load is known and current.
 func (r reading) isFresh(now time.Time) bool {
 	return r.hasLoad && now.Sub(r.receivedAt) <= staleAfter
 }

@@ -14,7 +14,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// BackupContainer is the container that creates the backup. With retention, it is an init container.
+// BackupContainer is the name of the container that creates the backup. It is an init container if backup retention is
+// configured.
 const BackupContainer = "create"
 
 // AnnotationRestored on a broker's PVC records a completed restore. Its value is RestoreRecord.
@@ -37,7 +38,7 @@ func JobSelector(b *v1alpha1.FelixBroker) map[string]string {
 }
 
 // BackupBlocked returns why no backup may start, or "". A backup of a partly restored cluster would become the newest
-// one and could expire the backup that is being restored.
+// backup, and retention could then delete the backup that is being restored.
 func BackupBlocked(b *v1alpha1.FelixBroker) string {
 	switch {
 	case b.Spec.Backup == nil:
@@ -112,7 +113,7 @@ func restoreSettings(s *v1alpha1.Restore) jobSettings {
 	return jobSettings{field: "restore", location: &s.Source, resources: s.Resources, timeout: s.Timeout.Duration, overrides: s.PodTemplate}
 }
 
-// jobProblems returns the overrides of the Jobs' pods that are ignored.
+// jobProblems returns a Problem for each ignored podTemplate override of the backup and restore Jobs.
 func jobProblems(b *v1alpha1.FelixBroker) []Problem {
 	var backup, restore []Problem
 	if s := b.Spec.Backup; s != nil {
@@ -124,13 +125,14 @@ func jobProblems(b *v1alpha1.FelixBroker) []Problem {
 	return append(backup, restore...)
 }
 
-// serverNameFlag returns the flag that verifies the brokers' certificate against a pod's DNS name, as the operator
-// does. A user-provided certificate may not cover the admin Service's name.
+// serverNameFlag returns the flag that makes a Job verify the brokers' certificate against a pod's DNS name, as the
+// operator does. A user-provided certificate may not cover the admin Service's name.
 func serverNameFlag(b *v1alpha1.FelixBroker) string {
 	return "--server-name=" + PodHost(b, PodName(b, 0))
 }
 
-// jobTemplate annotates the Job with a hash of its pod and timeout. Jobs are immutable, so an outdated one has to be replaced.
+// jobTemplate returns a Job template that is annotated with a hash of the pod and the timeout. Jobs are immutable, so
+// the controller uses the hash to find outdated Jobs and replace them.
 func jobTemplate(b *v1alpha1.FelixBroker, s jobSettings, retries int32, steps ...jobStep) batchv1.JobTemplateSpec {
 	pod := jobPod(b, s, steps...)
 	encoded, _ := pod.Marshal() // deterministic, and cannot fail for this type

@@ -34,7 +34,8 @@ func Certificate(b *v1alpha1.FelixBroker, f Facts) (*unstructured.Unstructured, 
 	dns, ips := ServerNames(b)
 	spec := certificateSpec(ServerSecretName(b), tls.IssuerRef, WithClusterDomain(dns, f.ClusterDomain))
 	spec["duration"], spec["renewBefore"] = tls.Duration.Duration.String(), tls.RenewBefore.Duration.String()
-	// These labels let the operator adopt the Secret when the mode changes to Managed.
+	// cert-manager copies these labels to the Secret, so that the operator can adopt the Secret if the TLS mode changes
+	// to Managed.
 	spec["secretTemplate"] = map[string]any{"labels": toAnyMap(Labels(b))}
 	if len(ips) > 0 {
 		texts := make([]string, len(ips))

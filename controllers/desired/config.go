@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// shutdownTimeout is the time a broker has to transfer its leaderships and close its logs. A longer shutdown is considered
-// hung. The kubelet waits graceMargin beyond it.
+// shutdownTimeout is the time a broker has to transfer its leaderships and close its logs. A longer shutdown is
+// considered hung. The pod's termination grace period is graceMargin longer.
 const (
 	shutdownTimeout = 45 * time.Second
 	graceMargin     = 15 * time.Second
@@ -122,7 +122,8 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		ShutdownTimeout: shutdownTimeout.String(),
 		TLS:             configTLS{CertFile: serverTLSDir + "/tls.crt", KeyFile: serverTLSDir + "/tls.key"},
 		Auth:            configAuth{Kubernetes: configKubernetes{Audience: Audience(b)}},
-		// The operator's client certificate is always signed by its own CA, even if the server certificate is external.
+		// The operator's client certificate is always signed by the operator-managed CA, even if the server certificate
+		// is issued externally.
 		Admin:  configAdmin{Listen: portSuffix(PortAdmin), TLS: true, ClientCAFile: peerTLSDir + "/ca.crt"},
 		Health: configHealth{Listen: portSuffix(PortHealth)},
 		HTTP:   httpConfig(b.Spec.HTTP),
@@ -145,8 +146,8 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		Cluster: &configCluster{
 			Listen: portSuffix(PortPeer),
 			Join:   joinAddresses(b),
-			// A later broker with the same ordinal may reuse the PVC of a removed member. It then quarantines the stale
-			// data, and never serves it or votes with it.
+			// After a scale-down and a scale-up, a new broker may get the PVC of a removed member. With Rejoin, the
+			// broker quarantines the stale data, and never serves that data or votes with it.
 			Rejoin:   true,
 			CAFile:   peerTLSDir + "/ca.crt",
 			CertFile: peerTLSDir + "/tls.crt",
@@ -159,7 +160,7 @@ func configOf(b *v1alpha1.FelixBroker, f Facts) configFile {
 		},
 	}
 	c.RecordPublishers = b.Spec.RecordPublishers
-	c.Auth.OIDC, _ = oidcIssuers(b) // unsupportedSettings reports the problems
+	c.Auth.OIDC, _ = oidcIssuers(b) // unsupportedSettings reports the invalid issuers
 	c.Auth.KeepExpiredSessions, c.TenantLimits = b.Spec.Auth.KeepExpiredSessions, tenantLimits(&b.Spec.TenantLimits)
 	if a := b.Spec.TLS.ClientAuth; a != "" && a != v1alpha1.ClientAuthNone {
 		c.TLS.ClientAuth, c.TLS.ClientCAFile = string(a), serverTLSDir+"/ca.crt"
@@ -192,9 +193,9 @@ func mayBootstrap(b *v1alpha1.FelixBroker, f Facts) bool {
 	return f.ClusterID == "" || b.Spec.Storage == nil
 }
 
-// joinAddresses returns the addresses that a broker contacts to join. They cover the metadata voters, which exist as long
-// as the cluster does, and at least three brokers if there are that many. A single voter that has lost its volume therefore
-// finds the existing cluster instead of bootstrapping a new one.
+// joinAddresses returns the addresses that a broker contacts to join the cluster. They include all metadata voters,
+// which exist as long as the cluster does, and at least three brokers if there are that many. If the only voter loses
+// its volume, it therefore finds the existing cluster instead of bootstrapping a new one.
 func joinAddresses(b *v1alpha1.FelixBroker) []string {
 	addrs := make([]string, max(1, b.Voters(), min(b.Replicas(), 3)))
 	for i := range addrs {
@@ -203,7 +204,6 @@ func joinAddresses(b *v1alpha1.FelixBroker) []string {
 	return addrs
 }
 
-// marshal encodes the configuration as YAML.
 func (c configFile) marshal() ([]byte, error) {
 	out, err := yaml.Marshal(c)
 	if err != nil {

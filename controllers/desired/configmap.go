@@ -22,7 +22,8 @@ func ConfigMap(b *v1alpha1.FelixBroker, f Facts) (cm *corev1.ConfigMap, hash str
 	}
 	cm = configMap(b, ConfigMapName(b), configKey, text)
 	if len(f.NodeZones) > 0 {
-		// The zones are in a separate file, so that older brokers ignore them and a change restarts no broker.
+		// The node zones are in a separate file, so that older brokers ignore them and a zone change does not restart
+		// the brokers.
 		zones, err := json.Marshal(f.NodeZones)
 		if err != nil {
 			return nil, "", fmt.Errorf("desired: encode node zones: %w", err)

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// dsnDir is the flat directory in which the Secret with the connection strings is mounted.
+// dsnDir is the mount path of the Secret with the PostgreSQL connection strings. It has no subdirectories.
 const dsnDir = "/etc/felix/postgres"
 
 // maxDSNBytes is the size of the longest connection string that brokers read.
@@ -20,8 +20,9 @@ const maxDSNBytes = 64 << 10
 // This single Secret is always mounted, so adding a stream restarts no broker.
 func DSNSecretName(b *v1alpha1.FelixBroker) string { return b.Name + "-dsn" }
 
-// DSNName returns the name of a FelixStream's connection string in the catalog. Streams with the same name share a
-// connection pool. The underscore is an unambiguous separator, because Secret names cannot contain one.
+// DSNName returns the name of a FelixStream's connection string in the catalog. Streams whose connection strings have
+// the same name share a connection pool. The underscore is an unambiguous separator, because Secret names cannot
+// contain underscores.
 func DSNName(s *v1alpha1.FelixStream) string {
 	ref := s.Spec.Postgres.SecretRef
 	return ref.Name + "_" + ref.KeyOr(v1alpha1.DefaultPostgresKey)
@@ -52,9 +53,10 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 	return text, "", ""
 }
 
-// DSNs returns the desired contents of the brokers' Secret. sources maps each key that a FelixStream references to its
-// value, or to nil if the source is unavailable. current is the existing contents. A copy is kept if its source is
-// unavailable. It is also kept while inUse reports true, because a retained stream outlives its FelixStream.
+// DSNs returns the desired contents of the Secret from which brokers read connection strings. sources maps each key
+// that a FelixStream references to the connection string, or to nil if the user's Secret is unavailable. current is the
+// existing contents. An existing key is kept if its source is unavailable or inUse reports true, because a retained
+// stream outlives its FelixStream.
 func DSNs(sources, current map[string][]byte, inUse func(key string) bool) map[string][]byte {
 	out := make(map[string][]byte, len(sources))
 	for key, text := range sources {
@@ -71,8 +73,8 @@ func DSNs(sources, current map[string][]byte, inUse func(key string) bool) map[s
 	return out
 }
 
-// dsnVolume mounts the connection strings. The Secret is optional because most clusters have none, and the kubelet
-// propagates later changes.
+// dsnVolume returns the volume with the PostgreSQL connection strings. The Secret is optional because most clusters
+// have none. If the Secret is created later, the kubelet updates the volume.
 func dsnVolume(b *v1alpha1.FelixBroker) corev1.Volume {
 	v := secretVolume(volumeDSN, DSNSecretName(b))
 	v.Secret.Optional = new(true)

@@ -8,8 +8,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// DisruptionBudget returns a budget that allows one eviction if the planner does, and otherwise none. It returns nil for a
-// single broker, whose node could never be drained, unless an eviction would destroy that broker's volume.
+// DisruptionBudget returns a PodDisruptionBudget that allows one eviction if f reports that this is safe, and otherwise
+// none. It returns nil for a single broker, because a budget would block every drain of that broker's node. A single
+// broker still gets a budget if an eviction would destroy its volume.
 func DisruptionBudget(b *v1alpha1.FelixBroker, f Facts) *policyv1.PodDisruptionBudget {
 	if f.Replicas < 2 && !f.Pinned {
 		return nil

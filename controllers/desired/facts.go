@@ -6,8 +6,8 @@ import (
 
 // Facts are the inputs, other than the spec, on which a FelixBroker's objects depend.
 type Facts struct {
-	// ClusterID identifies the bootstrapped cluster. A bootstrap broker is configured only while it is empty, so a broker
-	// that loses its volume can never start a second cluster.
+	// ClusterID identifies the bootstrapped cluster. A bootstrap broker is configured only while ClusterID is empty, so
+	// a broker that loses its volume can never start a second cluster.
 	ClusterID string
 	// Replicas is the pod count that the planner chose. It exceeds the spec's count while brokers are being drained.
 	Replicas int32
@@ -17,13 +17,15 @@ type Facts struct {
 	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
 	UnreadyEvictable bool
 
-	// Pinned reports that no pod may be evicted because a PVC is terminating, so even a single broker needs a budget.
+	// Pinned reports that no pod may be evicted because a PVC is terminating. Even a single broker then needs a
+	// PodDisruptionBudget.
 	Pinned bool
 
 	// Drained lists the pods that the disruption budget does not cover, because their brokers store nothing.
 	Drained []string
 
-	// NodeZones maps Kubernetes nodes to their zones. If it is empty, brokers use only their pod's label.
+	// NodeZones maps Kubernetes nodes to their zones. If it is empty, each broker uses only the zone label of its own
+	// pod.
 	NodeZones map[string]string
 
 	// ClusterDomain is the cluster's DNS domain. Certificates cover it in addition to cluster.local.

@@ -23,7 +23,8 @@ func httpConfig(h *v1alpha1.HTTPListener) *configHTTP {
 
 func httpServiceName(b *v1alpha1.FelixBroker) string { return b.Name + "-http" }
 
-// httpService targets the port by name, so that during a rollout it selects only the pods that already serve the API.
+// httpService returns the Service for the HTTP API. The Service targets the port by name, so that during a rollout it
+// routes only to the pods that already serve the API.
 func httpService(b *v1alpha1.FelixBroker) *corev1.Service {
 	p := tcpPort(portNameHTTP, b.Spec.HTTP.Port)
 	if !b.Spec.HTTP.Plaintext {

@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// ServiceAccount returns the brokers' ServiceAccount. Its token is mounted only in pods that request it.
+// ServiceAccount returns the brokers' ServiceAccount. It disables token automounting, so a pod has to request the token
+// explicitly.
 func ServiceAccount(b *v1alpha1.FelixBroker) *corev1.ServiceAccount {
 	return &corev1.ServiceAccount{
 		TypeMeta:                     metav1.TypeMeta{APIVersion: "v1", Kind: "ServiceAccount"},

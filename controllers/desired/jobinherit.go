@@ -15,7 +15,8 @@ const serviceDomains = ".svc,.svc.cluster.local"
 // names a container that does not exist.
 const appArmorPrefix = "container.apparmor.security.beta.kubernetes.io/"
 
-// jobAnnotations returns the annotations of a Job's pod, in which the steps replace the container named Container.
+// jobAnnotations adapts pod annotations for a Job. An AppArmor annotation for the broker container is replaced by one
+// for each step's container.
 func jobAnnotations(annotations map[string]string, steps []jobStep) map[string]string {
 	out := map[string]string{}
 	for key, value := range annotations {
@@ -53,7 +54,8 @@ func bypassProxy(env []corev1.EnvVar) []corev1.EnvVar {
 	if !slices.ContainsFunc(env, isProxyVariable) {
 		return env
 	}
-	// Go prefers NO_PROXY to no_proxy. The user's list is renamed and referenced, since its value may come from a ConfigMap.
+	// Go prefers NO_PROXY to no_proxy. The user's variable may come from a ConfigMap, so its value cannot be edited
+	// here. Instead, rename that variable and reference it from the new NO_PROXY.
 	const upper, lower = "NO_PROXY", "no_proxy"
 	named := func(name string) func(corev1.EnvVar) bool {
 		return func(e corev1.EnvVar) bool { return e.Name == name }

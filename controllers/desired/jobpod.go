@@ -27,7 +27,7 @@ type jobStep struct {
 
 // jobSettings are the parts of spec.backup or spec.restore that configure a Job.
 type jobSettings struct {
-	field     string // "backup" or "restore"
+	field     string // name of the spec field: "backup" or "restore"
 	location  *v1alpha1.BackupLocation
 	resources v1alpha1.Resources
 	timeout   time.Duration
@@ -36,7 +36,7 @@ type jobSettings struct {
 
 // jobPod returns a pod that runs steps in order.
 func jobPod(b *v1alpha1.FelixBroker, s jobSettings, steps ...jobStep) *corev1.PodTemplateSpec {
-	pod, _ := overriddenJobPod(b, s) // jobProblems reports the problems
+	pod, _ := overriddenJobPod(b, s) // jobProblems reports the ignored overrides
 	pod.Annotations = jobAnnotations(pod.Annotations, steps)
 	spec := &pod.Spec
 	common := spec.Containers[0]
@@ -92,8 +92,9 @@ func patchJobPod(base *corev1.PodSpec, patch []byte) (problems []Problem) {
 	return problems
 }
 
-// baseJobPod returns a pod with one container and no arguments. It inherits the settings that let the brokers run in
-// this namespace. It authenticates with the operator's certificate, because a ServiceAccount's token covers only one tenant.
+// baseJobPod returns a Job's pod with one container and no arguments. The pod inherits the settings that let the
+// brokers run in this namespace. It authenticates with the operator's certificate, because a ServiceAccount token
+// covers only one tenant.
 func baseJobPod(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation, resources v1alpha1.Resources) *corev1.PodTemplateSpec {
 	template, _ := podTemplate(b, "")
 	brokers := &template.Spec
@@ -138,7 +139,8 @@ func (s jobStep) args(location *v1alpha1.BackupLocation) []string {
 		args = append(args, "--s3-ca-file="+storeCADir+"/"+caKey)
 	}
 	for i := range args {
-		args[i] = strings.ReplaceAll(args[i], "$", "$$") // the kubelet would expand $(NAME), even to a credential
+		// Escape "$", because the kubelet would replace $(NAME) with a variable's value, which may be a credential.
+		args[i] = strings.ReplaceAll(args[i], "$", "$$")
 	}
 	return args
 }
@@ -160,7 +162,8 @@ func jobEnv(b *v1alpha1.FelixBroker, location *v1alpha1.BackupLocation) []corev1
 	}
 	return append(env,
 		fromSecret("AWS_ACCESS_KEY_ID", false), fromSecret("AWS_SECRET_ACCESS_KEY", false), fromSecret("AWS_SESSION_TOKEN", true),
-		corev1.EnvVar{Name: "AWS_EC2_METADATA_DISABLED", Value: "true"}) // empty keys must not select the node's role
+		// If the access keys are empty, the AWS SDK must not fall back to the node's IAM role.
+		corev1.EnvVar{Name: "AWS_EC2_METADATA_DISABLED", Value: "true"})
 }
 
 func jobResources(r v1alpha1.Resources) corev1.ResourceRequirements {

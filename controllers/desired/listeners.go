@@ -28,7 +28,7 @@ func listeners(b *v1alpha1.FelixBroker) []v1alpha1.Listener {
 }
 
 // primaryListener returns the listener whose port the brokers bind. Other listeners exist only as Service ports that
-// forward to it.
+// forward to that port.
 func primaryListener(b *v1alpha1.FelixBroker) v1alpha1.Listener { return listeners(b)[0] }
 
 // QUICPort is the UDP port that the brokers listen on.
@@ -38,8 +38,8 @@ func wantsTCP(l v1alpha1.Listener) bool {
 	return l.Transport == v1alpha1.TransportTCP || l.Transport == v1alpha1.TransportBoth
 }
 
-// servesTCP reports whether a listener exposes TCP. TCP stays closed if the client port has the same number as the
-// admin, peer or health port, because the listener would expose that port instead.
+// servesTCP reports whether a listener exposes TCP. It does not if the client port has the same number as the admin,
+// peer or health port, because the listener would expose that internal port instead.
 func servesTCP(b *v1alpha1.FelixBroker, l v1alpha1.Listener) bool {
 	return wantsTCP(l) && !slices.Contains([]int32{PortAdmin, PortPeer, PortHealth}, QUICPort(b))
 }
@@ -50,8 +50,8 @@ func PodHost(b *v1alpha1.FelixBroker, pod string) string {
 }
 
 // advertisedAddress returns the --advertise argument, in which the kubelet expands the pod's name and ordinal. The
-// in-cluster address is the pod's own name, because a Service could route to any pod, and to a different one after
-// kube-proxy expires a flow.
+// in-cluster address is the pod's own DNS name. A Service address could route to any pod, and could switch pods when
+// kube-proxy expires a UDP flow.
 func advertisedAddress(b *v1alpha1.FelixBroker) string {
 	host := PodHost(b, "$("+envPodName+")")
 	if advertisesExternally(primaryListener(b)) {
@@ -60,7 +60,6 @@ func advertisedAddress(b *v1alpha1.FelixBroker) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(QUICPort(b))))
 }
 
-// isExternal reports whether a listener is reachable from outside the Kubernetes cluster.
 func isExternal(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerNodePort || l.Type == v1alpha1.ListenerLoadBalancer
 }
@@ -70,8 +69,8 @@ func advertisesExternally(l v1alpha1.Listener) bool {
 	return isExternal(l) && l.AdvertisedHostTemplate != ""
 }
 
-// hasPodServices reports whether a listener needs a Service for each pod, which only load balancers do. With a node port,
-// each pod's DNS name can resolve to its node, and the port is the same on all nodes.
+// hasPodServices reports whether a listener needs a Service for each pod. Only LoadBalancer listeners do. With a
+// NodePort listener, each pod's DNS name can resolve to the pod's node, and the port is the same on all nodes.
 func hasPodServices(l v1alpha1.Listener) bool {
 	return l.Type == v1alpha1.ListenerLoadBalancer && l.AdvertisedHostTemplate != ""
 }
@@ -84,7 +83,6 @@ func nodePort(l v1alpha1.Listener) int32 {
 	return 0
 }
 
-// expandPlaceholders replaces the placeholders in a template.
 func expandPlaceholders(template, pod, ordinal string) string {
 	return strings.NewReplacer(podPlaceholder, pod, ordinalPlaceholder, ordinal).Replace(template)
 }
@@ -128,7 +126,8 @@ const maxBrokers = 99
 // listenerLimitation describes a limitation that affects the clients of a listener, or returns "".
 func listenerLimitation(b *v1alpha1.FelixBroker, i int, l v1alpha1.Listener) string {
 	perBroker := advertisesExternally(l)
-	// TCP listeners count as proxied, because every client that supports TCP can request proxying.
+	// A client is proxied if one broker forwards its requests, so that it needs no address for each broker. TCP
+	// listeners count as proxied, because every client that supports TCP can request proxying.
 	proxied := !b.IsRelay() && (b.Spec.AlwaysProxy || l.Transport == v1alpha1.TransportTCP)
 	remedy := ""
 	if !b.IsRelay() {

@@ -67,7 +67,6 @@ func Objects(b *v1alpha1.FelixBroker, f Facts) ([]client.Object, []Problem, erro
 	return objects, problems, nil
 }
 
-// ownedMeta returns the metadata of an object that b owns.
 func ownedMeta(b *v1alpha1.FelixBroker, name string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{
 		Name:            name,

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// defaultFlushDelay is the default of both the CRD and the broker, so pods need no setting for it.
+// defaultFlushDelay is the default flush delay of both the CRD and the broker, so pods need no variable for this value.
 const defaultFlushDelay = 200 * time.Microsecond
 
 // imageUID is the user and group ID of the broker image.
@@ -134,7 +134,8 @@ func brokerEnv(b *v1alpha1.FelixBroker) []corev1.EnvVar {
 	if limit, ok := b.Spec.Resources.Limits[corev1.ResourceMemory]; ok && limit.Sign() > 0 {
 		env = append(env, corev1.EnvVar{Name: envMemLimit, Value: goMemoryLimit(limit)})
 	}
-	// An older broker ignores this variable, whereas an unknown configuration key would stop it from starting.
+	// The flush delay is passed as an environment variable, which an older broker ignores. An unknown configuration key
+	// would stop that broker from starting.
 	if d := b.Spec.Delivery.FanoutBatch.FlushDelay; d != nil && d.Duration != defaultFlushDelay {
 		name := "FELIX_FLUSH_DELAY"
 		if d.Duration > 0 && d.Duration < time.Millisecond { // Some older brokers reject FELIX_FLUSH_DELAY below 1ms.
@@ -171,8 +172,8 @@ func containerPorts(b *v1alpha1.FelixBroker) []corev1.ContainerPort {
 	return append(p, corev1.ContainerPort{Name: PortNameHealth, ContainerPort: PortHealth, Protocol: corev1.ProtocolTCP})
 }
 
-// podVolumes returns the pod's volumes, except the PVC, which the StatefulSet adds. Brokers without storage get an emptyDir,
-// because they still write their own identity and the cluster's.
+// podVolumes returns the pod's volumes, except the PVC, which the StatefulSet adds. Brokers without storage get an
+// emptyDir, because they still write their node identity and the cluster identity to disk.
 func podVolumes(b *v1alpha1.FelixBroker) []corev1.Volume {
 	v := []corev1.Volume{
 		{Name: volumeConfig, VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{
@@ -208,7 +209,7 @@ func httpProbe(path string, period, failures int32) *corev1.Probe {
 	}
 }
 
-// podAntiAffinity prefers a separate node for each broker.
+// podAntiAffinity returns an affinity that prefers, but does not require, a separate node for each broker.
 func podAntiAffinity(b *v1alpha1.FelixBroker) *corev1.Affinity {
 	return &corev1.Affinity{PodAntiAffinity: &corev1.PodAntiAffinity{
 		PreferredDuringSchedulingIgnoredDuringExecution: []corev1.WeightedPodAffinityTerm{{

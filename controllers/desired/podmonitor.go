@@ -40,7 +40,6 @@ func newUnstructured(b *v1alpha1.FelixBroker, kind schema.GroupVersionKind, name
 	return u
 }
 
-// toAnyMap converts labels to the representation that unstructured objects use.
 func toAnyMap(labels map[string]string) map[string]any {
 	out := make(map[string]any, len(labels))
 	for k, v := range labels {

@@ -45,7 +45,8 @@ func PodSpec(b *v1alpha1.FelixBroker) corev1.PodSpec {
 	return template.Spec
 }
 
-// mergeMetadata adds the user's labels or annotations to the operator's, and reports attempts to override the latter.
+// mergeMetadata adds the user's labels or annotations (extra) to the operator's (own). It appends a Problem for each
+// attempt to override one of the operator's keys.
 func mergeMetadata(field string, own, extra map[string]string, problems []Problem) (map[string]string, []Problem) {
 	out := maps.Clone(own)
 	for _, k := range slices.Sorted(maps.Keys(extra)) {
@@ -144,7 +145,8 @@ func protectMounts(c *corev1.Container, own corev1.Container) (changed []string)
 	return changed
 }
 
-// protectEnv restores the variables that the arguments reference. Others, including GOMEMLIMIT, may be overridden.
+// protectEnv restores the environment variables that the broker's arguments reference. The user may override other
+// variables, including GOMEMLIMIT.
 func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 	for _, e := range own.Env {
 		if e.ValueFrom == nil {
@@ -157,7 +159,8 @@ func protectEnv(c *corev1.Container, own corev1.Container) (changed []string) {
 	return changed
 }
 
-// insertPosition is where a missing element is restored. A variable must precede the variables that reference it.
+// insertPosition is the end of a list at which restoreElement inserts a missing element. The position matters because
+// an environment variable must precede the variables that reference it.
 type insertPosition bool
 
 const (

@@ -11,8 +11,8 @@ const argoSyncOptions = "argocd.argoproj.io/sync-options"
 // current, the PVC's existing annotations, are kept. Argo CD can mistake a broker's PVC for an application's leftover,
 // because the PVC has the label app.kubernetes.io/instance and no owner.
 //
-// The annotations are not in the claim template. It is immutable, so existing StatefulSets could not get them, and an
-// older operator could not update a StatefulSet that has them.
+// The annotations are not in the claim template, because that template is immutable. Existing StatefulSets could not
+// get the annotations, and an older operator could not update a StatefulSet that has them.
 func PruningAnnotations(current map[string]string) map[string]string {
 	missing := map[string]string{}
 	for key, value := range map[string]string{

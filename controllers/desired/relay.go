@@ -29,7 +29,6 @@ type (
 	}
 )
 
-// upstreamKnown reports whether the address of a relay pool's upstream is known.
 func upstreamKnown(b *v1alpha1.FelixBroker, f Facts) bool {
 	return b.Spec.Upstream.BrokerRef == nil || f.UpstreamPort > 0
 }
@@ -44,7 +43,8 @@ func relayConfig(b *v1alpha1.FelixBroker, f Facts) *configRelay {
 	if u.BrokerRef != nil {
 		c.Upstream.Addrs = []string{net.JoinHostPort(u.BrokerRef.Name+"."+b.Namespace+".svc", strconv.Itoa(int(f.UpstreamPort)))}
 	}
-	// SRV records contain in-cluster names, which external clients cannot resolve.
+	// Relays discover each other through SRV records only if clients are in-cluster. The records contain in-cluster
+	// names, which external clients cannot resolve.
 	if !advertisesExternally(primaryListener(b)) {
 		c.PoolSRV = "_" + PortNameQUIC + "._udp." + HeadlessServiceName(b) + "." + b.Namespace + ".svc"
 	}

@@ -12,7 +12,7 @@ import (
 // without cluster.local, all possible pods, the advertised external hosts, and the load balancer addresses in the status.
 func ServerNames(b *v1alpha1.FelixBroker) (dns []string, ips []netip.Addr) {
 	var n nameSet
-	n.addDNS("localhost") // kubectl port-forward
+	n.addDNS("localhost") // for clients that connect through kubectl port-forward
 	n.addService(b, ClientServiceName(b))
 	n.addService(b, AdminServiceName(b))
 	n.addDNS("*."+HeadlessServiceName(b)+"."+b.Namespace+".svc", "*."+HeadlessServiceName(b)+"."+b.Namespace+".svc.cluster.local")
@@ -72,7 +72,6 @@ func (n *nameSet) addDNS(names ...string) {
 	}
 }
 
-// addService adds the short and qualified DNS names of a Service.
 func (n *nameSet) addService(b *v1alpha1.FelixBroker, name string) {
 	in := name + "." + b.Namespace
 	n.addDNS(name, in, in+".svc", in+".svc.cluster.local")
@@ -104,7 +103,6 @@ func (n *nameSet) addHost(host string) {
 	}
 }
 
-// listenerHosts returns the hosts that the status reports for a listener.
 func listenerHosts(b *v1alpha1.FelixBroker, listener string) []string {
 	var hosts []string
 	for _, l := range b.Status.Listeners {

@@ -25,7 +25,8 @@ func HeadlessService(b *v1alpha1.FelixBroker) *corev1.Service {
 	return s
 }
 
-// ClientService returns the bootstrap Service for in-cluster clients, which then connect to the brokers' own names.
+// ClientService returns the bootstrap Service for in-cluster clients. After bootstrapping, clients connect to each
+// broker by its pod's DNS name.
 func ClientService(b *v1alpha1.FelixBroker) *corev1.Service {
 	s := baseService(b, ClientServiceName(b))
 	s.Spec.Ports = []corev1.ServicePort{quicPort(QUICPort(b))}
@@ -46,8 +47,9 @@ func AdminService(b *v1alpha1.FelixBroker) *corev1.Service {
 	return s
 }
 
-// ListenerServices returns the Services of the listeners that have their own. Each gets one Service for all pods. A load
-// balancer with per-broker addresses also gets one for each of the f.Replicas pods.
+// ListenerServices returns the Services of the listeners that do not use the client Service. Each such listener gets
+// one Service that selects all pods. A LoadBalancer listener with per-broker addresses also gets a Service for each of
+// the f.Replicas pods.
 func ListenerServices(b *v1alpha1.FelixBroker, f Facts) ([]*corev1.Service, []Problem) {
 	kept, problems := usableListeners(b)
 	var services []*corev1.Service
@@ -95,7 +97,6 @@ func podService(b *v1alpha1.FelixBroker, l v1alpha1.Listener, ordinal int32) *co
 	return s
 }
 
-// setServiceType sets a Service's type and traffic policy from a listener.
 func setServiceType(s *corev1.Service, l v1alpha1.Listener) {
 	switch l.Type {
 	case v1alpha1.ListenerNodePort:
@@ -108,7 +109,8 @@ func setServiceType(s *corev1.Service, l v1alpha1.Listener) {
 	case v1alpha1.ListenerInternal:
 		return
 	}
-	// Leave the policy to the user: a second IP family can replace a cloud load balancer or bypass IPv4 firewall rules.
+	// Leave ipFamilyPolicy to the user. Adding a second IP family can cause a cloud load balancer to be replaced, or
+	// let traffic bypass IPv4 firewall rules.
 	s.Spec.IPFamilyPolicy = nil
 	s.Spec.ExternalTrafficPolicy = corev1.ServiceExternalTrafficPolicyLocal
 	if l.ExternalTrafficPolicy == string(corev1.ServiceExternalTrafficPolicyCluster) {
@@ -160,7 +162,8 @@ func listenerPorts(b *v1alpha1.FelixBroker, l v1alpha1.Listener) (ports []corev1
 	return ports
 }
 
-// clientTCPPort targets the port by number. A named container port would change the pod template.
+// clientTCPPort returns the Service port for TCP clients. It targets the port by number, because adding a named
+// container port would change the pod template and restart the brokers.
 func clientTCPPort(b *v1alpha1.FelixBroker, port int32) corev1.ServicePort {
 	return corev1.ServicePort{Name: PortNameTCP, Protocol: corev1.ProtocolTCP, Port: port, TargetPort: intstr.FromInt32(QUICPort(b))}
 }

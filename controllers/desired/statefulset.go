@@ -8,9 +8,9 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// StatefulSet returns the brokers' StatefulSet. It starts pods in parallel and never replaces them, because the planner
-// decides the restart order. It always retains PVCs, because only the planner and the finalizer know whether their data is
-// still needed.
+// StatefulSet returns the brokers' StatefulSet. The StatefulSet starts pods in parallel and never replaces outdated
+// pods, because package plan decides the restart order. It never deletes PVCs, because only package plan and the
+// finalizer know whether the data is still needed.
 //
 // The pod template depends only on the spec and configHash, never on the operator's version. A test verifies this.
 func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.StatefulSet, []Problem) {
@@ -37,8 +37,9 @@ func StatefulSet(b *v1alpha1.FelixBroker, f Facts, configHash string) (*appsv1.S
 	return sts, problems
 }
 
-// claimTemplate returns the volume claim template, or nil if the brokers have no storage. Only its size ever changes. It
-// sets every field that the API server would default, so that the stored template equals the applied one.
+// claimTemplate returns the volume claim template, or nil if the brokers have no storage. Only the template's size ever
+// changes. Every field that the API server would default is set, so that the stored template equals the applied
+// template.
 func claimTemplate(b *v1alpha1.FelixBroker, f Facts) *corev1.PersistentVolumeClaim {
 	s := b.Spec.Storage
 	if s == nil {

@@ -20,21 +20,21 @@ func newAppliedState() *appliedState {
 	return &appliedState{digests: map[types.UID]map[string][sha256.Size]byte{}, generations: map[types.UID]int64{}}
 }
 
-// recordGeneration records the StatefulSet's generation after an apply.
 func (s *appliedState) recordGeneration(broker types.UID, generation int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.generations[broker] = generation
 }
 
-// hasNewer reports whether this process has applied a later StatefulSet generation, which means that the cache is stale.
+// hasNewer reports whether this process has applied a StatefulSet generation later than the given one. If so, the
+// informer cache is stale.
 func (s *appliedState) hasNewer(broker types.UID, generation int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.generations[broker] > generation
 }
 
-// matches reports whether object equals the last applied version.
+// matches reports whether object equals the version that this process last applied.
 func (s *appliedState) matches(broker types.UID, object client.Object) bool {
 	sum, ok := digestOf(object)
 	s.mu.Lock()
@@ -43,7 +43,6 @@ func (s *appliedState) matches(broker types.UID, object client.Object) bool {
 	return ok && known && last == sum
 }
 
-// record saves object as the last applied version.
 func (s *appliedState) record(broker types.UID, object client.Object) {
 	sum, ok := digestOf(object)
 	s.mu.Lock()
@@ -56,7 +55,6 @@ func (s *appliedState) record(broker types.UID, object client.Object) {
 	}
 }
 
-// forget discards the records of a deleted FelixBroker.
 func (s *appliedState) forget(broker types.UID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,13 +22,13 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// fieldManager is the operator's server-side apply field manager.
 const fieldManager = desired.FieldManager
 
-// ConflictError reports that a required object has another owner. A retry succeeds once that object is deleted.
+// ConflictError reports that a required object has another owner. A retry succeeds once the conflicting object is
+// deleted.
 type ConflictError struct {
 	Kind, Name string
-	Owner      string // empty if the owner is unknown
+	Owner      string // describes the object's owner; empty if the owner is unknown
 }
 
 // Error names the object and its owner.
@@ -120,8 +120,8 @@ func (r *Reconciler) applyObject(ctx context.Context, b *v1alpha1.FelixBroker, w
 	return generation != object.GetGeneration(), nil
 }
 
-// isApplied reports whether live has every field of wanted. It returns false until this process has applied wanted once,
-// because another operator version may have applied fields that must now be removed.
+// isApplied reports whether live has every field of wanted. It returns false until this process has applied wanted
+// once, because another operator version may have applied fields that this version must remove.
 func (r *Reconciler) isApplied(b *v1alpha1.FelixBroker, wanted, live client.Object) bool {
 	live.GetObjectKind().SetGroupVersionKind(wanted.GetObjectKind().GroupVersionKind())
 	if !r.applied.matches(b.UID, wanted) {
@@ -151,7 +151,8 @@ func (r *Reconciler) serverSideApply(ctx context.Context, b *v1alpha1.FelixBroke
 	return object.GetGeneration(), nil
 }
 
-// readerFor returns the cache if it watches the object's kind, and otherwise the API server.
+// readerFor returns the informer cache if the object's kind is watched, and otherwise a reader that calls the API
+// server.
 func (r *Reconciler) readerFor(object client.Object) client.Reader {
 	if pollsBetweenReads(object) > 0 {
 		return r.cfg.Live
@@ -159,8 +160,8 @@ func (r *Reconciler) readerFor(object client.Object) client.Reader {
 	return r.cfg.Client
 }
 
-// pollsBetweenReads returns how often an idle FelixBroker's object is read, in poll intervals. It returns 0 for a
-// watched kind. Jobs, cluster-scoped objects and kinds that may not be installed are not watched.
+// pollsBetweenReads returns the number of poll intervals between reads of an object while its FelixBroker is idle. It
+// returns 0 for a watched kind. Jobs, cluster-scoped objects and kinds that may not be installed are not watched.
 func pollsBetweenReads(object client.Object) int {
 	switch object.(type) {
 	case *rbacv1.ClusterRoleBinding:
@@ -196,7 +197,7 @@ func checkOwnership(b *v1alpha1.FelixBroker, kind string, object client.Object) 
 // prune deletes objects that the FelixBroker owns but no longer needs.
 func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted []client.Object, set *appsv1.StatefulSet) error {
 	if len(wanted) == 0 || set == nil {
-		return nil // the desired objects are unknown
+		return nil // delete nothing, because the desired objects could not be built
 	}
 	keep := map[string]bool{}
 	for _, object := range wanted {
@@ -229,7 +230,6 @@ func (r *Reconciler) prune(ctx context.Context, b *v1alpha1.FelixBroker, wanted 
 	return errors.Join(problems...)
 }
 
-// deleteBudget deletes the PodDisruptionBudget of b, if it has one.
 func (r *Reconciler) deleteBudget(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	var budget policyv1.PodDisruptionBudget
 	err := r.cfg.Client.Get(ctx, client.ObjectKeyFromObject(b), &budget)
@@ -242,8 +242,8 @@ func (r *Reconciler) deleteBudget(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// pruneOptional deletes PodMonitors and Certificates that are no longer needed. These kinds are not cached, so it runs only
-// until it has succeeded for the current generation.
+// pruneOptional deletes PodMonitors and Certificates that are no longer needed. Listing these uncached kinds costs API
+// requests, so pruneOptional does nothing once it has succeeded for the FelixBroker's current generation.
 func (r *Reconciler) pruneOptional(ctx context.Context, b *v1alpha1.FelixBroker, keep map[string]bool) error {
 	if b.Generation == r.prunedGeneration.get(b.UID) {
 		return nil

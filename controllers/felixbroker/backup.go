@@ -22,8 +22,9 @@ import (
 // jobsPollKey is the key in pollState.readAt that records when the Jobs were last read.
 const jobsPollKey = "Jobs"
 
-// reconcileJobs manages the backup CronJob and the restore Job. They are polled and not watched, so the operator needs
-// no permission on them unless a FelixBroker uses backups. Their pods are watched, and reveal when a Job starts.
+// reconcileJobs manages the backup CronJob and the restore Job. Jobs are polled instead of watched, so the operator
+// needs no permission on Jobs unless a FelixBroker uses backups. The Jobs' pods are watched, so a starting Job is still
+// noticed.
 func (r *Reconciler) reconcileJobs(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) (err error) {
 	restoreRemoved := b.Spec.Restore == nil && b.Status.Restore != nil
 	if b.Spec.Backup == nil && b.Status.Backup == nil && !b.Restoring() && !restoreRemoved {
@@ -122,7 +123,8 @@ func (r *Reconciler) scheduleBackups(ctx context.Context, b *v1alpha1.FelixBroke
 		_, err = r.apply(ctx, b, wanted)
 	}
 	for _, job := range jobs.Backups {
-		// A Job that cannot start, for example with a misspelled Secret, would block the corrected schedule forever.
+		// Delete a pending Job that was created from an older spec. If it cannot start, for example because of a
+		// misspelled Secret name, it would block all later backups.
 		if job.Phase == v1alpha1.OperationPending && err == nil && isOutdated(job, &wanted.Spec.JobTemplate) {
 			err = r.deleteWithPods(ctx, job.Job)
 		}
@@ -134,7 +136,8 @@ func isOutdated(job, wanted metav1.Object) bool {
 	return job.GetAnnotations()[desired.AnnotationConfigHash] != wanted.GetAnnotations()[desired.AnnotationConfigHash]
 }
 
-// deleteWithPods deletes in the foreground, so a replacement cannot start before the old pods have terminated.
+// deleteWithPods deletes an object with foreground propagation, so that a replacement cannot start before the old pods
+// have terminated.
 func (r *Reconciler) deleteWithPods(ctx context.Context, object client.Object) error {
 	if object.GetDeletionTimestamp() != nil {
 		return nil

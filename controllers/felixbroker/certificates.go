@@ -33,7 +33,6 @@ type certificates struct {
 	publicPEM []byte
 }
 
-// leafSecretName returns the name of the Secret that stores a leaf certificate.
 func leafSecretName(b *v1alpha1.FelixBroker, leaf string) string {
 	switch leaf {
 	case pki.NameServer:
@@ -58,7 +57,6 @@ func identityOf(data pki.Data) *fleet.Identity {
 	return &fleet.Identity{CA: data[pki.KeyBundle], Certificate: data[pki.KeyCert], Key: data[pki.KeyKey]}
 }
 
-// secretData returns the data of a Secret, or nil if the Secret does not exist.
 func (r *Reconciler) secretData(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, name string) (pki.Data, error) {
 	secret, err := readSecret(ctx, reader, b.Namespace, name)
 	if secret == nil {
@@ -67,7 +65,6 @@ func (r *Reconciler) secretData(ctx context.Context, reader client.Reader, b *v1
 	return secret.Data, nil
 }
 
-// readSecret returns a Secret, or nil if it does not exist.
 func readSecret(ctx context.Context, reader client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	switch err := reader.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret); {
@@ -79,8 +76,8 @@ func readSecret(ctx context.Context, reader client.Reader, namespace, name strin
 	return secret, nil
 }
 
-// reconcileCertificates issues and renews certificates. brokers lists the running brokers, and is nil if their status is
-// unavailable. A nil result means that nothing was stored and the existing certificates remain in use.
+// reconcileCertificates issues and renews certificates. brokers lists the running brokers, and is nil if their status
+// is unavailable. If the returned certificates are nil, nothing was stored and the existing certificates remain in use.
 func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.FelixBroker, brokers []admin.ClusterBroker) (*certificates, error) {
 	managed := b.Spec.TLS.Mode == v1alpha1.TLSManaged
 	in := pki.Input{
@@ -110,8 +107,8 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 	if err != nil {
 		return nil, fmt.Errorf("reconcile certificates: %w", err)
 	}
-	// Store the CA first, so that no bundle or certificate refers to a CA whose key was never saved. A CA that was deleted
-	// since it was read must not be recreated, because its key may be compromised.
+	// Store the CA first, so that no bundle or certificate refers to a CA whose key was never saved. If a user deleted
+	// the CA's Secret after it was read, do not recreate the Secret, because the key may be compromised.
 	if _, err := r.applyObject(ctx, b, newSecret(b, desired.CAName(b), corev1.SecretTypeOpaque, out.CA), ca == nil); err != nil {
 		return nil, err
 	}
@@ -122,7 +119,8 @@ func (r *Reconciler) reconcileCertificates(ctx context.Context, b *v1alpha1.Feli
 			return p, err
 		}
 	}
-	// Store the leaves before adding the public issuer to the bundle, so that the operator does not trust it.
+	// Store the leaves before readPublicCert adds the public issuer to the bundle. The operator's own Secret receives a
+	// copy of the bundle, and the operator must not trust that issuer.
 	err = r.storeLeaves(ctx, b, p)
 	return p, errors.Join(err, r.readPublicCert(ctx, b, p))
 }
@@ -145,7 +143,6 @@ func (r *Reconciler) readExternalServerCert(ctx context.Context, b *v1alpha1.Fel
 	return nil
 }
 
-// storeLeaves writes the Secrets of the leaf certificates.
 func (r *Reconciler) storeLeaves(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	var problems []error
 	for _, leaf := range r.wantedLeaves(b) {
@@ -173,7 +170,6 @@ func newSecret(b *v1alpha1.FelixBroker, name string, kind corev1.SecretType, dat
 	}
 }
 
-// wantedLeaves returns the certificates that the operator's CA has to issue.
 func (r *Reconciler) wantedLeaves(b *v1alpha1.FelixBroker) []pki.Leaf {
 	names, addresses := desired.ServerNames(b)
 	names = desired.WithClusterDomain(names, r.cfg.ClusterDomain)

@@ -90,7 +90,8 @@ type Reconciler struct {
 	metrics    *controllerMetrics
 	planMemory *stateCache[plan.Memory]
 	scalers    *stateCache[scalerState]
-	// dsnCheckedAt records when the brokers were last asked whether they use unreferenced connection strings.
+	// dsnCheckedAt records when the brokers were last asked whether they still use connection strings that no
+	// FelixStream references.
 	dsnCheckedAt     *stateCache[time.Time]
 	zones            *stateCache[zoneTable]
 	accessChecks     *stateCache[accessCheck]
@@ -137,7 +138,6 @@ func New(cfg Config) (*Reconciler, error) {
 	return r, nil
 }
 
-// reconcileTimeout limits the duration of one reconcile.
 const reconcileTimeout = 2 * time.Minute
 
 // SetupWithManager registers the controller. secrets caches the Secrets labelled for use by FelixStreams.
@@ -167,7 +167,6 @@ func (r *Reconciler) SetupWithManager(mgr ctrl.Manager, secrets cache.Cache) err
 		Complete(r)
 }
 
-// brokerForInstanceLabel maps an object to the FelixBroker named by its instance label.
 func brokerForInstanceLabel(_ context.Context, object client.Object) []reconcile.Request {
 	name := object.GetLabels()[desired.LabelInstance]
 	if name == "" {
@@ -176,7 +175,6 @@ func brokerForInstanceLabel(_ context.Context, object client.Object) []reconcile
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: object.GetNamespace(), Name: name}}}
 }
 
-// brokerForStream maps a FelixStream to the FelixBroker that it references.
 func brokerForStream(_ context.Context, object client.Object) []reconcile.Request {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	if !ok {
@@ -185,7 +183,6 @@ func brokerForStream(_ context.Context, object client.Object) []reconcile.Reques
 	return []reconcile.Request{{NamespacedName: types.NamespacedName{Namespace: stream.Namespace, Name: stream.Spec.BrokerRef.Name}}}
 }
 
-// isPostgresStream reports whether object is a FelixStream stored in PostgreSQL.
 func isPostgresStream(object client.Object) bool {
 	stream, ok := object.(*v1alpha1.FelixStream)
 	return ok && stream.InDatabase()

@@ -18,7 +18,8 @@ import (
 func (r *Reconciler) findCreateFailure(ctx context.Context, kind string, owner client.Object, since time.Time) (string, error) {
 	var events corev1.EventList
 	err := r.cfg.Live.List(ctx, &events, client.InNamespace(owner.GetNamespace()), client.MatchingFields{"reason": "FailedCreate"})
-	if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
+	// Ignore Forbidden, because a custom operator role may not allow listing events.
+	if err != nil && !apierrors.IsForbidden(err) {
 		return "", fmt.Errorf("list the events of %s %s: %w", kind, owner.GetName(), err)
 	}
 	return status.Refusal(events.Items, kind, owner, since), nil

@@ -22,7 +22,8 @@ import (
 // dsnCheckInterval is the minimum time between checks of whether brokers still use unreferenced connection strings.
 const dsnCheckInterval = time.Minute
 
-// A database's CA is copied next to its connection string, where brokers look for it.
+// A database's CA certificate is copied into the same Secret as the connection string, because brokers look for the two
+// files in one directory.
 const (
 	databaseCAKey    = "ca.crt"
 	databaseCASuffix = "." + databaseCAKey
@@ -60,8 +61,8 @@ func (r *Reconciler) reconcileDSNSecret(ctx context.Context, b *v1alpha1.FelixBr
 	return err
 }
 
-// dsnSources returns the connection strings that FelixStreams reference, keyed as in the brokers' Secret. A value is nil if
-// its source is currently unusable, which the FelixStream reports in its own conditions.
+// dsnSources returns the connection strings that FelixStreams reference, keyed as in the brokers' Secret. A value is
+// nil if the user's Secret is missing or invalid. The FelixStream controller reports that problem.
 func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (map[string][]byte, error) {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(b.Namespace)); err != nil {
@@ -94,8 +95,8 @@ func (r *Reconciler) dsnSources(ctx context.Context, b *v1alpha1.FelixBroker) (m
 	return out, nil
 }
 
-// dsnInUse returns a function that reports whether the brokers may still need a copied connection string that no
-// FelixStream references. Unless the brokers' streams were just listed, every copy counts as needed.
+// dsnInUse returns a function that reports whether the brokers may still need a connection string that no FelixStream
+// references. Unless dsnInUse has just listed the brokers' streams, the function reports true for every key.
 func (r *Reconciler) dsnInUse(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster, sources, current map[string][]byte) func(string) bool {
 	all := func(string) bool { return true }
 	unreferenced := false
@@ -129,7 +130,7 @@ func (r *Reconciler) dsnInUse(ctx context.Context, b *v1alpha1.FelixBroker, clus
 func (r *Reconciler) brokersForSecret(ctx context.Context, object client.Object) []reconcile.Request {
 	var all v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &all, client.InNamespace(object.GetNamespace())); err != nil {
-		return nil // each FelixBroker reads the Secret at its next poll anyway
+		return nil // dropping the event is safe, because each FelixBroker rereads the Secret at its next poll
 	}
 	var out []reconcile.Request
 	seen := map[string]bool{}

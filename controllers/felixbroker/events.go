@@ -26,11 +26,10 @@ const (
 	eventScaledDown       = "ScaledDown"
 )
 
-// pendingEvent is a Kubernetes event that has not been recorded yet.
 type pendingEvent struct{ kind, reason, note string }
 
-// recordEvents records a batch of events, merging those with the same type and reason. Otherwise the recorder would
-// send them in arbitrary order and send them again ten seconds later.
+// recordEvents records a batch of events, merging those with the same type and reason. Otherwise client-go's recorder
+// would send such events in arbitrary order and repeat them ten seconds later.
 func (r *Reconciler) recordEvents(b *v1alpha1.FelixBroker, all []pendingEvent) {
 	for len(all) > 0 {
 		first := all[0]
@@ -46,7 +45,6 @@ func (r *Reconciler) recordEvents(b *v1alpha1.FelixBroker, all []pendingEvent) {
 	}
 }
 
-// actionEvent returns the event for a completed action.
 func actionEvent(action plan.Action) pendingEvent {
 	kind := corev1.EventTypeNormal
 	if _, destructive := action.(plan.DeleteClaim); destructive {
@@ -74,7 +72,7 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 		deferred = slices.DeleteFunc(deferred, func(t string) bool { return t == c.Type })
 		switch c.Type {
 		case v1alpha1.ConditionReady, v1alpha1.ConditionHealthy, v1alpha1.ConditionQuorumHealthy:
-			// The initial value of a condition is not a change.
+			// Record no event for the first value of a condition, or for the status Unknown.
 			if old.Type == "" || c.Status == metav1.ConditionUnknown {
 				continue
 			}
@@ -86,7 +84,8 @@ func (r *Reconciler) recordConditionEvents(b *v1alpha1.FelixBroker, previous []m
 		kind := corev1.EventTypeNormal
 		switch {
 		case c.Status != metav1.ConditionFalse, c.Reason == v1alpha1.ReasonNotReplicated:
-		case c.Reason == v1alpha1.ReasonKernelLimit: // Only tuning advice: Linux's default limits are too low.
+		// KernelLimit is only tuning advice, because Linux's default UDP buffer limits already cause it.
+		case c.Reason == v1alpha1.ReasonKernelLimit:
 		case r.isTransient(b, &c):
 			deferred = append(deferred, c.Type)
 		default:
@@ -118,7 +117,8 @@ func (r *Reconciler) recordOverdueWarnings(b *v1alpha1.FelixBroker) {
 // electionGrace is how long warnings about leaderless or under-replicated groups are withheld while no broker is down.
 const electionGrace = 30 * time.Second
 
-// electionReasons are the states that groups pass through when their leaders change, as they do after an installation.
+// electionReasons are the condition reasons that appear briefly while groups change leaders, for example after an
+// installation.
 var electionReasons = map[string]bool{
 	v1alpha1.ReasonLeaderless: true, v1alpha1.ReasonAtQuorumEdge: true, v1alpha1.ReasonBrokerJoining: true, v1alpha1.ReasonUnderReplicated: true,
 }
@@ -150,7 +150,8 @@ func (r *Reconciler) isStartingUp(b *v1alpha1.FelixBroker) bool {
 	return !r.wasHealthy.get(b.UID) && r.cfg.Clock.Since(b.CreationTimestamp.Time) < startupGrace
 }
 
-// startupReasons are the states that a cluster passes through while its volumes are provisioned and its brokers join.
+// startupReasons are the condition reasons that appear while a new cluster's volumes are provisioned and its brokers
+// join.
 var startupReasons = map[string]bool{
 	v1alpha1.ReasonBootstrapping: true, v1alpha1.ReasonNoBroker: true, v1alpha1.ReasonQuorumLost: true, v1alpha1.ReasonLeaderless: true,
 	v1alpha1.ReasonAtQuorumEdge: true, v1alpha1.ReasonBrokerJoining: true, v1alpha1.ReasonBrokerDown: true,
@@ -166,7 +167,6 @@ var benignReasons = map[string]bool{
 	v1alpha1.ReasonPaused: true,
 }
 
-// recordCertificateEvents records the events of package pki.
 func (r *Reconciler) recordCertificateEvents(b *v1alpha1.FelixBroker, events []pki.Event) {
 	all := make([]pendingEvent, 0, len(events))
 	for _, e := range events {
@@ -189,7 +189,6 @@ func (r *Reconciler) recordEvent(b *v1alpha1.FelixBroker, kind, reason, note str
 	r.cfg.Recorder.Eventf(b, nil, kind, reason, "Reconcile", "%s", note)
 }
 
-// logIncomplete logs a reconcile failure that will be retried.
 func logIncomplete(ctx context.Context, problem error) {
 	if problem != nil {
 		logf.FromContext(ctx).Info("reconcile incomplete, will retry", "problem", problem.Error())

@@ -20,12 +20,11 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// executor carries out a plan's actions on one FelixBroker.
 type executor struct {
 	*Reconciler
 	broker      *v1alpha1.FelixBroker
 	statefulSet *appsv1.StatefulSet // the desired StatefulSet, apart from its replica count; nil if it cannot be built
-	cluster     fleet.Cluster       // nil without pods or a client certificate
+	cluster     fleet.Cluster       // admin API client; nil if there is no pod or client certificate
 }
 
 // errNoAdminClient means that an action needs the admin API before a client can be created.
@@ -113,7 +112,7 @@ func (e *executor) setReplicas(ctx context.Context, a plan.SetReplicas) error {
 	return err
 }
 
-// assignReplicas sets a StatefulSet's replica count and records it in ReplicasAnnotation.
+// assignReplicas sets a StatefulSet's replica count and records the count in ReplicasAnnotation.
 func assignReplicas(set *appsv1.StatefulSet, n int32) {
 	set.Spec.Replicas = &n
 	metav1.SetMetaDataAnnotation(&set.ObjectMeta, ReplicasAnnotation, fmt.Sprint(n))
@@ -143,7 +142,8 @@ func (e *executor) markClaim(ctx context.Context, a plan.MarkClaim) error {
 	return e.patchClaim(ctx, a.Claim, fmt.Sprintf(`{"metadata":{"uid":%q,"annotations":{%q:%s}}}`, a.UID, plan.AnnotationDrained, value))
 }
 
-// patchClaim applies a merge patch to a PVC. The UID in the patch protects a replacement with the same name.
+// patchClaim applies a merge patch to a PVC. The patch must include the PVC's UID, so that it fails on a new PVC with
+// the same name.
 func (e *executor) patchClaim(ctx context.Context, name, patch string) error {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: e.broker.Namespace, Name: name}}
 	err := e.cfg.Client.Patch(ctx, claim, client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner(fieldManager))

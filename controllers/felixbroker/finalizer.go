@@ -19,11 +19,10 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// Finalizer blocks the deletion of a FelixBroker while it is protected, and until the operator has deleted the objects that
-// the garbage collector would leave behind.
+// Finalizer blocks the deletion of a FelixBroker while streams reference it or its volumes would be destroyed. It also
+// gives the operator time to delete the objects that the garbage collector would leave behind.
 const Finalizer = "felix.dev/broker"
 
-// addFinalizer adds Finalizer to b if it is missing.
 func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	before := b.DeepCopy()
 	if !controllerutil.AddFinalizer(b, Finalizer) {
@@ -36,9 +35,9 @@ func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) 
 	return nil
 }
 
-// finalizeDeletion cleans up after a FelixBroker that is being deleted and removes its finalizer. If streams reference it
-// or stopping its pods would destroy volumes, it returns that reason instead. It never waits for brokers, so that they
-// cannot block namespace deletion.
+// finalizeDeletion cleans up after a FelixBroker that is being deleted, and removes the finalizer. If streams reference
+// the FelixBroker or stopping the pods would destroy volumes, it returns that reason instead. It never waits for
+// brokers, so unreachable brokers cannot block namespace deletion.
 func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBroker) (protected string, err error) {
 	if !controllerutil.ContainsFinalizer(b, Finalizer) {
 		return "", nil
@@ -64,9 +63,9 @@ func (r *Reconciler) finalizeDeletion(ctx context.Context, b *v1alpha1.FelixBrok
 		}
 	}
 	if !terminating {
-		// The remaining steps are irreversible, so bypass the cache. It may contain a deleted FelixBroker whose name and
-		// PVCs now belong to a new one. This cannot happen in a terminating namespace, where the operator may also have
-		// lost the RoleBinding that permits the read.
+		// The remaining steps are irreversible, so read the FelixBroker from the API server. The cache may contain a
+		// deleted FelixBroker whose name and PVCs now belong to a new FelixBroker. Skip the read in a terminating
+		// namespace, where no new object can be created and the operator may have lost its RoleBinding.
 		uid := b.UID
 		if err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), b); err != nil || b.UID != uid {
 			return "", client.IgnoreNotFound(err)
@@ -147,8 +146,8 @@ func (r *Reconciler) streamsOf(ctx context.Context, b *v1alpha1.FelixBroker) ([]
 	return nil, nil
 }
 
-// cachesOf returns the FelixCaches that reference a FelixBroker. After an upgrade, their CRD or the
-// permission to list them may be missing, in which case the operator manages none.
+// cachesOf returns the names of the FelixCaches that reference b. It returns none if the FelixCache CRD or the
+// permission to list FelixCaches is missing, as can happen after an upgrade.
 func (r *Reconciler) cachesOf(ctx context.Context, b *v1alpha1.FelixBroker) (names []string, _ error) {
 	var all v1alpha1.FelixCacheList
 	err := r.cfg.Live.List(ctx, &all, client.InNamespace(b.Namespace))

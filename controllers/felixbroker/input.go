@@ -21,7 +21,6 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// planInput converts a snapshot to the planner's input.
 func (r *Reconciler) planInput(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (plan.Observed, error) {
 	o := plan.Observed{
 		Now: r.cfg.Clock.Now(), Name: desired.StatefulSetName(b),
@@ -72,7 +71,8 @@ func (r *Reconciler) planClaim(ctx context.Context, b *v1alpha1.FelixBroker, s *
 		Drained: c.Annotations[plan.AnnotationDrained] == "true", Volume: c.Spec.VolumeName,
 	}
 	if out.Terminating && out.Volume != "" {
-		// After an error the volume counts as not retained. Failing instead would leave the disruption budget open.
+		// If the volume cannot be read, assume that it is not retained. Returning the error would skip planning, and
+		// the PodDisruptionBudget could keep allowing evictions.
 		out.Retained, _ = r.isVolumeRetained(ctx, out.Volume)
 	}
 	var err error
@@ -100,8 +100,8 @@ func resizeProblem(c *corev1.PersistentVolumeClaim) string {
 	}
 }
 
-// isExpandable reports whether a PVC's StorageClass allows expansion. If the operator may not read the class, it returns
-// true, so that the resize is attempted.
+// isExpandable reports whether a PVC's StorageClass allows expansion. It returns true if the operator has no permission
+// to read the StorageClass, so that the resize is attempted.
 func (r *Reconciler) isExpandable(ctx context.Context, c *corev1.PersistentVolumeClaim) (bool, error) {
 	if c.Spec.StorageClassName == nil || *c.Spec.StorageClassName == "" {
 		return false, nil
@@ -119,7 +119,8 @@ func (r *Reconciler) isExpandable(ctx context.Context, c *corev1.PersistentVolum
 }
 
 // lostReason returns why a PVC's volume is permanently lost, or "" if no loss is known. Unless the PVC's phase is Lost,
-// only the volume of an unschedulable pod counts, because the remedy is to start the broker elsewhere without its data.
+// the volume is checked only if its pod is unschedulable, because reporting a loss can restart the broker elsewhere
+// without its data.
 func (r *Reconciler) lostReason(ctx context.Context, s *snapshot, c *corev1.PersistentVolumeClaim) (string, error) {
 	if c.Status.Phase == corev1.ClaimLost {
 		return "PersistentVolume " + c.Spec.VolumeName + " no longer exists", nil
@@ -151,8 +152,9 @@ func (r *Reconciler) lostReason(ctx context.Context, s *snapshot, c *corev1.Pers
 	return "the volume is on node " + strings.Join(hosts, " or ") + ", which no longer exists", nil
 }
 
-// hostAffinity returns the hosts to which a volume is tied, and the part of its node affinity that names them. It returns
-// no hosts if a new node could attach the volume: a zone without nodes has not lost its disks.
+// hostAffinity returns the hosts to which a volume is tied, and the part of the volume's node affinity that names them.
+// It returns no hosts if a new node could attach the volume. A zonal disk, for example, survives the loss of all nodes
+// in its zone.
 func hostAffinity(volume *corev1.PersistentVolume) (hosts []string, selector *corev1.NodeSelector) {
 	affinity := volume.Spec.NodeAffinity
 	if affinity == nil || affinity.Required == nil {
@@ -174,7 +176,8 @@ func hostAffinity(volume *corev1.PersistentVolume) (hosts []string, selector *co
 	return hosts, selector
 }
 
-// hasNode reports whether a node matches selector or is named after one of hosts. If that is unknown, it returns true.
+// hasNode reports whether any node matches selector or has one of the names in hosts. It returns true if the nodes
+// cannot be checked.
 func (r *Reconciler) hasNode(ctx context.Context, hosts []string, selector *corev1.NodeSelector) (bool, error) {
 	nodes, err := r.listNodes(ctx)
 	if errors.Is(err, errNodesForbidden) {

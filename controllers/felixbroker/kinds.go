@@ -14,7 +14,6 @@ var (
 	certificateKind = schema.GroupKind{Group: "cert-manager.io", Kind: "Certificate"}
 )
 
-// kindCacheTTL is how long the result of a kind lookup is reused.
 const kindCacheTTL = time.Minute
 
 // kindCache caches which kinds the API server serves, because each lookup of an unknown kind causes discovery requests.

@@ -73,7 +73,6 @@ func (m *controllerMetrics) register(registry prometheus.Registerer) error {
 	return nil
 }
 
-// update sets the gauges of a FelixBroker from its status.
 func (m *controllerMetrics) update(b *v1alpha1.FelixBroker) {
 	for i := range b.Status.Conditions {
 		c := &b.Status.Conditions[i]
@@ -116,7 +115,6 @@ func (m *controllerMetrics) updateBackup(b *v1alpha1.FelixBroker) {
 	m.backupStale.WithLabelValues(b.Namespace, b.Name).Set(stale)
 }
 
-// forget deletes the gauges of a deleted FelixBroker.
 func (m *controllerMetrics) forget(namespace, name string) {
 	labels := prometheus.Labels{"namespace": namespace, "name": name}
 	m.conditions.DeletePartialMatch(labels)

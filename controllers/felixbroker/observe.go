@@ -31,7 +31,8 @@ type snapshot struct {
 	set    *appsv1.StatefulSet // nil if the StatefulSet does not exist
 	pods   []corev1.Pod        // pods of the StatefulSet and orphans of an earlier one, by ordinal
 	claims []corev1.PersistentVolumeClaim
-	// cluster is the status that the brokers report. If it is nil, pollErr is the cause, unless no broker could be polled.
+	// cluster is the status that the brokers report. It is nil if the poll failed with pollErr, or if no broker could
+	// be polled.
 	cluster *admin.ClusterStatus
 	pollErr error
 	// partialPoll reports that some relays did not respond. Relays are polled individually.
@@ -40,8 +41,9 @@ type snapshot struct {
 	foreignClusterID string
 }
 
-// observe reads the pods and PVCs and then polls the brokers. A status older than the pods could report a broker as in sync
-// although it has restarted since. Callers pass the cache as reader to check for work, and the API server before they act.
+// observe reads the pods and PVCs first, and then polls the brokers. In the opposite order, the status could report a
+// broker as in sync although its pod has since restarted. Callers pass the informer cache as reader to check for work,
+// and an uncached reader before they act.
 func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alpha1.FelixBroker, identity *fleet.Identity) (*snapshot, error) {
 	s := &snapshot{}
 	var set appsv1.StatefulSet
@@ -52,8 +54,8 @@ func (r *Reconciler) observe(ctx context.Context, reader client.Reader, b *v1alp
 	case checkOwnership(b, "StatefulSet", &set) == nil:
 		s.set = &set
 	default:
-		// The StatefulSet has another owner, possibly a deleted FelixBroker of the same name. Ignore it and its pods. The
-		// attempt to create the StatefulSet reports the conflict.
+		// The StatefulSet has another owner, possibly a deleted FelixBroker of the same name. Ignore the StatefulSet
+		// and its pods. The conflict is reported later, when the operator tries to create the StatefulSet.
 	}
 	var pods corev1.PodList
 	if err := reader.List(ctx, &pods, client.InNamespace(b.Namespace), client.MatchingLabels(desired.Selector(b))); err != nil {
@@ -118,7 +120,8 @@ func (r *Reconciler) pollBrokers(ctx context.Context, b *v1alpha1.FelixBroker, s
 		return
 	}
 	r.metrics.polls.WithLabelValues("answered").Inc()
-	// Brokers without volumes bootstrap a new cluster whenever all of them have stopped.
+	// A changed cluster ID is an error only with storage. Brokers without volumes bootstrap a new cluster whenever all
+	// of them have stopped.
 	if id := b.Status.ClusterID; id != "" && status.Cluster != "" && status.Cluster != id && b.HasStorage() && !clusterid.Supersedes(status.Cluster, id) {
 		s.foreignClusterID = status.Cluster
 		s.pollErr = fmt.Errorf("brokers report cluster ID %s, expected %s", status.Cluster, id)
@@ -143,7 +146,6 @@ func assignedReplicas(set *appsv1.StatefulSet) int32 {
 	return min(*set.Spec.Replicas, maxReplicas)
 }
 
-// scaledExternally reports whether spec.replicas differs from the count that the operator assigned.
 func scaledExternally(set *appsv1.StatefulSet) bool {
 	return set != nil && set.Spec.Replicas != nil && *set.Spec.Replicas != assignedReplicas(set)
 }

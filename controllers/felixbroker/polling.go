@@ -8,11 +8,12 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// Objects that the operator does not watch cost an API request each time they are read. While a FelixBroker is idle,
-// they are read only once in this many poll intervals.
+// Each read of an unwatched object costs an API request. These constants are the number of poll intervals between such
+// reads while a FelixBroker is idle.
 const (
 	idlePolls = 60
-	// bindingPolls is lower because brokers cannot authenticate clients without their ClusterRoleBinding.
+	// bindingPolls applies to the ClusterRoleBinding. It is lower, because brokers cannot authenticate clients without
+	// the binding.
 	bindingPolls = 24
 )
 

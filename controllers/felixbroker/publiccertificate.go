@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/controllers/pki"
 )
 
-// readPublicCert reads the certificate of spec.tls.public, if there is one, and adds its issuer to the clients' bundle.
-// In-cluster clients need it because they are also redirected to the advertised names.
+// readPublicCert reads the certificate of spec.tls.public, if there is one, and adds its issuer to the clients' CA
+// bundle. In-cluster clients must trust that issuer too, because they are also redirected to the advertised names.
 func (r *Reconciler) readPublicCert(ctx context.Context, b *v1alpha1.FelixBroker, p *certificates) error {
 	name := desired.PublicSecretName(b)
 	if name == "" {
@@ -20,7 +20,7 @@ func (r *Reconciler) readPublicCert(ctx context.Context, b *v1alpha1.FelixBroker
 	}
 	data, err := r.secretData(ctx, r.cfg.Live, b, name)
 	if err != nil {
-		p.bundle = nil // leaves the published bundle unchanged
+		p.bundle = nil // a nil bundle leaves the clients' CA ConfigMap unchanged
 		return err
 	}
 	pair, invalid := tls.X509KeyPair(data[pki.KeyCert], data[pki.KeyKey])

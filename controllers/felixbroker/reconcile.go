@@ -25,7 +25,8 @@ const maxSnapshotAge = 15 * time.Second
 // errStaleSnapshot ends a reconcile whose observation is too old to act on. The next reconcile observes again.
 var errStaleSnapshot = errors.New("actions skipped because the observed state is stale; the API server may be slow")
 
-// actionRequeueDelay is the requeue delay after an action, whose effect on the brokers triggers no watch event.
+// actionRequeueDelay is the requeue delay after an action. It is short, because no watch event reports the action's
+// effect on the brokers.
 const actionRequeueDelay = time.Second
 
 // Reconcile observes a FelixBroker, applies its objects, executes the plan and writes its status.
@@ -89,7 +90,7 @@ func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, erro
 	if until := o.certificates.untilNextCheck(r.cfg.Clock.Now()); until > 0 {
 		delay = min(delay, until)
 	}
-	// The next step depends on observing the effect of this one.
+	// Requeue soon after an action or a scaling decision, because the next step has to observe the result.
 	if len(o.plan.Actions) > 0 || o.scaling != nil && o.scaling.Change != "" {
 		delay = min(delay, actionRequeueDelay)
 	}
@@ -106,8 +107,8 @@ func (r *Reconciler) requeue(ctx context.Context, o *outcome) (ctrl.Result, erro
 	return ctrl.Result{RequeueAfter: delay}, nil
 }
 
-// reconcilePaused reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale one could allow
-// an eviction that loses quorum.
+// reconcilePaused reconciles a paused FelixBroker. It changes only the PodDisruptionBudget, because a stale budget
+// could allow an eviction that loses quorum.
 func (r *Reconciler) reconcilePaused(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) {
 	identity, err := r.operatorIdentity(ctx, b)
 	o.addError(err)
@@ -172,7 +173,8 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 	setChanged, err := r.applyAll(ctx, b, objects)
 	o.addError(err)
 	if setChanged {
-		// The pods were compared with the previous template, so the status must not report the update as complete.
+		// The plan compared the pods with the previous pod template. Add a Wait, so that the status does not report the
+		// update as complete.
 		o.plan.Waits = append(o.plan.Waits, plan.Wait{
 			Condition: v1alpha1.ConditionProgressing, Reason: v1alpha1.ReasonRolling, Message: "the StatefulSet was updated",
 		})
@@ -189,7 +191,7 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 		o.addError(&terminatingError{kind: "StatefulSet", name: s.set.Name})
 		return
 	}
-	// Save the timers only now that the plan is about to be executed.
+	// Save the planner's timers only when the plan is executed, because they record when its actions were taken.
 	r.planMemory.set(b.UID, o.plan.Memory)
 	if len(o.plan.Actions) == 0 {
 		return
@@ -215,7 +217,7 @@ func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *out
 	wanted.Replicas = r.targetReplicas(b, s)
 	o.target = wanted.Replicas
 	in, err := r.planInput(ctx, b, s)
-	o.input = in // a partial observation is still valid for the status
+	o.input = in // set before the error check, because the status can use a partial observation
 	if err != nil {
 		return err
 	}
@@ -227,7 +229,7 @@ func (r *Reconciler) decide(ctx context.Context, b *v1alpha1.FelixBroker, o *out
 	return nil
 }
 
-// planFacts returns the facts that the planner decides.
+// planFacts returns the fields of desired.Facts that come from the plan.
 func planFacts(p *plan.Plan) desired.Facts {
 	return desired.Facts{Replicas: p.Replicas, InSync: p.InSync, UnreadyEvictable: p.UnreadyEvictable, Pinned: p.Pinned, Drained: p.Drained}
 }
@@ -248,7 +250,8 @@ func (r *Reconciler) desiredObjects(b *v1alpha1.FelixBroker, o *outcome, s *snap
 	}
 	if s.set != nil {
 		facts.ClaimSize = claimSize(s.set)
-		// Keep the current count. Only SetReplicas changes it, after the actions that must precede the change.
+		// Keep the current replica count. Only the SetReplicas action changes the count, so that earlier actions in the
+		// plan run first.
 		facts.Replicas = s.replicas()
 	}
 	all, problems, err := desired.Objects(b, facts)
@@ -278,7 +281,8 @@ func (r *Reconciler) checkNameAvailable(ctx context.Context, b *v1alpha1.FelixBr
 	return checkOwnership(b, "StatefulSet", &live)
 }
 
-// runningBrokers returns the running brokers for CA rotation. It returns nil if pods exist but not all could be polled.
+// runningBrokers returns the running brokers, whose reported certificates decide when a CA rotation advances. It
+// returns nil if pods exist but not all of them could be polled.
 func runningBrokers(s *snapshot) []admin.ClusterBroker {
 	switch {
 	case s.partialPoll:

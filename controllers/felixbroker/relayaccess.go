@@ -18,7 +18,7 @@ const (
 	// How long the result of a relay pool's access check is reused.
 	accessAllowedTTL = time.Minute
 	accessDeniedTTL  = 10 * time.Second
-	// maxAccessStreams limits the FelixStreams that one check reviews by name.
+	// maxAccessStreams limits the number of FelixStreams whose permissions one check tests individually.
 	maxAccessStreams = 100
 )
 
@@ -28,12 +28,13 @@ type accessCheck struct {
 	expiresAt time.Time
 }
 
-// checkUpstreamAccess marks a relay pool unhealthy if RBAC denies it every stream. Access to one stream is enough.
+// checkUpstreamAccess marks a relay pool unhealthy if RBAC denies the pool access to every upstream stream.
 func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixBroker, o *outcome) error {
 	check, now := r.accessChecks.get(b.UID), r.cfg.Clock.Now()
 	if !now.Before(check.expiresAt) {
 		denied, err := r.upstreamDenied(ctx, b)
-		if err != nil && !apierrors.IsForbidden(err) { // a custom operator role may lack the permission
+		// Ignore Forbidden, because a custom operator role may not allow the access check.
+		if err != nil && !apierrors.IsForbidden(err) {
 			return fmt.Errorf("check the relays' permissions: %w", err)
 		}
 		check = accessCheck{denied: denied, expiresAt: now.Add(accessAllowedTTL)}
@@ -52,8 +53,8 @@ func (r *Reconciler) checkUpstreamAccess(ctx context.Context, b *v1alpha1.FelixB
 	return nil
 }
 
-// upstreamDenied reports whether the namespace has FelixStreams and the pool's ServiceAccount may use none of them. With
-// more than maxAccessStreams, it returns false.
+// upstreamDenied reports whether the namespace has FelixStreams and the pool's ServiceAccount may use none of them. It
+// returns false if there are more than maxAccessStreams FelixStreams.
 func (r *Reconciler) upstreamDenied(ctx context.Context, b *v1alpha1.FelixBroker) (bool, error) {
 	var streams v1alpha1.FelixStreamList
 	if err := r.cfg.Client.List(ctx, &streams, client.InNamespace(b.Namespace)); err != nil || len(streams.Items) > maxAccessStreams {

@@ -18,7 +18,6 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// relayPollConcurrency is the number of relays that are polled concurrently.
 const relayPollConcurrency = 8
 
 // relayPollTimeout limits the time to poll all relays. Package fleet backs off from each unresponsive relay separately.
@@ -58,7 +57,6 @@ func (r *Reconciler) pollRelays(ctx context.Context, b *v1alpha1.FelixBroker, s 
 	}
 }
 
-// pollRelay returns the status of the relay in a pod.
 func (r *Reconciler) pollRelay(ctx context.Context, b *v1alpha1.FelixBroker, pod string, identity *fleet.Identity) (*admin.ClusterBroker, error) {
 	relay, err := r.cfg.Dialer.Dial(ctx, fleet.Target{Broker: client.ObjectKeyFromObject(b), Pods: []string{pod}, Identity: *identity})
 	if err != nil {

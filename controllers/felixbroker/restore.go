@@ -22,7 +22,8 @@ import (
 func (r *Reconciler) runRestore(ctx context.Context, b *v1alpha1.FelixBroker, jobs *status.Jobs) error {
 	switch job := jobs.Restore; {
 	case job == nil:
-		// Shards are placed when they are restored, so all brokers must have joined.
+		// Start the restore Job only when the cluster is healthy. Shards are assigned to brokers as they are restored,
+		// so all brokers must have joined.
 		if b.Restoring() && !jobs.RestoredEarlier && meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy) {
 			_, err := r.apply(ctx, b, desired.RestoreJob(b))
 			return err
@@ -49,7 +50,8 @@ func (r *Reconciler) restoredEarlier(ctx context.Context, b *v1alpha1.FelixBroke
 	}), err
 }
 
-// recordRestore annotates the PVCs once spec.restore has completed. Unlike the status, they outlive the FelixBroker.
+// recordRestore annotates the PVCs once spec.restore has completed. Unlike the status, the PVCs outlive the
+// FelixBroker, so a recreated FelixBroker does not restore again.
 func (r *Reconciler) recordRestore(ctx context.Context, b *v1alpha1.FelixBroker) error {
 	if b.Spec.Restore == nil || b.Restoring() || b.Status.ClusterID == "" {
 		return nil

@@ -11,15 +11,15 @@ import (
 	"felix.dev/felix/controllers/plan"
 )
 
-// scalerState carries the autoscaler's memory and last target to the next reconcile. The target is also in the status, but
-// the cache may not have the latest status yet.
+// scalerState carries the autoscaler's memory and last target count to the next reconcile. The target is also in the
+// status, but the informer cache may not have the latest status yet.
 type scalerState struct {
 	memory autoscale.Memory
-	target int32 // 0 if there is no decision
+	target int32 // last target broker count; 0 if the autoscaler has not decided yet
 }
 
 // targetReplicas returns the replica count from the spec or the autoscaler. The autoscaler's decision is written to the
-// status before it is acted on, so it survives an operator restart.
+// status before the operator acts on it, so the decision survives an operator restart.
 func (r *Reconciler) targetReplicas(b *v1alpha1.FelixBroker, s *snapshot) int32 {
 	rules := autoscale.RulesOf(b)
 	if rules.Mode != v1alpha1.AutoscalingInternal {
@@ -33,7 +33,8 @@ func (r *Reconciler) targetReplicas(b *v1alpha1.FelixBroker, s *snapshot) int32 
 	}
 	initial := b.Replicas()
 	switch {
-	case b.Status.RecommendedReplicas != nil: // waking from hibernation
+	// After hibernation, resume with the broker count that was saved in the status.
+	case b.Status.RecommendedReplicas != nil:
 		initial = *b.Status.RecommendedReplicas
 	case s.set != nil:
 		initial = max(initial, s.replicas())

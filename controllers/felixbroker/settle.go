@@ -18,8 +18,8 @@ const (
 	settlePause      = 250 * time.Millisecond
 )
 
-// settledStatus reads the cluster's status. If a healthy cluster seems to be changing a leader, it reads again, so that
-// routine leader balancing does not turn the conditions False and cause warnings.
+// settledStatus reads the cluster's status. If a healthy cluster seems to be changing a leader, it reads the status
+// again after a pause, so that routine leader balancing does not turn the conditions False and cause warnings.
 func (r *Reconciler) settledStatus(ctx context.Context, b *v1alpha1.FelixBroker, cluster fleet.Cluster) (admin.ClusterStatus, error) {
 	healthy := meta.IsStatusConditionTrue(b.Status.Conditions, v1alpha1.ConditionHealthy)
 	for reads := 0; ; reads++ {

@@ -28,7 +28,6 @@ func (m *stateCache[T]) set(broker types.UID, state T) {
 	m.entries[broker] = state
 }
 
-// forget discards the state of a deleted FelixBroker.
 func (m *stateCache[T]) forget(broker types.UID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -28,7 +28,7 @@ type outcome struct {
 	certificates     *certificates
 	pollErr          error
 	target           int32               // desired replica count; valid once input is set
-	scaling          *autoscale.Decision // nil if the autoscaler did not run
+	scaling          *autoscale.Decision // autoscaler's decision; nil if the autoscaler did not run
 	upstreamPort     int32               // QUIC port of a relay pool's upstream FelixBroker
 	foreignClusterID string
 	services         []corev1.Service
@@ -36,7 +36,7 @@ type outcome struct {
 	zones            map[string]string // zone of each Kubernetes node
 	jobs             *status.Jobs
 	podCreateFailure string
-	cluster          fleet.Cluster // nil while paused, or without pods
+	cluster          fleet.Cluster // admin API client; nil while paused or if there are no pods
 	failures         []error
 }
 
@@ -47,7 +47,6 @@ func (o *outcome) addError(err error) {
 	}
 }
 
-// observation converts the outcome to the input of package status.
 func (o *outcome) observation(b *v1alpha1.FelixBroker, now time.Time) status.Observation {
 	s := status.Observation{
 		Now: now, StatefulSet: o.input.StatefulSet, Pods: o.input.Pods, Claims: o.input.Claims, Cluster: o.input.Cluster, Foreign: o.foreignClusterID,
@@ -93,7 +92,6 @@ func (o *outcome) errorMessages() (conflict, failure string) {
 	return strings.Join(conflicts, "; "), strings.Join(others, "; ")
 }
 
-// flattenErrors recursively splits joined errors.
 func flattenErrors(errs []error) []error {
 	var out []error
 	for _, err := range errs {

@@ -91,7 +91,8 @@ func withoutNulls(m map[string]any) map[string]any {
 	return m
 }
 
-// sameMap reports whether the operator owns exactly the fields in want and they have the same values in live.
+// sameMap reports whether owned, a FieldsV1 tree, lists exactly the fields in want, and those fields have the same
+// values in got.
 func sameMap(want, got, owned map[string]any) bool {
 	for key, value := range want {
 		tree, isOwned := owned["f:"+key].(map[string]any)
@@ -112,7 +113,8 @@ func sameMap(want, got, owned map[string]any) bool {
 	return true
 }
 
-// sameValue compares one value. A value without owned children is a scalar, or an atomic list or map.
+// sameValue reports whether got matches want. If owned lists no child fields, the value is a scalar or an atomic list
+// or map.
 func sameValue(want, got any, owned map[string]any) bool {
 	children := len(owned)
 	if _, ownsSelf := owned["."]; ownsSelf {
@@ -215,7 +217,8 @@ func sameList(want, got []any, owned map[string]any) bool {
 	return found == len(want)
 }
 
-// findElement returns the list element with the given keys, or nil. An omitted key has its default and so matches.
+// findElement returns the list element with the given key fields, or nil. A key field that the element omits counts as
+// a match, because the API server gives it a default.
 func findElement(list []any, keys map[string]any) map[string]any {
 	for _, e := range list {
 		m, ok := e.(map[string]any)
@@ -235,7 +238,7 @@ func findElement(list []any, keys map[string]any) map[string]any {
 	return nil
 }
 
-// withKeys returns a copy of e in which omitted keys are filled in.
+// withKeys returns a copy of the list element e, with omitted key fields filled in from keys.
 func withKeys(e, keys map[string]any) map[string]any {
 	out := make(map[string]any, len(e)+len(keys))
 	maps.Copy(out, keys)

@@ -20,7 +20,8 @@ func (r *Reconciler) finalizeAndReport(ctx context.Context, b *v1alpha1.FelixBro
 	if _, due := status.Finalization(b, &observed, s.Conditions); !due || !ok {
 		return s
 	}
-	// Finalizing cannot be undone, and the cache may lack a rollback that was just requested.
+	// Read the FelixBroker from the API server, because finalizing cannot be undone and the cache may not show a
+	// rollback that was just requested.
 	var live v1alpha1.FelixBroker
 	err := r.cfg.Live.Get(ctx, client.ObjectKeyFromObject(b), &live)
 	if err != nil || live.Generation != b.Generation {

@@ -29,7 +29,8 @@ func (r *Reconciler) isVolumeRetained(ctx context.Context, name string) (bool, e
 	return volume.DeletionTimestamp == nil && volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain, nil
 }
 
-// missingClaims returns the PVCs in status.volumes that no longer exist and that the StatefulSet does not recreate now.
+// missingClaims returns the PVCs in status.volumes that no longer exist. It omits ordinals within the current replica
+// count, whose PVCs the StatefulSet recreates immediately.
 func (r *Reconciler) missingClaims(ctx context.Context, b *v1alpha1.FelixBroker, s *snapshot) (missing []plan.MissingClaim, _ error) {
 	for _, v := range b.Status.Volumes {
 		ordinal := claimOrdinal(b, v.Claim)
@@ -65,7 +66,7 @@ func (r *Reconciler) excludeFromPruning(ctx context.Context, claims []corev1.Per
 	return errors.Join(problems...)
 }
 
-// volumeDeletionBlocker returns why deleting b now would destroy volumes that it is meant to retain, or "".
+// volumeDeletionBlocker returns why deleting b now would destroy volumes that b is configured to retain, or "".
 func (r *Reconciler) volumeDeletionBlocker(ctx context.Context, b *v1alpha1.FelixBroker) (string, error) {
 	if !b.HasStorage() || b.Spec.Storage.WhenDeleted == v1alpha1.ClaimDelete {
 		return "", nil

@@ -15,20 +15,21 @@ import (
 const (
 	// zoneTableTTL is how long a zone table is reused while it covers all pods.
 	zoneTableTTL = 10 * time.Minute
-	// maxSpareNodes limits the nodes without a broker in a zone table. A broker that is scheduled to one of them finds its
-	// zone at once. On another node it waits for the kubelet to update the ConfigMap volume.
+	// maxSpareNodes limits how many nodes without a broker a zoneTable lists. A broker that is scheduled to a listed
+	// node finds its zone at once. On any other node, the broker waits for the kubelet to update the ConfigMap volume.
 	maxSpareNodes = 256
 )
 
-// zoneTable maps nodes to the value of a label. The map is not modified after it is built.
+// zoneTable maps Kubernetes nodes to the value of their zone label. The map is not modified after it is built.
 type zoneTable struct {
 	label   string
 	builtAt time.Time
 	zones   map[string]string
 }
 
-// nodeZones returns the zone of each node that runs or may run a broker. Kubernetes copies the zone label to pods only
-// from 1.35, and brokers have no permission to read Nodes. With an error, it returns the previous table.
+// nodeZones returns the zone of each node that runs or may run a broker. Brokers need this table because they may not
+// read Nodes, and Kubernetes before 1.35 does not copy the zone label to pods. On error, nodeZones also returns the
+// previous table.
 func (r *Reconciler) nodeZones(ctx context.Context, b *v1alpha1.FelixBroker, pods []corev1.Pod) (map[string]string, error) {
 	last := r.zones.get(b.UID)
 	next := zoneTable{label: desired.ZoneLabel(b), builtAt: r.cfg.Clock.Now(), zones: map[string]string{}}

@@ -55,12 +55,12 @@ func handleCallError(s *snapshot, d decision, v callError) decision {
 	d.event = nil
 	switch {
 	case d.call == callDelete && v.stale:
-		return decision{} // this FelixStream has no stream left to delete
+		return decision{} // the stream was already deleted or has another owner, so nothing is left to delete
 	case d.call == callDelete:
 		s.brokerProblem = v.problem
 		return decideDeletion(s)
 	case d.call == callUpdate && d.change.Owner == nil && !v.stale:
-		// The stream still works with its previous settings.
+		// A failed update does not block the stream, which still works with its previous settings.
 		d.settingsProblem, d.retry = v.problem, !v.permanent
 		return d
 	default:
@@ -70,7 +70,8 @@ func handleCallError(s *snapshot, d decision, v callError) decision {
 	}
 }
 
-// requestID identifies the creation of a FelixStream's stream in the brokers' logs, and makes retries idempotent.
+// requestID returns the request ID for creating a FelixStream's stream. The ID appears in the brokers' logs and makes
+// retries idempotent.
 func requestID(s *v1alpha1.FelixStream) string { return "felixstream/" + string(s.UID) }
 
 // addWarnings adds the brokers' warnings to n, which may be nil.
@@ -93,7 +94,6 @@ func (r *Reconciler) recordEvent(s *v1alpha1.FelixStream, n *pendingEvent) {
 	r.cfg.Recorder.Eventf(r.kind.object(s), nil, kind, r.kind.reword(n.reason), n.action, "%s", r.kind.reword(n.text))
 }
 
-// setFinalizer adds or removes Finalizer.
 func (r *Reconciler) setFinalizer(ctx context.Context, s *v1alpha1.FelixStream, wanted bool) error {
 	if controllerutil.ContainsFinalizer(s, Finalizer) == wanted {
 		return nil

@@ -10,7 +10,8 @@ import (
 // decideAdoption returns the decision for an existing stream that this FelixStream does not own.
 func decideAdoption(s *snapshot, d decision) decision {
 	self, owner, name := ownerOf(s.stream), s.actual.Spec.Owner, wireName(s.stream)
-	// An owner with the same namespace and name is a deleted predecessor, because two such objects cannot coexist.
+	// If the recorded owner has this FelixStream's namespace and name, that owner was deleted and recreated, because
+	// two such objects cannot coexist.
 	recreated := owner.Namespace == self.Namespace && owner.Name == self.Name
 	if !recreated && s.stream.Spec.AdoptionPolicy != v1alpha1.AdoptionAdopt {
 		d.blockingProblem = newProblem(v1alpha1.ReasonAlreadyExists, "stream %s already exists (%s); set adoptionPolicy to Adopt to manage it with this FelixStream",
@@ -37,7 +38,6 @@ func decideAdoption(s *snapshot, d decision) decision {
 	return d
 }
 
-// describeOwner formats a stream's owner for a message.
 func describeOwner(owner admin.Owner) string {
 	if owner == (admin.Owner{}) {
 		return "not owned by any FelixStream"

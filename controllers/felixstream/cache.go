@@ -15,11 +15,10 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// crdPollInterval is how often the operator checks for a missing FelixCache CRD.
 const crdPollInterval = 30 * time.Second
 
-// SetupCaches registers the FelixCache controller. It starts once the operator can list
-// FelixCaches in namespace, because an upgrade may have left out the CRD or the permission.
+// SetupCaches registers the FelixCache controller. The controller starts only once the operator can list FelixCaches in
+// namespace, because an upgrade may have left out the CRD or the permission.
 func SetupCaches(mgr ctrl.Manager, cfg Config, namespace string) error {
 	r, err := New(cfg)
 	if err != nil {
@@ -46,7 +45,8 @@ func SetupCaches(mgr ctrl.Manager, cfg Config, namespace string) error {
 	}))
 }
 
-// cacheKind presents a FelixCache as the FelixStream of the cache's catalog entry.
+// cacheKind is the resourceKind for FelixCaches. A cache is stored in the catalog as a stream, so a FelixCache is
+// reconciled as a FelixStream.
 type cacheKind struct{}
 
 func (cacheKind) name() string               { return "felixcache" }
@@ -62,7 +62,8 @@ func (cacheKind) object(s *v1alpha1.FelixStream) client.Object {
 	return c.DeepCopy()
 }
 
-// cacheView is the inverse of cacheKind.object, and also converts the spec.
+// cacheView converts a FelixCache, including its spec, to a FelixStream. cacheKind.object converts the metadata and
+// status back.
 func cacheView(c *v1alpha1.FelixCache) *v1alpha1.FelixStream {
 	name := c.WireName()
 	return &v1alpha1.FelixStream{

@@ -12,7 +12,8 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// Finalizer is set on a FelixStream whose deletion also deletes its stream.
+// Finalizer is set on a FelixStream with deletionPolicy Delete, so that the operator can delete the stream from the
+// brokers first.
 const Finalizer = "felix.dev/stream"
 
 // Config configures the controller. Client and Dialer are required.
@@ -27,8 +28,8 @@ type Config struct {
 	Recorder events.EventRecorder
 	// Clock provides the current time. Defaults to the system clock.
 	Clock clock.PassiveClock
-	// PollInterval is the interval at which an idle FelixStream is compared with its stream, and so limits how long drift
-	// goes undetected. Defaults to 30s.
+	// PollInterval is the interval at which an idle FelixStream is compared with the stream on the brokers. It limits
+	// how long drift goes undetected. Defaults to 30s.
 	PollInterval time.Duration
 	// RetryInterval is the requeue delay while the brokers are unavailable or the stream has not converged. Defaults to 5s.
 	RetryInterval time.Duration

@@ -16,10 +16,11 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// dsnState is the observed state of a PostgreSQL stream's connection string. The FelixBroker controller writes the brokers'
-// copy, and this controller only compares it with the source.
+// dsnState is the observed state of a PostgreSQL stream's connection string. The FelixBroker controller copies the
+// string from the user's Secret (the source) to the brokers' Secret. This controller only compares the copy with the
+// source.
 type dsnState struct {
-	// invalidRef explains why no copy can exist, regardless of the Secret's contents.
+	// invalidRef explains why the Secret reference is unusable, regardless of the Secret's contents.
 	invalidRef *status.StreamProblem
 	// sourceProblem explains why the source Secret provides no connection string.
 	sourceProblem *status.StreamProblem
@@ -60,7 +61,6 @@ func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, 
 	return out, nil
 }
 
-// readSecret returns a Secret, or nil if it does not exist.
 func readSecret(ctx context.Context, from client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	err := from.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret)
@@ -87,7 +87,7 @@ func (d *dsnState) missingProblem() *status.StreamProblem {
 	}
 }
 
-// staleProblem returns why the brokers' connection string may differ from the source Secret's, or nil.
+// staleProblem returns why the brokers' copy of the connection string may differ from the source, or nil.
 func (d *dsnState) staleProblem() *status.StreamProblem {
 	switch {
 	case d == nil:
@@ -112,7 +112,6 @@ func withDSNProblem(s *snapshot, d decision) decision {
 	return d
 }
 
-// streamsUsingSecret maps a Secret to the FelixStreams that reference it.
 func (r *Reconciler) streamsUsingSecret(ctx context.Context, o client.Object) []reconcile.Request {
 	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexSecret, o.GetName()), "")
 }

@@ -15,12 +15,13 @@ type snapshot struct {
 	now    time.Time
 	stream *v1alpha1.FelixStream
 	broker *v1alpha1.FelixBroker // nil if the FelixBroker does not exist
-	// database is nil unless the stream is stored in PostgreSQL.
+	// database is the state of the connection string. It is nil unless the stream is stored in PostgreSQL.
 	database *dsnState
-	// contenders are the FelixStreams that use this stream name. They include this one unless it is being deleted.
+	// contenders are the FelixStreams that use the same stream name. The FelixStream being reconciled is included
+	// unless it is being deleted.
 	contenders []v1alpha1.FelixStream
-	// brokerProblem explains why the brokers could not be queried. If it is nil, actual is the stream in the catalog, or
-	// nil if there is none.
+	// brokerProblem explains why the brokers could not be queried, or is nil. actual is the stream that the brokers
+	// report, and is nil if the stream does not exist.
 	brokerProblem *status.StreamProblem
 	actual        *admin.Stream
 }
@@ -42,14 +43,13 @@ type decision struct {
 	spec           admin.StreamSpec      // argument of callCreate
 	change         admin.StreamChange    // argument of callUpdate
 	condition      admin.StreamCondition // precondition of callDelete
-	event          *pendingEvent         // recorded after the call succeeds
+	event          *pendingEvent         // event to record after the call succeeds
 
 	blockingProblem *status.StreamProblem // why the stream cannot be managed, or nil
 	settingsProblem *status.StreamProblem
-	retry           bool // requeue after RetryInterval
+	retry           bool // whether to requeue after RetryInterval
 }
 
-// pendingEvent is a Kubernetes event that has not been recorded yet.
 type pendingEvent struct {
 	warning bool
 	reason  string
@@ -109,8 +109,9 @@ func precheck(s *snapshot) *status.StreamProblem {
 	}
 }
 
-// awaitedRestore returns a problem while a restore is incomplete, or nil. It keeps a FelixStream from creating an empty
-// stream under a name that the restore needs, and from changing a partly restored stream.
+// awaitedRestore returns a problem while the FelixBroker's restore is incomplete, and otherwise nil. The problem keeps
+// a FelixStream from creating an empty stream under a name that the restore needs, and from changing a partly restored
+// stream.
 func awaitedRestore(s *snapshot) *status.StreamProblem {
 	switch {
 	case s.broker.Restoring():
@@ -121,7 +122,6 @@ func awaitedRestore(s *snapshot) *status.StreamProblem {
 	return nil
 }
 
-// decideCreate returns the decision for a stream that does not exist.
 func decideCreate(s *snapshot, d decision) decision {
 	switch {
 	case s.broker.DeletionTimestamp != nil:

@@ -9,15 +9,14 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// A deletion that cannot reach the brokers is retried quickly at first, because it may be blocking a namespace
-// deletion, and then once a minute. After deletionTimeout the finalizer is released and the stream is left behind.
+// A deletion that cannot reach the brokers may be blocking a namespace deletion, so it is retried quickly at first, and
+// later once a minute. After deletionTimeout, the finalizer is removed and the stream remains on the brokers.
 const (
 	fastRetryPeriod   = time.Minute
 	deletionTimeout   = 10 * time.Minute
 	slowRetryInterval = time.Minute
 )
 
-// decideDeletion returns the decision for a FelixStream that is being deleted.
 func decideDeletion(s *snapshot) decision {
 	abandon := func(format string, args ...any) decision {
 		return decision{event: &pendingEvent{
@@ -48,12 +47,10 @@ func decideDeletion(s *snapshot) decision {
 	}
 }
 
-// deletionBlockedProblem wraps the problem that delays the deletion of a FelixStream.
 func deletionBlockedProblem(cause *status.StreamProblem) *status.StreamProblem {
 	return newProblem(v1alpha1.ReasonDeleting, "waiting for the brokers to delete the stream: %s", cause.Message)
 }
 
-// terminatingFor returns the time since the deletion of a FelixStream was requested.
 func terminatingFor(s *snapshot) time.Duration {
 	if s.stream.DeletionTimestamp == nil {
 		return 0

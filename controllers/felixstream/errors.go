@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/controllers/status"
 )
 
-// unavailableProblem converts a failed request into a condition. It omits connection errors, whose changing addresses and
-// ports would cause a status write on every reconcile.
+// unavailableProblem converts a failed request into a problem for the status. The message omits the text of connection
+// errors, whose changing addresses and ports would cause a status write on every reconcile.
 func unavailableProblem(b *v1alpha1.FelixBroker, err error) *status.StreamProblem {
 	response, responded := errors.AsType[*admin.Error](err)
 	switch {
@@ -41,7 +41,8 @@ func classifyError(b *v1alpha1.FelixBroker, err error) callError {
 	if !responded {
 		return callError{problem: unavailableProblem(b, err)}
 	}
-	if response.Detail != nil && response.Detail.Reason == "not_finalized" { // not permanent, because finalizing the upgrade resolves it without a spec change
+	// This rejection is not permanent, because finalizing the upgrade resolves it without a spec change.
+	if response.Detail != nil && response.Detail.Reason == "not_finalized" {
 		return callError{problem: newProblem(v1alpha1.ReasonFailed, "the brokers rejected the request: %s", response.Message)}
 	}
 	switch response.Code {

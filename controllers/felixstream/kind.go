@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// resourceKind is the custom resource that a Reconciler manages. All decisions are made on a
-// FelixStream, which viewOf derives from the resource.
+// resourceKind abstracts the custom resource that a Reconciler manages: FelixStream or FelixCache. The reconciler works
+// on a view, which is the resource converted to a FelixStream by viewOf.
 type resourceKind interface {
 	name() string
 	newObject() client.Object

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// How long a cached stream list or error is reused. Stale data is safe, because every change is conditional on the observed
-// stream.
+// How long a cached stream list or error is reused. A stale list is safe, because the brokers reject a change if the
+// stream no longer matches the one that was observed.
 const (
 	listTTL  = 3 * time.Second
 	errorTTL = 3 * time.Second
@@ -33,10 +33,10 @@ type cachedList struct {
 	fetchMu sync.Mutex // held during the request; acquired before mu
 
 	mu         sync.Mutex // guards the fields below; not held during I/O
-	fetchedAt  time.Time  // time of the result; zero if there is none or it was invalidated
+	fetchedAt  time.Time  // when the result was fetched; zero if there is none or it was invalidated
 	streams    map[admin.Name]admin.Stream
 	err        error
-	numChanges int // counts the controller's changes, to detect one during a request
+	numChanges int // changes made by the controller; an increase during a fetch marks the result as stale
 }
 
 func newListCache(c clock.PassiveClock) *listCache {
@@ -60,7 +60,7 @@ func (p *listCache) get(ctx context.Context, broker types.NamespacedName, name a
 	}
 	defer o.fetchMu.Unlock()
 	if s, ok, err := o.lookup(name, p.clock.Now(), listTTL, errorTTL); ok {
-		return s, err // another worker refreshed the list meanwhile
+		return s, err // another worker refreshed the list while this one waited for fetchMu
 	}
 	before := o.changeCount()
 	streams, err := fetch(ctx)
@@ -90,7 +90,8 @@ func (o *cachedList) lookup(name admin.Name, now time.Time, maxAge, maxErrorAge 
 	return nil, true, o.err
 }
 
-// store caches a result. If a stream was changed during the request, the result may be stale and expires immediately.
+// store caches the result of a list request. before is the value of numChanges when the request started. If a stream
+// has changed since then, the result may be stale and expires immediately.
 func (o *cachedList) store(streams []admin.Stream, err error, before int, now time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -110,7 +111,8 @@ func (o *cachedList) changeCount() int {
 	return o.numChanges
 }
 
-// recordChange caches a created or updated stream. A nil stream, after a deletion or an error, invalidates the list.
+// recordChange updates the cached list with a created or updated stream. Callers pass a nil stream after a deletion or
+// an error, which invalidates the list.
 func (p *listCache) recordChange(broker types.NamespacedName, s *admin.Stream) {
 	o := p.entry(broker)
 	o.mu.Lock()
@@ -134,7 +136,6 @@ func (p *listCache) entry(broker types.NamespacedName) *cachedList {
 	return o
 }
 
-// forget discards the list of a deleted FelixBroker.
 func (p *listCache) forget(broker types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -39,7 +39,8 @@ func (r *Reconciler) readSnapshot(ctx context.Context, s *v1alpha1.FelixStream) 
 			out.contenders = append(out.contenders, named[i])
 		}
 	}
-	// Other FelixStreams contend even while they are terminating, because they may still delete the stream.
+	// The other FelixStreams with this stream name count as contenders even while they are terminating, because they
+	// may still delete the stream.
 	if s.DeletionTimestamp == nil {
 		out.contenders = append(out.contenders, *s)
 	}

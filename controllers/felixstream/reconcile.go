@@ -51,8 +51,8 @@ func (r *Reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Resu
 	return ctrl.Result{RequeueAfter: r.requeueDelay(s, d)}, nil
 }
 
-// connect returns an admin client and, unless the FelixStream is being deleted, fetches its stream. It returns nil if
-// precheck fails or no client can be created, and records the latter in s.
+// connect returns an admin client and, unless the FelixStream is being deleted, fetches the stream into s. It returns
+// nil if precheck fails or no client can be created. The error from creating the client is recorded in s.
 func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
 	if precheck(s) != nil {
 		return nil
@@ -72,7 +72,6 @@ func (r *Reconciler) connect(ctx context.Context, s *snapshot) fleet.Cluster {
 	return cluster
 }
 
-// reconcileDeletion reconciles a FelixStream that is being deleted.
 func (r *Reconciler) reconcileDeletion(ctx context.Context, s *snapshot) (ctrl.Result, error) {
 	if !controllerutil.ContainsFinalizer(s.stream, Finalizer) {
 		return ctrl.Result{}, nil
@@ -115,7 +114,7 @@ func (r *Reconciler) requeueDelay(s *snapshot, d decision) time.Duration {
 	case d.retry:
 		return r.cfg.RetryInterval
 	case precheck(s) != nil:
-		return 0 // only a spec change helps, and that triggers a reconcile
+		return 0 // do not poll, because only a spec change resolves the problem, and that triggers a reconcile
 	default:
 		h := fnv.New32a()
 		_, _ = h.Write([]byte(s.stream.UID))

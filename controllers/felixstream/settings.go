@@ -13,10 +13,9 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// The range of tail ring sizes that brokers accept for a stream.
+// The minimum and maximum size that brokers accept for a stream's tail ring, the in-memory buffer of recent records.
 const minTailBytes, maxTailBytes = 64 << 10, 16 << 30
 
-// wireName returns a FelixStream's name in the catalog.
 func wireName(s *v1alpha1.FelixStream) admin.Name {
 	n := s.WireName()
 	return admin.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
@@ -143,8 +142,8 @@ func formatQueue(q admin.Queue) string {
 	return fmt.Sprintf("{capacity %d, maxBytes %d, onFull %s}", q.Entries, q.Bytes, q.OnFull)
 }
 
-// specHash returns the value of status.applied. It is stored, so the output of formatRetention and formatQueue must not
-// change.
+// specHash returns the value of status.applied. The hash is persisted, so the output of formatRetention and formatQueue
+// must not change between releases.
 func specHash(want admin.StreamSpec) string {
 	text := fmt.Sprintf("%d %s %s %d", want.Shards, formatRetention(want.Retention), formatQueue(want.Queue), want.TailBytes)
 	if want.IsCache() {

@@ -18,7 +18,6 @@ import (
 
 const fieldManager = desired.FieldManager
 
-// observation builds the input of package status after a decision was executed.
 func observation(s *snapshot, d decision) status.StreamObservation {
 	o := status.StreamObservation{Now: s.now, Stopped: d.blockingProblem, Settings: d.settingsProblem}
 	if setting := unsupportedSetting(s.stream); setting != "" {
@@ -81,7 +80,8 @@ func isSettled(conditions []metav1.Condition) bool {
 	return c != nil && c.Reason != v1alpha1.ReasonApplying
 }
 
-// statusThrottle records when each FelixStream's status was last written. A lost record only causes an earlier write.
+// statusThrottle records when each FelixStream's status was last written, to limit writes that change only offsets and
+// sizes. Losing a timestamp only causes an earlier write.
 type statusThrottle struct {
 	mu        sync.Mutex // guards lastWrite; not held during I/O
 	lastWrite map[types.NamespacedName]time.Time
@@ -103,7 +103,6 @@ func (n *statusThrottle) recordWrite(stream types.NamespacedName, now time.Time)
 	n.lastWrite[stream] = now
 }
 
-// forget discards the record of a deleted FelixStream.
 func (n *statusThrottle) forget(stream types.NamespacedName) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -28,7 +28,6 @@ const (
 	indexSecret = "felixstream.secret"
 )
 
-// maxRetryDelay limits the exponential backoff after API server errors.
 const maxRetryDelay = 30 * time.Second
 
 // SetupWithManager registers the controller and its indexes. secrets caches the Secrets labelled for use by FelixStreams.
@@ -84,7 +83,8 @@ func nameKey(s *v1alpha1.FelixStream) string {
 	return s.Spec.BrokerRef.Name + "/" + s.WireName().String()
 }
 
-// createdOrDeleted passes only creations and deletions, the events that can change the winner of a stream name.
+// createdOrDeleted passes only create and delete events. No other event can change which FelixStream owns a contested
+// stream name.
 func createdOrDeleted() predicate.Predicate {
 	return predicate.Funcs{
 		UpdateFunc: func(e event.UpdateEvent) bool {
@@ -108,8 +108,8 @@ func (r *Reconciler) streamsOf(ctx context.Context, o client.Object) []reconcile
 	return reconcileRequests(r.listOrLog(ctx, o.GetNamespace(), indexBroker, o.GetName()), "")
 }
 
-// listOrLog reads FelixStreams from the cache and only logs errors. They occur only before the cache has synced, after which
-// every FelixStream is enqueued anyway.
+// listOrLog lists FelixStreams from the informer cache and only logs errors. An error occurs only before the cache has
+// synced, and every FelixStream is enqueued after the sync anyway.
 func (r *Reconciler) listOrLog(ctx context.Context, namespace, field, value string) []v1alpha1.FelixStream {
 	views, err := r.listViews(ctx, namespace, field, value)
 	if err != nil {

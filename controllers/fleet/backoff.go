@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Healthy brokers respond within fastTimeout. Slower reads and all mutating calls must acquire one of a few slots, and
-// unresponsive pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy every worker for
-// longer than fastTimeout.
+// Healthy brokers respond within fastTimeout. Slower reads and all mutating calls must acquire a slot in a small
+// semaphore, and unresponsive pods are retried with exponential backoff. Unhealthy clusters therefore cannot occupy
+// every reconcile worker for longer than fastTimeout.
 
-// callKind selects the pool of slots that a call uses.
+// callKind selects the semaphore in which a call acquires a slot.
 type callKind int
 
 const (
@@ -23,7 +23,7 @@ const (
 	// minBackoff is the first delay before unresponsive pods are retried. It doubles up to maxBackoff.
 	minBackoff = 5 * time.Second
 	maxBackoff = 5 * time.Minute
-	// maxBackoffEntries limits the backoff states per FelixBroker. Each relay of a pool has its own.
+	// maxBackoffEntries limits the number of backoff states per FelixBroker. Each relay of a pool has a separate state.
 	maxBackoffEntries = 512
 )
 
@@ -33,13 +33,14 @@ var errNoFreeSlot = errors.New("too many clusters have admin API changes in prog
 // backoffState tracks the failures of one ordered list of pods. A different list, or a different order after a pod
 // becomes ready, starts without backoff.
 type backoffState struct {
-	failedAttempts int // failed attempts since the last response or backoff
-	failedRounds   int // consecutive rounds in which no pod responded
+	failedAttempts int // failed requests to pods since the last response or backoff
+	failedRounds   int // consecutive times that all pods were tried and none responded
 	retryAt        time.Time
 	lastErr        error
 }
 
-// SlowOf returns Config.Slow for a worker count. With three or more workers, slow calls leave at least one idle.
+// SlowOf returns the value of Config.Slow for a number of reconcile workers. With three or more workers, at least one
+// worker stays free of slow calls.
 func SlowOf(workers int) int { return max(1, (workers-1)/2) }
 
 // backoffKey identifies a backoff state. Reads and changes are tracked separately, because a broker may serve reads while
@@ -106,7 +107,8 @@ func (c *clusterClient) recordResult(k callKind, began, now time.Time, err error
 		delete(l.backoffs, id)
 		return
 	}
-	// Do not back off after a fast failure, which costs no time, or while untried pods remain.
+	// Back off only after all pods were tried and the call was slow. A call that fails quickly does not tie up a
+	// worker.
 	if m.failedAttempts += len(unreachable.Attempts); now.Sub(began) < c.cfg.fastTimeout() || m.failedAttempts < len(c.target.Pods) {
 		return
 	}

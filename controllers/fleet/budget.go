@@ -25,10 +25,11 @@ var entryCost = int64(max(reflect.TypeFor[admin.Stream]().Size(), reflect.TypeFo
 const (
 	// maxResponseCost limits the total cost of one call's responses. 10,000 streams of three shards cost 20 MiB.
 	maxResponseCost = 48 << 20
-	// unsharedResponseCost is the cost that a call may incur before it draws on the shared budget. It covers the status
-	// of about ten brokers.
+	// unsharedResponseCost is the cost that a call may incur without using sharedResponseBudget. It is enough for the
+	// status of about ten brokers.
 	unsharedResponseCost = 256 << 10
-	// sharedResponseBudget limits the total cost above unsharedResponseCost of all responses being read at once.
+	// sharedResponseBudget limits the total cost of all responses that are being read at once. Only the cost above each
+	// call's unsharedResponseCost counts.
 	sharedResponseBudget = 96 << 20
 )
 
@@ -46,7 +47,8 @@ type responseBudget struct {
 
 type budgetKey struct{}
 
-// charge adds cost, and fails if it exceeds the per-call limit or the shared budget.
+// charge adds cost to the call's total. It fails if the total exceeds maxResponseCost or the shared budget is
+// exhausted.
 func (m *responseBudget) charge(cost int64) error {
 	if m.cost += cost; m.cost > maxResponseCost {
 		return errResponseTooLarge
@@ -63,7 +65,6 @@ func (m *responseBudget) charge(cost int64) error {
 	return nil
 }
 
-// release returns the call's reservation to the shared budget.
 func (m *responseBudget) release() { m.freeBytes.Add(m.reserved) }
 
 // countingTransport charges response bodies to the budget in the request's context.
@@ -87,7 +88,6 @@ func (t countingTransport) CloseIdleConnections() {
 	}
 }
 
-// countingBody charges a JSON body to a budget as it is read.
 type countingBody struct {
 	io.ReadCloser
 	budget            *responseBudget
@@ -132,7 +132,8 @@ func (b *countingBody) costOf(p []byte) int64 {
 	return cost
 }
 
-// withResponseBudget returns a context that charges responses to freeBytes, and a function that refunds them.
+// withResponseBudget returns a context whose responses are charged to the shared budget freeBytes, and a function that
+// returns the charged bytes to that budget.
 func withResponseBudget(ctx context.Context, freeBytes *atomic.Int64) (context.Context, func()) {
 	m := &responseBudget{freeBytes: freeBytes}
 	return context.WithValue(ctx, budgetKey{}, m), m.release

@@ -19,10 +19,10 @@ type clusterClient struct {
 	freeBytes *atomic.Int64
 }
 
-// call is one admin API request to one broker.
 type call func(context.Context, *admin.Client) error
 
-// read performs a read-only call. It first uses the fast timeout, and retries with the full timeout if a slot is free.
+// read performs a read-only call. It first allows only fastTimeout, and retries with the full timeout if a slot for
+// slow reads is free.
 func (c *clusterClient) read(ctx context.Context, request call) error {
 	began := time.Now()
 	if err := c.checkBackoff(readCall, began); err != nil {
@@ -37,13 +37,14 @@ func (c *clusterClient) read(ctx context.Context, request call) error {
 			retry.Attempts = append(first.Attempts, retry.Attempts...)
 		}
 	}
-	if ctx.Err() == nil { // a cancelled call is not the brokers' failure
+	// A cancelled call does not count towards the backoff, because the brokers did not fail.
+	if ctx.Err() == nil {
 		c.recordResult(readCall, began, time.Now(), err)
 	}
 	return err
 }
 
-// mutate performs a mutating call, which always needs a slot.
+// mutate performs a mutating call. It fails with errNoFreeSlot if too many clusters have changes in flight.
 func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	began := time.Now()
 	if err := c.checkBackoff(changeCall, began); err != nil {
@@ -60,8 +61,8 @@ func (c *clusterClient) mutate(ctx context.Context, change call) error {
 	return err
 }
 
-// tryEach tries the pods in turn until one responds. An error that is specific to one broker is returned only if no other
-// pod gives a better response.
+// tryEach tries the pods in turn until one responds. After an error that may affect only the responding broker, it
+// tries the remaining pods, and returns that error only if none of them gives another response.
 func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, totalTimeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
@@ -93,7 +94,6 @@ func (c *clusterClient) tryEach(ctx context.Context, call call, attemptTimeout, 
 	return unreachable
 }
 
-// callPod sends a call to one pod.
 func (c *clusterClient) callPod(ctx context.Context, pod string, call call, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -62,7 +62,8 @@ func IsUnreachable(err error) bool {
 	return ok
 }
 
-// isBrokerSpecific reports whether an error may affect only the responding broker, so that another is worth trying.
+// isBrokerSpecific reports whether an error may affect only the responding broker, so that another broker is worth
+// trying.
 func isBrokerSpecific(e *admin.Error) bool {
 	switch e.Code {
 	case admin.CodeDraining, admin.CodeNoLeader, admin.CodeOverloaded, admin.CodeShardUnavailable, admin.CodeInternal,

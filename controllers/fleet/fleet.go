@@ -16,15 +16,15 @@ import (
 
 // Config configures a Fleet. The zero value is valid.
 type Config struct {
-	// AttemptTimeout limits connecting to one pod, and one read from it. Defaults to 3s.
+	// AttemptTimeout limits the time to connect to one pod, and the time of one read request to a pod. Defaults to 3s.
 	AttemptTimeout time.Duration
 	// ChangeTimeout limits one mutating request to one pod. Brokers respond when the change has taken effect, or after 10s.
 	// Defaults to 12s.
 	ChangeTimeout time.Duration
-	// CallTimeout limits a slow read across all pods. Defaults to 6s.
+	// CallTimeout limits the total time of a slow read, including the attempts on all pods. Defaults to 6s.
 	CallTimeout time.Duration
-	// Slow is the number of FelixBrokers that may have slow reads in flight, and also the number that may have changes in
-	// flight. Twice its value should be less than each controller's worker count; see SlowOf. Defaults to 3.
+	// Slow is the number of FelixBrokers that may have slow reads in flight, and also the number that may have changes
+	// in flight. It should be less than half of each controller's worker count; see SlowOf. Defaults to 3.
 	Slow int
 	// DialContext opens connections. Tests set it to redirect pod names. Defaults to a net.Dialer.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
@@ -66,7 +66,7 @@ func (c Config) withDefaults() Config {
 type Fleet struct {
 	cfg       Config
 	slots     [numCallKinds]chan struct{} // semaphores, with one token per FelixBroker that has slow calls
-	freeBytes atomic.Int64                // remaining shared response budget
+	freeBytes atomic.Int64                // unused part of sharedResponseBudget
 
 	mu    sync.Mutex // guards pools; not held during I/O
 	pools map[types.NamespacedName]*connPool
@@ -79,9 +79,9 @@ type connPool struct {
 
 	mu        sync.Mutex // guards the fields below; not held during I/O
 	preferred string     // pod to try first; ignored if it is not in the Target
-	// slotUsers counts the calls that share this FelixBroker's slot of each kind.
+	// slotUsers counts this FelixBroker's calls in flight by kind. Calls of one kind share one token in Fleet.slots.
 	slotUsers [numCallKinds]int
-	// backoffs is keyed by call kind and pod list.
+	// backoffs contains the backoff state of each call kind and pod list.
 	backoffs map[string]*backoffState
 }
 
@@ -110,7 +110,7 @@ func (f *Fleet) Dial(_ context.Context, target Target) (Cluster, error) {
 	return &clusterClient{cfg: f.cfg, target: target, pool: l, slots: &f.slots, freeBytes: &f.freeBytes}, nil
 }
 
-// poolFor returns the pool of a target. It replaces a pool that was created with another identity.
+// poolFor returns the connection pool of a target. It replaces a pool that was created with other client credentials.
 func (f *Fleet) poolFor(target Target) (*connPool, error) {
 	sum := target.Identity.digest()
 	f.mu.Lock()
@@ -151,7 +151,6 @@ func (f *Fleet) dial(ctx context.Context, network, address string) (net.Conn, er
 	return f.cfg.DialContext(ctx, network, address)
 }
 
-// setPreferredPod sets the pod that later calls try first.
 func (l *connPool) setPreferredPod(pod string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

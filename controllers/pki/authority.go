@@ -15,11 +15,11 @@ const (
 	caLeafLifetimes = 10
 	// leafBackdate is how far a new leaf's NotBefore lies in the past, so that hosts with slower clocks accept it.
 	leafBackdate = time.Hour
-	// caBackdate is the same for a new CA. It is larger, so that a small backward clock step does not replace the CA.
+	// caBackdate is how far a new CA's NotBefore lies in the past. It exceeds leafBackdate, so that a small backward
+	// clock step does not invalidate the CA and force its replacement.
 	caBackdate = 24 * time.Hour
 )
 
-// authority is a CA certificate with its private key.
 type authority struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -57,7 +57,6 @@ func newAuthority(now time.Time, leaf time.Duration) (*authority, error) {
 	return &authority{cert: cert, key: key}, nil
 }
 
-// hasSigned reports whether this CA signed cert.
 func (a *authority) hasSigned(cert *x509.Certificate) bool {
 	return a != nil && cert.CheckSignatureFrom(a.cert) == nil
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 )
 
-// issueLeaf generates a key and a leaf certificate signed by ca.
 func issueLeaf(ca *authority, l Leaf, now time.Time, validFor time.Duration) (Data, *x509.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
@@ -88,8 +87,8 @@ func reissueReason(d Data, l Leaf, now time.Time, renewBefore time.Duration) (*x
 	return cert, ""
 }
 
-// renewAt returns when a leaf must be renewed. The margin is at most two thirds of its validity, so that a leaf shortened
-// by its CA's expiry is not reissued in every step.
+// renewAt returns when a leaf must be renewed. The time before expiry is capped at two thirds of the leaf's validity.
+// Otherwise a leaf whose validity was shortened by the CA's expiry would be reissued in every Step.
 func renewAt(cert *x509.Certificate, before time.Duration) time.Time {
 	return cert.NotAfter.Add(-min(before, cert.NotAfter.Sub(cert.NotBefore)*2/3))
 }

@@ -11,8 +11,9 @@ const (
 	operatorURI = "felix://operator"
 )
 
-// Leaves returns the certificates that a FelixBroker needs. The client-facing one is included only if server is true.
-// It covers the headless Service and its pods, each of services, and each DNS name or IP address in hosts.
+// Leaves returns the certificates that a FelixBroker needs. The client-facing certificate is included only if server is
+// true. That certificate covers the headless Service and its pods, each of services, and each DNS name or IP address in
+// hosts.
 func Leaves(namespace, headless string, services, hosts []string, server bool) []Leaf {
 	leaves := []Leaf{
 		{Name: NamePeer, Subject: "felix brokers of " + namespace, DNS: []string{peerName}, Server: true, Client: true},
@@ -23,7 +24,8 @@ func Leaves(namespace, headless string, services, hosts []string, server bool) [
 	}
 	l := Leaf{Name: NameServer, Subject: "felix brokers of " + namespace, Server: true}
 	for _, name := range append([]string{"*." + headless, headless}, services...) {
-		// The first form works with any cluster domain, because clients resolve it through their search list.
+		// The name that ends in ".svc" works with any cluster domain, because clients resolve it through their search
+		// list.
 		l.DNS = append(l.DNS, name+"."+namespace+".svc", name+"."+namespace+".svc.cluster.local")
 	}
 	for _, host := range hosts {

@@ -50,8 +50,8 @@ type Input struct {
 	Duration, RenewBefore time.Duration
 	// Rotate is the value of RotateAnnotation. An empty value requests no rotation.
 	Rotate string
-	// Hold is the minimum duration of each rotation phase. It gives clients, which do not report their CA bundle, time to
-	// reload it. Defaults to DefaultHold.
+	// Hold is the minimum duration of each rotation phase. It gives clients time to reload the CA bundle, because they
+	// do not report which bundle they use. Defaults to DefaultHold.
 	Hold time.Duration
 	// Brokers are the brokers' status reports. The slice is nil if they are unavailable, and empty if no broker is running.
 	Brokers []admin.ClusterBroker

@@ -72,7 +72,7 @@ func (s *caState) startRotation(in *Input) ([]Event, error) {
 	return []Event{{Reason: EventCARotating, Message: fmt.Sprintf("rotating to CA %s from CA %s because %s", formatSerial(next.cert), formatSerial(s.current.cert), cause)}}, nil
 }
 
-// promoteNext switches signing to the next CA, and keeps the current one trusted.
+// promoteNext switches signing to the next CA, and keeps the former signing CA trusted.
 func (s *caState) promoteNext(now time.Time) []Event {
 	if s.current != nil {
 		s.previous = append(s.previous, s.current.cert)
@@ -129,8 +129,8 @@ func (in *Input) pendingBrokers(since time.Time, t brokerCheck) string {
 // nameAdmin is the name under which brokers report the client CAs of their admin API.
 const nameAdmin = "admin"
 
-// trustsAll checks that a broker trusts all CAs in bundle for peers and the admin API. It ignores the CAs for client
-// authentication, which the operator may not manage.
+// trustsAll returns a check that a broker trusts all CAs in bundle for peer and admin API connections. The check
+// ignores the CAs for client authentication, which the user may manage.
 func trustsAll(bundle []*x509.Certificate) brokerCheck {
 	return brokerCheck{
 		description: "trusts the new CA",
@@ -143,7 +143,7 @@ func trustsAll(bundle []*x509.Certificate) brokerCheck {
 	}
 }
 
-// servesLeaves checks that a broker has loaded exactly the given leaves.
+// servesLeaves returns a check that a broker has loaded exactly the given leaf certificates.
 func servesLeaves(leaves map[string]*x509.Certificate) brokerCheck {
 	return brokerCheck{
 		description: "uses certificates signed by the new CA",

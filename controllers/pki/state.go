@@ -35,7 +35,7 @@ func readState(d Data) caState {
 	if certs, err := parseCertificates(d[keyPrevious]); err == nil {
 		s.previous = certs
 	}
-	// An unparsable time counts as long ago, so only the brokers' reports can delay the next phase.
+	// An unparsable time leaves phaseStart zero, so only the brokers' reports can delay the next phase.
 	if t, err := time.Parse(time.RFC3339, string(d[keySince])); err == nil {
 		s.phaseStart = t
 	}
@@ -64,7 +64,7 @@ func readAuthority(cert, key []byte) *authority {
 	return &authority{cert: c, key: k}
 }
 
-// encode returns the contents of the CA's Secret, or before if they are unchanged.
+// encode returns the contents of the CA's Secret. It returns the argument before if the contents are unchanged.
 func (s *caState) encode(before Data) (Data, error) {
 	d := Data{keyPhase: []byte(s.phase), keySince: []byte(s.phaseStart.UTC().Format(time.RFC3339)), keyRequested: []byte(s.handledRequest)}
 	for _, a := range []struct {
@@ -108,7 +108,7 @@ func (s *caState) trustedCAs() []*x509.Certificate {
 	return certs
 }
 
-// signer returns the CA that signs new leaves. That is the next CA if the current one's key is lost.
+// signer returns the CA that signs new leaves. It returns the next CA if the current CA's key is lost.
 func (s *caState) signer() *authority {
 	if s.current != nil {
 		return s.current

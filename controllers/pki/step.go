@@ -26,7 +26,7 @@ func Step(in Input) (Output, error) {
 		return Output{}, fmt.Errorf("pki: %w", err)
 	}
 	if s.phase == PhaseSignNew {
-		// This check needs the leaves that were just issued.
+		// finishRotation runs after issueAll, because it compares the brokers' reports with the new leaves.
 		s.finishRotation(&in, &out, leaves)
 	}
 	out.Bundle = encodeCertificates(s.trustedCAs()...)
@@ -85,7 +85,7 @@ func (s *caState) finishRotation(in *Input, out *Output, leaves map[string]*x509
 	}
 }
 
-// holdMessage returns the wait message until the phase has lasted Input.Hold, and "" afterwards.
+// holdMessage returns the value for Output.Waits until the phase has lasted Input.Hold, and "" afterwards.
 func (s *caState) holdMessage(in *Input) string {
 	if until := s.phaseStart.Add(in.Hold); in.Now.Before(until) {
 		return "waiting until " + until.UTC().Format(time.RFC3339) + " for clients to reload the CA bundle"
@@ -140,7 +140,6 @@ func (s *caState) acceptsIssuer(cert *x509.Certificate) bool {
 	return false
 }
 
-// fillSummary sets out.Certificates and out.Next.
 func (s *caState) fillSummary(in *Input, out *Output, leaves map[string]*x509.Certificate) {
 	ca := s.signer()
 	out.Certificates = []Certificate{describeCertificate(NameCA, ca.cert)}

@@ -15,8 +15,8 @@ type Plan struct {
 	// Actions are idempotent and run in order until one fails. The caller then observes the cluster again, whether or not
 	// an action failed.
 	Actions []Action
-	// Waits describe operations in progress, including those that Actions start, and their obstacles. The first Wait for
-	// each condition is the most important. Waits is empty if the cluster has converged.
+	// Waits describe the operations in progress, including those that Actions start, and what blocks them. The first
+	// Wait for each condition is the most important. Waits is empty if the cluster has converged.
 	Waits []Wait
 	// Look is the maximum delay before the next observation, because the awaited change may trigger no watch event. Zero
 	// means the normal poll interval.
@@ -25,7 +25,8 @@ type Plan struct {
 	InSync bool
 	// UnreadyEvictable reports that exactly one pod is unready and that no quorum depends on it.
 	UnreadyEvictable bool
-	// Pinned reports that no pod may be evicted because a PVC is terminating, so even a single broker needs a budget.
+	// Pinned reports that no pod may be evicted because a PVC is terminating. Even a single broker then needs a
+	// PodDisruptionBudget.
 	Pinned bool
 	// Drained lists the pods that may be evicted although InSync is false, because a user has drained their brokers.
 	Drained []string
@@ -65,7 +66,7 @@ type DeletePod struct {
 // TransferLeaders moves group leaderships off a broker. The metadata group (group 0) comes last. Transfers are best effort,
 // because a broker also transfers its leaderships at shutdown, although with more disruption.
 type TransferLeaders struct {
-	Node, Pod, UID string // UID identifies the pod
+	Node, Pod, UID string // the broker's node ID, and the name and UID of its pod
 	Transfers      []Transfer
 }
 
@@ -113,8 +114,8 @@ type DeleteClaim struct {
 	Why        string
 }
 
-// RecreateStatefulSet deletes the StatefulSet and orphans its pods. The next reconcile recreates it, which is the only way
-// to change its volume claim template.
+// RecreateStatefulSet deletes the StatefulSet and orphans its pods, and the next reconcile recreates the StatefulSet.
+// There is no other way to change a volume claim template.
 type RecreateStatefulSet struct{ Why string }
 
 func (SetReplicas) action()         {}

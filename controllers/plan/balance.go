@@ -7,7 +7,6 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// balanceInterval is the minimum time between leader balancing requests.
 const balanceInterval = time.Minute
 
 // balanceLeaders requests leader balancing if the cluster is in sync and its leaders are unevenly distributed. Brokers also

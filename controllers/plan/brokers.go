@@ -46,7 +46,6 @@ func podOf(b *admin.ClusterBroker, set string) string {
 	return ""
 }
 
-// splitPodName splits a pod name into the StatefulSet name and the ordinal.
 func splitPodName(pod string) (set string, ordinal int32, ok bool) {
 	i := strings.LastIndexByte(pod, '-')
 	if i <= 0 {

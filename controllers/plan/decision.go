@@ -1,6 +1,6 @@
 package plan
 
-// decision is the result of one planner.
+// decision is the result of one planner, such as roll or scaleDown.
 type decision struct {
 	actions []Action
 	waits   []Wait

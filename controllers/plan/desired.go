@@ -20,11 +20,10 @@ type Desired struct {
 	Update           v1alpha1.UpdateType
 	PerBrokerTimeout time.Duration
 	State            v1alpha1.State
-	// Survivor is the pod from which an accepted forced recovery is in progress, or "".
+	// Survivor is the pod whose data a forced recovery keeps. It is empty unless an accepted recovery is in progress.
 	Survivor string
 }
 
-// defaultPerBrokerTimeout is the default of spec.updateStrategy.perBrokerTimeout.
 const defaultPerBrokerTimeout = 15 * time.Minute
 
 // DesiredOf returns the desired state of b.

@@ -6,7 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// allowEvictions sets the fields of p with which the PodDisruptionBudget allows evictions.
+// allowEvictions decides which pods may be evicted, and sets the fields of p from which the PodDisruptionBudget is
+// built.
 func (v *view) allowEvictions(p *Plan) {
 	_, p.InSync = v.checkStop(stopEvict, anyPod)
 	if unready := slices.DeleteFunc(slices.Clone(v.Pods), func(p Pod) bool { return p.Ready }); len(unready) == 1 {

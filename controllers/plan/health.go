@@ -39,7 +39,7 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 			}
 			continue
 		}
-		// A scaled-down broker without a pod is a problem only if it is not drained yet.
+		// A broker that is outside the replica count and is down or out of sync is a problem only until it is drained.
 		if ok && ordinal >= v.replicas() && !slices.Contains(except, ordinal) && (b.Holds() || !b.Draining) && (!b.Up || !b.InSync) {
 			return waitFor(v1alpha1.ReasonBrokerDown, "broker %s is a cluster member, but its pod %s is missing", b.Node, pod), true
 		}
@@ -47,7 +47,8 @@ func (v *view) syncProblem(except ...int32) (Wait, bool) {
 	return Wait{}, false
 }
 
-// soleVoterIn reports whether the only voter of g is in one of the given pods. No other broker can lead such a group.
+// soleVoterIn reports whether g has a single voter and that voter runs in one of the given pods. No other broker can
+// lead such a group.
 func (v *view) soleVoterIn(g *admin.ClusterGroup, ordinals []int32) bool {
 	if _, voters := votersUp(g); voters != 1 {
 		return false
@@ -111,7 +112,6 @@ func (v *view) podProblem(ordinal int32) (Wait, bool) {
 	return waitFor(v.startingReason(), "pod %s: %s", name, cause), true
 }
 
-// startingReason returns the condition reason for a pod that is starting.
 func (v *view) startingReason() string {
 	if v.ClusterID == "" && v.Cluster == nil {
 		return v1alpha1.ReasonCreating
@@ -134,7 +134,9 @@ func (v *view) unhealthyReason(p *Pod) string {
 		return "broker " + b.Node + " is unreachable from its peers: " + b.Trouble
 	case !b.InSync:
 		return "broker " + b.Node + " is not in sync: " + strings.Join(b.Because, "; ")
-	case b.Facts != nil && b.Facts.Shards != nil && !b.Facts.Ready: // The sampled report may predate the opening of the shards.
+	// The broker may have sent this report before it opened its shards, so the report cannot show that they are
+	// readable.
+	case b.Facts != nil && b.Facts.Shards != nil && !b.Facts.Ready:
 		return "broker " + b.Node + " has not reported the state of its shards yet"
 	}
 	return ""
@@ -195,7 +197,6 @@ func (v *view) podTerminatingWait(p *Pod) Wait {
 	return stalledWait(v1alpha1.ReasonTerminating, "pod %s is still terminating after its grace period ended at %s: %s", p.Name, formatTime(p.Terminating), hint)
 }
 
-// isHealthy reports whether a pod is ready and in sync.
 func (v *view) isHealthy(p *Pod) bool {
 	_, bad := v.podProblem(p.Ordinal)
 	return !bad

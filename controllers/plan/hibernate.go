@@ -37,7 +37,7 @@ func (v *view) hibernate() decision {
 	return r
 }
 
-// awaitTermination returns a blocking decision while any pod's ordinal is at least from.
+// awaitTermination returns a decision that blocks later planners while a pod with an ordinal of at least from exists.
 func (v *view) awaitTermination(from int32) decision {
 	surplus := v.podsFrom(from)
 	if len(surplus) == 0 {
@@ -78,7 +78,6 @@ func (v *view) transferMetadataToPodZero() (Action, bool) {
 	return nil, false
 }
 
-// canLead reports whether node is currently eligible to lead g.
 func canLead(g *admin.ClusterGroup, node string) bool {
 	for i := range g.Members {
 		if m := &g.Members[i]; m.Node == node {

@@ -8,8 +8,9 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// Observed is the observed state. The caller reads it again for each decision, and must read the pods before the cluster
-// status. An older status could report a broker as in sync although it has restarted since.
+// Observed is the observed state of a cluster. The caller reads it again for each decision, and must read the pods
+// before the cluster status. In the opposite order, the status could report a broker as in sync although its pod has
+// since restarted.
 type Observed struct {
 	Now time.Time
 	// Name is the StatefulSet's name. It is set even if the StatefulSet does not exist.
@@ -45,7 +46,7 @@ type StatefulSet struct {
 // Pod is the observed state of one pod. See PodOf.
 type Pod struct {
 	Name string
-	// UID is the precondition for deleting the pod, which protects a replacement with the same name.
+	// UID is the precondition for deleting the pod, so that a new pod with the same name is not deleted.
 	UID     string
 	Ordinal int32
 	// Revision identifies the template from which the pod was created.
@@ -98,7 +99,7 @@ type MissingClaim struct {
 	Retained bool
 }
 
-// Memory carries timers from one reconcile to the next. It may be discarded at any time, which only resets the timers.
+// Memory carries timers from one reconcile to the next. Discarding a Memory is safe, and only resets the timers.
 type Memory struct {
 	// Both maps are keyed by pod UID. Transferred records the first leadership transfer away from the pod's broker. Lagging
 	// records when the broker of a ready pod was first seen out of sync.

@@ -29,7 +29,9 @@ const (
 func (v *view) restartPriority(p *Pod) int {
 	b := v.brokers[p.Ordinal]
 	switch {
-	case !v.isHealthy(p): // This includes the metadata leader, because no other pod may stop until it has recovered.
+	// Unhealthy pods restart first, even the metadata leader's, because no other pod may stop until they have
+	// recovered.
+	case !v.isHealthy(p):
 		return priorityUnhealthy
 	case !v.isFullyServing(p):
 		return priorityUnreadable
@@ -52,7 +54,6 @@ func (v *view) leaderCount(p *Pod) int {
 	return 0
 }
 
-// podNames returns a comma-separated list of the pods' names.
 func podNames(pods []*Pod) string {
 	names := make([]string, len(pods))
 	for i, p := range pods {

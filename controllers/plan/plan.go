@@ -13,8 +13,9 @@ const (
 	requeueInProgress  = 2 * time.Second // an operation is in progress
 )
 
-// Next returns the plan that moves the cluster from o towards d. Planners are ordered so that none has to wait for a later
-// one. A paused cluster gets no actions, and its Replicas is 0 if there is no StatefulSet.
+// Next returns the plan that moves the cluster from o towards d. It runs the planners in an order in which no planner
+// has to wait for a later one. For a paused cluster, the plan has no actions, and Plan.Replicas is 0 if there is no
+// StatefulSet.
 func Next(o Observed, d Desired) Plan {
 	v := newView(o, d)
 	var p Plan
@@ -42,8 +43,8 @@ func Next(o Observed, d Desired) Plan {
 	return p
 }
 
-// runPlanners runs planners until one returns an exclusive decision. It always plans volume expansion, but recreates the
-// StatefulSet only if there is no other action.
+// runPlanners runs planners in order until one blocks the rest (decision.exclusive). It always plans volume expansion,
+// but recreates the StatefulSet only if there is no other action.
 func (v *view) runPlanners(planners ...func() decision) Plan {
 	p := Plan{Replicas: v.replicas()}
 	for _, planner := range planners {

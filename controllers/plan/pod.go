@@ -73,7 +73,8 @@ func containerStuckReason(c *corev1.ContainerStatus) string {
 	case c.State.Waiting != nil && slices.Contains(stuckReasons, c.State.Waiting.Reason):
 		return c.State.Waiting.Reason + detailSuffix(firstNonEmpty(terminationMessage(last), c.State.Waiting.Message))
 	case !c.Ready && last != nil && c.RestartCount >= crashLoopRestarts && last.FinishedAt.Sub(last.StartedAt.Time) < crashLoopMaxRunTime:
-		return reasonCrashLoop + detailSuffix(terminationMessage(last)) // matches the waiting state's text, so the status stays stable
+		// Use the same text as for a waiting container, so that the status does not change on every restart.
+		return reasonCrashLoop + detailSuffix(terminationMessage(last))
 	}
 	return ""
 }
@@ -92,7 +93,7 @@ func detailSuffix(text string) string {
 		return ""
 	}
 	if runes := []rune(text); len(runes) > maxRunes {
-		text = string(runes[len(runes)-maxRunes:]) // the cause is usually at the end
+		text = string(runes[len(runes)-maxRunes:]) // keep the end of the message, which usually has the cause
 	}
 	return ": " + text
 }

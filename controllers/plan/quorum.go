@@ -62,7 +62,6 @@ func (v *view) isDraining(node string) bool {
 	return slices.ContainsFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Node == node && b.Draining })
 }
 
-// countActiveBrokers returns the number of brokers that are up, in sync and not draining.
 func (v *view) countActiveBrokers() int32 {
 	var n int32
 	for i := range v.Cluster.Brokers {

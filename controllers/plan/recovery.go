@@ -42,8 +42,9 @@ func (v *view) checkRecovery() (Wait, bool) {
 	return Wait{}, true
 }
 
-// forceRecovery restarts all brokers at once with the recovery setting, which changes the pod template's hash. There is
-// no quorum to protect, and the survivor refuses to recover while another member runs without the setting.
+// forceRecovery restarts all brokers at once, so that they load the recovery setting, which has changed the pod
+// template's hash. A rolling restart is unnecessary because quorum is already lost, and the surviving broker refuses to
+// recover while another member runs without the setting.
 func (v *view) forceRecovery() decision {
 	if w, ok := v.checkRecovery(); !ok {
 		return blockedOn(w)

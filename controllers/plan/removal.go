@@ -6,11 +6,11 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// finishScaleDown removes a broker from the cluster after its pod is deleted, and then deletes its PVC if DeleteScaled is
-// set. A broker that was removed while its pod still ran would rejoin automatically.
+// finishScaleDown removes a broker from the cluster after the broker's pod is deleted, and then deletes the PVC if
+// DeleteScaled is set. The pod must be deleted first, because a running broker would rejoin automatically.
 func (v *view) finishScaleDown() decision {
 	if _, ok := v.checkMetadataGroup(); !ok {
-		return decision{} // later planners report the problem
+		return decision{} // later planners report that the metadata group is unavailable
 	}
 	var r decision
 	if surplus := v.podsFrom(v.replicas()); len(surplus) > 0 {
@@ -21,11 +21,12 @@ func (v *view) finishScaleDown() decision {
 		b := v.brokers[ordinal]
 		switch {
 		case !b.Draining && !b.Holds():
-			r.addActions(Drain{Node: b.Node, Pod: v.podName(ordinal)}) // prevents new assignments to the broker
+			// Mark the empty broker as draining, so that nothing is assigned to it before its removal.
+			r.addActions(Drain{Node: b.Node, Pod: v.podName(ordinal)})
 		case b.Draining && v.drainRemainder(b) == "":
 			r.addActions(RemoveBroker{Node: b.Node, Pod: v.podName(ordinal)})
 		default:
-			continue // scaleUp restores its pod
+			continue // the broker still has data or roles, so scaleUp recreates its pod
 		}
 		r.exclusive = true
 		r.addWaits(waitFor(v1alpha1.ReasonScalingDown, "removing scaled-down broker %s from the cluster", b.Node))

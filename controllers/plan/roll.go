@@ -45,7 +45,8 @@ func (v *view) awaitHealthy() decision {
 	return decision{}
 }
 
-// failedSurplusOrdinals returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for them.
+// failedSurplusOrdinals returns the ordinals of failed pods that a scale-down will remove. Planners do not wait for
+// these pods to recover.
 func (v *view) failedSurplusOrdinals() []int32 {
 	var ordinals []int32
 	for _, ordinal := range v.ordinals() {
@@ -59,8 +60,9 @@ func (v *view) failedSurplusOrdinals() []int32 {
 	return ordinals
 }
 
-// outdatedPods returns the pods that need replacing because their template is old. It omits a pod that is being drained for a
-// scale-down, unless its broker is down, because that broker may need the newest template to finish the drain.
+// outdatedPods returns the pods that must be replaced because their template is old. It omits a pod that is being
+// drained for a scale-down. If that pod's broker is down, the pod is included, because the broker may need the newest
+// template to start and finish the drain.
 func (v *view) outdatedPods() []*Pod {
 	var old []*Pod
 	for _, ordinal := range v.ordinals() {
@@ -76,9 +78,11 @@ func (v *view) outdatedPods() []*Pod {
 	return old
 }
 
-// failedUpdate reports whether a pod of the newest template has failed, which halts the update even for other failed
-// pods. A rollback is not blocked, because it makes the failed pod outdated. If replacingDead is set, unreadable shards
-// are ignored, because after a rollback even a pod that was never updated has the newest template.
+// failedUpdate reports whether a pod with the newest template has failed. Such a failure halts the update, even for
+// outdated pods that have failed too. It does not block a rollback, which makes the failed pod outdated.
+//
+// If replacingDead is set, unreadable shards do not count as a failure. After a rollback, the pod with those shards may
+// have the newest template without ever having been updated.
 func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 	for _, ordinal := range v.ordinals() {
 		p := v.pods[ordinal]
@@ -101,8 +105,8 @@ func (v *view) failedUpdate(old []*Pod, replacingDead bool) (Wait, bool) {
 // deadPods returns the pods in old that are stuck or have timed out, and whose brokers are down. Replacing them does not
 // reduce availability.
 func (v *view) deadPods(old []*Pod) []*Pod {
-	// A status from a minority is sufficient. A pod that is unready and unreachable serves nothing, and replacing it may
-	// restore quorum.
+	// The status of any broker is sufficient here, even without quorum. A pod that is unready and unreachable serves
+	// nothing, and replacing it may restore quorum.
 	statusKnown := v.Cluster != nil || !v.anyPodReady()
 	var dead []*Pod
 	for _, p := range old {
@@ -115,7 +119,8 @@ func (v *view) deadPods(old []*Pod) []*Pod {
 	return dead
 }
 
-// replaceDead replaces all dead pods at once, because brokers that need each other to start would otherwise deadlock.
+// replaceDead replaces all pods from deadPods at once. Replacing them one at a time could deadlock, because the brokers
+// may need each other to start.
 func (v *view) replaceDead(dead []*Pod, old int) decision {
 	r := decision{exclusive: true}
 	for _, p := range dead {
@@ -141,7 +146,8 @@ func (v *view) rollNext(old []*Pod) decision {
 	next := v.restartOrder(old)[0]
 	progress := waitFor(v1alpha1.ReasonRolling, "%d of %d pods are outdated (%s); %s will be restarted next",
 		len(old), v.replicas(), podNames(old), next.Name)
-	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.isSingleBroker() && !v.isSuperseded(next) { // The pod may still recover.
+	// If the next pod is unhealthy but may still recover, wait for it instead of restarting it.
+	if w, bad := v.podProblem(next.Ordinal); bad && !w.Stopped && !v.isSingleBroker() && !v.isSuperseded(next) {
 		return blockedOn(w, progress)
 	}
 	if w, ok := v.checkStop(stopRestart, next.Ordinal); !ok {
@@ -172,9 +178,9 @@ func (v *view) rollSingle(p *Pod, progress Wait) decision {
 	return decision{actions: []Action{v.restartAction(p)}, waits: []Wait{progress}, exclusive: true}
 }
 
-// isSuperseded reports whether a user probably replaced the template because the outdated pod p failed, so that waiting
-// for p is pointless. This is assumed in two cases: an older, healthy pod has the newest template (a rollback), or no
-// healthy pod is newer than p or shares p's template.
+// isSuperseded reports whether a user probably changed the template because the outdated pod p failed, so that waiting
+// for p is pointless. It assumes so if a healthy pod that is older than p has the newest template, which indicates a
+// rollback. It also assumes so if no healthy pod is newer than p or shares p's template.
 func (v *view) isSuperseded(p *Pod) bool {
 	untried := true
 	for i := range v.Pods {

@@ -8,12 +8,12 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// stopKind is a way in which a broker's pod stops. It determines what has to survive without the pod.
+// stopKind is the reason for stopping a broker's pod. It determines which safety checks apply.
 type stopKind int
 
 const (
 	stopRestart      stopKind = iota // a running broker restarts on its volume
-	stopReplace                      // a pod whose broker serves nothing is replaced or removed
+	stopReplace                      // a pod whose broker is not serving is replaced or removed
 	stopDiscard                      // a pod is replaced together with its lost volume
 	stopDrain                        // a scale-down starts to move a broker's data
 	stopRemove                       // a scale-down removes the pod
@@ -41,8 +41,8 @@ func (v *view) checkStop(kind stopKind, ordinal int32) (Wait, bool) {
 // CheckDeletion reports whether a FelixBroker that retains its volumes can be deleted, which stops all its pods.
 func CheckDeletion(o Observed) (Wait, bool) { return newView(o, Desired{}).checkStop(stopAll, anyPod) }
 
-// isRepair reports whether a stop affects only a broker that has failed or stores nothing. Problems of other brokers do not
-// block it, because two failed brokers would block each other's rollback.
+// isRepair reports whether stopping the pod affects only a broker that has failed or stores nothing. Problems of other
+// brokers do not block a repair, because two failed brokers would otherwise block each other's rollback.
 func (v *view) isRepair(kind stopKind, ordinal int32) bool {
 	switch kind {
 	case stopReplace, stopDiscard, stopEvictDrained:
@@ -54,11 +54,13 @@ func (v *view) isRepair(kind stopKind, ordinal int32) bool {
 	}
 }
 
-// checkVolumes blocks stops while a PVC is terminating. Kubernetes removes such a PVC as soon as its pod has stopped.
+// checkVolumes keeps pods from stopping while a PVC is terminating. Kubernetes removes such a PVC as soon as its pod
+// has stopped.
 func (v *view) checkVolumes(kind stopKind, ordinal int32) (Wait, bool) {
 	repair := v.isRepair(kind, ordinal)
 	claims := slices.DeleteFunc(v.endangeredClaims(), func(c *Claim) bool {
-		// A retained volume survives, but only stopAll keeps the StatefulSet from creating an empty PVC in its place.
+		// Another pod's PVC does not block a repair. A retained volume does not block stopAll, but blocks other stops,
+		// after which the StatefulSet would create an empty PVC in place of the deleted one.
 		return repair && c.Ordinal != ordinal || kind == stopAll && c.Retained
 	})
 	if len(claims) > 0 {
@@ -77,8 +79,9 @@ func (v *view) checkShards(kind stopKind, ordinal int32) (Wait, bool) {
 	return w, !bad
 }
 
-// checkCopies checks that groups keep their quorum, and that no stop loses the only copy of a shard. A restart, eviction
-// or hibernation leaves that copy on its volume, so it is allowed and the shard is unavailable meanwhile.
+// checkCopies checks that groups keep their quorum, and that stopping the pod does not destroy the only copy of a
+// shard. A restart, eviction or hibernation is allowed, because the copy stays on the volume. The shard is unavailable
+// until the pod returns.
 func (v *view) checkCopies(kind stopKind, ordinal int32) (Wait, bool) {
 	switch kind {
 	case stopRestart:
@@ -114,7 +117,9 @@ func (v *view) checkRestart(ordinal int32) (Wait, bool) {
 	if w, ok := v.checkQuorumWithout(b, true); !ok {
 		return w, false
 	}
-	if b.CanStop || len(groupsLosingMajority(v.Cluster, b.Node, false)) > 0 { // Ignore CanStop if only single-replica groups are at risk.
+	// The broker also reports CanStop as false for single-replica groups. Allow the restart in that case, because such
+	// groups are unavailable during any restart.
+	if b.CanStop || len(groupsLosingMajority(v.Cluster, b.Node, false)) > 0 {
 		return Wait{}, true
 	}
 	return waitFor(v1alpha1.ReasonAtQuorumEdge, "broker %s cannot be stopped: %s", b.Node, strings.Join(b.Because, "; ")), false
@@ -142,7 +147,8 @@ func (v *view) checkEviction() (Wait, bool) {
 	draining := slices.ContainsFunc(v.Cluster.Brokers, func(b admin.ClusterBroker) bool { return b.Draining })
 	for i := range v.Cluster.Brokers {
 		b := &v.Cluster.Brokers[i]
-		if b.Draining && b.Holds() { // the drain can remove a voter before the budget is updated again
+		// Allow no eviction during a drain, which can remove a voter before the PodDisruptionBudget is updated again.
+		if b.Draining && b.Holds() {
 			return waitFor(v1alpha1.ReasonDraining, "draining broker %s", b.Node), false
 		}
 		if w, ok := v.checkQuorumWithout(b, !draining); !ok {
@@ -166,7 +172,8 @@ func (v *view) hasMemoryOnlyData(ordinal int32) bool {
 	return v.want.StorageSize == nil && v.anyPodReady() && b != nil && !b.Joined.Before(v.pods[ordinal].Created)
 }
 
-// checkDispensable checks that the other brokers are in sync and that every group has a quorum among them.
+// checkDispensable checks that the cluster can do without the given pod: the other brokers are in sync, and every group
+// has a quorum among them.
 func (v *view) checkDispensable(ordinal int32) (Wait, bool) {
 	if w, ok := v.checkMetadataGroup(); !ok {
 		return w, false

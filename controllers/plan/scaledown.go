@@ -26,7 +26,7 @@ func (v *view) scaleDown() decision {
 		return blockedOn(w)
 	}
 	if !v.scaleDownFinished() {
-		return decision{exclusive: true} // finishScaleDown reports the wait
+		return decision{exclusive: true} // finishScaleDown is still removing the previous broker, and reports that wait
 	}
 	last := current - 1
 	p, b := v.pods[last], v.brokers[last]
@@ -44,16 +44,18 @@ func (v *view) scaleDown() decision {
 		return blockedOn(w, progress, w.forCondition(v1alpha1.ConditionScaleSafe))
 	}
 	if p != nil && !p.Terminating.IsZero() {
-		return blockedOn(v.podTerminatingWait(p), progress) // the replacement pod's broker will still be drained
+		// Wait for the replacement pod. The broker stays drained across the restart.
+		return blockedOn(v.podTerminatingWait(p), progress)
 	}
 	return v.removeLastPod(last, progress, "broker "+b.Node+" is drained")
 }
 
-// removeLastPod lowers the replica count by one, and first marks the pod's PVC if it is to be deleted.
+// removeLastPod lowers the replica count by one. If the pod's PVC is to be deleted afterwards, it first sets
+// AnnotationDrained on the PVC.
 func (v *view) removeLastPod(last int32, progress Wait, cause string) decision {
 	r := decision{waits: []Wait{progress}, exclusive: true}
-	// A pod without a broker of this cluster was never drained. Its PVC may contain another cluster's data and is left for
-	// the user to inspect, unless it is unbound.
+	// If no broker of this cluster matches the pod, the pod was never drained. Its PVC may contain another cluster's
+	// data, so a bound PVC is left for the user to inspect.
 	c := v.claim(last)
 	empty := c != nil && (v.brokers[last] != nil || c.Capacity.IsZero())
 	if empty && v.want.DeleteScaled && !c.Drained && !c.Terminating {
@@ -63,9 +65,9 @@ func (v *view) removeLastPod(last int32, progress Wait, cause string) decision {
 	return r
 }
 
-// revertScaleUp removes a surplus last pod that cannot run and is not a cluster member. It precedes roll, which would wait
-// for that pod. If the newest template may have caused the failure, the pod is kept, because it stops roll from applying
-// that template to healthy brokers.
+// revertScaleUp removes a surplus last pod that cannot run and is not a cluster member. It runs before roll, which
+// would wait for that pod. If the newest template may have caused the failure, the pod is kept, because the failed pod
+// stops roll from applying that template to healthy brokers.
 func (v *view) revertScaleUp() decision {
 	last := v.replicas() - 1
 	if v.replicas() <= v.want.Replicas || v.belowMinReplicas() || len(v.unmatchedNodes) > 0 || !v.scaleDownFinished() || v.brokers[last] != nil {

@@ -63,8 +63,9 @@ func (v *view) scaleUp() decision {
 // maxReplicas is the largest replica count that a spec allows.
 const maxReplicas = 99
 
-// requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if from is sufficient. A
-// broker whose pod was removed by an external scale-down is thereby restarted and then drained normally.
+// requiredReplicas returns the replica count at which every undrained broker has a pod, or 0 if the count from is
+// already sufficient. If a user scaled the StatefulSet down directly, this restarts the removed brokers so that they
+// can be drained.
 func (v *view) requiredReplicas(from int32) (n int32, needCause string) {
 	if _, ok := v.checkMetadataGroup(); !ok {
 		return 0, ""
@@ -84,7 +85,7 @@ func (v *view) undrain() decision {
 	}
 	retained := v.want.Replicas
 	if v.belowMinReplicas() {
-		retained = v.replicas() // the scale-down is rejected
+		retained = v.replicas() // the desired count is below the minimum, so all current brokers stay
 	}
 	var r decision
 	r.addActions(v.unmarkClaims(retained)...)

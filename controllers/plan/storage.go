@@ -8,8 +8,8 @@ import (
 )
 
 // expandStorage expands PVCs to the desired size and never shrinks them. It runs during other operations too, because a
-// broker with a full disk cannot recover without it. Once all PVCs request the new size, it recreates the StatefulSet,
-// whose volume claim template is immutable, without restarting pods.
+// broker with a full disk cannot recover until its volume grows. Once all PVCs request the new size, it recreates the
+// StatefulSet without restarting pods, because the volume claim template is immutable.
 func (v *view) expandStorage() decision {
 	size := v.want.StorageSize
 	if size == nil {

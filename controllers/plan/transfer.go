@@ -12,8 +12,8 @@ import (
 // transfers leadership at shutdown, and a failing transfer must not block a rolling update.
 const transferTimeout = 20 * time.Second
 
-// transferExpiry is how long the transfer timer of a pod that was not stopped is kept. A later restart of the pod then
-// starts with a new transferTimeout.
+// transferExpiry is how long Memory.Transferred keeps the entry of a pod that was not stopped after all. A later
+// restart of that pod then gets a full transferTimeout.
 const transferExpiry = 5 * time.Minute
 
 // transferLeaders returns the action that moves b's leaderships to other brokers. It returns false if b leads no group, no
@@ -42,8 +42,8 @@ func (v *view) transferLeaders(p *Pod, b *admin.ClusterBroker) (Action, bool) {
 	return a, len(a.Transfers) > 0
 }
 
-// successor returns the caught-up voter that should lead g instead of from. It prefers a broker without a clock problem,
-// then one that will not be restarted, then the one that leads the fewest groups.
+// successor returns the caught-up voter that should take over g from the broker from. It prefers a broker without a
+// clock problem, then a broker that needs no restart, then the broker that leads the fewest groups.
 func (v *view) successor(g *admin.ClusterGroup, from string, leaderCounts map[string]int) (string, bool) {
 	var candidates []string
 	for i := range g.Members {

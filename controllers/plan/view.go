@@ -46,7 +46,6 @@ func (v *view) replicas() int32 { return v.StatefulSet.Replicas }
 
 func (v *view) podName(ordinal int32) string { return fmt.Sprintf("%s-%d", v.Name, ordinal) }
 
-// claim returns the PVC of the pod with the given ordinal, or nil.
 func (v *view) claim(ordinal int32) *Claim {
 	i := slices.IndexFunc(v.Claims, func(c Claim) bool { return c.Ordinal == ordinal })
 	if i < 0 {
@@ -55,7 +54,6 @@ func (v *view) claim(ordinal int32) *Claim {
 	return &v.Claims[i]
 }
 
-// ordinals returns all ordinals within the current replica count.
 func (v *view) ordinals() []int32 {
 	all := make([]int32, v.replicas())
 	for i := range all {
@@ -64,7 +62,6 @@ func (v *view) ordinals() []int32 {
 	return all
 }
 
-// podOfNode returns the pod of the broker with the given node ID, or nil.
 func (v *view) podOfNode(node string) *Pod {
 	for ordinal, b := range v.brokers {
 		if b.Node == node {
@@ -74,8 +71,8 @@ func (v *view) podOfNode(node string) *Pod {
 	return nil
 }
 
-// checkMetadataGroup reports whether the expected cluster is reachable and can commit metadata changes, and the obstacle if
-// it cannot.
+// checkMetadataGroup reports whether the expected cluster is reachable and can commit metadata changes. If not, the
+// Wait explains why.
 func (v *view) checkMetadataGroup() (Wait, bool) {
 	switch {
 	case v.Cluster == nil && v.ClusterID == "":
@@ -124,7 +121,6 @@ func stalledWait(reason, format string, args ...any) Wait {
 	return w
 }
 
-// forCondition returns a copy of w for another condition type.
 func (w Wait) forCondition(condition string) Wait {
 	w.Condition = condition
 	return w

@@ -20,7 +20,8 @@ func (v *view) terminatingClaims() (claims []*Claim) {
 	return claims
 }
 
-// endangeredClaims returns the terminating PVCs that exist only because their pods have not been deleted.
+// endangeredClaims returns the terminating PVCs whose pods are not terminating yet. Stopping such a pod would complete
+// the PVC's deletion.
 func (v *view) endangeredClaims() []*Claim {
 	return slices.DeleteFunc(v.terminatingClaims(), func(c *Claim) bool {
 		p := v.pods[c.Ordinal]
@@ -73,7 +74,7 @@ func (v *view) missingClaimNames(match func(MissingClaim) bool) string {
 	return abridgeNames(names)
 }
 
-// reportVolumes adds deleted PVCs to the plan's waits, ahead of all other storage problems.
+// reportVolumes adds Waits for terminating and missing PVCs to p, ahead of all other storage problems.
 func (v *view) reportVolumes(p *Plan) {
 	var waits []Wait
 	if claims := v.terminatingClaims(); len(claims) > 0 {

@@ -19,7 +19,7 @@ import (
 type Jobs struct {
 	// Scheduled reports whether the backup CronJob exists.
 	Scheduled bool
-	// Backups are ordered oldest first.
+	// Backups are the backup Jobs, oldest first.
 	Backups []Job
 	// Restore is nil if there is no restore Job.
 	Restore *Job
@@ -82,7 +82,7 @@ func podProblem(p *corev1.Pod) string {
 	for i := range containers {
 		switch s := containers[i].State; {
 		case s.Terminated != nil && s.Terminated.ExitCode != 0:
-			// The message is the end of the log, in which progress lines precede the error.
+			// The termination message is the end of the container's log. Skip the progress lines before the error.
 			if _, text, ok := strings.Cut("\n"+s.Terminated.Message, "\nfelix: "); ok {
 				return strings.Join(strings.Fields(text), " ")
 			}
@@ -99,8 +99,9 @@ func podProblem(p *corev1.Pod) string {
 	return p.Status.Message
 }
 
-// backupStatus returns status.backup, keeping the last success after its Job is deleted. If spec.backup is removed, the
-// status remains until the CronJob is gone, because the status is what makes the operator look for the CronJob.
+// backupStatus returns status.backup, which keeps the last successful backup after that backup's Job is deleted. If
+// spec.backup is removed, status.backup remains until the CronJob is deleted, because the operator would otherwise stop
+// looking for the CronJob.
 func backupStatus(b *v1alpha1.FelixBroker, o *Observation) *v1alpha1.BackupStatus {
 	s := b.Status.Backup.DeepCopy()
 	if b.Spec.Backup == nil {

@@ -19,7 +19,7 @@ type member struct {
 	name           string // the pod's name, or the node ID of a broker that matches no pod
 	pod            *plan.Pod
 	broker         *admin.ClusterBroker
-	inReplicaRange bool // the ordinal is within the StatefulSet's replica count
+	inReplicaRange bool // whether the ordinal is within the StatefulSet's replica count
 	phase          v1alpha1.BrokerPhase
 }
 
@@ -59,8 +59,8 @@ func membersOf(b *v1alpha1.FelixBroker, o *Observation) []member {
 	return members
 }
 
-// computePhase returns a broker's lifecycle phase. It returns "" for unknown if the pod is ready but no broker is
-// reachable.
+// computePhase returns a broker's lifecycle phase. It returns "" if the phase is unknown because the pod is ready but
+// no broker is reachable.
 func (p *member) computePhase(b *v1alpha1.FelixBroker, o *Observation) v1alpha1.BrokerPhase {
 	m := p.broker
 	switch {
@@ -120,7 +120,6 @@ func brokerStatuses(b *v1alpha1.FelixBroker, o *Observation, members []member) [
 	return out
 }
 
-// namesInPhase returns the names of the members in a phase.
 func namesInPhase(members []member, phase v1alpha1.BrokerPhase) []string {
 	var names []string
 	for _, p := range members {

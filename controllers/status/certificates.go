@@ -51,14 +51,13 @@ func certificatesCondition(b *v1alpha1.FelixBroker, o *Observation, members []me
 // renewalSlack returns the remaining lifetime below which a renewal is overdue, which is half of renewBefore.
 func renewalSlack(b *v1alpha1.FelixBroker) time.Duration { return b.Spec.TLS.RenewBefore.Duration / 2 }
 
-// certificateInfo describes a certificate in a Secret or in use by a broker.
 type certificateInfo struct {
 	name, problem       string
 	notBefore, notAfter time.Time
 }
 
-// allCertificates returns the certificates in the Secrets and those that the brokers report. A broker that has not loaded a
-// renewed certificate is as overdue as a Secret that was not renewed.
+// allCertificates returns the certificates in the Secrets and those that the brokers have loaded. Both are checked,
+// because a broker may still use an old certificate after its Secret was renewed.
 func allCertificates(b *v1alpha1.FelixBroker, o *Observation, members []member) []certificateInfo {
 	var all []certificateInfo
 	if len(o.Certificates) == 0 { // the Secrets were not read, so use the previous status
@@ -97,5 +96,4 @@ func certificateStatuses(b *v1alpha1.FelixBroker, o *Observation) []v1alpha1.Cer
 	return out
 }
 
-// formatDate formats t for a condition message.
 func formatDate(t time.Time) string { return t.UTC().Format("2 January 2006 15:04 UTC") }

@@ -31,11 +31,10 @@ func stateUnknown(message string) conditionState {
 	return conditionState{metav1.ConditionUnknown, v1alpha1.ReasonUnknown, message}
 }
 
-// asExpected returns a True state with reason AsExpected.
 func asExpected(message string) conditionState { return stateTrue(v1alpha1.ReasonAsExpected, message) }
 
-// fromWait converts a Wait to a condition state. The state is False, except for Progressing while the wait resolves
-// automatically.
+// fromWait converts a Wait to a condition state. The state is False, except that Progressing is True if the Wait needs
+// no intervention.
 func fromWait(w plan.Wait) conditionState {
 	if w.Condition == v1alpha1.ConditionProgressing && !w.Stopped {
 		return stateTrue(w.Reason, w.Message)
@@ -43,7 +42,6 @@ func fromWait(w plan.Wait) conditionState {
 	return stateFalse(w.Reason, w.Message)
 }
 
-// waitOf returns the first Wait for a condition type.
 func waitOf(waits []plan.Wait, condition string) (plan.Wait, bool) {
 	i := slices.IndexFunc(waits, func(w plan.Wait) bool { return w.Condition == condition })
 	if i < 0 {
@@ -86,13 +84,13 @@ const maxMessageBytes = 1024
 // localAddressPattern matches the local address in an error from package net. Its port differs for each connection.
 var localAddressPattern = regexp.MustCompile(`(\[[0-9a-fA-F:.]+\]|[0-9.]+):\d+->`)
 
-// sanitizeMessage truncates a message and removes local addresses, which would change it in every reconcile.
+// sanitizeMessage truncates a message and removes local addresses, whose ports would change the message in every
+// reconcile.
 func sanitizeMessage(text string) string {
 	text = localAddressPattern.ReplaceAllString(text, "")
 	return truncateTo(text, maxMessageBytes)
 }
 
-// truncateTo truncates text to length bytes, at a rune boundary.
 func truncateTo(text string, length int) string {
 	if len(text) <= length {
 		return text
@@ -104,7 +102,6 @@ func truncateTo(text string, length int) string {
 	return text[:end] + "..."
 }
 
-// abridgeNames joins the first few names.
 func abridgeNames(names []string) string {
 	const shown = 4
 	if len(names) <= shown {

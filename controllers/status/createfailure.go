@@ -27,18 +27,21 @@ func Refusal(events []corev1.Event, kind string, owner metav1.Object, since time
 	return message
 }
 
-// explainRefusedPods replaces the condition states that are only symptoms of a pod that cannot be created.
+// explainRefusedPods reports why the StatefulSet cannot create a pod, in the conditions that would otherwise show only
+// the symptoms.
 func explainRefusedPods(states map[string]conditionState, o *Observation) {
 	if o.RefusedPods == "" {
 		return
 	}
 	switch states[v1alpha1.ConditionProgressing].reason {
 	case v1alpha1.ReasonPaused, v1alpha1.ReasonDeleting, v1alpha1.ReasonNameConflict, v1alpha1.ReasonFailed:
-	case v1alpha1.ReasonClaimTerminating, v1alpha1.ReasonClaimMissing, v1alpha1.ReasonClaimLost: // Keep these: they explain how to save the data.
+	// Do not replace these reasons, because their messages explain how to save the data.
+	case v1alpha1.ReasonClaimTerminating, v1alpha1.ReasonClaimMissing, v1alpha1.ReasonClaimLost:
 	default:
 		states[v1alpha1.ConditionProgressing] = stateFalse(v1alpha1.ReasonPodRefused, "the StatefulSet cannot create a pod: "+o.RefusedPods)
 	}
-	// Most StorageClasses provision a volume only for a pod that exists.
+	// The PVC is probably pending because of the missing pod: most StorageClasses provision a volume only once its pod
+	// exists.
 	if states[v1alpha1.ConditionStorageReady].reason == v1alpha1.ReasonClaimPending {
 		states[v1alpha1.ConditionStorageReady] = stateFalse(v1alpha1.ReasonClaimPending, "a PVC is not bound, and the StatefulSet cannot create a pod: "+o.RefusedPods)
 	}

@@ -13,15 +13,16 @@ import (
 // Finalization returns status.format, and reports whether the operator should finalize the upgrade now. The conditions
 // must have been computed from the same observation o.
 //
-// The delay starts when a rollout is first complete and healthy. A later loss of health postpones the finalization
-// while it lasts, but does not restart the delay: routine evictions could otherwise prevent it forever.
+// The finalize delay starts when a rollout is first complete and healthy. If the cluster later becomes unhealthy,
+// finalization waits until it recovers, but the delay does not restart. Otherwise routine evictions could prevent
+// finalization forever.
 func Finalization(b *v1alpha1.FelixBroker, o *Observation, conditions []metav1.Condition) (_ *v1alpha1.FormatStatus, due bool) {
 	switch {
 	case b.IsRelay():
 		return nil, false
 	case o.Cluster == nil:
 		return b.Status.Format.DeepCopy(), false
-	case o.Cluster.Format == nil: // a broker of a release without finalization responded
+	case o.Cluster.Format == nil: // the responding broker runs a release that does not support finalization
 		return nil, false
 	}
 	versions := o.Cluster.Format

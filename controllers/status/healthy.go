@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// healthyCondition is True if all brokers are in sync and all groups fully replicated, or names the worst problem.
+// healthyCondition is True if all brokers are in sync and all groups are fully replicated. Otherwise it reports the
+// most serious problem.
 func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return fromWait(w)
@@ -49,7 +50,8 @@ func healthyCondition(b *v1alpha1.FelixBroker, o *Observation, members []member)
 		return stateFalse(v1alpha1.ReasonBrokerJoining, withCause(abridgeNames(joining)+": not in sync yet", replicaState(o.Cluster)))
 	case len(r.underReplicated) > 0:
 		return stateFalse(v1alpha1.ReasonUnderReplicated, describeGroups(r.underReplicated)+": under-replicated")
-	case len(o.Cluster.LostStreams) > 0: // last, so that this permanent state does not hide an ongoing failure
+	// Check lost streams last, so that this permanent state does not hide an ongoing failure.
+	case len(o.Cluster.LostStreams) > 0:
 		return stateFalse(v1alpha1.ReasonShardsLost, abridgeNames(o.Cluster.LostStreams)+
 			": Durable shards were lost with a broker's volume; delete these streams, then recreate or restore them (see 'kubectl felix recover')")
 	}

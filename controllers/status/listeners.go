@@ -11,7 +11,6 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// maxAddresses limits the addresses that the status lists for one listener.
 const maxAddresses = 100
 
 // listenerStatuses returns the addresses of each listener: its Service name, load balancer addresses or node addresses. A

@@ -19,15 +19,16 @@ type Observation struct {
 	StatefulSet *plan.StatefulSet
 	Pods        []plan.Pod
 	Claims      []plan.Claim
-	// Cluster is the status that the brokers report. It is nil if none is reachable or they belong to another cluster.
+	// Cluster is the status that the brokers report. It is nil if no broker is reachable or the brokers belong to
+	// another cluster.
 	Cluster *admin.ClusterStatus
 	// Trouble is the error from polling the brokers. It is empty if the poll succeeded or was not attempted.
 	Trouble string
 	// Foreign is the cluster ID that the brokers report, if it is not the expected one.
 	Foreign string
 
-	// Target is the desired replica count, or nil to use the spec's. Scaling is the autoscaler's decision, or nil if the
-	// autoscaler is disabled or has not run.
+	// Target is the desired replica count, or nil to use spec.replicas. Scaling is the autoscaler's decision, or nil if
+	// the autoscaler is disabled or has not run.
 	Target  *int32
 	Scaling *autoscale.Decision
 

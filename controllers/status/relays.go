@@ -15,8 +15,8 @@ func overrideForRelays(states map[string]conditionState, b *v1alpha1.FelixBroker
 	states[v1alpha1.ConditionStorageReady] = stateTrue(v1alpha1.ReasonMemoryOnly, "relays have no volumes")
 }
 
-// relaysReady reports whether any relay serves clients. A relay that cannot reach its upstream counts, because its clients
-// stay connected and wait.
+// relaysReady returns the Ready state of a relay pool, which is True if any relay serves clients. A relay that cannot
+// reach its upstream still counts as serving, because its clients stay connected and wait.
 func relaysReady(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	if o.Conflict != "" {
 		return stateFalse(v1alpha1.ReasonNameConflict, o.Conflict)
@@ -33,7 +33,8 @@ func relaysReady(b *v1alpha1.FelixBroker, o *Observation) conditionState {
 	return stateTrue(v1alpha1.ReasonServing, "at least one relay is ready")
 }
 
-// relaysHealthy reports whether every relay is ready and reports no upstream problem.
+// relaysHealthy returns the Healthy state of a relay pool, which is True if every relay is ready and reports no
+// upstream problem.
 func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, members []member) conditionState {
 	if w, ok := waitOf(o.Waits, v1alpha1.ConditionHealthy); ok {
 		return fromWait(w)
@@ -58,7 +59,6 @@ func relaysHealthy(b *v1alpha1.FelixBroker, o *Observation, members []member) co
 	return asExpected("all relays are ready")
 }
 
-// relayPhase derives a relay's phase from its pod alone.
 func (p *member) relayPhase() v1alpha1.BrokerPhase {
 	switch {
 	case p.pod == nil:

@@ -10,14 +10,13 @@ import (
 
 // replicationSummary lists the groups in each degraded state, in ascending order. A group can be in several lists.
 type replicationSummary struct {
-	quorumLost      []uint32 // no majority of voters is reachable
+	quorumLost      []uint32 // groups without a reachable majority of voters
 	leaderless      []uint32
-	underReplicated []uint32 // fewer replicas in sync than desired
-	atQuorumEdge    []uint32 // cannot tolerate another voter failure
-	singleReplica   []uint32 // configured with a single replica
+	underReplicated []uint32 // groups with fewer in-sync replicas than desired
+	atQuorumEdge    []uint32 // groups that cannot tolerate another voter failure
+	singleReplica   []uint32 // groups configured with a single replica
 }
 
-// replicationOf classifies all groups of a cluster.
 func replicationOf(c *admin.ClusterStatus) replicationSummary {
 	var r replicationSummary
 	for i := range c.Groups {
@@ -85,7 +84,6 @@ func wantedReplicas(c *admin.ClusterStatus, g *admin.ClusterGroup) int {
 	return max(1, len(g.Target))
 }
 
-// describeGroups formats a list of groups for a condition message.
 func describeGroups(groups []uint32) string {
 	if len(groups) == 1 && groups[0] == 0 {
 		return "the metadata group"

@@ -19,7 +19,6 @@ func wantedBrokers(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	return b.Replicas()
 }
 
-// targetReplicas returns status.targetReplicas.
 func targetReplicas(b *v1alpha1.FelixBroker, o *Observation) int32 {
 	if b.Spec.State == v1alpha1.StateHibernated {
 		return 0

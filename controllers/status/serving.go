@@ -56,8 +56,8 @@ func quorumHealthyCondition(b *v1alpha1.FelixBroker, o *Observation) conditionSt
 	case o.Cluster == nil && b.Status.ClusterID == "":
 		return stateFalse(v1alpha1.ReasonBootstrapping, "the cluster is bootstrapping")
 	case o.Cluster == nil && pods < majority:
-		// An unready broker has not rejoined all its groups since it started, so too few ready pods mean no majority. The
-		// operator only reports this and never bootstraps again.
+		// An unready broker has not rejoined all its groups since it started, so there is no quorum if too few pods are
+		// ready. The operator only reports the loss of quorum, and never bootstraps a new cluster.
 		return stateFalse(v1alpha1.ReasonQuorumLost, withCause(
 			fmt.Sprintf("no broker is reachable and %d pods are ready, but quorum requires %d; the operator does not force a new quorum", pods, majority), o.Trouble))
 	case o.Cluster == nil:
@@ -79,7 +79,6 @@ func quorumLostMessage(lost []uint32) string {
 	return describeGroups(lost) + ": quorum lost; bring the unavailable brokers back, because the operator does not force a new quorum"
 }
 
-// withCause appends cause to message, unless cause is empty.
 func withCause(message, cause string) string {
 	if cause == "" {
 		return message

@@ -69,7 +69,6 @@ func StreamConditions(s *v1alpha1.FelixStream, o StreamObservation) []metav1.Con
 	return conditions
 }
 
-// streamCondition computes the status, reason and message of one condition.
 func streamCondition(s *v1alpha1.FelixStream, kind string, o StreamObservation) metav1.Condition {
 	switch kind {
 	case v1alpha1.ConditionSupported:

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/api/v1alpha1"
 )
 
-// databaseReachable reports whether the polled broker can use the stream's database. It omits the time of the failure,
-// which differs between brokers.
+// databaseReachable returns the DatabaseReachable condition, as the polled broker reports it. The message omits the
+// time of a failure, which differs between brokers.
 func databaseReachable(o StreamObservation) metav1.Condition {
 	for i := range o.Actual.Shards {
 		if k := &o.Actual.Shards[i]; k.Error != "" {
@@ -22,7 +22,8 @@ func databaseReachable(o StreamObservation) metav1.Condition {
 	}
 	note := ""
 	if len(o.Actual.Shards) > 0 {
-		note = o.Actual.Shards[0].Note // such as a new password that fails while the old one still works
+		// A note is a warning, for example that a new password fails while the old one still works.
+		note = o.Actual.Shards[0].Note
 	}
 	return trueCondition(v1alpha1.ReasonAsExpected, singleLine(localAddressPattern.ReplaceAllString(note, "")))
 }

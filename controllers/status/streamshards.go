@@ -43,8 +43,8 @@ func setShardStatus(out *v1alpha1.FelixStreamStatus, s *admin.Stream) {
 	out.Bytes = resource.NewQuantity(bytes, resource.BinarySI)
 }
 
-// SameButNumbers reports whether two statuses differ only in offsets and byte counts. These change with every record, so
-// writing them can be deferred.
+// SameButNumbers reports whether two statuses differ only in offsets and byte counts. Those numbers change with every
+// record, so the caller may defer writing such a status.
 func SameButNumbers(a, b *v1alpha1.FelixStreamStatus) bool {
 	return equalStatus(withoutNumbers(a), withoutNumbers(b))
 }
@@ -69,7 +69,6 @@ func shardLeader(k *admin.Shard) string {
 	return k.Leader
 }
 
-// shardInSync reports whether all replicas of a shard are in sync.
 func shardInSync(k *admin.Shard) bool {
 	return k.Error == "" && len(k.InSync) >= len(k.Replicas)
 }

@@ -7,7 +7,6 @@ import (
 	"felix.dev/felix/controllers/fleet"
 )
 
-// faults is the set of failures that a test has injected.
 type faults struct {
 	unreachable   bool
 	lagging       map[string]bool  // nodes that do not catch up

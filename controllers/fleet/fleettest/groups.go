@@ -5,7 +5,6 @@ import (
 	"slices"
 )
 
-// group is a simulated Raft group.
 type group struct {
 	id      uint32
 	target  []string // desired replicas, preferred leader first
@@ -14,10 +13,9 @@ type group struct {
 	term    uint64
 }
 
-// member is a replica of a group.
 type member struct {
 	node     string
-	diskID   int // ID of the data directory that the member was added with; it cannot vote without it
+	diskID   int // ID of the data directory that the member joined with; with another directory the member cannot vote
 	voter    bool
 	caughtUp bool
 }
@@ -44,7 +42,6 @@ func groupSize(want, n int) int {
 	return n
 }
 
-// wantedSize returns the desired number of replicas of g. s.mu must be held.
 func (s *Sim) wantedSize(g *group) int {
 	if g.id == 0 {
 		return groupSize(s.voters, len(s.brokers))
@@ -68,7 +65,7 @@ func (s *Sim) chooseTargets() {
 			rank := func(node string) int {
 				switch x := s.brokers[node]; {
 				case x.draining && slices.Contains(old, node):
-					return 2 // kept only while there is no replacement
+					return 2 // a draining broker keeps its replica only while there is no replacement
 				case x.draining || !x.up && !slices.Contains(old, node):
 					return 3
 				case slices.Contains(old, node):
@@ -142,7 +139,8 @@ func (s *Sim) balanceReplicas(load map[string]int) {
 	}
 }
 
-// orderTarget rotates chosen by group ID to spread leaders, keeping the preferred leader first. s.mu must be held.
+// orderTarget returns chosen in the order for g.target. It rotates the nodes by group ID to spread leaders, but keeps
+// g's preferred leader first. s.mu must be held.
 func (s *Sim) orderTarget(g *group, chosen []string) []string {
 	out := slices.Sorted(slices.Values(chosen))
 	if len(out) == 0 {
@@ -171,7 +169,8 @@ func (s *Sim) electLeaders() {
 		for _, m := range g.members {
 			nodes = append(nodes, m.node)
 		}
-		// A lagging voter leads if no other can, because any majority has all committed entries.
+		// Prefer a caught-up voter, but elect a lagging voter if there is none. That is safe, because any majority has
+		// all committed entries.
 		for _, caughtUp := range []bool{true, false} {
 			for _, node := range nodes {
 				if g.leader == "" && s.canLead(g, node) && (g.member(node).caughtUp || !caughtUp) {

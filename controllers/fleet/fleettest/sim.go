@@ -22,7 +22,7 @@ type Sim struct {
 	replicas       int    // replication factor
 	voters         int    // desired number of metadata voters
 	groupCount     int    // number of Raft groups, excluding the metadata group
-	movesPerStep   int    // replica moves per step; at 0, only Step advances the simulation
+	movesPerStep   int    // replica moves per step; if 0, ClusterStatus does not advance the simulation
 	brokers        map[string]*broker
 	groups         []*group              // metadata group first; empty before bootstrap
 	disks          map[string]int        // ID of each node's data directory, which outlives its pod
@@ -33,7 +33,6 @@ type Sim struct {
 	counts         Counts
 }
 
-// broker is a member of the cluster.
 type broker struct {
 	node     string
 	diskID   int
@@ -85,7 +84,8 @@ func (s *Sim) ID() string {
 	return s.id
 }
 
-// Peek returns the cluster's status. Unlike ClusterStatus, it is not counted, takes no step and never fails.
+// Peek returns the cluster's status. Unlike ClusterStatus, it does not appear in Counts, does not advance the
+// simulation and never fails.
 func (s *Sim) Peek() admin.ClusterStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()

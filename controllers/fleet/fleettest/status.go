@@ -93,7 +93,7 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 }
 
 // keepsMajorityWithout reports whether g has a majority of live, caught-up voters without the given broker. A group
-// with a single replica never survives its loss. s.mu must be held.
+// with a single replica has no majority without that replica. s.mu must be held.
 func (s *Sim) keepsMajorityWithout(g *group, without string) bool {
 	voters, healthy := 0, 0
 	for _, m := range g.members {

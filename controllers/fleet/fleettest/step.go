@@ -2,8 +2,8 @@ package fleettest
 
 import "slices"
 
-// Step advances background work. Running brokers catch up, and groups make one membership change each, up to the number set
-// by SetSpeed but at least one.
+// Step advances background work. Running brokers catch up, and each group makes at most one membership change. SetSpeed
+// limits the total number of changes, but one change is always allowed.
 func (s *Sim) Step() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,6 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// stream is a catalog entry with its shards' counters.
 type stream struct {
 	spec        admin.StreamSpec
 	incarnation string
@@ -19,7 +18,6 @@ type stream struct {
 	bytes       []int64
 }
 
-// durabilityPostgres is the durability of streams stored in PostgreSQL.
 const durabilityPostgres = "Postgres"
 
 // Streams returns all streams, or those of a tenant and a namespace.
@@ -157,7 +155,6 @@ func setIfPresent[T any](to, from *T) {
 	}
 }
 
-// checkCondition returns a conflict error unless x satisfies the given condition.
 func checkCondition(x *stream, only admin.StreamCondition) error {
 	if only.Incarnation != "" && only.Incarnation != x.incarnation || only.Owner != nil && *only.Owner != x.spec.Owner {
 		return &admin.Error{Code: admin.CodeConflict, Retry: admin.RetryFatal, Message: "the stream has a different ID or owner"}
@@ -165,7 +162,6 @@ func checkCondition(x *stream, only admin.StreamCondition) error {
 	return nil
 }
 
-// normalizeSpec validates and normalizes a spec as the catalog does.
 func normalizeSpec(spec admin.StreamSpec) (admin.StreamSpec, error) {
 	read, err := spec.CatalogSpec()
 	if err != nil {

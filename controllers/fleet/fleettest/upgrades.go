@@ -6,7 +6,8 @@ import (
 	"felix.dev/felix/broker/admin"
 )
 
-// SetFormat sets the format versions. Without them, the brokers behave like a release without finalization.
+// SetFormat sets the format versions that the brokers report. Until it is called, the brokers behave like a release
+// that does not support finalization.
 func (s *Sim) SetFormat(finalized, supported int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
