@@ -85,7 +85,7 @@ func (c *Cache) Delete(ctx context.Context, key string) (removed []byte, found b
 	return m.Value, m.Value != nil, nil
 }
 
-// DeleteIfVersion removes a key, or returns a *CacheConflictError unless it has the expected version.
+// DeleteIfVersion removes a key. It returns a *CacheConflictError unless the key has the expected version.
 func (c *Cache) DeleteIfVersion(ctx context.Context, key string, expected uint64) error {
 	_, err := c.writeIf(ctx, &wire.CacheDeleteIf{CacheRef: c.ref, Key: key, Version: expected})
 	return err

@@ -20,11 +20,11 @@ type WatchConfig struct {
 	Key, Prefix string
 	// Snapshot delivers the current values before the changes.
 	Snapshot bool
-	// From maps shards to the first version to deliver, and overrides Snapshot for them.
+	// From maps a shard to the first version to deliver. Snapshot is ignored for the shards in From.
 	From map[uint32]uint64
 	// ResumeTimeout is how long an interrupted watch tries to resume. Defaults to 30s.
 	ResumeTimeout time.Duration
-	// OnLagged is called when a broker ends the watch of a shard for being too slow. The watch then resumes.
+	// OnLagged is called when a broker ends a shard's watch because the watcher is too slow. The watch then resumes.
 	OnLagged func(shard uint32)
 }
 
@@ -33,9 +33,9 @@ type CacheEventKind string
 
 // The kinds of cache events.
 const (
-	// CachePut is a new value, or a current one in a snapshot.
+	// CachePut reports that a key was set, or delivers a key's current value as part of a snapshot.
 	CachePut CacheEventKind = "put"
-	// CacheDelete is a key that was deleted or has expired.
+	// CacheDelete reports that a key was deleted or has expired.
 	CacheDelete CacheEventKind = "delete"
 	// CacheReset means that changes of a shard were compacted before the watch read them. Discard
 	// the values received from that shard; its current values follow.
@@ -99,7 +99,7 @@ type cacheWatcher struct {
 	cfg           WatchConfig
 	filter        wire.CacheFilter
 	totalShards   uint32 // the cache's shard count
-	watchedShards uint32 // the number of watched shards
+	watchedShards uint32
 	stop          context.CancelCauseFunc
 
 	mu         sync.Mutex // held while handle runs
@@ -128,7 +128,7 @@ func (w *cacheWatcher) deliver(e CacheEvent) error {
 	return w.handlerErr
 }
 
-// watchShard delivers one shard's events. It restarts from a new snapshot whenever its position is no longer retained.
+// watchShard delivers one shard's events. If the next change is no longer retained, it restarts from a new snapshot.
 func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	var err error
 	switch from, resumes := w.cfg.From[shard]; {
@@ -158,8 +158,8 @@ func (w *cacheWatcher) watchShard(ctx context.Context, shard uint32) error {
 	}
 }
 
-// restartFromSnapshot calls followSnapshot after the position was lost. It returns io.EOF if the cache's shard count
-// has changed, which means that the cache was deleted and recreated.
+// restartFromSnapshot calls followSnapshot when the watch cannot continue from its offset. It returns io.EOF if the
+// cache's shard count has changed, which means that the cache was deleted and recreated.
 func (w *cacheWatcher) restartFromSnapshot(ctx context.Context, shard uint32) error {
 	total, err := w.cache.shards(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func (w *cacheWatcher) follow(ctx context.Context, shard uint32, start Start) er
 	if err != nil {
 		return err
 	}
-	defer func() { _ = sub.Close() }() // Close never fails
+	defer func() { _ = sub.Close() }() // Subscription.Close always returns nil
 	err = w.deliver(CacheEvent{Kind: CacheReady, Shard: shard})
 	for err == nil {
 		var frames []Frame

@@ -14,14 +14,14 @@ import (
 
 // Client is a set of connections to a broker or a cluster. Create one with [Dial]. It is safe for concurrent use.
 type Client struct {
-	cfg    Config // defaults are applied
+	cfg    Config // the caller's configuration, with defaults applied
 	log    *slog.Logger
 	tls    *tlsSource
 	tokens *tokencache.Cache
 
 	dialer *dialer.Dialer
 	pool   *pool.Pool[*conn]
-	// lifetime ends with Close. It is independent of any caller's context.
+	// lifetime is cancelled by Close. It is independent of any caller's context.
 	lifetime context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // the client's background goroutines
@@ -33,7 +33,7 @@ type Client struct {
 	resultChannels sync.Pool // reusable empty channels for responseWaiter.done
 
 	mu sync.Mutex
-	// Guarded by mu.
+	// mu guards the fields below.
 	subs       map[*Subscription]struct{}
 	publishers map[*Publisher]struct{}
 	closed     bool
@@ -96,7 +96,7 @@ func (c *Client) Close() error {
 	return errors.Join(append(errs, c.dialer.Close())...)
 }
 
-// track adds v to set, which is c.subs or c.publishers, so that Close closes it. It returns false if c is closed.
+// track adds v to set (c.subs or c.publishers), so that Client.Close closes v. It returns false if c is closed.
 func track[T comparable](c *Client, set *map[T]struct{}, v T) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,7 +15,6 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// conn is one connection to one broker.
 type conn struct {
 	pool.Conn
 	client *Client
@@ -27,12 +26,13 @@ type conn struct {
 	events     *eventstream.Matcher
 	// acceptedToken is the last token that the broker accepted on this connection.
 	acceptedToken atomic.Pointer[string]
-	// requests is nil until the first shard request, and after the stream has failed.
+	// requests is the stream that carries shard requests. It is nil until the first request, and after the stream has
+	// failed.
 	requests atomic.Pointer[requestStream]
 
 	mu sync.Mutex
-	// initialStream is the stream that authenticated the connection. The first caller that needs a stream takes it, and
-	// it is nil afterwards. Guarded by mu.
+	// initialStream is the stream that authenticated the connection. It is reused by the first caller that needs a
+	// stream, and is nil afterwards. Guarded by mu.
 	initialStream *controlStream
 }
 
@@ -56,7 +56,7 @@ func (c *Client) serveConn(cn *conn) {
 	cn.acceptEvents()
 }
 
-// newConn connects to ip, to which addr resolved, and authenticates.
+// newConn connects to ip, the resolved form of addr, and authenticates. learned is false for a configured address.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
@@ -92,7 +92,7 @@ func causeOf(ctx context.Context, err error) error {
 	return err
 }
 
-// acceptEvents accepts event streams until the connection closes, and then waits for its goroutines.
+// acceptEvents accepts event streams until the connection closes, and then waits for the goroutines that it started.
 func (cn *conn) acceptEvents() {
 	ctx := cn.Link.Context()
 	var handlers sync.WaitGroup
@@ -102,12 +102,13 @@ func (cn *conn) acceptEvents() {
 		if err != nil {
 			return
 		}
-		// A stream whose hello is late must not block the others.
+		// Use a goroutine per stream, so that a late first frame on one stream does not delay other streams.
 		handlers.Go(func() { cn.deliverEventStream(ctx, s) })
 	}
 }
 
-// deliverEventStream reads an event stream's hello and passes the stream to its subscription within RequestTimeout.
+// deliverEventStream reads the subscription ID from an event stream and passes the stream to that subscription. It
+// cancels the stream if no subscription accepts it within RequestTimeout.
 func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStream) {
 	timeout := cn.client.cfg.RequestTimeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -124,7 +125,7 @@ func (cn *conn) deliverEventStream(ctx context.Context, s transport.ReceiveStrea
 	}
 }
 
-// readHello reads the first frame of an event stream.
+// readHello reads the first frame of an event stream and returns the subscription ID in that frame.
 func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 	if err := e.Receiver.SetReadDeadline(deadline); err != nil {
 		return 0, err
@@ -144,7 +145,7 @@ func readHello(e *eventstream.Stream, deadline time.Time) (uint64, error) {
 // while a client is connected.
 const topologyRefreshInterval = time.Minute
 
-// followTopology adds the cluster's brokers to the pool's address list, and repeats that until cn closes.
+// followTopology periodically adds the cluster's brokers to the pool's address list, until cn closes.
 func (c *Client) followTopology(cn *conn) {
 	ctx := cn.Link.Context()
 	for {

@@ -30,7 +30,7 @@ type controlStream struct {
 // expiredDeadline interrupts blocked reads and writes when it is set as their deadline.
 var expiredDeadline = time.Unix(1, 0)
 
-// interruptWith makes reads and writes of the stream fail when ctx ends, until stop is called.
+// interruptWith arranges for reads and writes on the stream to fail when ctx ends. Calling stop undoes that.
 func (st *controlStream) interruptWith(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		// SetDeadline fails only if the stream is already closed.
@@ -69,7 +69,8 @@ func (cn *conn) openAuthenticated(ctx context.Context) (st *controlStream, ok *w
 	return st, ok, nil
 }
 
-// withToken calls use with an auth frame. If the broker rejects the token, it retries once with a new token.
+// withToken calls use with an encoded auth message. If the broker rejects the token, withToken retries once with a new
+// token.
 func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) error {
 	c := cn.client
 	flags := offeredFlags
@@ -91,8 +92,8 @@ func (cn *conn) withToken(ctx context.Context, use func(auth []byte) error) erro
 	}
 }
 
-// readAuth reads the response to an auth. A broker that rejects the token may stop reading first, so writeErr is
-// returned only if there is no response.
+// readAuth reads the response to an auth message. writeErr is the result of writing that message. A broker that rejects
+// the token may stop reading before it responds, so writeErr is returned only if there is no response.
 func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 	m, err := readMessage(st.frames)
 	if err != nil {
@@ -113,7 +114,6 @@ func (st *controlStream) readAuth(writeErr error) (*wire.AuthOK, error) {
 	return nil, &ProtocolError{Where: whereControl, Err: fmt.Errorf("unexpected response %q to auth", m.MessageType())}
 }
 
-// openControlStream returns an authenticated stream.
 func (cn *conn) openControlStream(ctx context.Context) (*controlStream, error) {
 	if st := cn.takeInitialStream(); st != nil {
 		return st, nil
@@ -194,9 +194,9 @@ func (cn *conn) requestContext(ctx context.Context) (context.Context, context.Ca
 	})
 }
 
-// requestError converts the error of a request for the caller. It returns the cause if ctx has ended, and a definitive
-// error unchanged. Any other error becomes a retryable lost connection, so a caller whose request has side effects must
-// report an unknown outcome itself.
+// requestError converts a request's error for the caller. It returns the context's cause if ctx has ended. Errors from
+// a broker or the token source are returned unchanged. Any other error is reported as a lost connection and marked
+// retryable, so a caller whose request has side effects must report an unknown outcome itself.
 func (cn *conn) requestError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
@@ -210,7 +210,8 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 		return err
 	}
 	if errors.Is(err, net.ErrClosed) {
-		// A connection's streams fail just before it reports its end. Wait, so that a retry does not pick it again.
+		// Streams fail slightly before their connection is marked as closed. Wait for the connection, so that a retry
+		// does not select the same connection.
 		select {
 		case <-cn.Link.Context().Done():
 		case <-ctx.Done():
@@ -225,7 +226,6 @@ func (cn *conn) requestError(ctx context.Context, err error) error {
 // errNoResponse means that a stream ended or timed out without a response. The broker is presumed to be down.
 var errNoResponse = errors.New("no response")
 
-// readMessage reads one JSON message.
 func readMessage(f *framebuf.Buffer) (wire.Message, error) {
 	for {
 		h, payload, ok, err := f.Peek()

@@ -44,8 +44,8 @@ type shardRequest struct {
 	frame    multiplex.Frame
 	route    requestRoute
 	lastAddr string // the broker of the last attempt, or "" if none was connected
-	// deadline ends the request. It is a time instead of a context, because creating a context costs more than encoding
-	// a request.
+	// deadline is when the request times out. A context is not used, because creating one costs more than encoding a
+	// request.
 	deadline time.Time
 }
 
@@ -59,7 +59,6 @@ func (r *shardRequest) connect(ctx context.Context, addr string) (*conn, error) 
 	return r.client.pool.Get(ctx, addr, false)
 }
 
-// attempt sends the request and follows redirects.
 func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 	c := r.client
 	for range maxRedirects + 1 {
@@ -78,7 +77,7 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 		if !ok {
 			return response, err
 		}
-		// A broker that redirects to its own address shares that address with the leader.
+		// If a broker redirects to its own address, it shares that address with the leader, so ask it to proxy.
 		r.route = requestRoute{addr: moved.Addr, proxy: moved.Addr == cn.Addr}
 		c.requestRoutes.set(&r.target, Shards{Count: moved.Shards, Routing: moved.Routing}, r.route)
 	}
@@ -96,13 +95,13 @@ func (r *shardRequest) failOver(err error) {
 	}
 }
 
-// maxRequestRoutes limits the streams and caches whose leaders are remembered.
+// maxRequestRoutes limits the number of streams and caches in requestRoutes.
 const maxRequestRoutes = 4096
 
 // requestRoute is the destination of a shard's requests. The zero value is any broker.
 type requestRoute struct {
 	addr  string
-	proxy bool // the broker forwards instead of redirecting
+	proxy bool // ask the broker to forward the request to the leader instead of redirecting
 }
 
 // requestRoutes caches the leaders that redirects have reported. The zero value is ready to use.

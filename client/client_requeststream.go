@@ -19,27 +19,27 @@ const maxUnsentRequestBytes = 32 << 20
 // requestStream carries all shard requests of one connection. Its goroutines end with the connection.
 type requestStream struct {
 	conn *conn
-	wake chan struct{} // capacity 1; signals the writer
+	wake chan struct{} // wakes writeLoop; capacity 1
 
 	mu          sync.Mutex
 	unsent      []byte
 	waiting     map[uint64]responseWaiter
-	expiryTimer *time.Timer // calls expire; one timer costs much less than one per request
-	expiryAt    time.Time   // when expiryTimer fires, or zero
+	expiryTimer *time.Timer // runs expire for all requests, which is much cheaper than a timer per request
+	expiryAt    time.Time   // when expiryTimer fires, or zero if it is not running
 	lastID      uint64
-	sentID      uint64 // requests up to this ID may have reached the broker
+	sentID      uint64 // highest request ID that may have reached the broker
 	err         error  // the error that ended the stream, or nil
 }
 
 type requestResult struct {
 	response       wire.Message
 	err            error
-	outcomeUnknown bool // err is set, and the broker may have applied the request
+	outcomeUnknown bool // the request failed with err, but the broker may have applied it
 }
 
 // responseWaiter is a request that awaits its response.
 type responseWaiter struct {
-	done     chan requestResult // capacity 1
+	done     chan requestResult // receives the request's result; capacity 1
 	deadline time.Time
 }
 
@@ -84,7 +84,8 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 		r = <-done
 	}
 	if r.outcomeUnknown && t.Wait > 0 {
-		_ = rs.send(&multiplex.Frame{ID: f.ID}, responseWaiter{}) // otherwise the poll ends at its deadline
+		// Cancel the long poll on the broker. If the cancellation cannot be sent, the poll ends at its deadline.
+		_ = rs.send(&multiplex.Frame{ID: f.ID}, responseWaiter{})
 	}
 	if r.outcomeUnknown && !t.Repeatable {
 		return nil, unacknowledgedError(f.Message, r.err)
@@ -100,7 +101,7 @@ func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target
 
 func unacknowledgedError(request wire.Message, cause error) error {
 	if errors.Is(cause, ErrRetryable) {
-		cause = errors.New(cause.Error()) // hides the cause's retry class, which does not apply to an unknown outcome
+		cause = errors.New(cause.Error()) // Keep only the text, so that an unknown outcome does not match ErrRetryable.
 	}
 	return &Error{
 		Code: wire.CodeUnacknowledged, Retry: wire.RetryOutcomeUnknown,
@@ -108,7 +109,8 @@ func unacknowledgedError(request wire.Message, cause error) error {
 	}
 }
 
-// send queues a request and assigns its ID, or queues a cancellation if w is zero.
+// send assigns an ID to a request and queues the request. If w is zero, it queues a cancellation of request f.ID
+// instead.
 func (rs *requestStream) send(f *multiplex.Frame, w responseWaiter) (err error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -162,7 +164,7 @@ func (rs *requestStream) expire() {
 	}
 }
 
-// complete delivers a request's result, unless it already has one.
+// complete delivers a request's result. It does nothing if the request has already completed.
 func (rs *requestStream) complete(id uint64, r requestResult) {
 	rs.mu.Lock()
 	done := rs.waiting[id].done
@@ -173,7 +175,8 @@ func (rs *requestStream) complete(id uint64, r requestResult) {
 	}
 }
 
-// fail ends the stream. unknown reports whether the broker may have applied the requests that were sent.
+// fail ends the stream and fails all waiting requests. unknown is true if the broker may have applied the requests that
+// were sent.
 func (rs *requestStream) fail(err error, unknown bool) {
 	rs.conn.requests.CompareAndSwap(rs, nil)
 	rs.mu.Lock()
@@ -199,7 +202,7 @@ func (rs *requestStream) run() {
 		stop()
 		st.cancel()
 		writer.Wait()
-		// A broker that ends the stream with an error has responded to all requests that it applied.
+		// If the broker ended the stream with an error, it has already responded to every request that it applied.
 		unknown = !isA[*Error](err)
 		err = rs.conn.requestError(c.lifetime, err)
 	}
@@ -223,7 +226,7 @@ func (rs *requestStream) writeLoop(ctx context.Context, st *controlStream) {
 			return
 		}
 		if concurrent {
-			runtime.Gosched() // lets the other runnable callers share this write
+			runtime.Gosched() // yield, so that concurrent callers can add their requests to this write
 		}
 		rs.mu.Lock()
 		out, rs.unsent, rs.sentID, concurrent = rs.unsent, out[:0], rs.lastID, len(rs.waiting) > 1
@@ -236,7 +239,8 @@ func (rs *requestStream) writeLoop(ctx context.Context, st *controlStream) {
 			_ = st.stream.SetWriteDeadline(deadline) // fails only on a closed stream
 		}
 		if _, err := st.stream.Write(out); err != nil {
-			_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // the broker may have sent its reason
+			// Give readLoop time to receive any error that the broker sent before it stopped reading.
+			_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout))
 			return
 		}
 		if cap(out) > framebuf.RetainedSize {

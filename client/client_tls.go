@@ -10,17 +10,16 @@ import (
 	"felix.dev/felix/internal/reload"
 )
 
-// alpn is the name of the protocol in the TLS handshake.
+// alpn is the ALPN protocol ID that the client offers in the TLS handshake.
 const alpn = "felix/1"
 
 // tlsSource provides the TLS configuration that new connections share, except for the server name. It reloads the CA file
 // for each connection, because a cluster rotates its CA while clients run.
 type tlsSource struct {
 	shared      func() *tls.Config
-	certificate certificateSource // nil without a client certificate
+	certificate certificateSource // source of the client certificate, or nil if there is none
 }
 
-// newTLSSource loads the configured files and fails if one is unusable.
 func newTLSSource(cfg *Config) (*tlsSource, error) {
 	certificate, err := clientCertificate(cfg)
 	if err != nil {
@@ -43,7 +42,7 @@ func newTLSSource(cfg *Config) (*tlsSource, error) {
 			if !roots.AppendCertsFromPEM(pem[0]) {
 				return nil, fmt.Errorf("felix: CA file %s contains no PEM certificate", cfg.CAFile)
 			}
-			// The session cache is new too, so that sessions verified by a removed CA are not resumed.
+			// tlsConfig creates a new session cache, so that sessions verified by a removed CA are not resumed.
 			return tlsConfig(roots), nil
 		},
 		OnChange: func(_ *tls.Config, err error) {
@@ -68,11 +67,10 @@ func tlsConfig(roots *x509.CertPool) *tls.Config {
 	}
 }
 
-// config returns the configuration for a new connection.
 func (t *tlsSource) config(serverName string) *tls.Config {
 	conf := t.shared().Clone()
 	conf.ServerName = serverName
-	if t.certificate != nil { // a resumed session would keep the previous certificate
+	if t.certificate != nil { // Disable session resumption, because a resumed session would keep using the previous client certificate.
 		conf.GetClientCertificate, conf.ClientSessionCache = t.certificate, nil
 	}
 	return conf

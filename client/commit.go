@@ -7,7 +7,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// OffsetMismatchError reports that a conditional write expected another offset. Nothing was written.
+// OffsetMismatchError reports that the shard's next offset differs from the offset that a conditional write expected.
+// Nothing was written.
 type OffsetMismatchError struct {
 	// Next is the shard's next offset. It also counts uncommitted records and offsets that hold no record.
 	Next uint64
@@ -17,7 +18,7 @@ func (e *OffsetMismatchError) Error() string {
 	return fmt.Sprintf("felix: the shard's next offset is %d, not the expected offset; nothing was written", e.Next)
 }
 
-// StateChange sets a key of a shard's state to Value, or deletes it.
+// StateChange sets a key of a shard's state to Value, or deletes the key if Delete is set.
 type StateChange struct {
 	Key    string
 	Value  []byte
@@ -31,7 +32,7 @@ type Commit struct {
 	Event     []byte
 	// Changes are applied in order.
 	Changes []StateChange
-	// ExpectedOffset, if set, is the only offset that the event may receive.
+	// ExpectedOffset, if set, makes the commit fail unless the event would be stored at this offset.
 	ExpectedOffset *uint64
 }
 
@@ -75,8 +76,8 @@ func (c *Client) State(ctx context.Context, s Stream, entityKey []byte, key stri
 	return StateValue{Found: v.Value != nil, Value: v.Value, Version: deref(v.Version), AsOf: v.AsOf}, nil
 }
 
-// PublishIf appends payloads to a shard only if the first one receives the expected offset. It stores all of them or
-// none, and returns an *OffsetMismatchError if the condition fails.
+// PublishIf atomically appends payloads to a shard if the shard's next offset equals expected. Otherwise it stores
+// nothing and returns an *OffsetMismatchError.
 func (c *Client) PublishIf(ctx context.Context, s Stream, shard uint32, expected uint64, payloads ...[]byte) error {
 	_, err := call[*wire.PublishOK](ctx, c, &wire.PublishIf{
 		StreamRef: c.streamRef(s), Shard: &shard, ExpectedOffset: expected, Records: wire.RecordsOf(payloads...),
@@ -91,7 +92,8 @@ type Trim struct {
 	Before uint64
 	// ExpectedOffset, if set, must equal the shard's next offset.
 	ExpectedOffset *uint64
-	// Headers is returned in CursorError.TrimHeaders, for example to name a snapshot of the removed records.
+	// Headers is opaque data that is returned in CursorError.TrimHeaders. For example, it can name a snapshot of the
+	// removed records.
 	Headers []byte
 }
 

@@ -37,10 +37,10 @@ type Config struct {
 	Addrs []string
 	// Transport selects QUIC, TCP, or QUIC with a fallback to TCP. Defaults to TransportQUIC.
 	Transport Transport
-	// NoDirectPublish keeps publishers at the broker that the client is connected to, which forwards their records. By
-	// default, a publisher with acknowledgements connects to each shard's leader if it can.
+	// NoDirectPublish makes publishers send all records through the broker that the client is connected to. By default,
+	// a publisher with acknowledgements connects to each shard's leader if that leader is reachable.
 	NoDirectPublish bool
-	// Peers is for brokers only, which connect to each other through their peer port. Leave it nil.
+	// Peers is set only by brokers, to connect to each other's peer port. Applications leave it nil.
 	Peers *transport.PeerDialer
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
 	Network network.Host
@@ -158,7 +158,6 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// withDefaults fills the zero fields that have a default.
 func (c *Config) withDefaults() Config {
 	f := *c
 	setDefault(&f.Transport, TransportQUIC)
@@ -192,8 +191,8 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
-// The flags and features that the client offers in every auth: the frames and messages that it can read. The feature
-// bits of requests are omitted, because the broker advertises those.
+// The flags and features that the client offers when it authenticates. They describe the frames and messages that the
+// client can read. Features that describe requests are omitted, because only brokers advertise those.
 const (
 	offeredFlags    = wire.Flags(0x1FFF)
 	offeredFeatures = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |

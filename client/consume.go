@@ -17,8 +17,8 @@ import (
 type ConsumeConfig struct {
 	// Concurrency is the number of handler calls that can run at once. Defaults to 1.
 	Concurrency int
-	// MaxPrefetch limits the records of each shard that are claimed in addition to Concurrency. Within this limit, Consume
-	// claims about half a second of work. Defaults to 3000. A negative value disables prefetching.
+	// MaxPrefetch is the number of records per shard that Consume may claim in addition to Concurrency. Within this
+	// limit, Consume claims about half a second of work. Defaults to 3000. A negative value disables prefetching.
 	MaxPrefetch int
 	// Visibility is the length of a claim, and thus the delay before the records of a crashed consumer are redelivered.
 	// Consume extends its claims, so a handler can run for longer. Defaults to 30s. It must be between 100ms and 12h.
@@ -27,7 +27,7 @@ type ConsumeConfig struct {
 	RetryDelay time.Duration
 	// MaxAttempts is the number of deliveries after which a record becomes a dead letter. Defaults to 5.
 	MaxAttempts uint32
-	// Metadata fills in Delivery.Metadata.
+	// Metadata requests each record's metadata in Delivery.Metadata.
 	Metadata bool
 	// OnError, if set, receives the broker and network errors that Consume retries. It may be called concurrently.
 	OnError func(error)
@@ -47,7 +47,8 @@ type consumer struct {
 	cfg   ConsumeConfig
 	jobs  chan *job
 	fail  context.CancelCauseFunc
-	// incarnation is set by the first poll response that has one. All later requests are restricted to it.
+	// incarnation distinguishes the stream from recreated streams of the same name. It is taken from the first poll
+	// response that includes it, and all later requests apply only to that incarnation.
 	incarnation atomic.Pointer[string]
 }
 
@@ -85,7 +86,7 @@ func (c *Client) Consume(ctx context.Context, s Stream, group string, cfg Consum
 	return err
 }
 
-// run consumes until ctx ends, and then stops polling, handling and settling in that order.
+// run consumes until ctx ends. It then stops polling, waits for the handlers and sends the remaining acknowledgements.
 func (k *consumer) run(ctx context.Context, handle func(context.Context, Delivery) error) error {
 	polls, cancelPolls := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancelPolls()
@@ -137,7 +138,7 @@ func (k *consumer) followShards(ctx context.Context, start func(shard uint32)) {
 		case err == nil || ctx.Err() != nil:
 		case !retryable(err) || known == 0 && codeOf(err) == wire.CodeNotFound:
 			k.fail(err)
-		case known == 0: // once shards are known, their polls report errors
+		case known == 0: // Report lookup errors only until the first success. After that, each shard's poll loop reports errors.
 			k.reportError(err)
 		}
 		for ; known < shards.Count; known++ {
@@ -157,7 +158,7 @@ func (k *consumer) reportError(err error) {
 }
 
 const (
-	// maxPrefetchBytes is the size of unfinished records at which polling of a shard pauses.
+	// maxPrefetchBytes limits the bytes of a shard's claimed but unhandled records. Polling pauses at this limit.
 	maxPrefetchBytes = 16 << 20
 	// prefetchPeriod is the length of each of the two periods over which the handlers' rate is measured.
 	prefetchPeriod = 250 * time.Millisecond
@@ -170,8 +171,8 @@ type job struct {
 	Delivery
 	shard     *shardConsumer
 	size      int         // bytes of the payload and metadata
-	claimLost atomic.Bool // the claim has ended
-	done      bool        // guarded by shard.mu
+	claimLost atomic.Bool // the broker reported the claim as stale, so the handler is skipped
+	done      bool        // the record's outcome is decided; guarded by shard.mu
 }
 
 func deliverySize(d *Delivery) int {
@@ -197,19 +198,19 @@ func (j *job) run(ctx context.Context, handle func(context.Context, Delivery) er
 	j.shard.finish(j, r)
 }
 
-// shardConsumer claims and settles the records of one shard.
+// shardConsumer claims the records of one shard and settles them, that is, acknowledges, nacks or releases them.
 type shardConsumer struct {
 	*consumer
 	index                uint32
-	wakePoll, wakeSettle chan struct{} // wake pollLoop and settleLoop
+	wakePoll, wakeSettle chan struct{}
 	settleErr            error
 
 	mu              sync.Mutex
-	claimed         []*job // includes jobs that finished since the last poll
+	claimed         []*job // unfinished jobs, plus jobs that finished since the last poll
 	unfinished      int
 	unfinishedBytes int // total size of the unfinished jobs
 	outcomes        []wire.GroupRange
-	recentFinished  [2]int // jobs finished in this prefetchPeriod and the previous one
+	recentFinished  [2]int // number of jobs finished in the current and the previous prefetchPeriod
 	periodEnd       time.Time
 }
 
@@ -240,7 +241,7 @@ func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
 		if s.incarnation.Load() == nil {
 			s.incarnation.CompareAndSwap(nil, new(incarnation))
 		}
-		if *s.incarnation.Load() != incarnation { // the stream was recreated between the first polls of two shards
+		if *s.incarnation.Load() != incarnation { // The stream was recreated between another shard's first poll and this shard's.
 			return &Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "stream was deleted: " + s.group.stream.String()}
 		}
 	}
@@ -255,8 +256,8 @@ func (s *shardConsumer) ref() wire.GroupRef {
 	return s.group.ref(s.index)
 }
 
-// recordsToClaim returns the size of the next poll. Slow handlers prefetch nothing, which leaves the backlog to other
-// consumers.
+// recordsToClaim returns the number of records to request in the next poll. If the handlers are slow, nothing is
+// prefetched, which leaves the backlog to other consumers.
 func (s *shardConsumer) recordsToClaim(now time.Time) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -298,7 +299,7 @@ func (s *shardConsumer) finish(j *job, outcome wire.GroupRange) {
 	signal(s.wakeSettle)
 }
 
-// appendRange adds a range of one record, and merges it with the last range if possible.
+// appendRange appends r, which covers one record, to ranges. It merges r into the last range if possible.
 func appendRange(ranges []wire.GroupRange, r wire.GroupRange) []wire.GroupRange {
 	if n := len(ranges); n > 0 {
 		last := &ranges[n-1]
@@ -310,7 +311,8 @@ func appendRange(ranges []wire.GroupRange, r wire.GroupRange) []wire.GroupRange 
 	return append(ranges, r)
 }
 
-// settleLoop sends outcomes and extends claims. Outcomes accumulate while a request is in flight.
+// settleLoop sends the handlers' results to the broker and extends claims, until handled is closed. Results are batched
+// while a request is in flight.
 func (s *shardConsumer) settleLoop(ctx context.Context, handled <-chan struct{}) error {
 	tick := time.NewTicker(s.cfg.Visibility / 3)
 	defer tick.Stop()
@@ -337,7 +339,7 @@ func (s *shardConsumer) sendOutcomes(ctx context.Context) error {
 	s.outcomes = nil
 	s.mu.Unlock()
 	signal(s.wakePoll)
-	_, err := s.settle(ctx, ranges) // the broker redelivers records with stale claims
+	_, err := s.settle(ctx, ranges) // stale claims need no action, because the broker redelivers their records
 	return err
 }
 

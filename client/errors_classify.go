@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/client/internal/tokencache"
 )
 
-// errorOf builds an *Error from the fields of an error message. Without a retry class, it uses the code's default.
-// Without a known code, it uses retryByText.
+// errorOf builds an *Error from the fields of an error message. If retry is empty, the retry class is the code's
+// default, or is derived from the message text if the code is missing or unknown.
 func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
 	e := &Error{Message: message}
 	known := false
@@ -36,7 +36,6 @@ func errorOf(message, code, retry string, detail *wire.ErrorDetail) *Error {
 	return e
 }
 
-// errorOfAck builds an *Error from a failed ack.
 func errorOfAck(a *wire.Ack) *Error {
 	e := &Error{Message: a.Message}
 	if a.HasCode {
@@ -107,7 +106,7 @@ func retryable(err error) bool {
 	return !errors.Is(err, ErrClosed)
 }
 
-// resendable reports whether a request had no effect and may succeed without the application's help.
+// resendable reports whether the request that failed with err had no effect and can be resent automatically.
 func resendable(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	if !ok {
@@ -117,8 +116,8 @@ func resendable(err error) bool {
 		e.Code == wire.CodeOverloaded && !e.permanent())
 }
 
-// shouldFailOver reports whether another broker may succeed where this one failed. This broker may be partitioned from
-// the shard's leader.
+// shouldFailOver reports whether another broker may succeed after err. For example, the broker that failed may be
+// partitioned from the shard's leader.
 func shouldFailOver(err error) bool {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Reason == string(wire.RefusedNotLeader)
@@ -154,8 +153,8 @@ func isDraining(err error) bool {
 	return ok && e.Code == wire.CodeDraining
 }
 
-// asCredentialsEnded returns the error with which a broker ended a stream whose token is no longer valid, or nil. The
-// stream's unacknowledged publishes were not stored.
+// asCredentialsEnded returns err as an *Error if the broker ended a stream because its token expired or the signing key
+// was removed, and otherwise nil. The unacknowledged publishes on such a stream were not stored.
 func asCredentialsEnded(err error) *Error {
 	e, ok := errors.AsType[*Error](err)
 	if ok && e.Code == wire.CodeUnauthenticated && (e.Reason == wire.ReasonTokenExpired || e.Reason == wire.ReasonKeyRemoved) {

@@ -41,7 +41,7 @@ type Forwarder struct {
 	client                  *Client
 	stream                  Stream
 	tenant, namespace, name []byte
-	wake                    chan struct{} // capacity 1
+	wake                    chan struct{} // wakes writeLoop; capacity 1
 
 	mu sync.Mutex
 	// mu guards the remaining fields.
@@ -53,7 +53,8 @@ type Forwarder struct {
 	base     uint64
 	next     int
 	inflight int
-	// leaveReason is set when sending on this stream has stopped. addr is the next broker, or "" for any.
+	// leaveReason is the reason to switch brokers, or nil. While it is set, nothing more is sent on the current stream.
+	// addr is the broker to connect to next, or "" for any.
 	leaveReason error
 	addr        string
 	// gotResponse is set once the current stream has received a response.
@@ -64,7 +65,6 @@ type Forwarder struct {
 }
 
 const (
-	// maxInflightForwards limits the batches in flight.
 	maxInflightForwards = 1024
 	// forwarderIdleTimeout is how long an idle stream stays open.
 	forwarderIdleTimeout = 30 * time.Second
@@ -81,8 +81,8 @@ func (c *Client) NewForwarder(s Stream) (*Forwarder, error) {
 	}, nil
 }
 
-// OnShardsChanged sets a function that receives the stream's shards when the broker reports that they may differ from
-// the Shards of a forwarded batch. The function must not block.
+// OnShardsChanged registers a callback. It is called with the stream's current shards when the broker reports that a
+// forwarded batch's Shards field may be out of date. The callback must not block.
 func (f *Forwarder) OnShardsChanged(changed func(Shards)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -126,7 +126,7 @@ func (f *Forwarder) Close() {
 	}
 }
 
-// encodeQueued appends the frames of the batches that can be sent to out, and marks the batches as sent.
+// encodeQueued appends to out the frames of all batches that can be sent now, and marks those batches as sent.
 func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,7 +141,8 @@ func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 		}
 		records := b.Records
 		if !hasMetadata {
-			if records.Meta.HasHeaders() { // the writer fails it in its next round
+			// The broker does not support headers. writeLoop fails this batch with errNoHeaders on its next iteration.
+			if records.Meta.HasHeaders() {
 				break
 			}
 			records.Meta = nil
@@ -174,7 +175,7 @@ func (f *Forwarder) find(id uint64) *Forward {
 	return f.queue[id-f.base]
 }
 
-// remove deletes a batch from the queue. The caller holds mu, and calls b.Done after releasing it.
+// remove deletes a batch from the queue. The caller holds mu, and must call b.Done after unlocking.
 func (f *Forwarder) remove(b *Forward) {
 	i := int(b.id - f.base)
 	f.queue[i] = nil
@@ -190,8 +191,8 @@ func (f *Forwarder) remove(b *Forward) {
 	}
 }
 
-// deferResend keeps a batch that a broker rejected because it no longer serves the shard. The next stream, to addr,
-// resends it. The caller holds mu.
+// deferResend marks b for resending after a broker that no longer serves the shard rejected b. The Forwarder stops
+// sending on the current stream and resends b on a new stream to addr. The caller holds mu.
 func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
 	if !b.awaitsResend {
 		b.awaitsResend = true
@@ -201,7 +202,7 @@ func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
 	f.addr = addr
 }
 
-// handleResponse applies one response from the broker at the address from.
+// handleResponse completes or requeues the batch that a responds to. from is the address of the responding broker.
 func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	f.mu.Lock()
 	if a.newShards != nil {
@@ -218,18 +219,19 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 		return &ProtocolError{Where: wherePublish, Err: fmt.Errorf("response to request %d, which is not in flight", a.id)}
 	}
 	f.gotResponse = true
-	throttled := f.inflight >= maxInflightForwards && f.next < len(f.queue) // the writer waits for this response
+	// At the in-flight limit, writeLoop is blocked until this response frees a slot.
+	throttled := f.inflight >= maxInflightForwards && f.next < len(f.queue)
 	var err error
 	switch {
 	case a.refused != nil && a.refused.Reason.Kind == wire.RefusedNotLeader:
 		f.deferResend(b, errors.New("another broker leads the shard"), a.refused.Reason.Addr)
 	case a.refused != nil && f.leaveReason != nil && a.refused.Reason.Kind == wire.RefusedGap:
-		f.deferResend(b, f.leaveReason, f.addr) // an earlier batch awaits a resend
+		f.deferResend(b, f.leaveReason, f.addr) // the sequence gap is an earlier batch that awaits a resend
 	case a.refused != nil:
 		err = refusedErrorOf(a.refused)
 	case a.failure != nil && a.failure.Code == wire.CodeDraining:
 		f.client.pool.MarkDraining(from)
-		f.deferResend(b, a.failure, "") // prefer a broker that is already connected
+		f.deferResend(b, a.failure, "") // an empty address prefers a broker that is already connected
 	case a.failure != nil:
 		err = a.failure
 		if shouldFailOver(a.failure) && f.leaveReason == nil && !f.client.pool.OnlyBroker(from) {
@@ -250,7 +252,6 @@ func (f *Forwarder) handleResponse(a publishResponse, from string) error {
 	return nil
 }
 
-// failAll fails all queued batches.
 func (f *Forwarder) failAll(cause error) {
 	f.failMatching(func(*Forward) bool { return true }, cause)
 }
@@ -280,7 +281,8 @@ func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 	}
 }
 
-// errNoExplicitShard fails a batch for an explicit shard, which an older broker would otherwise route by its key.
+// errNoExplicitShard is the error for a batch with Shard set if the broker is too old to support that field. Such a
+// broker would route the batch by its key.
 var errNoExplicitShard = &Error{
 	Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: "explicit_shard",
 	Message: "the upstream broker does not support publishing to an explicit shard",

@@ -23,7 +23,7 @@ func (f *Forwarder) run() {
 			f.handleConnectError(ctx, err)
 		}
 		if err != nil {
-			_ = r.Wait(ctx, retryAfterOf(err)) // hasWork checks the context
+			_ = r.Wait(ctx, retryAfterOf(err)) // Wait fails only if ctx has ended, which hasWork checks next
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (f *Forwarder) handleConnectError(ctx context.Context, err error) {
 	f.failMatching(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
 }
 
-// serve runs the writer and the reader until the stream ends. It returns nil if the stream was closed for being idle.
+// serve runs writeLoop and readResponses until the stream ends. It returns nil if the stream was closed for being idle.
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
@@ -89,13 +89,14 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	err := f.writeLoop(st)
 	if err == nil {
 		st.finishing.Store(true)
-		_ = st.stream.Close() // no batch is in flight
+		_ = st.stream.Close() // no batch is in flight, so a failed Close loses nothing
 	}
 	st.fail(err)
 	return err
 }
 
-// writeLoop writes queued batches until the stream fails, must be replaced or is idle. It returns nil if it is idle.
+// writeLoop writes queued batches until the stream fails, must be replaced or is idle. It returns nil for an idle
+// stream.
 func (f *Forwarder) writeLoop(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
@@ -113,7 +114,8 @@ func (f *Forwarder) writeLoop(st *publishStream) error {
 			lastWrite = time.Now()
 			_ = st.stream.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the stream is closed
 			if _, err := st.stream.Write(out); err != nil {
-				// A broker that stops reading may have sent the reason.
+				// The broker may have sent an error before it stopped reading. Give readResponses time to receive that
+				// error.
 				_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout))
 				if <-st.failed; asCredentialsEnded(st.err) != nil {
 					return st.err
@@ -155,10 +157,10 @@ func (f *Forwarder) oldestQueuedAt() (time.Time, bool) {
 	if len(f.queue) == 0 {
 		return time.Time{}, false
 	}
-	return f.queue[0].queuedAt, true // the first element is never nil
+	return f.queue[0].queuedAt, true // remove drops leading nil entries, so queue[0] is never nil
 }
 
-// readResponses is the reader's loop. It returns the error that ended the stream.
+// readResponses handles the broker's responses, and returns the error that ended the stream.
 func (f *Forwarder) readResponses(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.Peek()
@@ -188,7 +190,9 @@ func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
 	if asCredentialsEnded(reason) != nil {
 		for _, b := range f.queue[:f.next] {
-			if b != nil && !b.Idempotent { // an idempotent batch may have been stored by an earlier attempt
+			// The broker discarded this stream's unacknowledged batches. An idempotent batch stays marked as sent,
+			// because an earlier attempt may have stored it.
+			if b != nil && !b.Idempotent {
 				b.sent = false
 			}
 		}

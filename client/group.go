@@ -19,7 +19,8 @@ type Group struct {
 // Group returns a handle to a consumer group. It sends no request.
 func (c *Client) Group(s Stream, name string) *Group { return &Group{c, s, name} }
 
-// Delivery is a record that a consumer has claimed. It stays valid, but its payload keeps the whole response in memory.
+// Delivery is a record that a consumer has claimed. It remains valid after later polls. Payload shares memory with the
+// poll response, so retaining Payload keeps the whole response in memory.
 type Delivery struct {
 	Shard   uint32
 	Offset  uint64
@@ -31,8 +32,9 @@ type Delivery struct {
 	Skipped uint64
 	// Metadata is nil unless it was requested.
 	Metadata *Metadata
-	// Incarnation distinguishes the stream from others that had the same name. Ack, Nack, Extend and DeadLetter fail
-	// with code not_found after that stream is deleted. It is empty if a broker or relay runs an earlier release.
+	// Incarnation distinguishes the record's stream from other streams that had the same name. Ack, Nack, Extend and
+	// DeadLetter fail with code not_found after the record's stream is deleted. Incarnation is empty if a broker or
+	// relay runs an earlier release.
 	Incarnation string
 }
 
@@ -42,7 +44,7 @@ type PollOptions struct {
 	MaxRecords int
 	// Wait is how long to wait for the first record, up to 30s.
 	Wait time.Duration
-	// Visibility is the length of the claims, up to 12h. Defaults to 30s.
+	// Visibility is how long the returned records stay claimed, up to 12h. Defaults to 30s.
 	Visibility time.Duration
 	// MaxAttempts is the number of deliveries after which this poll makes a record a dead letter. Defaults to 5.
 	MaxAttempts uint32
@@ -50,7 +52,7 @@ type PollOptions struct {
 	// were made under this name on older connections.
 	Consumer string
 	Reclaim  bool
-	// Metadata fills in Delivery.Metadata.
+	// Metadata requests each record's metadata in Delivery.Metadata.
 	Metadata bool
 }
 
@@ -70,7 +72,7 @@ func (g *Group) ref(shard uint32) wire.GroupRef {
 	return wire.GroupRef{StreamRef: g.client.streamRef(g.stream), Shard: shard, Group: g.name}
 }
 
-// refForIncarnation is like ref, but restricts the request to an incarnation of the stream, unless that is empty.
+// refForIncarnation is like ref, but restricts the request to the given incarnation of the stream, if one is given.
 func (g *Group) refForIncarnation(incarnation string, shard uint32) wire.GroupRef {
 	ref := g.ref(shard)
 	ref.Incarnation = incarnation
@@ -137,7 +139,7 @@ func (g *Group) Nack(ctx context.Context, d Delivery, delay time.Duration) error
 	return g.send(ctx, &wire.GroupNack{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, DelayMS: ceilMillis(delay)})
 }
 
-// Extend makes a claim end after length from now, up to 12h. It fails with code stale_claim if the claim has ended.
+// Extend sets a claim to expire at now plus length, up to 12h. It fails with code stale_claim if the claim has ended.
 func (g *Group) Extend(ctx context.Context, d Delivery, length time.Duration) error {
 	_, err := call[*wire.GroupExtended](ctx, g.client,
 		&wire.GroupExtend{GroupRef: g.refForIncarnation(d.Incarnation, d.Shard), Offset: d.Offset, Attempts: d.Attempts, ExtendMS: ceilMillis(length)})
@@ -158,17 +160,17 @@ func (g *Group) DeadLetters(ctx context.Context, shard uint32) ([]uint64, error)
 	return response.Offsets, nil
 }
 
-// Redrive returns a dead letter for delivery and resets its attempts.
+// Redrive queues a dead letter for redelivery and resets its delivery count.
 func (g *Group) Redrive(ctx context.Context, shard uint32, offset uint64) error {
 	return g.send(ctx, &wire.GroupRedrive{GroupRef: g.ref(shard), Offset: offset})
 }
 
-// Discard removes a dead letter from the list.
+// Discard removes a record from the group's dead letters without redelivering it.
 func (g *Group) Discard(ctx context.Context, shard uint32, offset uint64) error {
 	return g.send(ctx, &wire.GroupDiscard{GroupRef: g.ref(shard), Offset: offset})
 }
 
-// Create creates the group at start unless it exists, and returns its cursor.
+// Create creates the group at start if the group does not exist, and returns the group's cursor.
 func (g *Group) Create(ctx context.Context, shard uint32, start Start) (offset uint64, created bool, err error) {
 	return g.seek(ctx, shard, start, true)
 }

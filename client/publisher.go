@@ -34,9 +34,10 @@ type PublisherConfig struct {
 	// AtLeastOnce retries batches after a lost connection or a retryable error other than ReasonStreamFull. Records may
 	// be duplicated or reordered. It cannot be combined with Unacked and has no effect if Idempotent is set.
 	AtLeastOnce bool
-	// StopOnError ends the publisher at its first failure, so that each shard stores a prefix of the records published
-	// to it. Further Publish calls, and the shard's pending records that the broker has not rejected itself, fail with
-	// ErrPublisherStopped. It does not enable retries, and cannot be combined with Unacked or AtLeastOnce.
+	// StopOnError stops the publisher at its first failure, so that each shard stores a prefix of the records published
+	// to that shard. Later Publish calls fail with ErrPublisherStopped. So do the failed shard's pending records,
+	// unless the broker rejects them with an error of their own. StopOnError does not enable retries, and cannot be
+	// combined with Unacked or AtLeastOnce.
 	StopOnError bool
 }
 
@@ -101,9 +102,9 @@ func (c *PublisherConfig) usesSequences() bool { return c.Idempotent || c.StopOn
 // share a batch. If the broker does not support shard lookups, each batch contains records with the same key.
 type Publisher struct {
 	client *Client
-	cfg    PublisherConfig // defaults are applied
+	cfg    PublisherConfig // the caller's configuration, with defaults applied
 	stream Stream
-	// The names are converted once, for use in every frame.
+	// tenant, namespace and name are converted to bytes once, because every frame includes them.
 	tenant, namespace, name []byte
 
 	// lifetime ends when the publisher is aborted. It is independent of any caller's context.
@@ -113,20 +114,20 @@ type Publisher struct {
 
 	mu sync.Mutex
 	// mu guards the remaining fields and the state of the publish queues.
-	closed  bool  // Publish rejects new records
-	stopErr error // the error for new records after a failure, with StopOnError
+	closed  bool  // set by Close and abort; Publish then returns ErrClosed
+	stopErr error // with StopOnError, the error that Publish returns after the first failure
 	queues  []*publishQueue
-	spans   map[uint32]*shardSpan // the newest span of each shard
+	spans   map[uint32]*shardSpan // for each shard, the span that receives new batches
 	leaders leaderCache
 	budget  budget.Budget
-	routing *routing // nil until the first key
+	routing *routing // maps keys to shards; nil until the first keyed record
 	// refreshingRouting is set while a routing lookup is in progress.
 	refreshingRouting bool
-	activeFlushes     int         // Flush calls in progress, which disable Linger
+	activeFlushes     int         // number of Flush calls in progress; Linger is ignored while it is not 0
 	firstErr          error       // the first publish error since the last Flush
 	freeBuffers       [][]byte    // reusable buffers for batch.records
-	expiryTimer       *time.Timer // nil until the first batch
-	expiryArmed       bool        // the expiry timer is running
+	expiryTimer       *time.Timer // enforces Config.PublishTimeout; nil until the first batch
+	expiryArmed       bool        // expiryTimer is running
 }
 
 // NewPublisher returns a Publisher for a stream. It does not contact the broker, so the first publish reports
@@ -178,7 +179,7 @@ func (p *Publisher) Publish(ctx context.Context, m Message) (*Pending, error) {
 			return nil, err
 		}
 	}
-	if p.stopErr != nil { // checked last, because the waits above release the lock
+	if p.stopErr != nil { // Check stopErr last, because it can be set while the waits above have released mu.
 		p.budget.Release(size, 1)
 		return nil, p.stopErr
 	}
@@ -192,7 +193,7 @@ func recordSize(m *Message, a *wire.Attributes) int {
 
 // checkSize rejects a record that cannot fit in a frame.
 func (p *Publisher) checkSize(m *Message) error {
-	const frameOverhead = 64 // the fixed fields of the frame
+	const frameOverhead = 64 // upper bound on the size of a frame's fixed fields
 	limit := min(wire.MaxRecord, wire.MaxPayload-frameOverhead-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))
 	if len(m.Payload) > limit || len(m.Key) > maxNameLen {
 		return &Error{
@@ -204,11 +205,12 @@ func (p *Publisher) checkSize(m *Message) error {
 	return nil
 }
 
-// waitForCapacity blocks until the budget admits a record. The caller holds mu, which is released during the wait.
+// waitForCapacity blocks until a record of this size fits the in-flight limits. The caller holds mu, which is released
+// during the wait.
 func (p *Publisher) waitForCapacity(ctx context.Context, size int) error {
 	w := p.budget.Enqueue(size)
 	for _, q := range p.queues {
-		q.wakeWriter() // lingering batches would only keep the budget occupied
+		q.wakeWriter() // send lingering batches now, so that their capacity is freed sooner
 	}
 	p.mu.Unlock()
 	var err error
@@ -271,7 +273,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	p.mu.Unlock()
 	err := p.Flush(ctx)
 	if ctx.Err() == nil {
-		// All batches have finished, so the publish queues exit on their own. ctx still limits the wait.
+		// All batches have finished, so the queues' goroutines exit when woken. If ctx ends first, cancel them.
 		stop := context.AfterFunc(ctx, p.cancel)
 		p.mu.Lock()
 		for _, q := range p.queues {
@@ -354,8 +356,8 @@ func newSharedPublishers(c *Client) *sharedPublishers {
 	return &sharedPublishers{client: c, byName: map[Stream]*sharedPublisher{}}
 }
 
-// publisher returns the Publisher for a stream. Beyond maxSharedPublishers, it evicts the least recently used one, which still
-// completes its pending records.
+// publisher returns the cached Publisher for a stream, and creates it if necessary. If the cache exceeds
+// maxSharedPublishers, the least recently used Publisher is flushed and closed in the background.
 func (s *sharedPublishers) publisher(name Stream) (*Publisher, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -386,7 +388,7 @@ func (s *sharedPublishers) evict(keep Stream) {
 	}
 	delete(s.byName, oldest)
 	s.client.goBackground(func() {
-		// Each Publish call has already received its own error.
+		// Ignore the flush error, because each Publish call receives its own record's error.
 		_ = e.p.Close(s.client.lifetime)
 	})
 }
@@ -401,7 +403,7 @@ func (c *Client) Publish(ctx context.Context, s Stream, m Message) (Receipt, err
 		}
 		pending, err := p.Publish(ctx, m)
 		if errors.Is(err, ErrClosed) && c.lifetime.Err() == nil {
-			continue // the publisher was evicted
+			continue // the publisher was evicted from the cache and closed, so get a new one
 		}
 		if err != nil {
 			return Receipt{}, err

@@ -16,7 +16,7 @@ type publishResponse struct {
 	offset    uint64
 	hasOffset bool
 	forwarded bool
-	// At most one of these is set. Both are nil on success.
+	// At most one of failure and refused is set. Both are nil on success.
 	failure *Error
 	refused *wire.PublishRefused
 	// newShards is set if the frame is a shards_changed notice, which belongs to no batch.
@@ -55,8 +55,9 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 	return publishResponse{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
-// handleResponse applies a response. Responses arrive in any order. An error requires the caller to abandon the stream,
-// but does not itself fail any batch. The caller holds q.p.mu.
+// handleResponse completes or retries the batch that a responds to. Responses arrive in any order. If handleResponse
+// returns an error, the caller must abandon the stream. That error does not itself fail any batch. The caller holds
+// q.p.mu.
 func (q *publishQueue) handleResponse(a publishResponse) error {
 	if a.newShards != nil {
 		q.p.handleShardsChanged(*a.newShards)
@@ -64,7 +65,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 	}
 	b := q.find(a.id)
 	if b == nil || b.drainErr != nil {
-		if q.lateResponses > 0 { // the batch has already timed out
+		if q.lateResponses > 0 { // Assume that the response belongs to a batch that has already timed out.
 			q.lateResponses--
 			return nil
 		}
@@ -75,7 +76,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 		b.offset, b.hasOffset = a.offset, a.hasOffset
 		q.finish(b, nil)
 		q.lastStored = max(q.lastStored, b.id)
-		// The response to an idempotent batch does not show whether it was forwarded.
+		// The response to an idempotent batch does not show whether the batch was forwarded, so assume that it was.
 		if (a.forwarded || b.sequenced) && q.stream != nil && q.stream.allowsDirect {
 			q.p.checkLeaders()
 		}
@@ -108,7 +109,7 @@ func (q *publishQueue) handleResponse(a publishResponse) error {
 	return nil
 }
 
-// failOverAfter stops sending on this stream if another broker may not return the same error. The caller holds q.p.mu.
+// failOverAfter schedules a switch to another broker if that could avoid the error failed. The caller holds q.p.mu.
 func (q *publishQueue) failOverAfter(failed *Error) {
 	if shouldFailOver(failed) && !q.p.client.pool.OnlyBroker(q.stream.addr) {
 		q.leaveReason = failed
@@ -116,8 +117,8 @@ func (q *publishQueue) failOverAfter(failed *Error) {
 	}
 }
 
-// decrementInflight records that a batch is no longer in flight. After the last one, it wakes a writer that is waiting
-// to switch brokers. The caller holds q.p.mu.
+// decrementInflight records that a batch is no longer in flight. If a switch of brokers is waiting for the last batch
+// in flight, decrementInflight wakes the write loop. The caller holds q.p.mu.
 func (q *publishQueue) decrementInflight() {
 	if q.inflight--; q.inflight == 0 && q.leaveReason != nil {
 		q.wakeWriter()
@@ -135,7 +136,7 @@ func (q *publishQueue) retryLater(b *batch, failed *Error) error {
 	return nil
 }
 
-// readResponses is the reader's loop. It returns the error that ended the stream.
+// readResponses handles the broker's responses, and returns the error that ended the stream.
 func (q *publishQueue) readResponses(st *publishStream) error {
 	for {
 		if err := q.handleBuffered(st); err != nil {
@@ -155,7 +156,7 @@ func (q *publishQueue) readResponses(st *publishStream) error {
 	}
 }
 
-// handleBuffered handles all buffered responses with one acquisition of the lock.
+// handleBuffered handles all buffered responses while holding q.p.mu once.
 func (q *publishQueue) handleBuffered(st *publishStream) error {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -178,10 +179,12 @@ func (q *publishQueue) handleBuffered(st *publishStream) error {
 	}
 }
 
-// When a leader stops, a forwarding broker retains the rejected batches for the next leader. A publisher that bypasses
-// that broker must do the same, even if it does not retry. The functions below require the publisher's lock.
+// A leader that is shutting down rejects batches, and a forwarding broker resends them to the next leader. A publisher
+// that connects directly to leaders must do that resend itself, even if retries are disabled. The functions below
+// require q.p.mu.
 
-// retainsRecords reports whether sent batches keep their records for markUnsent.
+// retainsRecords reports whether a sent batch keeps its buffer, so that it can be resent if a stopping broker rejects
+// it.
 func (q *publishQueue) retainsRecords() bool {
 	return !q.p.cfg.Unacked && q.stream != nil && q.stream.allowsDirect
 }
@@ -191,8 +194,8 @@ func (q *publishQueue) isDrainRejection(failed *Error) bool {
 	return q.retainsRecords() && failed.Code == wire.CodeDraining && failed.Retry == wire.RetryNow && isDraining(q.leaveReason)
 }
 
-// markUnsent marks b as unsent if a stopping broker rejected it, and reports whether it did. The batch keeps its
-// position, and the broker rejects all later batches too, so the next stream sends them in order.
+// markUnsent reports whether a stopping broker rejected b, and if so marks b as unsent. b keeps its position in the
+// queue. The broker rejects all later batches too, so the next stream resends them in order.
 func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	if !q.isDrainRejection(failed) {
 		return false
@@ -202,8 +205,8 @@ func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	return true
 }
 
-// failOvertaken runs when the stream has ended. It fails each batch that markUnsent kept if a later batch was stored,
-// because a resend would reorder them.
+// failOvertaken runs when the stream has ended. A batch that markUnsent marked is failed if a later batch was stored,
+// because resending it would reorder the two batches.
 func (q *publishQueue) failOvertaken() {
 	for _, b := range q.unfinished(q.next) {
 		failed := b.drainErr
@@ -214,11 +217,11 @@ func (q *publishQueue) failOvertaken() {
 	}
 }
 
-// handleDiscarded handles the batches that the broker discarded when the stream's credentials ended. They fail unless
-// the publisher retries.
+// handleDiscarded handles the batches that the broker discarded because the stream's token became invalid. The batches
+// fail unless the publisher retries.
 func (q *publishQueue) handleDiscarded(ended Error) {
 	if q.p.client.tokens.MayRecover(ended.Reason) {
-		ended.Retry = wire.RetryNow // the next stream fetches a new token
+		ended.Retry = wire.RetryNow // a retry can succeed, because the next stream uses a new token
 	}
 	for _, b := range q.unfinished(q.next) {
 		switch {

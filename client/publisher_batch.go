@@ -9,21 +9,22 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// batch is a group of records that is sent as one frame and receives one response. The publisher's lock guards it until
-// done is closed. After that it is immutable.
+// batch is a group of records that is sent as one frame and receives one response. Publisher.mu guards the batch until
+// done is closed, after which the batch is immutable.
 type batch struct {
-	// id is the request id, and the batch's position in its publish queue.
+	// id is the request ID. It also determines the batch's index in publishQueue.batches.
 	id   uint64
 	span *shardSpan
 	// key is the first record's key, and is sent if keyed is set. The keys of all records map to the same shard.
 	key   []byte
 	keyed bool
-	// shards is the count and routing by which the keys were mapped. It is zero if the publisher has not looked them up.
+	// shards is the shard count and routing that were used to map the keys. It is zero if the publisher has not looked
+	// them up.
 	shards Shards
 
 	count uint32
 	size  int // sum of recordSize over the records
-	// records is in wire format. The buffer is recycled as soon as the batch can no longer be resent.
+	// records contains the records in wire format. The buffer is recycled as soon as the batch can no longer be resent.
 	records []byte
 	meta    batchMetadata
 	created time.Time
@@ -35,9 +36,9 @@ type batch struct {
 	// sequence is the batch's idempotent sequence number, if sequenced is set.
 	sequence  uint64
 	sequenced bool
-	// awaitsResend is set if the broker did not store the batch and it can be resent under a new producer ID.
+	// awaitsResend is set if the broker did not store the batch, so the batch can be resent under a new producer ID.
 	awaitsResend bool
-	// drainErr is the error of a stopping broker, while the batch waits to be sent to another broker.
+	// drainErr is the error with which a stopping broker rejected the batch. It is cleared when the stream ends.
 	drainErr *Error
 
 	done      chan struct{}
@@ -45,12 +46,12 @@ type batch struct {
 	hasOffset bool
 	err       error
 
-	// pendings is allocated in chunks, to avoid an allocation per record. first is the first chunk.
+	// pendings is the current chunk of Pending values, which avoids an allocation per record. first backs the first
+	// chunk.
 	pendings []Pending
 	first    [1]Pending
 }
 
-// newPending returns the handle of the record just added.
 func (b *batch) newPending() *Pending {
 	if b.count == 1 {
 		b.pendings = b.first[:0]
@@ -88,8 +89,8 @@ func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) 
 	for _, h := range m.Headers {
 		a.Headers = a.Headers.Append(h.Name, h.Value)
 	}
-	const frameOverhead = 64 // fixed fields and lengths
-	// The frame has the key twice: to route the batch, and to be stored.
+	const frameOverhead = 64 // upper bound on the size of a frame's fixed fields and length prefixes
+	// The key counts twice, because the frame contains it both as the routing key and in the record's metadata.
 	limit := wire.MaxRecordsWithMetadata - frameOverhead - len(p.tenant) - len(p.namespace) - len(p.name) - 2*len(m.Key) - len(a.Headers)
 	if len(m.Payload) <= limit {
 		a.Keyed, a.Key = m.keyed(), m.Key
@@ -110,7 +111,8 @@ func (p *Publisher) encodeAttributes(m *Message) (a wire.Attributes, err error) 
 	return a, &Error{Code: code, Retry: wire.RetryFatal, Reason: wire.ReasonRecordMetadata, Message: err.Error()}
 }
 
-// batchMetadata builds the metadata of a batch. Consecutive records with equal attributes share a run.
+// batchMetadata builds a batch's run-length encoded metadata. A run is consecutive records with the same key and
+// headers.
 type batchMetadata struct {
 	encoded      wire.Metadata
 	lastRunPos   int // byte position of the last run in encoded

@@ -47,7 +47,7 @@ func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlSt
 	return nil
 }
 
-// requestProducerID sends producer_init and returns the new ID. Its request ID cannot collide with that of a batch.
+// requestProducerID sends producer_init and returns the new producer ID. It uses a request ID that no batch uses.
 func (st *controlStream) requestProducerID() (uint64, error) {
 	if _, err := st.stream.Write(wire.AppendMessage(nil, &wire.ProducerInit{RequestID: math.MaxInt64})); err != nil {
 		return 0, err
@@ -69,17 +69,16 @@ func (st *controlStream) requestProducerID() (uint64, error) {
 	return 0, unexpectedResponse("producer_init", m)
 }
 
-// handleIdempotentFailure handles a failure response to an idempotent publisher. The caller holds q.p.mu.
 func (q *publishQueue) handleIdempotentFailure(b *batch, a publishResponse) error {
 	switch {
 	case a.refused != nil:
 		return q.handleRefusal(b, a.refused)
 	case a.failure.permanent() && b.sendCount > 1:
-		// An earlier attempt may have been stored or may still be in flight. The same applies to later batches.
+		// An earlier attempt to send this batch, or any later batch, may have been stored or may still be in flight.
 		return q.abandonProducer(unknownOutcome(a.failure))
 	case a.failure.permanent():
-		// Neither this batch nor a later one can be stored under this producer ID. Wait for their responses before
-		// renumbering them, because they are likely to fail with the same error.
+		// Neither this batch nor a later batch can be stored under this producer ID. Wait for the responses to the
+		// later batches before renumbering them, because they are likely to fail with the same error.
 		q.drainFrom(b)
 		if a.failure.Reason == ReasonStreamFull {
 			q.streamFullErr = a.failure
@@ -124,7 +123,7 @@ func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 		}
 	case wire.RefusedUnknown:
 		if b.keyed && !q.pin.supported {
-			q.p.lookUpRouting(0) // added shards may have moved the key
+			q.p.lookUpRouting(0) // refresh the shard count, because the key may now map to a new shard
 		}
 		if !q.noResendsInFlight() {
 			break
@@ -134,7 +133,8 @@ func (q *publishQueue) handleRefusal(b *batch, m *wire.PublishRefused) error {
 			q.resetProducer()
 			return &restartCause{refused}
 		}
-		// An earlier batch may have been stored, and a new producer ID would duplicate it. Wait for its response.
+		// An earlier batch may have been stored, and resending it under a new producer ID would duplicate it. Wait for
+		// that batch's response.
 		q.drainFrom(b)
 		b.awaitsResend = true
 		return q.finishDrain()
@@ -173,7 +173,8 @@ func (q *publishQueue) finishDrain() error {
 		}
 	}
 	q.resetProducer()
-	if q.leaveReason != nil && !errors.Is(q.leaveReason, errSwitchToLeader) { // the reason decides which broker is next
+	// Return leaveReason, because resolveInflight uses it to select the next broker.
+	if q.leaveReason != nil && !errors.Is(q.leaveReason, errSwitchToLeader) {
 		return &restartCause{q.leaveReason}
 	}
 	return &restartCause{errNewProducer}
@@ -181,8 +182,8 @@ func (q *publishQueue) finishDrain() error {
 
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
 
-// abortDrain switches to a new producer ID after the stream was lost during a drain. Batches before missingSequence may
-// have been stored, and later ones cannot have been. The caller holds q.p.mu.
+// abortDrain switches to a new producer ID if the stream is lost while q.draining is set. Batches before
+// missingSequence may have been stored, so they fail. Later batches cannot have been stored. The caller holds q.p.mu.
 func (q *publishQueue) abortDrain(cause error) {
 	for _, b := range q.unfinished(q.next) {
 		if !b.awaitsResend && b.sequence < q.missingSequence {
@@ -215,16 +216,16 @@ func (q *publishQueue) resetProducer() {
 	}
 }
 
-// A publisher with StopOnError uses sequence numbers even if it does not retry. The broker stores no batch after a
-// missing number, so a failure also rejects the batches in flight, and the publisher need not wait between batches. The
-// functions below require the publisher's lock.
+// A publisher with StopOnError uses sequence numbers even if it does not retry. The broker stores no batch that follows
+// a missing number, so when one batch fails, the later batches in flight are rejected too. The publisher can therefore
+// pipeline batches. The functions below require q.p.mu.
 
-// stop records the first failure of a publish queue. The queue's goroutine then calls failStoppedBatches.
+// stop records a queue's first failure if StopOnError is set. The queue's goroutine then calls failStoppedBatches.
 func (q *publishQueue) stop(cause error) {
 	if !q.p.cfg.StopOnError || q.stopErr != nil {
 		return
 	}
-	// The cause is text only, because its retry class and outcome do not apply to later records.
+	// Do not wrap the cause, because its retry class and outcome do not apply to later records.
 	q.stopErr = fmt.Errorf("%w: %s", ErrPublisherStopped, cause.Error())
 	if q.p.stopErr == nil {
 		q.p.stopErr = q.stopErr
@@ -244,9 +245,10 @@ func (q *publishQueue) failStoppedBatches() {
 	}
 }
 
-// handleStopOnErrorFailure handles a failure response if the publisher has StopOnError but is not idempotent. As for a
-// plain publisher, a batch that only reached the wrong broker is resent. That happens under a new producer ID, after
-// all responses have arrived, so the broker's deduplication window does not limit the batches in flight.
+// handleStopOnErrorFailure handles a failure response if the publisher has StopOnError but is not idempotent. A batch
+// that was rejected only because it reached the wrong broker is resent. The resend uses a new producer ID and waits for
+// all outstanding responses. It therefore needs no deduplication, and the broker's deduplication window does not limit
+// the batches in flight.
 func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) error {
 	var failure error
 	if a.refused != nil {

@@ -10,14 +10,15 @@ import (
 	"felix.dev/felix/client/internal/dialer"
 )
 
-// A publisher starts at any broker, which forwards its batches. It looks up the shards' leaders and connects to them in
-// the background, so an unreachable leader never delays a publish.
+// A publisher starts at any broker, which forwards the batches. The publisher looks up the shards' leaders and connects
+// to them in the background, so an unreachable leader never delays a publish.
 
-// leaderCache is a publisher's view of its stream's leaders. The publisher's lock guards it.
+// leaderCache caches the leaders of a publisher's stream. Publisher.mu guards it.
 type leaderCache struct {
-	// addrs contains each shard's leader, or "" if the client could not connect to it.
+	// addrs contains the address of each shard's leader, or "" if the client could not connect to that leader.
 	addrs []string
-	// interval is the minimum time between lookups. It doubles up to maxProbeInterval while they find no change.
+	// interval is the minimum time between lookups. It doubles, up to maxProbeInterval, while the leaders are
+	// unchanged.
 	interval time.Duration
 	last     time.Time
 	running  bool
@@ -32,8 +33,8 @@ func (l *leaderCache) addrOf(shard uint32) string {
 
 var errSwitchToLeader = errors.New("switching to the shard's leader")
 
-// checkLeaders starts a lookup if one is due. It is called for a batch that may have been forwarded. The caller holds
-// mu.
+// checkLeaders starts a background lookup of the leaders if one is due. It is called after a batch may have been
+// forwarded. The caller holds mu.
 func (p *Publisher) checkLeaders() {
 	l := &p.leaders
 	if l.running || p.closed || time.Since(l.last) < l.interval {
@@ -46,7 +47,7 @@ func (p *Publisher) checkLeaders() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		l.running, l.last, l.interval = false, time.Now(), min(max(2*l.interval, minProbeInterval), maxProbeInterval)
-		if err == nil { // otherwise brokers keep forwarding
+		if err == nil { // If the lookup failed, the queues stay with their current brokers, which keep forwarding.
 			p.useLeaders(addrs)
 		}
 	})
@@ -86,13 +87,13 @@ func (p *Publisher) useLeaders(addrs []string) {
 		if p.cfg.usesSequences() {
 			q.moveTo(p.leaders.addrOf(q.shard))
 		} else if slices.Contains(addrs, q.leader) {
-			q.moveTo(q.leader) // it may have failed over to another broker
+			q.moveTo(q.leader) // return to the leader if the queue has failed over to another broker
 		}
 	}
 }
 
-// moveTo switches to a broker once all batches in flight are acknowledged, which preserves their order without a
-// resend. If leader is empty, the queue keeps its broker. The caller holds q.p.mu.
+// moveTo switches the queue to leader once all batches in flight are acknowledged, which preserves their order without
+// a resend. If leader is empty, the queue keeps its broker. The caller holds q.p.mu.
 func (q *publishQueue) moveTo(leader string) {
 	q.leader = leader
 	switch {
@@ -106,10 +107,11 @@ func (q *publishQueue) moveTo(leader string) {
 }
 
 // An idempotent publisher has a publish queue per shard, because sequence numbers are per shard. Other publishers have
-// one per leader, so a shard changes queues with its leader. The functions below require the publisher's lock.
+// a queue per leader, so a shard moves to another queue when its leader changes. The functions below require
+// Publisher.mu.
 
-// shardSpan is a shard's consecutive batches in one publish queue. They are sent only after all batches of the shard's
-// earlier spans have completed. A batch only ever waits for older ones, so queues cannot deadlock.
+// shardSpan is a run of one shard's consecutive batches in one publish queue. To preserve order, its batches are sent
+// only after the shard's earlier spans have completed. A batch waits only for older batches, so queues cannot deadlock.
 type shardSpan struct {
 	queue      *publishQueue
 	prev, next *shardSpan
@@ -181,7 +183,7 @@ func (p *Publisher) queueFor(shard uint32, leader string) *publishQueue {
 	return q
 }
 
-// advance unblocks the spans that follow completed ones.
+// advance unlinks completed spans, starting at s, so that the next span's batches can be sent.
 func (s *shardSpan) advance() {
 	for ; s.prev == nil && s.unfinished == 0 && s.next != nil; s = s.next {
 		s.next.prev = nil

@@ -20,11 +20,11 @@ const (
 	maxFreeBufferSize = 256 << 10
 )
 
-// publishQueue contains a publisher's pending batches and the stream that they are sent on. The publisher's lock guards
-// its state, and every publishQueue method in this file requires that lock.
+// publishQueue contains a publisher's pending batches and the stream that they are sent on. Publisher.mu guards all
+// fields, and every publishQueue method in this file requires that lock.
 type publishQueue struct {
 	p *Publisher
-	// shard is the one shard of an idempotent publish queue. Other queues ignore it.
+	// shard is the only shard that the queue serves, if the publisher uses sequence numbers. Otherwise it is ignored.
 	shard uint32
 	// leader is the broker that leads the queue's shards, or "" if it is unknown or unreachable.
 	leader string
@@ -37,7 +37,7 @@ type publishQueue struct {
 	// openBatches contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
 	openBatches []*batch
 
-	// writerParked is set while the writer waits on wake, which has capacity 1.
+	// writerParked is set while the queue's goroutine waits on wake, which has capacity 1.
 	writerParked bool
 	wake         chan struct{}
 	// stream is the current stream, or nil if there is none.
@@ -45,9 +45,9 @@ type publishQueue struct {
 	pin    pinner
 	// writeStart is when the Write in progress began, or zero if there is none.
 	writeStart time.Time
-	// singleWriteAt is when the last write ended if it had a single record, and otherwise zero.
+	// singleWriteAt is when the last write ended, if that write contained a single record. Otherwise it is zero.
 	singleWriteAt time.Time
-	// deferredWrite is a direct write that the stream did not accept. The writer sends it next.
+	// deferredWrite contains frames that writeDirect could not write without blocking. writeLoop sends them next.
 	deferredWrite outgoingWrite
 	// inflight counts the batches on this stream that await a response.
 	inflight int
@@ -61,11 +61,12 @@ type publishQueue struct {
 	hasProducer  bool
 	nextSequence uint64
 
-	// draining is set when missingSequence will never be stored. The queue sends nothing until every batch sent under
-	// this producer ID has a response.
+	// draining is set when the batch numbered missingSequence will never be stored. The queue then sends nothing until
+	// every batch sent under the current producer ID has a response.
 	draining        bool
 	missingSequence uint64
-	// streamFullErr is set if missingSequence was rejected because the stream is full. Later batches fail with it too.
+	// streamFullErr is set if the batch numbered missingSequence was rejected because the stream is full. Later batches
+	// fail with the same error.
 	streamFullErr *Error
 	// stopErr is the error for the batches after a failed one, if the publisher has StopOnError.
 	stopErr error
@@ -75,10 +76,10 @@ type publishQueue struct {
 	failures   int
 	lastErr    error
 	retryAfter time.Duration
-	// notBefore delays all sending after a retryable rejection.
+	// notBefore is the earliest time at which sending resumes after a retryable rejection.
 	notBefore time.Time
-	// leaveReason is set when the broker cannot serve or does not lead the shard. The queue stops sending, and switches
-	// brokers once no batch is in flight.
+	// leaveReason is the reason to switch brokers, or nil. It is set when the broker cannot serve or does not lead the
+	// shard. The queue then stops sending, and switches once no batch is in flight.
 	leaveReason error
 	// addr is the broker for the next stream, or "" for any. redirects counts the redirects since the last
 	// acknowledgement.
@@ -139,7 +140,7 @@ func (q *publishQueue) slot(m *Message) (slot int, keyed bool) {
 		}
 	}
 	if q.p.cfg.usesSequences() {
-		slot = 0 // the queue has only one shard
+		slot = 0 // with sequence numbers, each queue serves a single shard
 	}
 	for len(q.openBatches) <= slot {
 		q.openBatches = append(q.openBatches, nil)
@@ -158,7 +159,6 @@ func (q *publishQueue) accepts(b *batch, m *Message, size int, keyed bool) bool 
 	return true
 }
 
-// wakeWriter wakes the writer if it is parked.
 func (q *publishQueue) wakeWriter() {
 	if q.writerParked {
 		q.writerParked = false
@@ -192,7 +192,8 @@ func (q *publishQueue) sendDelay(now time.Time) time.Duration {
 	return max(0, p.cfg.Linger-now.Sub(q.batches[q.next].created))
 }
 
-// encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write out next.
+// encodeDue appends the frames of the due batches to out and marks the batches as sent. The caller must write the
+// result before any other frames.
 func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 	p := q.p
 	for q.sendDelay(now) == 0 {
@@ -233,7 +234,6 @@ func (q *publishQueue) encodeDue(out []byte, now time.Time) []byte {
 	return out
 }
 
-// seal stops adding records to b.
 func (q *publishQueue) seal(b *batch) {
 	b.sealed = true
 	for i, o := range q.openBatches {
@@ -274,7 +274,6 @@ func (q *publishQueue) finish(b *batch, err error) {
 	q.dropFinished()
 }
 
-// dropFinished drops finished batches at the front.
 func (q *publishQueue) dropFinished() {
 	for len(q.batches) > 0 && q.batches[0] == nil {
 		q.batches = q.batches[1:]
@@ -289,7 +288,7 @@ func (q *publishQueue) dropFinished() {
 func (q *publishQueue) requeue(b *batch) {
 	i := int(b.id - q.base)
 	q.batches[i] = nil
-	b.leaveSpan() // it now follows newer batches, which must not wait for it
+	b.leaveSpan() // b now follows newer batches of its shard, so they must not wait for b
 	q.decrementInflight()
 	q.dropFinished()
 	b.id = q.base + uint64(len(q.batches))
@@ -332,7 +331,7 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 // rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the stream is still usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
-	case b.sequenced: // later batches would wait for its sequence number
+	case b.sequenced: // The batch's sequence number would never be stored and would block later batches, so abandon the producer ID.
 		q.stream.fail(q.abandonProducer(unknownOutcome(errNoHeaders)))
 		return false
 	case b.sendCount > 0:
@@ -387,7 +386,6 @@ func (p *Publisher) expire() {
 	}
 }
 
-// expire fails the batches that were created before since.
 func (q *publishQueue) expire(since time.Time) {
 	p := q.p
 	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
@@ -403,7 +401,7 @@ func (q *publishQueue) expire(since time.Time) {
 		case b.sendCount == 0:
 			q.finish(b, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be sent", Err: errors.Join(err, q.lastErr)})
 		case p.cfg.Idempotent:
-			// The outcome of this batch and of later ones is unknown, so the producer ID cannot be used again.
+			// The outcome of this batch and of later batches is unknown, so the producer ID cannot be used again.
 			if e := q.abandonProducer(unknownOutcome(q.withLastFailure(err))); q.stream != nil {
 				q.stream.fail(e)
 			}

@@ -18,8 +18,8 @@ const (
 // routing maps a publisher's keys to shards.
 type routing struct {
 	Shards
-	// known is false if the broker does not support shard lookups. Each batch then has a single key, which the broker
-	// maps to a shard.
+	// known is false if the broker does not support shard lookups. All records of a batch then have the same key, and
+	// the broker maps that key to a shard.
 	known     bool
 	fetchedAt time.Time
 }
@@ -43,8 +43,8 @@ func (rs *routingCache) store(s Stream, r *routing) {
 	rs.byName[s] = r
 }
 
-// routing returns a stream's cached routing, or looks it up if it is older than maxAge. Concurrent callers may send
-// duplicate lookups, which is harmless.
+// routing returns a stream's routing. It asks a broker if the cached value is missing or older than maxAge. Concurrent
+// callers may send duplicate lookups, which is harmless.
 func (c *Client) routing(ctx context.Context, s Stream, maxAge time.Duration) (*routing, error) {
 	c.routes.mu.Lock()
 	r := c.routes.byName[s]
@@ -77,7 +77,7 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 		return ErrClosed
 	case !r.known && p.cfg.usesSequences():
 		return &UnsupportedError{What: "stream_shards, which is required for idempotent publishing with keys"}
-	case p.routing == nil: // a concurrent call may have set a newer one
+	case p.routing == nil: // Do not overwrite a routing that a concurrent call set during the lookup, because that routing may be newer.
 		p.useRouting(r)
 	}
 	return nil
@@ -106,7 +106,8 @@ func (p *Publisher) refreshRouting(now time.Time) {
 	}
 }
 
-// lookUpRouting replaces the routing in the background with one no older than maxAge. The caller holds mu.
+// lookUpRouting starts a background refresh of p.routing that accepts a cached value up to maxAge old. The caller holds
+// mu.
 func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 	if p.refreshingRouting || p.closed {
 		return
@@ -126,11 +127,11 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 		defer p.mu.Unlock()
 		p.refreshingRouting = false
 		if p.routing.Shards != before.Shards {
-			return // a shards_changed notice arrived during the lookup
+			return // keep the routing that a shards_changed notice set during the lookup
 		}
 		if r == nil {
 			stale := *p.routing
-			stale.fetchedAt = time.Now() // postpones the next lookup
+			stale.fetchedAt = time.Now() // after a failed lookup, wait a full interval before trying again
 			r = &stale
 		}
 		if r.known || !p.cfg.usesSequences() {
@@ -139,9 +140,9 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 	})
 }
 
-// A batch contains records with different keys but is sent under the first one, so it is only valid for the shard
-// count that it was built with. Pinning that count makes the broker select the same shard on every attempt, which is
-// also where an idempotent batch is deduplicated.
+// A batch contains records with different keys but is routed by the first key, so the batch is valid only for the shard
+// count that it was built with. The client sends that count in a pin_shards message. The broker then selects the same
+// shard on every attempt, which also lets that shard deduplicate an idempotent batch.
 
 // pinner tracks the shard count that is pinned on one publish stream.
 type pinner struct {
@@ -149,7 +150,7 @@ type pinner struct {
 	pinned    Shards
 }
 
-// appendPin appends a pin_shards message if the next batch needs one.
+// appendPin appends a pin_shards message if the broker supports it and to differs from the shards last pinned.
 func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards) []byte {
 	if to == p.pinned || !p.supported {
 		return out
@@ -160,12 +161,12 @@ func (p *pinner) appendPin(out []byte, tenant string, s Stream, to Shards) []byt
 	})
 }
 
-// extends reports whether s equals earlier or can result from adding shards to it.
+// extends reports whether s equals earlier or can result from adding shards to earlier.
 func (s Shards) extends(earlier Shards) bool {
 	return s.Routing == earlier.Routing && s.Count >= earlier.Count
 }
 
-// handleShardsChanged handles a shards_changed notice. The caller holds mu.
+// handleShardsChanged updates the routing after a shards_changed notice. The caller holds mu.
 func (p *Publisher) handleShardsChanged(to Shards) {
 	switch {
 	case p.routing == nil || p.routing.Shards == to:
@@ -173,13 +174,13 @@ func (p *Publisher) handleShardsChanged(to Shards) {
 		r := &routing{Shards: to, known: true, fetchedAt: time.Now()}
 		p.client.routes.store(p.stream, r)
 		p.useRouting(r)
-	default: // either the stream was recreated or the notice is out of date
+	default: // The notice cannot result from adding shards. Either the stream was recreated or the notice is stale, so ask a broker.
 		p.lookUpRouting(0)
 	}
 }
 
-// checkMismatch marks an error as fatal if the batch was built for a stream that has since been recreated with other
-// shards. The caller holds mu.
+// checkMismatch handles a shard mismatch error for b. If b matches the cached routing, checkMismatch refreshes the
+// routing. Otherwise the stream was recreated with other shards, and the error is marked as fatal. The caller holds mu.
 func (p *Publisher) checkMismatch(b *batch, failed *Error) {
 	switch {
 	case failed == nil || failed.Reason != wire.ReasonShardsMismatch || p.routing == nil:

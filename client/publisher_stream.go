@@ -18,7 +18,7 @@ type publishStream struct {
 	addr   string // the broker's address
 	once   sync.Once
 	failed chan struct{} // closed by fail
-	err    error         // the first failure; set before failed is closed
+	err    error         // the error that ended the stream; set before the failed channel is closed
 	// finishing is set once the send side is being closed gracefully. The end of the receive side is then expected, and
 	// the send side must not be reset, because that could discard undelivered data.
 	finishing atomic.Bool
@@ -41,8 +41,8 @@ func newPublishStream(cn *conn, st *controlStream) *publishStream {
 	}
 }
 
-// allowsDirectPublish reports whether publishers may connect directly to leaders. That requires pin_shards: without it,
-// batches from different queues could reach one shard out of order after shards are added.
+// allowsDirectPublish reports whether publishers may connect directly to leaders. The broker must support pin_shards,
+// or batches from different queues could reach one shard out of order after shards are added.
 func (cn *conn) allowsDirectPublish() bool {
 	return !cn.client.cfg.NoDirectPublish && cn.flags.Has(wire.FlagAckOwner) && cn.featuresHi.Has(wire.FeatureHiResharding)
 }
@@ -71,13 +71,15 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 		cn, st, err = q.openStream(ctx, "")
 	}
 	if err != nil {
-		q.setAddr("") // try any broker next time
+		q.setAddr("")
 		return nil, err
 	}
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.cancel()
-			if asCredentialsEnded(err) != nil { // the connection's initial stream has outlived its token
+			// The connection's initial stream was authenticated with a token that is no longer valid. Open a new
+			// stream.
+			if asCredentialsEnded(err) != nil {
 				return q.connect(ctx)
 			}
 			q.setAddr(q.p.client.nextBroker(cn.Addr, err))
@@ -95,7 +97,6 @@ func (q *publishQueue) lacksProducer() bool {
 	return q.p.cfg.usesSequences() && !q.hasProducer
 }
 
-// setAddr selects the broker for the next stream.
 func (q *publishQueue) setAddr(addr string) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -132,8 +133,8 @@ func (q *publishQueue) checkSupport(cn *conn) error {
 	return nil
 }
 
-// finishStream closes the send side and waits for the broker to close the other side. For an Unacked publisher, that is
-// the only confirmation that the broker has read everything.
+// finishStream closes the send side and waits for the broker to close the other side. For an Unacked publisher, the
+// broker's close is the only confirmation that the broker has read everything.
 func (q *publishQueue) finishStream(st *publishStream) {
 	st.finishing.Store(true)
 	if err := st.stream.Close(); err != nil {
@@ -145,7 +146,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	select {
 	case <-st.failed:
 	case <-timer.C:
-		// Resetting the send side as well could discard undelivered data.
+		// Cancel only the receive side, because resetting the send side could discard undelivered data.
 		st.stream.CancelRead(0)
 	}
 }
@@ -153,7 +154,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 // finishTimeout limits the wait for a broker to close its side of a finished stream.
 const finishTimeout = 2 * time.Second
 
-// run is the publish queue's goroutine. Whenever there are batches to send, it opens a stream and serves it.
+// run is the publish queue's goroutine. Whenever there are batches to send, run opens a stream and sends them.
 func (q *publishQueue) run() {
 	ctx := q.p.lifetime
 	defer q.failRemaining()
@@ -206,7 +207,6 @@ func (q *publishQueue) awaitWork(ctx context.Context) bool {
 	}
 }
 
-// backOff sleeps if the previous attempt failed.
 func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	q.p.mu.Lock()
 	failures, pause := q.failures, q.retryAfter
@@ -219,8 +219,8 @@ func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	return r.Wait(ctx, pause)
 }
 
-// handleConnectError handles a failure to open a stream. A publisher that retries keeps its batches, until they time out, if
-// the error is transient. Otherwise the batches fail immediately.
+// handleConnectError handles a failure to open a stream. If the publisher retries and the error is transient, the
+// batches stay queued until they time out. Otherwise they fail immediately.
 func (q *publishQueue) handleConnectError(err error) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -232,13 +232,14 @@ func (q *publishQueue) handleConnectError(err error) {
 	q.failAll(err)
 }
 
-// serve runs the writer and the reader until the stream ends.
+// serve runs writeLoop and readResponses until the stream ends.
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.p.mu.Unlock()
-	if q.lacksProducer() { // the ID was discarded after connect, so nothing can be sent
+	// A publish timeout discarded the producer ID after connect returned. Only a new stream can request another ID.
+	if q.lacksProducer() {
 		st.fail(&restartCause{errNewProducer})
 	}
 	stop := context.AfterFunc(ctx, func() { st.fail(ErrClosed) })
@@ -246,7 +247,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	var reading sync.WaitGroup
 	reading.Go(func() { st.fail(q.readResponses(st)) })
 	if err := q.writeLoop(st); err != nil {
-		// A broker that stops reading may have sent an error, so give the reader time to receive it.
+		// The broker may have sent an error before it stopped reading. Give readResponses time to receive that error.
 		st.stream.CancelWrite(0)
 		_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the stream is closed
 		reading.Wait()
@@ -259,7 +260,8 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 // finalErrorTimeout limits the wait for the broker's error message after a write has failed.
 const finalErrorTimeout = time.Second
 
-// writeLoop is the writer's loop. It returns nil when the publisher is closed and all batches have finished.
+// writeLoop writes batches as they become due. It returns nil when the publisher is closed and all batches have
+// finished.
 func (q *publishQueue) writeLoop(st *publishStream) error {
 	p := q.p
 	var buf []byte
@@ -320,7 +322,7 @@ func (q *publishQueue) writeLoop(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd resolves the batches of a stream that has ended, and logs a warning if any were unfinished.
+// handleStreamEnd calls resolveInflight for a stream that has ended, and logs a warning if any batches were unfinished.
 func (q *publishQueue) handleStreamEnd(st *publishStream) {
 	p := q.p
 	if unfinished := q.resolveInflight(st.addr, st.err); unfinished > 0 && p.lifetime.Err() == nil {
@@ -335,7 +337,8 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	p := q.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(reason, errSwitchToLeader) { // nothing was in flight
+	// The queue switches to the leader only when no batch is in flight, so there is nothing to fail or resend.
+	if errors.Is(reason, errSwitchToLeader) {
 		q.stream, q.addr, q.next = nil, q.leader, 0
 		return 0
 	}
@@ -344,11 +347,11 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	switch {
 	case isDraining(reason):
 		p.client.pool.MarkDraining(addr)
-		q.addr = "" // prefer a broker that is already connected
+		q.addr = "" // an empty address prefers a broker that is already connected
 	case shouldFailOver(reason):
 		q.addr = p.client.pool.FailOver(addr)
 	case !isA[*redirectCause](reason):
-		q.addr = "" // any broker
+		q.addr = "" // the next stream may use any broker
 	}
 	waiting := len(q.unfinished(len(q.batches)))
 	if waiting > 0 && !isA[*redirectCause](reason) {
@@ -373,9 +376,10 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 }
 
 const (
-	// maxDirectWriteBytes is the largest record that Publish writes itself. Its frame fits one packet.
+	// maxDirectWriteBytes is the largest record that writeDirect sends. The frame of such a record fits in one packet.
 	maxDirectWriteBytes = 1000
-	// minDirectWriteGap is the minimum time between a write and a direct write. Records that arrive sooner are batched.
+	// minDirectWriteGap is the minimum time since the previous write for writeDirect to apply. Records that arrive
+	// sooner are batched.
 	minDirectWriteGap = 200 * time.Microsecond
 )
 
@@ -413,8 +417,9 @@ func (q *publishQueue) recordWrite(out outgoingWrite) {
 	}
 }
 
-// writeDirect sends a new batch on the caller's goroutine, without blocking, and reports whether it did. It does so only for
-// a publisher that sends one record at a time, where waking the writer would be a large part of the latency.
+// writeDirect tries to send a new batch on the caller's goroutine without blocking, and reports whether it succeeded.
+// It applies only when the publisher sends one record at a time, because waking writeLoop would then dominate the
+// latency.
 func (q *publishQueue) writeDirect(b *batch) bool {
 	if q.singleWriteAt.IsZero() || len(q.batches) > 1 || q.stream == nil || !q.writerParked || !q.writeStart.IsZero() ||
 		len(q.deferredWrite.frames) > 0 || b.size > maxDirectWriteBytes || b.created.Sub(q.singleWriteAt) < minDirectWriteGap {

@@ -10,7 +10,7 @@ import (
 // ReadConfig selects a page of one shard.
 type ReadConfig struct {
 	Shard uint32
-	// From is the first offset. End, if it is not 0, is the offset after the last.
+	// From is the first offset to read. End is the offset at which to stop, exclusive, or 0 for no limit.
 	From, End uint64
 	// MaxRecords and MaxBytes limit the page. They default to the broker's limits, 10,000 records and 4 MiB. The first
 	// record is returned even if it exceeds MaxBytes.

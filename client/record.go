@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Message is one record to publish. The client copies its content, so it can be reused once Publish returns.
+// Message is one record to publish. The client copies the content, so the caller can reuse the slices once Publish
+// returns.
 type Message struct {
 	// Key routes the record to a shard, and is stored with it.
 	Key []byte

@@ -22,7 +22,6 @@ type Frame struct {
 // Next returns the offset that follows the frame's last record.
 func (f *Frame) Next() uint64 { return f.Base + uint64(f.Records.Count) }
 
-// maxFrames limits the frames that one call to NextFrames returns.
 const maxFrames = 256
 
 var errNoOffsets = errors.New("felix: NextFrames requires a stream with offsets")

@@ -49,8 +49,8 @@ type Broker struct {
 // ShardOwner identifies the leader of a shard.
 type ShardOwner struct {
 	Shard      uint32
-	NodeID     string // empty if there is no leader, or the broker is not in a cluster
-	Addr       string // empty if not known
+	NodeID     string // the leader's node ID; empty if there is no leader or the broker is standalone
+	Addr       string // the leader's address; empty if it is unknown
 	Generation uint64
 	// Unavailable is the reason the shard has no leader. It is empty if there is a leader.
 	Unavailable string

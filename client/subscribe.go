@@ -79,7 +79,8 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, metadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
-		// If delivery starts after the requested offset, the first batch shows whether the difference was skipped or lost.
+		// Expect the requested offset. If delivery starts later, the first batch shows whether the offsets in between
+		// were control records or lost records.
 		sub.dec.expected = cfg.Start.offset
 	}
 	sub.position.Store(sub.dec.expected)
@@ -141,7 +142,7 @@ func (s Start) wire() wire.Start {
 // SubscribeSince subscribes from the first record appended at or after t, or from the end of the shard if there is none
 // yet. It ignores cfg.Start.
 func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg SubscribeConfig) (*Subscription, error) {
-	// Subscribing first covers the records that are appended after the lookup.
+	// Subscribe before looking up the offset, so that no record appended after the lookup is missed.
 	cfg.Start = Latest()
 	sub, err := c.Subscribe(ctx, s, cfg)
 	if err != nil {
@@ -151,13 +152,14 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	if err == nil && !found {
 		return sub, nil
 	}
-	_ = sub.Close() // Close never fails
+	_ = sub.Close() // Subscription.Close always returns nil
 	if err != nil {
 		return nil, err
 	}
 	cfg.Start = At(offset)
 	sub, err = c.Subscribe(ctx, s, cfg)
-	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld { // retention removed it meanwhile
+	// Retention removed the record between the lookup and the subscribe, so start at the oldest retained record.
+	if e, ok := errors.AsType[*CursorError](err); ok && e.Reason == wire.CursorTooOld {
 		cfg.Start = Earliest()
 		return c.Subscribe(ctx, s, cfg)
 	}
@@ -214,7 +216,7 @@ func (c *Client) subscribeAdded(ctx context.Context, s Stream, shard uint32, cfg
 		if err == nil {
 			return sub, nil
 		}
-		// A broker that has not learned of the shard yet rejects its number.
+		// A broker that has not yet learned of the new shard rejects the shard index with invalid_request.
 		e, ok := errors.AsType[*Error](err)
 		transient := retryable(err) || ok && e.Code == wire.CodeInvalidRequest
 		if !transient || time.Since(began) > cfg.ResumeTimeout {

@@ -26,7 +26,7 @@ type Subscription struct {
 	liveOffset  uint64
 	hasOffsets  bool
 
-	// lifetime ends with Close. It is independent of any caller's context.
+	// lifetime is cancelled by Close. It is independent of any caller's context.
 	lifetime context.Context
 	cancel   context.CancelFunc
 	position atomic.Uint64
@@ -40,14 +40,14 @@ type Subscription struct {
 
 	// Only the reading goroutine uses the remaining fields.
 
-	current      *attachment // the reader's copy of attached; nil between event streams
+	current      *attachment // copy of attached that needs no lock; nil between event streams
 	dec          decoder
 	events       []Event // events[cursor:] are decoded but not yet returned
 	frames       []Frame // the last result of NextFrames
 	cursor       int
 	retry        *backoff.Backoff
-	interruption *interruption // nil while there is an event stream
-	finalErr     error         // once set, every read returns it
+	interruption *interruption // state of the resume in progress; nil while there is an event stream
+	finalErr     error         // the error that ended the subscription; every later read returns it
 }
 
 // maxBatchEvents limits the events that NextBatch returns, and thus the size of the events slice.
@@ -90,7 +90,6 @@ func (s *Subscription) NextBatch(ctx context.Context) ([]Event, error) {
 
 var errBusy = errors.New("felix: Next or NextBatch is already running in another goroutine")
 
-// advancePosition sets the position to the offset after the last event returned.
 func (s *Subscription) advancePosition(last *Event) {
 	if last.HasOffset {
 		s.position.Store(last.Offset + 1)
@@ -117,7 +116,8 @@ func (s *Subscription) awaitEvents(ctx context.Context) error {
 		s.events, end, err = s.dec.decode(s.events, s.current.Frames, maxBatchEvents, s.reportGap)
 		switch {
 		case len(s.events) > 0:
-			// A malformed frame stays in the buffer, so the next call reports err.
+			// Return the events first. If err is set, the malformed frame stays in the buffer and the next call reports
+			// it.
 			s.retry.Reset()
 			return nil
 		case err != nil:
@@ -151,7 +151,8 @@ func (s *Subscription) fill(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		// Only contextWatch sets a deadline, for this call's context or, in a race, for an earlier one.
+		// contextWatch set the deadline because this call's context, or that of an earlier call, ended. The stream is
+		// still usable, and the caller checks ctx next.
 		s.current.Frames.ClearError()
 		return nil
 	case s.isClosed():
@@ -175,7 +176,6 @@ func (s *Subscription) reportGap(from, to uint64) {
 	}
 }
 
-// finish ends the subscription permanently with err.
 func (s *Subscription) finish(err error) error {
 	s.finalErr = err
 	s.release()
@@ -220,13 +220,13 @@ func (s *Subscription) release() {
 	untrack(s.client, &s.client.subs, s)
 }
 
-// contextWatch lets a context interrupt a subscription's reads. It stays registered while consecutive calls use the
-// same context, which avoids a context.AfterFunc for each read.
+// contextWatch lets a context interrupt a subscription's reads. The watch stays registered while consecutive calls use
+// the same context, which avoids a context.AfterFunc for each read.
 type contextWatch struct {
-	// done identifies the watched context. It is nil if there is none.
+	// done is the Done channel of the watched context, or nil if no context is watched.
 	done       <-chan struct{}
 	unregister func() bool
-	// generation increases at each stop, so that a late callback has no effect.
+	// generation is incremented by stop, so that a late callback from an earlier context has no effect.
 	generation uint64
 	// fired is set while the event stream's read deadline is in the past.
 	fired bool

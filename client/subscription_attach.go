@@ -22,11 +22,10 @@ type subscribeTarget struct {
 	shard  uint32
 	// cacheFilter selects records if stream is a cache's change log.
 	cacheFilter wire.CacheFilter
-	// proxyFor is the node id of a leader that the client cannot reach.
+	// proxyFor is the node ID of an unreachable leader. If it is set, the broker is asked to proxy the subscription.
 	proxyFor string
-	// noProxy disables the fallback to a proxy.
-	noProxy bool
-	// metadata requests record metadata.
+	// noProxy disables subscribing through another broker when the leader is unreachable.
+	noProxy  bool
 	metadata bool
 }
 
@@ -39,9 +38,10 @@ type attachment struct {
 	startOffset uint64
 	liveOffset  uint64
 
-	// closed is closed by close. It is nil unless the subscription is proxied.
+	// closed signals the end of the attachment, which stops startLeaderProbe. It is nil unless the subscription is
+	// proxied.
 	closed chan struct{}
-	// leader is set to the leader's address when the proxy is no longer needed.
+	// leader is set to the leader's address once a proxied subscription can reach the leader directly.
 	leader atomic.Pointer[string]
 }
 
@@ -74,7 +74,8 @@ func (c *Client) attach(ctx context.Context, t subscribeTarget, start Start, add
 	return a, lastAddr, err
 }
 
-// redirectError returns a retryable error, because a leader change is probably in progress.
+// redirectError returns the error for a redirect that cannot be followed. The error is retryable, because a leader
+// change is probably in progress.
 func redirectError(problem string, moved *wire.NotLeader) error {
 	return &Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect,
@@ -156,8 +157,8 @@ func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subsc
 	return m
 }
 
-// attachWithRetry makes a subscription's first attachment. It retries for up to Config.RequestTimeout, which covers a
-// leader change.
+// attachWithRetry opens a subscription's first event stream. It retries for up to Config.RequestTimeout, which is long
+// enough for a leader change.
 func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg SubscribeConfig) (*attachment, error) {
 	r := backoff.New()
 	begin := time.Now()
@@ -171,11 +172,13 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 		switch {
 		case cfg.NoReconnect || !retryable(err) || ctx.Err() != nil || time.Since(begin) > c.cfg.RequestTimeout:
 			return nil, err
-		case isA[*ConnectError](err) && lastAddr == "": // all addresses have been tried
+		case isA[*ConnectError](err) && lastAddr == "": // every known address was tried and is unreachable
 			return nil, err
-		case refused && e.Reason == "upstream_forbidden": // lasts until an administrator grants the relay access
+		// A retry cannot succeed until an administrator grants the relay access to its upstream.
+		case refused && e.Reason == "upstream_forbidden":
 			return nil, err
-		case refused && e.Code == wire.CodeNotFound: // a wrong name is more likely than a newly created stream
+		// Do not wait for the stream to appear, because a wrong name is more likely than a newly created stream.
+		case refused && e.Code == wire.CodeNotFound:
 			return nil, err
 		}
 		addr = c.nextBroker(lastAddr, err)
@@ -196,7 +199,8 @@ var errLeaderReachable = errors.New("switching from a proxying broker to the sha
 // followRedirect subscribes at the leader or, if that is unreachable, through the broker that sent the redirect. Its
 // results are those of attachAt.
 func (c *Client) followRedirect(ctx context.Context, t subscribeTarget, start Start, from string, to *wire.NotLeader) (*attachment, string, *wire.NotLeader, error) {
-	if to.Addr == from && !t.noProxy && c.pool.CanProxy() { // several brokers advertise this address
+	// The leader has the same address as the redirecting broker, so the client cannot dial the leader directly.
+	if to.Addr == from && !t.noProxy && c.pool.CanProxy() {
 		return c.attachProxied(ctx, t, start, from, to.NodeID)
 	}
 	a, lastAddr, moved, dialErr := c.attachAt(ctx, t, start, to.Addr)
@@ -204,7 +208,8 @@ func (c *Client) followRedirect(ctx context.Context, t subscribeTarget, start St
 		return a, lastAddr, moved, dialErr
 	}
 	a, lastAddr, moved, err := c.attachProxied(ctx, t, start, from, to.NodeID)
-	if moved != nil && moved.NodeID == to.NodeID { // the cluster cannot proxy
+	// A second redirect to the same leader means that the broker cannot proxy, so report the dial error.
+	if moved != nil && moved.NodeID == to.NodeID {
 		return nil, to.Addr, nil, dialErr
 	}
 	return a, lastAddr, moved, err
@@ -219,7 +224,8 @@ func (c *Client) attachProxied(ctx context.Context, t subscribeTarget, start Sta
 	return a, lastAddr, moved, err
 }
 
-// startLeaderProbe interrupts a proxied event stream once the shard's current leader accepts a subscription.
+// startLeaderProbe periodically tries to reach the leader of a proxied subscription. On success it interrupts the event
+// stream, so that the subscription resumes at the leader.
 func (s *Subscription) startLeaderProbe(a *attachment) {
 	if a.closed == nil || s.cfg.NoReconnect {
 		return

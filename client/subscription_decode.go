@@ -14,21 +14,22 @@ import (
 // gaps. It does no I/O.
 type decoder struct {
 	id uint64 // the subscription ID of the current event stream
-	// expected is the next offset, if hasExpected is set. It is preserved when the subscription resumes.
+	// expected is the offset that the next batch should start at, if hasExpected is set. It is preserved when the
+	// subscription resumes.
 	expected    uint64
 	hasExpected bool
 
-	// rest contains the remaining records of a partly decoded frame. It aliases the frame buffer or expanded.
+	// rest contains the remaining records of a partly decoded frame. It aliases either the frame buffer or d.expanded.
 	rest      []byte
 	remaining uint32
 	// next is the first event of rest, without its payload.
 	next Event
-	// expanded is the payload of the last compressed frame.
+	// expanded is the decompressed payload of the last compressed frame.
 	expanded []byte
 
-	metadata   bool                 // populate Event.Metadata
+	metadata   bool                 // whether to populate Event.Metadata
 	meta       wire.Metadata        // the metadata of the current frame
-	attributes wire.AttributeReader // positioned at the first record of rest
+	attributes wire.AttributeReader // reads meta; positioned at the first record of rest
 }
 
 // streamEnd describes the last frame of an event stream.
@@ -48,7 +49,9 @@ func (d *decoder) decode(dst []Event, f *framebuf.Buffer, limit int, gap func(fr
 			return dst, nil, nil
 		}
 		h, payload, ok, err := f.Peek()
-		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
+		// Stop before a compressed frame if dst has events, because decompressing overwrites d.expanded, which they may
+		// alias.
+		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 {
 			return dst, nil, eventError(err)
 		}
 		if h.Flags == 0 {
@@ -97,7 +100,6 @@ func (d *decoder) appendEvents(dst []Event, limit int) []Event {
 	return dst
 }
 
-// endFrame drops the references to the frame buffer.
 func (d *decoder) endFrame() {
 	d.rest, d.remaining = nil, 0
 	if d.metadata {
@@ -129,7 +131,7 @@ func (d *decoder) decodeBinary(flags wire.Flags, payload []byte, gap func(from, 
 	return d.beginBatch(e.Records, e.Base, e.HasOffsets, e.Skipped, gap)
 }
 
-// beginBatch validates a batch's offsets, reports any gap, and makes the batch the current one.
+// beginBatch validates a batch's offsets, reports any gap, and stores the batch's records in d.rest.
 func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipped uint64, gap func(from, to uint64)) error {
 	next := Event{Offset: base, HasOffset: hasOffsets, Skipped: skipped}
 	switch {
@@ -140,8 +142,8 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 	case d.hasExpected && base < d.expected:
 		return fmt.Errorf("duplicate offset %d, expected %d", base, d.expected)
 	case d.hasExpected:
-		// The offsets before the batch were either skipped or lost. skipped can exceed their number if the subscription
-		// started inside a run of skipped offsets.
+		// The offsets between d.expected and base were either control records (skipped) or lost. skipped can exceed
+		// base-d.expected if the subscription started inside a run of control records.
 		next.Gap = base - d.expected - min(skipped, base-d.expected)
 		if next.Gap > 0 {
 			gap(d.expected, d.expected+next.Gap)
@@ -157,8 +159,8 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 	return nil
 }
 
-// decodeJSON decodes a JSON frame, which contains either legacy events or the end of the stream. The latter leaves the
-// decoder unchanged.
+// decodeJSON decodes a JSON frame, which either contains legacy events or ends the stream. A frame that ends the stream
+// leaves the decoder unchanged.
 func (d *decoder) decodeJSON(payload []byte, gap func(from, to uint64)) (*streamEnd, error) {
 	m, err := wire.DecodeMessage(payload)
 	if err != nil {
@@ -194,7 +196,9 @@ func deref(v *uint64) uint64 {
 func (d *decoder) decodeFrames(dst []Frame, f *framebuf.Buffer, gap func(from, to uint64)) ([]Frame, *streamEnd, error) {
 	for len(dst) < maxFrames {
 		h, payload, ok, err := f.Peek()
-		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 { // dst may refer to d.expanded
+		// Stop before a compressed frame if dst has frames, because decompressing overwrites d.expanded, which they may
+		// alias.
+		if err != nil || !ok || h.Flags == framezip.Flags && len(dst) > 0 {
 			return dst, nil, eventError(err)
 		}
 		var end *streamEnd

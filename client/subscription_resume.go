@@ -15,7 +15,7 @@ type interruption struct {
 	cause error
 	// lastErr is the error of the last attempt to resume, or nil if there was none.
 	lastErr error
-	// graceful is set if the stream ended without a connection failure. The first attempt then has no backoff.
+	// graceful is set if the stream ended without a connection failure. The first attempt to resume is then immediate.
 	graceful bool
 	lagged   *LaggedError
 	// addr is the broker to try first, or "" for any.
@@ -29,11 +29,10 @@ type interruption struct {
 // catalog.
 const notFoundGrace = 5 * time.Second
 
-// electionGrace is how long the backoff stays at its minimum while brokers report no reachable leader. A growing delay
-// could double the time to recover from an election.
+// electionGrace is how long the backoff stays at its minimum while brokers report no reachable leader. Exponential
+// backoff during an election could double the time to recover.
 const electionGrace = 1500 * time.Millisecond
 
-// handleEnd handles the last frame of an event stream.
 func (s *Subscription) handleEnd(end *streamEnd) {
 	l := &interruption{graceful: true, addr: end.addr}
 	if end.lagged {
@@ -116,11 +115,13 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	}
 	s.retry.Attempts++
 	addr := s.interruption.addr
-	s.interruption.addr = "" // the address applies to one attempt only
+	s.interruption.addr = "" // use the preferred address for this attempt only
 	a, lastAddr, err := s.client.attach(ctx, s.target, At(s.Position()), addr)
 	if cursor, ok := errors.AsType[*CursorError](err); ok && s.cfg.SkipLost && cursor.Reason == wire.CursorTooOld {
 		a, lastAddr, err = s.client.attach(ctx, s.target, Earliest(), lastAddr)
-		if err == nil && a.hasOffsets && a.startOffset < s.Position() { // a restore lost the position but kept older records
+		// A restore lost the records at the current position but kept older records. Skip forward, so that the older
+		// records are not delivered twice.
+		if err == nil && a.hasOffsets && a.startOffset < s.Position() {
 			a.close()
 			a, lastAddr, err = s.client.attach(ctx, s.target, At(cursor.Available), lastAddr)
 		}
@@ -155,7 +156,6 @@ func (s *Subscription) tryResume(ctx context.Context) error {
 	return nil
 }
 
-// shouldRetry reports whether to make another attempt after err.
 func (s *Subscription) shouldRetry(err error) bool {
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == wire.CodeNotFound && s.interruption.timeSpent > notFoundGrace {
 		return false
@@ -163,13 +163,12 @@ func (s *Subscription) shouldRetry(err error) bool {
 	return retryable(err) || s.shardUnknown(err)
 }
 
-// shardUnknown reports whether err may come from a broker that has not learned of an added shard yet. Another broker has
-// accepted the same request before.
+// shardUnknown reports whether err may come from a broker that has not yet learned of an added shard. The request was
+// accepted before, so invalid_request cannot mean that it is malformed.
 func (s *Subscription) shardUnknown(err error) bool {
 	return s.target.shard > 0 && codeOf(err) == wire.CodeInvalidRequest
 }
 
-// completeResume clears the interruption and calls OnResumed.
 func (s *Subscription) completeResume() {
 	l := s.interruption
 	s.interruption = nil

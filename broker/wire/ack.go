@@ -6,21 +6,21 @@ import "encoding/binary"
 type Ack struct {
 	OK        bool
 	RequestID uint64
-	Message   string // empty when OK
+	Message   string // the error text; empty when OK
 
-	HasCode bool // failed acks only
+	HasCode bool // Code and Retry are present; only for a failed publish
 	Code    Code
 	Retry   Retry
 
-	HasDetail    bool   // requires HasCode
-	Reason       string // empty if there is none
-	RetryAfterMS uint64 // 0 if the broker suggests no delay
+	HasDetail    bool   // Reason and RetryAfterMS are present; requires HasCode
+	Reason       string // refines Code; empty if there is no reason
+	RetryAfterMS uint64 // suggested retry delay, or 0 if there is none
 
-	HasOwner             bool // the batch was forwarded to the shard's owner
+	HasOwner             bool // the batch was forwarded to the shard owner that the next fields describe
 	OwnerNode, OwnerAddr string
 	Generation           uint64
 
-	HasOffset bool   // successful acks only
+	HasOffset bool   // Offset is present; only for a successful publish
 	Offset    uint64 // the first record's offset; record i is at Offset+i
 }
 

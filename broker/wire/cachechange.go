@@ -11,8 +11,8 @@ const (
 	MaxCacheValue = 8 << 20
 )
 
-// CacheLogPrefix precedes a cache's name to form the name of its change log. Subscribe and
-// StreamShards accept such a name with cache permissions. No stream has one.
+// CacheLogPrefix precedes a cache's name to form the name of the cache's change log. Subscribe and StreamShards accept
+// such a name and check cache permissions for it. No stream name has this prefix.
 const CacheLogPrefix = "cache~"
 
 // CacheChangeOverhead is the size of an encoded CacheChange without its key and value.
@@ -27,12 +27,12 @@ const (
 type CacheChange struct {
 	Deleted bool
 	Key     []byte
-	// ExpiresAtMillis is a Unix time, or 0 if the value does not expire.
+	// ExpiresAtMillis is the expiry time in Unix milliseconds, or 0 if the value does not expire.
 	ExpiresAtMillis uint64
 	Value           []byte
 }
 
-// AppendCacheChange appends u8 kind, u16 key length, key, u64 expiry and value.
+// AppendCacheChange appends the encoding of c: u8 kind, u16 key length, key, u64 expiry and value.
 func AppendCacheChange(dst []byte, c CacheChange) []byte {
 	kind := byte(changePut)
 	if c.Deleted {

@@ -69,7 +69,8 @@ func (c *cursor) text16(field string) []byte {
 	return v
 }
 
-// append16 appends s with a u16 length prefix. It panics if s is too long, which the caller must have checked.
+// append16 appends s with a u16 length prefix. The caller must check the length, because append16 panics if s is too
+// long.
 func append16[T ~string | ~[]byte](dst []byte, s T) []byte {
 	if len(s) > 1<<16-1 {
 		panic("wire: invariant: byte string fits its 16 bit length")
@@ -105,10 +106,8 @@ func (c *cursor) uvarint(field string) uint32 {
 	return uint32(v)
 }
 
-// bytesVar reads a byte string with a uvarint length prefix.
 func (c *cursor) bytesVar(field string) []byte { return c.take(int(c.uvarint(field)), field) }
 
-// appendVar appends s with a uvarint length prefix.
 func appendVar[T ~string | ~[]byte](dst []byte, s T) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }

@@ -20,7 +20,7 @@ var (
 
 // DecodeError reports which part of a frame could not be decoded.
 type DecodeError struct {
-	Part string // for example "header", "publish: key", "message subscribe"
+	Part string // the part that failed, such as "header", "publish: key" or "message subscribe"
 	Err  error
 }
 
@@ -31,7 +31,7 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 // UnknownFlagsError reports flag bits that this version does not define. The frame must be rejected. Its length is
 // still valid, so a receiver can skip the payload, respond and close the stream.
 type UnknownFlagsError struct {
-	Flags Flags // only the unknown bits
+	Flags Flags // the frame's flags, with the known bits cleared
 }
 
 func (e *UnknownFlagsError) Error() string {

@@ -10,17 +10,17 @@ import (
 // Events is a binary event batch. Its byte slices alias the frame's payload. Offsets are consecutive, so record i has
 // offset Base+i.
 type Events struct {
-	Legacy         bool // the frame starts with SubscriptionID
+	Legacy         bool // the frame has the legacy format, which starts with SubscriptionID
 	SubscriptionID uint64
 
 	HasOffsets bool
 	Base       uint64
 
-	HasSkipped bool   // requires HasOffsets
+	HasSkipped bool   // Skipped is present; requires HasOffsets
 	Skipped    uint64 // the number of skipped offsets immediately before Base
 
 	HasPublisher bool
-	Publisher    []byte // at most 255 bytes of UTF-8
+	Publisher    []byte // the publisher's name, at most 255 bytes of UTF-8
 
 	// HasTimes changes the encoding of each record in Records.Bytes to {u64 time, u32 length, payload}. Events.Each reads
 	// both encodings. Records.All and Records.CheckSizes read only the encoding without times.
@@ -115,14 +115,14 @@ func (e Events) Each() iter.Seq2[int, Event] {
 	}
 }
 
-// AppendTimedRecord appends one record to the region of a batch with times.
+// AppendTimedRecord appends one record and its time to dst, in the encoding that Events.HasTimes selects.
 func AppendTimedRecord(dst []byte, micros uint64, payload []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, micros)
 	return AppendRecord(dst, payload)
 }
 
-// AppendEvents appends a complete frame. It ignores HasSkipped without HasOffsets, which no peer accepts. Records.Meta
-// requires HasOffsets, and excludes Legacy, HasPublisher and HasTimes.
+// AppendEvents appends a complete frame. It ignores HasSkipped unless HasOffsets is set, because no peer accepts that
+// combination. Records.Meta requires HasOffsets, and cannot be combined with Legacy, HasPublisher or HasTimes.
 func AppendEvents(dst []byte, e *Events) []byte {
 	f := FlagEvents
 	n := 4 + e.Records.Size()

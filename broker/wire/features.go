@@ -37,7 +37,7 @@ const (
 	FeaturePublishConditional  Features = 0x1000_0000
 	FeatureStreamRead          Features = 0x2000_0000
 	FeatureSubscribeQueue      Features = 0x4000_0000
-	FeatureExtended            Features = 0x8000_0000 // FeaturesHi is present
+	FeatureExtended            Features = 0x8000_0000 // the message also contains the second word, FeaturesHi
 )
 
 // Has reports whether all bits of want are set.
@@ -53,14 +53,14 @@ const (
 	FeatureHiPublishWidth  FeaturesHi = 0x4
 	FeatureHiExplicitShard FeaturesHi = 0x8
 	FeatureHiHeadTrim      FeaturesHi = 0x10
-	// FeatureHiMultiplex enables Multiplex. It is an extension of this broker.
+	// FeatureHiMultiplex enables the Multiplex message. It is an extension to the base protocol.
 	FeatureHiMultiplex FeaturesHi = 0x0800_0000
-	// FeatureHiResharding enables PinShards and ShardsChanged. It is an extension of this broker, so it uses a bit far
-	// from those that the protocol assigns.
+	// FeatureHiResharding enables the PinShards and ShardsChanged messages. It is an extension to the base protocol, so
+	// its bit is far from the bits that the base protocol assigns.
 	FeatureHiResharding FeaturesHi = 0x4000_0000
-	// FeatureHiProxy enables Subscribe.ProxyFor. It is also an extension of this broker.
+	// FeatureHiProxy enables Subscribe.ProxyFor. It is an extension to the base protocol.
 	FeatureHiProxy FeaturesHi = 0x1000_0000
-	// FeatureHiCompression is offered by a client that can read compressed event frames. It is also an extension.
+	// FeatureHiCompression is offered by a client that can read compressed event frames. It is a protocol extension.
 	FeatureHiCompression FeaturesHi = 0x0010_0000
 )
 

@@ -7,7 +7,7 @@ type Flags uint16
 const (
 	FlagPublish           Flags = 0x0001 // binary publish batch
 	FlagEventsLegacy      Flags = 0x0002 // event batch with a subscription ID
-	FlagEvents            Flags = 0x0004 // event batch without one, which subscribers can share
+	FlagEvents            Flags = 0x0004 // event batch without a subscription ID, so subscribers can share the frame
 	FlagPublishAcked      Flags = 0x0008 // with FlagPublish: the broker must respond
 	FlagAck               Flags = 0x0010 // response to an acked publish
 	FlagEventOffsets      Flags = 0x0020 // with events: base offset present

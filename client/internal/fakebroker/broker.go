@@ -28,15 +28,16 @@ const Token = "fake-token"
 
 // Hooks let a test override the broker's behaviour. A nil hook or a nil returned message selects the default.
 type Hooks struct {
-	// Auth returns the response to an auth.
+	// Auth returns the response to an auth message.
 	Auth func(m *wire.Auth) wire.Message
 	// Request returns the response to a request other than a publish or subscribe.
 	Request func(m wire.Message) wire.Message
-	// Subscribe returns a response that replaces the acceptance of a subscribe.
+	// Subscribe returns a response to send instead of accepting the subscription.
 	Subscribe func(m *wire.Subscribe) wire.Message
 	// Publish intercepts a publish. If it returns false, the broker stores and acknowledges the batch.
 	Publish func(p *Publish) bool
-	// Events writes the frames that follow an event stream's hello. If it returns false, the broker delivers the log.
+	// Events writes the frames that follow an event stream's hello. If it returns false, the broker delivers the stored
+	// records.
 	Events func(s *Sub) bool
 	// Order runs before an event stream is opened, and can block to delay it. If it returns false, no hello is sent.
 	Order func(s *Sub) (hello bool)
@@ -161,7 +162,7 @@ func (b *Broker) Close() error {
 	b.stop()
 	b.mu.Lock()
 	for c := range b.conns {
-		_ = c.CloseWithError(0, "shutting down") // it fails only if the connection is already closed
+		_ = c.CloseWithError(0, "shutting down") // fails only if the connection is already closed
 	}
 	b.mu.Unlock()
 	err := errors.Join(b.endpoint.Close(), b.endpoint.release())
@@ -172,7 +173,7 @@ func (b *Broker) Close() error {
 
 // Kill stops the broker without notifying its clients, as a crash does.
 func (b *Broker) Kill() {
-	b.endpoint.closeSockets() // prevents Close from sending anything
+	b.endpoint.closeSockets() // close the sockets first, so that Close cannot notify clients
 	_ = b.Close()
 }
 
@@ -195,7 +196,7 @@ func (b *Broker) accept() {
 		b.mu.Unlock()
 		b.running.Go(func() {
 			b.serve(c)
-			_ = c.CloseWithError(0, "shutting down") // in case it was accepted during Close
+			_ = c.CloseWithError(0, "shutting down") // Close may have missed a connection accepted while it ran
 			b.mu.Lock()
 			delete(b.conns, c)
 			b.mu.Unlock()

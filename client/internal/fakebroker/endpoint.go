@@ -23,14 +23,14 @@ const (
 	connWindow    = 32 << 20
 )
 
-// endpoint is a listener and its sockets.
 type endpoint struct {
 	transport.Listener
 	closeSockets func()       // closes the sockets, as a crash does
-	release      func() error // called after the listener and its connections are closed
+	release      func() error // frees the remaining resources after the listener and its connections are closed
 }
 
-// listen opens the endpoint. Without an address it reserves a port, so that the broker can restart on it.
+// listen opens the endpoint. If cfg.Addr is empty, listen reserves a port, so that the broker can restart on the same
+// port.
 func listen(cfg *Config) (*endpoint, error) {
 	addr, err := netip.ParseAddrPort(cfg.Addr)
 	if cfg.Addr == "" {

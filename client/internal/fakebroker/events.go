@@ -67,7 +67,7 @@ func (s *Sub) serve(c transport.Conn) {
 	}
 	s.stream = stream
 	if !hello {
-		// One byte opens the stream at the client without completing a hello.
+		// Write one byte, so that the client sees the stream but never receives a complete hello frame.
 		if _, err := stream.Write([]byte{'F'}); err == nil {
 			<-stream.Context().Done()
 		}
@@ -94,7 +94,7 @@ func (s *Sub) Write(b []byte) bool {
 	return err == nil
 }
 
-// Deliver writes the log, starting at from, until the client unsubscribes.
+// Deliver writes the shard's records, starting at offset from, until the client unsubscribes.
 func (s *Sub) Deliver(from uint64) { s.DeliverTo(from, 0) }
 
 // DeliverTo writes the records at offsets [from, to). If to is 0, there is no upper limit.
@@ -126,7 +126,7 @@ func (s *Sub) Finish(m wire.Message) {
 	if m != nil {
 		s.Write(wire.AppendMessage(nil, m))
 	}
-	_ = s.stream.Close() // it fails only if the client has disconnected
+	_ = s.stream.Close() // fails only if the client has disconnected
 }
 
 // Reset resets the event stream.

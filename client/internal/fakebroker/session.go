@@ -71,7 +71,7 @@ func (ss *session) serve() {
 func (ss *session) finish() {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	_ = ss.s.Close() // it fails only if the client has disconnected
+	_ = ss.s.Close() // fails only if the client has disconnected
 }
 
 func (ss *session) send(m wire.Message) { ss.write(wire.AppendMessage(nil, m)) }
@@ -79,7 +79,7 @@ func (ss *session) send(m wire.Message) { ss.write(wire.AppendMessage(nil, m)) }
 func (ss *session) write(frame []byte) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	_, _ = ss.s.Write(frame) // it fails only if the client has disconnected
+	_, _ = ss.s.Write(frame) // fails only if the client has disconnected
 }
 
 func (ss *session) auth(m wire.Message) bool {
@@ -118,7 +118,7 @@ func (ss *session) request(m wire.Message) {
 	switch m := m.(type) {
 	case *wire.StreamShards:
 		ss.send(&wire.StreamShardsView{Shards: ss.b.cfg.Shards, RequestID: m.RequestID, Routing: ss.b.cfg.Routing})
-	case *wire.PinShards: // the shard count never changes
+	case *wire.PinShards: // ignored, because the fake broker's shard count never changes
 	case *wire.ProducerInit:
 		ss.send(&wire.ProducerInitOK{RequestID: m.RequestID, ProducerID: 1<<63 + ss.b.nextSub.Add(1)})
 	default:

@@ -24,13 +24,13 @@ type ShardKey struct {
 
 type shard struct {
 	oldest    uint64
-	records   [][]byte // starts at offset oldest; nil marks a skipped offset
+	records   [][]byte // records[i] has offset oldest+i; nil marks a skipped offset
 	producers map[uint64]*producer
 }
 
 type producer struct {
 	next    uint64
-	batches []storedBatch // the deduplication window of 64 batches
+	batches []storedBatch // the producer's last 64 batches, for deduplication
 }
 
 type storedBatch struct {
