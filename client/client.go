@@ -56,7 +56,7 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c := &Client{
 		cfg: cfg, log: cfg.Log, tls: trust, dialer: d, tokens: tokencache.New(cfg.TokenSource, cfg.TokenFile, cfg.Token),
-		routes: newRoutes(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
+		routes: newRoutingCache(), subs: map[*Subscription]struct{}{}, publishers: map[*Publisher]struct{}{},
 	}
 	c.lifetime, c.cancel = context.WithCancel(context.Background())
 	c.pool = c.newPool()

@@ -35,12 +35,12 @@ type routingCache struct {
 	byName map[Stream]*routing // guarded by mu
 }
 
-func newRoutes() *routingCache { return &routingCache{byName: map[Stream]*routing{}} }
+func newRoutingCache() *routingCache { return &routingCache{byName: map[Stream]*routing{}} }
 
-func (rs *routingCache) store(s Stream, r *routing) {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	rs.byName[s] = r
+func (rc *routingCache) store(s Stream, r *routing) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	rc.byName[s] = r
 }
 
 // routing returns a stream's routing. It asks a broker if the cached value is missing or older than maxAge. Concurrent
