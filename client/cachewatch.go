@@ -93,7 +93,6 @@ func (c *Cache) Watch(ctx context.Context, cfg WatchConfig, handle func(CacheEve
 	return context.Cause(ctx)
 }
 
-// cacheWatcher is the state of one call of Cache.Watch.
 type cacheWatcher struct {
 	cache         *Cache
 	cfg           WatchConfig

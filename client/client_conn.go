@@ -56,7 +56,7 @@ func (c *Client) serveConn(cn *conn) {
 	cn.acceptEvents()
 }
 
-// newConn connects to ip, the resolved form of addr, and authenticates. learned is false for a configured address.
+// newConn connects to ip, the resolved form of addr, and authenticates.
 func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*conn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.cfg.DialTimeout,
 		fmt.Errorf("no response within %v", c.cfg.DialTimeout))
@@ -84,7 +84,6 @@ func (c *Client) newConn(ctx context.Context, addr, ip string, learned bool) (*c
 	return cn, nil
 }
 
-// causeOf returns the cause of ctx if it has ended, and otherwise err.
 func causeOf(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

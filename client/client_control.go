@@ -14,7 +14,6 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// The values of ProtocolError.Where.
 const (
 	whereControl = "control"
 	wherePublish = "publish"

@@ -37,7 +37,6 @@ func call[R wire.Message](ctx context.Context, c *Client, request wire.ShardRequ
 	return response, unexpectedResponse(request.MessageType(), m)
 }
 
-// shardRequest is the state of one call of Client.Request.
 type shardRequest struct {
 	client   *Client
 	target   wire.Target

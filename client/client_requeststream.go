@@ -37,7 +37,6 @@ type requestResult struct {
 	outcomeUnknown bool // the request failed with err, but the broker may have applied it
 }
 
-// responseWaiter is a request that awaits its response.
 type responseWaiter struct {
 	done     chan requestResult // receives the request's result; capacity 1
 	deadline time.Time
@@ -62,7 +61,6 @@ func (cn *conn) requestStream() *requestStream {
 	}
 }
 
-// roundTrip sends one request and waits for its response.
 func (cn *conn) roundTrip(ctx context.Context, f multiplex.Frame, t *wire.Target, deadline time.Time) (wire.Message, error) {
 	if !cn.featuresHi.Has(wire.FeatureHiMultiplex) {
 		return nil, &UnsupportedError{What: f.Message.MessageType()}
@@ -148,7 +146,6 @@ func (rs *requestStream) expireBy(deadline time.Time) {
 	rs.expiryAt = deadline
 }
 
-// expire fails the requests whose deadline has passed.
 func (rs *requestStream) expire() {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -70,7 +70,8 @@ func tlsConfig(roots *x509.CertPool) *tls.Config {
 func (t *tlsSource) config(serverName string) *tls.Config {
 	conf := t.shared().Clone()
 	conf.ServerName = serverName
-	if t.certificate != nil { // Disable session resumption, because a resumed session would keep using the previous client certificate.
+	if t.certificate != nil {
+		// Disable session resumption, because a resumed session would keep using the previous client certificate.
 		conf.GetClientCertificate, conf.ClientSessionCache = t.certificate, nil
 	}
 	return conf
@@ -93,7 +94,6 @@ func serverName(configured, addr string, learned bool) string {
 	return DefaultName
 }
 
-// certificateSource is the type of tls.Config.GetClientCertificate.
 type certificateSource = func(*tls.CertificateRequestInfo) (*tls.Certificate, error)
 
 // clientCertificate returns the source of the configured client certificate, or nil if there is none.

@@ -41,7 +41,6 @@ const (
 	lastPollTimeout = 5 * time.Second
 )
 
-// consumer is the state of one call of Consume.
 type consumer struct {
 	group *Group
 	cfg   ConsumeConfig

@@ -140,7 +140,6 @@ func isFinalDialError(err error) bool {
 	return ok && refused.Retry == wire.RetryFatal || errors.Is(err, ErrClosed) || isA[*tokencache.SourceError](err)
 }
 
-// retryAfterOf returns the retry delay that a broker suggested in err, or 0.
 func retryAfterOf(err error) time.Duration {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.RetryAfter

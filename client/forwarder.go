@@ -256,7 +256,6 @@ func (f *Forwarder) failAll(cause error) {
 	f.failMatching(func(*Forward) bool { return true }, cause)
 }
 
-// failMatching fails the queued batches for which match returns true.
 func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 	f.mu.Lock()
 	var finished []*Forward

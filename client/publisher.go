@@ -191,7 +191,6 @@ func recordSize(m *Message, a *wire.Attributes) int {
 	return 4 + len(m.Payload) + len(a.Key) + len(a.Headers)
 }
 
-// checkSize rejects a record that cannot fit in a frame.
 func (p *Publisher) checkSize(m *Message) error {
 	const frameOverhead = 64 // upper bound on the size of a frame's fixed fields
 	limit := min(wire.MaxRecord, wire.MaxPayload-frameOverhead-len(p.tenant)-len(p.namespace)-len(p.name)-len(m.Key))

@@ -295,7 +295,6 @@ func (q *publishQueue) requeue(b *batch) {
 	q.batches = append(q.batches, b)
 }
 
-// failAll fails all unfinished batches, whether or not they were sent.
 func (q *publishQueue) failAll(cause error) {
 	for _, b := range q.unfinished(len(q.batches)) {
 		q.finish(b, q.failureFor(b, cause))
@@ -331,7 +330,8 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 // rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the stream is still usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
-	case b.sequenced: // The batch's sequence number would never be stored and would block later batches, so abandon the producer ID.
+	case b.sequenced:
+		// The batch's sequence number would never be stored and would block later batches, so abandon the producer ID.
 		q.stream.fail(q.abandonProducer(unknownOutcome(errNoHeaders)))
 		return false
 	case b.sendCount > 0:

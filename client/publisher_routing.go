@@ -77,7 +77,8 @@ func (p *Publisher) findRouting(ctx context.Context) error {
 		return ErrClosed
 	case !r.known && p.cfg.usesSequences():
 		return &UnsupportedError{What: "stream_shards, which is required for idempotent publishing with keys"}
-	case p.routing == nil: // Do not overwrite a routing that a concurrent call set during the lookup, because that routing may be newer.
+	case p.routing == nil:
+		// Do not overwrite a routing that a concurrent call set during the lookup, because that routing may be newer.
 		p.useRouting(r)
 	}
 	return nil
@@ -174,7 +175,8 @@ func (p *Publisher) handleShardsChanged(to Shards) {
 		r := &routing{Shards: to, known: true, fetchedAt: time.Now()}
 		p.client.routes.store(p.stream, r)
 		p.useRouting(r)
-	default: // The notice cannot result from adding shards. Either the stream was recreated or the notice is stale, so ask a broker.
+	default:
+		// The notice cannot result from adding shards. Either the stream was recreated or the notice is stale, so ask a broker.
 		p.lookUpRouting(0)
 	}
 }

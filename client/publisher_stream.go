@@ -116,7 +116,6 @@ func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *con
 	return cn, st, err
 }
 
-// checkSupport returns an *UnsupportedError if the broker lacks a feature that the publisher uses.
 func (q *publishQueue) checkSupport(cn *conn) error {
 	cfg := &q.p.cfg
 	q.p.mu.Lock()
@@ -176,7 +175,6 @@ func (q *publishQueue) run() {
 	}
 }
 
-// failRemaining fails the unfinished batches when the queue's goroutine exits.
 func (q *publishQueue) failRemaining() {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()

@@ -166,7 +166,6 @@ func (c *Client) SubscribeSince(ctx context.Context, s Stream, t time.Time, cfg 
 	return sub, err
 }
 
-// shardPollInterval is how often FollowShards looks up the shard count.
 const shardPollInterval = time.Second
 
 // FollowShards yields a subscription to each shard that is added to a stream, within about a second. known is the

@@ -132,7 +132,6 @@ func (s *Subscription) awaitEvents(ctx context.Context) error {
 	}
 }
 
-// checkOpen returns an error if the subscription or ctx has ended.
 func (s *Subscription) checkOpen(ctx context.Context) error {
 	if s.isClosed() {
 		return ErrClosed

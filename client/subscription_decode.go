@@ -107,7 +107,6 @@ func (d *decoder) endFrame() {
 	}
 }
 
-// decodeBinary decodes a binary event frame, which may be compressed.
 func (d *decoder) decodeBinary(flags wire.Flags, payload []byte, gap func(from, to uint64)) error {
 	if flags == framezip.Flags {
 		var err error

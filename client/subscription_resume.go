@@ -106,7 +106,6 @@ func (s *Subscription) resume(ctx context.Context) error {
 // errResumeTimeout is the context cause when SubscribeConfig.ResumeTimeout expires.
 var errResumeTimeout = errors.New("felix: timed out resuming the subscription")
 
-// tryResume waits for the backoff and then makes one attempt to subscribe.
 func (s *Subscription) tryResume(ctx context.Context) error {
 	if s.retry.Attempts > 0 || !s.interruption.graceful {
 		if err := s.retry.Wait(ctx, retryAfterOf(s.interruption.lastErr)); err != nil {
@@ -177,7 +176,6 @@ func (s *Subscription) completeResume() {
 	}
 }
 
-// lostError returns the error for a subscription that will not resume.
 func (s *Subscription) lostError() error {
 	err := s.interruption.cause
 	if s.interruption.lastErr != nil {

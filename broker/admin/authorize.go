@@ -19,7 +19,7 @@ type TokenAuthorizer struct {
 	SystemTenant string
 }
 
-// Authorize verifies the token with the keys of the tenant that it claims.
+// Authorize verifies the token with the keys of the tenant named in the token.
 func (a TokenAuthorizer) Authorize(ctx context.Context, token string) (Principal, error) {
 	p, err := a.Verifier.VerifyBearer(ctx, token)
 	if err != nil {
@@ -60,7 +60,7 @@ func (t tokenPrincipal) AllowsEach(ctx context.Context, action auth.Action, name
 	if !t.principal.Judged() {
 		return allowsOneByOne(ctx, t, action, names)
 	}
-	byAction := make(map[auth.Action][]int) // streams and caches need different actions
+	byAction := make(map[auth.Action][]int) // indexes into names; streams and caches need different actions
 	for i, n := range names {
 		byAction[actionOn(n, action)] = append(byAction[actionOn(n, action)], i)
 	}
@@ -85,7 +85,7 @@ func (n Name) authStream() auth.Stream {
 	return auth.Stream{Tenant: n.Tenant, Namespace: n.Namespace, Name: n.CatalogName().Base()}
 }
 
-// authenticated calls next if the request has the operator's certificate or a valid token.
+// authenticated returns a handler that calls next if the request has the operator's certificate or a valid token.
 func (s *Server) authenticated(next func(http.ResponseWriter, *http.Request, Principal) error) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if hasOperatorCertificate(r) {
@@ -154,7 +154,6 @@ func allowsOneByOne(ctx context.Context, p Principal, action auth.Action, names 
 	return granted, nil
 }
 
-// mayReadEach returns the result of mayRead for each name.
 func mayReadEach(ctx context.Context, p Principal, names []Name) ([]bool, error) {
 	granted, err := allowsEach(ctx, p, auth.StreamManage, names)
 	if err != nil {
@@ -200,7 +199,8 @@ func requireManage(ctx context.Context, p Principal, n Name) error {
 }
 
 // requireSetOwner checks the permission to set a stream's owner. Kubernetes permissions are checked on the owner, so
-// setting it controls who may publish and subscribe. Permission to manage the stream is therefore not sufficient.
+// setting the owner controls who may publish and subscribe. Permission to manage the stream is therefore not
+// sufficient.
 func requireSetOwner(ctx context.Context, p Principal) error {
 	return requireClusterChange(ctx, p, "setting a stream's owner")
 }

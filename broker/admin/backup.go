@@ -13,15 +13,15 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Backups reads shard logs and restores streams, whichever broker stores their shards.
+// Backups reads shard logs and restores streams, including shards that are stored on other brokers.
 type Backups interface {
-	// ReadLog returns committed records from an offset, or from the oldest one if that is higher.
+	// ReadLog returns committed records, starting at from or at the oldest retained offset, whichever is higher.
 	ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error)
 	// BeginRestore creates a stream that rejects clients until FinishRestore.
 	BeginRestore(ctx context.Context, req RestoreRequest) (Stream, error)
 	// ImportLog appends encoded records to a stream that is being restored.
 	ImportLog(ctx context.Context, shard ShardRef, records []byte) (ImportResult, error)
-	// FinishRestore adds the offset gap to each shard and opens the stream to clients.
+	// FinishRestore advances each shard to Restore.ResumeOffset and opens the stream to clients.
 	FinishRestore(ctx context.Context, name Name, req FinishRestoreRequest) (Stream, error)
 }
 
@@ -32,13 +32,13 @@ type ShardRef struct {
 	Shard       uint32
 }
 
-// LogPage is a run of a shard's log records.
+// LogPage is a page of consecutive records from a shard's log.
 type LogPage struct {
 	// OldestOffset and NextOffset delimit the shard's committed records.
 	OldestOffset, NextOffset uint64
 	// Records is encoded as described in docs/internals/formats/backup.md.
 	Records []byte
-	// HasState reports that the shard also has state. See StateBackups.
+	// HasState reports whether the shard also has key-value state, which is read through StateBackups.
 	HasState bool
 }
 
@@ -46,9 +46,10 @@ type LogPage struct {
 type RestoreRequest struct {
 	// Settings of the stream. A standalone broker restores a Quorum stream as Durable.
 	Spec StreamSpec `json:"spec"`
-	// Identifier of the restored data, up to 512 bytes. Repeating it returns the existing stream.
+	// Identifier of the restored data, up to 512 bytes. A request with the same identifier returns the existing stream.
 	Source string `json:"source"`
-	// First offset of each shard. Not for Memory streams. A Postgres stream is rejected if it would begin at another offset, by default 0.
+	// First offset of each shard. Not allowed for Memory streams. The restore of a Postgres stream is rejected unless
+	// the stream would begin at this offset, which defaults to 0.
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
 	// Highest offset that the original stream is known to have reached.
 	HighestOffset uint64 `json:"highest_offset,omitempty"`
@@ -117,7 +118,6 @@ func (s *Server) backupRoutes(mux router) {
 	mux.Handle("/v1/restores/{tenant}/{namespace}/{stream}/finish", s.byMethod(map[string]handler{http.MethodPost: route(s.finishRestore)}))
 }
 
-// bodyLimit returns the largest body that the request's route accepts.
 func (s *Server) bodyLimit(r *http.Request) int64 {
 	if r.Pattern == logPattern || r.Pattern == statePattern {
 		return maxLogBody
@@ -125,7 +125,8 @@ func (s *Server) bodyLimit(r *http.Request) int64 {
 	return s.cfg.MaxBodyBytes
 }
 
-// shardRequest parses and authorizes a request for a shard's log, and runs it in one of the slots.
+// shardRequest returns a handler that parses and authorizes a request for a shard and then calls next. slots is a
+// semaphore that limits concurrent transfers.
 func shardRequest(slots chan struct{}, next func(http.ResponseWriter, *http.Request, ShardRef) error, actions ...auth.Action) func(http.ResponseWriter, *http.Request, Principal) error {
 	return func(w http.ResponseWriter, r *http.Request, p Principal) error {
 		name, err := pathEntry(r)
@@ -187,7 +188,7 @@ func writePage(w http.ResponseWriter, next uint64, body []byte) {
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set(nextHeader, strconv.FormatUint(next, 10))
-	_, _ = w.Write(body) // the client detects a short body
+	_, _ = w.Write(body) // if the write fails, the client detects the short body from Content-Length
 }
 
 func (s *Server) importLog(w http.ResponseWriter, r *http.Request, shard ShardRef) error {
@@ -200,7 +201,8 @@ func importPage(w http.ResponseWriter, r *http.Request, shard ShardRef, store fu
 		e.Status = http.StatusUnsupportedMediaType
 		return e
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // otherwise the shorter default applies
+	// Allow more time for the large body. If setting the deadline fails, the server's shorter readTimeout applies.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout))
 	records, err := io.ReadAll(r.Body)
 	if err != nil {
 		e := invalidRequest("body: %v", err)

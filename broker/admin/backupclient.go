@@ -19,7 +19,7 @@ func (s ShardRef) path(part string) string {
 	return fmt.Sprintf("%s/shards/%d/%s", streamPath(s.Name), s.Shard, part)
 }
 
-// ReadLog returns committed records from an offset, or from the oldest one if that is higher.
+// ReadLog returns committed records, starting at from or at the oldest retained offset, whichever is higher.
 func (c *Client) ReadLog(ctx context.Context, shard ShardRef, from uint64) (LogPage, error) {
 	h, body, err := c.readPage(ctx, shard, "log", url.Values{"from": {strconv.FormatUint(from, 10)}})
 	if err != nil {

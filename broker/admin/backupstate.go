@@ -19,11 +19,11 @@ type StateBackups interface {
 
 // StatePage is a part of a shard's state.
 type StatePage struct {
-	// NextOffset is the end of the records that the snapshot reflects.
+	// NextOffset is the offset of the first record that the snapshot does not include.
 	NextOffset uint64
 	// Entries is encoded as described in docs/internals/formats/state.md.
 	Entries []byte
-	// Cursor selects the next page. It is empty on the last one.
+	// Cursor selects the next page. It is empty on the last page.
 	Cursor string
 }
 

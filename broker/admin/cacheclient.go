@@ -26,8 +26,8 @@ func (c *Client) Cache(ctx context.Context, name CacheName) (cache Cache, err er
 	return cache, err
 }
 
-// Caches returns the caches that the caller may see. An empty tenant or namespace matches all.
-// A broker that predates caches has none.
+// Caches returns the caches that the caller may see. An empty tenant or namespace matches all. The list is empty if the
+// broker is too old to support caches.
 func (c *Client) Caches(ctx context.Context, tenant, namespace string) ([]Cache, error) {
 	all := []Cache{}
 	q := url.Values{"tenant": {tenant}, "namespace": {namespace}}

@@ -6,10 +6,10 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// The catalog stores a cache as an entry of the same form as a stream's, under a reserved name.
-// The Entry methods convert to that form, which the Streams and Backups interfaces accept.
+// The catalog stores a cache like a stream, under a reserved name. The Entry methods convert the cache types to the
+// corresponding stream types, which the Streams and Backups interfaces accept.
 
-// CacheName is the full name of a cache. It is independent of stream names.
+// CacheName is the full name of a cache. A cache and a stream can have the same name.
 type CacheName struct {
 	// Tenant name.
 	Tenant string `json:"tenant"`
@@ -88,7 +88,7 @@ type Cache struct {
 	Incarnation string `json:"incarnation"`
 	// Creation time.
 	CreatedAt time.Time `json:"created_at"`
-	// State of each shard. Its log holds the changes, and its subscriptions are watches.
+	// State of each shard. A shard's log contains the cache's changes, and its subscriptions are the cache's watches.
 	Shards []Shard `json:"shards"`
 	// Restore that created the cache, if any.
 	Restore Restore `json:"restore,omitzero"`
@@ -106,7 +106,8 @@ func CacheOf(s Stream) Cache {
 
 // CreateCacheRequest is a request to create a cache.
 type CreateCacheRequest struct {
-	// Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the settings match.
+	// Idempotency key of up to 128 bytes. Without a key, a retry succeeds only if the settings match the existing
+	// cache.
 	RequestID string `json:"request_id,omitempty"`
 	// Settings of the new cache.
 	Spec CacheSpec `json:"spec"`

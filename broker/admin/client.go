@@ -25,7 +25,6 @@ type Client struct {
 	HTTP *http.Client
 }
 
-// maxResponseBytes limits how much of a response body is read.
 const maxResponseBytes = 64 << 20
 
 // CreateStream creates a stream. It is idempotent for the same request id or settings.
@@ -88,9 +87,9 @@ func (c *Client) DeleteStreamIf(ctx context.Context, name Name, cond StreamCondi
 // SubscriptionQuery filters and orders subscriptions. The zero value selects all that the caller may see, ordered by
 // ID.
 type SubscriptionQuery struct {
-	Stream Name   // zero selects all streams
+	Stream Name   // the stream to list; the zero Name selects all streams
 	Sort   string // SortID, SortLag or SortDropped
-	Limit  int    // 0 selects the broker's maximum
+	Limit  int    // maximum number of results; 0 selects the broker's maximum
 	// Cluster includes the subscriptions on the other brokers of a cluster.
 	Cluster bool
 }

@@ -10,7 +10,8 @@ type Cluster interface {
 	ClusterStatus(ctx context.Context) (ClusterStatus, error)
 	// SetDraining starts or cancels a drain. It returns when the change is committed.
 	SetDraining(ctx context.Context, node string, draining bool) error
-	// RemoveBroker permanently removes a drained broker. Force abandons its unreplicated shards.
+	// RemoveBroker permanently removes a drained broker. If force is set, the broker's unreplicated shards are
+	// abandoned.
 	RemoveBroker(ctx context.Context, node string, force bool) error
 	// MoveReplica moves a group's replica between brokers.
 	MoveReplica(ctx context.Context, group uint32, from, to string) error
@@ -25,9 +26,10 @@ type Cluster interface {
 
 // ClusterChange is an update to cluster settings. Zero leaves a setting unchanged.
 type ClusterChange struct {
-	// Replication factor (1, 3, 5 or 7). With fewer brokers, their count is used, rounded down to odd above two.
+	// Replication factor (1, 3, 5 or 7). A smaller cluster uses its broker count instead, rounded down to an odd number
+	// if there are more than two brokers.
 	Replicas int `json:"replicas,omitempty"`
-	// Metadata group voters (1, 3 or 5). Cannot decrease.
+	// Number of voters in the metadata group (1, 3 or 5). Cannot decrease.
 	Voters int `json:"voters,omitempty"`
 }
 
@@ -47,13 +49,13 @@ type ClusterStatus struct {
 	Replicas int `json:"replicas"`
 	// Configured number of metadata group voters.
 	Voters int `json:"voters"`
-	// Finalized and supported format versions. Releases without finalization omit them.
+	// Finalized and supported format versions. Omitted by older releases that do not support finalization.
 	Format *FormatVersions `json:"format,omitempty"`
 	// Cluster members.
 	Brokers []ClusterBroker `json:"brokers"`
 	// Raft groups.
 	Groups []ClusterGroup `json:"groups"`
-	// Durable streams that have lost a shard with a replaced or removed volume. At most 100 are listed.
+	// Durable streams that lost a shard when a broker's volume was replaced or removed. At most 100 are listed.
 	LostStreams []string `json:"lost_streams,omitempty"`
 	// Shard migrations in progress.
 	Moves []ClusterMove `json:"moves,omitempty"`
@@ -85,7 +87,7 @@ type ClusterBroker struct {
 	Up bool `json:"up"`
 	// Why the broker is unreachable.
 	Trouble string `json:"trouble,omitempty"`
-	// Time of the last response.
+	// Time of the last response from the broker.
 	Heard time.Time `json:"heard,omitzero"`
 	// Number of group replicas on the broker.
 	Replicas int `json:"replicas"`
@@ -101,7 +103,7 @@ type ClusterBroker struct {
 	CanStop bool `json:"can_stop"`
 	// Reasons why the broker is not in sync or cannot stop.
 	Because []string `json:"because,omitempty"`
-	// What is wrong with the broker's clock. Omitted if nothing is.
+	// Description of a problem with the broker's clock. Omitted if there is none.
 	ClockProblem string `json:"clock_problem,omitempty"`
 	// Last status report, if the broker has sent one.
 	Facts *BrokerFacts `json:"facts,omitempty"`
@@ -133,7 +135,7 @@ type ShardHealth struct {
 	Unreadable int `json:"unreadable"`
 	// Number of shards that reject publishes until the broker restarts.
 	Poisoned int `json:"poisoned"`
-	// Stream, shard and cause of one problem. Unreadable shards take precedence.
+	// Stream, shard and cause of one of the problems. An unreadable shard is reported before a poisoned shard.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -147,7 +149,7 @@ type Load struct {
 	EgressBytes uint64 `json:"egress_bytes"`
 	// Total CPU time, or 0 if the platform does not report it.
 	CPUSeconds float64 `json:"cpu_seconds"`
-	// Mean subscription lag as a fraction of the limit, from 0 to 1. Up to 5 s old.
+	// Mean subscription lag as a fraction of the lag limit, from 0 to 1. The value can be up to 5 s old.
 	QueueFill float64 `json:"queue_fill"`
 }
 
@@ -224,7 +226,7 @@ type ClusterMember struct {
 	Up bool `json:"up"`
 	// Whether the replica has caught up with the leader.
 	CaughtUp bool `json:"caught_up"`
-	// Entries behind the leader.
+	// Number of Raft log entries by which the replica trails the leader.
 	Lag uint64 `json:"lag"`
 	// Last applied index.
 	Applied uint64 `json:"applied"`

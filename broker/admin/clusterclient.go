@@ -25,7 +25,7 @@ func (c *Client) UndrainBroker(ctx context.Context, node, requestID string) erro
 	return c.changeCluster(ctx, brokerPath(node)+"/undrain", ClusterRequest{RequestID: requestID})
 }
 
-// RemoveBroker permanently removes a drained broker. Force abandons its unreplicated shards.
+// RemoveBroker permanently removes a drained broker. If force is set, the broker's unreplicated shards are abandoned.
 func (c *Client) RemoveBroker(ctx context.Context, node string, force bool, requestID string) error {
 	q := url.Values{}
 	if force {

@@ -10,7 +10,7 @@ import (
 
 // ClusterRequest is the body of a cluster operation.
 type ClusterRequest struct {
-	// Identifier for the log, up to 128 bytes.
+	// Identifier that the broker logs with the request, up to 128 bytes.
 	RequestID string `json:"request_id,omitempty"`
 	// Node id of the source broker. Required for a move.
 	From string `json:"from,omitempty"`
@@ -20,7 +20,7 @@ type ClusterRequest struct {
 
 // SetClusterRequest is a request to change cluster settings.
 type SetClusterRequest struct {
-	// Identifier for the log, up to 128 bytes.
+	// Identifier that the broker logs with the request, up to 128 bytes.
 	RequestID string `json:"request_id,omitempty"`
 	ClusterChange
 }
@@ -28,14 +28,15 @@ type SetClusterRequest struct {
 // clusterResource is the resource name in cluster permissions.
 const clusterResource = "cluster"
 
-// clusterPrincipal is a Principal that can have permission to view or change the cluster. Other principals have
-// neither.
+// clusterPrincipal is a Principal that supports cluster permissions. Other principals may not view or change the
+// cluster.
 type clusterPrincipal interface {
 	AllowsCluster(ctx context.Context, change bool) (bool, error)
 }
 
-// AllowsCluster defers to the principal's auth.Judge if it has one. Otherwise it requires a token of the system tenant.
-// tenant.manage on "cluster" allows changes, and stream.manage on "cluster" allows viewing.
+// AllowsCluster asks the principal's external authorizer (auth.Judge), if there is one. Otherwise it requires a token
+// of the system tenant, in which tenant.manage on "cluster" allows changes and stream.manage on "cluster" allows
+// viewing.
 func (t tokenPrincipal) AllowsCluster(ctx context.Context, change bool) (bool, error) {
 	if t.principal.Judged() {
 		d, err := t.principal.DecideCluster(ctx, change)

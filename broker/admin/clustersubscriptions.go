@@ -37,8 +37,8 @@ func managedBy(p Principal) StreamFilter {
 	}
 }
 
-// endClusterSubscription ends a subscription on any broker. It has its own route, because an older broker would ignore
-// a query parameter and end its own subscription with the same id.
+// endClusterSubscription ends a subscription on any broker. The node is in the path, because an older broker would
+// ignore a query parameter and end a local subscription with the same ID.
 func (s *Server) endClusterSubscription(w http.ResponseWriter, r *http.Request, p Principal) error {
 	id, err := subscriptionID(r)
 	if err != nil {

@@ -46,8 +46,7 @@ type Verification struct {
 	Cursor string `json:"cursor,omitempty"`
 }
 
-// VerifyGroup compares part of a group's replicas. Repeat the call with the returned cursor
-// until it is empty.
+// VerifyGroup compares part of a group's replicas. Repeat the call with the returned cursor until the cursor is empty.
 func (c *Client) VerifyGroup(ctx context.Context, group uint32, cursor string) (Verification, error) {
 	var v Verification
 	_, err := c.do(ctx, http.MethodPost, groupPath(group)+"/verify", nil, VerifyRequest{Cursor: cursor}, &v)

@@ -10,7 +10,8 @@ import (
 
 // ConsumerGroups reports the consumer groups of a broker or its cluster.
 type ConsumerGroups interface {
-	// ConsumerGroups lists the groups of the streams that allowed returns. It leaves the totals and the order to the caller.
+	// ConsumerGroups lists the groups of the streams that pass the allowed filter. The caller sorts and totals the
+	// list.
 	ConsumerGroups(ctx context.Context, allowed StreamFilter) (ConsumerGroupList, error)
 }
 
@@ -20,7 +21,7 @@ type ConsumerGroupQuery struct{ Tenant, Namespace, Stream, Group string }
 // ConsumerGroupList is a list of consumer groups.
 type ConsumerGroupList struct {
 	Groups []ConsumerGroup `json:"groups"`
-	// Lag is the total of the listed groups.
+	// Lag is the sum of the lag of the listed groups.
 	Lag uint64 `json:"lag"`
 	// MissingShards counts the shards that could not be queried. The totals omit them.
 	MissingShards int `json:"missing_shards,omitempty"`
@@ -38,7 +39,8 @@ type ConsumerGroup struct {
 	Shards      []ConsumerGroupShard `json:"shards"`
 }
 
-// ConsumerGroupShard is a group's progress on one shard. A shard that the group has not polled yet counts from its oldest record.
+// ConsumerGroupShard is a group's progress on one shard. If the group has not polled the shard yet, the lag is measured
+// from the shard's oldest record.
 type ConsumerGroupShard struct {
 	Shard       uint32 `json:"shard"`
 	Broker      string `json:"broker,omitempty"`

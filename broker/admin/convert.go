@@ -12,7 +12,6 @@ func (n Name) CatalogName() catalog.Name {
 	return catalog.Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
 }
 
-// nameOf converts a catalog name to its API form.
 func nameOf(n catalog.Name) Name {
 	return Name{Tenant: n.Tenant, Namespace: n.Namespace, Stream: n.Stream}
 }

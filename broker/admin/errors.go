@@ -28,8 +28,8 @@ const (
 	CodeDraining         Code = "draining"
 	CodeShardUnavailable Code = "shard_unavailable"
 	CodeStorage          Code = "storage"
-	CodeNoLeader         Code = "no_leader" // the cluster cannot commit changes
-	CodeRefused          Code = "refused"   // unsafe in the current state
+	CodeNoLeader         Code = "no_leader" // the cluster has no leader, so it cannot commit changes
+	CodeRefused          Code = "refused"   // the operation is unsafe in the current state
 	CodeInternal         Code = "internal"
 )
 
@@ -75,7 +75,6 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code && t.Message == ""
 }
 
-// status returns the default HTTP status for the code.
 func (c Code) status() int {
 	switch c {
 	case CodeUnauthenticated:
@@ -181,7 +180,6 @@ func transientError(err error) (*Error, bool) {
 	return nil, false
 }
 
-// write sends e as the response.
 func (e *Error) write(w http.ResponseWriter) {
 	status := e.Status
 	if status == 0 {

@@ -14,7 +14,8 @@ type Upgrades interface {
 
 // FormatVersions is the state of an upgrade. The upgrade can be rolled back while Finalized is below Supported.
 type FormatVersions struct {
-	// Highest format version that brokers may write. It never falls, and brokers that do not support it are refused.
+	// Highest format version that brokers may write. It never decreases, and brokers that do not support it are
+	// rejected.
 	Finalized int `json:"finalized"`
 	// Highest format version that any broker supports.
 	Supported int `json:"supported"`
@@ -22,14 +23,14 @@ type FormatVersions struct {
 	Blockers []string `json:"blockers,omitempty"`
 }
 
-// FormatVersions returns the finalized and supported format versions. Releases without finalization return CodeNotFound.
+// FormatVersions returns the finalized and supported format versions. An older broker returns CodeNotFound.
 func (c *Client) FormatVersions(ctx context.Context) (FormatVersions, error) {
 	var v FormatVersions
 	_, err := c.do(ctx, http.MethodGet, "/v1/cluster/format", nil, nil, &v)
 	return v, err
 }
 
-// Finalize enables the formats of the release that all brokers run. Earlier releases cannot start afterwards.
+// Finalize enables the data formats of the release that all brokers run. Earlier releases cannot start afterwards.
 func (c *Client) Finalize(ctx context.Context, requestID string) (FormatVersions, error) {
 	var v FormatVersions
 	_, err := c.do(ctx, http.MethodPost, "/v1/cluster/finalize", nil, ClusterRequest{RequestID: requestID}, &v)

@@ -21,7 +21,7 @@ func limitAddresses(ln net.Listener, limit int) *perAddressListener {
 	return &perAddressListener{Listener: ln, limit: limit, open: make(map[netip.Addr]int)}
 }
 
-// Accept returns the next connection whose address is below its limit, and closes the others.
+// Accept returns the next connection whose IP address is below the limit. It closes connections that exceed the limit.
 func (l *perAddressListener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
@@ -32,7 +32,7 @@ func (l *perAddressListener) Accept() (net.Conn, error) {
 		if l.acquire(addr) {
 			return &limitedConn{Conn: c, release: sync.OnceFunc(func() { l.release(addr) })}, nil
 		}
-		_ = c.Close() // the connection was never used
+		_ = c.Close() // the connection was never used, so a failed Close loses nothing
 	}
 }
 
@@ -67,14 +67,14 @@ type limitedConn struct {
 	release func()
 }
 
-// Close releases the connection's slot and closes it.
+// Close closes the connection and stops counting it towards its IP address's limit.
 func (c *limitedConn) Close() error {
 	c.release()
 	return c.Conn.Close()
 }
 
-// unusedConns tracks connections that have not sent a request. http.Server.Shutdown waits for them as if they were
-// active, so without this an unauthenticated client could delay shutdown.
+// unusedConns tracks connections that have not sent a request, so that shutdown can close them. http.Server.Shutdown
+// waits for such connections, which would let an unauthenticated client delay shutdown.
 type unusedConns struct {
 	mu     sync.Mutex
 	conns  map[net.Conn]struct{}
@@ -91,7 +91,7 @@ func (u *unusedConns) track(c net.Conn, s http.ConnState) {
 	case s != http.StateNew:
 		delete(u.conns, c)
 	case u.closed:
-		_ = c.Close() // no request is in flight
+		_ = c.Close() // no request is in flight, so a failed Close loses nothing
 	default:
 		u.conns[c] = struct{}{}
 	}
@@ -103,6 +103,6 @@ func (u *unusedConns) closeAll() {
 	defer u.mu.Unlock()
 	u.closed = true
 	for c := range u.conns {
-		_ = c.Close() // no request is in flight
+		_ = c.Close() // no request is in flight, so a failed Close loses nothing
 	}
 }

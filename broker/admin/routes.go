@@ -127,7 +127,6 @@ func readJSON(r *http.Request, v any) error {
 	return invalidRequest("body: %v", err)
 }
 
-// writeJSON sends v as the response.
 func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")

@@ -10,7 +10,8 @@ import (
 
 // CreateRequest is a request to create a stream.
 type CreateRequest struct {
-	// Idempotency key of up to 128 bytes. Without it, a retry succeeds only if the settings match.
+	// Idempotency key of up to 128 bytes. Without a key, a retry succeeds only if the settings match the existing
+	// stream.
 	RequestID string `json:"request_id,omitempty"`
 	// Settings of the new stream.
 	Spec StreamSpec `json:"spec"`
@@ -30,13 +31,11 @@ type StreamList struct {
 	Next string `json:"next,omitempty"`
 }
 
-// maxPageEntries limits the entries in one page of a list.
 const maxPageEntries = 1000
 
 // maxRequestIDBytes limits the length of a request ID, which the catalog stores.
 const maxRequestIDBytes = 128
 
-// namespaceDefault applies when a request specifies no namespace.
 const namespaceDefault = "default"
 
 // pathName returns the catalog name of the stream or cache in the request path.
@@ -48,7 +47,7 @@ func pathName(r *http.Request) (Name, error) {
 	return n, err
 }
 
-// pathEntry is like pathName, but also accepts a cache's entry name as the stream name, as the backup routes do.
+// pathEntry is like pathName, but also accepts a cache's catalog name ("cache~NAME") as the stream, for backup routes.
 func pathEntry(r *http.Request) (Name, error) {
 	n := Name{Tenant: r.PathValue("tenant"), Namespace: r.PathValue("namespace"), Stream: r.PathValue("stream")}
 	if cache := r.PathValue("cache"); cache != "" {
@@ -74,7 +73,7 @@ func (s *Server) createStream(w http.ResponseWriter, r *http.Request, p Principa
 // createEntry creates a stream or a cache.
 func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal, req CreateRequest) error {
 	if req.Spec.Namespace == "" {
-		req.Spec.Namespace = namespaceDefault // must precede the permission check
+		req.Spec.Namespace = namespaceDefault // set the default first, so that permissions are checked on the final name
 	}
 	name := req.Spec.Name
 	if err := name.CatalogName().ValidateEntry(); err != nil {
@@ -109,7 +108,6 @@ func (s *Server) createEntry(w http.ResponseWriter, r *http.Request, p Principal
 	return nil
 }
 
-// listStreams responds with a page of the streams that the caller may see.
 func (s *Server) listStreams(w http.ResponseWriter, r *http.Request, p Principal) error {
 	page, err := s.listEntries(r, p, false)
 	if err == nil {
@@ -125,7 +123,7 @@ func (s *Server) listEntries(r *http.Request, p Principal, caches bool) (StreamL
 	if err != nil {
 		return StreamList{}, err
 	}
-	var after Name // the zero name sorts first
+	var after Name // the page starts after this name; the zero Name sorts before all others
 	if text := q.Get("after"); text != "" {
 		if after, err = parseName(text); err != nil {
 			return StreamList{}, err
@@ -204,7 +202,9 @@ func (s *Server) updateStream(w http.ResponseWriter, r *http.Request, p Principa
 		}
 	}
 	before, err := s.cfg.Streams.Stream(r.Context(), name)
-	if err != nil { // the update may still succeed, on a broker whose metadata lags
+	// Continue after an error, because this broker's catalog may be stale and the update can still succeed. The
+	// placeholder has one shard of unknown size, so discardWarnings assumes that records are affected.
+	if err != nil {
 		before = Stream{Shards: []Shard{{}}}
 	}
 	st, err := s.cfg.Streams.UpdateStream(r.Context(), name, change)

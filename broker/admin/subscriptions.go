@@ -28,7 +28,7 @@ type SubscriptionList struct {
 	MissingBrokers []string `json:"missing_brokers,omitempty"`
 }
 
-// Rank sorts the subscriptions by SortID, SortLag or SortDropped and retains the first limit. Total is unchanged.
+// Rank sorts the subscriptions by SortID, SortLag or SortDropped and keeps the first limit entries. Total is unchanged.
 func (l *SubscriptionList) Rank(sort string, limit int) error {
 	order, err := subscriptionOrder(sort)
 	if err != nil {
@@ -39,7 +39,6 @@ func (l *SubscriptionList) Rank(sort string, limit int) error {
 	return nil
 }
 
-// maxSubscriptions limits the entries in one response.
 const maxSubscriptions = 10_000
 
 // listSubscriptions responds with the subscriptions of the streams that the caller may manage.
@@ -124,7 +123,7 @@ func (s *Server) endSubscription(w http.ResponseWriter, r *http.Request, p Princ
 		}
 	}
 	if !granted {
-		return noSubscription(id) // must not reveal whether the subscription exists
+		return noSubscription(id) // same error as for a missing subscription, to hide whether it exists
 	}
 	if err := s.cfg.Subscriptions.EndSubscription(r.Context(), id); err != nil {
 		return err

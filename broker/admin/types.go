@@ -101,7 +101,7 @@ type StreamSpec struct {
 	Retention Retention `json:"retention,omitzero"`
 	// Lag limits for subscriptions.
 	Queue Queue `json:"queue,omitzero"`
-	// Tail ring size per shard, 64 KiB to 16 GiB. Defaults to the broker's setting.
+	// Size of each shard's in-memory tail ring, 64 KiB to 16 GiB. Defaults to the broker's setting.
 	TailBytes int64 `json:"tail_bytes,omitempty"`
 	// Sync policy. Durable streams only.
 	Fsync Fsync `json:"fsync,omitzero"`
@@ -110,7 +110,7 @@ type StreamSpec struct {
 	// Compression of delivered records. Defaults to none.
 	// One of none, zstd.
 	Compression string `json:"compression,omitempty"`
-	// Limits of a cache. Only in backups and restores, which name a cache "cache~NAME".
+	// Limits of a cache. Set only in backups and restores, which represent a cache as a stream named "cache~NAME".
 	Cache CacheLimits `json:"cache,omitzero"`
 	// Owning FelixStream. Setting it requires permission to change the cluster.
 	Owner Owner `json:"owner,omitzero"`
@@ -161,7 +161,7 @@ type Stream struct {
 	FirstOffset uint64 `json:"first_offset,omitempty"`
 	// Restore that created the stream, if any.
 	Restore Restore `json:"restore,omitzero"`
-	// Records that the change discards. Only in the response to an update.
+	// Warnings about records that the update discards. Set only in the response to an update.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -173,7 +173,7 @@ type Shard struct {
 	OldestOffset uint64 `json:"oldest_offset"`
 	// Offset of the next record.
 	NextOffset uint64 `json:"next_offset"`
-	// Offsets between the oldest and the next that a restore or recovery skipped.
+	// Number of offsets between OldestOffset and NextOffset that a restore or recovery skipped.
 	GapOffsets uint64 `json:"gap_offsets,omitempty"`
 	// Size of the log.
 	LogBytes int64 `json:"log_bytes"`
@@ -183,9 +183,9 @@ type Shard struct {
 	Subscriptions int `json:"subscriptions"`
 	// Number of keys and counters. Caches only.
 	Keys int `json:"keys,omitempty"`
-	// Size that counts toward the limit. Caches only.
+	// Bytes that count toward the cache's size limit. Caches only.
 	CacheBytes int64 `json:"cache_bytes,omitempty"`
-	// Quorum group of a replicated shard.
+	// Raft group that replicates the shard. Quorum streams only.
 	Group uint32 `json:"group,omitempty"`
 	// Node id of the group's leader, if known.
 	Leader string `json:"leader,omitempty"`
@@ -217,7 +217,8 @@ type Subscription struct {
 	Remote string `json:"remote"`
 	// Authenticated identity of the subscriber.
 	Principal string `json:"principal"`
-	// Sending from the ring (live) or log (behind), idle (waiting), or stalled for 1 s (blocked).
+	// Delivery state: "live" (sending from the tail ring), "behind" (sending from the log), "waiting" (idle) or
+	// "blocked" (stalled for 1 s).
 	State string `json:"state"`
 	// Action at the lag limit.
 	// One of DropNew, Block, CatchUp.

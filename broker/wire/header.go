@@ -16,8 +16,8 @@ const (
 	MaxPayload = 16 << 20
 	// PreauthMaxPayload is the largest payload on a stream that has not authenticated.
 	PreauthMaxPayload = 65536
-	// MaxRecordsBytes is the largest record region that fits in an event frame with a base offset, a skipped count and a
-	// record count.
+	// MaxRecordsBytes is the largest size of a batch's encoded records. That many bytes fit in an event frame together
+	// with a base offset, a skipped count and a record count.
 	MaxRecordsBytes = MaxPayload - 20
 	// MaxRecord is the largest record. With its length prefix, it fills MaxRecordsBytes.
 	MaxRecord = MaxRecordsBytes - 4
@@ -26,7 +26,7 @@ const (
 // Header is a frame header without its constant fields.
 type Header struct {
 	Flags  Flags
-	Length uint32 // payload bytes
+	Length uint32 // size of the payload in bytes
 }
 
 // ParseHeader decodes the first HeaderLen bytes of b. The caller must check Length against its own limit. An error is a
@@ -51,7 +51,7 @@ func ParseHeader(b []byte) (Header, error) {
 
 // AppendHeader appends a frame header for a payload of payloadLen bytes, which must be at most MaxPayload.
 func AppendHeader(dst []byte, f Flags, payloadLen int) []byte {
-	if uint64(payloadLen) > math.MaxUint32 { // also true for a negative length
+	if uint64(payloadLen) > math.MaxUint32 { // The conversion to uint64 also makes this check reject a negative length.
 		panic("wire: invariant: payload length fits the header")
 	}
 	dst = binary.BigEndian.AppendUint32(dst, Magic)

@@ -9,10 +9,10 @@ import (
 
 // Limits on the metadata of one record.
 const (
-	MaxKey        = 1<<16 - 1 // bytes
-	MaxPublisher  = 255       // bytes of UTF-8
+	MaxKey        = 1<<16 - 1 // bytes in a key
+	MaxPublisher  = 255       // bytes of UTF-8 in a publisher's name
 	MaxHeaders    = 64
-	MaxHeaderName = 255 // bytes of UTF-8
+	MaxHeaderName = 255 // bytes of UTF-8 in a header's name
 	// MaxHeaderBytes limits the sum of the lengths of all names and values.
 	MaxHeaderBytes = 64 << 10
 )
@@ -28,7 +28,7 @@ func (h Headers) Append(name string, value []byte) Headers {
 	return appendVar(appendVar(h, name), value)
 }
 
-// All yields the name and value of each header as sub-slices.
+// All yields the name and value of each header. Both alias h.
 func (h Headers) All() iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
 		for c := (cursor{b: h}); len(c.b) > 0; {

@@ -11,8 +11,8 @@ import (
 // These scanners require input that json.Valid has accepted, so they only need to find value boundaries. They do not
 // allocate, whereas encoding/json could allocate several times the size of a malicious frame.
 
-// scanObject calls field with each key, still quoted, and value of the object in b. It returns false if b is not an
-// object.
+// scanObject calls field for each member of the JSON object in b. The key is passed with its quotes. scanObject returns
+// false if b is not an object.
 func scanObject(b []byte, field func(key, value []byte)) bool {
 	b = skipSpace(b)
 	if len(b) == 0 || b[0] != '{' {
@@ -76,7 +76,7 @@ func cutValue(b []byte) (value, rest []byte) {
 			continue
 		case '}', ']':
 			depth--
-			if depth < 0 { // the enclosing object or array ends after a number or literal
+			if depth < 0 { // This bracket closes the enclosing object or array, so it ends a number or literal.
 				return b[:i], b[i:]
 			}
 		case ',', ':', ' ', '\t', '\r', '\n':

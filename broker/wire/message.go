@@ -11,8 +11,8 @@ import (
 
 // Message is a JSON message. It is implemented by pointers to the structs of this package.
 //
-// A field without omitempty or omitzero is required when the message is decoded, and null counts as absent. An optional
-// pointer, or a slice tagged omitzero, distinguishes absent from zero. Other optional fields do not. A field tagged
+// When a message is decoded, a field without omitempty or omitzero is required, and null counts as absent. Among
+// optional fields, only pointers and slices tagged omitzero distinguish absent from zero. A field tagged
 // wire:"nullable" is always encoded and may be null.
 type Message interface {
 	// MessageType returns the value of the "type" field.
@@ -29,7 +29,6 @@ type Unknown struct {
 // MessageType returns the type as received.
 func (m *Unknown) MessageType() string { return m.Type }
 
-// messageKind describes a registered message type.
 type messageKind struct {
 	new    func() Message
 	fields objectShape
@@ -37,7 +36,7 @@ type messageKind struct {
 
 // objectShape lists the requirements that a JSON object must meet before it is decoded.
 type objectShape struct {
-	required []string // JSON names
+	required []string // JSON names of the required fields
 	lists    []listShape
 }
 
@@ -47,7 +46,7 @@ type listShape struct {
 	element objectShape
 }
 
-// messageKinds is written only during package initialization.
+// messageKinds maps each "type" value to its message. It is written only during package initialization.
 var messageKinds = map[string]messageKind{}
 
 var _ = register(
@@ -159,14 +158,14 @@ func DecodeMessage(payload []byte) (Message, error) {
 	}
 	m := kind.new()
 	if err := json.Unmarshal(payload, m); err != nil {
-		// The error may quote the invalid input, which can be as large as the frame.
+		// Truncate the error, because it may quote the invalid input, which can be as large as the frame.
 		return nil, malformed("message "+typ, truncateUTF8(err.Error(), 200))
 	}
 	return m, nil
 }
 
-// check returns an error if a required field is absent or null. This also prevents an array of thousands of empty
-// objects from being decoded into as many structs.
+// check returns an error if a required field is absent or null. Checking before decoding prevents a small frame with
+// thousands of empty objects from allocating thousands of structs.
 func (s objectShape) check(object []byte) error {
 	var found uint64 // bit i is set if required[i] is present
 	var listErr error
@@ -181,7 +180,7 @@ func (s objectShape) check(object []byte) error {
 			}
 		}
 		for _, l := range s.lists {
-			// encoding/json also matches names case-insensitively.
+			// Ignore case, because encoding/json does too when it decodes the list.
 			if listErr == nil && bytes.EqualFold(name, l.name) {
 				listErr = scanArray(value, l.element.check)
 			}
@@ -218,7 +217,7 @@ func AppendMessage(dst []byte, m Message) []byte {
 	}
 	n := len(`{"type":`) + len(typ) + len(fields) - 1
 	if len(fields) > 2 {
-		n++ // the comma
+		n++ // the comma between "type" and the other fields
 	}
 	dst = AppendHeader(dst, 0, n)
 	dst = append(dst, `{"type":`...)

@@ -14,8 +14,8 @@ type Auth struct {
 // MessageType returns "auth".
 func (*Auth) MessageType() string { return "auth" }
 
-// Offer returns the capabilities that the client declared. It ignores features if the client sent no flags. Such
-// features only determine whether an error may include a code.
+// Offer returns the capabilities that the client declared. If the client sent no flags, Offer ignores ClientFeatures,
+// which then only determines whether an error may include a code.
 func (m *Auth) Offer() Offer {
 	if m.ClientFlags == nil {
 		return Offer{Flags: BaseFlags}

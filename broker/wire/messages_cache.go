@@ -7,7 +7,7 @@ import (
 )
 
 // FeatureHiCacheLog enables subscriptions to a cache's change log, CacheScan, the version in CacheOK and the expiry in
-// CacheValue. It is an extension of this broker.
+// CacheValue. It is an extension to the base protocol.
 const FeatureHiCacheLog FeaturesHi = 0x0100_0000
 
 // Values of ErrorDetail.Reason for cache errors.
@@ -33,7 +33,7 @@ var _ = register(
 	func() Message { return new(CacheShardsView) },
 )
 
-// CachePut sets a key. The response is CacheOK, or OK without a request id.
+// CachePut sets a key. The response is CacheOK, or OK if the request has no RequestID.
 type CachePut struct {
 	CacheRef
 

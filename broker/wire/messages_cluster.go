@@ -12,7 +12,7 @@ type Broker struct {
 	Addr   string `json:"addr"`
 }
 
-// TopologyView lists the brokers that can serve. An empty list is valid.
+// TopologyView is the response to Topology. It lists the brokers that can serve clients, and may be empty.
 type TopologyView struct {
 	Brokers []Broker `json:"brokers"`
 }
@@ -52,7 +52,7 @@ type StreamShardsView struct {
 	Details *StreamDetails `json:"details,omitempty"`
 }
 
-// StreamDetails contains the settings that a relay needs to serve a stream like its upstream.
+// StreamDetails contains the settings that a relay needs to serve a stream in the same way as the upstream broker.
 type StreamDetails struct {
 	// ObjectNamespace and Object name the FelixStream against which permissions are checked.
 	ObjectNamespace string `json:"object_namespace,omitempty"`

@@ -105,7 +105,7 @@ type StateValue struct {
 // MessageType returns "state_value".
 func (*StateValue) MessageType() string { return "state_value" }
 
-// PublishIf appends records only if the first one receives ExpectedOffset. It requires FeaturePublishConditional.
+// PublishIf appends records only if the shard's next offset is ExpectedOffset. It requires FeaturePublishConditional.
 type PublishIf struct {
 	StreamRef
 
@@ -129,7 +129,7 @@ type TrimBefore struct {
 	Shard          uint32 `json:"shard"`
 	Before         uint64 `json:"before"`
 	ExpectedOffset uint64 `json:"expected_offset"`
-	// Unconditional ignores ExpectedOffset. It is an extension of this broker.
+	// Unconditional makes the broker ignore ExpectedOffset. It is an extension to the base protocol.
 	Unconditional bool   `json:"unconditional,omitempty"`
 	Headers       []byte `json:"headers,omitzero"`
 	RequestID     uint64 `json:"request_id"`

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// FeatureHiGroupBatch enables GroupSettle and the other consumer group extensions of this broker.
+// FeatureHiGroupBatch enables GroupSettle and the other consumer group extensions to the base protocol.
 const FeatureHiGroupBatch FeaturesHi = 0x0200_0000
 
 // MaxGroupBatch limits the records of one GroupSettle.
@@ -35,7 +35,8 @@ type GroupRef struct {
 	StreamRef
 	Shard uint32 `json:"shard"`
 	Group string `json:"group"`
-	// Incarnation, if set, is a value from GroupRecords. The request fails with CodeNotFound if the stream was recreated since.
+	// Incarnation, if set, is the value of GroupRecords.Incarnation from an earlier poll. The request fails with
+	// CodeNotFound if the stream has been recreated since that poll.
 	Incarnation string `json:"incarnation,omitempty"`
 }
 
@@ -53,7 +54,7 @@ const (
 	GroupActionAck     GroupAction = "ack"
 	GroupActionNack    GroupAction = "nack"
 	GroupActionExtend  GroupAction = "extend"
-	GroupActionRelease GroupAction = "release" // a nack that does not count the delivery
+	GroupActionRelease GroupAction = "release" // like a nack, but does not count as a delivery attempt
 )
 
 // GroupRange applies an action to Count consecutive offsets.
@@ -62,7 +63,7 @@ type GroupRange struct {
 	Offset   uint64      `json:"offset"`
 	Count    uint32      `json:"count"`
 	Attempts uint32      `json:"attempts,omitempty"`
-	// Millis is the delay of a nack or the length of an extension.
+	// Millis is the redelivery delay for a nack, or the new claim duration for an extend, in milliseconds.
 	Millis uint64 `json:"ms,omitempty"`
 }
 
@@ -100,7 +101,7 @@ func (*GroupPoll) MessageType() string { return "group_poll" }
 
 // Target implements ShardRequest.
 func (m *GroupPoll) Target() Target {
-	t := m.groupTarget(true) // safe to repeat, because the claims in a lost response expire
+	t := m.groupTarget(true) // a poll is safe to repeat, because claims in a lost response expire
 	t.Wait = time.Duration(min(m.WaitMS, uint64(MaxWait.Milliseconds()))) * time.Millisecond
 	return t
 }
@@ -253,7 +254,7 @@ func (m *GroupDelete) Target() Target { return m.groupTarget(false) }
 // GroupRecords is the response to GroupPoll. It lists the claimed records in offset order.
 type GroupRecords struct {
 	Records   []GroupRecord `json:"records"`
-	Packed    []byte        `json:"packed,omitempty"` // replaces Records if the poll requested it
+	Packed    []byte        `json:"packed,omitempty"` // compact encoding of Records, sent instead if GroupPoll.Packed is set
 	RequestID uint64        `json:"request_id"`
 	// Incarnation distinguishes the stream from earlier streams with the same name. It requires FeatureHiGroupBatch.
 	Incarnation string `json:"incarnation,omitempty"`
@@ -278,7 +279,8 @@ type GroupExtended struct {
 // MessageType returns "group_extended".
 func (*GroupExtended) MessageType() string { return "group_extended" }
 
-// GroupSettled lists the offsets of a GroupSettle whose claims were stale. All others were applied.
+// GroupSettled is the response to GroupSettle. Stale lists the offsets that were skipped because their claims had
+// ended.
 type GroupSettled struct {
 	Stale     []uint64 `json:"stale,omitempty"`
 	RequestID uint64   `json:"request_id"`

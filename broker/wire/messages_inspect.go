@@ -31,8 +31,8 @@ func (*ShardInspectInfo) MessageType() string { return "shard_inspect_info" }
 
 // ShardView is one broker's view of a shard.
 type ShardView struct {
-	NodeID string `json:"node_id"` // empty outside a cluster
-	Shards uint32 `json:"shards"`  // 0 for an unknown name
+	NodeID string `json:"node_id"` // the responding broker; empty outside a cluster
+	Shards uint32 `json:"shards"`  // the shard count, or 0 if the stream or cache is unknown
 	Role   string `json:"role"`
 	Phase  string `json:"phase"`
 	// Serving reports whether the broker accepts writes. If not, Reason and Detail explain why.
@@ -50,7 +50,7 @@ type ShardView struct {
 type ShardAssignment struct {
 	Generation uint64   `json:"generation"`
 	Leader     string   `json:"leader"`
-	Replicas   []string `json:"replicas"` // without the leader; must not be nil
+	Replicas   []string `json:"replicas"` // the followers, excluding the leader; must not be nil
 	Draining   bool     `json:"draining,omitempty"`
 	Successor  string   `json:"successor,omitempty"`
 }
@@ -99,7 +99,7 @@ type SubscriptionView struct {
 	Peer           string `json:"peer,omitempty"`
 	Principal      string `json:"principal,omitempty"`
 	Policy         string `json:"policy"`
-	// Depth and Capacity count batches, and Dropped counts records.
+	// Depth is the number of queued batches and Capacity is their limit. Dropped is the number of dropped records.
 	Depth    uint64  `json:"depth"`
 	Capacity uint64  `json:"capacity"`
 	Dropped  uint64  `json:"dropped"`

@@ -11,8 +11,8 @@ type PublishJSON struct {
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Payload   []byte  `json:"payload"`
-	Key       []byte  `json:"key,omitzero"`    // nil if there is no key
-	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
+	Key       []byte  `json:"key,omitzero"`    // routing key, or nil if there is none
+	Shard     *uint32 `json:"shard,omitempty"` // explicit shard, used instead of Key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
@@ -32,8 +32,8 @@ type PublishBatchJSON struct {
 	Namespace string  `json:"namespace"`
 	Stream    string  `json:"stream"`
 	Records   Records `json:"payloads"`
-	Key       []byte  `json:"key,omitzero"`    // nil if there is no key
-	Shard     *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
+	Key       []byte  `json:"key,omitzero"`    // routing key, or nil if there is none
+	Shard     *uint32 `json:"shard,omitempty"` // explicit shard, used instead of Key; requires FeatureHiExplicitShard
 	RequestID *uint64 `json:"request_id,omitempty"`
 	Ack       AckMode `json:"ack,omitempty"`
 }
@@ -44,7 +44,7 @@ func (*PublishBatchJSON) MessageType() string { return "publish_batch" }
 // PublishOK acknowledges a JSON or idempotent publish.
 type PublishOK struct {
 	RequestID uint64  `json:"request_id"`
-	Offset    *uint64 `json:"offset,omitempty"` // sent if the client offered FlagAckOffset
+	Offset    *uint64 `json:"offset,omitempty"` // first record's offset; sent if the client offered FlagAckOffset
 }
 
 // MessageType returns "publish_ok".
@@ -75,8 +75,8 @@ type PinShards struct {
 // MessageType returns "pin_shards".
 func (*PinShards) MessageType() string { return "pin_shards" }
 
-// PublishWidth declares the shard count and routing by which a client numbers its following idempotent batches for one
-// stream. It requires FeatureHiPublishWidth.
+// PublishWidth declares the shard count and routing that the client used to assign per-shard sequence numbers to its
+// subsequent idempotent batches for one stream. It requires FeatureHiPublishWidth.
 type PublishWidth PinShards
 
 // MessageType returns "publish_width".
@@ -117,8 +117,8 @@ type PublishIdempotent struct {
 	Namespace  string  `json:"namespace"`
 	Stream     string  `json:"stream"`
 	Records    Records `json:"payloads"`
-	Key        []byte  `json:"key,omitzero"`    // nil if there is no key
-	Shard      *uint32 `json:"shard,omitempty"` // overrides the key; requires FeatureHiExplicitShard
+	Key        []byte  `json:"key,omitzero"`    // routing key, or nil if there is none
+	Shard      *uint32 `json:"shard,omitempty"` // explicit shard, used instead of Key; requires FeatureHiExplicitShard
 	RequestID  uint64  `json:"request_id"`
 	ProducerID uint64  `json:"producer_id"`
 	Sequence   uint64  `json:"sequence"`
@@ -143,11 +143,11 @@ type RefusedKind string
 
 // The known values of RefusedKind. A peer may send others.
 const (
-	RefusedGap       RefusedKind = "sequence_gap"     // Expected is set
-	RefusedExpired   RefusedKind = "sequence_expired" // older than the deduplication window
-	RefusedReused    RefusedKind = "sequence_reused"  // sent if the client offered FeatureSequenceReused
+	RefusedGap       RefusedKind = "sequence_gap"     // an earlier sequence number is missing; see Expected
+	RefusedExpired   RefusedKind = "sequence_expired" // the sequence is older than the deduplication window
+	RefusedReused    RefusedKind = "sequence_reused"  // same sequence, different records; requires FeatureSequenceReused
 	RefusedUnknown   RefusedKind = "unknown_producer"
-	RefusedNotLeader RefusedKind = "not_leader" // NodeID is set, and Addr if it is known
+	RefusedNotLeader RefusedKind = "not_leader" // another broker leads the shard; see NodeID and Addr
 
 	// RefusedOffsetMismatch rejects a conditional write. Expected is the shard's next offset.
 	RefusedOffsetMismatch RefusedKind = "offset_mismatch"

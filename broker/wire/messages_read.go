@@ -1,6 +1,6 @@
 package wire
 
-// Limits of one StreamRecords page. The bytes are those of payloads, keys and headers.
+// Limits of one StreamRecords page. MaxReadBytes counts payloads, keys and headers.
 const (
 	MaxReadRecords = 10_000
 	MaxReadBytes   = 4 << 20
@@ -19,7 +19,7 @@ type StreamRead struct {
 
 	Shard      uint32  `json:"shard"`
 	From       uint64  `json:"from"`
-	End        *uint64 `json:"end,omitempty"` // exclusive
+	End        *uint64 `json:"end,omitempty"` // offset at which to stop, exclusive
 	MaxRecords uint32  `json:"max_records,omitempty"`
 	MaxBytes   uint64  `json:"max_bytes,omitempty"`
 	RequestID  uint64  `json:"request_id"`

@@ -6,8 +6,8 @@ type Subscribe struct {
 	Namespace      string  `json:"namespace"`
 	Stream         string  `json:"stream"`
 	SubscriptionID *uint64 `json:"subscription_id,omitempty"`
-	Start          *Start  `json:"start,omitempty"`          // defaults to latest
-	Shard          *uint32 `json:"shard,omitempty"`          // defaults to 0
+	Start          *Start  `json:"start,omitempty"`          // start position; defaults to latest
+	Shard          *uint32 `json:"shard,omitempty"`          // shard index; defaults to 0
 	QueueCapacity  *uint32 `json:"queue_capacity,omitempty"` // requires FeatureSubscribeQueue
 	// ProxyFor is the node id of a broker that the client cannot reach. If that broker leads the shard, the receiver
 	// proxies the subscription instead of redirecting it. It requires FeatureHiProxy.
@@ -34,8 +34,8 @@ func (*Subscribed) MessageType() string { return "subscribed" }
 
 // Values of SubscribeCursorError.Reason.
 const (
-	CursorTooOld   = "too_old"   // no longer retained; Available is the oldest offset
-	CursorInFuture = "in_future" // past the end; Available is the end offset
+	CursorTooOld   = "too_old"   // the offset is no longer retained; Available is the oldest offset
+	CursorInFuture = "in_future" // the offset is past the end of the shard; Available is the end offset
 )
 
 // SubscribeCursorError rejects a request for an offset that is out of range.

@@ -23,7 +23,8 @@ type CacheWatch struct {
 // MessageType returns "cache_watch".
 func (*CacheWatch) MessageType() string { return "cache_watch" }
 
-// CacheWatchStarted confirms a CacheWatch. Resnapshot means that current values replace the requested history.
+// CacheWatchStarted confirms a CacheWatch. If Resnapshot is set, the broker sends current values instead of the
+// requested history.
 type CacheWatchStarted struct {
 	SubscriptionID uint64  `json:"subscription_id"`
 	ResumeOffset   uint64  `json:"resume_offset"`
@@ -67,8 +68,8 @@ type CacheScan struct {
 // MessageType returns "cache_scan".
 func (*CacheScan) MessageType() string { return "cache_scan" }
 
-// CachePage is one page of a snapshot that reflects the changes below Offset. Only the first page has Total, the number
-// of entries on all pages. The last page has no Next.
+// CachePage is one page of a snapshot that includes all changes before Offset. Total is the number of entries on all
+// pages, and is set only on the first page. Next is nil on the last page.
 type CachePage struct {
 	Entries   []CacheEvent `json:"entries,omitempty"`
 	Offset    uint64       `json:"offset"`

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// The record metadata extension, described in docs/internals/formats/metadata.md. Its flags reuse
-// bits that the protocol defines only for the other kind of frame.
+// Constants of the record metadata extension, described in docs/internals/formats/metadata.md. The publish flag reuses
+// a bit that the protocol defines only for event frames, and the event flag reuses a publish bit.
 const (
 	// FeatureHiRecordMetadata enables FlagPublishMetadata and Subscribe.Metadata.
 	FeatureHiRecordMetadata FeaturesHi = 0x0400_0000
@@ -21,14 +21,14 @@ const (
 	// publisher and the time, which brokers add.
 	MaxRecordsWithMetadata = MaxPayload - 1024
 
-	// ReasonRecordMetadata is the reason of an error about keys or headers.
+	// ReasonRecordMetadata is the ErrorDetail.Reason of an error caused by a record's key or headers.
 	ReasonRecordMetadata = "record_metadata"
 )
 
 // Attributes is the metadata of one record.
 type Attributes struct {
 	TimeMicros int64  // append time since the Unix epoch; 0 if it is unknown
-	Publisher  []byte // empty if it was not recorded
+	Publisher  []byte // the publisher's identity; empty if it was not recorded
 	Keyed      bool   // distinguishes an empty key from no key
 	Key        []byte
 	Headers    Headers
@@ -36,9 +36,9 @@ type Attributes struct {
 	Private []byte
 }
 
-// Metadata is the encoded attributes of a batch: a list of runs that together cover every record.
-// A key and headers apply to the records of their run. A time and a publisher also apply to later
-// runs, so that a run of no records can set them for a batch. Empty means no attributes.
+// Metadata is the run-length encoded attributes of a batch. Each run covers a number of consecutive records, and
+// together the runs cover every record. A key and headers apply only to their own run. A time and a publisher carry
+// over to later runs, so a run of zero records can set them for a whole batch. Empty Metadata means no attributes.
 type Metadata []byte
 
 // Bits that mark which fields a run contains.
@@ -52,8 +52,8 @@ const (
 	runFields = runTime | runPublisher | runKey | runHeaders | runPrivate
 )
 
-// Append adds a run of count records. A zero time and a nil publisher keep those of the previous
-// run, and an empty non-nil publisher clears it.
+// Append adds a run of count records. If the time is zero or the publisher is nil, the previous run's value carries
+// over. An empty non-nil publisher clears the publisher.
 func (m Metadata) Append(count uint32, a Attributes) Metadata {
 	var fields byte
 	if a.TimeMicros != 0 {
@@ -99,7 +99,7 @@ func (m Metadata) AppendTime(count uint32, micros int64) Metadata {
 	return m.appendRun(count, runTime, &Attributes{TimeMicros: micros})
 }
 
-// Join adds the runs of the batch r, which does not inherit a publisher from m.
+// Join appends the metadata of the batch r to m. The records of r do not inherit a publisher from m.
 func (m Metadata) Join(r Records) Metadata {
 	var none Attributes
 	if len(m) > 0 {
@@ -197,7 +197,7 @@ func (r Records) CheckMetadata() error {
 		return nil
 	}
 	var a Attributes
-	expanded := int64(len(r.Bytes)) // JSON and SQL repeat the attributes of a run for each record
+	expanded := int64(len(r.Bytes)) // batch size with keys and headers repeated for each record, as in JSON and SQL
 	for c := (cursor{b: r.Meta}); len(c.b) > 0; {
 		n, fields := c.readRun(&a)
 		switch {
@@ -228,12 +228,12 @@ type AttributeReader struct {
 	current Attributes
 }
 
-// Reader returns a reader of m. micros is the time of records for which m sets none.
+// Reader returns a reader of m. micros is the default time, for records that have no time in m.
 func (m Metadata) Reader(micros int64) AttributeReader {
 	return AttributeReader{c: cursor{b: m}, current: Attributes{TimeMicros: micros}}
 }
 
-// Next returns the attributes of the next record. They alias the metadata.
+// Next returns the attributes of the next record. Their byte slices alias the Metadata.
 func (r *AttributeReader) Next() Attributes {
 	for r.left == 0 && len(r.c.b) > 0 && r.c.invalidField == "" {
 		r.left, _ = r.c.readRun(&r.current)
@@ -246,7 +246,7 @@ func (r *AttributeReader) Next() Attributes {
 func (m Metadata) slice(from, to uint32) Metadata {
 	var out Metadata
 	var a Attributes
-	var set byte // fields set since the last run of out
+	var set byte // fields seen since the last run was appended to out
 	for c, at := (cursor{b: m}), uint32(0); len(c.b) > 0 && c.invalidField == "" && at < to; {
 		n, fields := c.readRun(&a)
 		set |= fields

@@ -42,7 +42,7 @@ func AppendOffsetFrame(dst []byte, base uint64, r Records) []byte {
 	return append(BeginMetadataFrame(dst, base, r.Count, r.Meta, len(r.Bytes)), r.Bytes...)
 }
 
-// FrameRecords validates one whole offset frame and returns its records, which alias it.
+// FrameRecords validates one whole offset frame and returns its records, which alias offsetFrame.
 func FrameRecords(offsetFrame []byte) (Records, error) {
 	fi, err := PeekOffsetFrame(offsetFrame)
 	if err != nil {
@@ -62,8 +62,8 @@ func BeginPlainFrame(dst []byte, count uint32, recordBytes int) []byte {
 
 // FrameInfo is the decoded fixed part of a frame.
 type FrameInfo struct {
-	Base  uint64 // 0 for a plain frame
-	Count uint32 // at least 1
+	Base  uint64 // offset of the first record; 0 for a plain frame
+	Count uint32 // number of records; at least 1
 	Size  int    // length of the whole frame
 
 	HasMetadata bool

@@ -53,7 +53,7 @@ type Publish struct {
 	RequestID uint64
 	AckMode   AckMode
 
-	Idempotent           bool // requires Acked
+	Idempotent           bool // ProducerID and Sequence are present; requires Acked
 	ProducerID, Sequence uint64
 
 	Keyed bool // distinguishes an empty key from no key
@@ -115,7 +115,6 @@ func failedPublish(p Publish) Publish {
 
 func publishErr(field string) error { return malformed("publish", "bad "+field) }
 
-// flags returns the header flags for p.
 func (p *Publish) flags() Flags {
 	f := FlagPublish
 	if p.Acked {
@@ -133,7 +132,6 @@ func (p *Publish) flags() Flags {
 	return f
 }
 
-// payloadLen returns the size of the frame's payload.
 func (p *Publish) payloadLen() int {
 	n := 6 + len(p.Tenant) + len(p.Namespace) + len(p.Stream) + 4 + p.Records.Size()
 	if p.Acked {

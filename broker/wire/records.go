@@ -121,7 +121,7 @@ func AppendRecord(dst, payload []byte) []byte {
 	return append(dst, payload...)
 }
 
-// All yields the index and payload of each record. Payloads are sub-slices.
+// All yields the index and payload of each record. The payloads alias r.Bytes.
 func (r Records) All() iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
 		b := r.Bytes

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// MaxWait is the longest time that a broker holds a long poll.
+// MaxWait is the longest time that a broker waits before it responds to a long poll.
 const MaxWait = 30 * time.Second
 
 // ShardRequest is a request that the leader of one shard serves.
@@ -17,11 +17,11 @@ type Target struct {
 	Tenant, Namespace, Name string
 	// Cache reports whether Name is a cache instead of a stream.
 	Cache bool
-	// Key selects the shard if Keyed is set. Otherwise Shard does.
+	// Key selects the shard if Keyed is set. Otherwise Shard is the shard's index.
 	Shard uint32
 	Keyed bool
 	Key   string
-	// Prefix makes Key stand for all cache keys that begin with it.
+	// Prefix reports whether the request covers all cache keys that begin with Key.
 	Prefix bool
 	// Group is the consumer group, if the request has one.
 	Group string
@@ -33,7 +33,7 @@ type Target struct {
 	Wait time.Duration
 }
 
-// ShardOf returns the number of the target's shard, which may be out of range.
+// ShardOf returns the index of the target's shard. An explicit Shard is returned unchecked, so it may be out of range.
 func (t *Target) ShardOf(shards uint32, routing Routing) uint32 {
 	if !t.Keyed {
 		return t.Shard
@@ -63,10 +63,10 @@ func (r CacheRef) target(key string) Target {
 	return Target{Tenant: r.TenantID, Namespace: r.Namespace, Name: r.Cache, Cache: true, Keyed: true, Key: key}
 }
 
-// Origin describes the client of a forwarded request. It never grants a permission.
+// Origin describes the client that sent a forwarded request. Brokers never use it to grant a permission.
 type Origin struct {
 	Subject string `json:"subject"`
-	// Connection is higher for a newer client connection.
+	// Connection identifies the client's connection. Newer connections have higher values.
 	Connection uint64     `json:"connection"`
 	Flags      Flags      `json:"flags"`
 	Features   Features   `json:"features"`

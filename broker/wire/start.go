@@ -18,7 +18,7 @@ const (
 // Start is the start position of a subscription or consumer group.
 type Start struct {
 	Kind   StartKind
-	Offset uint64 // for StartOffset
+	Offset uint64 // the first offset, if Kind is StartOffset
 }
 
 // StartAt returns the start position at an offset.

@@ -56,7 +56,7 @@ func (r *Reader) Next() (wire.Header, error) {
 	if errors.Is(err, wire.ErrMalformed) {
 		return h, err
 	}
-	// This takes precedence over unknown flags, because an oversized frame must not be skipped.
+	// Check the size before reporting unknown flags, because the caller would otherwise skip an oversized frame.
 	if h.Length > r.limit {
 		return h, &wire.TooLargeError{Length: h.Length, Limit: r.limit}
 	}
@@ -87,8 +87,8 @@ func (r *Reader) BufferedPayload(h wire.Header) ([]byte, bool) {
 	return b, true
 }
 
-// Payload reads the payload of the frame whose header Next just returned. It reuses into if that is large enough, and
-// otherwise grows the buffer as bytes arrive.
+// Payload reads the payload of the frame whose header Next just returned. The result reuses the memory of the into
+// argument if that is large enough. Otherwise the buffer grows as bytes arrive.
 func (r *Reader) Payload(h wire.Header, into []byte) ([]byte, error) {
 	length := int(h.Length)
 	b := into[:0]
