@@ -19,7 +19,8 @@ func (b *Broker) serveAdminRecords(w http.ResponseWriter, r *http.Request, opera
 		p := auth.NewPrincipal(admin.OperatorURI, r.PathValue("tenant"), []string{"stream.publish:*", "stream.subscribe:*"})
 		r = r.WithContext(httpapi.WithPrincipal(r.Context(), p))
 	case clientAuth == server.ClientAuthRequired:
-		// The admin port does not verify the certificates of clients, so a token alone would bypass the requirement.
+		// The admin port does not check certificates against tls.client_ca_file, so accepting a token here would bypass
+		// tls.client_auth.
 		return &admin.Error{
 			Code: admin.CodeForbidden, Retry: admin.RetryFatal,
 			Message: "tls.client_auth is Required, so only the operator's certificate can publish and subscribe on the admin port",

@@ -20,7 +20,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// openHealth starts the health server. It runs before the slow steps, so that liveness probes pass during recovery.
+// openHealth starts the health server early in start-up, so that liveness probes pass while logs are recovered.
 func (b *Broker) openHealth(ctx context.Context) (err error) {
 	if b.cfg.Health.Listen == "" {
 		return nil
@@ -30,7 +30,8 @@ func (b *Broker) openHealth(ctx context.Context) (err error) {
 	return err
 }
 
-// openAdmin starts the admin server before the broker joins its cluster, so that it can report why the broker waits.
+// openAdmin starts the admin server. It runs before the broker joins its cluster, so that /readyz can explain a slow
+// join.
 func (b *Broker) openAdmin(ctx context.Context) (err error) {
 	b.checksInitialized.Store(true)
 	if b.cfg.Admin.Disabled {
@@ -80,7 +81,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 		return nil, err
 	}
 	out.ClientAuth = tls.VerifyClientCertIfGiven
-	out.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
+	out.SessionTicketsDisabled = true // a client could otherwise resume its session after its CA was removed
 	base := out.Clone()
 	out.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		current := base.Clone()
@@ -109,7 +110,6 @@ func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Co
 	return ln, stop, nil
 }
 
-// readiness returns the checks of /readyz.
 func (b *Broker) readiness(context.Context) []admin.Check {
 	serving := admin.Check{Name: "serving", Ready: b.serving.Load()}
 	if !b.checksInitialized.Load() {
@@ -126,7 +126,7 @@ func (b *Broker) readiness(context.Context) []admin.Check {
 	if c, ok := b.clockCheck(); ok {
 		checks = append(checks, c)
 	}
-	if b.reserve.Full() { // the broker stays ready for subscribers and for the operations that free space
+	if b.reserve.Full() { // stay ready, so that clients can still subscribe and delete streams
 		checks = append(checks, admin.Check{Name: "disk", Ready: true, Message: "the disk is full: delete streams, reduce retention or expand the volume"})
 	}
 	return append(checks, b.mode.checks()...)
@@ -155,7 +155,8 @@ func (b *Broker) sampleNodeInfo() admin.BrokerFacts {
 	if m := b.member; m != nil {
 		out.Ready = out.Ready && m.clusterCheck().Ready
 		out.Disk = nodeinfo.Disk(b.cfg.Volume, b.cfg.DataDir, b.reserve, m.cluster, b.streams, b.wal)
-		out.Shards = adminapi.ShardHealth(b.streams) // counted after Ready is read, so that a ready broker's count is complete
+		// Count the shards after reading Ready, so that a broker that reports ready has counted all of them.
+		out.Shards = adminapi.ShardHealth(b.streams)
 	}
 	return out
 }

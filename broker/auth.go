@@ -23,7 +23,7 @@ import (
 // OIDCIssuer is an OpenID Connect issuer that one tenant trusts. docs/guides/oidc.md describes its fields.
 type OIDCIssuer = oidc.Issuer
 
-// OIDCRule grants permissions to the tokens that have a group or claim values.
+// OIDCRule grants permissions to tokens that contain a given group or given claim values.
 type OIDCRule = oidc.Rule
 
 // Kubernetes configures authentication with ServiceAccount tokens, and authorization by the Kubernetes API server.
@@ -44,7 +44,7 @@ type Kubernetes struct {
 	Timeout  Duration `json:"timeout,omitzero"`
 }
 
-// validate returns all problems of k, which may be nil.
+// validate returns all configuration errors, joined. k may be nil.
 func (k *Kubernetes) validate() error {
 	if k == nil {
 		return nil
@@ -81,7 +81,6 @@ func (k *Kubernetes) withDefaults() *Kubernetes {
 	return &out
 }
 
-// kubernetesAuth is the API server connection and the authenticator that uses it.
 type kubernetesAuth struct {
 	api           *kubeauth.API
 	authenticator *kubeauth.Authenticator
@@ -134,9 +133,9 @@ func (b *Broker) tokenVerifier(v *auth.Verifier) auth.TokenVerifier {
 	return all
 }
 
-// streamObject returns the FelixStream against which a stream's permissions are checked, which is the stream's owner.
-// If the stream has no owner or does not exist, it is the object of the same name in the tenant's namespace. A relay
-// does not know the owners, so it queries its upstream.
+// streamObject returns the FelixStream that owns a stream. Kubernetes permissions are checked against that object. If
+// the stream has no owner or does not exist, the result is the FelixStream with the stream's name in the tenant's
+// namespace. A relay does not know the owners, so it queries its upstream.
 func (b *Broker) streamObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
 	if b.relay != nil {
 		return b.relay.upstream.Relay.Object(ctx, stream.Name{Tenant: tenant, Namespace: namespace, Stream: name})
@@ -148,7 +147,7 @@ func (b *Broker) streamObject(ctx context.Context, tenant, namespace, name strin
 	return tenant, catalog.Name{Stream: name}.Base(), nil
 }
 
-// cacheObject is streamObject for the FelixCache of a cache.
+// cacheObject returns the FelixCache against which a cache's permissions are checked. See streamObject.
 func (b *Broker) cacheObject(ctx context.Context, tenant, namespace, name string) (objectNamespace, object string, err error) {
 	return b.streamObject(ctx, tenant, namespace, catalog.CacheName(tenant, namespace, name).Stream)
 }
@@ -207,7 +206,8 @@ func (b *Broker) openAuth(context.Context) error {
 	return b.openKubernetes()
 }
 
-// keysCheck lists unusable key files and unreachable issuers. Their last valid keys stay in force until a restart.
+// keysCheck returns a readiness check that lists unusable key files and unreachable OIDC issuers. The broker stays
+// ready, because it uses the last valid keys until it restarts.
 func (b *Broker) keysCheck() admin.Check {
 	var texts []string
 	if b.keys.files != nil {

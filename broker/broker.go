@@ -42,12 +42,12 @@ type Broker struct {
 	kubernetes *kubernetesAuth // nil without auth.kubernetes
 	oidc       *oidc.Verifier  // nil without auth.oidc
 	cert       *server.CertificateFiles
-	publicCert *server.CertificateFiles // nil if there is none
+	publicCert *server.CertificateFiles // certificate selected by SNI; nil without tls.public_cert_file
 	caFile     string
-	devKey     *auth.SigningKey // nil outside development mode
+	devKey     *auth.SigningKey // signs development tokens; nil outside development mode
 	mode       mode
-	member     *member    // the mode, if the broker is in a cluster
-	relay      *relayMode // the mode, if the broker is a relay
+	member     *member    // same value as mode in a cluster, otherwise nil
+	relay      *relayMode // same value as mode on a relay, otherwise nil
 	env        *backend.Env
 	streams    *registry.Registry
 	api        adminapi.Streams
@@ -58,26 +58,26 @@ type Broker struct {
 	server     *server.Server
 	nodeInfo   *nodeinfo.Collector
 
-	capabilities      *capability.Gate   // nil on a relay
-	upgrades          admin.Upgrades     // nil on a relay
-	standaloneVersion capability.Version // version of the standalone data at start-up; 0 if none
+	capabilities      *capability.Gate   // decides which data formats may be written; nil on a relay
+	upgrades          admin.Upgrades     // serves the admin API's format version requests; nil on a relay
+	standaloneVersion capability.Version // format version of the standalone data found at start-up; 0 if there was none
 
-	admin, health         net.Listener // nil if disabled
+	admin, health         net.Listener // HTTP listeners; each is nil if its port is disabled
 	stopAdmin, stopHealth context.CancelFunc
-	stopDiskWatch         func()            // nil without a reserve
-	stopClock             func()            // nil unless the clock is being updated
+	stopDiskWatch         func()            // stops watchDisk; nil if there is no disk reserve
+	stopClock             func()            // stops the clock's goroutine; nil if none was started
 	adminCAs              *server.ClientCAs // nil without admin.client_ca_file
-	tasks                 sync.WaitGroup    // the HTTP servers and the goroutine that watches for server failure
+	tasks                 sync.WaitGroup    // tracks the HTTP servers and the goroutine that waits for b.server to fail
 
-	streamsLoaded     atomic.Bool // the streams of the catalog are known
-	checksInitialized atomic.Bool // the fields that readiness reads are initialized
+	streamsLoaded     atomic.Bool // set once the catalog's streams have been loaded
+	checksInitialized atomic.Bool // set once the components that the readiness method inspects exist
 	serving           atomic.Bool
 	shutdownOnce      iolock.Once
 	shutdownErr       error         // guarded by shutdownOnce
 	stopped           chan struct{} // closed when Shutdown has stopped all components
 	failOnce          sync.Once
 	failed            chan struct{} // closed at the first fatal error
-	failure           error         // set before failed is closed
+	failure           error         // the first fatal error; set before failed is closed
 }
 
 // Addr returns the address that clients connect to.
@@ -99,7 +99,7 @@ func (b *Broker) HealthAddr() net.Addr {
 	return b.health.Addr()
 }
 
-// CAFile returns the path of the broker's certificate. If the broker generated it, clients can use it as their CA file.
+// CAFile returns the path of the broker's certificate. A generated certificate can serve as the CA file of clients.
 func (b *Broker) CAFile() string { return b.caFile }
 
 // Network returns the QUIC socket settings that the kernel granted.
@@ -180,7 +180,7 @@ func (b *Broker) Shutdown(ctx context.Context) error {
 	return b.shutdownErr
 }
 
-// stop also handles a broker that started only partially.
+// stop stops all components in order. It skips those that a failed start-up did not create.
 func (b *Broker) stop(ctx context.Context) error {
 	var errs []error
 	b.serving.Store(false)

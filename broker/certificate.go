@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/server"
 )
 
-// certificateWarningPeriod is how long before a certificate expires the broker starts to warn about it.
+// certificateWarningPeriod is the remaining certificate lifetime below which the broker warns of expiry.
 const certificateWarningPeriod = 21 * 24 * time.Hour
 
 func (b *Broker) openCertificate(context.Context) error {
@@ -46,7 +46,8 @@ func (b *Broker) openCertificate(context.Context) error {
 	return nil
 }
 
-// certificateFor returns the public certificate if it covers the name that a client requests, and otherwise the default.
+// certificateFor returns the public certificate if it is valid for the client's SNI name, and otherwise the main
+// certificate.
 func (b *Broker) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if b.publicCert != nil && hello != nil {
 		if c, err := b.publicCert.Certificate(hello); err == nil && c.Leaf.VerifyHostname(hello.ServerName) == nil {
@@ -56,7 +57,6 @@ func (b *Broker) certificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	return b.cert.Certificate(hello)
 }
 
-// certificateExpiry returns the earliest expiry of the server certificates.
 func (b *Broker) certificateExpiry() time.Time {
 	if b.publicCert != nil && b.publicCert.NotAfter().Before(b.cert.NotAfter()) {
 		return b.publicCert.NotAfter()
@@ -106,7 +106,6 @@ func (b *Broker) certificateCheck(now time.Time) admin.Check {
 	return c
 }
 
-// certificates describes the certificates in use.
 func (b *Broker) certificates() []admin.Certificate {
 	served := admin.Certificate{Name: "server"}
 	if c, err := b.cert.Certificate(nil); err == nil && c.Leaf != nil {

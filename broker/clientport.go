@@ -9,7 +9,7 @@ import (
 // clients are served over QUIC only. A bind error does not always reveal the conflict, because macOS lets a listener on
 // a specific address take connections from a wildcard listener.
 func (c *Config) sharesClientPort() bool {
-	host, port, _ := net.SplitHostPort(c.Listen) // a malformed address fails validation
+	host, port, _ := net.SplitHostPort(c.Listen) // Validate has already rejected a malformed address
 	others := []string{c.Health.Listen}
 	if !c.Admin.Disabled {
 		others = append(others, c.Admin.Listen)

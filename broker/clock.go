@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/internal/wallclock"
 )
 
-// clockStopWait limits the wait for the clock's last write, which a hung disk may block.
+// clockStopWait limits how long shutdown waits for the clock to save its state, which a hung disk may block.
 const clockStopWait = time.Second
 
 // openClock starts the clock that timestamps and expires records.
@@ -23,7 +23,7 @@ func (b *Broker) openClock(ctx context.Context) error {
 		cfg.Path = b.cfg.path(datadir.ClockFile)
 	}
 	b.clock = wallclock.Open(cfg)
-	if b.member == nil { // a member compares its clock with its peers first
+	if b.member == nil { // a cluster member first compares its clock with the clocks of its peers
 		b.clock.BeginServing()
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))

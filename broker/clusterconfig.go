@@ -23,14 +23,14 @@ type Cluster struct {
 	// Join lists the peer addresses of cluster members, and may include this broker's own. A broker with no data and no
 	// Join bootstraps a new cluster.
 	Join []string `json:"join,omitempty"`
-	// Found bootstraps the cluster if every broker in Join reports that it belongs to none. Setting it on one broker
-	// lets all brokers of a new cluster start at once (false).
+	// Found makes this broker bootstrap a cluster if no broker in Join belongs to one. Set it on exactly one broker, so
+	// that all brokers of a new cluster can start at once (false).
 	Found bool `json:"found,omitempty"`
-	// Founder is the node id of the bootstrap broker. Unlike Found, it can be the same on all brokers. It requires Join
-	// and excludes Found (none).
+	// Founder is the node id of the bootstrap broker. Unlike Found, it can have the same value on all brokers. It
+	// requires Join and cannot be combined with Found (none).
 	Founder string `json:"founder,omitempty"`
-	// Rejoin lets a removed broker join again as a new instance when it starts, after quarantining its data under
-	// DataDir/removed. Otherwise it refuses to start. Use it where starting a broker implies membership (false).
+	// Rejoin lets a removed broker quarantine its data under DataDir/removed at start-up and join as a new instance.
+	// Without Rejoin, a removed broker refuses to start. Set it if every running broker should be a member (false).
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Recover forces the cluster to continue from one broker, which can lose acknowledged records (none).
 	Recover *Recovery `json:"recover,omitempty"`
@@ -55,7 +55,7 @@ type Cluster struct {
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`
 
-	// DialNet dials other brokers, below TLS. Tests use it to inject faults. If it is nil, the broker uses TCP.
+	// DialNet opens the connections to other brokers on which TLS runs. Tests set it to inject faults (plain TCP).
 	DialNet func(ctx context.Context, addr string) (net.Conn, error) `json:"-"`
 }
 
@@ -68,7 +68,7 @@ const (
 	minTimeout = Duration(100 * time.Millisecond)
 )
 
-// nodeIDPattern matches a valid node id. It is a DNS label, because node ids appear in addresses and other names.
+// nodeIDPattern matches a DNS label. Node ids must be DNS labels, because they appear in addresses.
 var nodeIDPattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (c *Cluster) setDefaults(advertise string) {
@@ -85,7 +85,7 @@ func (c *Cluster) setDefaults(advertise string) {
 	if host, port, err := net.SplitHostPort(c.Listen); err == nil && routable(host) && port != "0" {
 		c.Advertise = c.Listen
 	} else if clientHost, _, err := net.SplitHostPort(advertise); err == nil && clientHost != "" && port != "0" {
-		c.Advertise = net.JoinHostPort(clientHost, port) // the clients' host, with the peer port
+		c.Advertise = net.JoinHostPort(clientHost, port) // combine the advertised client host with the peer port
 	}
 }
 
@@ -110,7 +110,7 @@ func routable(host string) bool {
 	return host != "" && (ip == nil || !ip.IsUnspecified())
 }
 
-// validate returns all problems of c, which is part of parent. Both must have their defaults set.
+// validate returns all errors in c, the cluster section of parent. The defaults of both must already be set.
 func (c *Cluster) validate(parent *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: cluster: "+format, args...)) }

@@ -38,7 +38,7 @@ type Config struct {
 	Advertise string `json:"advertise,omitempty"`
 	// NodeID identifies the broker (the host name).
 	NodeID string `json:"node_id,omitempty"`
-	// RequireALPN rejects clients that offer no ALPN protocol, which is the default of the published clients (false).
+	// RequireALPN rejects clients that offer no ALPN protocol. The published clients offer none by default (false).
 	RequireALPN bool `json:"require_alpn,omitempty"`
 	// DisableTCP serves clients over QUIC only (false).
 	DisableTCP bool `json:"disable_tcp,omitempty"`
@@ -69,19 +69,19 @@ type Config struct {
 	// ShutdownTimeout limits the graceful shutdown in Run (15 s).
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
-	// DiskReserveBytes is the space held back so that a full disk can still be freed, at most an
-	// eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables the reserve.
+	// DiskReserveBytes is the disk space reserved for operations that must work on a full disk, such as deleting
+	// streams. It is capped at an eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables it.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
-	// FS is the file system for logs. It defaults to Volume, which stores the rest of the data directory.
+	// FS is the file system that stores the logs. It defaults to Volume.
 	FS vfs.FS `json:"-"`
 	// Network, Volume and Tuning are used by Felix's own simulations. Leave them unset. Network replaces the operating
 	// system's sockets. Volume stores the data directory, except development files and a generated certificate.
 	Network network.Host     `json:"-"`
 	Volume  vfs.FS           `json:"-"`
 	Tuning  tuning.Overrides `json:"-"`
-	// Now is the clock of records, retention and tokens. The broker trusts it. If Now is nil, the broker uses the host's
-	// clock, which it checks for jumps and compares with its peers' clocks.
+	// Now is the clock for record timestamps, retention and token expiry. It is not checked for errors. If Now is nil,
+	// the broker uses the host's clock, checks it for jumps and compares it with the clocks of its peers.
 	Now func() time.Time `json:"-"`
 	// Log receives the broker's log, which is discarded if Log is nil. Registry receives the metrics that /metrics
 	// exports, and is created if nil. Version and Revision are exported as build information.
@@ -99,8 +99,8 @@ type TLS struct {
 	// ("Required" if ClientCAFile is set, otherwise "None").
 	ClientCAFile string `json:"client_ca_file,omitempty"`
 	ClientAuth   string `json:"client_auth,omitempty"`
-	// PublicCertFile and PublicKeyFile are an optional second certificate, for clients that request one of its names (SNI).
-	// The admin API does not use it.
+	// PublicCertFile and PublicKeyFile are an optional second certificate, which is served to clients whose SNI name it
+	// covers. The admin API never serves this certificate.
 	PublicCertFile string `json:"public_cert_file,omitempty"`
 	PublicKeyFile  string `json:"public_key_file,omitempty"`
 }
@@ -133,11 +133,12 @@ type Auth struct {
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// OIDC lists the OpenID Connect issuers that tenants trust (none).
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
-	// KeepExpiredSessions lets open publishers and subscriptions outlive their token and its key (false).
+	// KeepExpiredSessions keeps publishers and subscriptions open after their token expires or its signing key is
+	// removed (false).
 	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }
 
-// hasTenantBesides reports whether the configuration can authenticate any other tenant.
+// hasTenantBesides reports whether the configuration can authenticate a tenant other than the given one.
 func (a *Auth) hasTenantBesides(tenant string) bool {
 	for name := range a.Keys {
 		if name != tenant {
@@ -197,13 +198,14 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	// MaxFlushDelay defaults to 200 µs. Zero disables the delay.
+	// MaxFlushDelay limits how long a write to a subscriber is delayed to batch records (200 µs). Zero disables the
+	// delay.
 	MaxFlushDelay *Duration `json:"flush_delay,omitempty"`
-	// FlushDelay overrides MaxFlushDelay unless it is zero.
+	// FlushDelay, if it is not zero, overrides MaxFlushDelay.
 	FlushDelay Duration `json:"-"`
 }
 
-// flushDelay returns the effective flush delay. The operator relies on the default matching that of a FelixBroker.
+// flushDelay returns the effective flush delay. The operator requires this default to equal the FelixBroker CRD's.
 func (e *Egress) flushDelay() time.Duration {
 	if e.FlushDelay != 0 {
 		return time.Duration(e.FlushDelay)
@@ -220,7 +222,8 @@ func (c *Config) setDefaults() {
 		host = "127.0.0.1"
 		c.DataDir = cmp.Or(c.DataDir, "data")
 		c.HTTP = devHTTP(c.HTTP)
-		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) { // development tokens must not reach other tenants
+		// The system tenant can manage all tenants, which development tokens must not do if there are others.
+		if c.Auth.SystemTenant == "" && !c.Auth.hasTenantBesides(devTenant) {
 			c.Auth.SystemTenant = devTenant
 		}
 	}
@@ -334,7 +337,7 @@ func (c *Config) Validate() error {
 }
 
 func (e Egress) config() egress.Config {
-	policy, _ := egress.ParseLanePolicy(e.LanePolicy) // checked by Validate
+	policy, _ := egress.ParseLanePolicy(e.LanePolicy) // Validate rejects an unknown policy
 	return egress.Config{
 		Lanes: e.Lanes, Policy: policy, SpreadConnections: e.SpreadConnections,
 		SlowConsumerTimeout:   time.Duration(e.SlowConsumerTimeout),
@@ -346,7 +349,7 @@ func (e Egress) config() egress.Config {
 // shardConfig returns the default configuration of shards.
 func (c *Config) shardConfig() stream.Config {
 	s := &c.Streams
-	onFull, _ := stream.ParseOnFull(s.OnFull) // checked by Validate
+	onFull, _ := stream.ParseOnFull(s.OnFull) // Validate rejects an unknown value
 	return stream.Config{
 		TailBytes:    s.TailBytes,
 		Queue:        stream.Queue{Entries: s.QueueEntries, Bytes: s.QueueBytes, OnFull: onFull},

@@ -41,7 +41,7 @@ func normalizeSetting(field, text string) (string, error) {
 	if allowed := enumSettings[field]; allowed != nil && text != "" {
 		return parse.Enum(text, allowed...)
 	}
-	if field == "auth.oidc.rules.group" && text == "" { // an unset template variable yields ""
+	if field == "auth.oidc.rules.group" && text == "" { // probably an unset template variable; it would match every token
 		return "", errors.New("expected a group name; to grant the permissions regardless of group, remove the field")
 	}
 	if !pathSettingPattern.MatchString(field) {
@@ -60,7 +60,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// restoreJoinedNodeID keeps a member's stored node id if an earlier release coerced it, as from "no" to "false".
+// restoreJoinedNodeID replaces NodeID with the id under which the broker joined its cluster, if an earlier release's
+// YAML parser had converted the configured text, for example from "no" to "false".
 func (c *Config) restoreJoinedNodeID() {
 	former := yamlfile.Coerced(c.NodeID)
 	if c.Cluster == nil || former == c.NodeID {

@@ -49,7 +49,6 @@ func loadDevKey(dir string) (auth.SigningKey, error) {
 	return key, auth.SaveKey(vfs.OS, path, key)
 }
 
-// devToken returns a token with all permissions in the development tenant.
 func devToken(key auth.SigningKey, now time.Time) (string, error) {
 	const streams, caches = ":stream:" + devTenant + "/*", ":cache:" + devTenant + "/*"
 	return auth.Mint(key, auth.Claims{
@@ -91,7 +90,6 @@ func (b *Broker) writeDevFiles(key auth.SigningKey, caFile string) error {
 	return nil
 }
 
-// createDevStream creates the stream that the introductory examples use.
 func (b *Broker) createDevStream(ctx context.Context) error {
 	name := catalog.Name{Tenant: devTenant, Namespace: catalog.DefaultNamespace, Stream: devStream}
 	if b.streams.Get(name) != nil || b.reserve.Full() {
@@ -119,7 +117,6 @@ func dialAddr(a net.Addr) string {
 // DevContext returns the path of the context file that a broker in development mode writes for the felix command.
 func DevContext(dataDir string) string { return filepath.Join(dataDir, datadir.DevDir, "context.yaml") }
 
-// openDev creates the demo stream and the credentials of development mode.
 func (b *Broker) openDev(ctx context.Context) error {
 	if !b.cfg.Dev {
 		return nil

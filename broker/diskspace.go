@@ -10,14 +10,14 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 )
 
-// A cluster member reserves more, because it must store the records that are already being replicated.
+// Sizes of the disk reserve. A cluster member reserves more, because it must store records that are already in flight.
 const (
 	defaultStandaloneReserve = 16 << 20
 	defaultMemberReserve     = 64 << 20
 	minReserve               = 1 << 20
 )
 
-// diskReserve returns the size of the disk reserve, which is not positive if there is none.
+// diskReserve returns the size of the disk reserve in bytes. Zero or a negative value means no reserve.
 func (c *Config) diskReserve() int64 {
 	switch {
 	case c.Relay != nil:
@@ -28,8 +28,8 @@ func (c *Config) diskReserve() int64 {
 	return cmp.Or(c.DiskReserveBytes, defaultStandaloneReserve)
 }
 
-// watchDisk maintains the reserve until shutdown. It starts before the broker joins its
-// cluster, which may need the space.
+// watchDisk starts a goroutine that refills the disk reserve and frees space when the disk is full. It runs before the
+// broker joins its cluster, because joining may need disk space.
 func (b *Broker) watchDisk(ctx context.Context) error {
 	if b.reserve == nil {
 		return nil
@@ -57,7 +57,7 @@ func (b *Broker) watchDisk(ctx context.Context) error {
 	return nil
 }
 
-// reclaimDiskSpace moves leadership off a broker with a full disk and frees the space that it no longer needs.
+// reclaimDiskSpace handles a full disk. It transfers leaderships away and trims the replicas and the write-ahead log.
 func (b *Broker) reclaimDiskSpace(ctx context.Context) {
 	if b.member != nil {
 		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)

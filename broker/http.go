@@ -20,7 +20,7 @@ func devHTTP(h *HTTP) *HTTP {
 		return nil
 	}
 	dev := *h
-	if host, port, err := net.SplitHostPort(h.Listen); err == nil { // validation reports the error
+	if host, port, err := net.SplitHostPort(h.Listen); err == nil { // Validate reports a malformed address
 		host = cmp.Or(host, "127.0.0.1")
 		dev.Listen = net.JoinHostPort(host, port)
 		dev.Plaintext = h.Plaintext || host == "localhost" || net.ParseIP(host).IsLoopback()
@@ -42,7 +42,7 @@ func (b *Broker) HTTPURL() string {
 	return "https://" + dialAddr(b.HTTPAddr())
 }
 
-// dataAPI returns the HTTP data API for the admin port, which opens before the broker serves clients.
+// dataAPI returns the HTTP data API handler for the admin port. It rejects requests while the broker is not serving.
 func (b *Broker) dataAPI() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.serving.Load() {

@@ -53,9 +53,9 @@ type member struct {
 
 	consistency *consistency.Service
 
-	quarantinedDirCount atomic.Int64       // updated by scanQuarantine
-	caughtUp            atomic.Bool        // has been in sync since it started
-	stop                context.CancelFunc // nil before start
+	quarantinedDirCount atomic.Int64       // number of quarantined directories with records; set by scanQuarantine
+	caughtUp            atomic.Bool        // set once this broker has been in sync; never cleared
+	stop                context.CancelFunc // cancels the goroutines in tasks; nil before start
 	tasks               sync.WaitGroup
 }
 
@@ -123,7 +123,8 @@ func (m *member) open(ctx context.Context) error {
 	return nil
 }
 
-// raftStateOpener returns the store for Raft terms and votes, or nil for bbolt, which needs the operating system's files.
+// raftStateOpener returns the function that opens the store for Raft terms and votes. It returns nil, which selects
+// bbolt, unless the volume is simulated. bbolt works only with the operating system's files.
 func (b *Broker) raftStateOpener() func(path string) (quorum.StateStore, error) {
 	if b.cfg.Volume == vfs.OS {
 		return nil
@@ -226,7 +227,7 @@ func (m *member) watchCluster(ctx context.Context) {
 	}
 }
 
-// tombstoned reports whether an incarnation's directory may be removed. Raft groups remove their own logs.
+// tombstoned reports whether a stream incarnation has a tombstone and no open replica, so its directory may be removed.
 func (m *member) tombstoned(incarnation string) bool {
 	return m.cluster.State().Buried(incarnation) && !m.replicas.HasLogs(incarnation)
 }
@@ -243,7 +244,6 @@ func (m *member) ClientAddr(node string) string {
 	return broker.Client
 }
 
-// brokers returns the brokers that have a client address.
 func (m *member) brokers() []wire.Broker {
 	var out []wire.Broker
 	for _, b := range m.cluster.State().Brokers() {
@@ -263,8 +263,8 @@ func (m *member) clusterAPI() admin.Cluster { return adminapi.Cluster{Cluster: m
 
 func (m *member) checks() []admin.Check { return []admin.Check{m.clusterCheck()} }
 
-// clusterCheck reports not ready until the group leaders report this broker in sync, which paces a rolling restart. The
-// broker then stays ready, so that one impaired group does not take the others out of service.
+// clusterCheck reports not ready until the group leaders report this broker in sync, so that a rolling restart waits
+// for it. The broker then stays ready, so that one impaired Raft group does not take its other groups out of service.
 func (m *member) clusterCheck() admin.Check {
 	c := admin.Check{Name: "cluster", Ready: true}
 	problems := m.cluster.Lacks()
@@ -308,7 +308,8 @@ func (m *member) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// standaloneCatalog returns the catalog that a formerly standalone broker imports into the cluster it bootstraps, or nil.
+// standaloneCatalog returns the catalog from the broker's time as a standalone broker, or nil if there is none. The
+// broker imports this catalog when it bootstraps a cluster.
 func (b *Broker) standaloneCatalog() (*catalog.State, error) {
 	switch _, err := b.cfg.Volume.Stat(b.cfg.path(datadir.CatalogFile)); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -323,7 +324,6 @@ func (b *Broker) standaloneCatalog() (*catalog.State, error) {
 	return c.State(), nil
 }
 
-// advertisedPeer returns the address at which other brokers reach this one.
 func (b *Broker) advertisedPeer() string {
 	cfg := b.cfg.Cluster
 	if cfg.Advertise != "" {

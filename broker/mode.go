@@ -30,7 +30,7 @@ type mode interface {
 	configureServer(cfg *server.Config)
 	clusterAPI() admin.Cluster
 	checks() []admin.Check
-	// drain runs before client connections close, and close afterwards. Both run even if open failed.
+	// drain runs before client connections are closed, and the close method runs after. Both run even if open failed.
 	drain(ctx context.Context) error
 	close(ctx context.Context) error
 }
@@ -50,7 +50,6 @@ func (b *Broker) chooseMode() {
 	b.capabilities = capability.NewGate(capability.Supported(b.cfg.Version))
 }
 
-// openEnv collects the settings that all backends share.
 func (b *Broker) openEnv(context.Context) error {
 	defaults := &b.cfg.Streams
 	b.env = &backend.Env{
@@ -62,7 +61,7 @@ func (b *Broker) openEnv(context.Context) error {
 	return nil
 }
 
-// backends returns the backends that need no cluster.
+// backends returns the backends that work both on a standalone broker and in a cluster.
 func (b *Broker) backends(owned *local.Backend) map[catalog.Durability]backend.Backend {
 	return map[catalog.Durability]backend.Backend{
 		catalog.Memory:   owned,
@@ -87,7 +86,8 @@ func (s standalone) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Without the marker, an inventory would make the next start assume a later version.
+	// Do not create the inventory if the baseline version could not be stored. The next start would infer a later
+	// format version from the inventory's existence.
 	if stored := b.restoreVersion(store); b.cfg.DataDir != "" && (stored || b.standaloneVersion != capability.Baseline) {
 		if err := inventory.Seed(b.cfg.FS, b.cfg.DataDir, store.State()); err != nil {
 			b.log.Warn("failed to create the inventory of logs", "error", err)

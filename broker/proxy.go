@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// proxyProtocol is the target in the hello of a peer.KindProxy connection.
+	// proxyProtocol is the protocol version, which is sent as the target of a peer.KindProxy connection.
 	proxyProtocol = "1"
-	// proxyRingDivisor reduces the proxy's tail ring memory below a relay's default, because a broker has shards too.
+	// proxyRingDivisor divides a relay's default tail ring budget for the proxy, leaving memory for the broker's own
+	// shards.
 	proxyRingDivisor = 4
 )
 
@@ -29,8 +30,8 @@ type proxy struct {
 // Available implements server.Proxy.
 func (p proxy) Available() bool { return p.member.cluster.Serves(capability.Proxy) }
 
-// openProxy creates the relay, which connects on first use. It uses the peer port, so it needs no token or client
-// certificate and does not depend on the advertised addresses.
+// openProxy creates the relay that serves other brokers' shards to this broker's clients. The relay connects on first
+// use through the peer port, so it needs no token, client certificate or advertised client address.
 func (m *member) openProxy() (err error) {
 	b := m.b
 	dialer := &transport.PeerDialer{Dial: func(ctx context.Context, node string) (net.Conn, error) {
@@ -45,7 +46,7 @@ func (m *member) openProxy() (err error) {
 				Tenant: tenant, Token: m.self.Node,
 			}, nil
 		},
-		// Mirrors are looked up for each subscription, so there is nothing to invalidate.
+		// The proxy looks up mirrors for each subscription, so it can ignore streams that are removed or gain shards.
 		Gone: func(*relay.Stream) {}, Grown: func(*relay.Stream) {},
 		Self: m.self.Node, Shard: shard, RingBytes: defaultRingBytes() / proxyRingDivisor, MaxStreams: b.cfg.Limits.MaxStreams,
 		Metrics: b.metrics, Log: b.log.With(slog.String("component", "proxy")),
@@ -54,7 +55,6 @@ func (m *member) openProxy() (err error) {
 	return err
 }
 
-// serveProxies accepts the other brokers' proxy connections.
 func (b *Broker) serveProxies(context.Context) error {
 	if b.member == nil {
 		return nil
@@ -62,7 +62,7 @@ func (b *Broker) serveProxies(context.Context) error {
 	b.member.peers.Handle(peer.KindProxy, func(ctx context.Context, c *peer.Conn) {
 		if c.Target != proxyProtocol {
 			b.log.Warn("rejected a proxy connection: unknown version", slog.String("peer", c.Node), slog.String("version", c.Target))
-			_ = c.Close() // nothing was written
+			_ = c.Close() // nothing was written, so a close error is harmless
 			return
 		}
 		b.server.ServePeer(ctx, c, c.Node)

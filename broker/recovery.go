@@ -21,8 +21,8 @@ import (
 // recoverShardTimeout limits the recovery of one shard, including the replay of its group's log.
 const recoverShardTimeout = 2 * time.Minute
 
-// Recovery requests the forced recovery of a cluster that has lost its majority. Every broker can
-// be given the same value, which takes effect once. See docs/operations/forced-recovery.md.
+// Recovery requests the forced recovery of a cluster that has lost its majority. All brokers can have the same value,
+// and restarting with it does not repeat the recovery. See docs/operations/forced-recovery.md.
 type Recovery struct {
 	// Cluster is the id of the cluster before the recovery.
 	Cluster string `json:"cluster"`
@@ -72,14 +72,14 @@ func StreamsLostInRecovery(cfg Config, log *wal.Log) ([]string, error) {
 
 func resumeOffset(highest uint64) uint64 { return seglog.ResumeOffset(time.Now(), highest) }
 
-// skipLostOffsets moves every Durable and Quorum shard past the offsets that the lost brokers may
-// have assigned. That includes this broker's Durable shards: one may have been moved to a lost
-// broker, or the volume may be an old copy.
+// skipLostOffsets advances every Durable and Quorum shard past the offsets that the lost brokers may have assigned.
+// This broker's own Durable shards are included, because a shard may since have moved to a lost broker, or this
+// broker's volume may be an old copy.
 func (m *member) skipLostOffsets(ctx context.Context) error {
-	var lost []string // logged in one line, because repeated lines are rate-limited
+	var lost []string // streams with lost shards; logged together because repeated lines are rate-limited
 	for e := range m.cluster.State().All() {
 		if d := e.Spec.Durability; d != catalog.Durable && d != catalog.Quorum || e.Deleting || e.Restore.Pending {
-			continue // a restore appends its own gap
+			continue // a pending restore skips offsets itself when it finishes
 		}
 		for shard, p := range e.Places {
 			if p.Group == 0 && p.Instance != m.self.Instance {
@@ -87,7 +87,7 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 				continue
 			}
 			err := m.skipShardOffsets(ctx, e, shard)
-			if errors.Is(err, raft.ErrSealed) { // the group sealed the shard, but the catalog lost the deletion
+			if errors.Is(err, raft.ErrSealed) { // the stream was being deleted, but the recovered catalog lacks the deletion
 				if err = m.finishDeletion(ctx, e); err == nil {
 					break
 				}
@@ -103,8 +103,8 @@ func (m *member) skipLostOffsets(ctx context.Context) error {
 	return nil
 }
 
-// finishDeletion deletes a stream without asking its shards for their final offsets, because the
-// lost brokers may have recreated the stream and assigned later ones.
+// finishDeletion deletes a stream using estimated final offsets. The shards' own final offsets could be too low,
+// because the lost brokers may have recreated the stream and assigned later offsets.
 func (m *member) finishDeletion(ctx context.Context, e *catalog.Entry) error {
 	ends := e.StartOffsets()
 	for i := range ends {
@@ -131,8 +131,8 @@ func (m *member) skipShardOffsets(ctx context.Context, e *catalog.Entry, shard i
 		log.Error("a Durable shard cannot be opened and was not recovered")
 		return nil
 	}
-	_, err := st.Shard.Archive.Import(ctx, gap(st.Shard.Mark()))            // syncs in every fsync mode
-	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // a corrupt shard rejects publishes too
+	_, err := st.Shard.Archive.Import(ctx, gap(st.Shard.Mark()))            // Import syncs the log in every fsync mode
+	if _, corrupt := errors.AsType[*seglog.CorruptionError](err); corrupt { // a corrupt shard rejects publishes, so it cannot reuse offsets
 		log.Error("a Durable shard is corrupt and was not recovered", "error", err)
 		return nil
 	}

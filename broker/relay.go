@@ -21,9 +21,9 @@ import (
 // relayMode is the mode of a broker that serves the streams of an upstream.
 type relayMode struct {
 	b        *Broker
-	id       string // unique among relays, to detect loops
+	id       string // unique id of this relay, used to detect relay loops
 	upstream *relaybackend.Upstream
-	pool     *relaybackend.Pool // nil if open failed
+	pool     *relaybackend.Pool // relays with the same upstream; nil if open failed
 }
 
 func (r *relayMode) open(ctx context.Context) (err error) {
@@ -50,7 +50,7 @@ func (r *relayMode) open(ctx context.Context) (err error) {
 func (r *relayMode) reconcile(name catalog.Name) {
 	ctx, cancel := context.WithTimeout(context.Background(), backend.OperationTimeout)
 	defer cancel()
-	_ = r.b.streams.Reconcile(ctx, name) // a failure is retried
+	_ = r.b.streams.Reconcile(ctx, name) // the registry retries a failed reconcile
 }
 
 func (r *relayMode) start(context.Context) error {

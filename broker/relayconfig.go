@@ -49,7 +49,6 @@ type Upstream struct {
 	Tokens    map[string]string `json:"tokens,omitempty"`
 }
 
-// pooled reports whether the relay belongs to a pool.
 func (r *Relay) pooled() bool { return r != nil && (len(r.Pool) > 0 || r.PoolSRV != "") }
 
 // withDefaults returns a copy of r with the defaults filled in, or nil if r is nil.
@@ -66,13 +65,13 @@ func (r *Relay) withDefaults() *Relay {
 }
 
 func defaultRingBytes() int64 {
-	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 { // a negative value only reads the limit
+	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt64 { // a negative argument reads the limit without changing it
 		return limit / 2
 	}
 	return relay.DefaultRingBytes
 }
 
-// validate returns all problems of r, which is part of c. Both must have their defaults set.
+// validate returns all errors in r, the relay section of c. The defaults of both must already be set.
 func (r *Relay) validate(c *Config) error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf("broker: relay: "+format, args...)) }
@@ -117,7 +116,6 @@ func (r *Relay) validate(c *Config) error {
 
 var errNoToken = errors.New("the relay has no token for the tenant")
 
-// clientConfig returns the configuration of the upstream client for a tenant.
 func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error) {
 	file := u.TokenFile
 	if tenantFile := u.Tokens[tenant]; tenantFile != "" {
@@ -126,7 +124,8 @@ func (u *Upstream) clientConfig(tenant string, c *Config) (client.Config, error)
 	cfg := client.Config{
 		Addrs: u.Addrs, Tenant: tenant, TokenFile: file, CAFile: u.CAFile, ServerName: u.ServerName,
 		CertFile: u.CertFile, KeyFile: u.KeyFile, Transport: u.Transport, Network: c.Network,
-		// These are shorter than a client's defaults, so that the relay responds before its own clients time out.
+		// These timeouts are shorter than the client defaults, so that the relay responds before its own clients time
+		// out.
 		PublishTimeout: relayPublishTimeout, RequestTimeout: relayRequestTimeout, Log: c.Log,
 	}
 	if file == "" {

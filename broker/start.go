@@ -32,7 +32,8 @@ import (
 // Start fails, it releases everything that it acquired.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b, err := start(ctx, cfg)
-	// Metrics can be registered only once, so a caller that supplies the registry must restart the broker itself.
+	// These errors require a second start, which quarantines the old data. Metrics cannot be registered twice, so a
+	// caller that supplies the registry must restart the broker itself.
 	if (errors.Is(err, errQuarantine) || errors.Is(err, cluster.ErrDiverged)) && cfg.Registry == nil {
 		return start(ctx, cfg)
 	}
@@ -129,9 +130,10 @@ func (b *Broker) observeWALSync(took time.Duration, _ error) {
 	b.metrics.Log.WALSync.Observe(took.Seconds())
 }
 
-// relieveWAL receives the keys whose records prevent the write-ahead log from removing its oldest file.
+// relieveWAL asks the shards and Raft groups in keys to release their records, so that the write-ahead log can remove
+// its oldest file.
 func (b *Broker) relieveWAL(keys []string) {
-	if !b.serving.Load() { // the log repeats the request later
+	if !b.serving.Load() { // the write-ahead log calls again later
 		return
 	}
 	b.journals.Relieve(keys)
@@ -142,7 +144,7 @@ func (b *Broker) relieveWAL(keys []string) {
 
 // reclaimWAL implements wal.Config.Reclaim.
 func (b *Broker) reclaimWAL(pins map[string]uint64) {
-	if !b.serving.Load() { // the log repeats the request later
+	if !b.serving.Load() { // the write-ahead log calls again later
 		return
 	}
 	b.journals.Relieve(slices.Collect(maps.Keys(pins)))

@@ -25,7 +25,7 @@ func (b *Broker) checkVersion() (err error) {
 		if errors.Is(err, &cluster.Error{Code: cluster.CodeVersion}) {
 			return err
 		}
-		if err == nil { // a corrupt file is quarantined or reported later
+		if err == nil { // other errors mean a corrupt file, which a later start-up step quarantines or reports
 			finalized = capability.Version(book.Finalized())
 		}
 	}
@@ -40,8 +40,8 @@ func (b *Broker) checkVersion() (err error) {
 	return nil
 }
 
-// restoreVersion enables the format version of a standalone broker's data, or the newest version in a new deployment.
-// It reports whether the version was stored, which a full disk can prevent.
+// restoreVersion finalizes a standalone broker at the format version of its data, or at the newest version if it has no
+// data. It reports whether the version was written to disk, which can fail if the disk is full.
 func (b *Broker) restoreVersion(store *metadata.File) (stored bool) {
 	gate := b.capabilities
 	gate.OnImplicit(func() error {
