@@ -23,14 +23,15 @@ const (
 	// fenceTimeout limits the time to fence all shards. It is long enough for a leader election.
 	fenceTimeout       = 5 * time.Second
 	fenceRetryInterval = 100 * time.Millisecond
-	// addShardsTimeout limits fencing and the update. A fence lasts longer, so that other brokers learn of the update.
+	// addShardsTimeout limits fencing and the catalog update together. fenceDuration is longer, so that a shard's fence
+	// does not expire before its broker learns of the update.
 	addShardsTimeout = 20 * time.Second
 	fenceDuration    = 30 * time.Second
 	fenceConcurrency = 16
 )
 
-// update changes a stream. It refuses to add shards to a stream with commit state, because entities would be routed to
-// shards that do not have their keys.
+// update changes a stream. It refuses to add shards if any shard stores commit state. Adding shards changes the routing
+// of entities, which would separate them from their state.
 func (a Streams) update(ctx context.Context, name catalog.Name, change catalog.Change) (*registry.Stream, error) {
 	if change.Shards == nil {
 		return a.Registry.Update(ctx, name, change)
@@ -104,7 +105,7 @@ func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) e
 
 func (a Streams) unfenceAll(ctx context.Context, e *catalog.Entry, count uint32) {
 	_ = a.eachShard(context.WithoutCancel(ctx), e, func(ctx context.Context, shard logRequest) error {
-		_, _ = a.fence(ctx, fenceRequest{logRequest: shard, Count: count, Release: true}) // the fence also expires
+		_, _ = a.fence(ctx, fenceRequest{logRequest: shard, Count: count, Release: true}) // on an error, the fence expires anyway
 		return nil
 	})
 }
@@ -168,8 +169,8 @@ func (a Streams) fence(ctx context.Context, req fenceRequest) (hasState bool, er
 	return hasState, err
 }
 
-// hasCommitState checks a shard on a broker whose release cannot fence commits. Any commit state is on the first page
-// of the shard's state, because only the few keys of TableShard precede it.
+// hasCommitState reports whether a shard has commit state, for brokers whose release cannot fence commits. It reads
+// only the first page of state, because only the few keys of TableShard sort before commit state.
 func (a Streams) hasCommitState(ctx context.Context, shard logRequest) (bool, error) {
 	shard.Op = opReadState
 	page, err := Backups{a}.dispatch(ctx, shard)

@@ -80,7 +80,7 @@ func (a Backups) checkDatabaseStream(ctx context.Context, name catalog.Name, fir
 		}
 	}
 	original, first := cmp.Or(firstOffsets...), a.Registry.FirstOffset(name)
-	if first == original || a.Registry.Get(name) != nil { // the catalog handles an existing stream
+	if first == original || a.Registry.Get(name) != nil { // if the stream exists, the catalog accepts or rejects the request
 		return nil
 	}
 	cause := "because a deleted stream has used the earlier offsets, so it would lack its records, consumer groups and commit values"
@@ -130,8 +130,8 @@ func (a Backups) newLogRequest(ctx context.Context, shard admin.ShardRef, op log
 	return logRequest{Op: op, Name: shard.Name, Incarnation: shard.Incarnation, Shard: shard.Shard}, nil
 }
 
-// lookupIncarnation returns one incarnation of a stream. A backup omits deleted streams, so a broker whose catalog is
-// merely behind must not report a deletion.
+// lookupIncarnation returns one incarnation of a stream. It syncs the catalog before reporting that the stream was
+// deleted, because a backup omits deleted streams and this broker's catalog may be stale.
 func (a Backups) lookupIncarnation(ctx context.Context, name admin.Name, id string) (*registry.Stream, error) {
 	if id == "" {
 		return nil, fatalError(admin.CodeInvalidRequest, "the stream's incarnation is required")

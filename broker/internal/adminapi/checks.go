@@ -57,7 +57,7 @@ func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 				unreadable = append(unreadable, text)
 			case metrics.ProblemPoisoned:
 				poisoned = append(poisoned, text)
-			default: // write errors are reported for the disk
+			default: // write errors appear in the broker's disk status instead
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 	return health
 }
 
-// DatabasesCheck lists warnings about databases, if there are any. The broker stays ready.
+// DatabasesCheck returns a readiness check that lists database warnings, or false if there are none. It never fails.
 func DatabasesCheck(databases *pglog.Databases) (c admin.Check, used bool) {
 	notes := databases.Notes()
 	if len(notes) == 0 {

@@ -21,8 +21,8 @@ const (
 	subscriptionsTimeout = 3 * time.Second
 )
 
-// ClusterSubscriptions implements admin.ClusterSubscriptions. It first collects the streams that
-// have subscribers and authorizes them, so that each broker can sort and limit its own list.
+// ClusterSubscriptions implements admin.ClusterSubscriptions. A listing first collects and authorizes the streams that
+// have subscribers. Each broker can then sort and truncate its own list of subscriptions to those streams.
 type ClusterSubscriptions struct{ Streams Streams }
 
 type subscriptionsRequest struct {
@@ -76,7 +76,7 @@ func (c ClusterSubscriptions) serve(ctx context.Context, method string, req subs
 	if method == methodListSubscriptions {
 		err = out.Rank(req.Sort, req.Limit)
 	} else if out.Total > 0 {
-		_ = c.Streams.EndSubscription(ctx, req.ID) // fails only if it has just ended
+		_ = c.Streams.EndSubscription(ctx, req.ID) // fails only if the subscription has just ended
 	}
 	return out, err
 }
@@ -91,7 +91,7 @@ func (c ClusterSubscriptions) call(ctx context.Context, node, method string, req
 	return out, err
 }
 
-// callAll returns the responses of the brokers that responded.
+// callAll calls all nodes in parallel and returns the successful responses by node.
 func (c ClusterSubscriptions) callAll(ctx context.Context, nodes []string, method string, req subscriptionsRequest) map[string]subscriptionsResponse {
 	responses, errs := make([]subscriptionsResponse, len(nodes)), make([]error, len(nodes))
 	var wg sync.WaitGroup

@@ -42,7 +42,8 @@ func (s *Peers) registerGroups(streams *registry.Registry) {
 	})
 }
 
-// reportGroups returns one report per key, or nil for a shard that is unavailable here. It stops at maxGroupRows.
+// reportGroups returns a report for each key, with nil for a shard that this broker does not serve. It omits the
+// remaining keys once the reports contain maxGroupRows rows.
 func reportGroups(ctx context.Context, streams *registry.Registry, node string, keys []route.Key) (out []*shardGroups) {
 	for rows := 0; len(out) < len(keys) && rows < maxGroupRows; rows++ {
 		key := keys[len(out)]
@@ -141,7 +142,7 @@ func (s *Peers) collectGroups(ctx context.Context, byNode map[string][]route.Key
 	return reports, unreachable
 }
 
-// queryGroups returns fewer reports than keys if the broker stops responding.
+// queryGroups fetches a report for each key from one broker. It returns fewer reports if a call fails.
 func (s *Peers) queryGroups(ctx context.Context, node string, keys []route.Key) (all []*shardGroups) {
 	for len(all) < len(keys) {
 		rest := keys[len(all):min(len(keys), len(all)+maxGroupRows)]
@@ -177,7 +178,7 @@ func mergeGroups(streamName admin.Name, shards []*shardGroups) (out []admin.Cons
 func (a Streams) GroupMetrics() (out []metrics.ConsumerGroupState) {
 	for _, s := range a.Registry.List() {
 		for shard, k := range s.LocalShards() {
-			infos, _ := groups.ListRecent(k.Shard) // fails on followers and relays
+			infos, _ := groups.ListRecent(k.Shard) // an error means that this is a follower or relay, which has no groups to report
 			for name, i := range infos {
 				out = append(out, metrics.ConsumerGroupState{
 					Stream: s.Entry.Spec.Name.String(), Group: name, Shard: shard, Lag: i.Lag, InFlight: i.InFlight, DeadLetters: i.DeadLetters,

@@ -12,17 +12,15 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// clusterRetryMS is the retry delay suggested for temporary cluster errors.
 const clusterRetryMS = 1000
 
-// adminError converts the error of a stream operation to an admin API error.
 func adminError(err error) error {
 	if errors.Is(err, registry.ErrClosed) {
 		return &admin.Error{Code: admin.CodeDraining, Retry: admin.RetryNow, Message: "the broker is shutting down"}
 	}
 	if e, ok := errors.AsType[*capability.NotFinalizedError](err); ok {
 		out := &admin.Error{Code: admin.CodeRefused, Retry: admin.RetryFatal, Message: e.Error(), Detail: &admin.Detail{Reason: capability.Reason}}
-		if e.Cause != nil { // it succeeds once the remaining brokers are upgraded
+		if e.Cause != nil { // implicit finalization failed; a retry succeeds once all brokers are upgraded
 			out.Retry, out.Detail.RetryAfterMS = admin.RetryAfter, clusterRetryMS
 		}
 		return out
@@ -44,7 +42,6 @@ func adminError(err error) error {
 	return err
 }
 
-// clusterError converts the error of a cluster operation to an admin API error.
 func clusterError(err error) error {
 	e, ok := errors.AsType[*cluster.Error](err)
 	if !ok {

@@ -6,7 +6,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// maxLostStreams limits the size of a cluster status.
+// maxLostStreams limits the number of streams with lost shards that a cluster status lists.
 const maxLostStreams = 100
 
 // lostStreams returns the names of up to maxLostStreams streams that have a lost shard.
@@ -25,7 +25,6 @@ func lostStreams(st *catalog.State) (names []string) {
 	return names
 }
 
-// markLost sets the error of each lost shard.
 func markLost(st *catalog.State, streams []admin.Stream) {
 	for i := range streams {
 		e := st.ByIncarnation(streams[i].Incarnation)

@@ -56,7 +56,6 @@ func (s *Peers) Register(streams *registry.Registry) {
 	})
 }
 
-// fillRemoteStatus fills in the status of shards that other brokers serve.
 func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -80,12 +79,11 @@ func (s *Peers) fillRemoteStatus(ctx context.Context, streams []admin.Stream) {
 	}
 	var wg sync.WaitGroup
 	for node, keys := range byNode {
-		wg.Go(func() { s.queryStatus(ctx, node, keys, at) }) // the goroutines write disjoint shards
+		wg.Go(func() { s.queryStatus(ctx, node, keys, at) }) // no lock is needed, because each shard belongs to one node
 	}
 	wg.Wait()
 }
 
-// queryStatus fetches the status of shards from one broker.
 func (s *Peers) queryStatus(ctx context.Context, node string, keys []route.Key, at map[route.Key]*admin.Shard) {
 	for len(keys) > 0 {
 		page := keys[:min(len(keys), maxShardsPerCall)]

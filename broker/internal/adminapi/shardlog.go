@@ -22,8 +22,8 @@ import (
 const (
 	methodLog  = "shard.log.v1"
 	logTimeout = 20 * time.Second
-	// maxGaps limits the offset gaps that a shard imports. Each earlier restore or recovery left one.
-	// Appending and reopening take quadratic time in their number, and block the shard's Raft group.
+	// maxGaps limits the offset gaps that a shard imports. Each earlier restore or recovery left one gap. The time to
+	// append and reopen grows quadratically with the number of gaps, and blocks the shard's Raft group.
 	maxGaps = 1000
 )
 
@@ -92,7 +92,7 @@ func (a Backups) dispatch(ctx context.Context, req logRequest) (resp logResponse
 }
 
 func hasMetadata(page []byte) bool {
-	records, _ := logpage.Parse(page) // the import reports the error
+	records, _ := logpage.Parse(page) // a malformed page is rejected later, by toImport
 	return slices.ContainsFunc(records, func(r seglog.Record) bool { return r.HasMetadata() })
 }
 

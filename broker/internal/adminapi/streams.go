@@ -35,7 +35,8 @@ type Streams struct {
 	Loading func() bool
 }
 
-// requireCatalog keeps a starting broker from reporting that existing streams are missing.
+// requireCatalog returns a retryable error while the catalog is loading, so that existing streams are not reported
+// missing.
 func (a Streams) requireCatalog() error {
 	if a.Loading != nil && a.Loading() {
 		return unavailableError("the broker is starting and has not loaded its streams yet")
@@ -169,7 +170,6 @@ func streamView(s *registry.Stream) admin.Stream {
 	return out
 }
 
-// describeShard fills in the state of a shard's local copy.
 func describeShard(k *admin.Shard, st *backend.Status) {
 	if s := st.Shard; s != nil {
 		info := s.Info()

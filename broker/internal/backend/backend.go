@@ -14,7 +14,7 @@ import (
 // OperationTimeout limits one blocking step of a reconcile, such as a proposal or closing a shard.
 const OperationTimeout = 5 * time.Second
 
-// Backend stores the streams of one or more durabilities.
+// Backend stores the streams of one or more durability classes.
 type Backend interface {
 	// Validate rejects a valid spec that this broker cannot serve.
 	Validate(spec *catalog.StreamSpec) error
@@ -28,10 +28,10 @@ type Stream interface {
 	// Configure opens, updates and closes shards to match e. It is idempotent and is retried
 	// after an error. It undoes Seal if e is no longer Deleting.
 	Configure(ctx context.Context, e *catalog.Entry) error
-	// Status describes a shard without blocking. It is on the publish path of a cluster.
+	// Status describes a shard. It must not block, because a cluster member calls it on the publish path.
 	Status(shard int) Status
-	// Seal stops writes to the shards that this broker leads or owns. It returns the final
-	// offsets that e does not list yet, possibly along with an error for other shards.
+	// Seal stops writes to the shards that this broker leads or owns. It returns their final offsets, omitting those
+	// already in e. If only some shards fail, it returns both offsets and an error.
 	Seal(ctx context.Context, e *catalog.Entry) ([]catalog.ShardEnd, error)
 	// Delete releases a stream that no longer exists and removes its data. Subscribers can
 	// finish reading until ctx ends. No other call follows.

@@ -22,11 +22,11 @@ type Health struct {
 
 	metrics *metrics.Metrics
 	reserve *datadir.Reserve
-	failure atomic.Pointer[writeFailure] // set while the last write failed without effect
+	failure atomic.Pointer[writeFailure] // the current write failure; nil if the last write succeeded
 
 	mu                sync.Mutex
 	corrupt           *Problem      // the first corruption found
-	corruptionTrimmed func() bool   // reports whether the corrupt record has been removed; nil if only a repair helps
+	corruptionTrimmed func() bool   // reports whether retention has removed the corrupt record; nil if that would not help
 	oldest            func() uint64 // returns the oldest offset of the open log
 }
 
@@ -45,7 +45,7 @@ func (h *Health) WriteSucceeded() {
 	}
 }
 
-// WriteFailed records a write that failed without effect.
+// WriteFailed records a failed write that left the log unchanged.
 func (h *Health) WriteFailed(err error) {
 	r := h.failure.Load()
 	if r != nil && writeErrorKind(r.err) == writeErrorKind(err) {
@@ -122,7 +122,7 @@ func (h *Health) problem() *Problem {
 	return h.corrupt
 }
 
-// OpenLog opens a segment log and records the outcome of its recovery. A corrupt log opens for reading.
+// OpenLog opens a segment log and records the outcome of its recovery. A corrupt log is opened read-only.
 func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	cfg.Synced = func(took time.Duration, _ error) { h.metrics.Log.Sync.Observe(took.Seconds()) }
 	cfg.Trimmed = func(segments int) { h.metrics.Log.Trimmed.Add(float64(segments)) }
@@ -140,7 +140,7 @@ func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 		return nil, err
 	case recovery.Corruption != nil:
 		h.recordCorruption(recovery.Corruption, true)
-	case recovery.ReadOnly != nil: // the next append retries
+	case recovery.ReadOnly != nil: // not fatal, because the next append tries to write again
 		h.WriteFailed(recovery.ReadOnly)
 	}
 	h.mu.Lock()
@@ -149,14 +149,14 @@ func (h *Health) OpenLog(cfg seglog.Config) (*seglog.Log, error) {
 	return l, nil
 }
 
-// CheckHeaders records a corrupt segment header of l before a subscriber reaches it.
+// CheckHeaders reports corruption in the segment headers of l now, instead of when a subscriber reads the segment.
 func (h *Health) CheckHeaders(l *seglog.Log) {
 	if err := l.CorruptHeader(); err != nil && h.problem() == nil {
 		h.recordCorruption(err, false)
 	}
 }
 
-// Monitor returns l with its appends and reads reported to h. closed, if set, runs after Close.
+// Monitor wraps l so that its appends and reads are reported to h. closed, if not nil, runs after the log is closed.
 func (h *Health) Monitor(l *seglog.Log, closed func()) stream.Log {
 	return monitoredLog{Log: stream.Segments(l), health: h, onClose: closed}
 }
@@ -189,7 +189,8 @@ func (h *Health) Appended(err error) {
 	case err == nil:
 		h.metrics.Log.Appends.Inc()
 		h.WriteSucceeded()
-	case corrupt, errors.Is(err, seglog.ErrPoisoned), errors.Is(err, seglog.ErrClosed): // reported elsewhere
+	// Corruption and poisoning are recorded where they occur, and a closed log is not a failure.
+	case corrupt, errors.Is(err, seglog.ErrPoisoned), errors.Is(err, seglog.ErrClosed):
 	default:
 		h.metrics.Log.Errors.With(metrics.LogErrorKind(writeErrorKind(err))).Inc()
 		h.WriteFailed(err)
@@ -216,7 +217,7 @@ func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	_, tooOld := errors.AsType[*seglog.TooOldError](err)
 	_, corrupt := errors.AsType[*seglog.CorruptionError](err)
 	switch {
-	case tooOld, errors.Is(err, seglog.ErrClosed): // not a log failure
+	case tooOld, errors.Is(err, seglog.ErrClosed): // these errors do not indicate a problem with the log
 	case corrupt:
 		r.health.recordCorruption(err, false)
 	default:

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/inventory"
 )
 
-// CheckInventory logs or returns an error if files were removed from a log. It returns the error if opening the log
-// could reuse offsets. A replica never reuses offsets, because its Raft group records where the log ends.
+// CheckInventory checks whether files were removed from a log. It returns an error if opening the log could reuse
+// offsets, and only logs other losses. A replica never reuses offsets, because its Raft group records the log's end.
 func (h *Health) CheckInventory(l inventory.Log) error {
 	err := l.Check()
 	if loss, ok := errors.AsType[*inventory.LossError](err); ok && (l.Replicated || !loss.EndLost) {
@@ -20,7 +20,7 @@ func (h *Health) CheckInventory(l inventory.Log) error {
 }
 
 // RecordClosed updates the inventory for a log that was closed. At the baseline version it does not record the oldest
-// segment, because release bd82a1b may run next, and its retention does not update the inventory.
+// segment, because a downgrade to release bd82a1b could delete that segment without updating the inventory.
 func (env *Env) RecordClosed(l inventory.Log) error {
 	if env.Capabilities != nil && env.Capabilities.Finalized() == capability.Baseline {
 		return l.Opened()
@@ -28,7 +28,7 @@ func (env *Env) RecordClosed(l inventory.Log) error {
 	return l.Closed()
 }
 
-// InventoryUpdated logs the failure of an inventory update, which does not affect the log itself.
+// InventoryUpdated logs err, the result of an inventory update, unless it is nil. The shard stays usable.
 func (h *Health) InventoryUpdated(err error) {
 	if err != nil {
 		h.Log.Warn("failed to update the inventory of logs", slog.Any("error", err))

@@ -35,7 +35,7 @@ type Env struct {
 
 	// Routes is notified when the Route of a shard may have changed.
 	Routes  *notify.Signal
-	Clock   stream.Clock // nil trusts the host's clock
+	Clock   stream.Clock // clock for timestamps and retention; if nil, the host's clock is used unchecked
 	Metrics *metrics.Metrics
 	Log     *slog.Logger
 }
@@ -50,7 +50,7 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	spec = new(spec.WithLogSettings())
 	cfg := env.Shard
 	cfg.Name, cfg.Shard, cfg.Clock = stream.Name(spec.Name), uint32(shard), env.Clock
-	if !spec.Name.IsCache() { // creating a cache required the same version
+	if !spec.Name.IsCache() { // a cache needs no check, because creating it already required this format version
 		cfg.StateEnabled = func() bool { return env.Capabilities.Require(capability.ShardState) == nil }
 	}
 	cfg.TailBytes = cmp.Or(spec.TailBytes, cfg.TailBytes)
@@ -58,9 +58,9 @@ func (env *Env) ShardConfig(spec *catalog.StreamSpec, shard int) stream.Config {
 	cfg.Queue.Entries = cmp.Or(spec.Queue.Entries, cfg.Queue.Entries)
 	cfg.Queue.Bytes = cmp.Or(spec.Queue.Bytes, cfg.Queue.Bytes)
 	if spec.Queue.OnFull != "" {
-		cfg.Queue.OnFull, _ = stream.ParseOnFull(string(spec.Queue.OnFull)) // validated by the catalog
+		cfg.Queue.OnFull, _ = stream.ParseOnFull(string(spec.Queue.OnFull)) // the catalog rejects unknown values
 	}
-	if spec.Durability == catalog.Memory { // the tail ring is its only storage
+	if spec.Durability == catalog.Memory { // a memory shard has no log, so retention applies to its tail ring
 		cfg.MaxAge = spec.Retention.MaxAge
 		if cfg.Queue.OnFull == stream.CatchUp {
 			cfg.Queue.OnFull = stream.DropNew
@@ -84,8 +84,9 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 	}
 	if cfg.First != e.FirstOffsets[i] {
-		// Release eedd0898 starts a cache's log at the shard's own first offset. A forced recovery raises NewLogOffset,
-		// which usually was the highest first offset until then.
+		// Also accept the offsets at which an existing log may have been created. Release eedd0898 used the shard's own
+		// first offset for caches. The highest first offset was usually NewLogOffset before a forced recovery raised
+		// it.
 		cfg.FormerFirsts = []uint64{e.FirstOffsets[i], slices.Max(e.FirstOffsets)}
 	}
 	if env.Clock != nil {
@@ -108,8 +109,8 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	return cfg, nil
 }
 
-// CopyConfig is LogConfig for a log that copies records ordered elsewhere. Such a log syncs and trims only on request.
-// The caller must call SetRetention on the open log, because the limits determine the segment size.
+// CopyConfig is like LogConfig, but for a replica or a copy of a moving shard. Such a log syncs and trims only on
+// request. The caller must call SetRetention on the open log, because the limits determine the segment size.
 func (env *Env) CopyConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 	cfg, err := env.LogConfig(e, i)
 	cfg.Fsync, cfg.FsyncEvery, cfg.MaxBytes, cfg.MaxAge = seglog.FsyncManual, 0, 0, 0

@@ -36,7 +36,7 @@ type Shard struct {
 type Archive interface {
 	// Records reads whole log records, which may extend beyond the committed mark.
 	Records(from uint64, maxBytes int) ([]seglog.Record, error)
-	// Import appends durably and returns the shard's next offset.
+	// Import appends records or an offset gap durably, and returns the shard's next offset.
 	Import(ctx context.Context, in stream.Import) (uint64, error)
 }
 
@@ -47,7 +47,7 @@ type Remote interface {
 	Problem() *Problem
 }
 
-// Counts are the records committed to a shard, and those dropped for slow subscribers.
+// Counts holds the numbers of records committed to a shard and dropped for slow subscribers.
 type Counts struct{ Records, Dropped uint64 }
 
 // Counts returns the totals since the broker started.

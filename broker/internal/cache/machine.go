@@ -62,14 +62,14 @@ func put(tx *shardstate.Tx, key string, c *command, now uint64) Result {
 		c.record = wire.AppendCacheChange(make([]byte, 0, len(c.record)), c.change)
 	}
 	version := tx.Append(c.record)
-	unindex(tx, key, tx.Put(shardstate.TableCache, key, c.record[len(c.record)-len(c.change.Value)-8:], version)) // expiry and value
+	// The table stores the end of the record, which is the 8-byte expiry followed by the value.
+	unindex(tx, key, tx.Put(shardstate.TableCache, key, c.record[len(c.record)-len(c.change.Value)-8:], version))
 	if deadline := c.change.ExpiresAtMillis; deadline != 0 {
 		tx.Put(shardstate.TableCacheExpiry, expiryKey(deadline, key), nil, 0)
 	}
 	return Result{Applied: true, Version: &version}
 }
 
-// unindex removes a key's previous entry from the expiry index.
 func unindex(tx *shardstate.Tx, key string, previous shardstate.Entry) {
 	if deadline, _ := cutUint64(previous.Value); deadline != 0 {
 		tx.Delete(shardstate.TableCacheExpiry, expiryKey(deadline, key))

@@ -16,11 +16,12 @@ import (
 
 const (
 	tickInterval = time.Second
-	// pinBytes limits the changes that a shard retains for slow readers, and the overwritten values that snapshots keep
-	// in memory. It exceeds twice a watch's lag limit, because a watch is notified that it lagged only after it has
-	// read up to that limit.
+	// pinBytes limits the changes that a shard retains for slow watches, and the overwritten values that snapshots keep
+	// in memory. It is more than twice a watch's lag limit, because a lagging watch must read up to the lag limit
+	// before it receives the lag notification.
 	pinBytes = 256 << 20
-	// pinTicks is the minimum time for which a watch's position is retained, so that it can resume.
+	// pinTicks is the minimum number of ticks for which a watch's position is protected from compaction, so that the
+	// watch can resume.
 	pinTicks = 10
 	// A shard retains up to maxSnapshots for multi-page scans, each for snapshotTicks after its last use.
 	maxSnapshots  = 256
@@ -39,17 +40,17 @@ type Manager struct {
 
 // shardReaders is the in-memory state of a shard's watches and scans.
 type shardReaders struct {
-	lastUsedTick uint64               // tick of the last access
-	pins         [2]uint64            // lowest offset in use in this and the previous period of pinTicks
-	snapshots    map[uint64]*snapshot // by offset
+	lastUsedTick uint64               // value of Manager.ticks at the last access
+	pins         [2]uint64            // lowest offset that readers needed in the current [0] and previous [1] period of pinTicks
+	snapshots    map[uint64]*snapshot // snapshots of scans in progress, by log offset
 	expiring     atomic.Bool
 }
 
 type snapshot struct {
 	state         *shardstate.State
 	activeScans   int
-	lastUsedTick  uint64 // tick of the last use
-	appendedBytes uint64 // Shard.AppendedBytes when it was taken
+	lastUsedTick  uint64 // value of Manager.ticks when a scan last read the snapshot
+	appendedBytes uint64 // Shard.AppendedBytes when the snapshot was taken
 }
 
 // Now returns a shard's time in Unix milliseconds.
@@ -69,7 +70,8 @@ func (m *Manager) readers(shard *stream.Shard) *shardReaders {
 	return r
 }
 
-// Pin prevents the compaction of changes from offset on, until a tick finds the subscription that reads them.
+// Pin protects the changes from offset onward from compaction until the Manager notices the subscription that reads
+// them.
 func (m *Manager) Pin(shard *stream.Shard, offset uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +110,7 @@ func (m *Manager) Run(ctx context.Context, shards iter.Seq[*stream.Shard]) {
 	}
 }
 
-// maintain drops old snapshots and moves the pin to the slowest reader.
+// maintain drops a shard's old snapshots and lets compaction advance to the slowest remaining watch or scan.
 func (m *Manager) maintain(shard *stream.Shard) *shardReaders {
 	lowest := shard.SlowestSubscription()
 	m.mu.Lock()
@@ -134,7 +136,7 @@ func expiryDue(shard *stream.Shard) bool {
 	return err == nil && due && shard.MayExpireKeys()
 }
 
-// expireAll deletes the expired keys. After a failure, the next tick continues.
+// expireAll deletes a shard's expired keys. It stops at an error, and the next tick retries.
 func expireAll(ctx context.Context, shard *stream.Shard) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -187,7 +189,7 @@ func (m *Manager) continueScan(shard *stream.Shard, view shardstate.View, f wire
 	s := r.snapshots[at.Offset]
 	m.mu.Unlock()
 	switch {
-	case s == nil && at.Offset == view.Next: // nothing has changed
+	case s == nil && at.Offset == view.Next: // the shard has not changed, so its current state equals the snapshot
 		return readPage(view.State, f, at), nil
 	case s == nil:
 		return nil, &stream.CursorError{Reason: stream.TooOld, Requested: at.Offset, Available: view.Next}

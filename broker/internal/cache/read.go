@@ -8,13 +8,13 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// A page ends after this many entries, or with the entry that reaches this size.
+// A scan page ends once it has pageEntries entries or has reached pageBytes.
 const (
 	pageEntries = 1024
 	pageBytes   = 128 << 10
 )
 
-// Get returns a key's value, unless it is absent or has expired at a time in Unix milliseconds.
+// Get returns a key's value, or false if the key is absent or has expired. now is in Unix milliseconds.
 func Get(s *shardstate.State, key string, now uint64) (wire.CacheEvent, bool) {
 	stored, ok := s.Get(shardstate.TableCache, key)
 	if e := eventOf(key, stored); ok && !expired(e.ExpiresAtMillis, now) {
@@ -63,7 +63,7 @@ func firstExpired(s *shardstate.State, now uint64) (string, bool) {
 	return "", false
 }
 
-// matchingEntries yields the unexpired entries that f selects, from a cursor on.
+// matchingEntries yields the unexpired entries that match f, starting at the cursor at.
 func matchingEntries(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) iter.Seq[wire.CacheEvent] {
 	return func(yield func(wire.CacheEvent) bool) {
 		for key, stored := range s.From(shardstate.TableCache, max(at.Key, f.Prefix)) {

@@ -5,7 +5,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// EventShape delivers the selected changes as cache_event messages.
+// EventShape encodes the changes that match Filter as cache_event messages.
 type EventShape struct{ Filter wire.CacheFilter }
 
 // Append implements stream.Shape.
@@ -25,7 +25,7 @@ func (s EventShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	return dst, nil
 }
 
-// RecordShape delivers each selected change as a binary event frame.
+// RecordShape encodes each change that matches Filter as a binary event frame.
 type RecordShape struct{ Filter wire.CacheFilter }
 
 // Append implements stream.Shape.

@@ -40,7 +40,7 @@ type Write struct {
 // Result is the outcome of a Write.
 type Result struct {
 	Applied bool
-	// Version is the key's version afterwards, or nil if the key is absent.
+	// Version is the key's version after the write, or nil if the key is absent.
 	Version *uint64
 	// Removed is the value that a delete removed, or nil.
 	Removed []byte
@@ -74,8 +74,8 @@ func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64)
 
 const commandHeader = 17
 
-// Command encodes a validated write: u8 op, u64 operand, u64 size limit and a change. The change's expiry field holds
-// the TTL plus 1, so a change without a TTL is appended to the log as it is.
+// Command encodes a validated write as u8 op, u64 operand, u64 size limit and a wire.CacheChange. The change's expiry
+// field holds the TTL plus 1, or 0 for no TTL. A change without a TTL can thus be logged without re-encoding.
 func (w Write) Command(maxBytes int64) shardstate.Command {
 	change := wire.CacheChange{Key: []byte(w.Key), Value: w.Value}
 	if w.TTLMillis != nil {

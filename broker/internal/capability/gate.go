@@ -37,11 +37,12 @@ func (g *Gate) Advance(v Version) {
 	}
 }
 
-// Enabled reports whether the formats of c may be written. Use it for work that no user has requested. It does not block.
+// Enabled reports whether the formats of c may be written. Unlike Require, it never finalizes or blocks. Use it for
+// background work.
 func (g *Gate) Enabled(c Capability) bool { return g == nil || g.Finalized() >= c.Version() }
 
 // Require returns a *NotFinalizedError unless the formats of c may be written. Use it when a user requests the feature.
-// It finalizes the version Implicit if that is sufficient and possible.
+// If c needs no version above Implicit, Require first tries to finalize Implicit.
 func (g *Gate) Require(c Capability) error {
 	if g.Enabled(c) || c == Test && g.supported < testVersion {
 		return nil
@@ -55,8 +56,7 @@ func (g *Gate) Require(c Capability) error {
 	return &NotFinalizedError{Capability: c, Finalized: g.Finalized(), Cause: cause}
 }
 
-// CheckSupported returns a *TooOldError if a broker that supports one version cannot run in a deployment that is
-// finalized at another.
+// CheckSupported returns a *TooOldError if the deployment's finalized version exceeds the broker's supported version.
 func CheckSupported(supported, finalized Version) error {
 	if finalized > supported {
 		return &TooOldError{Supported: supported, Finalized: finalized}

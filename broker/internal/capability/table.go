@@ -8,8 +8,8 @@ type Version int
 const (
 	// Baseline is the version of release bd82a1b, the oldest that can be upgraded.
 	Baseline Version = 4
-	// Implicit is the version of release eedd0898, which had no finalization. Its features worked as soon as every
-	// broker was upgraded, so the first request for one of them still finalizes this version.
+	// Implicit is the version of release eedd0898, which enabled its features as soon as every broker was upgraded. For
+	// compatibility, the first request for one of those features finalizes this version automatically.
 	Implicit Version = 6
 	// Latest is the highest version that this release supports.
 	Latest Version = 6

@@ -9,9 +9,11 @@ const (
 	maxRounds = 3
 	// minRound is the commit duration below which a delay is not worthwhile.
 	minRound = 100 * time.Microsecond
-	// maxMisses limits the backoff to 510 commits, which keeps failed delays out of the 99th percentile of latency.
+	// maxMisses caps the count of failed delays. At the cap, 510 commits pass between delays, so failed delays do not
+	// affect the 99th percentile of latency.
 	maxMisses = 9
-	// A delay succeeded if its commit has at least gatheredRatio times as many records as arrive during that commit.
+	// A delay counts as successful if the commit after it has at least gatheredRatio times as many records as were
+	// queued while that commit ran.
 	gatheredRatio = 8
 )
 
@@ -27,14 +29,15 @@ type Commit struct {
 
 // Delay is the state of one queue. The zero value is ready to use.
 type Delay struct {
-	awaitedRecords          int // records that have not arrived yet; 0 if there is no delay
+	awaitedRecords          int // number of records that the delay still waits for; 0 if no delay is active
 	earlyDeadline, deadline time.Time
 	needsReview             bool // the last delay completed after earlyDeadline, so review must evaluate it
-	retried                 bool // the delay before it also completed late, without gathering all publishers
+	retried                 bool // an earlier late delay failed its review, so the next failed review counts as a failed delay
 	misses, commitsToSkip   int
 }
 
-// Begin is called before c is acknowledged, if no other commit is in flight. It returns the maximum delay, or 0 for none.
+// Begin starts a delay and returns its maximum duration, or 0 for no delay. Call it before c is acknowledged, and only
+// if no other commit is in flight.
 func (d *Delay) Begin(now time.Time, c Commit) time.Duration {
 	if d.needsReview {
 		d.review(c)
@@ -52,8 +55,9 @@ func (d *Delay) Begin(now time.Time, c Commit) time.Duration {
 	return limit
 }
 
-// review evaluates a delay that completed late, using the commit c that followed it. Rate-limited publishers also
-// complete such a delay, but keep publishing during c. Gathering several sets of publishers can take two delays.
+// review decides whether a delay that completed late was useful, using the commit c that followed it. Publishers that
+// wait for acknowledgements queue little during c, whereas rate-limited publishers keep sending. One failure is
+// tolerated, because bringing several sets of publishers into the same commit can take two delays.
 func (d *Delay) review(c Commit) {
 	d.needsReview = false
 	switch {
@@ -77,7 +81,7 @@ func (d *Delay) Update(now time.Time, records int) {
 		d.recordMiss()
 	case records < d.awaitedRecords:
 		d.awaitedRecords -= records
-	case now.Before(d.earlyDeadline): // rate-limited publishers could not send that many so soon
+	case now.Before(d.earlyDeadline): // only publishers that were waiting for the acknowledgement respond this quickly
 		d.recordHit()
 	default:
 		d.awaitedRecords, d.needsReview = 0, true

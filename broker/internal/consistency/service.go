@@ -32,16 +32,16 @@ var errNotOpen = errors.New("the replica is not open")
 
 // Config connects a Service to its broker. All fields are required.
 type Config struct {
-	Self    string // node id
+	Self    string // this broker's node id
 	Peers   *peer.Transport
 	Node    *quorum.Node
 	Catalog func() *catalog.State
-	Replica func(group uint32) *replica.Group // returns nil if this broker has no replica
+	Replica func(group uint32) *replica.Group // returns this broker's replica of a group, or nil
 	// DeleteQuarantined deletes this broker's quarantined data.
 	DeleteQuarantined func() error
 }
 
-// Service coordinates comparisons and responds to those of other brokers.
+// Service coordinates replica comparisons and serves the digest requests of other brokers.
 type Service struct {
 	cfg Config
 
@@ -53,7 +53,7 @@ type Service struct {
 
 var _ admin.Consistency = (*Service)(nil)
 
-// method runs an operation on a broker, which may be this one.
+// method runs an operation on the given node, either locally or through a peer call.
 type method[Q, R any] func(ctx context.Context, node string, request Q) (R, error)
 
 type digestRequest struct {
@@ -64,7 +64,7 @@ type digestRequest struct {
 	To          uint64 `json:"to"`
 }
 
-// New registers the peer methods. Call it before the transport serves.
+// New returns a Service and registers its peer methods. Call it before cfg.Peers starts serving.
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	s.history = register(cfg, methodHistory, func(_ context.Context, group uint32) ([]byte, error) {

@@ -18,14 +18,14 @@ import (
 	"felix.dev/felix/broker/replica"
 )
 
-// A request returns a cursor after this much time, or this many differences and skipped shards.
+// A request stops and returns a cursor after maxPageDuration, or after maxPageFindings differences and skipped shards.
 const (
 	maxPageDuration = 2 * time.Second
 	maxPageFindings = 100
 )
 
-// shardRange is the part of a shard that remains to be compared. To is 0 until the replicas
-// have reported their committed marks. Its JSON is the cursor.
+// shardRange is the part of a shard that remains to be compared. To is 0 until the replicas have reported their
+// committed marks. The cursor that a request returns is an encoded shardRange.
 type shardRange struct {
 	digestRequest
 
@@ -69,7 +69,6 @@ func shardsOf(st *catalog.State, group uint32) (shards []shardRange) {
 	return shards
 }
 
-// skipToCursor removes the ranges before a cursor.
 func skipToCursor(shards []shardRange, cursor string) ([]shardRange, error) {
 	if cursor == "" {
 		return shards, nil
@@ -89,11 +88,10 @@ func skipToCursor(shards []shardRange, cursor string) ([]shardRange, error) {
 	return shards[i:], nil
 }
 
-// verification is the state of one request.
 type verification struct {
 	*Service
 
-	nodes  []string // replicas to compare
+	nodes  []string // node ids of the replicas to compare
 	result admin.Verification
 }
 
@@ -166,7 +164,7 @@ func (v *verification) compareNextRange(ctx context.Context, r *shardRange) (fin
 		if slices.ContainsFunc(digests, func(d replica.Digest) bool { return d.HasState }) {
 			v.compareState(ctx, name, r.digestRequest)
 		}
-	case oldest > r.From: // retention overtook the comparison
+	case oldest > r.From: // retention has removed the start of the range
 		r.From = oldest
 	case len(sets) > 1:
 		v.result.Differences = append(v.result.Differences,

@@ -38,6 +38,6 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h.Set("Cache-Control", "no-cache") // an upgrade must not mix old and new modules
+	h.Set("Cache-Control", "no-cache") // keeps browsers from mixing old and new scripts after an upgrade
 	_, _ = w.Write(content)            // #nosec G705 -- an embedded file
 }

@@ -15,8 +15,8 @@ import (
 
 const instanceBytes = 8
 
-// Instance reads or creates the identity of a data directory. A broker that lost its data
-// gets a new identity, so it cannot vote on behalf of the lost logs.
+// Instance reads or creates the identity of a data directory. A broker that lost its data gets a new identity, so Raft
+// does not mistake it for the voter that stored the lost logs.
 func Instance(fsys vfs.FS, path string) (string, error) {
 	b, err := vfs.ReadFile(fsys, path)
 	if err == nil {
@@ -30,7 +30,7 @@ func Instance(fsys vfs.FS, path string) (string, error) {
 		return "", fmt.Errorf("broker: instance: %w", err)
 	}
 	raw := make([]byte, instanceBytes)
-	_, _ = rand.Read(raw) // documented never to fail
+	_, _ = rand.Read(raw) // rand.Read never fails
 	id := hex.EncodeToString(raw)
 	if err := vfs.WriteFileAtomic(fsys, path, []byte(id+"\n"), 0o640); err != nil {
 		return "", fmt.Errorf("broker: instance: %w", err)
@@ -50,7 +50,7 @@ func ResetKey(fsys vfs.FS, path string) (*quic.StatelessResetKey, error) {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("broker: reset key: %w", err)
 	}
-	_, _ = rand.Read(key[:]) // documented never to fail
+	_, _ = rand.Read(key[:]) // rand.Read never fails
 	if err := vfs.WriteFileAtomic(fsys, path, key[:], 0o600); err != nil {
 		return nil, fmt.Errorf("broker: reset key: %w", err)
 	}

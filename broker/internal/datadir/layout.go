@@ -50,7 +50,8 @@ func StreamDirs(fsys vfs.FS, dataDir string) ([]string, error) {
 		var children []string
 		for _, dir := range dirs {
 			entries, err := fsys.ReadDir(dir)
-			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) { // ignores lost+found and links to files
+			// Ignore unreadable directories, such as lost+found, and symbolic links to files.
+			if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
 				return nil, fmt.Errorf("broker: data directory: %w", err)
 			}
 			for _, e := range entries {

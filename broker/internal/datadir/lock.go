@@ -32,7 +32,7 @@ func Acquire(fsys vfs.FS, dir string) (*Lock, error) {
 	if err := lockFile(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("broker: %s: %w", path, err), f.Close())
 	}
-	// The process id is informational.
+	// The process id only helps operators, so errors in writing it are ignored.
 	if f.Truncate(0) == nil {
 		_, _ = f.WriteString(strconv.Itoa(os.Getpid()) + "\n")
 	}

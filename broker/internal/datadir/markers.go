@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// DeletedMarker in a stream's directory on a standalone broker permits removing the
-	// directory once the catalog no longer lists the stream.
+	// DeletedMarker is a file in a stream's directory on a standalone broker. It permits removing the directory once
+	// the catalog no longer lists the stream.
 	DeletedMarker = "DELETED"
 	// servedMarker records that this broker has served a memory shard.
 	servedMarker = "SERVED"
@@ -55,8 +55,7 @@ func MarkServed(fsys vfs.FS, dir string) (bool, error) {
 	return true, nil
 }
 
-// transferMarker records the broker that a shard was transferred to and the owner epoch of
-// the transfer.
+// transferMarker is the content of transferMarkerFile: the owner epoch and the destination broker.
 type transferMarker struct {
 	Epoch uint64 `json:"epoch"`
 	To    string `json:"to"`

@@ -19,10 +19,10 @@ import (
 // those of the other brokers. Its data is quarantined, not deleted: a forced removal may have
 // abandoned shards that exist nowhere else.
 
-// removedMarker replaces the instance file once the data is due for quarantine.
+// removedMarker is the name to which the instance file is renamed to schedule a quarantine.
 const removedMarker = "instance.removed"
 
-// instanceData lists the entries that belong to an instance. The others belong to the host.
+// instanceData lists the files and directories that a quarantine moves. Others, such as certificates, stay in place.
 var instanceData = []string{StreamsDir, inventory.Dir, RaftDir, WALDir, CatalogFile, cluster.BookName}
 
 // MarkRemoved irrevocably schedules the data for quarantine. It needs no free space.
@@ -72,7 +72,7 @@ func moveToQuarantine(fsys vfs.FS, dir, id string) error {
 	}
 	for _, name := range instanceData {
 		err := fsys.Rename(filepath.Join(dir, name), filepath.Join(to, name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // never created, or already moved
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a missing entry was never created or has already been moved
 			return err
 		}
 	}

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// reservePollInterval is how often free space is checked.
 	reservePollInterval = time.Second
 	// maxVolumeDivisor limits the reserve to one eighth of the volume.
 	maxVolumeDivisor = 8
-	// maxReleaseAttempts limits the retries of one operation, because other writers can take the released space.
+	// maxReleaseAttempts limits how often space is released for one write. Other writers can take the released space
+	// first.
 	maxReleaseAttempts = 4
 )
 
@@ -73,20 +73,20 @@ func OpenReserve(fsys vfs.FS, dir string, size int64, log *slog.Logger) *Reserve
 	}
 	total, _, err := r.usage(dir)
 	if r.targetBytes = min(size, total/maxVolumeDivisor); err != nil || r.targetBytes <= 0 {
-		_ = fsys.Remove(filepath.Join(dir, ReserveFile)) // left by an earlier configuration, if it exists
+		_ = fsys.Remove(filepath.Join(dir, ReserveFile)) // remove any reserve file left by an earlier configuration
 		return nil
 	}
 	r.refill()
 	return r
 }
 
-// margin returns the extra space that each release frees. Writers that bypass FS rely on it.
+// margin returns the space freed in addition to what a write needs. It serves writes that do not go through Reserve.FS.
 func (r *Reserve) margin() int64 { return r.targetBytes / 64 }
 
 // Full reports whether new records must be rejected.
 func (r *Reserve) Full() bool { return r != nil && r.full.Load() }
 
-// Low reports whether replicated records have used up their share of the reserve.
+// Low reports whether less than half of the reserve is left, so that replicated records must be rejected too.
 func (r *Reserve) Low() bool { return r.Full() && r.reservedBytes.Load() < r.targetBytes/2 }
 
 // Run refills the reserve until ctx ends. It calls changed when Full changes, and periodically while the disk is full.
@@ -122,13 +122,13 @@ func (r *Reserve) refill() {
 		free -= grow
 	}
 	switch {
-	case err != nil && !vfs.IsFull(err): // writes report this error themselves
+	case err != nil && !vfs.IsFull(err): // not a lack of space; real writes will report the same error
 		r.log.Debug("failed to maintain the disk reserve", slog.Any("error", err))
 	case free < r.margin() && !r.Full():
 		r.release(r.margin(), 0)
 	case r.reservedBytes.Load() < r.targetBytes:
 		r.setFull()
-	case free >= r.targetBytes/8 && r.full.Swap(false): // the margin prevents flapping
+	case free >= r.targetBytes/8 && r.full.Swap(false): // require some free space, so that Full does not flap
 		r.log.Info("disk has free space again, accepting records")
 	}
 }
@@ -150,7 +150,7 @@ func (r *Reserve) open() error {
 	if size > r.targetBytes {
 		return r.resize(r.targetBytes)
 	}
-	_ = fallocate(f, 0, size) // best effort: a copy of the directory may have made the file sparse
+	_ = fallocate(f, 0, size) // best effort: reallocate the blocks in case a copy of the directory made the file sparse
 	return nil
 }
 
@@ -169,13 +169,12 @@ func (r *Reserve) resize(size int64) error {
 	return nil
 }
 
-// allocate allocates disk blocks for the byte range [from, to) of f.
 func allocate(f vfs.File, from, to int64) error {
 	if err := fallocate(f, from, to-from); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	chunk := make([]byte, min(to-from, 1<<20))
-	_, _ = rand.Read(chunk) // never fails; a file system could compress zeros
+	_, _ = rand.Read(chunk) // random data, because a file system could compress zeros; rand.Read never fails
 	for ; from < to; from += int64(len(chunk)) {
 		if _, err := f.WriteAt(chunk[:min(int64(len(chunk)), to-from)], from); err != nil {
 			return err
@@ -195,7 +194,8 @@ func (r *Reserve) setFull() {
 	}
 }
 
-// release frees up to n bytes, retains at least floor, and reports whether it freed any. The caller holds mu.
+// release shrinks the reserve by up to n bytes, but not below floor, and reports whether it shrank. The caller holds
+// mu.
 func (r *Reserve) release(n, floor int64) bool {
 	r.setFull()
 	held := r.reservedBytes.Load()
@@ -207,7 +207,7 @@ func (r *Reserve) retry(n, floor int64, op func() error) error {
 	err := op()
 	for attempt := 0; err != nil && vfs.IsFull(err) && attempt < maxReleaseAttempts; attempt++ {
 		r.mu.Lock()
-		err = op() // a concurrent operation may have released enough
+		err = op() // try again first, because another write may have released enough space
 		released := vfs.IsFull(err) && r.release(n+r.margin()<<attempt, floor)
 		if released {
 			err = op()
@@ -220,7 +220,7 @@ func (r *Reserve) retry(n, floor int64, op func() error) error {
 	return err
 }
 
-// Do runs a small metadata write, using the reserve if necessary. op must be repeatable and must not use FS.
+// Do runs a small metadata write, using the reserve if necessary. op may run repeatedly and must not use Reserve.FS.
 func (r *Reserve) Do(op func() error) error {
 	if r == nil {
 		return op()

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// FS returns fsys with writes that use the reserve when the disk is full.
+// FS wraps fsys so that writes take space from the reserve when the disk is full.
 func (r *Reserve) FS(fsys vfs.FS) vfs.FS {
 	if r == nil {
 		return fsys
@@ -24,7 +24,7 @@ type reserveFS struct {
 	streamsPrefix string
 }
 
-// floor returns how much of the reserve a write to name must leave.
+// floor returns the number of reserved bytes that a write to the named file may not use.
 func (f reserveFS) floor(name string) int64 {
 	if strings.HasPrefix(name, f.streamsPrefix) {
 		return f.r.targetBytes / 4
@@ -71,7 +71,7 @@ func (f *reserveFile) WriteAt(b []byte, off int64) (written int, err error) {
 	}
 	err = f.r.retry(int64(len(b)), f.floor, func() error {
 		n, err := f.File.WriteAt(b, off)
-		written = max(written, n) // the caller must know about the bytes of every attempt
+		written = max(written, n) // report the most bytes that any attempt wrote
 		return err
 	})
 	return written, err
@@ -87,7 +87,7 @@ func (f *reserveFile) isPreallocation(b []byte, off int64) bool {
 	return err == nil && off+int64(len(b)) > size
 }
 
-// PunchHole supports vfs.PunchHole. Splitting an extent can need a free block.
+// PunchHole implements vfs.PunchHole. It may use the reserve, because splitting an extent can need a free block.
 func (f *reserveFile) PunchHole(offset, length int64) error {
 	return f.r.Do(func() error { return vfs.PunchHole(f.File, offset, length) })
 }

@@ -33,7 +33,7 @@ func Sweep(volume, logs vfs.FS, dataDir string, entries []catalog.Entry, log *sl
 			return fmt.Errorf("broker: data directory: %w", err)
 		}
 		switch {
-		case known[dir] && marked: // the deletion did not reach the catalog
+		case known[dir] && marked: // the broker stopped before deleting the catalog entry, so cancel the deletion
 			if err := volume.Remove(filepath.Join(dir, DeletedMarker)); err != nil {
 				return fmt.Errorf("broker: data directory: %w", err)
 			}
@@ -74,8 +74,8 @@ func RemoveLog(logs vfs.FS, dir string) error {
 	return nil
 }
 
-// RemoveStream removes the directory of a deleted stream, the deletion marker last. It needs
-// no free space. Unrelated files are left in place and cause an error.
+// RemoveStream removes the directory of a deleted stream. It removes the deletion marker last and needs no free space.
+// Unrelated files are left in place and cause an error.
 func RemoveStream(volume, logs vfs.FS, dir string) error {
 	entries, err := logs.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

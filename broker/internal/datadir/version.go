@@ -10,14 +10,14 @@ import (
 	"felix.dev/felix/internal/inventory"
 )
 
-// baselineMarker records that a standalone broker is still finalized at capability.Baseline. It is a file of its own
-// because release bd82a1b drops unknown fields when it rewrites the catalog.
+// baselineMarker is a file whose presence means that a standalone broker is still finalized at capability.Baseline. The
+// catalog cannot store this, because release bd82a1b drops unknown fields when it rewrites the catalog.
 const baselineMarker = "unfinalized"
 
 // StandaloneVersion returns the finalized version of a standalone broker's data, or 0 if the directory is new. Call it
 // before start-up creates any file. It writes nothing.
 //
-// Releases up to eedd0898 stored no version. Of those, only eedd0898 created the inventory.
+// Releases up to eedd0898 stored no version, so it is inferred from the files. Only eedd0898 created the inventory.
 func StandaloneVersion(volume, logs vfs.FS, dir string) (capability.Version, error) {
 	exists := func(fsys vfs.FS, name string) bool {
 		_, err := fsys.Stat(filepath.Join(dir, name))

@@ -8,8 +8,8 @@
 //   - A file with unsynced writes is synced before it gives up its descriptor, because the
 //     kernel may forget a write-back error once no descriptor is open. If that sync fails, so
 //     does every later write and Datasync of the file.
-//   - Datasync never needs a new descriptor, so running out cannot look like a failed sync. In
-//     return, it only guarantees the writes made through the same handle.
+//   - Datasync never opens a descriptor, so a lack of descriptors cannot look like a failed sync.
+//     As a result, Datasync covers only the writes made through the same vfs.File.
 //   - A file never reopens a name that was removed or replaced through the FS. It fails with
 //     fs.ErrNotExist instead. Files must not be renamed or replaced by other means while open.
 //

@@ -11,8 +11,8 @@ import (
 
 const (
 	sweepInterval = 2 * time.Second
-	// A file is closed after this many sweeps without use. Closing a dirty file costs a sync,
-	// which a slow publisher should not cause with every record.
+	// A file's descriptor is closed after this many sweeps without use. A file with unsynced writes gets longer,
+	// because closing it requires a sync, which a slow publisher would otherwise trigger for every record.
 	cleanSweeps = 2
 	dirtySweeps = 15
 
@@ -21,8 +21,8 @@ const (
 	busyTimeout      = 10 * time.Second
 )
 
-// acquire reserves a descriptor and calls open, which uses it. If the process has none left,
-// other files give up theirs. On success the caller must call release.
+// acquire reserves a descriptor and calls open. If open fails because the process is out of descriptors, acquire evicts
+// other files and retries. On success the caller must call release.
 func (c *FS) acquire(name string, open func() error) error {
 	victim, ok := c.reserve()
 	if !ok {
@@ -46,8 +46,8 @@ func (c *FS) acquire(name string, open func() error) error {
 	return err
 }
 
-// reserve takes a free reservation, or returns a locked file whose reservation the caller
-// inherits by evicting it. ok is false after busyTimeout.
+// reserve reserves a descriptor. If the limit is reached, it returns a locked victim, which the caller must evict to
+// take over the victim's reservation. ok is false if all descriptors stay busy for busyTimeout.
 func (c *FS) reserve() (victim *file, ok bool) {
 	deadline := time.Now().Add(busyTimeout)
 	c.waitMu.Lock()
@@ -128,7 +128,7 @@ func (c *FS) closeIdle() {
 	c.scheduleSweep()
 }
 
-// scheduleSweep keeps the timer running exactly while descriptors are open. The caller holds mu.
+// scheduleSweep starts the sweep timer if any descriptor is open, and stops it otherwise. The caller holds mu.
 func (c *FS) scheduleSweep() {
 	switch {
 	case c.sweepTimer == nil && c.open.Len() > 0:

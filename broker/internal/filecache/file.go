@@ -10,22 +10,22 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// file is an open file that may have no descriptor.
+// file implements vfs.File. Its descriptor can be closed at any time and is reopened on the next use.
 type file struct {
 	cache *FS
 	name  string
 	flag  int // open flags for reopening the file
 
 	idleSweeps   atomic.Int32  // sweeps since the last use
-	writes       atomic.Uint64 // completed modifications
+	writes       atomic.Uint64 // number of completed modifications
 	syncedWrites atomic.Uint64 // value of writes at the start of the last Datasync
 	unlinked     atomic.Bool
-	element      *list.Element // in cache.open while handle is set; guarded by cache.mu
+	element      *list.Element // position in cache.open, or nil without a descriptor; guarded by cache.mu
 
-	mu      iolock.RWMutex // held shared during operations on handle
+	mu      iolock.RWMutex // read-locked while handle is in use, write-locked to open or close it
 	handle  vfs.File
 	path    string
-	syncErr error // error of the sync before an eviction
+	syncErr error // error of a failed sync during eviction; later writes and syncs return it
 	closed  bool
 }
 
@@ -39,7 +39,7 @@ func (f *file) attach(flag int, perm fs.FileMode) error {
 		if err != nil {
 			return err
 		}
-		if f.unlinked.Load() { // the name belongs to another file now
+		if f.unlinked.Load() { // the file was removed or replaced, so h refers to a different file
 			return errors.Join(&fs.PathError{Op: "reopen", Path: f.path, Err: fs.ErrNotExist}, h.Close())
 		}
 		f.handle = h
@@ -67,7 +67,7 @@ func (f *file) detach() error {
 	return err
 }
 
-// evict syncs and detaches the file. It unlocks mu, which the caller holds.
+// evict syncs the file and closes its descriptor. The caller must hold mu, and evict unlocks it.
 func (f *file) evict() {
 	defer f.mu.Unlock()
 	if f.dirty() && f.syncErr == nil {
@@ -76,7 +76,7 @@ func (f *file) evict() {
 			f.syncErr = errors.New("filecache: sync before closing an idle descriptor: " + err.Error())
 		}
 	}
-	_ = f.detach() // the sync has reported any write error
+	_ = f.detach() // a close error adds nothing, because syncErr records any lost write
 }
 
 func (f *file) sync() error {
@@ -84,7 +84,7 @@ func (f *file) sync() error {
 	return f.handle.Datasync()
 }
 
-// withHandle calls op while the file has a descriptor.
+// withHandle reopens the descriptor if necessary and keeps it open while op runs.
 func (f *file) withHandle(op func() error) error {
 	if f.idleSweeps.Load() != 0 {
 		f.idleSweeps.Store(0)

@@ -28,7 +28,7 @@ type FS struct {
 	mu         sync.Mutex
 	inUse      int                // descriptors that are open or being opened; at most limit
 	open       list.List          // each *file that has a descriptor, in eviction order
-	byName     map[string][]*file // files that can reopen
+	byName     map[string][]*file // open files by path, excluding removed and replaced files
 	sweepTimer *time.Timer        // nil unless a sweep is scheduled or running
 }
 

@@ -53,7 +53,6 @@ func appendUvarints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-// decoder reads varints and remembers whether one was invalid.
 type decoder struct {
 	rest   []byte
 	failed bool

@@ -10,13 +10,12 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// commitTimeout limits one batch of requests.
 const commitTimeout = 5 * time.Second
 
-// groupPool recycles the memory of decoded groups.
 var groupPool sync.Pool
 
-// Coordinator serves the group requests of a broker. The zero value is ready to use. Callers limit the requests in flight.
+// Coordinator serves a broker's consumer group requests. The zero value is ready to use. It does not limit the number
+// of requests in flight, so callers must.
 type Coordinator struct {
 	mu     sync.Mutex
 	queues map[queueKey]*queue
@@ -30,15 +29,15 @@ type queueKey struct {
 // queue orders the requests of one group. It exists only while the group has requests in flight.
 type queue struct {
 	queueKey
-	refs      int           // guarded by Coordinator.mu
-	batchSlot chan struct{} // capacity 1; full while a batch runs
+	refs      int           // number of requests using the queue; guarded by Coordinator.mu
+	batchSlot chan struct{} // semaphore of capacity 1, held while a batch is committed
 
 	mu      sync.Mutex
 	pending []*operation
 	changed chan struct{} // closed by Wake; nil if no poll waits
 }
 
-// operation is a queued request. apply may run more than once, and only its last run counts.
+// operation is a queued request. apply runs again if the commit conflicts, and only its last run takes effect.
 type operation struct {
 	apply  func(ctx context.Context, g *group, at shardView) error
 	isPoll bool
@@ -91,8 +90,8 @@ func (q *queue) nextChange() <-chan struct{} {
 	return q.changed
 }
 
-// submit commits an operation, and waits for its batch even if ctx ends. One of the waiting callers runs each batch on
-// behalf of the others.
+// submit queues op and waits until it is committed, even if ctx ends. One of the waiting callers commits all queued
+// operations as a batch.
 func (q *queue) submit(ctx context.Context, op *operation) error {
 	op.done = make(chan struct{})
 	q.mu.Lock()
@@ -124,7 +123,8 @@ func (q *queue) commit(ctx context.Context, batch []*operation) {
 		g = new(group)
 	}
 	defer groupPool.Put(g)
-	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.isPoll }) // a poll that returns records also writes
+	// Polls may use stale state, because a poll that claims records also writes, and the write detects a conflict.
+	onlyPolls := !slices.ContainsFunc(batch, func(op *operation) bool { return !op.isPoll })
 	wake := false
 	err := update(ctx, q.shard, onlyPolls, func(view shardstate.View, now time.Time) *shardstate.Command {
 		at, err := g.load(q.shard, view, q.name, now)

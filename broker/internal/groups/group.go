@@ -7,15 +7,16 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// status is the state of a record that is delivered but not finished, called an open record. The values are stored.
+// status is the state of an open record, which is one that was delivered but is not yet acknowledged or dead-lettered.
+// The values are part of the stored format.
 type status uint8
 
 const (
 	available status = iota // ready for the next poll
-	claimed                 // held by a consumer until the deadline
-	delayed                 // unavailable until the deadline
-	reserved                // claimed, and due for redelivery to its owner's connection
-	finished                // awaits removal from group.open; never stored
+	claimed                 // delivered to a consumer, which must acknowledge it by the deadline
+	delayed                 // nacked with a delay, and unavailable until the deadline
+	reserved                // claimed by a consumer that reconnected; redelivered on its new connection
+	finished                // acknowledged or dropped, and about to be removed from group.open; never stored
 )
 
 // owner identifies a named consumer on one connection. It is zero for an anonymous consumer.
@@ -26,8 +27,8 @@ type delivery struct {
 	status   status
 	redriven bool
 	attempts uint32
-	deadline uint64 // Unix milliseconds; 0 if the status is available
-	skipped  uint64 // offsets before this one that were finished without a delivery
+	deadline uint64 // end of the claim or delay in Unix milliseconds; 0 if the status is available
+	skipped  uint64 // number of offsets just before this record that were passed over without delivery
 	owner    owner
 }
 
@@ -44,10 +45,10 @@ type entry struct {
 type group struct {
 	exists      bool
 	next        uint64   // the first offset that was never delivered
-	skipped     uint64   // delivery.skipped for the next new record
-	open        []entry  // the open records, ordered by offset
+	skipped     uint64   // offsets passed over since the last new record; reported with the next one
+	open        []entry  // records that were delivered but are not finished, ordered by offset
 	deadLetters []uint64 // offsets of the dead letters, ascending
-	reclaims    []owner  // the last connection on which each member reclaimed, oldest first
+	reclaims    []owner  // for each member, the last connection that took over its claims; oldest first
 }
 
 // shardView is the time and the shard's offset range at which requests are applied.
@@ -62,7 +63,6 @@ func (g *group) search(offset uint64) (int, bool) {
 	return slices.BinarySearchFunc(g.open, offset, func(e entry, o uint64) int { return cmp.Compare(e.offset, o) })
 }
 
-// find returns the open record at offset, or nil.
 func (g *group) find(offset uint64) *entry {
 	if i, ok := g.search(offset); ok && g.open[i].status != finished {
 		return &g.open[i]
@@ -130,7 +130,7 @@ func (g *group) seek(at shardView, start wire.Start, ifNew bool) (offset uint64,
 			return 0, false, invalidError("offset %d is outside the shard's range, %d to %d", offset, at.oldest, at.tail)
 		}
 	}
-	// A redriven record is no longer in the dead-letter list, so dropping it here would lose it.
+	// Keep redriven records below the new offset. They have left the dead-letter list and would otherwise be lost.
 	g.open = slices.DeleteFunc(g.open, func(e entry) bool { return !e.redriven || e.offset >= offset })
 	for i := range g.open {
 		g.open[i].delivery = delivery{redriven: true}

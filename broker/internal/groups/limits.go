@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	maxGroups        = 256 // per shard; must be the same on all replicas
+	maxGroups        = 256 // groups per shard; must be the same on all replicas
 	maxNameBytes     = 255
 	maxConsumerBytes = 128
 	maxOpen          = 10_000

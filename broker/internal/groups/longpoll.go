@@ -24,7 +24,7 @@ type Client struct {
 	// Connection identifies the client's connection. Newer connections have higher values.
 	Connection uint64
 	Offer      wire.Offer
-	// Reserve accounts for the memory of records before they are claimed.
+	// Reserve charges the size of records to the client's memory budget before they are claimed.
 	Reserve func(bytes int64) error
 }
 
@@ -43,7 +43,7 @@ func (c *Coordinator) Poll(ctx context.Context, shard *stream.Shard, m *wire.Gro
 		changed := r.nextChange()
 		records, recheck, err := r.attempt(ctx)
 		if waited && errors.Is(err, stream.ErrNotLeader) {
-			return nil, nil // the next poll finds the leader
+			return nil, nil // leadership moved during the wait; the client's next poll finds the new leader
 		}
 		if err != nil || len(records) > 0 || m.MaxRecords == 0 || m.WaitMS == 0 {
 			return records, err
@@ -65,11 +65,12 @@ type pollRequest struct {
 	*Client
 }
 
-// attempt polls once. recheck is the time after which a record may become available without a wake-up.
+// attempt polls once. recheck is how long to wait before polling again if the queue is not woken.
 func (r pollRequest) attempt(ctx context.Context) (records []wire.GroupRecord, recheck time.Duration, err error) {
 	recheck = maxVisibility
 	if sharedStore(r.shard) != nil {
-		recheck = time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval)) // aligned, so that polls share a transaction
+		// Align the deadline to the interval, so that concurrent polls wake together and share a transaction.
+		recheck = time.Until(time.Now().Add(sharedPollInterval).Truncate(sharedPollInterval))
 	}
 	err = r.submit(ctx, &operation{isPoll: true, apply: func(batch context.Context, g *group, at shardView) error {
 		p := r.newPoll(batch)
@@ -78,7 +79,7 @@ func (r pollRequest) attempt(ctx context.Context) (records []wire.GroupRecord, r
 		}
 		err := g.poll(at, p)
 		if records = p.records; len(records) > 0 {
-			return nil // the next poll reports a read error
+			return nil // return the claimed records; if a read failed, the next poll reports it
 		}
 		if deadline := g.nextDeadline(); deadline > at.now {
 			recheck = min(recheck, time.Duration(deadline-at.now)*time.Millisecond)
@@ -131,7 +132,8 @@ func jsonSize(r *wire.GroupRecord) int {
 func (r pollRequest) read(ctx context.Context, o stream.ReadOptions) ([]wire.GroupRecord, uint64, error) {
 	page, next, err := r.shard.Read(ctx, o)
 	if outside, ok := errors.AsType[*stream.CursorError](err); ok {
-		// Retention has just removed the records, or this broker has not read them from the database yet.
+		// Retention has just removed the records, or this broker has not read them from the database yet. Skip any
+		// removed ones.
 		return nil, min(max(o.From, outside.Available), o.End), nil
 	}
 	if err != nil || len(page) == 0 {

@@ -44,7 +44,7 @@ func replace(tx *shardstate.Tx, data []byte) (any, error) {
 	if !exists && tx.Len(shardstate.TableGroups) >= maxGroups {
 		return nil, limitError("too_many_groups", "the shard has %d consumer groups; delete one first", maxGroups)
 	}
-	version = max(version, tx.Revision()) + 1 // a recreated group does not reuse versions
+	version = max(version, tx.Revision()) + 1 // exceed every earlier version, even if the group was recreated
 	set := func(table shardstate.Table, value []byte) {
 		if len(value) == 0 {
 			tx.Delete(table, name)

@@ -28,7 +28,8 @@ type poll struct {
 // maxRecordSize is the size of the largest record that fits in a response.
 const maxRecordSize = wire.MaxRecord - 256
 
-// poll claims reserved, then available, then new records. After a read error, p.records are still claimed.
+// poll fills p with records. It first takes the consumer's own claims from earlier connections, then records due for
+// redelivery, then new records. After a read error, the records already in p.records stay claimed.
 func (g *group) poll(at shardView, p *poll) error {
 	if !g.exists {
 		g.exists, g.next = true, at.oldest
@@ -47,7 +48,8 @@ func (g *group) poll(at shardView, p *poll) error {
 	return g.deliverNew(at, p)
 }
 
-// reclaim reserves the claims that a member made on older connections, once for each connection.
+// reclaim transfers the claims that a member made on older connections to connection o, for redelivery. Repeated calls
+// for the same connection have no effect.
 func (g *group) reclaim(o owner) {
 	if i := slices.IndexFunc(g.reclaims, func(r owner) bool { return r.member == o.member }); i >= 0 {
 		if g.reclaims[i].connection >= o.connection {
@@ -63,11 +65,11 @@ func (g *group) reclaim(o owner) {
 	}
 }
 
-// redeliver claims the open records that are due, with one read for each run of consecutive offsets.
+// redeliver claims the open records for which due returns true. It reads each run of consecutive offsets at once.
 func (g *group) redeliver(at shardView, p *poll, due func(*entry) bool) error {
 	for i := range g.open {
 		if e := &g.open[i]; due(e) && e.attempts >= p.maxAttempts {
-			g.moveToDeadLetters(e) // if the list is full, the record is delivered again
+			g.moveToDeadLetters(e) // if the dead-letter list is full, the record is delivered again
 		}
 	}
 	for rest := g.open; len(rest) > 0 && !p.full; {
@@ -105,7 +107,7 @@ func (g *group) deliverNew(at shardView, p *poll) error {
 			return err
 		}
 		if p.records == nil {
-			p.records = records[:0] // filtered in place
+			p.records = records[:0] // reuse the slice; deliver never appends past the record being read
 		}
 		for i := range records {
 			g.skipTo(records[i].Offset)
@@ -121,7 +123,8 @@ func (g *group) deliverNew(at shardView, p *poll) error {
 	return nil
 }
 
-// deliver claims a record, or dead-letters it if no response can carry it. It reports false if this response is full.
+// deliver claims a record and adds it to p, or dead-letters it if it is too large for any response. It returns false if
+// the record does not fit in this response.
 func (g *group) deliver(at shardView, p *poll, e *entry, r *wire.GroupRecord) bool {
 	size := p.size(r)
 	switch {

@@ -6,7 +6,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// findDelivered returns the open record at offset, nil if it is finished, or an error if it was never delivered.
+// findDelivered returns the delivered but unacknowledged record at offset. It returns nil if the record is finished,
+// and an error if the record was never delivered.
 func (g *group) findDelivered(at shardView, offset uint64) (*entry, error) {
 	switch {
 	case offset < g.next:
@@ -59,7 +60,8 @@ func (g *group) extend(at shardView, offset uint64, attempts uint32, ms uint64) 
 	return nil
 }
 
-// release returns a record that its consumer did not start to process. The delivery does not count.
+// release makes a record available again without counting the delivery, because its consumer did not start to process
+// it.
 func (g *group) release(offset uint64, attempts uint32) error {
 	e := g.findClaim(offset, attempts)
 	if e == nil {
@@ -70,7 +72,7 @@ func (g *group) release(offset uint64, attempts uint32) error {
 	return nil
 }
 
-// settle applies a batch and returns the offsets whose claims were stale.
+// settle applies a batch of acks, nacks, extensions and releases. It returns the offsets whose claims were stale.
 func (g *group) settle(at shardView, ranges []wire.GroupRange) (stale []uint64, err error) {
 	if err := validateRanges(ranges); err != nil {
 		return nil, err
@@ -159,7 +161,7 @@ func (g *group) redrive(offset uint64) error {
 	if err := g.discard(offset); err != nil {
 		return err
 	}
-	// After a backward seek, the record is open already or still to be delivered.
+	// After a backward seek, the record may already be in g.open or may be delivered again anyway.
 	if i, open := g.search(offset); !open && offset < g.next {
 		g.open = slices.Insert(g.open, i, entry{offset, delivery{redriven: true}})
 	}

@@ -19,7 +19,7 @@ func (s encodedGroup) equal(o encodedGroup) bool {
 	return bytes.Equal(s.progress, o.progress) && bytes.Equal(s.deadLetters, o.deadLetters)
 }
 
-// load reads a group from a view and advances it to now.
+// load decodes the named group from view into g, and expires the claims and delays that have ended by now.
 func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now time.Time) (shardView, error) {
 	progress, _ := view.Get(shardstate.TableGroups, name)
 	dead, _ := view.Get(shardstate.TableDeadLetters, name)
@@ -31,14 +31,14 @@ func (g *group) load(shard *stream.Shard, view shardstate.View, name string, now
 	return at, nil
 }
 
-// sharedStore returns the store of a Postgres stream, or nil.
+// sharedStore returns the state store if several brokers write to it, as for a Postgres stream, and otherwise nil.
 func sharedStore(shard *stream.Shard) shardstate.SharedStore {
 	s, _ := shard.StateStore().(shardstate.SharedStore)
 	return s
 }
 
-// update commits the command that decide derives from the current state, and may call decide repeatedly. With staleOK,
-// a decision to change nothing may be based on outdated state.
+// update calls decide with the current state and commits the command that it returns, retrying after a conflict. If
+// decide returns nil, update confirms that decision with a linearizable read, unless staleOK is set.
 func update(ctx context.Context, shard *stream.Shard, staleOK bool, decide func(shardstate.View, time.Time) *shardstate.Command) error {
 	if s := sharedStore(shard); s != nil {
 		return s.Transact(ctx, decide)

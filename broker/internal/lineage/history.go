@@ -12,12 +12,12 @@ const MaxTerms = 1024
 type Term struct {
 	Number uint64 `json:"term"`
 	Start  uint64 `json:"start"`     // index of the first entry
-	ID     uint64 `json:"id,string"` // random; 0 if the leader's release did not tag terms
+	ID     uint64 `json:"id,string"` // random tag chosen by the leader; 0 if the leader's release did not tag terms
 }
 
 // History summarizes a log, including its compacted prefix.
 type History struct {
-	// Terms ascend by number and start. Entries before the first term are of unknown origin.
+	// Terms is sorted by Number and Start. The terms of entries before Terms[0].Start are unknown.
 	Terms []Term
 	// Commit is a lower bound of the commit index, at most Last.
 	Commit uint64
@@ -48,13 +48,14 @@ func (h History) Prefix(index, term uint64) []Term {
 }
 
 // Accepts reports whether a replica with history h may vote for or follow a server with the other history. Unless a
-// volume was rolled back, it rejects only servers that could not win an election anyway. It ignores differences in
-// uncommitted entries that Raft can replace.
+// volume was rolled back, Accepts rejects only servers that could not win an election anyway. Differences in
+// uncommitted entries that Raft can replace are ignored.
 func (h History) Accepts(other History) bool {
 	return other.Last >= h.Commit && !differAt(h, other, h.Commit) && !haveDuplicateTerm(h, other)
 }
 
-// Forked reports whether two histories prove a rollback. They may be sampled at different times.
+// Forked reports whether two histories conflict, which proves that a volume was rolled back. The histories may have
+// been read at different times.
 func Forked(a, b History) bool {
 	return differAt(a, b, min(a.Commit, b.Commit)) || haveDuplicateTerm(a, b)
 }

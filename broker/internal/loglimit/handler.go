@@ -8,7 +8,6 @@ import (
 )
 
 const (
-	// maxLinesPerWindow is how many lines with the same message are logged in a window.
 	maxLinesPerWindow = 20
 	windowLength      = time.Minute
 	// maxMessages limits the tracked messages. It exceeds the number of distinct log messages in the program.

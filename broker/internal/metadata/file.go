@@ -24,14 +24,14 @@ type File struct {
 	reserve *datadir.Reserve
 	gate    *capability.Gate
 
-	mu        iolock.Mutex // serializes changes
+	mu        iolock.Mutex // serializes catalog changes and guards deletions
 	deletions map[catalog.Name]*deletion
 }
 
 // deletion is a stream deletion that is waiting for the shards' final offsets.
 type deletion struct {
 	done chan struct{}
-	err  error // set before done is closed
+	err  error // result of the deletion; set before done is closed
 }
 
 // OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.
@@ -171,8 +171,8 @@ func (f *File) ReportEnds(_ context.Context, e *catalog.Entry, ends []catalog.Sh
 	return d.err
 }
 
-// writeTombstone writes the deletion marker before the tombstone, so that a crash leaves no
-// unmarked data without an entry.
+// writeTombstone deletes a stream from the catalog. It first marks the stream's directory as deleted, so that the
+// directory can be recognized and removed after a crash.
 func (f *File) writeTombstone(e *catalog.Entry, ends []catalog.ShardEnd) error {
 	dir, onDisk := datadir.StreamDir(f.dataDir, e), e.Spec.Durability == catalog.Durable
 	if onDisk {

@@ -5,7 +5,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 )
 
-// Finalize stores a standalone broker's finalized version and then enables it. It ignores a lower version.
+// Finalize stores v as a standalone broker's format version and then enables it. It never lowers the version.
 func (f *File) Finalize(v capability.Version) error {
 	if err := f.catalog.Finalize(int(v)); err != nil {
 		return err

@@ -132,7 +132,7 @@ func (s *Raft) ReserveOffsets(n catalog.Name, shard uint32, upTo uint64) (uint64
 	if int(shard) < len(e.Reserved) && e.Reserved[shard] >= upTo {
 		return e.Reserved[shard], nil
 	}
-	if int(shard) >= len(e.Places) { // the stream was recreated
+	if int(shard) >= len(e.Places) { // the stream was recreated with fewer shards
 		return 0, fmt.Errorf("broker: offsets of shard %d of %s: %w", shard, n, stream.ErrNotLeader)
 	}
 	incarnation := e.Incarnation
@@ -150,14 +150,14 @@ func (s *Raft) ReserveOffsets(n catalog.Name, shard uint32, upTo uint64) (uint64
 	if e, err = s.Cluster.State().Get(n); err != nil {
 		return 0, err
 	}
-	// The shard may have moved, or the stream may have been recreated.
+	// The reservation has no effect if the shard moved or the stream was recreated in the meantime.
 	if e.Incarnation != incarnation || int(shard) >= len(e.Reserved) || e.Reserved[shard] < upTo {
 		return 0, fmt.Errorf("broker: offsets of shard %d of %s: %w", shard, n, stream.ErrNotLeader)
 	}
 	return e.Reserved[shard], nil
 }
 
-// proposeAssignment proposes a command that assigns shards, and recomputes it if the membership has changed.
+// proposeAssignment proposes the shard assignment that cmd computes. It retries if the membership changed meanwhile.
 func (s *Raft) proposeAssignment(ctx context.Context, cmd func(placement.View) catalog.Command) (r catalog.Result, err error) {
 	const attempts = 3
 	for range attempts {

@@ -29,14 +29,14 @@ type Store interface {
 	ReportEnds(ctx context.Context, e *catalog.Entry, ends []catalog.ShardEnd) error
 }
 
-// Feed implements Store.Changes for a store that knows which names it changes. The zero value is ready to use.
+// Feed implements Store.Changes for a store that calls Add for each changed stream. The zero value is ready to use.
 type Feed struct {
 	changed notify.Signal
 	mu      sync.Mutex
 	names   map[catalog.Name]struct{}
 }
 
-// Add records a change.
+// Add records that the named stream has changed.
 func (f *Feed) Add(name catalog.Name) {
 	f.mu.Lock()
 	if f.names == nil {

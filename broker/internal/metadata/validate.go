@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 )
 
-// checkChange rejects a change that would make a RejectNew stream full.
+// checkChange rejects adding shards to a RejectNew stream if that would reduce each shard's share of the size limit.
 func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 	retention := spec.Retention
 	if c.Retention != nil {

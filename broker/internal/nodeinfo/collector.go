@@ -21,9 +21,9 @@ type Collector struct {
 	probe   func() admin.BrokerFacts
 	started time.Time
 
-	clients    atomic.Pointer[clientSources] // nil until the broker accepts clients
+	clients    atomic.Pointer[clientSources] // source of connection and load statistics; nil until SetServer
 	lastSample atomic.Pointer[sample]
-	stop, done chan struct{} // nil before Start
+	stop, done chan struct{} // stop ends the sampling goroutine, which closes done; nil before Start
 }
 
 type clientSources struct {

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuTime returns the user and system CPU time that this process has used.
 func cpuTime() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {

@@ -29,7 +29,7 @@ func Disk(volume vfs.FS, dataDir string, reserve *datadir.Reserve, c *cluster.Cl
 }
 
 func writeError(c *cluster.Cluster, streams *registry.Registry, w *wal.Log) error {
-	// The metadata group can be stuck before the catalog lists any group.
+	// Always check the metadata group, because its writes can fail before the catalog lists any group.
 	groups := append([]catalog.Group{{ID: catalog.MetadataGroup}}, c.State().Groups()...)
 	for i := range groups {
 		q, here := c.Group(groups[i].ID)

@@ -10,7 +10,8 @@ type Signal struct {
 	next chan struct{}
 }
 
-// Next returns a channel that the next Notify closes. Call it before reading the state.
+// Next returns a channel that the next Notify closes. To avoid missing a change, call Next before reading the shared
+// state.
 func (s *Signal) Next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -57,14 +57,14 @@ func (c chain) findIssuer(token string, acceptTenant func(string) bool) (*Issuer
 	return nil, mismatch
 }
 
-// unverifiedClaims returns the claims of a token, or none if they are malformed.
 func unverifiedClaims(token string) map[string]any {
 	claims := jwt.MapClaims{}
-	_, _, _ = jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(token, claims) // verification reports what is wrong
+	_, _, _ = jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(token, claims) // full verification rejects a malformed token
 	return claims
 }
 
-// refineRejection replaces the reason in err with mismatch if the token was rejected only for having another issuer.
+// refineRejection returns an error with the reason mismatch if err only shows that the next verifier did not recognize
+// the token. Otherwise it returns err.
 func refineRejection(err error, mismatch auth.Reason) error {
 	e, ok := errors.AsType[*auth.Error](err)
 	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {

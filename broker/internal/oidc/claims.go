@@ -67,7 +67,6 @@ func asStrings(v any) (out []string) {
 	return out
 }
 
-// hasAudience reports whether the claims name one of the accepted audiences.
 func (c *Issuer) hasAudience(claims map[string]any) bool {
 	return slices.ContainsFunc(claimValues(claims, cmp.Or(c.AudienceClaim, "aud")), func(a string) bool { return slices.Contains(c.Audiences, a) })
 }

@@ -21,7 +21,8 @@ type Issuer struct {
 	Audiences []string `json:"audiences,omitempty"`
 	// JWKSURL is the URL of the issuer's keys. If unset, it is discovered.
 	JWKSURL string `json:"jwks_url,omitempty"`
-	// CA is a PEM bundle that verifies the issuer's certificate, and CAFile a file with one. Defaults to the system's roots.
+	// CA contains the PEM certificates that verify the issuer. CAFile reads them from a file. Defaults to the system
+	// roots.
 	CA     string `json:"ca,omitempty"`
 	CAFile string `json:"ca_file,omitempty"`
 	// SubjectClaim names the claim that identifies the client. Defaults to sub.
@@ -39,7 +40,7 @@ type Issuer struct {
 
 // Rule grants permissions to tokens that meet all of its conditions. A rule without conditions matches every token.
 type Rule struct {
-	// Group must be in the groups claim, if set.
+	// Group, if set, must appear in the token's groups claim.
 	Group string `json:"group,omitempty"`
 	// Claims maps claim names to values that the claims must equal or contain.
 	Claims map[string]string `json:"claims,omitempty"`
@@ -92,7 +93,8 @@ func (c *Issuer) problems() []error {
 	return errs
 }
 
-// checkConflict rejects an entry that could match the same token as an earlier one. Admin API requests name no tenant.
+// checkConflict rejects c if an earlier issuer could match the same token, even in another tenant. Admin API requests
+// name no tenant, so the token alone must identify the tenant.
 func (c *Issuer) checkConflict(earlier []Issuer) error {
 	for i := range earlier {
 		switch other := &earlier[i]; {

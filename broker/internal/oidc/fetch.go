@@ -71,7 +71,8 @@ func (e endpoint) newClient() (*http.Client, error) {
 	}, nil
 }
 
-// checkReferral validates a URL that a server supplied. An HTTPS server cannot refer to plain HTTP, even on loopback.
+// checkReferral validates the URL to, which the server at from supplied. It rejects a downgrade from HTTPS, even on
+// loopback.
 func checkReferral(field, from, to string) error {
 	if strings.HasPrefix(from, "https:") && !strings.HasPrefix(to, "https:") {
 		return fmt.Errorf("%s %q must be an HTTPS URL", field, to)

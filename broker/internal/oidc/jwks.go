@@ -18,17 +18,15 @@ const minRSABits = 2048
 
 var errOtherUse = errors.New("the key is not for signatures")
 
-// key is a public signing key.
 type key struct {
-	id, algorithm string // empty if the issuer omits them
+	id, algorithm string // the JWK's kid and alg; empty if the issuer omits them
 	thumbprint    string
 	public        crypto.PublicKey
 }
 
-// skippedKey describes an unusable member of a JWK set.
 type skippedKey struct {
 	id, reason string
-	expected   bool // the issuer publishes it for another purpose, such as encryption
+	expected   bool // the key is meant for another purpose, such as encryption, so skipping it is normal
 }
 
 // parseKeys returns the usable keys of a JWK set and skips the others, as RFC 7517 requires. It describes at most
@@ -59,13 +57,14 @@ func parseKeys(body []byte) (keys []key, skipped []skippedKey, err error) {
 
 var toBase64URL = strings.NewReplacer("+", "-", "/", "_", "=", "")
 
-// parseKey parses one JWK. With an error, only the key's id is set.
+// parseKey parses one JWK. If it returns an error, only the id of the returned key is set.
 func parseKey(raw json.RawMessage) (key, error) {
 	var members map[string]any
 	if err := json.Unmarshal(raw, &members); err != nil {
 		return key{}, err
 	}
-	// go-jose validates the certificate members, which verification does not use and some issuers misencode.
+	// Remove the X.509 fields. Verification does not need them, and go-jose rejects a key if the issuer misencodes
+	// them.
 	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
 		delete(members, name)
 	}

@@ -18,13 +18,14 @@ const refreshWait = 5 * time.Second
 type keySet struct {
 	endpoint
 	state atomic.Pointer[keyState]
-	// nextFetch is closed when the next fetch that starts has finished. A fetch in progress may predate a new key.
+	// nextFetch is closed when the next fetch to start has finished. A fetch that is already running may miss a new
+	// key.
 	nextFetch     atomic.Pointer[chan struct{}]
-	fetchRequests chan struct{} // capacity 1; requests a fetch
+	fetchRequests chan struct{} // wakes run to fetch early; capacity 1
 }
 
 type keyState struct {
-	keys []key // from the last successful fetch
+	keys []key // keys from the last successful fetch
 	err  error // error of the last fetch
 }
 
@@ -35,7 +36,6 @@ func newKeySet(e endpoint) *keySet {
 	return s
 }
 
-// run fetches keys periodically and on request until ctx ends.
 func (s *keySet) run(ctx context.Context, cfg *Config) {
 	retry := &backoff.ExponentialBackOff{InitialInterval: cfg.MinInterval, MaxInterval: cfg.Interval, Multiplier: 2, RandomizationFactor: 0.25}
 	var logged []skippedKey
@@ -64,7 +64,6 @@ func (s *keySet) run(ctx context.Context, cfg *Config) {
 	}
 }
 
-// logSkipped logs the skipped keys that have not been logged yet.
 func (s *keySet) logSkipped(ctx context.Context, log *slog.Logger, skipped, logged []skippedKey) {
 	for _, k := range skipped {
 		level := slog.LevelWarn
@@ -88,7 +87,7 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	return true
 }
 
-// refresh requests a fetch and returns its error.
+// refresh requests a fetch, waits up to refreshWait for it, and returns its error.
 func (s *keySet) refresh(ctx context.Context) error {
 	done := s.nextFetch.Load()
 	select {

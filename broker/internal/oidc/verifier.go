@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/broker/auth"
 )
 
-// clockSkew is the clock difference that expiry checks tolerate.
 const clockSkew = time.Minute
 
 // algorithms are the accepted signature algorithms. All are asymmetric.
@@ -24,7 +23,7 @@ var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", 
 
 // Config configures a Verifier.
 type Config struct {
-	// Issuers must pass Validate.
+	// Issuers lists the trusted issuers. The list must pass Validate.
 	Issuers []Issuer
 	// Interval is the time between periodic key fetches. Defaults to 5m.
 	Interval time.Duration
@@ -46,7 +45,7 @@ type Verifier struct {
 
 func (c *Issuer) endpoint() endpoint { return endpoint{c.Issuer, c.JWKSURL, c.CA, c.CAFile} }
 
-// New starts to fetch keys in the background.
+// New returns a Verifier, which fetches the issuers' keys in the background until Close.
 func New(cfg Config) *Verifier {
 	cfg.Interval, cfg.MinInterval = cmp.Or(cfg.Interval, 5*time.Minute), cmp.Or(cfg.MinInterval, 2*time.Second)
 	if cfg.Now == nil {
@@ -108,7 +107,7 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 	if len(permissions) == 0 { // any user of a public issuer could otherwise occupy the tenant's connections
 		return nil, &auth.Error{Reason: auth.ReasonSubject, Err: fmt.Errorf("no rule grants a permission to %q", subject)}
 	}
-	expires, _ := claims.GetExpirationTime() // validated by the parser
+	expires, _ := claims.GetExpirationTime() // the parser has validated the exp claim
 	p := auth.NewPrincipal(subject, c.Tenant, permissions)
 	p.Expires = expires.Time
 	return p.WithLifetime(auth.Lifetime{
@@ -116,7 +115,7 @@ func (v *Verifier) verify(ctx context.Context, c *Issuer, token string) (*auth.P
 	}), nil
 }
 
-// findSigner returns the key that signed t. If no cached key did, it fetches the keys once.
+// findSigner returns the key that signed t. If no cached key matches, it fetches the issuer's keys and tries once more.
 func findSigner(ctx context.Context, set *keySet, t *jwt.Token) (key, error) {
 	kid, _ := t.Header["kid"].(string)
 	signed := t.Raw[:strings.LastIndexByte(t.Raw, '.')]
@@ -146,7 +145,7 @@ func classifyError(err error) error {
 	reason := auth.ReasonMalformed
 	switch {
 	case errors.Is(err, jwt.ErrTokenSignatureInvalid), errors.Is(err, jwt.ErrTokenUnverifiable):
-		reason = auth.ReasonAlgorithm // findSigner reports wrong signatures
+		reason = auth.ReasonAlgorithm // not a wrong signature, which findSigner reports as an auth.Error
 	case errors.Is(err, jwt.ErrTokenExpired):
 		reason = auth.ReasonExpired
 	case errors.Is(err, jwt.ErrTokenNotValidYet):

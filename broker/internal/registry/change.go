@@ -43,7 +43,7 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 	if r.cfg.DiskFull() && r.cfg.Store.Lookup(spec.Name) == nil {
 		return nil, false, &catalog.WriteError{Path: "stream " + spec.Name.String(), Err: datadir.ErrFull}
 	}
-	if b := r.cfg.Backends[spec.Durability]; b != nil { // otherwise the store rejects the durability
+	if b := r.cfg.Backends[spec.Durability]; b != nil { // without a backend, Store.Create rejects the stream
 		if err := b.Validate(&spec); err != nil {
 			return nil, false, &catalog.InvalidError{Name: spec.Name, Err: err}
 		}
@@ -75,7 +75,8 @@ func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.C
 	return r.runChange(ctx, func(ctx context.Context) error {
 		err := r.cfg.Store.Delete(ctx, name, only)
 		if r.Get(name) != nil && (err == nil || r.cfg.Cluster == nil) {
-			_ = r.Reconcile(ctx, name) // removes the stream, or serves it again; a failure is retried
+			// Remove the stream, or serve it again if the deletion failed. The queue retries a failed reconcile.
+			_ = r.Reconcile(ctx, name)
 		}
 		return err
 	})
@@ -94,15 +95,16 @@ func (r *Registry) awaitChange(ctx context.Context, e *catalog.Entry) (*Stream, 
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if r.cfg.Cluster != nil {
-		_ = r.Reconcile(ctx, name) // a failure is retried
+		_ = r.Reconcile(ctx, name) // the queue retries a failed reconcile
 		defer r.cfg.Cluster.Propagate(ctx)
 	}
 	for {
 		changed := r.Changed()
 		s := r.Get(name)
 		if s == nil || s.Entry.Incarnation != e.Incarnation {
+			// The stream was already deleted, or this broker is still joining the cluster.
 			return &Stream{Entry: e}, nil
-		} // already deleted, or the broker is still joining
+		}
 		if s.routable() {
 			return s, nil
 		}

@@ -2,10 +2,10 @@
 // is the table in which requests look them up. Standalone brokers, cluster members and relays
 // differ only in their store and backends.
 //
-// A reconcile handles one stream name. It reads the desired entry, has the backend match it,
-// and publishes an immutable [Stream]. Changed names pass through a work queue, which runs
-// different names concurrently, never runs one name twice at a time, and retries failures.
-// An idle stream has no goroutine or timer, and lookups take no lock.
+// A reconcile handles one stream name. It reads the desired entry, configures the backend to match, and stores an
+// immutable [Stream] in the table. Changed names pass through a work queue, which reconciles different names
+// concurrently, serializes the reconciles of each name, and retries failures. An idle stream has no goroutine or timer,
+// and lookups take no lock.
 //
 // Requests for a stream that cannot be served fail with the cause. Other streams are unaffected.
 package registry

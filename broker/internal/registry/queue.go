@@ -13,8 +13,8 @@ import (
 const (
 	maxWorkers = 32
 
-	// A failed name is retried after retryInterval, and after slowRetryInterval once it has
-	// failed fastRetries times in a row.
+	// A failed reconcile is retried after retryInterval, or after slowRetryInterval once it has failed fastRetries
+	// times in a row.
 	retryInterval     = time.Second
 	slowRetryInterval = 5 * time.Second
 	fastRetries       = 30
@@ -27,7 +27,7 @@ type queue struct {
 
 	mu      sync.Mutex
 	items   map[catalog.Name]*item // names that are pending, running or due for a retry
-	ready   []catalog.Name         // pending and not running, oldest first
+	ready   []catalog.Name         // names with a pending task and no running task, oldest first
 	workers int
 	closed  bool
 }
@@ -38,10 +38,10 @@ type item struct {
 	retry            *time.Timer
 }
 
-// task is one reconcile.
+// task is one scheduled reconcile of a stream, whose result callers can wait for.
 type task struct {
 	done chan struct{}
-	err  error // set before done is closed
+	err  error // result of the reconcile; set before done is closed
 }
 
 func (t *task) finish(err error) {
@@ -63,7 +63,7 @@ func newQueue(run func(catalog.Name) error) *queue {
 	return &queue{run: run, items: make(map[catalog.Name]*item)}
 }
 
-// add schedules a reconcile of name and returns its task, which had not started before the call.
+// add schedules a reconcile of name. The returned task starts after the call, so it sees every earlier change.
 func (q *queue) add(name catalog.Name) *task {
 	t := &task{done: make(chan struct{})}
 	q.mu.Lock()
@@ -94,7 +94,6 @@ func (q *queue) add(name catalog.Name) *task {
 	return t
 }
 
-// work runs tasks until none is ready.
 func (q *queue) work() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

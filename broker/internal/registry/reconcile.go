@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// deleteGrace is how long the subscribers of a deleted stream can take to read its remaining records.
+// deleteGrace is the time that the subscribers of a deleted stream have to read its remaining records.
 const deleteGrace = 30 * time.Second
 
 var errDeleting = &stream.Error{
@@ -24,7 +24,7 @@ var errRestoring = &stream.Error{
 	Message: "the restore of the stream is incomplete; if 'felix backup restore' was interrupted, repeat it or delete the stream",
 }
 
-// reconcile makes one stream match the store.
+// reconcile opens, updates, seals or removes one stream so that it matches its entry in the metadata store.
 func (r *Registry) reconcile(name catalog.Name) error {
 	desired, current := r.cfg.Store.Lookup(name), r.Get(name)
 	if current != nil && (desired == nil || desired.Incarnation != current.Entry.Incarnation) {
@@ -50,7 +50,7 @@ func (r *Registry) reconcile(name catalog.Name) error {
 		defer r.publish(current, next)
 		return next.backend.Configure(r.ctx, desired)
 	case r.cfg.Cluster != nil:
-		// The forwarder holds publishes until a shard is ready, so routing need not wait for the backend.
+		// The forwarder queues publishes until a shard is ready, so the stream can be served before Configure finishes.
 		next.setHandles(r.forwardedHandles(desired))
 		r.publish(current, next)
 		defer r.cfg.Routes.Notify()

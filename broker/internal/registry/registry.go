@@ -36,7 +36,7 @@ type Config struct {
 	Brokers func() []wire.Broker
 	// DiskFull reports whether only reserved disk space is left.
 	DiskFull func() bool
-	// Routes is the signal that the backends notify.
+	// Routes is notified by the backends when the route of a shard may have changed.
 	Routes *notify.Signal
 	Log    *slog.Logger
 }
@@ -49,7 +49,8 @@ type Cluster interface {
 	ClientAddr(node string) string
 	// ShardLost reports whether a shard's only copy is permanently lost.
 	ShardLost(key route.Key) bool
-	// Propagate waits until the reachable brokers serve this broker's catalog, or ctx ends.
+	// Propagate waits until the reachable brokers have applied every catalog change that this broker has, or until ctx
+	// ends.
 	Propagate(ctx context.Context)
 }
 
@@ -59,15 +60,15 @@ type Registry struct {
 	queue *queue
 
 	byName        sync.Map // catalog.Name to *Stream
-	caches        sync.Map // the caches in byName
-	byIncarnation sync.Map // string to *Stream, in a cluster
+	caches        sync.Map // the subset of byName that contains caches
+	byIncarnation sync.Map // incarnation to *Stream; filled only in a cluster
 	generation    atomic.Uint64
 	watchers      streamWatchers
 
-	feedMu   sync.Mutex      // held from reading the store's changes until they are queued
+	feedMu   sync.Mutex      // held while the store's changes are read and queued, so that Sync misses none
 	started  chan struct{}   // closed by Start
 	changeMu iolock.RWMutex  // read-locked during Create, Update and Delete, so that Drain can wait for them
-	ctx      context.Context // the registry's lifetime
+	ctx      context.Context // cancelled by Drain
 	stop     context.CancelFunc
 	tasks    sync.WaitGroup
 }
@@ -80,8 +81,8 @@ func New(cfg Config) *Registry {
 	return r
 }
 
-// Start reconciles every stream once, then follows the store until Drain. A stream that
-// cannot be opened is not an error.
+// Start reconciles every stream once, and then reconciles each change in the background until Drain. A stream that
+// cannot be opened does not make Start fail.
 func (r *Registry) Start(ctx context.Context) error {
 	close(r.started)
 	r.tasks.Go(func() {
@@ -97,7 +98,7 @@ func (r *Registry) Start(ctx context.Context) error {
 	return r.Sync(ctx)
 }
 
-// awaitStart prevents reconciles against the incomplete catalog of a broker that is still joining.
+// awaitStart blocks until Start is called. Before that, a joining broker's catalog may be incomplete.
 func (r *Registry) awaitStart(ctx context.Context) error {
 	select {
 	case <-r.started:

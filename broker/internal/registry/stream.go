@@ -18,8 +18,8 @@ type Stream struct {
 	Rejection *stream.Error
 
 	backend backend.Stream   // nil if the stream has not been reconciled yet
-	serving *stream.Stream   // nil if Rejection is set
-	problem *backend.Problem // if set, the whole stream is unavailable
+	serving *stream.Stream   // the stream as the server uses it; nil if Rejection is set
+	problem *backend.Problem // reason that the whole stream is unavailable, or nil
 }
 
 // Status describes a shard.
@@ -51,18 +51,19 @@ func (s *Stream) routable() bool {
 	return true
 }
 
-// setHandles sets the shard handles. If they are unchanged, client sessions see no change.
+// setHandles serves the stream through the given shard handles. If they are unchanged, s.serving is kept as it is.
 func (s *Stream) setHandles(handles []stream.Place) {
 	if s.serving == nil || !slices.Equal(s.serving.Places(), handles) {
 		spec := &s.Entry.Spec
 		s.serving = stream.NewStream(stream.Name(spec.Name), s.Entry.Incarnation, durabilityOf(spec.Durability), spec.Routing, handles)
-		if spec.Durability == catalog.Postgres { // the database stores groups under the stream's name and first offset
+		if spec.Durability == catalog.Postgres { // the database identifies consumer groups by stream name and first offset
 			s.serving.GroupIncarnation = "postgres@" + strconv.FormatUint(s.Entry.FirstOffsets[0], 10)
 		}
 	}
 }
 
-// serveDirectly serves the backend's own handles. If one is missing, the stream is rejected with configureErr.
+// serveDirectly serves the stream through the backend's handles, without forwarding. If a shard has no handle, clients
+// receive configureErr.
 func (s *Stream) serveDirectly(configureErr error) {
 	handles := make([]stream.Place, s.Entry.Spec.Shards)
 	for i := range handles {
@@ -72,7 +73,7 @@ func (s *Stream) serveDirectly(configureErr error) {
 	switch {
 	case missing < 0:
 		s.setHandles(handles)
-	case s.serving != nil && missing >= len(s.serving.Places()): // only added shards failed
+	case s.serving != nil && missing >= len(s.serving.Places()): // only new shards failed to open, so keep serving the existing ones
 		s.setHandles(handles[:len(s.serving.Places())])
 	default:
 		s.serving, s.problem = nil, s.backend.Status(missing).Problem

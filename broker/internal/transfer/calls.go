@@ -9,11 +9,11 @@ import (
 const (
 	// methodFence fences a shard and returns its final range of offsets.
 	methodFence = "shard.hand-over"
-	// methodPage carries records as JSON, for brokers that cannot fetch unreplicated shards.
+	// methodPage returns records as JSON. It is used with earlier releases, whose fetch protocol serves only replicas.
 	methodPage = "shard.page"
 )
 
-// pageRequest and pageResponse are the bodies of both methods.
+// pageRequest is the request body of methodFence and methodPage.
 type pageRequest struct {
 	Incarnation string `json:"incarnation"`
 	Shard       uint32 `json:"shard"`
@@ -38,7 +38,7 @@ type movedRecord struct {
 	Base     uint64      `json:"base"`
 	Count    uint32      `json:"count"`
 	Micros   int64       `json:"micros"`
-	Producer *[2]uint64  `json:"producer,omitempty"` // id, sequence
+	Producer *[2]uint64  `json:"producer,omitempty"` // producer id and sequence number of an idempotent batch
 	Frame    []byte      `json:"frame"`
 }
 

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Register serves this broker's shards to destinations.
+// Register installs the handlers through which other brokers copy and fence this broker's shards.
 func (s *Service) Register(fetches *replica.Fetches) {
 	fetches.ServeOwned(s.read)
 	fetches.ServeOwnedState(func(key replica.ShardKey) (*shardstate.State, bool) {

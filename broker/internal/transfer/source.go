@@ -16,8 +16,8 @@ type source struct {
 	peers    *peer.Transport
 	move     *cluster.ShardMove
 	conn     net.Conn
-	legacy   bool // the owner supports only methodPage
-	hasState bool // the last call reported that the shard has state
+	legacy   bool // the owner runs an earlier release, so records are read with methodPage
+	hasState bool // the owner's last response reported that the shard has key-value state
 }
 
 func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
@@ -44,7 +44,6 @@ func (s *source) call(ctx context.Context, method string, from uint64) (replica.
 	return response.page(), err
 }
 
-// readState returns the state of the fenced shard.
 func (s *source) readState(ctx context.Context) (*shardstate.State, error) {
 	if !s.hasState {
 		return new(shardstate.State), nil

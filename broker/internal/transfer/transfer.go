@@ -46,14 +46,14 @@ func (s *Service) Pull(ctx context.Context, m cluster.ShardMove) error {
 }
 
 func (s *Service) pull(ctx context.Context, m *cluster.ShardMove) error {
-	if err := s.Sync(ctx); err != nil { // closes the log if this broker owned the shard before
+	if err := s.Sync(ctx); err != nil { // if this broker owned the shard before, Sync closes the old log
 		return err
 	}
 	conn, err := s.Peers.Dial(ctx, m.From, peer.KindFetch, "")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }() // no data is lost if closing fails
+	defer func() { _ = conn.Close() }() // the connection is only read from, so a close error is harmless
 	src := &source{peers: s.Peers, move: m, conn: conn}
 	bounds, err := src.read(ctx, noRecords)
 	if err != nil {
@@ -69,14 +69,15 @@ func (s *Service) pull(ctx context.Context, m *cluster.ShardMove) error {
 	return errors.Join(err, log.Close())
 }
 
-// openCopy opens the partial copy, or an empty log.
+// openCopy opens the local copy of a shard, continuing an earlier attempt if possible. oldest is the owner's oldest
+// offset.
 func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.Log, error) {
 	cfg, err := s.Env.CopyConfig(e, shard)
 	if err != nil {
 		return nil, err
 	}
 	cfg.First = max(e.FirstOffsets[shard], oldest) // the owner's log can begin below Entry.NewLogOffset
-	// A journal from an earlier ownership must not be replayed over the copy.
+	// If this broker owned the shard before, discard its old journal, which would otherwise be replayed over the copy.
 	if err := s.Journals.Forget(e, shard); err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 		return nil, err
 	}
 	log, recovery, err := seglog.Open(cfg)
-	if err == nil && recovery.Corruption != nil { // start over
+	if err == nil && recovery.Corruption != nil { // discard the corrupt copy and start with an empty log
 		if err = errors.Join(log.Close(), datadir.RemoveTransferMarker(s.Env.Volume, cfg.Dir)); err == nil {
 			err = datadir.RemoveLog(cfg.FS, cfg.Dir)
 		}
@@ -99,7 +100,7 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	if log.Next() >= oldest {
 		return log, nil
 	}
-	if err := log.Reset(oldest); err != nil { // retention has overtaken the copy
+	if err := log.Reset(oldest); err != nil { // the owner has already deleted the records that follow the copy
 		return nil, errors.Join(err, log.Close())
 	}
 	return log, nil
@@ -130,7 +131,7 @@ func (s *Service) verifyPrefix(ctx context.Context, src *source, log *seglog.Log
 	return log.Reset(page.Oldest)
 }
 
-// copyShard copies until the owner is fenced and the copy is complete.
+// copyShard copies records until the copy has nearly caught up, fences the owner, and copies the rest and the state.
 func (s *Service) copyShard(ctx context.Context, src *source, log *seglog.Log) error {
 	for pages := 1; ; pages++ {
 		if s.Env.Reserve.Full() {
@@ -164,10 +165,11 @@ func (s *Service) copyShard(ctx context.Context, src *source, log *seglog.Log) e
 }
 
 func appendPage(log *seglog.Log, page replica.Page) error {
-	if page.Oldest > log.Next() { // retention has overtaken the copy
+	if page.Oldest > log.Next() { // the owner has already deleted the records that follow the copy
 		return log.Reset(page.Oldest)
 	}
-	if end, inside := seglog.GapEnd(page.Records, log.Next()); inside { // an owner of an earlier release can be trimmed mid-gap
+	// An earlier release can trim its log to the middle of an offset gap. Restart the copy at the end of that gap.
+	if end, inside := seglog.GapEnd(page.Records, log.Next()); inside {
 		return log.Reset(end)
 	}
 	records, err := seglog.RecordsFrom(page.Records, log.Next())

@@ -15,9 +15,9 @@ import (
 
 const (
 	updateInterval = time.Second
-	// readingLifetime is the time for which a peer's reading counts as a vote.
+	// readingLifetime is how long a peer's clock reading counts toward a majority.
 	readingLifetime = time.Minute
-	// maxRoundTrip is the longest round trip whose reading is accurate enough to use.
+	// maxRoundTrip is the longest round-trip time at which a peer's clock reading is accurate enough to use.
 	maxRoundTrip = 2 * measurementError
 )
 
@@ -26,36 +26,36 @@ type Config struct {
 	// Host is the host's clock. It defaults to time.Now. If its results have a monotonic reading, the Clock uses it to
 	// measure elapsed time, so a test can advance both readings to simulate the passage of time.
 	Host func() time.Time
-	// Trusted makes the clock return Host's results unchecked. It then stores nothing, ignores its peers and calls Host
-	// only in Now and Cutoff.
+	// Trusted makes the Clock return Host's results unchecked. A trusted Clock stores nothing, ignores its peers and
+	// calls Host only in Now and Cutoff.
 	Trusted bool
 	// FS and Path locate the file that carries the state across restarts. Without a Path, nothing is stored.
 	FS   vfs.FS
 	Path string
 	Log  *slog.Logger // required
 
-	slept func() time.Duration // defaults to hostSlept
+	slept func() time.Duration // returns the host's total suspended time; defaults to hostSlept
 }
 
 // Clock is a broker's time.
 type Clock struct {
 	cfg       Config
 	origin    time.Time // the instant from which elapsed time is measured
-	monotonic bool      // origin is a result of cfg.Host
+	monotonic bool      // cfg.Host provides monotonic readings, and origin is one of its results
 	current   atomic.Pointer[snapshot]
 
 	mu    sync.Mutex // guards peers, and serializes replacing current
 	peers map[string]*peer
 
-	saved *snapshot // used only by Open and Run
+	saved *snapshot // the snapshot last written to the file; accessed only by Open and Run
 }
 
-// snapshot is the immutable result of an update.
+// snapshot is an immutable copy of the clock's state, which Clock.update publishes for lock-free readers.
 type snapshot struct {
 	state
 
-	at    time.Duration // elapsed time of the update
-	slept time.Duration // total time for which the host was suspended, which the monotonic clock omits
+	at    time.Duration // time of the update, measured from Clock.origin
+	slept time.Duration // time that the host was suspended since Open, which the monotonic clock omits
 	// lastSlept is the value of Config.slept that is already included in slept.
 	lastSlept time.Duration
 }
@@ -68,14 +68,13 @@ func (s *snapshot) sleptSince(total time.Duration) time.Duration {
 	return 0
 }
 
-// peer is the last reading of another broker.
 type peer struct {
 	responded bool
-	reading   *Reading // nil if the peer reports no clock
+	reading   *Reading // the peer's last reading; nil if the peer reports no clock
 	readAt    time.Duration
 }
 
-// Open returns a clock that continues from its file. It ignores a file that cannot be read.
+// Open returns a Clock that resumes from the state stored at cfg.Path. It ignores a file that cannot be read.
 func Open(cfg Config) *Clock {
 	if cfg.Host == nil {
 		cfg.Host = time.Now
@@ -89,7 +88,7 @@ func Open(cfg Config) *Clock {
 		cfg.slept = hostSlept
 	}
 	host, slept := cfg.Host(), cfg.slept()
-	c := &Clock{cfg: cfg, origin: time.Now(), monotonic: host != host.Round(0)} // != sees the monotonic reading
+	c := &Clock{cfg: cfg, origin: time.Now(), monotonic: host != host.Round(0)} // Round(0) strips a monotonic reading, if any
 	if c.monotonic {
 		c.origin = host
 	}
@@ -123,7 +122,7 @@ func (c *Clock) now() (s *snapshot, now, host time.Time) {
 	}
 	host, elapsed := c.read(s.slept)
 	now = s.Time.Add(elapsed - s.at)
-	if !agree(host.Add(-s.Offset), now) { // the host may have woken since the last update
+	if !agree(host.Add(-s.Offset), now) { // the host may have been suspended since the last update
 		now = now.Add(s.sleptSince(c.cfg.slept()))
 	}
 	if s.Offset == 0 && agree(host, now) {
@@ -214,7 +213,7 @@ func (c *Clock) ObservedWithin(node string, d time.Duration) bool {
 	return p != nil && p.responded && c.current.Load().at-p.readAt < d
 }
 
-// LearnSteps stores a peer's clock steps, so that records that the peer timestamped before them do not expire early.
+// LearnSteps stores a peer's clock steps, so that records that the peer timestamped before a step do not expire early.
 func (c *Clock) LearnSteps(node string, steps []Step) {
 	if len(steps) == 0 || slices.Equal(steps, c.current.Load().PeerSteps[node]) {
 		return
@@ -226,7 +225,7 @@ func (c *Clock) LearnSteps(node string, steps []Step) {
 	})
 }
 
-// update applies change, which may be nil, and the current evidence.
+// update calls change, unless it is nil, and then recomputes the time from the host's clock and the peers' readings.
 func (c *Clock) update(change func(*snapshot)) {
 	if c.cfg.Trusted {
 		return

@@ -6,21 +6,22 @@ import (
 )
 
 const (
-	// maxSteps limits the steps that are remembered for each broker.
+	// maxSteps limits the number of clock steps that are stored for each broker.
 	maxSteps = 16
-	// keyGrace is the time for which expired cache keys are not deleted after an unconfirmed downtime. It is shorter than
-	// Hold, because the keys use the cache's capacity and watches wait for their deletion.
+	// keyGrace is how long the deletion of expired cache keys is postponed after a long apparent downtime. It is
+	// shorter than Hold, because expired keys use the cache's capacity and watches wait for their deletion.
 	keyGrace = 10 * time.Minute
 )
 
-// Step is a change of a broker's time by more than Tolerance. Earlier records seem older than they are by that much.
+// Step is a jump of a broker's time by more than Tolerance. It makes earlier records seem older by the size of the
+// jump.
 type Step struct {
 	At time.Time     `json:"at"` // the time just after the step
 	By time.Duration `json:"by"`
 }
 
-// addStep returns a copy of steps with one more. Beyond maxSteps it merges the two that are closest, which can only
-// delay expiry.
+// addStep returns a copy of steps with step appended. If that exceeds maxSteps, the two steps closest in time are
+// merged. Merging can delay expiry but never advances it.
 func addStep(steps []Step, step Step) []Step {
 	steps = append(slices.Clone(steps), step)
 	if len(steps) <= maxSteps {
@@ -37,7 +38,7 @@ func addStep(steps []Step, step Step) []Step {
 	return slices.Delete(steps, closest-1, closest)
 }
 
-// withoutSteps returns the earliest time that a clock would show now without the steps of the last period.
+// withoutSteps undoes the steps of the last period from now, newest first, and returns the earliest time that results.
 func withoutSteps(now time.Time, steps []Step, period time.Duration) time.Time {
 	earliest := now
 	for _, step := range slices.Backward(steps) {
@@ -57,8 +58,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// limitExpiry restricts expiry while the time is in doubt. Unless a majority agrees on a time (hasMajority), expiry
-// follows the earliest broker in e. It is suspended before any peer has responded and while the host's clock is skewed.
+// limitExpiry restricts expiry while the time is in doubt. If no majority agrees on a time, expiry follows the broker
+// with the earliest time. Expiry is suspended until a peer has responded, and while the host's clock is skewed.
 func (s *state) limitExpiry(e evidence, hasMajority bool) {
 	var lag time.Duration
 	for _, t := range e.times {
@@ -66,7 +67,7 @@ func (s *state) limitExpiry(e evidence, hasMajority bool) {
 			lag = max(lag, s.Time.Sub(t))
 		}
 	}
-	if by := s.lag - lag; by > Tolerance && s.serving { // that broker may have timestamped records
+	if by := s.lag - lag; by > Tolerance && s.serving { // the slowest broker caught up; its earlier records must not expire early
 		s.Steps = addStep(s.Steps, Step{At: s.Time, By: by})
 	}
 	s.lag = lag

@@ -4,5 +4,5 @@ package wallclock
 
 import "time"
 
-// hostSlept returns 0, so on this platform a suspension that the monotonic clock omits counts as a jump.
+// hostSlept returns 0, because this platform does not report suspended time. A suspension may look like a clock jump.
 func hostSlept() time.Duration { return 0 }

@@ -11,7 +11,7 @@ import (
 // hostSlept returns the time for which the host has been suspended since it booted, or 0 if that is unknown.
 func hostSlept() time.Duration {
 	var total, awake unix.Timespec
-	// In this order, a delay between the calls cannot look like sleep.
+	// Read the clock that includes sleep first, so that a delay between the two calls is not counted as sleep.
 	if unix.ClockGettime(clockWithSleep, &total) != nil || unix.ClockGettime(clockWithoutSleep, &awake) != nil {
 		return 0
 	}

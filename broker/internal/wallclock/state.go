@@ -8,11 +8,12 @@ import (
 const (
 	// Tolerance is the largest difference between two clocks that agree.
 	Tolerance = 15 * time.Second
-	// recoveryTolerance replaces Tolerance after a host clock was wrong. It is lower, so leadership does not flap.
+	// recoveryTolerance replaces Tolerance while the host's clock is considered wrong. The lower value keeps a clock
+	// near the limit from making leadership flap.
 	recoveryTolerance = 10 * time.Second
 	// measurementError is the largest difference from the other brokers that is left uncorrected.
 	measurementError = 2 * time.Second
-	// Hold is the time for which a jump must last before the broker accepts it.
+	// Hold is how long a jump of the host's clock must persist before the broker adopts the new time.
 	Hold = time.Hour
 	// longDowntime is the apparent downtime above which the broker suspects that the host's clock is wrong.
 	longDowntime = time.Hour
@@ -51,31 +52,31 @@ type evidence struct {
 	host time.Time
 	// voters counts this broker and all others, except those that are known to report no clock.
 	voters           int
-	anyPeerResponded bool        // a peer has responded
-	peers            []Reading   // recent readings, advanced to this moment
-	times            []time.Time // the Time of every peer that ever reported one, advanced to this moment
+	anyPeerResponded bool        // at least one peer has responded, with or without a reading
+	peers            []Reading   // peer readings younger than readingLifetime, extrapolated to this moment
+	times            []time.Time // the last Time of every peer, however old, extrapolated to this moment
 }
 
-// state decides the broker's time. The exported fields are stored.
+// state contains the broker's time and the history used to decide it. The exported fields are saved to disk.
 type state struct {
 	Time time.Time `json:"time"`
-	// Offset is the host's clock minus Time. It is 0 while the broker follows that clock.
+	// Offset is the host's clock minus Time. It is 0 while the broker follows the host's clock.
 	Offset time.Duration `json:"offset,omitempty"`
-	// Jump is the offset of the majority of the hosts' clocks from the brokers' time. It has lasted for JumpAge.
+	// Jump is how far the majority of host clocks differs from the brokers' time. JumpAge is how long that has lasted.
 	Jump    time.Duration `json:"jump,omitempty"`
 	JumpAge time.Duration `json:"held,omitempty"`
-	// Gap is an apparent downtime that nothing has confirmed. It ended GapAge ago.
+	// Gap is the length of a long apparent downtime, which may really be a wrong host clock. It ended GapAge ago.
 	Gap    time.Duration `json:"gap,omitempty"`
 	GapAge time.Duration `json:"gap_age,omitempty"`
 	// Steps and PeerSteps are replaced, not modified, because snapshots share them.
 	Steps     []Step            `json:"steps,omitempty"`
 	PeerSteps map[string][]Step `json:"peer_steps,omitempty"`
 
-	serving              bool // records may have been timestamped with Time
+	serving              bool // set by BeginServing, after which records may carry timestamps from Time
 	confirmed, estimated bool // reported as the Reading fields of the same names
 	problem              Problem
-	lag                  time.Duration // how far the earliest broker is behind, while no time has a majority
-	suspended            bool          // expiry stays at suspendedAt
+	lag                  time.Duration // how far the slowest broker's time is behind Time; 0 if a majority agrees
+	suspended            bool          // expiry is paused and treats suspendedAt as the current time
 	suspendedAt          time.Time
 }
 
@@ -96,15 +97,15 @@ func majority(times []time.Time, voters int) (time.Time, bool) {
 	return median, n > voters/2
 }
 
-// resume continues from a stored state.
 func (s *state) resume(host time.Time) {
 	s.estimated = true
-	if s.Offset > 0 { // the host's clock is probably still ahead
+	if s.Offset > 0 { // the host's clock was ahead before the restart and probably still is
 		s.adoptIfPlausible(host.Add(-s.Offset))
 	}
 }
 
-// adoptIfPlausible adopts t if the broker has been uncertain of its time since it started, and t is plausible.
+// adoptIfPlausible sets the time to t in two cases: the time is still an estimate from before the restart and t is not
+// earlier, or t takes back all or part of the unconfirmed downtime in Gap.
 func (s *state) adoptIfPlausible(t time.Time) {
 	by := t.Sub(s.Time)
 	switch {
@@ -119,7 +120,7 @@ func (s *state) adoptIfPlausible(t time.Time) {
 	s.moveTo(t)
 }
 
-// moveTo sets the time and remembers a step.
+// moveTo sets the time to t. A change beyond Tolerance is recorded as a Step or, if it is backward, deducted from Gap.
 func (s *state) moveTo(t time.Time) {
 	switch by := t.Sub(s.Time); {
 	case by.Abs() <= Tolerance:
@@ -154,7 +155,7 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 			}
 		}
 		agreed = s.Time
-		// The hosts settle a tie, as after one of two virtual machines was paused.
+		// Let the host clocks break a tie, which can occur after one of two virtual machines was paused.
 		if hostsAgree && slices.ContainsFunc(e.peers, func(p Reading) bool { return agree(p.Time, hostsTime) }) {
 			agreed, hasMajority = hostsTime, true
 		}
@@ -193,8 +194,8 @@ func (s *state) update(elapsed time.Duration, e evidence) {
 	s.limitExpiry(e, hasMajority)
 }
 
-// clusterTime returns the time that the brokers agree on. Confirmed times outrank the others, so that brokers that
-// start with wrong clocks cannot outvote those that kept running.
+// clusterTime returns the time that a majority of brokers agrees on. If any broker has a confirmed time, only confirmed
+// times count, so that brokers that start with wrong clocks cannot outvote those that kept running.
 func (s *state) clusterTime(e evidence) (_ time.Time, ok bool) {
 	var confirmed, measured []time.Time
 	for _, r := range append(slices.Clip(e.peers), Reading{Time: s.Time, Confirmed: s.confirmed, Estimated: s.estimated}) {

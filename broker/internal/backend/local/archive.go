@@ -20,5 +20,5 @@ func (a archive) Import(ctx context.Context, in stream.Import) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return next, a.shard.Segments.Sync() // with fsync Interval, a commit is not durable yet
+	return next, a.shard.Segments.Sync() // with fsync Interval, the imported records are not durable until this sync
 }

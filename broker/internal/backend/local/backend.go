@@ -21,12 +21,13 @@ type Config struct {
 	Journals *Journals
 	// ReserveOffsets durably reserves a memory shard's offsets below upTo and returns the reserved limit.
 	ReserveOffsets func(name catalog.Name, shard uint32, upTo uint64) (uint64, error)
-	// Standalone is the standalone catalog found at start-up, if any. Its memory shards may have assigned offsets.
+	// Standalone is the standalone catalog found at start-up, or nil. An earlier process may have served its memory
+	// shards.
 	Standalone *catalog.State
 
 	// Node and Instance identify a cluster member. They are empty on a standalone broker.
 	Node, Instance string
-	// Tombstoned confirms, in a cluster, that an incarnation's data may be removed.
+	// Tombstoned reports whether a deleted incarnation's data may be removed. It is nil on a standalone broker.
 	Tombstoned func(incarnation string) bool
 }
 
@@ -88,7 +89,8 @@ func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	if err := k.Close(ctx, stream.EndShutdown); err != nil {
 		return err
 	}
-	// An earlier call may have timed out in Close, leaving writes in flight. A poisoned log never acknowledges them.
+	// An earlier Fence may have timed out with writes still in flight. They are harmless only if the log is poisoned,
+	// because a poisoned log never acknowledges them.
 	if k.Written() > k.Mark() && k.Info().Err == nil {
 		return fmt.Errorf("broker: shard %d of %s has unflushed writes", key.Shard, e.Spec.Name)
 	}

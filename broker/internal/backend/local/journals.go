@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// checkpointConcurrency is low because checkpoints compete with publishes for the disk.
+// checkpointConcurrency limits concurrent checkpoints. It is low because they compete with publishes for the disk.
 const checkpointConcurrency = 2
 
 // Journals manages the durable shards' parts of the write-ahead log. An acknowledged record
@@ -31,16 +31,16 @@ type Journals struct {
 	attachMu iolock.Mutex // serializes moving, dropping and attaching journals
 
 	mu       sync.Mutex
-	attached map[string]*attachedJournal // by key
+	attached map[string]*attachedJournal // journals of open logs, by journal key
 }
 
-// attachedJournal is a journal that is attached to an open log.
+// attachedJournal pairs a journal in the write-ahead log with the open segment log that writes to it.
 type attachedJournal struct {
 	*wal.Journal
 
 	journals *Journals
 	key      string
-	log      *seglog.Log // nil while it is being opened; guarded by Journals.mu
+	log      *seglog.Log // the segment log; nil until setLog; guarded by Journals.mu
 }
 
 // NewJournals returns the journals in w.
@@ -54,7 +54,8 @@ func journalKey(e *catalog.Entry, shard int) string {
 	return journalPrefix + e.Incarnation + "/" + strconv.Itoa(shard)
 }
 
-// attachShard attaches a shard's journal until detach is called.
+// attachShard opens a shard's journal in the write-ahead log and registers it for checkpoints. The caller must call
+// detach on the result.
 func (j *Journals) attachShard(e *catalog.Entry, shard int) (*attachedJournal, error) {
 	return j.attach(journalKey(e, shard))
 }
@@ -73,14 +74,14 @@ func (j *Journals) attach(key string) (*attachedJournal, error) {
 	return u, nil
 }
 
-// setLog makes the log available for checkpoints.
+// setLog records the segment log that Relieve flushes to release this journal's records.
 func (u *attachedJournal) setLog(l *seglog.Log) {
 	u.journals.mu.Lock()
 	defer u.journals.mu.Unlock()
 	u.log = l
 }
 
-// detach removes the journal from the set of attached journals.
+// detach unregisters the journal, so that Relieve no longer flushes its segment log.
 func (u *attachedJournal) detach() {
 	u.journals.mu.Lock()
 	defer u.journals.mu.Unlock()
@@ -89,7 +90,7 @@ func (u *attachedJournal) detach() {
 	}
 }
 
-// attachedLog returns the log attached to a journal, or nil. busy reports that the log is still being opened.
+// attachedLog returns the open segment log for a journal key, or nil. busy is true if the log is still being opened.
 func (j *Journals) attachedLog(key string) (l *seglog.Log, busy bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -124,7 +125,7 @@ func (j *Journals) Relieve(keys []string) {
 			return nil
 		})
 	}
-	_ = g.Wait() // errors are logged above
+	_ = g.Wait() // the goroutines log their errors and return nil
 }
 
 func (j *Journals) relieveOne(key string) error {
@@ -136,11 +137,12 @@ func (j *Journals) relieveOne(key string) error {
 			return err
 		}
 	}
-	// The log is corrupt or closed, so the records must stay in the write-ahead log.
+	// The segment log is corrupt or closed and cannot be flushed. Keep its records in the write-ahead log, unless the
+	// stream was deleted.
 	j.attachMu.Lock()
 	defer j.attachMu.Unlock()
 	if now, busy := j.attachedLog(key); busy || now != l {
-		return nil // a newly opened log takes the records
+		return nil // the shard was reopened meanwhile, and its new log recovers the records
 	}
 	own, err := j.wal.Journal(key)
 	if err != nil {

@@ -20,16 +20,16 @@ import (
 type Shard struct {
 	backend.Shard
 
-	// Segments is nil for a memory shard.
+	// Segments is the shard's log on disk. It is nil for a memory shard.
 	Segments *seglog.Log
 	// Epoch is the owner epoch in which the shard was opened.
 	Epoch uint64
 
 	spec   catalog.StreamSpec // the settings in effect
-	fenced atomic.Bool        // rejects writes because it is being moved, deleted or closed
+	fenced atomic.Bool        // set when the shard stops accepting writes because of a move, deletion or close
 }
 
-// openShard opens shard i. reopen means that this process has opened it before.
+// openShard opens shard i of e. reopen is true if this process has opened the shard before.
 func (b *Backend) openShard(e *catalog.Entry, i int, reopen bool) (*Shard, error) {
 	p, _ := b.assignment(e, i)
 	k := &Shard{Epoch: p.Epoch, spec: e.Spec}
@@ -55,7 +55,7 @@ func (b *Backend) openMemory(k *Shard, e *catalog.Entry, i int, reopen bool) err
 	}
 	cfg := b.cfg.ShardConfig(&e.Spec, i)
 	cfg.First = e.FirstOffsets[i]
-	if used || reopen { // any reserved offset may have been assigned
+	if used || reopen { // start after the reserved offsets, which may all have been assigned
 		cfg.First = e.StartOffsets()[i]
 	}
 	name := e.Spec.Name
@@ -132,7 +132,7 @@ func (b *Backend) openDurable(k *Shard, e *catalog.Entry, i int) error {
 		return err
 	}
 	k.applyRetention(&e.Spec)
-	if transferred { // the log stays open, because the destination may fetch again
+	if transferred { // reject writes, but leave the log open in case the destination fetches it again
 		k.fenced.Store(true)
 		return k.Close(context.Background(), stream.EndShutdown)
 	}
@@ -172,7 +172,6 @@ func (b *Backend) inventory(e *catalog.Entry, shard int) inventory.Log {
 	return inventory.Log{FS: b.cfg.FS, Dir: datadir.ShardDir(b.cfg.DataDir, e, shard)}
 }
 
-// applySettings changes the settings of an open shard.
 func (b *Backend) applySettings(k *Shard, e *catalog.Entry, i int) error {
 	if k.spec == e.Spec {
 		return nil

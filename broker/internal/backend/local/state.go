@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// statefulLog adds a Durable shard's state to its log.
+// statefulLog combines a Durable shard's record log with the log of its key-value state.
 type statefulLog struct {
 	spaceCheckedLog
 	state     *statelog.Log
@@ -20,7 +20,8 @@ type statefulLog struct {
 
 var _ stream.StateLog = (*statefulLog)(nil)
 
-// stateJournal accounts for its appends as state writes, which a sync of the state log is enough to release.
+// stateJournal is the journal of a state log. It reports each append to the write-ahead log as a state write, which can
+// be released by syncing the state log alone.
 type stateJournal struct{ *attachedJournal }
 
 func (j stateJournal) Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool {
@@ -31,7 +32,7 @@ func (j stateJournal) Append(from, next uint64, data []byte, done func(from, nex
 	return taken
 }
 
-// stateConfig returns the configuration of a shard's state log, and a function that detaches its journal.
+// stateConfig returns the configuration of a shard's state log. Call detach after the state log is closed.
 func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ statelog.Config, detach func(), _ error) {
 	logCfg, err := b.cfg.LogConfig(e, i)
 	key := journalKey(e, i) + "/" + statelog.DirName
@@ -62,7 +63,7 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 	}, detach, err
 }
 
-// withState recovers the state of an open log. After an error the log is closed.
+// withState opens the shard's state log and combines it with log. If that fails, it closes log.
 func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, records)
 	l := &statefulLog{spaceCheckedLog: log, detach: detach}

@@ -20,7 +20,6 @@ import (
 // shardConcurrency limits how many shards of a stream are opened or closed at a time.
 const shardConcurrency = 8
 
-// localStream implements backend.Stream.
 type localStream struct {
 	*Backend
 
@@ -34,15 +33,14 @@ type view struct {
 	slots []*slot
 }
 
-// slot is the state of a shard that survives reopening it.
+// slot contains a shard, if it is open, and the state that is kept when the shard is closed and reopened.
 type slot struct {
 	shard        atomic.Pointer[Shard]
-	problem      atomic.Pointer[backend.Problem] // why the last open failed
+	problem      atomic.Pointer[backend.Problem] // reason that the last attempt to open the shard failed, or nil
 	openedBefore bool
 	counts       backend.Counts
 }
 
-// eachSlot calls f concurrently for all shards and returns the first error.
 func (s *localStream) eachSlot(f func(i int, sl *slot) error) error {
 	var g errgroup.Group
 	g.SetLimit(shardConcurrency)
@@ -76,7 +74,7 @@ func (s *localStream) Configure(ctx context.Context, e *catalog.Entry) error {
 func (s *localStream) configureShard(ctx context.Context, e *catalog.Entry, i int, sl *slot) error {
 	p, owned := s.assignment(e, i)
 	if k := sl.shard.Load(); k != nil {
-		cancelled := k.fenced.Load() && p.Moving == "" // the move or deletion did not happen
+		cancelled := k.fenced.Load() && p.Moving == "" // the move or deletion that fenced the shard was cancelled
 		switch {
 		case owned && k.Epoch == p.Epoch && e.Deleting:
 			return nil
@@ -135,7 +133,7 @@ func (s *localStream) Status(shard int) (st backend.Status) {
 	switch {
 	case p.Owner != s.cfg.Node:
 		st.Route.Node = p.Owner
-	case !owned: // the records were on this node's previous volume
+	case !owned: // an earlier instance of this node owns the shard, and its volume is gone
 		st.Route.Reason = stream.ReasonOwnerUnavailable
 	case k != nil && !k.fenced.Load():
 		st.Route.Local = k.Shard.Shard
@@ -166,8 +164,8 @@ func (s *localStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catalo
 	return ends, nil
 }
 
-// finalOffset returns an offset that no cursor can exceed, even after unconfirmed writes
-// commit. k is nil if the shard failed to open.
+// finalOffset returns an upper bound for the offsets of a sealed shard, including writes that may still commit. k is
+// nil if the shard failed to open.
 func finalOffset(e *catalog.Entry, shard int, k *Shard) uint64 {
 	start := e.StartOffsets()[shard]
 	switch {
@@ -186,7 +184,8 @@ func (s *localStream) Delete(ctx context.Context) error {
 	remove := s.cfg.DataDir != "" && (s.cfg.Tombstoned == nil || s.cfg.Tombstoned(e.Incarnation))
 	err := s.eachShard(func(k *Shard) error { return k.Release(ctx, stream.EndDeleted) })
 	if remove {
-		err = errors.Join(err, s.eachSlot(func(i int, _ *slot) error { return s.inventory(e, i).Forget() })) // including missing logs
+		// Remove every shard from the inventory, including shards whose directories are missing.
+		err = errors.Join(err, s.eachSlot(func(i int, _ *slot) error { return s.inventory(e, i).Forget() }))
 		err = errors.Join(err, datadir.RemoveStream(s.cfg.Volume, s.cfg.FS, datadir.StreamDir(s.cfg.DataDir, e)))
 	}
 	return err

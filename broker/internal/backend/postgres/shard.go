@@ -18,7 +18,7 @@ import (
 type shard struct {
 	*pglog.Log
 
-	opened atomic.Pointer[backend.Shard] // nil until the database is reached
+	opened atomic.Pointer[backend.Shard] // the open shard; nil until the first successful connection to the database
 }
 
 // settings returns the part of a stream's configuration that can change.

@@ -19,15 +19,14 @@ const leaderSealWait = 5 * time.Second
 // errAwaitingLeaderSeal causes the reconciler to call Seal again.
 var errAwaitingLeaderSeal = errors.New("waiting for the metadata leader to report the stream's final offset")
 
-// databaseStream implements backend.Stream.
 type databaseStream struct {
 	*Backend
 
 	shard    atomic.Pointer[shard]
-	problem  atomic.Pointer[backend.Problem] // why shard is nil
+	problem  atomic.Pointer[backend.Problem] // reason that the shard could not be opened; valid while shard is nil
 	spec     catalog.StreamSpec              // the settings in effect
-	sealedAt time.Time                       // zero until the first Seal
-	ends     []catalog.ShardEnd              // nil until Seal has queried the database
+	sealedAt time.Time                       // time of the first call to Seal; zero before it
+	ends     []catalog.ShardEnd              // final offset; nil until Seal has queried the database
 }
 
 // Configure implements backend.Stream.
@@ -44,7 +43,7 @@ func (s *databaseStream) Configure(ctx context.Context, e *catalog.Entry) error 
 			}
 			return err
 		}
-		// The deletion was cancelled.
+		// The shard was sealed, but the deletion was cancelled. Close the shard and open it again.
 		s.shard.Store(nil)
 		s.Env.Routes.Notify()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backend.OperationTimeout)
@@ -81,12 +80,12 @@ func (s *databaseStream) Status(int) backend.Status {
 	return backend.Status{Problem: d.Problem(), Handle: d, Route: notReady}
 }
 
-// Seal implements backend.Stream. Each query for the final offset skips an offset in the database, so in a cluster only
-// the metadata leader sends one, unless it fails to report the offset in time.
+// Seal implements backend.Stream. Each query for the final offset consumes an offset in the database. In a cluster,
+// other brokers therefore query only if the metadata leader has not reported the offset within leaderSealWait.
 func (s *databaseStream) Seal(ctx context.Context, e *catalog.Entry) ([]catalog.ShardEnd, error) {
 	d := s.shard.Load()
 	switch {
-	case d == nil && e.Places != nil: // another broker can query the database
+	case d == nil && e.Places != nil: // in a cluster, another broker can report the final offset
 		return nil, nil
 	case d == nil:
 		return []catalog.ShardEnd{{End: backend.UnknownEnd(e, 0)}}, nil

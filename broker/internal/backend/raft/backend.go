@@ -25,7 +25,8 @@ type Config struct {
 
 	Node  string
 	Store *metadata.Raft
-	// Fetches serves this broker's replicas to other brokers, and Dial connects to theirs.
+	// Fetches serves this broker's replicas to other brokers. Dial connects to another broker to fetch from its
+	// replicas.
 	Fetches *replica.Fetches
 	Dial    func(ctx context.Context, node string) (net.Conn, error)
 }
@@ -38,15 +39,15 @@ type Backend struct {
 	wake   notify.Signal // wakes Run
 
 	mu      sync.Mutex
-	isOpen  map[string]bool             // incarnations between Open and Delete
-	orphans map[replica.ShardKey]uint32 // shards without an open stream, and their groups
+	isOpen  map[string]bool             // set of stream incarnations that were opened and not yet deleted
+	orphans map[replica.ShardKey]uint32 // group id of each shard whose stream is not open; Run drops deleted ones
 }
 
 // group is the local replica of a Raft group.
 type group struct {
 	*replica.Group
 
-	resynced    atomic.Bool               // its streams were requeued since leadership last changed
+	resynced    atomic.Bool               // the group's streams have been requeued since the last leadership change
 	lastTimeout atomic.Pointer[time.Time] // when a proposal last timed out
 }
 
@@ -138,7 +139,7 @@ func (b *Backend) Stopped(ctx context.Context, id uint32, removed bool) error {
 	if !removed {
 		return nil
 	}
-	// An earlier process may have closed the replica, so the catalog supplies the list of shards.
+	// The replica may have been closed before a restart, so take the list of its shards from the catalog.
 	for e, shard := range b.assignedShards(id) {
 		if err := b.removeShardDir(datadir.ShardDir(b.cfg.DataDir, e, shard)); err != nil {
 			return err
@@ -160,7 +161,6 @@ func (b *Backend) assignedShards(id uint32) iter.Seq2[*catalog.Entry, int] {
 	}
 }
 
-// peers returns the other members of a group.
 func (b *Backend) peers(group uint32) (nodes []string) {
 	g, _ := b.cfg.Store.State().Group(group)
 	for _, member := range g.Members {
@@ -171,7 +171,7 @@ func (b *Backend) peers(group uint32) (nodes []string) {
 	return nodes
 }
 
-// redirect returns the redirect to a new leader for subscribers, or nil if the leader has no client address.
+// redirect returns the error that sends subscribers to a new leader, or nil if the leader has no client address.
 func (b *Backend) redirect(node string, term uint64) *stream.Moved {
 	leader, _ := b.cfg.Store.State().Broker(node)
 	if leader.Client == "" {

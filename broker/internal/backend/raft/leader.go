@@ -57,8 +57,8 @@ func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
 	}
 }
 
-// dropOrphans drops the orphans that have a tombstone, and reports whether to check again.
-// An orphan without a tombstone is retained, because this broker's catalog may be behind.
+// dropOrphans drops the shards of deleted streams from the groups that this broker leads, and reports whether to run
+// again. A shard whose stream has no tombstone is retained, because this broker's catalog may be behind.
 func (b *Backend) dropOrphans(ctx context.Context) (again bool) {
 	b.mu.Lock()
 	maps.DeleteFunc(b.orphans, func(key replica.ShardKey, id uint32) bool { return b.isOpen[key.Incarnation] || b.ledGroup(id) == nil })

@@ -19,7 +19,6 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// logState is the backend's state for an open replica log.
 type logState struct {
 	segments *seglog.Log
 	health   *backend.Health
@@ -27,7 +26,7 @@ type logState struct {
 	dir      string
 	shard    atomic.Pointer[backend.Shard] // cached so that Status does not allocate
 
-	reclaimFailed bool // used only by Reclaim
+	reclaimFailed bool // the last trim on a full disk failed; accessed only by Reclaim
 }
 
 func (b *Backend) logState(key replica.ShardKey) *logState {
@@ -115,11 +114,10 @@ func (b *Backend) removeShardDir(dir string) error {
 	if err := datadir.RemoveLog(b.cfg.FS, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	_ = b.cfg.FS.Remove(filepath.Dir(dir)) // fails while other shards remain
+	_ = b.cfg.FS.Remove(filepath.Dir(dir)) // removes the stream's directory; fails harmlessly while other shards remain
 	return nil
 }
 
-// replicaLog implements replica.Log.
 type replicaLog struct {
 	stream.Log
 

@@ -31,7 +31,7 @@ func (b *Backend) quarantineLogs(id uint32, to string, keys []replica.ShardKey) 
 	}
 	shards := make(map[string][]uint32)
 	for _, key := range keys {
-		if b.logState(key) == nil { // otherwise the surviving history assigned it to another group
+		if b.logState(key) == nil { // an open log is in use by another group and must stay in place
 			shards[key.Incarnation] = append(shards[key.Incarnation], key.Shard)
 		}
 	}

@@ -16,13 +16,13 @@ const recoveryPageBytes = 1 << 20
 // ErrSealed is returned by SkipOffsets for a shard that was sealed for deletion.
 var ErrSealed = errors.New("the shard is sealed")
 
-// SkipOffsets appends an offset gap to a shard during a forced recovery. gap receives the end of
-// the surviving records.
+// SkipOffsets appends an offset gap to a shard during a forced recovery. It calls gap with the offset after the last
+// surviving record to obtain the gap.
 func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, gap func(end uint64) stream.Import) error {
 	key := shardKey(e, shard)
 	g, end, err := b.awaitShard(ctx, e, shard)
-	// An interrupted snapshot install leaves committed records in the log that the state machine
-	// has not reached. The gap must follow them.
+	// An interrupted snapshot install can leave committed records in the log that the state machine has not applied.
+	// Import those records first, so that the gap comes after them.
 	for err == nil {
 		var ahead stream.Import
 		if ahead.Records, err = g.Records(key, end, recoveryPageBytes); len(ahead.Records) == 0 {

@@ -15,14 +15,14 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// admitPublish rejects a publish before it is proposed if a majority could not store it. The
-// group then keeps its leader, so subscriptions, deletions and retention continue.
+// admitPublish rejects a publish before it is proposed if a majority of the group lacks disk space. Rejecting it early
+// keeps the group's leader in place, so subscriptions, deletions and retention continue.
 func (b *Backend) admitPublish(id uint32, key replica.ShardKey) error {
 	if !b.cfg.Store.Cluster.LacksSpace(id) {
 		return nil
 	}
 	if state := b.logState(key); state != nil {
-		_ = state.health.CheckSpace() // records the problem if this broker's disk is one of the full ones
+		_ = state.health.CheckSpace() // called only to record the problem if this broker's own disk is full
 	}
 	return stream.DiskFull(datadir.ErrFull)
 }
@@ -36,11 +36,11 @@ func (b *Backend) AdmitEntry(id uint32, data []byte) error {
 	return nil
 }
 
-// Reclaim frees space on a full disk by trimming follower logs according to the catalog. A
-// replica that cannot store records would never reach the trim or drop entry that follows them.
-// Calls must not overlap.
+// Reclaim frees space on a full disk by trimming follower logs to the catalog's retention limits. A follower cannot
+// wait for the leader's trim or drop entry, because it cannot store the records before that entry. Calls must not
+// overlap.
 func (b *Backend) Reclaim(ctx context.Context) error {
-	// A stale catalog could have lower limits than the current ones.
+	// Sync the catalog before trimming, because stale retention limits could delete records that must be kept.
 	syncCatalog := iolock.OnceValue(func() error { return b.cfg.Store.Cluster.Sync(ctx) })
 	var errs []error
 	for id := range b.groups {
@@ -66,14 +66,15 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// reclaimable reports whether reclaim has work. A failed attempt has advanced oldest but may have freed nothing.
+// reclaimable reports whether reclaim may free space. It is true after a failed attempt, which can advance oldest
+// without freeing anything.
 func (s *logState) reclaimable(state *catalog.State, incarnation string, oldest uint64) bool {
 	return s.reclaimFailed || trimPoint(state, incarnation, s.segments) > oldest
 }
 
-// reclaim frees the records below end that the catalog does not require.
+// reclaim frees the records below end that have exceeded retention or belong to a deleted stream.
 func (s *logState) reclaim(state *catalog.State, incarnation string, end uint64) error {
-	if e := state.ByIncarnation(incarnation); e != nil { // the log frees part of a segment only if it knows the limits
+	if e := state.ByIncarnation(incarnation); e != nil { // the log needs the current limits to free part of a segment
 		s.segments.SetRetention(backend.ShardRetention(&e.Spec))
 	}
 	_, err := s.segments.TrimTo(min(trimPoint(state, incarnation, s.segments), end))
@@ -81,7 +82,7 @@ func (s *logState) reclaim(state *catalog.State, incarnation string, end uint64)
 	return err
 }
 
-// trimPoint returns the first offset of a log that the catalog requires.
+// trimPoint returns the first offset of a log that must be retained according to the catalog.
 func trimPoint(state *catalog.State, incarnation string, log *seglog.Log) uint64 {
 	e := state.ByIncarnation(incarnation)
 	switch {
@@ -94,6 +95,6 @@ func trimPoint(state *catalog.State, incarnation string, log *seglog.Log) uint64
 	if limits.KeepAll {
 		limits.MaxBytes = 0
 	}
-	point, _ := log.TrimPoint(limits.MaxBytes, limits.MaxAge, true) // the offset reached before an error is valid
+	point, _ := log.TrimPoint(limits.MaxBytes, limits.MaxAge, true) // after an error, the returned offset is still safe to trim to
 	return point
 }

@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// quorumStream implements backend.Stream.
 type quorumStream struct {
 	*Backend
 
@@ -41,15 +40,16 @@ func (s *quorumStream) eachLedShard(ctx context.Context, e *catalog.Entry, f fun
 	return err
 }
 
-// Configure implements backend.Stream. It opens missing shards even during a deletion: an
-// earlier proposal to open one may still commit, so only a sealed shard has a final offset.
+// Configure implements backend.Stream. It opens missing shards even during a deletion, so that they can be sealed.
+// Otherwise an earlier proposal to open a shard could commit after the shard's final offset was reported.
 func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
 	s.entry.Store(e)
 	spec, err := json.Marshal(shardSpec{e.Spec})
 	if err != nil {
 		return fmt.Errorf("broker: stream %s: %w", e.Spec.Name, err)
 	}
-	// A stale catalog may list a deleted stream. Reopening its shards would reuse offsets.
+	// Sync the catalog before opening a shard. A stale catalog may list a deleted stream, whose offsets would be
+	// reused.
 	syncCatalog := iolock.OnceValue(func() error {
 		ctx, cancel := context.WithTimeout(ctx, backend.OperationTimeout)
 		defer cancel()
@@ -69,7 +69,7 @@ func (s *quorumStream) Configure(ctx context.Context, e *catalog.Entry) error {
 				return fmt.Errorf("broker: sync catalog before opening shards: %w", err)
 			}
 			if now := s.cfg.Store.State().ByIncarnation(e.Incarnation); now == nil || now.Deleting != e.Deleting {
-				return nil // another reconcile follows
+				return nil // e is stale, and the catalog change triggers another reconcile
 			}
 			return g.OpenShard(ctx, replica.Opening{Key: key, First: e.NewLogOffset(shard), Spec: spec})
 		})
@@ -120,7 +120,7 @@ func (s *quorumStream) Seal(ctx context.Context, e *catalog.Entry) (ends []catal
 	return ends, err
 }
 
-// Delete implements backend.Stream. Run drops the shards.
+// Delete implements backend.Stream. It only queues the shards, which Backend.Run drops later.
 func (s *quorumStream) Delete(context.Context) error {
 	e := s.entry.Load()
 	s.mu.Lock()

@@ -16,15 +16,15 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// CheckReplicas reads every shard replica in a data directory, and returns an error for those that
-// only another replica could repair. It does not modify the directory, whose groups must be closed.
+// CheckReplicas reads every shard replica in a data directory. It returns an error if any has corruption or losses that
+// only another replica could repair. It does not modify the directory. The directory's Raft groups must be closed.
 func CheckReplicas(fsys vfs.FS, dataDir string) error {
 	expected, err := snapshotShards(fsys, dataDir)
 	if err != nil {
 		return err
 	}
 	logs, err := inventory.List(fsys, dataDir)
-	if errors.Is(err, fs.ErrNotExist) { // written by a release without an inventory
+	if errors.Is(err, fs.ErrNotExist) { // an earlier release wrote the directory and created no inventory
 		for dir := range expected {
 			if _, err := fsys.Stat(dir); err == nil {
 				logs = append(logs, inventory.Log{FS: fsys, Dir: dir, Replicated: true})
@@ -33,7 +33,7 @@ func CheckReplicas(fsys vfs.FS, dataDir string) error {
 	} else if err != nil {
 		return err
 	}
-	// A snapshot also lists the shards that were deleted after it, and the inventory does not.
+	// Iterate over the inventory, because a snapshot can list shards that have since been deleted.
 	var errs []error
 	for _, l := range logs {
 		if !l.Replicated {
@@ -46,7 +46,6 @@ func CheckReplicas(fsys vfs.FS, dataDir string) error {
 	return errors.Join(errs...)
 }
 
-// snapshotShards returns the shards in the groups' snapshots, by directory.
 func snapshotShards(fsys vfs.FS, dataDir string) (map[string]*replica.SnapshotShard, error) {
 	snapshots, err := quorum.Snapshots(fsys, filepath.Join(dataDir, datadir.RaftDir))
 	if err != nil {

@@ -47,7 +47,6 @@ func NewPool(self wire.Broker, addrs []string, srv string, log *slog.Logger) *Po
 	return p
 }
 
-// setAddrs stores the addresses, except this relay's own.
 func (p *Pool) setAddrs(addrs []string) {
 	all := slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return sameAddr(a, p.self.Addr) })
 	slices.Sort(all)
@@ -55,7 +54,7 @@ func (p *Pool) setAddrs(addrs []string) {
 	p.addrs.Store(&all)
 }
 
-// sameAddr compares addresses, one of which may omit the Kubernetes cluster domain.
+// sameAddr reports whether two addresses are equal, allowing either to omit the Kubernetes cluster domain.
 func sameAddr(a, b string) bool {
 	ah, ap, errA := net.SplitHostPort(a)
 	bh, bp, errB := net.SplitHostPort(b)

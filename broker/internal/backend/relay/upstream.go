@@ -59,7 +59,7 @@ func (u *Upstream) Request(name stream.Name) error {
 	return err
 }
 
-// update records that a stream was opened, has grown or was retired.
+// update refreshes the snapshot of a stream that was opened, gained shards or was closed, and reconciles the stream.
 func (u *Upstream) update(s *relay.Stream) {
 	name := catalog.Name(s.Name)
 	u.mu.Lock()
@@ -77,7 +77,7 @@ func (u *Upstream) update(s *relay.Stream) {
 }
 
 func newSnapshot(s *relay.Stream) *snapshot {
-	mirrors, handles := s.Mirrors(), s.Places() // in this order, because s may grow in between
+	mirrors, handles := s.Mirrors(), s.Places() // read mirrors first, so that handles is long enough if s gains shards meanwhile
 	out := &snapshot{source: s}
 	out.entry.Spec = catalog.StreamSpec{Name: catalog.Name(s.Name), Shards: uint32(len(mirrors)), Durability: catalog.Memory, Routing: s.Routing}
 	for i, m := range mirrors {
