@@ -18,11 +18,11 @@ func parse(id string) (origin string, recoveries uint64) {
 	return origin, recoveries
 }
 
-// Successor returns the id for a cluster recovered from id. The random part keeps two
-// recoveries from different survivors apart.
+// Successor returns the id for a cluster recovered from id. A random suffix distinguishes two recoveries of one
+// cluster.
 func Successor(id string) string {
 	var nonce [4]byte
-	_, _ = rand.Read(nonce[:]) // never fails
+	_, _ = rand.Read(nonce[:]) // rand.Read never fails
 	origin, recoveries := parse(id)
 	return fmt.Sprintf("%s-r%d-%x", origin, recoveries+1, nonce)
 }

@@ -40,7 +40,7 @@ func parseFlag(name string, value pflag.Value, text string) error {
 			parsed, err = parse.Size(text)
 		}
 		if err != nil && kind == "uint64" && value.Set(text) == nil {
-			return nil // above the range of int64
+			return nil // a valid uint64 that is too large for parse.Int
 		}
 		if strings.HasPrefix(kind, "uint") && !errors.Is(err, parse.ErrAmbiguous) && (err != nil || strings.HasPrefix(text, "-")) {
 			return errors.New("expected a non-negative integer such as 1000")
@@ -52,7 +52,6 @@ func parseFlag(name string, value pflag.Value, text string) error {
 	return err
 }
 
-// parsedFlag passes a flag's input through parseFlag.
 type parsedFlag struct {
 	pflag.Value
 
@@ -79,7 +78,7 @@ func ApplySet(flags *pflag.FlagSet) {
 			f.Value = parsedFlag{f.Value, f.Name}
 		}
 		if f.DefValue == "0s" {
-			f.DefValue = "0" // pflag omits the default "0" from help for any flag type
+			f.DefValue = "0" // makes pflag omit the default from the help text
 		}
 	})
 }

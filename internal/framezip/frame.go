@@ -12,11 +12,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Flags marks a compressed frame. The combination is otherwise invalid, so it needs no flag bit of its own.
+// Flags marks a compressed frame. No other frame sets both of these bits, so compression needs no bit of its own.
 const Flags = wire.FlagEvents | wire.FlagEventsLegacy
 
 const (
-	// prefixLen covers the original frame's flags and payload length.
+	// prefixLen is the size of the original frame's flags and payload length, which precede the compressed data.
 	prefixLen = 6
 	// A frame is compressed only if it has at least minPayload bytes and shrinks by at least 1/minSavingDivisor.
 	minPayload       = 256
@@ -26,7 +26,7 @@ const (
 
 var (
 	encoder = sync.OnceValues(func() (*zstd.Encoder, error) {
-		// TLS already protects the frame's integrity.
+		// Omit the checksum, because TLS already protects the frame's integrity.
 		return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithWindowSize(windowBytes))
 	})
 	decoder = sync.OnceValues(func() (*zstd.Decoder, error) {
@@ -40,7 +40,7 @@ func Prepare() error {
 	if err != nil {
 		return err
 	}
-	enc.EncodeAll([]byte{0}, nil) // allocates its state
+	enc.EncodeAll([]byte{0}, nil) // the first call makes the encoder allocate its internal state
 	_, err = decoder()
 	return err
 }

@@ -22,7 +22,7 @@ var locks [portCount]atomic.Pointer[net.UDPConn]
 
 // Reserve returns a loopback address that is free for both UDP and TCP. It uses one file descriptor until the process exits.
 func Reserve() (netip.AddrPort, error) {
-	// A random start avoids the ports that an exited process wrote into configuration files.
+	// Start at a random port, to make it unlikely to reuse one that an exited process left in a configuration file.
 	return reserveFrom(rand.IntN(portCount)) //nolint:gosec // not a secret
 }
 

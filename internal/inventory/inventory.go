@@ -27,7 +27,7 @@ type Entry struct {
 	Version    int    `json:"version"`
 	Path       string `json:"path"`
 	Replicated bool   `json:"replicated,omitempty"`
-	// First is valid only if Closed is set, because retention removes segments while a log is open.
+	// Closed is set if the log was closed. First is valid only then, because retention removes segments of an open log.
 	Closed bool   `json:"closed,omitempty"`
 	First  uint64 `json:"first_segment,omitempty"`
 	Last   uint64 `json:"last_segment,omitempty"`
@@ -95,8 +95,8 @@ func List(fsys vfs.FS, dataDir string) ([]Log, error) {
 	return logs, err
 }
 
-// Check returns a *LossError if the log, which is not open, has lost segments at either end.
-// Opening the log detects those in between.
+// Check returns a *LossError if a closed log has lost its oldest or newest segments. Missing segments in the middle are
+// detected when the log is opened.
 func (l Log) Check() error {
 	e, err := readEntry(l.FS, l.entryPath())
 	if err != nil {
@@ -127,11 +127,11 @@ func (l Log) Closed() error { return l.record(true) }
 
 func (l Log) record(closed bool) error {
 	found, err := seglog.Survey(l.FS, l.Dir)
-	if found.Segments == 0 { // a full disk prevented the first segment
+	if found.Segments == 0 { // nothing to record; a full disk can prevent creating the first segment
 		return err
 	}
 	var e Entry
-	if closed || !l.Replicated { // a repair can reset an open replica
+	if closed || !l.Replicated { // omit Last for an open replica, because a repair may delete its segments
 		e.Last = found.Last
 	}
 	if closed && found.Segments > 1 {
@@ -139,7 +139,7 @@ func (l Log) record(closed bool) error {
 	}
 	old, err := readEntry(l.FS, l.entryPath())
 	if err == nil && (old.Path == "" || e.Last > old.Last) {
-		// A failed or interrupted roll can leave a segment whose directory entry is not durable yet.
+		// Sync the directory before recording a new segment. An interrupted segment roll may not have made it durable.
 		err = l.FS.SyncDir(l.Dir)
 	}
 	if err != nil {
@@ -168,7 +168,7 @@ func (l Log) write(e Entry) error {
 	if err := l.FS.MkdirAll(filepath.Dir(l.entryPath()), 0o750); err != nil {
 		return err
 	}
-	if old.Closed || old.Last > e.Last { // the old entry would cause a false report after a power failure
+	if old.Closed || old.Last > e.Last { // sync, or a power failure could restore the old entry and falsely report a loss
 		return vfs.WriteFileAtomic(l.FS, l.entryPath(), data, 0o640)
 	}
 	return vfs.WriteFileUnsynced(l.FS, l.entryPath(), data, 0o640)

@@ -12,7 +12,7 @@ type fifoLock struct{ state atomic.Pointer[fifoState] }
 type fifoState struct {
 	mu            sync.Mutex
 	changed       sync.Cond
-	next, serving uint64 // the next ticket to issue, and the ticket whose turn it is
+	next, serving uint64 // the next ticket to issue, and the ticket that may acquire the lock next
 	readers       int
 	writer        bool
 }
@@ -42,7 +42,7 @@ func (q *fifoLock) acquire(exclusive, wait bool) bool {
 	s.serving++
 	if s.writer = exclusive; !exclusive {
 		s.readers++
-		s.changed.Broadcast() // the next caller may be a reader too
+		s.changed.Broadcast() // the next waiter may also be a reader and can share the lock
 	}
 	return true
 }

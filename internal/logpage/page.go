@@ -22,7 +22,7 @@ const (
 
 var errTruncated = errors.New("truncated record")
 
-// Fit returns how many of the leading records fill one page.
+// Fit returns how many of the first records fit in one page. The first record always counts, however large.
 func Fit(records []seglog.Record) int {
 	size := 0
 	for i := range records {

@@ -15,7 +15,8 @@ const (
 	null       = 0xf6
 
 	majorMask = 7 << 5
-	// An argument below maxImmediate is part of the initial byte. The next four values announce 1, 2, 4 and 8 bytes.
+	// CBOR stores an integer or length below maxImmediate in the initial byte. The values 24 to 27 mean that it follows
+	// in 1, 2, 4 or 8 bytes.
 	maxImmediate = 24
 )
 
@@ -57,7 +58,6 @@ func (w *mapWriter) uint(name string, v uint64) {
 	w.appendHead(majorUint, v)
 }
 
-// optionalUint appends an integer field, unless v is nil.
 func (w *mapWriter) optionalUint(name string, v *uint64) {
 	if v != nil {
 		w.uint(name, *v)
@@ -83,7 +83,7 @@ func (w *mapWriter) bytes(name string, v []byte) {
 // mapReader reads a mapWriter's fields in the order written. A field that is absent or null has its zero value.
 type mapReader struct {
 	b          []byte
-	fieldsLeft uint64 // number of fields not read yet
+	fieldsLeft uint64
 	failed     bool
 }
 

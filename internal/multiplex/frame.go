@@ -13,13 +13,14 @@ import (
 
 const (
 	version = 1
-	// prefixLen covers the version, the flags, the ID and the length of the type.
+	// prefixLen is the total size of the version, flags, ID and type length fields.
 	prefixLen = 11
 
 	flagProxy  = 1
 	flagOrigin = 2
 
-	// maxRequestList limits the length of lists in a request, because one byte of input can allocate a whole element.
+	// maxRequestList limits the length of lists in a request, because one input byte can make the decoder allocate an
+	// element.
 	maxRequestList  = 16384
 	maxResponseList = 1 << 20
 )
@@ -100,11 +101,11 @@ func IsFrame(payload []byte) bool { return len(payload) >= prefixLen && payload[
 
 // Decoder decodes the frames of one stream. Its results do not alias the payload. The zero value is ready to use.
 type Decoder struct {
-	lastCache wire.CacheRef // its strings are reused while they match
+	lastCache wire.CacheRef // names from the last cache message, reused to avoid allocating equal strings
 }
 
-// Request decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. The ID is also
-// returned with an error, if it could be read.
+// Request decodes a client's frame. A message that is not a wire.ShardRequest becomes a *wire.Unknown. On an error, the
+// returned frame still has its ID if the ID could be read.
 func (d *Decoder) Request(payload []byte) (Frame, error) { return d.decode(payload, requestDecMode) }
 
 // Response decodes a broker's frame.

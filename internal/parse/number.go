@@ -31,7 +31,7 @@ func Int(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 0, 64); err == nil {
 		return n, nil
 	}
-	const exact = 1 << 53 // float64 represents every smaller integer
+	const exact = 1 << 53 // float64 represents all integers below this value exactly
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil || f != math.Trunc(f) || math.Abs(f) >= exact {
 		return 0, errInteger
@@ -61,12 +61,12 @@ func Size(text string) (int64, error) {
 		}
 		factor = math.Pow(base, float64(strings.Index(" kmgt", m[1])))
 	}
-	if err := checkThousands(number); err != nil && factor == 1 { // a larger unit has meaningful fractions
+	if err := checkThousands(number); err != nil && factor == 1 { // with a unit such as MiB, 1.500 is read as a fraction
 		return 0, err
 	}
 	f, err := strconv.ParseFloat(number, 64)
 	f *= factor
-	// Less than a byte must not become 0, which means no limit.
+	// Reject sizes below one byte, which would round to 0 and so mean no limit.
 	if inRange := f == 0 || f >= 1 && f < math.MaxInt64; err != nil || !inRange {
 		return 0, errSize
 	}

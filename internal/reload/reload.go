@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// mtimeResolution is the coarsest resolution of modification times. A file that was modified more recently than this
-// can change again without a new time.
+// mtimeResolution is the coarsest resolution of file modification times. A file modified within this interval can
+// change again without its modification time changing.
 const mtimeResolution = 2 * time.Second
 
 // Config describes the files of a Value. Its functions run one at a time, except Now, and must not call Get or Reload.
@@ -38,13 +38,13 @@ type Config[T any] struct {
 type Value[T any] struct {
 	cfg       Config[T]
 	state     atomic.Pointer[state[T]]
-	lastCheck atomic.Pointer[time.Time] // time of the last check
+	lastCheck atomic.Pointer[time.Time]
 
 	mu             iolock.Mutex  // serializes checks and guards the fields below
-	loaded         bool          // a load has succeeded
+	loaded         bool          // set after the first successful load
 	validContents  [][]byte      // the contents that the value was parsed from
 	latestContents [][]byte      // the contents at the last check, valid or not
-	validInfos     []fs.FileInfo // metadata for validContents; nil if the next check must read the files
+	validInfos     []fs.FileInfo // file metadata when validContents was read; nil forces the next check to read
 }
 
 type state[T any] struct {
@@ -82,8 +82,8 @@ func Open[T any](cfg Config[T]) (*Value[T], error) {
 // another caller's check.
 func (v *Value[T]) Get() T {
 	if v.cfg.Interval == 0 {
-		_ = v.Reload() // reported through OnChange and Err
-	} else if v.cfg.Now().Sub(*v.lastCheck.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs allows for a clock that steps back
+		_ = v.Reload() // errors are reported through OnChange and Err
+	} else if v.cfg.Now().Sub(*v.lastCheck.Load()).Abs() >= v.cfg.Interval && v.mu.TryLock() { // Abs handles a backward clock step
 		defer v.mu.Unlock()
 		v.check()
 	}
@@ -101,7 +101,7 @@ func (v *Value[T]) Reload() error {
 // Err returns the error of the last check, or nil if the files were valid.
 func (v *Value[T]) Err() error { return v.state.Load().err }
 
-// check loads the files if they may have changed, and reports the result if it is new. The caller holds mu.
+// check reloads the files if they may have changed, and calls OnChange if the outcome differs. The caller holds mu.
 func (v *Value[T]) check() {
 	now := v.cfg.Now()
 	v.lastCheck.Store(&now)
@@ -134,7 +134,7 @@ func (v *Value[T]) check() {
 	}
 }
 
-// stat returns the metadata of the files, or nil if every check reads them.
+// stat returns the metadata of the files. It returns nil if Interval is 0, because every check then reads the files.
 func (v *Value[T]) stat() (infos []fs.FileInfo, errs error) {
 	if v.cfg.Interval == 0 {
 		return nil, nil

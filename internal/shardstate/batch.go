@@ -30,7 +30,7 @@ type Change struct {
 type Input struct {
 	Next       uint64 // the shard's next offset
 	TimeMicros int64
-	Full       bool // the log accepts no events
+	Full       bool // the log has reached its size limit and accepts no events
 	// StartsGeneration reports that appending also writes a generation-start record at Next-1.
 	StartsGeneration bool
 }
@@ -41,7 +41,7 @@ type Outcome struct {
 	Err    error
 	// Records are to be appended at Input.Next.
 	Records wire.Records
-	// Control means that the command takes one offset without an event.
+	// Control means that the command appends a control record, which uses one offset but carries no event.
 	Control bool
 }
 
@@ -50,7 +50,7 @@ type Batch struct {
 	state   *State
 	copied  [Tables]bool
 	changes []Change
-	records []byte // backs the records that commands append
+	records []byte // buffer for the records that the batch's commands append
 	tx      Tx
 }
 
@@ -62,7 +62,7 @@ const (
 	maxPooledRecordBytes = 256 << 10
 )
 
-// Begin starts a batch. Batches of related states must not be used concurrently.
+// Begin starts a batch based on s. Batches whose states derive from one another must not be used concurrently.
 func (s *State) Begin() *Batch {
 	b := batchPool.Get().(*Batch) //nolint:errcheck // the pool holds nothing else
 	b.state = new(State)
@@ -132,7 +132,7 @@ func newHashedEntry(t Table, key string, e Entry) *hashedEntry {
 	return &hashedEntry{e, hashEntry(t, key, e)}
 }
 
-// set replaces an entry and returns the previous one. Nil is an absent entry.
+// set replaces an entry, or deletes it if e is nil. It returns the previous entry, or nil if there was none.
 func (b *Batch) set(id Table, key string, e *hashedEntry) (old *hashedEntry) {
 	t := &b.state.tables[id]
 	if t.tree == nil {

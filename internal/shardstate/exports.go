@@ -21,12 +21,12 @@ var ErrCursor = errors.New("the snapshot of the shard's state has expired; read 
 // Exports serves consistent snapshots of one store in pages. The zero value is ready for use.
 type Exports struct {
 	mu       sync.Mutex
-	retained []*export // oldest first
+	retained []*export // snapshots that are still being read, oldest first
 }
 
 type export struct {
 	view  View
-	pages map[string]string // from a cursor to its position in the view
+	pages map[string]string // maps each valid cursor to its position in view
 	timer *time.Timer
 }
 
@@ -37,8 +37,8 @@ type ExportPage struct {
 	Cursor  string
 }
 
-// Read returns the page at cursor, or the first page of a new snapshot. The newest read of a
-// snapshot can be repeated, unless it returned the last page.
+// Read returns the page at cursor or, if cursor is empty, the first page of a new snapshot. The most recent read can be
+// retried with the same cursor, unless it returned the last page.
 func (x *Exports) Read(ctx context.Context, store Store, cursor string) (ExportPage, error) {
 	view, err := store.ReadState(ctx)
 	if err != nil {

@@ -51,8 +51,8 @@ type View struct {
 	*State
 	// Next is the committed mark. The state reflects exactly the records below it.
 	Next uint64
-	// Epoch changes whenever another broker may have executed commands. Memory that a leader
-	// derived from a view of the same store in another epoch is stale.
+	// Epoch changes whenever another broker may have executed commands. Anything that a leader cached from a view with
+	// a different Epoch is stale.
 	Epoch uint64
 }
 

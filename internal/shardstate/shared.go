@@ -8,8 +8,8 @@ import (
 // SharedStore is a Store that several brokers change concurrently, without a leader.
 type SharedStore interface {
 	Store
-	// Transact locks the state, passes it to decide with the store's time, and commits the returned command, if any.
-	// The command must not append. Unlike a compare-and-swap, it does not starve under contention.
+	// Transact locks the state, calls decide with the state and the store's time, and commits the returned command, if
+	// any. The command must not append records. Unlike a compare-and-swap, Transact cannot starve under contention.
 	Transact(ctx context.Context, decide func(View, time.Time) *Command) error
 	// RecentState returns a possibly outdated view without I/O.
 	RecentState() View

@@ -15,7 +15,7 @@ type Table uint8
 
 // The tables of a shard's state.
 const (
-	TableShard       Table = 0 // the newest trim and commit
+	TableShard       Table = 0 // describes the shard's newest trim and commit
 	TableCommits     Table = 1
 	TableGroups      Table = 2
 	TableGroupAcks   Table = 3
@@ -29,9 +29,10 @@ const (
 
 // The keys of the entries in TableShard.
 const (
-	// KeyCommit has the offset of the newest commit as its version.
+	// KeyCommit's entry stores the offset of the newest commit in Version.
 	KeyCommit = "commit"
-	// KeyTrim has the first offset that the newest trim retained as its version, and its headers as its value.
+	// KeyTrim's entry describes the newest trim. Version is the first retained offset, and Value contains the trim's
+	// headers.
 	KeyTrim = "trim"
 	// KeyControlRun describes the consecutive control records that end with the newest trim. Its value is their
 	// 8-byte first offset, and its version is the offset that follows them.
@@ -72,7 +73,7 @@ type hashedEntry struct {
 }
 
 type table struct {
-	tree  *btree.Map[string, *hashedEntry] // nil if it was never written
+	tree  *btree.Map[string, *hashedEntry] // the table's entries; nil until the first write
 	bytes int64
 }
 

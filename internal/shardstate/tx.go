@@ -78,7 +78,7 @@ func (tx *Tx) SetRecords(r wire.Records) (offset uint64) {
 	return tx.in.Next
 }
 
-// Append adds a record to the shard and returns its offset. It copies payload and requires Command.Appends.
+// Append adds a copy of payload to the shard's log and returns its offset. It requires Command.Appends.
 func (tx *Tx) Append(payload []byte) (offset uint64) {
 	offset = tx.Next()
 	all := tx.batch.records
@@ -89,7 +89,8 @@ func (tx *Tx) Append(payload []byte) (offset uint64) {
 	return offset
 }
 
-// AppendControl takes the offset Next without an event. It cannot be combined with Append.
+// AppendControl appends a control record, which uses one offset but carries no event. It cannot be combined with
+// Append.
 func (tx *Tx) AppendControl() {
 	tx.control = true
 	first := tx.in.Next
@@ -99,7 +100,8 @@ func (tx *Tx) AppendControl() {
 	tx.Put(TableShard, KeyControlRun, binary.BigEndian.AppendUint64(nil, tx.RewindControl(first)), tx.in.Next+1)
 }
 
-// RewindControl returns the first offset of the newest run of control records if it ends at next, and otherwise next.
+// RewindControl returns the first offset of the newest run of consecutive control records, if that run ends just before
+// next. Otherwise it returns next.
 func (s *State) RewindControl(next uint64) uint64 {
 	if e, _ := s.Get(TableShard, KeyControlRun); e.Version == next && len(e.Value) == 8 {
 		return binary.BigEndian.Uint64(e.Value)

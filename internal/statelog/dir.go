@@ -44,7 +44,7 @@ func (d Dir) Save(s shardstate.Snapshot) error {
 		err = d.FS.Rename(temp, d.snapshotPath())
 	}
 	if err != nil {
-		_ = d.FS.Remove(temp) // the next attempt truncates it
+		_ = d.FS.Remove(temp) // a leftover file is harmless, because the next Save truncates it
 		return err
 	}
 	return d.FS.SyncDir(d.path())
@@ -72,7 +72,7 @@ func (d Dir) read(decode func(io.Reader) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // the file was only read
+	defer func() { _ = f.Close() }() // the file was only read, so a close error is harmless
 	if err := decode(io.NewSectionReader(f, 0, math.MaxInt64)); err != nil {
 		return fmt.Errorf("%s: %w", d.snapshotPath(), err)
 	}

@@ -46,7 +46,6 @@ func parseEntry(b []byte) (*entry, error) {
 	return &entry{binary.BigEndian.Uint64(b), changes, records}, err
 }
 
-// splitFragments splits an encoded entry into log records that start at base.
 func splitFragments(b []byte, base uint64) (out []seglog.Record) {
 	for flags := byte(flagFirst); len(b) > 0; flags, base = 0, base+1 {
 		n := min(len(b), fragmentBytes)

@@ -19,15 +19,16 @@ type Log struct {
 	mu                 iolock.Mutex // serializes Commit, Settle and Close
 	log                *seglog.Log
 	bytesSinceSnapshot int64 // bytes logged since the last snapshot began
-	failure            error // once set, all later commits fail with it
+	failure            error // permanent error; once set, all later commits return it
 	needsSettle        atomic.Bool
 
-	flushed            chan struct{} // signals that the log has flushed; capacity 1
+	flushed            chan struct{} // receives a value after each flush of log; capacity 1
 	snapshotInProgress atomic.Bool
 	tasks              sync.WaitGroup
 }
 
-// ErrInDoubt reports a failed commit that takes effect if the broker restarts before Settle succeeds.
+// ErrInDoubt reports a failed commit that could not be cancelled. It takes effect if the broker restarts before Settle
+// succeeds.
 var ErrInDoubt = errors.New("statelog: a failed write could not be cancelled")
 
 // Commit durably stores the changes that produced state, and then appends records to the shard's
@@ -72,7 +73,8 @@ func (l *Log) prepareCommit(mark uint64) error {
 	if err := l.ensureCreated(); err != nil {
 		return err
 	}
-	// With fsync Interval, a power failure must not leave state that refers to lost records.
+	// Sync the records below mark first. With fsync Interval, a power failure could otherwise leave state that refers
+	// to lost records.
 	if l.cfg.Records.Durable() < mark {
 		return l.cfg.Records.Sync()
 	}
@@ -106,8 +108,8 @@ func (l *Log) recordIfPoisoned(err error) {
 	}
 }
 
-// Settle writes the pending cancellation of a failed commit, if there is one. It must succeed before other records are
-// appended to the shard's log, because they reuse the offsets of the failed commit.
+// Settle writes the pending cancellation of a failed commit, if there is one. It must succeed before new records are
+// appended to the shard's log, because the new records reuse the failed commit's offsets.
 func (l *Log) Settle() error {
 	if !l.needsSettle.Load() {
 		return nil
@@ -130,7 +132,7 @@ func (l *Log) settle() error {
 
 // compact stores a snapshot and removes the log below next.
 func (l *Log) compact(state *shardstate.State, next uint64) error {
-	if err := l.cfg.Records.Sync(); err != nil { // the entries may be the only durable copy of records
+	if err := l.cfg.Records.Sync(); err != nil { // the state log may have the only durable copy of some records
 		return err
 	}
 	if err := l.cfg.Save(shardstate.Snapshot{State: state, Position: encodePosition(next)}); err != nil {

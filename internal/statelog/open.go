@@ -21,7 +21,8 @@ type Config struct {
 	Records *seglog.Log
 	// Open opens the state log, and may add a journal. If fresh is set, it must discard the journal's contents.
 	Open func(cfg seglog.Config, fresh bool) (*seglog.Log, error)
-	// SegmentBytes is the segment size, and the minimum logged between two snapshots. The default and maximum is 2 MiB.
+	// SegmentBytes is the segment size, and the minimum number of bytes between snapshots. Its default and maximum is 2
+	// MiB.
 	SegmentBytes int64
 	Log          *slog.Logger
 }
@@ -51,14 +52,16 @@ func (l *Log) recover() (*shardstate.State, error) {
 	} else if extent.Segments == 0 {
 		return nil, errNoSegments
 	}
-	// The previous process may have died before it synced the name of the marker or the snapshot.
+	// Sync the directories, because the previous process may have died before the feature marker or snapshot was
+	// durable.
 	if err := errors.Join(l.cfg.FS.SyncDir(l.cfg.Shard), l.cfg.FS.SyncDir(l.cfg.path())); err != nil && !vfs.IsReadOnly(err) {
 		return nil, err
 	}
 	if l.log, err = l.openSegments(false); err != nil {
 		return nil, err
 	}
-	// Records must not be redone from an entry that can still be lost.
+	// Sync the state log before replaying it, so that no record is restored from an entry that a crash could still
+	// lose.
 	if err := l.log.Sync(); err != nil && !errors.Is(err, seglog.ErrReadOnly) {
 		return nil, err
 	}
@@ -81,7 +84,7 @@ var errNoSegments = fmt.Errorf("%w: the state log is missing", shardstate.ErrCor
 
 func (l *Log) redo(records []seglog.Record) error {
 	if _, corrupt := errors.AsType[*seglog.CorruptionError](l.cfg.Records.Err()); corrupt {
-		return nil // the shard stays read-only
+		return nil // a corrupt shard log is read-only, so the records cannot be restored
 	}
 	records, err := seglog.RecordsFrom(records, l.cfg.Records.Next())
 	if err != nil {
@@ -129,7 +132,7 @@ func (l *Log) reset(state *shardstate.State) (*seglog.Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := log.Sync(); err != nil { // reports a failure to create the first segment
+	if err := log.Sync(); err != nil { // Sync reports a failure to create the first segment
 		return nil, errors.Join(err, log.Close())
 	}
 	return log, nil

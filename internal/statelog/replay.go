@@ -14,9 +14,9 @@ import (
 // replay rebuilds a state from a snapshot and the log records that follow it.
 type replay struct {
 	batch   *shardstate.Batch
-	next    uint64 // the next record of the state log
+	next    uint64 // offset of the next state log record to replay
 	partial []byte
-	pending *entry // held back because the next entry can cancel it
+	pending *entry // the last entry read; not applied yet, because the next entry may cancel it
 	redo    func([]seglog.Record) error
 }
 
@@ -43,7 +43,7 @@ func (r *replay) add(record seglog.Record) error {
 	}
 	r.next++
 	flags := record.Frame[flagsAt]
-	if flags&flagFirst != 0 { // a crash may have left the previous entry incomplete
+	if flags&flagFirst != 0 { // a new entry starts; drop the fragments of one that a crash interrupted
 		r.partial = nil
 	}
 	r.partial = append(r.partial, record.Frame[flagsAt+1:]...)
@@ -63,7 +63,6 @@ func (r *replay) add(record seglog.Record) error {
 	return err
 }
 
-// flush applies the pending entry.
 func (r *replay) flush() error {
 	if r.pending == nil {
 		return nil
@@ -75,9 +74,9 @@ func (r *replay) flush() error {
 	return r.redo(r.pending.records)
 }
 
-// Scan reads the state of a closed shard without changing any file. It returns nil if there is
-// none, and the last snapshot for a Quorum shard. journal may be nil. redo receives the shard's
-// records that the state log contains, which the shard's log may lack after a crash.
+// Scan reads the state of a closed shard without changing any file. It returns nil if the shard has no state, and the
+// last snapshot for a Quorum shard. journal may be nil. redo is called with the shard records found in the state log,
+// which the shard's own log may lack after a crash.
 func (d Dir) Scan(journal seglog.Journal, redo func([]seglog.Record) error) (*shardstate.State, error) {
 	logged, err := seglog.Requires(d.FS, d.Shard, seglog.FeatureState)
 	if err != nil {

@@ -40,7 +40,7 @@ func (ca *CA) Issue(template *x509.Certificate) tls.Certificate {
 	}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	parent, signer := ca.root.Leaf, ca.root.PrivateKey
-	if parent == nil { // the root signs itself
+	if parent == nil { // NewCA is issuing the self-signed root certificate
 		parent, signer = template, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signer)

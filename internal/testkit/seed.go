@@ -13,7 +13,7 @@ import (
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed, err := strconv.ParseUint(seedSetting(), 10, 64)
-	if err != nil || seed == 0 { // rapid and faultnet draw a random seed for 0
+	if err != nil || seed == 0 { // 0 is rejected because rapid and faultnet replace it with a random seed
 		t.Fatalf("FELIX_SEED=%q is not a positive integer", seedSetting())
 	}
 	t.Logf("FELIX_SEED=%d", seed)

@@ -23,15 +23,15 @@ func init() { iolock.Simulate() }
 // sockets, and cannot call t.Run or t.Parallel. It fails if it leaves a goroutine behind.
 func Simulate(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	Must(t, framezip.Prepare()) // channels that a bubble creates cannot be used outside it
+	Must(t, framezip.Prepare()) // create the shared codecs outside the bubble, which would own their channels
 	var ticks atomic.Int64
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go watchClock(ctx, t.Name(), &ticks)
 	synctest.Test(t, func(t *testing.T) {
 		done := make(chan struct{})
-		t.Cleanup(func() { // runs last
-			time.Sleep(Timeout) // the clock stops when the test ends, so pending timeouts must expire first
+		t.Cleanup(func() { // registered first, so it runs after the test's own cleanups
+			time.Sleep(Timeout) // let pending timeouts expire, because the clock stops when the test ends
 			close(done)
 		})
 		go func() {
@@ -51,7 +51,7 @@ func Simulate(t *testing.T, test func(t *testing.T)) {
 // Simulated reports whether the caller runs in simulated time, which starts in the year 2000.
 func Simulated() bool { return time.Now().Year() < 2020 }
 
-// watchClock ends the process if a simulated clock stops, and prints the goroutines that stop it.
+// watchClock panics if the simulated clock stops advancing, and lists the goroutines that block it.
 func watchClock(ctx context.Context, test string, ticks *atomic.Int64) {
 	for last := int64(-1); ticks.Load() != last; {
 		last = ticks.Load()

@@ -26,9 +26,9 @@ type Conn interface {
 	OpenUniStream(context.Context) (SendStream, error)
 	AcceptStream(context.Context) (Stream, error)
 	AcceptUniStream(context.Context) (ReceiveStream, error)
-	// HandleStreams is an alternative to the Accept methods that needs no waiting goroutine over TCP. It returns at once
-	// and calls handle for each of the peer's streams. After the connection has ended and the last handle has returned, it
-	// calls done on a separate goroutine. It may be called once.
+	// HandleStreams calls handle for each stream that the peer opens, and returns immediately. Unlike the Accept
+	// methods, it needs no waiting goroutine over TCP. done is called on a separate goroutine after the connection has
+	// ended and the last call of handle has returned. HandleStreams may be called only once.
 	HandleStreams(handle StreamHandler, done func())
 	// CloseWithError closes the connection. Data that has not been sent may be discarded.
 	CloseWithError(quic.ApplicationErrorCode, string) error

@@ -47,7 +47,7 @@ func (d decoder) decodeValue(n *yaml.Node, v reflect.Value, field string) error 
 	_, isText := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr())
 	switch kind := v.Kind(); {
 	case n.ShortTag() == "!!null":
-		if kind == reflect.String { // the normalizer may require a value
+		if kind == reflect.String { // let the normalizer reject an empty value
 			if _, err := d.normalize(field, ""); err != nil {
 				return errorAt(n, field, err)
 			}
@@ -87,7 +87,7 @@ func (d decoder) decodeList(n *yaml.Node, v reflect.Value, field string) error {
 }
 
 func (d decoder) decodeMapping(n *yaml.Node, v reflect.Value, field string) error {
-	var entries map[string]yaml.Node // the library resolves merge keys
+	var entries map[string]yaml.Node // decoding into a map resolves YAML merge keys (<<)
 	if n.Decode(&entries) != nil {
 		return errorAt(n, field, errors.New(`expected "name: value" pairs`))
 	}

@@ -22,8 +22,8 @@ var (
 	invisibleAtEdge = regexp.MustCompile(`^[` + invisible + `]|[` + invisible + `]$`)
 )
 
-// explainInvisible returns an error that names a tab or an invisible character if one caused err, and otherwise err. It
-// finds out by decoding again with those characters replaced by spaces.
+// explainInvisible checks whether a tab or an invisible character caused err, by decoding again with those characters
+// replaced by spaces. If so, it returns an error that names the character. Otherwise it returns err.
 func explainInvisible(data []byte, err error, decode func([]byte) error) error {
 	var cause error
 	lines := lineEnd.Split(string(data), -1)

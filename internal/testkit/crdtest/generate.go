@@ -29,9 +29,9 @@ var (
 	}
 )
 
-// ForAdmitted starts from the object in text and tries steps random changes to its spec. It keeps each change that the
-// CRD admits as a new object, and calls check with the result. The changes come from the schema, so they include new
-// fields automatically.
+// ForAdmitted applies steps random changes to the spec of the YAML object in text. Whenever the CRD admits the result,
+// it keeps the change and calls check. The changes are generated from the schema, so new fields are covered
+// automatically.
 func ForAdmitted[T any](t *testing.T, a *Admission, text string, steps int, check func(*T) error) {
 	t.Helper()
 	r, object, spec := testkit.Rand(t), a.Read(t, text), a.Structural.Properties["spec"]
@@ -119,7 +119,6 @@ func mutateObject(r *rand.Rand, s *schema.Structural, required []string, value a
 	return fields
 }
 
-// fieldCount returns the number of fields in a schema.
 func fieldCount(s schema.Structural) int {
 	if s.Items != nil {
 		return fieldCount(*s.Items)

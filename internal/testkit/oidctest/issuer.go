@@ -78,7 +78,7 @@ func (i *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": "https://" + r.Host, "jwks_uri": "https://" + r.Host + "/keys"})
 	case r.URL.Path == "/keys":
 		i.Fetches.Add(1)
-		keys := []any{map[string]string{"kty": "unknown"}} // verifiers must skip it
+		keys := []any{map[string]string{"kty": "unknown"}} // an unusable key, which verifiers must skip
 		for _, k := range *i.keys.Load() {
 			keys = append(keys, jose.JSONWebKey{Key: k.Private.Public(), KeyID: k.ID, Algorithm: k.Algorithm, Use: "sig"})
 		}

@@ -57,7 +57,7 @@ func StartMock(t testing.TB) *Mock {
 
 // RequestTime returns the client's time when it signed a request.
 func RequestTime(r *http.Request) time.Time {
-	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")) // zero if the request is not signed
+	at, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")) // the zero time is returned for an unsigned request
 	return at
 }
 
@@ -75,7 +75,7 @@ func (m *Mock) ForbidOverwrites() {
 	m.writeOnce = true
 }
 
-// Archive moves the objects below a prefix to the GLACIER storage class. If thawed is set, they have a readable copy.
+// Archive moves the objects below a prefix to the GLACIER storage class. They stay readable only if thawed is set.
 func (m *Mock) Archive(prefix string, thawed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,7 +96,7 @@ func (m *Mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if f := m.serve(w, r, body); f != nil {
 		w.Header().Set("X-Amz-Bucket-Region", f.Region)
 		w.WriteHeader(f.Status)
-		_ = xml.NewEncoder(w).Encode(f) // the client reports a short response
+		_ = xml.NewEncoder(w).Encode(f) // a write error reaches the client as a truncated response
 	}
 }
 
@@ -144,5 +144,5 @@ func (m *Mock) list(w http.ResponseWriter, r *http.Request) {
 		}
 		page.Contents, page.NextContinuationToken = append(page.Contents, m.objects[key]), key
 	}
-	_ = xml.NewEncoder(w).Encode(page) // the client reports a short response
+	_ = xml.NewEncoder(w).Encode(page) // a write error reaches the client as a truncated response
 }

@@ -39,7 +39,7 @@ func Start(t testing.TB, weed string) string {
 		"-master.volumeSizeLimitMB=1024", "-volume.max=32", "-volume.minFreeSpace=0", "-s3", "-s3.config=" + config, "-s3.port.iceberg=0",
 		"-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
 	}
-	var addr string // the last one is the S3 port
+	var addr string // after the loop, the S3 address, because s3.port is the last flag
 	for _, flag := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc", "s3.port"} {
 		addr = testkit.FreeAddr(t)
 		_, port, err := net.SplitHostPort(addr)
@@ -51,7 +51,7 @@ func Start(t testing.TB, weed string) string {
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "AWS_EC2_METADATA_DISABLED=true"}, &output, &output
 	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() {
-		_ = cmd.Wait() // killed by the end of the test's context
+		_ = cmd.Wait() // always an error, because cancelling the test's context kills the server
 		if t.Failed() {
 			t.Logf("SeaweedFS:\n%s", output.String()[max(0, output.Len()-4096):])
 		}

@@ -48,7 +48,7 @@ type Cluster struct {
 	seed  uint64
 	dir   string
 	nodes []*Node
-	tasks sync.WaitGroup // the goroutines of all processes
+	tasks sync.WaitGroup // tracks the goroutines that run the nodes' brokers
 }
 
 // New returns a cluster without nodes. It stops all nodes when the test ends.
@@ -107,7 +107,7 @@ func (c *Cluster) Add(name string, change ...func(*broker.Config)) *Node {
 	own := &broker.Cluster{Listen: c.Net.FreeAddr(name), CAFile: paths.CA, CertFile: paths.Cert, KeyFile: paths.Key}
 	for _, n := range c.Members() {
 		own.Join = append(own.Join, n.Config.Cluster.Listen)
-		if n.Config.Cluster.Join != nil { // the first member has no list until its volume is replaced
+		if n.Config.Cluster.Join != nil { // the first member keeps an empty Join, so that it bootstraps the cluster
 			n.Config.Cluster.Join = append(n.Config.Cluster.Join, own.Listen)
 		}
 	}
@@ -131,7 +131,7 @@ func (c *Cluster) add(name string, mode func(*broker.Config), change []func(*bro
 		DataDir: DataDir, NodeID: name, Listen: addr, Advertise: addr, Admin: broker.Admin{Listen: c.Net.FreeAddr(name)},
 		Auth: broker.Auth{Keys: map[string]string{Tenant: c.path("keys.jwks")}, SystemTenant: Tenant},
 		TLS:  broker.TLS{CertFile: served.Cert, KeyFile: served.Key},
-		// Small sizes save memory, because the disks are simulated.
+		// Use small sizes, because simulated disks are stored in memory.
 		Streams: broker.StreamDefaults{SegmentBytes: 1 << 20}, DiskReserveBytes: 1 << 20,
 	}}
 	mode(&n.Config)

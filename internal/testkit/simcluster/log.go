@@ -22,7 +22,7 @@ func newLog(t testing.TB) *slog.Logger {
 	if os.Getenv("FELIX_TEST_LOG") != "" {
 		return slog.New(slog.NewTextHandler(t.Output(), options))
 	}
-	var end tailBuffer // the handler serializes writes
+	var end tailBuffer // needs no lock, because the slog handler serializes writes
 	t.Cleanup(func() {
 		if t.Failed() {
 			_, lines, _ := bytes.Cut(end[max(len(end)-shownBytes, 0):], []byte("\n"))
@@ -43,7 +43,6 @@ func (t *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// logUntil returns a logger that discards its records once ended is true.
 func logUntil(log *slog.Logger, ended *atomic.Bool) *slog.Logger {
 	return slog.New(gatedHandler{log.Handler(), ended})
 }

@@ -16,7 +16,6 @@ import (
 	"felix.dev/felix/internal/testkit/simnet"
 )
 
-// restartDelay is the time after which Launch restarts a broker that has exited.
 const restartDelay = 2 * time.Second
 
 // Node is a host with a disk, on which a broker or relay can run.
@@ -29,7 +28,7 @@ type Node struct {
 	disk      *simdisk.Disk
 	skew      atomic.Int64
 	bootCount uint64
-	process   atomic.Pointer[process] // nil while the node is down
+	process   atomic.Pointer[process] // the current run of the node; nil while the node is down
 }
 
 // process is one run of a node, from its start until it is stopped or killed.
@@ -37,8 +36,8 @@ type process struct {
 	host    *simnet.Host
 	cancel  context.CancelFunc
 	killed  atomic.Bool
-	broker  atomic.Pointer[broker.Broker] // nil unless the broker is serving
-	exitErr atomic.Pointer[error]         // why the broker last exited
+	broker  atomic.Pointer[broker.Broker] // the running broker; nil unless it is serving
+	exitErr atomic.Pointer[error]         // error with which the broker last exited or failed to start
 	started chan struct{}                 // closed after the first attempt to start
 	done    chan struct{}
 	err     error // error of the last shutdown; set before done is closed
@@ -53,7 +52,7 @@ func (n *Node) Start() *Node {
 	return n
 }
 
-// TryStart is like Start, but returns the error. The node is then down.
+// TryStart is like Start, but returns an error instead of failing the test. After an error the node is down.
 func (n *Node) TryStart(timeout time.Duration) error {
 	p := n.boot(false)
 	select {
@@ -107,7 +106,6 @@ func (n *Node) boot(restart bool) *process {
 	return p
 }
 
-// run runs one broker until it fails or ctx ends.
 func (p *process) run(ctx context.Context, cfg *broker.Config, started func()) {
 	exited := func(err error) {
 		cfg.Log.Error("broker exited", "error", err)
@@ -130,7 +128,7 @@ func (p *process) run(ctx context.Context, cfg *broker.Config, started func()) {
 		defer cancel()
 		return b.Shutdown(ctx)
 	}
-	stop := context.AfterFunc(ctx, func() { _ = shutdown() }) // the second call returns the error
+	stop := context.AfterFunc(ctx, func() { _ = shutdown() }) // the shutdown call below returns the same error
 	if err := b.Wait(); err != nil {
 		exited(err)
 	}
@@ -159,8 +157,8 @@ func (n *Node) TryStop() error {
 	return p.err
 }
 
-// Kill ends the process at once. Unsynced writes stay in the page cache. Injected disk faults end, except for a lack
-// of space and the latency.
+// Kill ends the broker's process immediately. Unsynced writes survive, as they would in the page cache. Injected disk
+// faults are cleared, but the free space and sync latency stay the same.
 func (n *Node) Kill() {
 	if p := n.process.Swap(nil); p != nil {
 		p.host.Kill()
@@ -174,7 +172,8 @@ func (n *Node) PowerOff() {
 	n.abandon(n.process.Swap(nil), n.SnapshotVolume())
 }
 
-// abandon gives the node a disk that a killed process cannot reach. p may be nil.
+// abandon gives the node a new disk with the given contents, and cancels the killed process p, which keeps the old
+// disk. p may be nil.
 func (n *Node) abandon(p *process, contents *faultfs.FS) {
 	old := n.disk
 	n.disk = old.With(contents)

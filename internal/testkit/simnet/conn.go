@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// windowBytes is how much a TCP sender can write before the receiver must read.
+// windowBytes is the number of unread bytes at which a TCP write blocks.
 const windowBytes = 512 << 10
 
 // segment is one write, or the end of the connection if data is nil.
@@ -29,14 +29,14 @@ type conn struct {
 	in       []segment
 	inBytes  int
 	err      error     // non-nil once this end has closed or failed
-	endedAt  time.Time // when the peer learns of err
+	endedAt  time.Time // time at which the peer sees that this end has closed
 	stranded bool
 
 	readDeadline, writeDeadline time.Time
 	readable, writable          signal
 
 	userTimeout      time.Duration
-	userTimeoutTimer *time.Timer // runs while the path is broken
+	userTimeoutTimer *time.Timer // fails the connection after userTimeout; runs only while traffic is blocked
 }
 
 var _ network.UserTimeout = (*conn)(nil)
@@ -127,7 +127,7 @@ func (c *conn) send(s segment) {
 	}
 }
 
-// fail ends this side. The peer reads what was sent before, and then the end of the stream.
+// fail closes this end with err. The peer can still read the data already sent, and then reads EOF.
 func (c *conn) fail(err error) {
 	if c.err != nil {
 		return
@@ -181,7 +181,7 @@ func (c *conn) LocalAddr() net.Addr  { return c.addr }
 func (c *conn) RemoteAddr() net.Addr { return c.peer.addr }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	_ = c.SetReadDeadline(t) // never fails
+	_ = c.SetReadDeadline(t) // SetReadDeadline never fails
 	return c.SetWriteDeadline(t)
 }
 

@@ -35,7 +35,7 @@ func (n *Network) Partition(groups ...[]string) {
 	}
 }
 
-// Delay adds a delay and a random part of jitter to one direction. Jitter reorders datagrams.
+// Delay adds a fixed delay and a random delay of up to jitter to one direction. Jitter reorders datagrams.
 func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
 	n.updateRules(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }
@@ -72,7 +72,6 @@ func (n *Network) Reset(a, b string) {
 // Strand permanently stalls the existing TCP connections between a and b, like a firewall that has lost its state.
 func (n *Network) Strand(a, b string) { n.eachConnBetween(a, b, func(c *conn) { c.stranded = true }) }
 
-// eachConnBetween calls f for both ends of each connection between a and b.
 func (n *Network) eachConnBetween(a, b string, f func(*conn)) {
 	n.applyChange(func() {
 		for c := range n.conns {
@@ -93,7 +92,7 @@ func (n *Network) updateRules(change func(*rule), links ...link) {
 	})
 }
 
-// applyChange runs f with mu held, and applies the result to dials and connections.
+// applyChange runs f with mu held, and then wakes dials and connections so that they see the changed rules.
 func (n *Network) applyChange(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

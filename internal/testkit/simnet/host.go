@@ -16,12 +16,13 @@ type Host struct {
 	n          *Network
 	name       string
 	dead       bool // the process has ended
-	poweredOff bool // the host has no power
+	poweredOff bool // PowerOff was called, so all traffic to and from the host is dropped
 }
 
 var _ network.Host = (*Host)(nil)
 
-// Host returns the process on a host. After Kill or PowerOff it starts a new one.
+// Host returns the network access of the current process on the named host. After Kill or PowerOff it returns a new
+// Host.
 func (n *Network) Host(name string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()

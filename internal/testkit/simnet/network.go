@@ -26,7 +26,7 @@ type Network struct {
 	links          map[link]rule
 	isolated       map[string]bool
 	lastPort       int
-	owners         map[int]string // host name by port, also after the socket has closed
+	owners         map[int]string // host name for each port; entries remain after the socket closes
 	listeners      map[int]*listener
 	sockets        map[int]*packetConn
 	conns          map[*conn]struct{}
@@ -84,7 +84,7 @@ func (s *signal) notify() {
 	}
 }
 
-// wait releases mu until s is notified or the earlier of two times is reached. Zero times do not count.
+// wait releases mu until s is notified or the earlier of a and b is reached. It ignores zero times.
 func (n *Network) wait(s *signal, a, b time.Time) {
 	changed := s.next()
 	n.mu.Unlock()

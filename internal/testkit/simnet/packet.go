@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// socketBytes is the receive buffer of a UDP socket.
+// socketBytes is the size of a UDP socket's receive buffer.
 const socketBytes = 8 << 20
 
 // datagram is a payload, or an ICMP error for a closed port if from is nil.
@@ -23,8 +23,8 @@ type datagram struct {
 type packetConn struct {
 	host     *Host
 	addr     *net.UDPAddr
-	remote   *net.UDPAddr // nil unless the socket is connected
-	in       []datagram   // in order of arrival
+	remote   *net.UDPAddr // the peer of a connected socket; otherwise nil
+	in       []datagram   // received datagrams, ordered by arrival time
 	inBytes  int
 	closed   bool
 	deadline time.Time

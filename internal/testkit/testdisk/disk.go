@@ -37,7 +37,7 @@ func (d *Disk) Usage(string) (total, free int64, err error) {
 	return d.total, d.free, nil
 }
 
-// discard runs an operation that discards the content of name.
+// discard runs op, which removes or replaces the named file, and adds the file's size to the free space.
 func (d *Disk) discard(name string, op func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

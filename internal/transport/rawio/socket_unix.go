@@ -35,7 +35,8 @@ func (w *Writer) LimitUnsent(bytes int) {
 	}
 }
 
-// TryWrite returns the number of bytes that the kernel accepted. The blocking write of the remainder reports any error.
+// TryWrite writes without blocking and returns the number of bytes written. It ignores errors, which the caller sees
+// when it writes the remainder with conn.Write.
 func (w *Writer) TryWrite(p []byte) int {
 	if w.raw == nil {
 		return 0
@@ -46,7 +47,6 @@ func (w *Writer) TryWrite(p []byte) int {
 	return max(w.n, 0)
 }
 
-// reader reads from a socket with sysRead.
 type reader struct {
 	raw     syscall.RawConn
 	attempt func(fd uintptr) bool
@@ -85,7 +85,6 @@ func (r *reader) Read(p []byte) (int, error) {
 	return r.n, nil
 }
 
-// rawSocket returns the connection's syscall.RawConn, or nil if it has no file descriptor.
 func rawSocket(conn net.Conn) syscall.RawConn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

@@ -11,8 +11,8 @@ import (
 func sysRead(fd uintptr, p []byte) (int, error)  { return rawCall(unix.SYS_READ, fd, p) }
 func sysWrite(fd uintptr, p []byte) (int, error) { return rawCall(unix.SYS_WRITE, fd, p) }
 
-// rawCall bypasses the scheduler, which is safe on a non-blocking socket. An ordinary system call wakes the scheduler's
-// monitor thread, which then hands the processor to another thread during a long write.
+// rawCall makes a system call without notifying the Go scheduler, which is safe on a non-blocking socket. An ordinary
+// call wakes the runtime's sysmon thread, which hands the processor to another thread during a long write.
 func rawCall(trap, fd uintptr, p []byte) (int, error) {
 	n, _, errno := unix.RawSyscall(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p))) //nolint:gosec // system call argument
 	if errno != 0 {

@@ -23,8 +23,8 @@ type Config struct {
 
 	// After KeepAlive without receiving anything, the connection sends a ping. After IdleTimeout it closes.
 	KeepAlive, IdleTimeout time.Duration
-	// Heartbeat is how often the peer must send something while it receives data. On a slow link, a ping would wait
-	// behind that data.
+	// Heartbeat is how often the peer must send a frame while it is receiving data. This proves liveness on a slow
+	// link, where a ping would be queued behind the data.
 	Heartbeat time.Duration
 
 	// HandshakeTimeout limits the handshakes of a Listener. Defaults to 5s.

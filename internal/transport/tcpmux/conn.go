@@ -20,8 +20,8 @@ type Conn struct {
 	peer   settings
 	side   uint32
 	socket *socket
-	secure io.ReadWriter // TLS over socket
-	rtt    time.Duration // estimated once, while connecting
+	secure io.ReadWriter // the TLS connection over socket, or socket itself if it is already encrypted
+	rtt    time.Duration // round-trip time, estimated once while connecting
 
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
@@ -29,20 +29,21 @@ type Conn struct {
 	flushers sync.WaitGroup
 	pings    atomic.Uint64
 
-	// turn is the right to send, and holds a token while no stream is sending. Channel waiters are served in order, so
-	// streams share a congested connection round-robin.
+	// turn is a lock that a stream must hold to send data. The channel contains a token while the lock is free. Channel
+	// waiters are served in order, so streams share a congested connection round-robin.
 	turn signal
-	// sendMu keeps frames in order from the time that they leave the queue. It is acquired before mu.
+	// sendMu is held from taking frames out of queue until they are written, which keeps them in order. Acquire it
+	// before mu.
 	sendMu sync.Mutex
 
-	mu         sync.Mutex // also guards the streams' state
+	mu         sync.Mutex // guards the fields below and the mutable fields of all streams
 	err        error
 	streams    map[uint32]*stream
 	nextID     [idStep]uint32          // next stream ID, indexed by initiator and kind
-	handler    transport.StreamHandler // nil until HandleStreams
+	handler    transport.StreamHandler // receives the peer's streams; nil until HandleStreams
 	kinds      [2]streamKind
-	queue      []byte // encoded frames that precede the next write
-	flushing   bool   // a goroutine is about to send queue
+	queue      []byte // encoded frames to send before the next DATA frame
+	flushing   bool   // a goroutine has been started to send queue
 	sendCredit int64
 	window     window
 	idleTimer  *time.Timer
@@ -76,7 +77,8 @@ func (c *Conn) start(peer settings, closed func()) {
 	}()
 }
 
-// fail ends the connection and its streams, and queues a last frame. It reports whether the connection was open.
+// fail ends the connection and its streams with err, and queues lastFrame. It returns false if the connection had
+// already ended.
 func (c *Conn) fail(err error, lastFrame []byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +136,6 @@ func (c *Conn) enqueue(typ frameType, id, value uint32) {
 	}
 }
 
-// unlockAndFlush releases mu and sends the queued frames.
 func (c *Conn) unlockAndFlush() {
 	queued := len(c.queue) > 0
 	c.mu.Unlock()
@@ -159,7 +160,8 @@ func (c *Conn) transmit(queued []byte, id uint32, data []byte) {
 	c.socket.corked.Store(true)
 	c.encrypt(queued)
 	if len(data) > 0 {
-		// Only the first TLS record is copied, to join it with the header.
+		// Copy only enough data to fill the first TLS record after the header. The rest is encrypted directly from
+		// data.
 		record := recordPool.get()
 		header{frameData, id, uint32(len(data))}.append(record[:0])
 		n := copy(record[headerLen:], data)
@@ -172,6 +174,6 @@ func (c *Conn) transmit(queued []byte, id uint32, data []byte) {
 
 func (c *Conn) encrypt(p []byte) {
 	if len(p) > 0 {
-		_, _ = c.secure.Write(p) // a failure of the socket or of TLS also ends the read loop, which reports it
+		_, _ = c.secure.Write(p) // the read loop reports socket and TLS failures
 	}
 }

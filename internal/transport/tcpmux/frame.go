@@ -31,7 +31,7 @@ const (
 	recordBytes    = 16 << 10
 	maxDataBytes   = 128 << 10
 	maxReasonBytes = 1 << 10
-	// maxCredit limits every setting and credit balance, which rules out overflow.
+	// maxCredit limits every setting and flow-control credit, so that arithmetic on them cannot overflow.
 	maxCredit = 1 << 42
 )
 
@@ -64,7 +64,7 @@ func kindOf(id uint32) uint32      { return id >> 1 & 1 }
 // settings is the first message in each direction.
 type settings struct {
 	streamWindow, connWindow int64
-	streams                  [2]int64 // stream limits, indexed by kind
+	streams                  [2]int64 // maximum number of open streams, indexed by bidi or uni
 	heartbeatMillis          int64
 }
 

@@ -35,7 +35,7 @@ func Client(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
 	return multiplex(ctx, secured, clientSide, cfg)
 }
 
-// Server is the accepting side of Client.
+// Server is like Client, for the side that accepted the connection.
 func Server(ctx context.Context, secured net.Conn, cfg *Config) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -53,7 +53,7 @@ func multiplex(ctx context.Context, secured net.Conn, side uint32, cfg *Config) 
 	return c, nil
 }
 
-// withProtocol returns a copy of base with this transport's settings, also applied to GetConfigForClient's result.
+// withProtocol returns a copy of base that requires TLS 1.3 and ALPN, also in the results of GetConfigForClient.
 func withProtocol(base *tls.Config) *tls.Config {
 	conf := base.Clone()
 	conf.MinVersion, conf.NextProtos = tls.VersionTLS13, []string{ALPN}

@@ -19,7 +19,7 @@ const (
 )
 
 // AdmitFunc accepts or rejects a connection before its handshake. ctx ends when the socket is closed. The returned
-// context, which must be derived from ctx, becomes the parent of the connection's.
+// context must be derived from ctx, and becomes the parent of the connection's context.
 type AdmitFunc func(ctx context.Context, remote net.Addr) (context.Context, error)
 
 // Listener implements transport.Listener. Handshakes run concurrently.
@@ -29,10 +29,10 @@ type Listener struct {
 	cfg   *Config
 	admit AdmitFunc
 
-	ctx   context.Context // ends with Close
+	ctx   context.Context // cancelled by Close
 	stop  context.CancelFunc
 	ready chan *Conn
-	tasks sync.WaitGroup // the accept loop, handshakes and connections
+	tasks sync.WaitGroup // tracks the accept loop, handshakes and open connections
 }
 
 // NewListener serves inner and takes ownership of it. If admit is nil, all connections are admitted.
@@ -68,7 +68,7 @@ func (l *Listener) admitConn(raw net.Conn) {
 	if l.admit != nil {
 		var err error
 		if ctx, err = l.admit(ctx, raw.RemoteAddr()); err != nil {
-			_ = raw.Close() // nothing was written
+			_ = raw.Close() // nothing was written, so a close error is harmless
 			release()
 			return
 		}
@@ -93,7 +93,7 @@ func (l *Listener) establish(c *Conn, release func()) {
 	select {
 	case l.ready <- c:
 	case <-l.ctx.Done():
-		_ = c.CloseWithError(0, "listener closed") // never fails
+		_ = c.CloseWithError(0, "listener closed") // CloseWithError never fails
 	}
 }
 

@@ -25,7 +25,7 @@ func (c *Conn) checkIdle() {
 	}
 }
 
-// sendLiveness sends a PING or PONG. It sends nothing if there is a backlog, whose arrival also proves liveness.
+// sendLiveness sends a PING or PONG, unless the socket has unsent bytes. Those prove liveness when they arrive.
 func (c *Conn) sendLiveness(typ frameType) {
 	if !c.socket.congested.Load() {
 		c.mu.Lock()

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// PushConn offers this package's socket to a protocol without multiplexing, such as Server-Sent Events. It is an ordinary
-// connection until Detach. After that, writes never block and the peer's bytes are discarded.
+// PushConn provides non-blocking writes for protocols without multiplexing, such as Server-Sent Events. It is an
+// ordinary connection until Detach. After Detach, writes never block and data from the peer is discarded.
 type PushConn struct {
 	net.Conn
-	socket *socket // nil until Detach
+	socket *socket // non-blocking writer; nil until Detach
 }
 
 // Detach switches the connection to non-blocking writes. It must not be called concurrently with Write.

@@ -73,7 +73,7 @@ func (c *Conn) deliver(id uint32, p []byte) error {
 	c.mu.Lock()
 	defer c.unlockAndFlush()
 	if c.err != nil {
-		return nil // the read loop continues until the peer closes
+		return nil // the connection has ended; discard frames until the peer closes the socket
 	}
 	n := int64(len(p))
 	switch s := c.streams[id]; {
@@ -81,7 +81,7 @@ func (c *Conn) deliver(id uint32, p []byte) error {
 		return protocolViolation("DATA frame on invalid stream %d", id)
 	case !c.window.receive(n):
 		return protocolViolation("DATA frame exceeds the connection's credit")
-	case s == nil || s.readErr != nil: // sent before the peer received STOP
+	case s == nil || s.readErr != nil: // discard data that the peer sent before it received our STOP frame
 		c.window.unread -= n
 	case !s.window.receive(n):
 		return protocolViolation("DATA frame exceeds the credit of stream %d", id)
@@ -110,13 +110,13 @@ func (c *Conn) handleControl(h header) error {
 	c.mu.Lock()
 	defer c.unlockAndFlush()
 	if c.err != nil {
-		return nil // the read loop continues until the peer closes
+		return nil // the connection has ended; discard frames until the peer closes the socket
 	}
 	switch h.typ {
 	case frameOpen:
 		return c.handleOpen(h.id)
 	case frameConnCredit:
-		return addCredit(&c.sendCredit, h.value, c.socket.drained) // the stream that has the turn waits on drained
+		return addCredit(&c.sendCredit, h.value, c.socket.drained) // a writer without connection credit waits on drained
 	case frameOpenCredit:
 		if h.id > uni {
 			return protocolViolation("unknown stream kind %d", h.id)
@@ -149,7 +149,7 @@ func (c *Conn) handleStreamControl(h header, validDirection bool) error {
 	switch s := c.streams[h.id]; {
 	case !validDirection || !c.wasOpened(h.id):
 		return protocolViolation("frame type %d on invalid stream %d", h.typ, h.id)
-	case s == nil: // retired while the frame was in flight
+	case s == nil: // the stream ended while the frame was in flight
 	case h.typ == frameFin:
 		s.endReceive(io.EOF)
 	case h.typ == frameReset:
@@ -162,8 +162,8 @@ func (c *Conn) handleStreamControl(h header, validDirection bool) error {
 	return nil
 }
 
-// addCredit adds n to a balance. It wakes the waiter only if the balance was 0, because waking a stream that is waiting
-// for the turn would cost it its position in the queue.
+// addCredit adds n to a credit balance. It wakes the waiter only if the balance was 0, because a stream that is woken
+// while it waits for Conn.turn loses its position in the queue.
 func addCredit(balance *int64, n uint32, waiter signal) error {
 	if *balance == 0 {
 		waiter.notify()

@@ -27,8 +27,8 @@ func (s *stream) Write(p []byte) (int, error) {
 	return written, nil
 }
 
-// writeFrame sends a prefix of p. It waits for stream credit before it takes the connection's turn, so that a stalled
-// stream never holds the turn.
+// writeFrame sends a prefix of p as one frame. It waits for stream credit before it acquires Conn.turn, so that a
+// stalled stream never blocks other streams.
 func (s *stream) writeFrame(p []byte) (int, error) {
 	c := s.conn
 	hasTurn := false
@@ -59,7 +59,8 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 	}
 }
 
-// send transmits a prefix of p of at least atLeast bytes, or nothing, and returns its length. The caller has the turn.
+// send transmits a prefix of p and returns its length. It returns 0 if fewer than atLeast bytes can be sent now. The
+// caller holds Conn.turn.
 func (s *stream) send(p []byte, atLeast int) int {
 	c := s.conn
 	c.sendMu.Lock()

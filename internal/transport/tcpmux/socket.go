@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxBacklog limits the bytes that wait for the kernel. Data uses at most maxDataBytes of it, so only a peer that
-	// provokes control frames without reading them reaches the limit.
+	// maxBacklog limits the bytes that the kernel has not accepted yet. Stream data accounts for at most maxDataBytes,
+	// so only a peer that triggers control frames without reading them can reach the limit.
 	maxBacklog = 1 << 20
 	// lingerTimeout is how long a closing connection waits for the peer to close. Closing a socket while the peer still sends
 	// resets it, which discards unsent data and the reason for closing.
@@ -31,10 +31,10 @@ type socket struct {
 	drained  signal // notified when congested becomes false
 	openedAt time.Time
 
-	congested           atomic.Bool // there is a backlog, or a write failed; changed under mu
-	corked              atomic.Bool // Write collects TLS records for one system call
+	congested           atomic.Bool // set while there is a backlog, and after a failed write; changed under mu
+	corked              atomic.Bool // while set, Write only buffers, so that uncork sends everything in one system call
 	bytesSent, reads    atomic.Uint64
-	lastRead, lastWrite atomic.Int64 // socket age at the last read and write
+	lastRead, lastWrite atomic.Int64 // times of the last read and write, as durations since openedAt
 	draining            sync.WaitGroup
 
 	mu      sync.Mutex
@@ -126,8 +126,8 @@ func (s *socket) drain(buf *[]byte, offset int) {
 	s.drained.notify()
 }
 
-// fail stops writing. The read loop closes the connection, because the peer's reason may still be unread. The caller
-// holds mu.
+// fail records err and stops further writes. It leaves closing the socket to the read loop, which may still receive the
+// peer's CLOSE frame. The caller holds mu.
 func (s *socket) fail(err error) {
 	if s.err == nil {
 		s.err, s.pending = err, nil
@@ -138,7 +138,7 @@ func (s *socket) fail(err error) {
 
 // expireAfter makes reads and writes fail after d.
 func (s *socket) expireAfter(d time.Duration) {
-	_ = s.SetDeadline(time.Now().Add(d)) // fails only on a closed socket
+	_ = s.SetDeadline(time.Now().Add(d)) // SetDeadline fails only if the socket is already closed
 }
 
 func (s *socket) writeError() error {
@@ -152,6 +152,6 @@ func (s *socket) shutdown() {
 	s.mu.Lock()
 	s.fail(net.ErrClosed)
 	s.mu.Unlock()
-	_ = s.Close() // the connection's error is already known
+	_ = s.Close() // the connection has already failed, so a close error adds nothing
 	s.draining.Wait()
 }

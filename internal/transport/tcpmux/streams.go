@@ -13,8 +13,8 @@ import (
 
 // streamKind is a connection's state for either its bidirectional or its unidirectional streams.
 type streamKind struct {
-	credit, peerCredit   int64     // streams that each end may still open
-	incoming             []*stream // not accepted yet; limited by peerCredit
+	credit, peerCredit   int64     // number of streams that this end and the peer may still open
+	incoming             []*stream // streams that the peer opened and the application has not accepted yet
 	openable, acceptable signal
 }
 
@@ -33,11 +33,11 @@ type stream struct {
 
 	readable     signal
 	readDeadline time.Time
-	readErr      error // returned once buffer is empty
-	readDone     bool  // the application has seen readErr or cancelled
+	readErr      error // error that Read returns once buffer is empty
+	readDone     bool  // Read has returned readErr, or CancelRead was called
 	buffer       byteQueue
 	window       window
-	lastGrant    time.Duration // age of the socket at the last grant of credit
+	lastGrant    time.Duration // time of the last credit grant, as a duration since the socket opened
 }
 
 // newStream registers the next stream of its initiator and kind. The caller holds mu.
@@ -100,7 +100,7 @@ func (c *Conn) open(ctx context.Context, kind uint32) (transport.Stream, error) 
 	}
 	defer c.mu.Unlock()
 	k.credit--
-	c.enqueue(frameOpen, id, 0) // sent with the next frame
+	c.enqueue(frameOpen, id, 0) // not flushed, so it is sent together with the next frame
 	return c.newStream(id), nil
 }
 
@@ -118,7 +118,7 @@ func (c *Conn) accept(ctx context.Context, kind uint32) (transport.Stream, error
 
 // lockWhen waits until ready reports true. It returns with mu held, unless it returns an error.
 func (c *Conn) lockWhen(ctx context.Context, changed signal, ready func() bool) error {
-	defer changed.notify() // one notification may stand for several waiters
+	defer changed.notify() // wake the next waiter, because a signal wakes only one
 	for ctx.Err() == nil {
 		c.mu.Lock()
 		if c.err == nil && ready() {

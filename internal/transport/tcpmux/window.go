@@ -17,7 +17,7 @@ type window struct {
 
 func newWindow(size int64) window { return window{size: size, credit: size} }
 
-// receive accounts for n bytes and reports whether the peer had credit for them.
+// receive records the arrival of n bytes. It returns false if they exceed the peer's credit.
 func (w *window) receive(n int64) bool {
 	if n > w.credit {
 		return false
@@ -27,18 +27,18 @@ func (w *window) receive(n int64) bool {
 	return true
 }
 
-// ungranted returns the free space that the peer has no credit for.
 func (w *window) ungranted() int64 { return w.size - w.unread - w.credit }
 
-// grant returns the credit to send to the peer.
+// grant turns the free space into credit and returns the amount, which the caller must send to the peer.
 func (w *window) grant() uint32 {
 	n := min(w.ungranted(), math.MaxUint32)
 	w.credit += n
 	return uint32(n)
 }
 
-// updateWindow grants connection credit once the peer has used half of the free space, even if stalled streams leave
-// little free. It first grows the window if unread data or streamWindow exceeds half its size. The caller holds mu.
+// updateWindow doubles the connection window if unread data or streamWindow exceeds half of it. It then grants credit
+// if the peer has used half of the space that unread data leaves free, so that stalled streams do not block the others.
+// The caller holds mu.
 func (c *Conn) updateWindow(streamWindow int64) {
 	w := &c.window
 	delta := min(w.size, min(c.cfg.MaxConnWindow, maxCredit)-w.size)
@@ -69,8 +69,9 @@ func (s *stream) returnCredit(n int64) {
 	c.updateWindow(w.size)
 }
 
-// creditDue reports whether to grant stream credit. A fast reader grants half a window at a time, to save system calls.
-// A slow reader grants a quarter, as in quic-go, so that a write deadline tolerates the same rate on both transports.
+// creditDue reports whether to grant stream credit. Credit is granted after half a window was read, to save system
+// calls. For a slow reader it is granted after a quarter, as in quic-go, so that write deadlines behave alike on TCP
+// and QUIC.
 func (s *stream) creditDue() bool {
 	quarters := 4 * s.window.ungranted() / s.window.size
 	return s.readErr == nil && (quarters >= 2 || quarters == 1 && s.conn.socket.age()-s.lastGrant >= slowReaderThreshold)
