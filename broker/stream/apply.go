@@ -9,10 +9,10 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Apply appends committed batches to a replica and stores their outcomes in results, which must be at least as long.
-// term and at (Unix microseconds) must be the same on every replica. Records that the log already contains are not
-// written again. A generation-start record precedes the first record of each term, except the shard's first record.
-// After an error nothing has changed, and the caller must repeat the call. Calls must not overlap.
+// Apply appends committed batches to a replica and stores their outcomes in results, which needs one element per batch.
+// The Raft term and the append time at (Unix microseconds) must be the same on every replica. Records that the log
+// already contains are not written again. A generation-start record precedes the first record of each term, except the
+// shard's first record. After an error nothing has changed, and the caller must retry. Calls must not overlap.
 func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) error {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -44,7 +44,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		to |= toRing
 	}
 	from, before := r.next, r.staging
-	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also extend the log
+	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // the log may be newer than at, because repair and catch-up also append
 	if err := r.appendNew(g.records); err != nil {
 		r.producers.discardPending()
 		if ring {
@@ -54,7 +54,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		return err
 	}
 	r.producers.commitPending()
-	clear(r.publishes) // release the references to the records
+	clear(r.publishes) // lets the garbage collector free the batches' records
 	r.term = term
 	for _, f := range g.frames {
 		s.tail.makeVisible(f.chunk, f.upTo, f.entries)

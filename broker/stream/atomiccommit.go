@@ -12,13 +12,14 @@ const (
 	MaxCommitChanges   = 1024
 	MaxStateKeyBytes   = 1 << 10
 	MaxStateValueBytes = 1 << 20
-	// MaxCommitBytes limits the event, keys and values of one commit.
+	// MaxCommitBytes limits the total size of the event, keys and values of one commit.
 	MaxCommitBytes = 8 << 20
-	// MaxStateBytes limits a shard's state map. Replicas must agree on it, so it is part of the stored format.
+	// MaxStateBytes limits a shard's state map. All replicas must use the same limit, so it is part of the stored
+	// format.
 	MaxStateBytes = 256 << 20
 )
 
-// maxUndoBytes limits the replaced values that a commit stores in its record for point-in-time restores.
+// maxUndoBytes limits the size of the previous values that a commit saves in its record for point-in-time restores.
 const maxUndoBytes = 4 << 20
 
 // StateChange sets or deletes a key of a shard's state map.
@@ -37,7 +38,7 @@ type Commit struct {
 	// Key and Publisher are stored with the event. A nil Key means that the event has no key.
 	Key       []byte
 	Publisher string
-	// Shards is the shard count by which the commit was routed. See FenceCommits.
+	// Shards is the number of shards that the stream had when the commit was routed. See FenceCommits.
 	Shards uint32
 }
 

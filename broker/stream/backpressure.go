@@ -20,7 +20,7 @@ type blockers struct {
 	progress chan struct{} // wakes the waiting writer; capacity 1
 
 	mu   sync.Mutex
-	subs map[*Subscription]time.Time // when each began to block the writer; zero if it is not blocking
+	subs map[*Subscription]time.Time // when each subscription began to block the writer; zero if it is not blocking
 }
 
 func (b *blockers) active() bool { return b.count.Load() > 0 }
@@ -28,7 +28,7 @@ func (b *blockers) active() bool { return b.count.Load() > 0 }
 func (b *blockers) add(s *Subscription) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.queue.Load().OnFull != Block { // checked under mu, because the policy can change
+	if s.queue.Load().OnFull != Block { // the policy can change concurrently, so it is checked under mu
 		return
 	}
 	if b.subs == nil {
@@ -60,7 +60,7 @@ func (b *blockers) signal() {
 	}
 }
 
-// minPosition returns the position of the slowest blocker. A memory shard's ring must retain the batches from there on.
+// minPosition returns the position of the slowest subscription. A memory shard's ring must retain all later batches.
 func (b *blockers) minPosition() (at position) {
 	at = position{math.MaxUint64, math.MaxUint64}
 	b.mu.Lock()
@@ -73,8 +73,9 @@ func (b *blockers) minPosition() (at position) {
 	return at
 }
 
-// findFull reports whether any subscription's queue is full, counting batches up to staged, and returns the earliest
-// time at which one times out. It removes and flags the subscriptions that have been full for limit.
+// findFull reports whether any subscription's queue is full, counting the uncommitted batches up to staged. It also
+// returns the earliest time at which a full subscription times out. A subscription that has been full for the duration
+// limit is removed from the set and marked as timed out.
 func (b *blockers) findFull(staged, committed position, now time.Time, limit time.Duration) (deadline time.Time, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -84,7 +85,7 @@ func (b *blockers) findFull(staged, committed position, now time.Time, limit tim
 			b.subs[s] = time.Time{}
 			continue
 		}
-		if since.IsZero() || committed.minus(at) == (position{}) { // time spent waiting for a commit does not count
+		if since.IsZero() || committed.minus(at) == (position{}) { // restart the timeout if the subscriber has read everything committed
 			since = now
 			b.subs[s] = now
 		}
@@ -101,9 +102,9 @@ func (b *blockers) findFull(staged, committed position, now time.Time, limit tim
 	return deadline, found
 }
 
-// waitForBlockers implements the Block policy. It waits until no subscription's queue is full, and times out those that
-// stay full for BlockTimeout. If PublishWait has passed since the oldest publish was queued, it counts the publishes as
-// blocked and returns the error to reject them with.
+// waitForBlockers implements the Block policy. It waits until no subscription's queue is full, and times out the
+// subscriptions that stay full for BlockTimeout. since is when the oldest publish was queued. Once PublishWait has
+// passed after that, it counts the publishes as blocked and returns the error to reject them with.
 func (s *Shard) waitForBlockers(since time.Time, publishes int) error {
 	if !s.blockers.active() {
 		return nil
@@ -111,9 +112,9 @@ func (s *Shard) waitForBlockers(since time.Time, publishes int) error {
 	b := &s.blockers
 	b.waiting.Store(true)
 	defer b.waiting.Store(false)
-	for s.writeError() == nil { // if the log has failed, the append reports the error
+	for s.writeError() == nil { // if the log has failed, stop waiting and let the append report the error
 		now := s.cfg.Now()
-		if since.IsZero() { // the subscription was created after the publish was queued
+		if since.IsZero() { // no subscription could block the publish when it was queued
 			since = now
 		}
 		deadline, full := b.findFull(s.writer.pendingEnd(), s.tail.position(), now, s.cfg.BlockTimeout)

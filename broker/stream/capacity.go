@@ -11,7 +11,7 @@ import (
 // fullRetryAfter is the retry delay of a publish to a full shard. Only expiry or an administrator frees space.
 const fullRetryAfter = 5 * time.Second
 
-// Room returns the bytes that the batch counts against Config.MaxBytes. Its stored size can be slightly larger.
+// Room returns the number of bytes that the batch counts against Config.MaxBytes. The stored batch can be a bit larger.
 func (p *Publish) Room() int64 { return int64(p.Records.Size() + wire.OffsetFrameOverhead) }
 
 // NoRoom returns the error for a publish to a shard that has reached maxBytes.

@@ -12,7 +12,7 @@ type Clock interface {
 	MayExpireKeys() bool
 }
 
-// trustedClock is a Clock that is never wrong.
+// trustedClock is a Clock that assumes that the function always returns the correct time.
 type trustedClock func() time.Time
 
 func (c trustedClock) Now() time.Time                        { return c() }

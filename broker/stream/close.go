@@ -49,8 +49,8 @@ func (s *Shard) Close(ctx context.Context, reason EndReason) error {
 	return err
 }
 
-// CloseLog closes the shard's log or history. Call it after the subscriptions have ended. Unless one remains, it also
-// frees the tail ring, because publisher sessions can reference the shard for as long as they are connected.
+// CloseLog closes the shard's log or history. Call it after the subscriptions have ended. If no subscription remains,
+// it also frees the tail ring, because a publisher's session can reference the closed shard until it disconnects.
 func (s *Shard) CloseLog() error {
 	if s.Info().Subscriptions == 0 {
 		s.releaseRing()
@@ -65,7 +65,7 @@ func (s *Shard) releaseRing() {
 	s.tail.clear()
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	if !s.queue.running { // a running sequencer still owns the chunk
+	if !s.queue.running { // a running sequencer may still be writing to the ring's newest chunk
 		s.writer.releaseChunk()
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// commandQueueBytes limits the commands that wait on an unreplicated shard.
+	// commandQueueBytes limits the total size of the queued commands of an unreplicated shard.
 	commandQueueBytes = 64 << 20
 	// commandOverhead approximates the memory of a waiting command beyond its data.
 	commandOverhead = 256
@@ -22,9 +22,9 @@ const (
 type StateLog interface {
 	// TakeState returns the state that was recovered when the log opened. It is called once.
 	TakeState() *shardstate.State
-	// CommitState atomically stores changes and appends records. When it returns, they and all
-	// records below mark are durable. Nothing was written after an error, unless it wraps
-	// ErrOutcomeUnknown or seglog.ErrPoisoned.
+	// CommitState atomically stores changes and appends records. When it returns, the changes, the new records and all
+	// records below mark are durable. After an error nothing was written, unless the error wraps ErrOutcomeUnknown or
+	// seglog.ErrPoisoned.
 	CommitState(state *shardstate.State, changes []shardstate.Change, records []seglog.Record, mark uint64) error
 }
 
@@ -33,7 +33,7 @@ type commandQueue struct {
 	waiting      []*Publish
 	waitingBytes int
 	running      bool
-	// While preempting is set, the sequencer stops after it has dequeued publishesAhead more publishes.
+	// preempting is set while commands wait for the sequencer, which then stops after publishesAhead more publishes.
 	preempting     bool
 	publishesAhead int
 }
@@ -101,7 +101,7 @@ func (w *sequencer) runCommands() {
 		results, finished := make([]Result, len(commands)), make(chan struct{})
 		w.writeCommands(commands, appends, results, func(written Result) {
 			for i, p := range commands {
-				if written.Err != nil { // even a rejection may depend on a command that was not written
+				if written.Err != nil { // a rejected command fails too: its rejection may depend on an unwritten command
 					results[i] = written
 				}
 				p.Done(results[i])
@@ -124,12 +124,12 @@ func (w *sequencer) preempt() error {
 	q := &w.shard.queue
 	q.mu.Lock()
 	w.commands.preempting, w.commands.publishesAhead = true, len(q.waiting)
-	start := w.tryStartLocked() // publishes may be in a commit delay
+	start := w.tryStartLocked() // do not let the queued publishes wait for the commit delay
 	q.mu.Unlock()
 	if start {
 		w.writeQueued(false)
 	}
-	err := w.becomeSequencer(context.Background()) // Close ends the wait
+	err := w.becomeSequencer(context.Background()) // needs no timeout, because Close ends the wait
 	q.mu.Lock()
 	w.commands.preempting = false
 	q.mu.Unlock()
@@ -164,7 +164,7 @@ func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []R
 	w.store.write(g, from, before)
 }
 
-// executeCommands runs commands in g.stateBatch, adds those that append records to g, and returns their time.
+// executeCommands runs commands in g.stateBatch and adds those that append records to g. It returns their timestamp.
 func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends bool, results []Result) int64 {
 	var in shardstate.Input
 	var blocked error
@@ -192,7 +192,7 @@ func (w *sequencer) executeCommands(g *writeGroup, commands []*Publish, appends 
 	return in.TimeMicros
 }
 
-// commitChanges commits a batch that appends no records. Publishes continue meanwhile.
+// commitChanges commits a batch of state changes that appends no records. It does not block publishes.
 func (w *sequencer) commitChanges(batch *shardstate.Batch) error {
 	if len(batch.Changes()) == 0 {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"felix.dev/felix/broker/internal/commitdelay"
 )
 
-// minDelayRecords is the lowest load that enables the commit delay. Below it, a publish waits for at most two syncs.
+// minDelayRecords is the minimum number of just-committed and queued records that enables the commit delay. With fewer
+// records, a publish waits for at most two syncs.
 const minDelayRecords = 16
 
 // beginDelay starts the commit delay after the last write groups in flight have committed. The caller holds queue.mu.
@@ -17,7 +18,7 @@ func (w *sequencer) beginDelay(committed []*writeGroup) {
 		c.Publishes += len(group.publishes)
 		c.Records += countRecords(group.publishes)
 	}
-	if c.Records == 0 || c.Records+c.Queued < minDelayRecords { // commands and imports have no records here
+	if c.Records == 0 || c.Records+c.Queued < minDelayRecords { // commands and imports count as zero records
 		return
 	}
 	switch limit := w.delay.Begin(now, c); {
@@ -29,7 +30,7 @@ func (w *sequencer) beginDelay(committed []*writeGroup) {
 	}
 }
 
-// expireDelay writes the publishes that arrived in time. It does nothing after Close, which leaves none waiting.
+// expireDelay ends the commit delay and writes the queued publishes. After Close the queue is empty, so it is a no-op.
 func (w *sequencer) expireDelay() {
 	w.shard.queue.mu.Lock()
 	w.delay.Update(time.Now(), 0)

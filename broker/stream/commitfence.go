@@ -10,7 +10,8 @@ import (
 )
 
 // commitFence rejects state changes while shards are added, because adding shards routes keys to different shards. A
-// commit increments inFlight before it reads required, and FenceCommits does the reverse, so one sees the other.
+// commit increments inFlight before it reads required, and FenceCommits sets required before it reads inFlight.
+// Therefore either the commit sees the fence, or FenceCommits sees the commit.
 type commitFence struct {
 	inFlight atomic.Int64 // number of running commits that change state
 	required atomic.Pointer[requiredShards]
@@ -34,8 +35,8 @@ func (f *commitFence) enter(shards uint32) error {
 func (f *commitFence) leave() { f.inFlight.Add(-1) }
 
 // FenceCommits prepares the shard for its stream to grow to count shards. It reports whether the state map has keys or
-// is being changed. Otherwise, the shard rejects the changes of commits that were routed among fewer shards, for the
-// given time or until UnfenceCommits.
+// is being changed. If the map is empty, the shard rejects state changes from commits that were routed with a lower
+// shard count, until the duration limit has passed or UnfenceCommits is called.
 func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Duration) (hasState bool, err error) {
 	if s.Tables().Len(shardstate.TableCommits) > 0 {
 		return true, nil

@@ -19,10 +19,10 @@ func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
 	return framezip.Append(dst, frames)
 }
 
-// SetCompression changes Config.Compress. Running subscriptions apply it from their next piece.
+// SetCompression changes Config.Compress. Running subscriptions use the new setting from their next write.
 func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
 
-// syncCompression selects the shape that matches the shard's setting, and reports whether it is compressed.
+// syncCompression switches the subscription's encoding to match the shard's setting. It returns true if compressed.
 func (s *Subscription) syncCompression() bool {
 	want := s.opts.Compressed && s.shard.compress.Load()
 	if want == s.compressed {

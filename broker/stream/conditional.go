@@ -54,7 +54,7 @@ func withOrigin(r wire.Records, key []byte, publisher string) wire.Records {
 type conditionalWrite struct {
 	expected *uint64
 	records  wire.Records
-	payload  []byte // its format depends on the state machine
+	payload  []byte // additional command data, in a format that the state machine defines
 }
 
 const (
@@ -101,7 +101,7 @@ func (w *conditionalWrite) checkOffset(tx *shardstate.Tx) error {
 	return nil
 }
 
-// writeIf executes a conditional write and returns the offset that its machine reports.
+// writeIf executes a conditional write on the given state machine and returns the resulting offset.
 func (s *Shard) writeIf(ctx context.Context, machine shardstate.MachineID, w conditionalWrite) (uint64, error) {
 	if !s.hasHistory() {
 		return 0, noHistoryError()

@@ -23,13 +23,13 @@ type Config struct {
 	BlockTimeout time.Duration
 	// PublishWait is how long a publish may be blocked before it fails. The default, 10 s, is below client timeouts.
 	PublishWait time.Duration
-	// PollInterval limits the delay that a lost wake-up can cause. The default is 5 s.
+	// PollInterval is how often idle subscriptions check for records in case a wake-up was lost. The default is 5 s.
 	PollInterval time.Duration
 	// BatchEvents and BatchBytes limit a frame that merges small publishes. The defaults are 64 and 256 KiB.
 	BatchEvents int
 	BatchBytes  int
-	// MaxBytes, if not 0, is the size at which the shard rejects publishes. A memory shard's ring then evicts nothing
-	// for size. For a replica, the Proposer enforces the limit.
+	// MaxBytes, if not 0, is the size at which the shard rejects publishes. A memory shard with this limit never evicts
+	// records to free space. For a replica, the Proposer enforces the limit.
 	MaxBytes int64
 	// MaxAge is the age at which records leave the ring of a memory shard or a mirror, or 0 for no limit. A mirror then
 	// reads them from its history. Other shards use the retention of their log (see Shard.Retain).
@@ -41,9 +41,9 @@ type Config struct {
 	// First is the first offset of a memory shard. It must exceed every offset ever assigned under the shard's name.
 	First uint64
 	// Reserve durably records that a memory shard's offsets below upTo must never be reused, even after a crash. It
-	// returns the end of the reserved range, and is called again before an offset beyond that range is assigned.
+	// returns the end of the reserved range. The shard calls it again before assigning an offset beyond that range.
 	Reserve func(upTo uint64) (mark uint64, err error)
-	// StateEnabled reports whether a shard without state may accept commands. Nil means that it may.
+	// StateEnabled reports whether a shard that has no state yet may accept commands. If nil, commands are accepted.
 	StateEnabled func() bool
 
 	// Clock timestamps and expires records. If it is nil, Now is used.

@@ -50,7 +50,7 @@ func (s *Subscription) setQueue(q Queue) {
 	}
 	s.shard.blockers.remove(s)
 	switch {
-	case q.OnFull == CatchUp: // if the policy changes again, the limit applies once the subscriber has caught up
+	case q.OnFull == CatchUp: // after a later policy change, the lag limit must wait until the subscriber has caught up
 		s.lagLimited.Store(false)
 	case s.lagLimited.Load() && s.stopReason.Load() == 0:
 		s.shard.blockers.add(s)

@@ -14,9 +14,9 @@ type durableShard struct {
 	sequencer
 	localLog
 	stateLog StateLog // nil if the log cannot store state
-	// appendMu prevents a segment roll, which stores the producer state, while that state is behind the log.
+	// appendMu is held until the producer state matches the log. It blocks segment rolls, which store that state.
 	appendMu  iolock.Mutex
-	committed []*writeGroup // scratch space of handleLogCommit
+	committed []*writeGroup // slice that handleLogCommit reuses to avoid allocations
 }
 
 func openDurable(cfg Config, openLog func(Hooks) (Log, error)) (*Shard, error) {
@@ -45,13 +45,13 @@ func (d *durableShard) reserveOffsets(uint64) error { return nil }
 func (d *durableShard) acceptsCommands() bool       { return d.stateLog != nil }
 
 func (d *durableShard) write(g *writeGroup, from uint64, before stagingCursor) {
-	g.refs.Add(1) // the commit can release the group before the log has finished reading it
+	g.refs.Add(1) // otherwise a fast commit could recycle g while the log is still reading it
 	defer g.release()
 	g.appendedAt = time.Now()
 	d.shard.queue.addInFlight(g)
 	if err := d.appendToLog(g, from); err != nil {
 		failure := d.handleAppendError(err)
-		if d.shard.queue.removeInFlight(g) { // otherwise the log was poisoned, which has failed the group
+		if d.shard.queue.removeInFlight(g) { // if g is no longer in flight, poison has already failed it
 			d.unstage(from, before)
 			g.fail(failure)
 		}
@@ -86,13 +86,13 @@ func (d *durableShard) commitState(batch *shardstate.Batch) error {
 // handleAppendError returns the error for a failed write, and fails the shard if its log is poisoned.
 func (d *durableShard) handleAppendError(err error) *Error {
 	failure := appendError(err)
-	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have reported it yet
+	if errors.Is(err, seglog.ErrPoisoned) { // the log may not have called handleLogCommit with this error yet
 		d.shard.failure.Store(failure)
 	}
 	return failure
 }
 
-// handleLogCommit commits the write groups below next. The log calls it, with an error if the log is poisoned.
+// handleLogCommit is the log's callback. It commits the write groups below next. err is set if the log is poisoned.
 func (d *durableShard) handleLogCommit(next uint64, err error) {
 	if err != nil {
 		d.poison(err)
@@ -117,7 +117,7 @@ func (d *durableShard) handleLogCommit(next uint64, err error) {
 	d.commit(done...)
 	clear(done)
 	d.committed = done
-	if start { // use a new goroutine, because an append can wait for the log's goroutine
+	if start { // an append can wait for the log's goroutine, which is running this callback, so drain needs its own
 		d.shard.tasks.Go(d.drain)
 	}
 }

@@ -59,7 +59,7 @@ type Moved struct {
 // the committed records. Only the first call has an effect.
 func (s *Subscription) Stop(reason EndReason) { s.StopWithError(reason, nil) }
 
-// StopError returns the error to send to a subscriber that ended for reason, or nil if there is none.
+// StopError returns the error passed to StopWithError, or nil if the subscription was not stopped with this reason.
 func (s *Subscription) StopError(reason EndReason) *wire.ErrorMsg {
 	if EndReason(s.stopReason.Load()) != reason {
 		return nil
@@ -85,7 +85,7 @@ func (s *Subscription) OnStop(f func(EndReason)) { s.onStop.Store(&f) }
 // AtOnce reports whether r ends a subscription without waiting for committed records or for a stalled write.
 func (r EndReason) AtOnce() bool { return r == EndRemoved || r == EndForbidden }
 
-// Removed returns the reason passed to Stop if it ends the subscription immediately (see AtOnce), and otherwise 0.
+// Removed returns the reason passed to Stop if that reason ends the subscription immediately (see AtOnce), or else 0.
 func (s *Subscription) Removed() EndReason {
 	if r := EndReason(s.stopReason.Load()); r.AtOnce() {
 		return r
@@ -93,13 +93,13 @@ func (s *Subscription) Removed() EndReason {
 	return 0
 }
 
-// checkEnd reports whether the subscription has ended. It also applies expiry and a block timeout to the cursor.
+// checkEnd reports whether the subscription has ended. It also handles expired records and a Block policy timeout.
 func (s *Subscription) checkEnd() (Status, bool) {
 	if s.end.Reason != 0 {
 		return Ended, true
 	}
 	switch r := EndReason(s.stopReason.Load()); r {
-	case 0, EndDeleted, EndShutdown, EndMoved: // committed records are delivered first
+	case 0, EndDeleted, EndShutdown, EndMoved: // not stopped, or the committed records must be delivered before the end
 	default:
 		return s.finish(r, nil), true
 	}
@@ -107,7 +107,7 @@ func (s *Subscription) checkEnd() (Status, bool) {
 		if !s.shard.store.isRemote() {
 			return s.finish(EndTooOld, &seglog.TooOldError{Requested: next, Oldest: oldest}), true
 		}
-		s.cursor, s.midFrame = cursor{}, false // the history decides whether the record is retained
+		s.cursor, s.midFrame = cursor{}, false // leave the ring; the remote history may still have the record
 	}
 	if s.blockTimedOut.Load() {
 		s.blockTimedOut.Store(false)
@@ -122,7 +122,7 @@ func (s *Subscription) finish(r EndReason, err error) Status {
 		if r == EndMoved {
 			s.end.Moved = s.moved.Load()
 		}
-		if s.queue.Load().OnFull == Block { // publishers need not wait while the client is notified
+		if s.queue.Load().OnFull == Block { // unblock publishers now, because notifying the client can be slow
 			s.shard.blockers.remove(s)
 		}
 	}

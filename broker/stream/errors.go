@@ -71,7 +71,7 @@ type CursorError struct {
 	Requested, Available uint64
 }
 
-// TrimmedError is a CursorError with the headers of an upstream shard's newest trim.
+// TrimmedError is a CursorError that also carries the headers of the upstream shard's latest trim record.
 type TrimmedError struct {
 	*CursorError
 
@@ -102,8 +102,8 @@ const (
 // RefusedError rejects an idempotent publish. Nothing was appended.
 type RefusedError struct {
 	Reason   Refusal
-	Expected uint64 // with SequenceGap, the next expected sequence number
-	Offset   uint64 // with SequenceReused, the offset of the original batch
+	Expected uint64 // next expected sequence number; set only for SequenceGap
+	Offset   uint64 // offset of the original batch; set only for SequenceReused
 }
 
 func (e *RefusedError) Error() string {

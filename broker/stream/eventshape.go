@@ -12,11 +12,11 @@ type EventShape struct {
 	Offsets bool
 	// Times and Publishers select the protocol's optional fields.
 	Times, Publishers bool
-	// Metadata selects the record metadata extension instead. It implies Offsets.
+	// Metadata selects the record metadata extension, which overrides Times and Publishers. It implies Offsets.
 	Metadata bool
 }
 
-// Append implements Shape. It omits the time of a record that would not fit a frame with it.
+// Append implements Shape. It omits a record's timestamp if the record would otherwise exceed the frame size limit.
 func (s EventShape) Append(dst []byte, f *Frame) ([]byte, error) {
 	e := wire.Events{HasOffsets: s.Offsets || s.Metadata, Base: f.Base, HasSkipped: f.Skipped > 0, Skipped: f.Skipped, Records: f.Records}
 	switch {
@@ -49,7 +49,7 @@ func appendWithMetadata(dst []byte, e wire.Events, micros int64) []byte {
 	return wire.AppendEvents(dst, &e)
 }
 
-// appendByPublisher starts a frame whenever the publisher changes or the times have filled one.
+// appendByPublisher encodes f, starting a new frame when the publisher changes or the current frame is full.
 func (s EventShape) appendByPublisher(dst []byte, e wire.Events, f *Frame) []byte {
 	const timeBytes, lengthBytes = 8, 4
 	region := bufpool.Take(min(len(f.Records.Bytes)+timeBytes*int(f.Records.Count), wire.MaxRecordsBytes))

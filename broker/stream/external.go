@@ -14,9 +14,9 @@ type externalWriter struct {
 	sourceAppliesBackpressure bool // the source applies backpressure to publishers (Mirrored.Paced)
 
 	firstReadable atomic.Uint64
-	serving       atomic.Bool // new records are staged in the tail ring
+	serving       atomic.Bool // whether new records are staged in the tail ring for subscribers
 	inFlight      struct{ entries, bytes atomic.Int64 }
-	sealed        bool // used only by the goroutine that applies or feeds
+	sealed        bool // whether writes are rejected permanently; used only by the caller of Apply or Feed
 }
 
 // asExternalWriter returns the writer of a replica or mirror.
@@ -66,7 +66,7 @@ func (e *externalWriter) publish(p *Publish) {
 	}
 }
 
-// drain proposes the queued publishes as blocking subscribers permit.
+// drain proposes the queued publishes. Before each one, it waits for full subscriptions under the Block policy.
 func (e *externalWriter) drain() {
 	q := &e.shard.queue
 	for {
@@ -90,7 +90,7 @@ func (e *externalWriter) drain() {
 	}
 }
 
-// trackInFlight counts p toward the lag of blocking subscribers until it completes, because it is not in the ring yet.
+// trackInFlight counts p toward the lag of blocking subscribers until p completes, because p is not in the ring yet.
 func (e *externalWriter) trackInFlight(p *Publish) *Publish {
 	done, bytes := p.Done, int64(p.Records.Size()+wire.OffsetFrameOverhead)
 	e.inFlight.entries.Add(1)
@@ -103,7 +103,7 @@ func (e *externalWriter) trackInFlight(p *Publish) *Publish {
 	return p
 }
 
-// pendingEnd adds the in-flight totals to the ring's end, because another goroutine owns the staging position.
+// pendingEnd estimates the end from the in-flight totals, because only Apply and Feed may read the staging position.
 func (e *externalWriter) pendingEnd() position {
 	return e.shard.tail.position().plus(int(max(e.inFlight.entries.Load(), 0)), int(max(e.inFlight.bytes.Load(), 0)))
 }

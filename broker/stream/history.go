@@ -9,19 +9,19 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// pagePool recycles history buffers of up to maxPooledPageBytes. A subscription has one only while it reads history.
+// pagePool recycles history buffers of up to maxPooledPageBytes. A subscription takes a buffer only to read history.
 var pagePool sync.Pool
 
 const (
 	maxPooledPageBytes  = 512 << 10
-	maxIdleScratchBytes = 64 << 10 // retained by an idle subscription; larger than a normal piece
+	maxIdleScratchBytes = 64 << 10 // largest scratch buffer that an idle subscription keeps; exceeds a normal write
 )
 
 // readPage reads the next page of history. If the subscription ends instead, it returns the status and true.
 func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	history, ok := s.shard.store.history()
-	if !ok { // a memory shard has only the ring
-		if st, ended := s.checkEnd(); ended { // the record has just expired
+	if !ok { // a memory shard has no history, so records that have left the ring are lost
+		if st, ended := s.checkEnd(); ended { // the next record may have expired since the caller's check
 			return st, true
 		}
 		if _, ok := s.shard.tail.oldest(); ok {
@@ -36,8 +36,8 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 			s.page = *b
 		}
 	}
-	// One memory reservation covers both a large page and its re-encoded copy. A feeder that waited for a second
-	// reservation would keep the page outside every limit.
+	// Reserve memory for a large page and its re-encoded copy together. If the feeder had to wait for a second
+	// reservation, the page would stay allocated meanwhile without counting against any limit.
 	copies := 1
 	if !s.opts.Offsets || s.opts.Shape != nil || s.needsRewrite() {
 		copies = 2
@@ -47,7 +47,7 @@ func (s *Subscription) readPage(mark uint64, pageBytes int) (Status, bool) {
 	}
 	p, err := s.historyReader(history).Read(mark, pageBytes, s.page)
 	if err != nil {
-		if s.readCancelled() { // the cancellation caused the error
+		if s.readCancelled() { // the read failed because the subscription was stopped or abandoned
 			return s.finish(max(EndReason(s.stopReason.Load()), EndCancelled), nil), true
 		}
 		var tooOld *seglog.TooOldError
@@ -90,7 +90,7 @@ func stripMetadata(frames []byte) []byte {
 	}
 	r, err := wire.FrameRecords(frames[:f.Size])
 	if err != nil {
-		return frames // nextPiece reports the error
+		return frames // nextPiece parses the frame again and reports the error
 	}
 	r.Meta = nil
 	return append(wire.AppendOffsetFrame(frames[:0], f.Base, r), frames[f.Size:]...)
@@ -108,7 +108,7 @@ func (s *Subscription) releaseLargeBuffers() {
 	}
 }
 
-// HoldsLarge reports whether the memory requested through Need is still in use.
+// HoldsLarge reports whether the subscription still uses a large buffer whose size it requested through Need.
 func (s *Subscription) HoldsLarge() bool {
 	return cap(s.page) > maxPooledPageBytes || cap(s.scratch) > maxPooledPageBytes
 }
@@ -132,7 +132,7 @@ func (s *Subscription) initReadContext() {
 	}
 }
 
-// cancelHistoryRead interrupts reads of a remote history, unless the subscription must still deliver a deleted stream.
+// cancelHistoryRead interrupts reads of a remote history, except for a deleted stream, whose records are delivered.
 func (s *Subscription) cancelHistoryRead(reason EndReason) {
 	if s.cancelRead != nil && reason != EndDeleted {
 		s.cancelRead()

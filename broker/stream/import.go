@@ -14,10 +14,10 @@ var ErrImportOffset = errors.New("stream: the imported records do not continue t
 
 // Import is a write with predetermined offsets and times, such as a restore. It is idempotent.
 type Import struct {
-	// Records are valid and contiguous. Those that the shard already has are ignored. They bypass
-	// the tail ring, so the shard must not have served publishes yet.
+	// Records must be valid and contiguous. Records that the shard already has are ignored. An import bypasses the tail
+	// ring, so the shard must not have served publishes yet.
 	Records []seglog.Record
-	// SkipTo, a seglog.ResumeOffset, adds a gap after the records if the shard ends below it.
+	// SkipTo is an offset from seglog.ResumeOffset. If the records end below it, a gap record skips to that offset.
 	SkipTo uint64
 	// TimeMicros is the time of the gap record.
 	TimeMicros int64
@@ -35,14 +35,14 @@ func (in Import) recordsFrom(next uint64) ([]seglog.Record, error) {
 		}
 		next = records[len(records)-1].Next()
 	}
-	for ; next < in.SkipTo; next = records[len(records)-1].Next() { // one record skips up to 2^32 million offsets
+	for ; next < in.SkipTo; next = records[len(records)-1].Next() { // a very large gap needs several gap records
 		records = append(records, seglog.GapRecord(next, in.SkipTo, in.TimeMicros))
 	}
 	return records, nil
 }
 
-// ApplyImport is Apply for an import, and must also be repeated after an error. The result is the same on every
-// replica, and its offset is the new end of the shard.
+// ApplyImport is like Apply for an import. The caller must retry it after an error. The result is the same on every
+// replica, and Result.Offset is the new end of the shard.
 func (s *Shard) ApplyImport(in Import) (Result, error) {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -64,7 +64,7 @@ func (s *Shard) ApplyImport(in Import) (Result, error) {
 	return Result{Offset: r.next}, nil
 }
 
-// Import appends to a Durable shard and returns its new end once that is committed.
+// Import appends records to a Durable shard, waits for them to commit, and returns the shard's new end offset.
 func (s *Shard) Import(ctx context.Context, in Import) (next uint64, err error) {
 	d, ok := s.store.(*durableShard)
 	if !ok {

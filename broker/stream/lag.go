@@ -83,29 +83,30 @@ func (s *Subscription) armLagLimit(at position) {
 	}
 }
 
-// checkLag compares the lag with the limit after a write. The cursor cannot move during a write, so checking now gives
-// the same result as checking at every commit.
+// checkLag compares the lag with the limit after a write to the client. The lag only grows during a write, so one check
+// afterwards gives the same result as a check at every commit.
 func (s *Subscription) checkLag() {
 	if s.queue.Load().OnFull == CatchUp || s.overLimit {
 		return
 	}
 	lag := s.shard.tail.position().minus(s.position())
 	if !s.lagLimited.Load() {
-		// The subscriber paces history reads, so the limit applies only after it has caught up.
+		// A subscriber reads history at its own pace, so the lag limit applies only after the subscriber has caught up.
 		if s.cursor.chunk != nil && s.next.Load() >= s.liveOffset && !s.queue.Load().exceeded(lag) {
 			s.armLagLimit(s.position())
 		}
 		return
 	}
 	if s.queue.Load().OnFull == Block {
-		return // the writer enforces the limit
+		return // under Block, the shard's writer enforces the limit by delaying publishes
 	}
 	if s.queue.Load().exceeded(lag) {
 		s.overLimit, s.deliverUntil = true, s.queue.Load().limitFrom(s.position())
 	}
 }
 
-// withinLimit reports whether a piece of this size may be delivered. After an overflow, it must end by deliverUntil.
+// withinLimit reports whether this much data may be delivered. Once over its limit, a subscription stops at
+// deliverUntil.
 func (s *Subscription) withinLimit(entries, bytes int) bool {
 	to := s.position().plus(entries, bytes)
 	return !s.overLimit || (to.entries <= s.deliverUntil.entries && to.bytes <= s.deliverUntil.bytes)
@@ -119,7 +120,7 @@ func (s *Subscription) dropBacklog() {
 	s.droppedRecords.Add(missed)
 	s.shard.droppedRecords.Add(missed)
 	if s.Lagged() {
-		s.beginWrite(State(s.state.Load())) // writing the notice can block like any other write
+		s.beginWrite(State(s.state.Load())) // writing the lag notice can stall, so it is timed like any other write
 		s.finish(EndLagged, nil)
 		return
 	}

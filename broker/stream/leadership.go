@@ -5,19 +5,19 @@ func (s *Shard) Lead() {
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
 	if e := s.asExternalWriter(); !e.serving.Load() {
-		s.tail.clear() // its contents do not end where the log ends
+		s.tail.clear() // the ring is stale, because it was not filled while the replica was a follower
 		e.serving.Store(true)
 	}
 	s.state.epoch.Add(1)
 	s.subs.leading = true
 }
 
-// Pause rejects new subscriptions and retains the existing ones. Lead reverses it.
+// Pause makes the shard reject new subscriptions, while existing ones continue. Lead undoes a Pause.
 func (s *Shard) Pause() {
 	defer s.watchers.wake()
 	s.subs.mu.Lock()
 	defer s.subs.mu.Unlock()
-	_, s.subs.leading = s.writer.(*sequencer) // a shard with its own sequencer always leads
+	_, s.subs.leading = s.writer.(*sequencer) // memory and durable shards always lead, so they cannot be paused
 }
 
 // Unlead rejects new subscriptions and ends the existing ones. With EndMoved, a live subscription first receives the
@@ -41,8 +41,8 @@ func (s *Shard) Spread(reason EndReason, to []*Moved) {
 		sub.moved.Store(to[len(all)%len(to)])
 		all = append(all, sub)
 	}
-	// Stop filling the ring only after setting endOffset. A subscription at the end of the ring treats the offsets up
-	// to its read limit as skipped.
+	// Stop filling the ring only after setting endOffset. Otherwise a subscription at the end of the ring would treat
+	// the records that are committed afterwards as skipped offsets.
 	wasServing := s.asExternalWriter().serving.Swap(false)
 	s.subs.mu.Unlock()
 	for _, sub := range all {

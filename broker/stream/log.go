@@ -19,7 +19,7 @@ type Log interface {
 	Close() error
 }
 
-// Reader reads a log in order, below a limit, in pages of whole frames.
+// Reader reads a log sequentially. Each Read returns a page of whole frames whose offsets are below limit.
 type Reader interface {
 	Seek(offset uint64)
 	Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error)
@@ -36,7 +36,7 @@ func (s segments) Reader(from uint64) Reader {
 	return c
 }
 
-// appendError converts the error of an append into one for publishers. Nothing was written and a retry is safe, unless
+// appendError converts an append failure into an error for publishers. Nothing was written and a retry is safe, unless
 // the log is poisoned or reports an unknown outcome.
 func appendError(err error) *Error {
 	switch {

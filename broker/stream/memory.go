@@ -13,7 +13,7 @@ var errCatchUpInMemory = errors.New("stream: OnFull CatchUp needs a log: a memor
 // memoryShard stores records only in the tail ring, and commits a write group as soon as it is staged.
 type memoryShard struct {
 	sequencer
-	reserved uint64 // offsets below it may be assigned; owned by the sequencer
+	reserved uint64 // end of the offset range reserved through Config.Reserve; used only by the sequencer
 }
 
 func openMemory(cfg Config) (*Shard, error) {
@@ -62,7 +62,7 @@ func (m *memoryShard) write(c *writeGroup, _ uint64, _ stagingCursor) {
 	m.commit(c)
 }
 
-// adaptConfig adjusts cfg for a ring that has the only copy of the records, and returns the ring's retainFrom function.
+// adaptConfig adjusts cfg for a memory shard. retainFrom, if not nil, returns the oldest position the ring must keep.
 func (m *memoryShard) adaptConfig(cfg *Config) (retainFrom func() position, err error) {
 	switch cfg.Queue.OnFull {
 	case CatchUp:

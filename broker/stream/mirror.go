@@ -17,7 +17,7 @@ type Mirrored struct {
 	History History
 	// Next is the source's current committed mark.
 	Next uint64
-	// Paced means that the caller of Feed also calls AwaitRoom, so the source blocks publishers instead of the mirror.
+	// Paced means that the caller of Feed calls AwaitRoom. The source then blocks publishers, so the mirror does not.
 	Paced bool
 }
 
@@ -33,11 +33,11 @@ type History interface {
 // Sparse is a History that can end with skipped offsets.
 type Sparse interface {
 	History
-	// RecordsEnd returns the offset after the newest record. It covers all records below the mirror's committed mark.
+	// RecordsEnd returns the offset after the newest record. It must reflect every record that was fed to the mirror.
 	RecordsEnd() uint64
 }
 
-// recordsEnd returns mark, less the skipped offsets that a Sparse history ends with.
+// recordsEnd returns mark, lowered to exclude any skipped offsets at the end of a Sparse history.
 func (s *Shard) recordsEnd(mark uint64) uint64 {
 	history, _ := s.store.history()
 	if h, ok := history.(Sparse); ok {
@@ -49,7 +49,7 @@ func (s *Shard) recordsEnd(mark uint64) uint64 {
 // Held is a Reader that acquires resources, such as a connection, and can block for longer than a disk read.
 type Held interface {
 	Reader
-	// Bind is called before the first Read. Read must return when ctx ends, which means that its result is not needed.
+	// Bind is called before the first Read. When ctx ends, the result is no longer needed and Read must return.
 	Bind(ctx context.Context)
 	// Release frees the resources until the next Read. Only the reading goroutine calls it, unless ctx has ended.
 	Release()
@@ -107,9 +107,9 @@ func OpenMirror(cfg Config, m Mirrored) (*Shard, error) {
 	return s, nil
 }
 
-// Feed adds consecutive batches that the source has committed. The first starts at base, and at is their time in Unix
-// microseconds. Offsets between the committed mark and base are treated as skipped, so the caller must call Jump first
-// if they contain deliverable records. Calls must not overlap.
+// Feed adds consecutive batches that the source has committed. The first batch starts at offset base, and at is the
+// append time in Unix microseconds. Offsets between the committed mark and base are treated as skipped, so the caller
+// must call Jump first if they contain deliverable records. Calls must not overlap.
 func (s *Shard) Feed(base uint64, at int64, batches []wire.Records) error {
 	m, ok := s.store.(*mirrorShard)
 	if !ok {
@@ -157,7 +157,7 @@ func (s *Shard) Jump(next uint64) error {
 	return nil
 }
 
-// RingBytes returns the memory of the ring and of its encodings in other shapes.
+// RingBytes returns the memory used by the tail ring and by the cached encodings of its batches (see Shape).
 func (s *Shard) RingBytes() int64 { return s.tail.bytes() + s.shapes.bytes.Load() }
 
 // TrimRing shrinks a mirror's ring to about limit bytes. The ring may grow again, and evicted records remain in

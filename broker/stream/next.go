@@ -16,15 +16,15 @@ const (
 	Idle
 	// Ended means that the subscription has ended. See Subscription.End.
 	Ended
-	// Large means that the next frame needs a large private buffer. Call Next again with Need as pageBytes.
+	// Large means that the next frame needs a large buffer. Call Next again with the result of Need as pageBytes.
 	Large
 )
 
-// largeFrameBytes is the largest private buffer that a subscription allocates without returning Large.
+// largeFrameBytes is the largest buffer that a subscription allocates without first returning Large.
 const largeFrameBytes = 256 << 10
 
-// Next returns the next piece, which has at most maxBytes unless it is a single frame. pageBytes limits a read from the
-// log, and a private copy of a frame that exceeds largeFrameBytes.
+// Next returns the next frames to write. They total at most maxBytes, unless a single frame is larger. pageBytes limits
+// the size of a read from the log, and of a copy of a frame that exceeds largeFrameBytes.
 func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 	s.needBytes, s.bufferBudget = 0, max(pageBytes, largeFrameBytes)
 	for {
@@ -35,7 +35,7 @@ func (s *Subscription) Next(maxBytes, pageBytes int) (Piece, Status) {
 			return Piece{}, Large
 		}
 		if len(s.unsent) > 0 {
-			if p, ok := s.nextPiece(s.unsent, math.MaxUint64, maxBytes); ok { // a page never extends beyond the mark
+			if p, ok := s.nextPiece(s.unsent, math.MaxUint64, maxBytes); ok { // no limit: a history page has only committed frames
 				s.beginWrite(Behind)
 				return p, Ready
 			}
@@ -67,7 +67,7 @@ func (s *Subscription) Need() int { return s.needBytes }
 // goroutine serve an idle subscription without waking the feeder.
 func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 	if s.stopReason.Load() != 0 || s.blockTimedOut.Load() || s.overLimit || s.next.Load() >= s.readLimit() {
-		return Piece{}, false // on a mirror, the cursor can be ahead of the ring
+		return Piece{}, false // a mirror's cursor can even be beyond the read limit
 	}
 	if s.cursor.chunk == nil && !s.enterRing() {
 		return Piece{}, false
@@ -82,7 +82,7 @@ func (s *Subscription) Direct(maxBytes int) (Piece, bool) {
 // nextFromRing returns the next piece or status from the ring, or false if Next must try again.
 func (s *Subscription) nextFromRing(mark uint64, maxBytes int) (Piece, Status, bool) {
 	c := s.cursor.chunk
-	after := c.next.Load() // load before visible, which is final once next is set
+	after := c.next.Load() // load next before visible, because visible is final once next is set
 	vis := int(c.visible.Load())
 	if s.cursor.byteOffset < vis && !startsAtOrAfter(c.buf[s.cursor.byteOffset:vis], mark) {
 		p, ok := s.nextPiece(c.buf[s.cursor.byteOffset:vis], mark, maxBytes)
@@ -109,7 +109,7 @@ func (s *Subscription) nextFromRing(mark uint64, maxBytes int) (Piece, Status, b
 // startsAtOrAfter reports whether the first frame of b starts at or after mark.
 func startsAtOrAfter(b []byte, mark uint64) bool {
 	f, err := wire.PeekOffsetFrame(b)
-	return err == nil && f.Base >= mark // nextPiece reports an error
+	return err == nil && f.Base >= mark // a malformed frame is left for nextPiece to report
 }
 
 // enterRing switches to reading from the ring, and reports whether the ring contains the cursor's offset.
@@ -164,7 +164,7 @@ func (s *Subscription) enterIdle(mark uint64) Status {
 	}
 	s.idleMark = mark
 	s.state.Store(uint32(Waiting))
-	if s.overLimit { // no records arrived beyond the limit, so none are dropped
+	if s.overLimit { // the subscriber caught up before any record had to be dropped
 		s.overLimit = false
 		if s.queue.Load().OnFull == Block {
 			s.shard.blockers.add(s)
@@ -183,11 +183,12 @@ func (s *Subscription) Changed() bool {
 	return s.readLimit() != s.idleMark || s.stopReason.Load() != 0 || s.blockTimedOut.Load()
 }
 
-// batchHeadroom is the factor by which a delayed batch stays below the lag limit and the size of the tail ring.
+// batchHeadroom is a safety factor. A delayed batch may use 1/batchHeadroom of the lag limit and of the tail ring.
 const batchHeadroom = 4
 
-// HasPartialBatch reports whether the pending records may wait for more. They must fill neither a batch nor maxBytes,
-// and a delay must not block a publisher or bring the subscription near its lag limit. Only the feeder may call it.
+// HasPartialBatch reports whether delivery may be delayed to collect a larger batch. The pending records must fill
+// neither a batch nor maxBytes, and a delay must not block a publisher or bring the subscription near its lag limit.
+// Only the feeder may call it.
 func (s *Subscription) HasPartialBatch(maxBytes int) bool {
 	cfg, queue := &s.shard.cfg, s.queue.Load()
 	next, mark := s.next.Load(), s.readLimit()

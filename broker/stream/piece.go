@@ -11,11 +11,11 @@ type Piece struct {
 	Next    uint64 // offset after the piece
 	Records int
 
-	size    int // stored size, which can differ from len(Bytes)
+	size    int // size of the frames as stored, which can differ from len(Bytes)
 	entries int
 }
 
-// nextPiece returns whole frames below mark from b, which starts at the cursor, or false if Next must try again.
+// nextPiece returns the frames of b that are below mark. b starts at the cursor. False means that Next must retry.
 func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bool) {
 	first, err := wire.PeekOffsetFrame(b)
 	if err != nil {
@@ -58,7 +58,6 @@ func (s *Subscription) nextPiece(b []byte, mark uint64, maxBytes int) (Piece, bo
 	return p, true
 }
 
-// canExtend reports whether the frame f may be added to p.
 func (s *Subscription) canExtend(p *Piece, f wire.FrameInfo, maxBytes int) bool {
 	return p.size+f.Size <= maxBytes && f.Base == p.Next && s.withinLimit(p.entries+1, p.size+f.Size)
 }
@@ -73,7 +72,7 @@ func (s *Subscription) exceedsBudget(size int) bool {
 	if size <= largeFrameBytes {
 		return false
 	}
-	if len(s.unsent) > 0 { // the page stays allocated too
+	if len(s.unsent) > 0 { // the history page stays allocated alongside the copy
 		size += len(s.page)
 	}
 	if size <= s.bufferBudget {
@@ -83,7 +82,7 @@ func (s *Subscription) exceedsBudget(size int) bool {
 	return true
 }
 
-// rewrittenPiece returns one frame, cut at the cursor or with a count of the skipped offsets before it.
+// rewrittenPiece returns a copy of one frame that starts at the cursor or reports the skipped offsets before it.
 func (s *Subscription) rewrittenPiece(frame []byte, f wire.FrameInfo) (Piece, bool) {
 	p := Piece{size: len(frame), entries: 1, Next: f.Base + uint64(f.Count), Records: int(f.Count)}
 	out := frame

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Place is a broker's handle to a shard, which may be local or remote. A *Shard is a Place that is always local. Values
-// are comparable, and a value identifies the same shard for the shard's lifetime.
+// Place is a broker's handle to a shard, which may be local or remote. A *Shard is a Place that is always local. Places
+// can be compared with ==, and a shard has the same Place throughout its lifetime.
 type Place interface {
 	// Publish is like Shard.Publish, and forwards the batch if the shard is remote. Done is called exactly once.
 	Publish(*Publish)

@@ -41,7 +41,7 @@ type producer struct {
 	lastOffset uint64 // offset of the latest batch, which orders producers for eviction
 }
 
-// producers deduplicates idempotent batches. It has no lock: the appender owns it, or recovery while the log opens.
+// producers deduplicates idempotent batches. It needs no lock, because only log recovery and then the appender use it.
 type producers struct {
 	byID    map[uint64]*producer
 	pending []pendingBatch // batches of the current write group, which are not in the log yet
@@ -105,7 +105,6 @@ func (ps *producers) addPending(p *Publish) {
 	ps.pending = append(ps.pending, pendingBatch{p.Producer, p.Sequence, batchInfo{p.offset, p.Records.Count, p.digest}})
 }
 
-// commitPending adds the pending batches to the state after they have been appended.
 func (ps *producers) commitPending() {
 	for _, pending := range ps.pending {
 		ps.record(pending.id, pending.sequence, pending.info)
@@ -113,7 +112,6 @@ func (ps *producers) commitPending() {
 	ps.pending = ps.pending[:0]
 }
 
-// discardPending drops the pending batches after their append has failed.
 func (ps *producers) discardPending() { ps.pending = ps.pending[:0] }
 
 // record adds a batch to the state. It is idempotent, because recovery can report a batch twice.
@@ -130,7 +128,7 @@ func (ps *producers) record(id, sequence uint64, b batchInfo) {
 		return
 	}
 	ps.version++
-	if sequence > state.next { // the batches in between are no longer in the log
+	if sequence > state.next { // the batches before this sequence number are no longer in the log, so restart the window
 		state.batches = state.batches[:0]
 	}
 	if len(state.batches) == dedupWindow {
@@ -141,7 +139,7 @@ func (ps *producers) record(id, sequence uint64, b batchInfo) {
 	state.lastOffset = b.offset
 }
 
-// replay records r if it is an idempotent batch.
+// replay adds the log record r to the producer state if r is an idempotent batch.
 func (ps *producers) replay(r seglog.Record) {
 	if !r.HasProducer {
 		return
@@ -181,7 +179,6 @@ func (ps *producers) snapshot() []byte {
 	return b
 }
 
-// restore replaces the state with a snapshot.
 func (ps *producers) restore(b []byte) error {
 	const entry, batch = 17, 20
 	if len(b) < 5 || b[0] != producersVersion {

@@ -6,7 +6,7 @@ const (
 	// maxGroupPublishes and maxGroupBytes limit a write group.
 	maxGroupPublishes = 64
 	maxGroupBytes     = 1 << 20
-	// eagerWriteBytes is the queue size at which publishes are written during a sync instead of waiting for the next.
+	// eagerWriteBytes is the queue size at which publishes are written without waiting for the running sync to finish.
 	eagerWriteBytes = 256 << 10
 )
 
@@ -18,7 +18,7 @@ type queue struct {
 	waitingBytes int
 	running      bool
 	closeErr     error         // if set, new publishes fail with this error
-	inFlight     []*writeGroup // appended but not committed; oldest first
+	inFlight     []*writeGroup // write groups that are appended but not committed, oldest first
 }
 
 // shouldDefer reports whether publishes must wait for a command, a sync or the commit delay. The caller holds queue.mu.
@@ -36,7 +36,7 @@ func (w *sequencer) tryStartLocked() bool {
 	return start
 }
 
-// nextGroup dequeues the next write group. The caller holds mu.
+// nextGroup dequeues the next write group. The caller holds q.mu.
 func (q *queue) nextGroup() *writeGroup {
 	n, bytes := 0, 0
 	for n < len(q.waiting) && n < maxGroupPublishes && (n == 0 || bytes+q.waiting[n].Records.Size() <= maxGroupBytes) {
@@ -58,7 +58,7 @@ func (q *queue) addInFlight(g *writeGroup) {
 	q.inFlight = append(q.inFlight, g)
 }
 
-// removeInFlight removes the newest write group after its append failed, and reports whether it was still in flight.
+// removeInFlight removes g, the newest write group, after its append failed. It reports whether g was still in flight.
 func (q *queue) removeInFlight(g *writeGroup) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

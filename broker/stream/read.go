@@ -24,9 +24,9 @@ type ReadOptions struct {
 // Size returns the bytes of the payload, key and headers.
 func (r *Record) Size() int { return len(r.Payload) + len(r.Key) + len(r.Headers) }
 
-// Read returns committed records in order, and the offset at which to continue, which steps over
-// offsets without an event. It does not wait for new records. The records stay valid. The error is
-// a *CursorError if From is outside the log.
+// Read returns committed records in order, and the offset at which to continue. That offset is past any skipped offsets
+// that Read encountered. Read does not wait for new records, and later calls do not overwrite the returned records. The
+// error is a *CursorError if From is outside the log.
 func (s *Shard) Read(ctx context.Context, o ReadOptions) (records []Record, next uint64, err error) {
 	mark := s.Mark()
 	if _, err := s.resolveStart(wire.StartAt(o.From), mark); err != nil {
@@ -79,7 +79,6 @@ func (s *Shard) OffsetForTime(ctx context.Context, micros int64) (offset uint64,
 	return offset, found, nil
 }
 
-// pageReader is the state of one Read.
 type pageReader struct {
 	shard                 *Shard
 	log                   Reader
@@ -114,7 +113,7 @@ func (r *pageReader) readLog(ctx context.Context, history History) error {
 			h.Bind(ctx)
 		}
 	}
-	// The returned records reference the page, so a read of few records uses a small page.
+	// The returned records keep the whole page in memory, so use a small page when few records are requested.
 	wanted := min(r.end-r.next, uint64(r.maxRecords-len(r.records)), readPageBytes)
 	size := min(r.bytesLeft, int(wanted)<<10, readPageBytes)
 	r.log.Seek(r.next)
@@ -180,7 +179,6 @@ func (r *pageReader) release() {
 	}
 }
 
-// readError converts an error of the history into one for clients.
 func (s *Shard) readError(offset uint64, err error) error {
 	if old, ok := errors.AsType[*seglog.TooOldError](err); ok {
 		return &CursorError{TooOld, offset, old.Oldest}

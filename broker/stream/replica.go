@@ -20,7 +20,7 @@ type Proposer interface {
 // Replicated configures a replica.
 type Replicated struct {
 	Proposer Proposer
-	// Log stores the applied records. If it extends beyond State.Next, Apply skips the records that it has.
+	// Log stores the applied records. If it extends beyond State.Next, Apply skips the records already in the log.
 	Log Log
 	// State is the initial state. For a new shard, only First and Next are set, to the same offset.
 	State ReplicaState
@@ -60,8 +60,8 @@ type replicaShard struct {
 
 	first            uint64
 	term             uint64
-	publishes        []Publish // scratch space of Apply
-	encodedProducers []byte    // snapshot of the producers at encodedVersion; immutable
+	publishes        []Publish // slice that Apply reuses to avoid allocations
+	encodedProducers []byte    // cached result of producers.snapshot at encodedVersion; never modified
 	encodedVersion   uint64
 }
 
@@ -106,7 +106,8 @@ func (s *Shard) State() ReplicaState {
 	return st
 }
 
-// encodeProducers returns the encoded producer state. It is cached, because few shards change between Raft snapshots.
+// encodeProducers returns the encoded producer state. It caches the result, since most shards are idle between
+// snapshots.
 func (r *replicaShard) encodeProducers() []byte {
 	ps := r.producers
 	if len(ps.byID) == 0 {

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// A shard checks retention when its oldest record is due to expire, within these limits.
-// The upper one bounds the delay that a step of the wall clock can cause.
+// A shard checks retention when its oldest record is due to expire, but waits at least minRetentionWait and at most
+// maxRetentionWait. The maximum limits how long a step of the wall clock can delay a check.
 const (
 	minRetentionWait = 5 * time.Second
 	maxRetentionWait = time.Minute
@@ -23,11 +23,11 @@ type retention struct {
 	mu              iolock.Mutex // held during a check, so that Close waits for it
 	log             *seglog.Log
 	onError         func(error)
-	limitedBySize   bool // the size limit removes records
+	limitedBySize   bool // whether old records are removed when the log exceeds a size limit
 	lastCheckFailed bool
 	timer           *time.Timer
 	stopped         bool
-	// mustStoreOldest is set from a change of the limits until the log has stored its oldest offset.
+	// mustStoreOldest is true if the limits have changed and the log has not yet persisted its oldest offset.
 	mustStoreOldest bool
 
 	pin        logPin
@@ -45,16 +45,16 @@ func (r *retention) schedule(wait time.Duration, check func()) {
 	}
 }
 
-// checkSoon schedules a check, so that a shard that becomes idle ends up within its size limit. It never blocks.
+// checkSoon schedules a size check, so that the limit is enforced even if no more appends follow. It never blocks.
 func (r *retention) checkSoon() {
 	if r.checkOnAppend.Load() && r.checkOnAppend.Swap(false) {
-		r.timer.Reset(minRetentionWait) // the timer is created before checkOnAppend is set, and is never replaced
+		r.timer.Reset(minRetentionWait) // safe without mu: the timer is created before checkOnAppend is set, and never replaced
 	}
 }
 
-// Retain sets the limits of a durable shard, whose own log is log, and enforces them until Close. Oldest reflects the
-// limits when Retain returns, and space is freed in the background. failed receives the first error of each run of
-// failed checks. Retain has no effect on other kinds of shard.
+// Retain sets the retention limits of a durable shard and enforces them until Close. log must be the shard's log.
+// Oldest reflects the limits when Retain returns, and space is freed in the background. When consecutive checks fail,
+// failed is called only with the first error. Retain has no effect on other kinds of shard.
 func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(error)) {
 	d, ok := s.store.(*durableShard)
 	if !ok {
@@ -72,7 +72,7 @@ func (s *Shard) Retain(log *seglog.Log, limits seglog.Retention, failed func(err
 	r.checkOnAppend.Store(false)
 	r.pin.log.Store(log)
 	log.SetRetention(limits)
-	r.mustStoreOldest = changed && log.StoreOldest() != nil // the check retries and reports errors
+	r.mustStoreOldest = changed && log.StoreOldest() != nil // on failure, checkRetention retries and reports the error
 	capacity := int64(0)
 	if limits.KeepAll {
 		capacity = limits.MaxBytes
@@ -98,7 +98,7 @@ func (d *durableShard) checkRetention() {
 		return
 	}
 	freeErr := d.reclaimSpace()
-	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have made space for the roll
+	if errors.Is(freeErr, seglog.ErrDiskFull) { // the first attempt may have freed enough space to roll the segment
 		freeErr = d.reclaimSpace()
 	}
 	if r.mustStoreOldest {
@@ -154,8 +154,9 @@ func (r *retention) stop() {
 	}
 }
 
-// ExpireTail stops the tail ring from serving records below offset, and subscriptions that need them end with
-// EndTooOld. It is only for the age limit, because the ring may outlast the log's size limit. Calls must not overlap.
+// ExpireTail stops the tail ring from serving records below offset. Subscriptions that need those records end with
+// EndTooOld. Use it only for the age limit: the ring may keep records that the size limit removed from the log. Calls
+// must not overlap.
 func (s *Shard) ExpireTail(offset uint64) {
 	s.expireBefore(min(offset, s.Oldest(), s.Mark()))
 }
@@ -171,7 +172,7 @@ func (s *Shard) expireBefore(offset uint64) {
 type logPin struct {
 	offset     atomic.Uint64
 	extraBytes atomic.Int64
-	log        atomic.Pointer[seglog.Log] // nil unless the shard is unreplicated
+	log        atomic.Pointer[seglog.Log] // the log to pin; nil unless the shard is unreplicated
 }
 
 // PinLog lets the log exceed its size limit by up to extraBytes to retain the records from offset on.
@@ -187,7 +188,7 @@ func (s *Shard) PinLog(offset uint64, extraBytes int64) {
 	}
 }
 
-// LogPin returns the arguments of the last PinLog. For a replica, package replica enforces them.
+// LogPin returns the arguments of the last call of PinLog. Package replica uses them to pin a replica's log.
 func (s *Shard) LogPin() (offset uint64, extraBytes int64) {
 	return s.retention.pin.offset.Load(), s.retention.pin.extraBytes.Load()
 }

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// maxInlineWriteGroups limits the write groups that a publisher's goroutine sequences before it hands off.
+// maxInlineWriteGroups is how many write groups a publisher's goroutine writes before a new goroutine takes over.
 const maxInlineWriteGroups = 16
 
 // sequencer is the writer of a memory or durable shard. It has no goroutine of its own: the goroutine
@@ -22,7 +22,7 @@ type sequencer struct {
 	// queue.mu guards the remaining fields.
 	commands   commandQueue
 	delay      commitdelay.Delay
-	delayTimer *time.Timer // ends the delay; nil until the first one
+	delayTimer *time.Timer // ends the commit delay; nil until the first delay
 }
 
 // localStore is the store that a sequencer writes to.
@@ -42,7 +42,7 @@ type localStore interface {
 	reclaimTrimmed()
 }
 
-// attach makes w the writer of its shard, whose next offset is next.
+// attach makes w the writer of its shard and sets the shard's next offset.
 func (w *sequencer) attach(store localStore, next uint64, to destination) {
 	s := w.shard
 	w.store, w.stageTo, w.next, w.staging.end = store, to, next, next
@@ -81,7 +81,7 @@ func (w *sequencer) publish(p *Publish) {
 	}
 }
 
-// run writes the queue on this goroutine, or on a new one if a subscriber can block. The caller has set queue.running.
+// run writes the queued publishes, on a new goroutine if a subscriber can block them. The caller has set queue.running.
 func (w *sequencer) run() {
 	if w.shard.blockers.active() {
 		w.shard.tasks.Go(w.drain)
@@ -90,8 +90,9 @@ func (w *sequencer) run() {
 	w.writeQueued(true)
 }
 
-// writeQueued writes publishes until none is ready, then clears queue.running. On a publisher's goroutine (inline) it
-// never waits for subscribers. That is safe, because a blocker that was added after the check cannot be full yet.
+// writeQueued writes publishes until none is ready, then clears queue.running. If inline is set, it runs on a
+// publisher's goroutine and never waits for subscribers. A blocking subscription that is added just after the check of
+// blockers.active cannot be full yet, so skipping the wait is safe.
 func (w *sequencer) writeQueued(inline bool) {
 	q := &w.shard.queue
 	for n := 0; ; n++ {
@@ -190,7 +191,7 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 	return next
 }
 
-// ackDuplicate acknowledges a retried batch once the original, first, is committed.
+// ackDuplicate acknowledges the retried batch p once the original batch, described by first, is committed.
 func (w *sequencer) ackDuplicate(g *writeGroup, p *Publish, first batchInfo) {
 	p.offset = first.offset
 	if first.offset >= w.next { // the original is in this write group
@@ -227,7 +228,7 @@ func (w *sequencer) commit(groups ...*writeGroup) {
 			w.shard.tail.makeVisible(f.chunk, f.upTo, f.entries)
 		}
 	}
-	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].stateBatch) // commands wait for all earlier write groups
+	w.shard.advanceMark(groups[len(groups)-1].end, groups[0].stateBatch) // a group with commands is always first
 	w.shard.watchers.wake()
 	for _, g := range groups {
 		for _, p := range g.publishes {

@@ -9,8 +9,8 @@ import (
 // Shape encodes batches for delivery. Its values must be comparable: the subscriptions of a shard
 // that have equal shapes share each encoding.
 type Shape interface {
-	// Append appends the encoding of f, which may be empty, and depends only on the shape and f. It
-	// must not block or retain its arguments. An error ends the subscription with EndFailed.
+	// Append appends the encoding of f to dst. The encoding may be empty, and must depend only on the shape and f.
+	// Append must not block or retain its arguments. An error ends the subscription with EndFailed.
 	Append(dst []byte, f *Frame) ([]byte, error)
 }
 
@@ -69,9 +69,9 @@ func (o *SubscribeOptions) EffectiveShape() Shape {
 	return EventShape{Offsets: o.Offsets}
 }
 
-// shapedPiece is nextPiece for frames that are not delivered as they are stored.
+// shapedPiece implements nextPiece for frames that must be re-encoded with a Shape.
 func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxBytes int) (Piece, bool) {
-	if s.exceedsBudget(f.Size) { // a stalled subscriber pins the encoding after the cache has dropped it
+	if s.exceedsBudget(f.Size) { // the encoding counts as this subscriber's memory, because a stalled write outlives the cache
 		return Piece{}, false
 	}
 	if s.encodings == nil {
@@ -94,7 +94,7 @@ func (s *Subscription) shapedPiece(b []byte, f wire.FrameInfo, mark uint64, maxB
 				s.finish(EndFailed, err)
 				return Piece{}, false
 			}
-			if first = e; e.nextOffset() < key.to { // the cursor stays in the frame
+			if first = e; e.nextOffset() < key.to { // only part of the frame was encoded, so the cursor stays in it
 				return Piece{Bytes: e.bytesThrough(e), Next: e.nextOffset(), Records: int(e.nextOffset() - key.from)}, true
 			}
 		} else if err != nil || e != last.nextEntry() || e.nextOffset() < key.to || len(first.bytesThrough(e)) > maxBytes {

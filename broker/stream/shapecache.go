@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	// shapeCacheDivisor is the tail ring's limit divided by the limit of all shape caches of a shard.
+	// shapeCacheDivisor sets the total size limit of a shard's shape caches to the tail ring's limit divided by this
+	// value.
 	shapeCacheDivisor = 4
-	// maxBlockEntries limits the encodings in a block, which may all be empty.
+	// maxBlockEntries limits the number of encodings in a block, because empty encodings would never fill its buffer.
 	maxBlockEntries = 256
-	// entryBytes is the approximate size of an encoding's index entries.
+	// entryBytes is the approximate memory needed to index one encoding.
 	entryBytes = 96
 )
 
@@ -27,7 +28,7 @@ type shapeCaches struct {
 	byShape map[Shape]*shapeCache
 }
 
-// shapeCache holds the latest encodings in one shape. Its index is by offset, so ring and log readers share them.
+// shapeCache caches the latest batches encoded in one shape. It is keyed by offset, so it serves ring and log readers.
 type shapeCache struct {
 	parent   *shapeCaches
 	shape    Shape
@@ -39,10 +40,10 @@ type shapeCache struct {
 	bytes  int64
 }
 
-// span identifies the input of an encoding.
+// span identifies the records [from, to) of an encoding, and the number of skipped offsets reported before them.
 type span struct{ from, to, skipped uint64 }
 
-// block stores encodings contiguously, so that consecutive batches form a piece without a copy. It is append-only.
+// block is an append-only buffer of encodings. They are contiguous, so consecutive batches can be sent without a copy.
 type block struct {
 	buf     []byte
 	entries []blockEntry
@@ -50,11 +51,11 @@ type block struct {
 
 type blockEntry struct {
 	span       span
-	next       uint64 // below span.to if only a part was encoded
+	next       uint64 // offset after the last encoded record; less than span.to if only part of the span was encoded
 	begin, end int
 }
 
-// encoding is an entry of a block.
+// encoding refers to one encoded batch by its block and its index in block.entries.
 type encoding struct {
 	block *block
 	i     int
@@ -124,8 +125,8 @@ func (c *shapeCache) find(key span, previous encoding) (encoding, bool) {
 	return e, ok
 }
 
-// add encodes f and stores the result. limit is for all caches of the shard, each of which may exceed it by one block
-// of at most maxChunkBytes. The caller holds mu.
+// add encodes f and stores the result. limit is the total size limit of the shard's caches. Each cache may exceed its
+// share by one block of at most maxChunkBytes. The caller holds mu.
 func (c *shapeCache) add(key span, f *Frame, limit int64) (encoding, error) {
 	scratch := bufpool.Take(min(2*f.Records.Size()+minChunkBytes, wire.MaxPayload))
 	defer scratch.Give()

@@ -28,7 +28,7 @@ type Shard struct {
 	retention     retention
 	maxBytes      atomic.Int64  // Config.MaxBytes, until Retain or Reconfigure changes it
 	compress      atomic.Bool   // the current Config.Compress
-	expiredBefore atomic.Uint64 // records below it are not delivered, even from the tail ring
+	expiredBefore atomic.Uint64 // offset below which records have expired and are not delivered, even from the ring
 
 	watchers         watchers
 	blockers         blockers
@@ -39,7 +39,7 @@ type Shard struct {
 		mu    sync.Mutex
 		byID  map[uint64]*Subscription
 		queue Queue     // the current Config.Queue
-		end   EndReason // if set, new subscriptions are rejected
+		end   EndReason // why the subscriptions were ended; once set, new ones are rejected
 		// leading is false while a replica or mirror rejects new subscriptions because it is not the leader.
 		leading bool
 	}
@@ -91,7 +91,7 @@ func (s *Shard) writeError() error {
 // Mark returns the committed mark, which is the offset after the last readable record.
 func (s *Shard) Mark() uint64 { return s.mark.Load() }
 
-// Written returns the offset after the last written record, committed or not. Any lower offset may be acknowledged.
+// Written returns the offset after the last written record, committed or not. Lower offsets may yet be acknowledged.
 func (s *Shard) Written() uint64 { return s.store.writtenEnd() }
 
 // Oldest returns the first readable offset.

@@ -13,13 +13,13 @@ type stagingCursor struct {
 	position position
 }
 
-// appender assigns offsets and encodes write groups. It belongs to one goroutine at a time: the
-// sequencer's, the one that applies to a replica, or the one that feeds a mirror.
+// appender assigns offsets and encodes write groups. Only one goroutine uses it at a time: the sequencer, the caller of
+// Apply on a replica, or the caller of Feed on a mirror.
 type appender struct {
 	shard     *Shard
 	next      uint64 // offset of the next record
 	staging   stagingCursor
-	producers *producers // nil for a mirror
+	producers *producers // deduplication state; nil for a mirror
 }
 
 // destination selects where frames are staged.
@@ -104,9 +104,9 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 // maxJoinedBytes limits a frame that merges publishes with metadata, because merging can enlarge the metadata.
 const maxJoinedBytes = wire.MaxPayload / 4
 
-// joinMetadata returns the metadata, valid until the next call, and the append time of a frame of publishes.
+// joinMetadata returns the merged metadata and the append time of publishes. The next call overwrites the metadata.
 func (g *writeGroup) joinMetadata(publishes []*Publish, now int64) (wire.Metadata, int64) {
-	// A mirror's batches carry timestamps. Omitting metadata that is only one timestamp avoids most re-encoding.
+	// A mirror's batches carry timestamps. If the metadata is one common timestamp, omit it to avoid re-encoding later.
 	first, uniform := publishes[0].Records.Meta.OnlyTime()
 	for i := 1; uniform && i < len(publishes); i++ {
 		micros, ok := publishes[i].Records.Meta.OnlyTime()

@@ -18,12 +18,12 @@ const ReasonNotDurable = "not_durable"
 
 var _ shardstate.Store = (*Shard)(nil)
 
-// committedState holds a shard's tables.
+// committedState holds the key-value tables of a shard as of its committed mark.
 type committedState struct {
 	mu      sync.RWMutex // makes current and the committed mark change together
 	current atomic.Pointer[shardstate.State]
 	epoch   atomic.Uint64
-	store   atomic.Pointer[shardstate.Store] // set only for a mirror
+	store   atomic.Pointer[shardstate.Store] // the store passed to SetStateStore; nil except on a mirror
 }
 
 // LeaderConfirmer is a Proposer that supports linearizable reads.
@@ -43,7 +43,7 @@ func (s *Shard) StateStore() shardstate.Store {
 	return nil
 }
 
-// Tables returns this copy's state, even if the shard is closed or a follower.
+// Tables returns the local copy of the shard's state, even if the shard is closed or is a follower.
 func (s *Shard) Tables() *shardstate.State { return s.state.current.Load() }
 
 // LocalState returns the committed state without contacting other brokers, so a deposed leader can
@@ -78,18 +78,18 @@ func (s *Shard) ReadState(ctx context.Context) (shardstate.View, error) {
 	return s.LocalState()
 }
 
-// submission is a command and the Publish that carries it.
+// submission combines a command and the Publish that carries it, so that both need only one allocation.
 type submission struct {
 	command shardstate.Command
 	publish Publish
 }
 
-// Submit implements shardstate.Store. Errors other than the machine's own are of type *Error.
+// Submit implements shardstate.Store. Errors that do not come from the state machine are of type *Error.
 func (s *Shard) Submit(c shardstate.Command, done func(result any, err error)) {
 	s.submit(new(submission), c, func(r Result) { done(r.Value, r.Err) })
 }
 
-// submit is Submit with memory that the caller provides and must not reuse.
+// submit is like Submit, but stores the request in into, which the caller must not reuse.
 func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)) {
 	*into = submission{c, Publish{Command: &into.command, Records: wire.Records{Bytes: c.Data}, Done: done}}
 	p := &into.publish
@@ -98,7 +98,7 @@ func (s *Shard) submit(into *submission, c shardstate.Command, done func(Result)
 		s.StateStore().Submit(c, func(result any, err error) { done(Result{Value: result, Err: err}) })
 	case s.store.isRemote():
 		done(Result{Err: notDurableError()})
-	case !c.Machine.Registered(): // an unknown machine would halt every replica
+	case !c.Machine.Registered(): // replicating a command for an unknown state machine would halt every replica
 		done(Result{Err: invalidRequest("", "unknown state machine %d", c.Machine)})
 	case s.Tables().Revision() == 0 && s.cfg.StateEnabled != nil && !s.cfg.StateEnabled():
 		done(Result{Err: &Error{
@@ -173,7 +173,7 @@ func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.In
 	return Result{Value: out.Result, Err: out.Err}
 }
 
-// advanceMark moves the committed mark, together with the state of batch unless that is nil.
+// advanceMark sets the committed mark. If batch has state changes, they become visible atomically with the mark.
 func (s *Shard) advanceMark(mark uint64, batch *shardstate.Batch) {
 	if batch == nil || len(batch.Changes()) == 0 {
 		s.mark.Store(mark)

@@ -34,7 +34,7 @@ func (d Durability) String() string {
 // Stream is a named set of shards.
 type Stream struct {
 	Name        Name
-	Incarnation string // differs for each stream ever created under the name
+	Incarnation string // unique ID that distinguishes this stream from earlier streams with the same name
 	Durability  Durability
 	Routing     wire.Routing
 	// GroupIncarnation identifies the state of the stream's consumer groups. It defaults to Incarnation. Standalone brokers

@@ -12,16 +12,16 @@ import (
 
 // SubscribeOptions specifies a subscription and the features that its client supports.
 type SubscribeOptions struct {
-	ID    uint64 // unique in the process
+	ID    uint64 // identifies the subscription; must be unique in the process
 	Start wire.Start
 	// These report client support for frame offsets, skipped_before, subscription_lagged and shard_moved.
 	Offsets, Skips, Lagged, Moved bool
-	QueueEntries                  int // 0 selects the shard's limit
+	QueueEntries                  int // lag limit in batches; 0 selects the shard's limit
 	// Shape encodes the batches. If it is nil, the subscription gets event frames without metadata.
 	Shape Shape
 	// Compressed is set if the client reads compressed event frames.
 	Compressed bool
-	// Deleted is set if the client offered the stream_deleted notice.
+	// Deleted is set if the client supports the stream_deleted notice.
 	Deleted bool
 	// Live is the source's committed mark, which can be ahead of a mirror's. A subscription may start at up to Live.
 	Live uint64
@@ -29,7 +29,7 @@ type SubscribeOptions struct {
 	Conn, Principal string
 }
 
-// Subscribe registers a subscription. It fixes the live offset before any history is read, so no record is missed.
+// Subscribe registers a subscription. It records the committed mark before any history is read, so no record is missed.
 func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	sub := &Subscription{shard: s, opts: o, createdAt: s.cfg.Now()}
 	s.subs.mu.Lock()
@@ -51,8 +51,8 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 	if d := s.lastCorruption.Load(); d != nil && d.offset == start {
 		return nil, d.clientError()
 	}
-	// A client learns of a gap or a trim only with the next record. Until then the log must appear to end
-	// before it, or a client that reads up to the live offset would wait forever.
+	// A client learns of a gap or a trim record only with the next event. If the log ends with such offsets, report a
+	// live offset below them. Otherwise a client that reads up to the live offset would wait forever.
 	if end := s.gaps().Rewind(s.Tables().RewindControl(s.gaps().Rewind(s.recordsEnd(live)))); end < live {
 		if o.Start.Kind != wire.StartOffset {
 			start = min(start, max(end, s.Oldest()))
@@ -70,9 +70,9 @@ func (s *Shard) Subscribe(o SubscribeOptions) (*Subscription, error) {
 		sub.encodings = s.shapes.acquire(o.Shape)
 	}
 	if start == mark && mark == live && sub.queue.Load().OnFull != CatchUp {
-		at := s.tail.position() // at or after mark, because a commit may be in progress
+		at := s.tail.position() // can be later than mark if a commit is in progress
 		if !s.hasHistory() && sub.queue.Load().OnFull == Block {
-			if _, exact, _, ok := s.tail.seek(start); ok { // the ring must retain every batch from start on
+			if _, exact, _, ok := s.tail.seek(start); ok { // the ring must retain every batch from start on, so use the exact position
 				at = exact
 			}
 		}
@@ -102,7 +102,6 @@ func (s *Shard) resolveStart(w wire.Start, mark uint64) (uint64, error) {
 	}
 }
 
-// corruption records the offset at which a reader found the log corrupt.
 type corruption struct {
 	offset uint64
 	err    error

@@ -31,8 +31,8 @@ func (s State) String() string {
 	return [...]string{"waiting", "live", "behind", "blocked"}[min(s, Blocked)]
 }
 
-// Subscription is a subscriber's cursor in a shard. Next, Need, HoldsLarge, Direct, Advance, Changed, End and Close
-// belong to one goroutine at a time, normally the feeder's. The other methods are safe for concurrent use unless noted.
+// Subscription is a subscriber's cursor in a shard. Only one goroutine at a time, normally the feeder's, may call Next,
+// Need, HoldsLarge, Direct, Advance, Changed, End and Close. The other methods are concurrency-safe unless noted.
 type Subscription struct {
 	shard       *Shard
 	opts        SubscribeOptions
@@ -42,44 +42,44 @@ type Subscription struct {
 	createdAt   time.Time
 
 	next             atomic.Uint64 // first offset not yet sent; advances only after a write
-	entries          atomic.Uint64 // entries and bytes are the cursor's position, if positioned is set
+	entries          atomic.Uint64 // entries and bytes form the cursor's position; valid if hasPosition is set
 	bytes            atomic.Uint64
-	hasPosition      atomic.Bool // set once the cursor has been in the ring
-	lagLimited       atomic.Bool // the lag limit is enforced
-	blockTimedOut    atomic.Bool // set by the writer after BlockTimeout
+	hasPosition      atomic.Bool // whether the cursor has ever been in the tail ring
+	lagLimited       atomic.Bool // whether the lag limit is enforced yet
+	blockTimedOut    atomic.Bool // set when the subscription has blocked publishers for BlockTimeout
 	deliveredRecords atomic.Uint64
 	droppedRecords   atomic.Uint64
 	state            atomic.Uint32 // Waiting, Live or Behind
 	writeStarted     atomic.Int64  // start of the current write, as 1 + nanoseconds since createdAt; 0 if there is none
 
 	stopOnce   sync.Once
-	stopReason atomic.Uint32 // an EndReason, or 0
+	stopReason atomic.Uint32 // the EndReason passed to Stop, or 0 before Stop
 	onStop     atomic.Pointer[func(EndReason)]
-	endOffset  atomic.Uint64 // records from this offset on are not delivered
+	endOffset  atomic.Uint64 // offset at which delivery ends after Unlead; MaxUint64 until then
 	moved      atomic.Pointer[Moved]
 	stopError  atomic.Pointer[wire.ErrorMsg]
 	// readCtx ends when history reads are no longer needed. It is nil unless the shard is a mirror.
 	readCtx    context.Context
 	cancelRead context.CancelFunc
 
-	// The remaining fields belong to the feeder.
+	// Only the feeder uses the remaining fields.
 	cursor          cursor // position in the ring; its chunk is nil while reading history
 	unsent          []byte // remainder of the current history page
 	page            []byte // the buffer that backs unsent
-	logReader       Reader // nil until the first history read
+	logReader       Reader // reads the history; nil until the first read
 	scratch         []byte // buffer for converted frames
-	bufferBudget    int    // bytes that page and scratch may use
-	needBytes       int    // bytes required for the next frame, if they exceed budget
-	midFrame        bool   // the cursor is inside the next frame
+	bufferBudget    int    // maximum combined size of page and scratch, in bytes
+	needBytes       int    // memory that the next frame needs; 0 unless it exceeds bufferBudget
+	midFrame        bool   // whether the next offset is after the first record of its frame
 	unreportedSkips uint64 // skipped offsets not yet reported to the client
 	idleMark        uint64 // the committed mark when Next returned Idle
-	overLimit       bool   // the lag limit was exceeded, so delivery stops at deliverUntil
+	overLimit       bool   // whether the lag limit was exceeded; delivery then stops at deliverUntil
 	deliverUntil    position
 	end             End
 
 	times      seglog.Times // append times of the frames in unsent
-	encodings  *shapeCache  // nil until a batch needs encoding
-	compressed bool         // encodings has a compressedShape
+	encodings  *shapeCache  // cache of batches in this subscription's shape; nil until needed
+	compressed bool         // whether encodings contains compressed frames
 }
 
 // ID returns the subscription's id, which is unique in the process.
@@ -106,7 +106,7 @@ func (s *Subscription) Shard() *Shard { return s.shard }
 // Close unregisters the subscription and frees its buffers. The feeder calls it last. It is idempotent.
 func (s *Subscription) Close() {
 	s.Stop(EndCancelled)
-	s.cancelHistoryRead(EndCancelled) // an earlier Stop may have left history reads enabled
+	s.cancelHistoryRead(EndCancelled) // an earlier Stop with EndDeleted does not cancel history reads
 	s.shard.unregister(s)
 	s.releasePage()
 	if s.encodings != nil {
@@ -115,7 +115,6 @@ func (s *Subscription) Close() {
 	}
 }
 
-// currentState returns the state to report in SubscriptionInfo.
 func (s *Subscription) currentState() State {
 	if h := s.writeStarted.Load(); h != 0 && s.shard.cfg.Now().Sub(s.createdAt)-time.Duration(h-1) > blockedThreshold {
 		return Blocked
@@ -156,12 +155,12 @@ type SubscriptionInfo struct {
 	Conn, Principal string
 	State           State
 	OnFull          OnFull
-	QueueEntries    int    // the limit of LagEntries
+	QueueEntries    int    // maximum allowed value of LagEntries
 	Next            uint64 // first offset not yet sent to the client
 	Live, Mark      uint64
 	// LagRecords counts offsets. LagEntries and LagBytes are compared with the queue limit, and are 0 until the
 	// subscription has reached the ring.
 	LagRecords, LagEntries, LagBytes uint64
-	Delivered, Dropped               uint64 // counts of records
+	Delivered, Dropped               uint64 // numbers of records delivered and dropped
 	Since                            time.Time
 }

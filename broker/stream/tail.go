@@ -16,7 +16,7 @@ const (
 	firstChunkBytes = 16 << 10
 	// minChunkBytes is the smallest first chunk of a large ring. It keeps a shard with few records small.
 	minChunkBytes = 512
-	// maxChunkBytes limits the memory that a stalled subscriber pins, which is the chunk that it is writing.
+	// maxChunkBytes limits the size of a chunk. A stalled subscriber keeps one chunk in memory even after its eviction.
 	maxChunkBytes = 256 << 10
 )
 
@@ -29,25 +29,26 @@ func (p position) plus(entries, bytes int) position {
 
 // chunk is a sequence of whole frames with contiguous offsets.
 type chunk struct {
-	precedingEnd uint64   // offset after the preceding record; offsets from here to base are skipped
+	precedingEnd uint64   // offset after the last record before this chunk; offsets from there to base are skipped
 	base         uint64   // offset of the first record
 	start        position // position of the first frame
-	buf          []byte   // the appender writes only beyond visible
+	buf          []byte   // encoded frames; the first visible bytes never change
 
 	visible atomic.Int64          // number of committed bytes, which subscribers may read
-	next    atomic.Pointer[chunk] // set after visible is final; cleared on eviction
-	evicted atomic.Bool           // set before next is cleared
+	next    atomic.Pointer[chunk] // following chunk; set once visible is final, cleared on eviction
+	evicted atomic.Bool           // whether the chunk has left the ring; set before next is cleared
 
-	times    seglog.Times // guarded by tail.mu
-	arrivals []arrival    // used only in a timed ring; guarded by tail.mu
+	times    seglog.Times // append time of each frame; guarded by tail.mu
+	arrivals []arrival    // when records arrived, if tail.tracksArrivals is set; guarded by tail.mu
 
-	stagedBytes int // number of bytes written; owned by the appender
+	stagedBytes int // bytes written to buf, committed or not; used only by the appender
 }
 
-// tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender stages frames,
-// and the commit exposes them. A subscriber needs no lock to read a chunk. Other encodings are in a shapeCache.
+// tail is the ring of a shard's newest batches, encoded once as wire frames with offsets. The appender writes frames to
+// the ring, and a commit makes them visible. Subscribers read chunks without a lock. Other encodings are in a
+// shapeCache.
 type tail struct {
-	tracksArrivals bool          // chunks record their arrivals; constant once the shard is open
+	tracksArrivals bool          // whether chunks record arrival times; constant once the shard is open
 	removedBytes   atomic.Uint64 // bytes of batches that were evicted or have expired; written under mu
 
 	mu             sync.RWMutex // guards the following four fields
@@ -56,10 +57,9 @@ type tail struct {
 	chunks         []*chunk        // oldest first
 	allocatedBytes int64           // total capacity of chunks
 
-	committedEnd struct{ entries, bytes atomic.Uint64 } // position of the committed end
+	committedEnd struct{ entries, bytes atomic.Uint64 } // position after the last committed batch
 }
 
-// position returns the position after the last committed batch.
 func (t *tail) position() position {
 	return position{t.committedEnd.entries.Load(), t.committedEnd.bytes.Load()}
 }
@@ -97,7 +97,7 @@ func (t *tail) alloc(base uint64, n int, s stagingCursor, arrived, appended int6
 	return last, b
 }
 
-// unstage discards the frames staged after the first to bytes of c. None of them is visible yet.
+// unstage discards the uncommitted frames that follow byte offset to of chunk c, including any later chunks.
 func (t *tail) unstage(c *chunk, to int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +120,7 @@ func (t *tail) removeNewestChunk(i int) {
 	t.chunks = t.chunks[:i]
 }
 
-// makeVisible makes the first n bytes of c readable. entries is the number of frames that this adds.
+// makeVisible makes the first n bytes of c readable. entries is the number of frames that become readable.
 func (t *tail) makeVisible(c *chunk, n int, entries int) {
 	grown := n - int(c.visible.Load())
 	first := c.visible.Load() == 0
@@ -145,8 +145,8 @@ func (t *tail) linkChunk(c *chunk) {
 	t.evict(t.limit, c, t.retainFrom)
 }
 
-// evict removes the oldest chunks until the ring is within limit. It stops at upTo, at the position that needed
-// returns, and at a chunk whose successor is not visible yet. The caller holds mu.
+// evict removes the oldest chunks until the ring is within limit. It stops early at the chunk upTo, at the position
+// that the function needed returns, or at a chunk whose successor is not visible yet. The caller holds mu.
 func (t *tail) evict(limit int64, upTo *chunk, needed func() position) {
 	if t.allocatedBytes <= limit {
 		return
@@ -211,7 +211,7 @@ func (t *tail) clear() {
 	t.chunks, t.allocatedBytes = nil, 0
 }
 
-// oldest returns the first offset that the ring covers, which may be a skipped one, or false if nothing is visible.
+// oldest returns the first offset that the ring covers, which may be a skipped offset, or false if the ring is empty.
 func (t *tail) oldest() (uint64, bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

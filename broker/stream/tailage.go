@@ -2,7 +2,7 @@ package stream
 
 import "time"
 
-// arrival records the second in which a chunk's records were staged, from offset up to the next arrival's offset.
+// arrival records the second in which a range of records entered the ring. The range ends at the next arrival's offset.
 type arrival struct {
 	offset uint64
 	second int64 // Unix time
@@ -16,8 +16,8 @@ func (c *chunk) noteArrival(offset uint64, micros int64) {
 	}
 }
 
-// firstArrivalAfter returns the first offset that may have arrived after cutoff, and its latest arrival time relative to
-// cutoff.
+// firstArrivalAfter returns the first offset whose record may have arrived after cutoff. later is the maximum time
+// between cutoff and that record's arrival.
 func (t *tail) firstArrivalAfter(cutoff time.Time) (offset uint64, later time.Duration, ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -19,7 +19,7 @@ const (
 	ReasonTrimTimedOut = "trim_timed_out"
 )
 
-// Trim removes the records below Before if the shard's next offset is Expected.
+// Trim is a request to remove the records below Before, provided that the shard's next offset is Expected.
 type Trim struct {
 	Before, Expected uint64
 	// Unconditional ignores Expected.
@@ -50,7 +50,7 @@ func (s *Shard) Trim(ctx context.Context, t Trim) (Trimmed, error) {
 		return Trimmed{}, invalidRequest(ReasonTrimPastTail, "cannot trim before offset %d, which is beyond the next offset %d", t.Before, t.Expected)
 	case len(t.Headers) > MaxTrimHeaderBytes:
 		return Trimmed{}, limitExceeded("the headers of a trim are limited to %d bytes, got %d", MaxTrimHeaderBytes, len(t.Headers))
-	case t.Before <= s.Oldest(): // replicas can differ in what retention has removed, so the leader decides
+	case t.Before <= s.Oldest(): // checked here, not in trimMachine, because the oldest offset can differ between replicas
 		t.Before = 0
 	}
 	offset, err := s.writeIf(ctx, trimMachine, conditionalWrite{expected: expected, payload: append(binary.BigEndian.AppendUint64(nil, t.Before), t.Headers...)})

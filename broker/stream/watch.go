@@ -15,7 +15,7 @@ type Waker interface{ Wake() }
 type watchers struct {
 	list atomic.Pointer[[]Waker]
 
-	mu         sync.Mutex // guards changes of list, timer and polledMark
+	mu         sync.Mutex // guards timer, polledMark and writes to list
 	timer      *time.Timer
 	polledMark uint64
 }
@@ -28,7 +28,7 @@ func (w *watchers) wake() {
 	}
 }
 
-// Watch wakes w at every commit. A periodic poll repeats the wake-up, so a lost one delays w by about PollInterval.
+// Watch makes the shard wake w after every commit. If a wake-up is lost, a poll repeats it after about PollInterval.
 func (s *Shard) Watch(w Waker) {
 	list := &s.watchers
 	list.mu.Lock()

@@ -12,16 +12,16 @@ import (
 
 // writeGroup is the unit of group commit: the publishes of one log append, encoded as frames.
 type writeGroup struct {
-	refs       atomic.Int32 // held by the sequencer during the append, and by the goroutine that completes the group
+	refs       atomic.Int32 // reference count; the sequencer and the goroutine that completes the group each hold one
 	publishes  []*Publish
 	duplicates []*Publish // retried batches, acknowledged when this group commits
 	frames     []stagedRange
 	end        uint64
-	appendedAt time.Time         // when it was passed to the log; zero for an import
+	appendedAt time.Time         // when the group was passed to the log; zero for an import
 	stateBatch *shardstate.Batch // state changes of the group's commands, if any
 	records    []seglog.Record
-	buf        []byte        // backs the frames that bypass the ring
-	meta       wire.Metadata // scratch space of joinMetadata
+	buf        []byte        // storage for frames that are written only to the log, not to the ring
+	meta       wire.Metadata // buffer that joinMetadata reuses
 }
 
 // stagedRange is the part of a chunk that becomes visible when a write group commits.
@@ -48,7 +48,7 @@ func newWriteGroup() *writeGroup {
 // alloc returns n writable bytes that are valid until the write group is released.
 func (g *writeGroup) alloc(n int) []byte {
 	if len(g.buf)+n > cap(g.buf) {
-		g.buf = make([]byte, 0, max(n, min(2*cap(g.buf), maxPooledFrameBytes), 16<<10)) // earlier frames still reference the old buffer
+		g.buf = make([]byte, 0, max(n, min(2*cap(g.buf), maxPooledFrameBytes), 16<<10)) // no copy: earlier frames keep using the old buffer
 	}
 	at := len(g.buf)
 	g.buf = g.buf[:at+n]
