@@ -10,10 +10,10 @@ import (
 // alarmSlack makes the alarm fire after the runtime timer that has the same deadline.
 const alarmSlack = 5 * time.Microsecond
 
-// alarm is a timerfd in the runtime's network poller. Nothing reads it: the event alone makes the scheduler check its
-// timers. If it cannot be created or set, timers only lose precision.
+// alarm is a timerfd in the runtime's network poller. It is never read: its expiry wakes the scheduler, which then runs
+// the due timers. If the timerfd cannot be created or set, timers still fire, but less precisely.
 type alarm struct {
-	file   *os.File // created on first use
+	file   *os.File // the timerfd; nil until the first call of set
 	fd     int
 	closed bool
 }

@@ -1,10 +1,9 @@
-// Package egress writes subscriptions to their streams, on either transport.
+// Package egress delivers the records of subscriptions to clients over QUIC or TCP streams.
 //
-// A feeder serves one subscription. It reads the next piece, sends it in one blocking Write
-// and advances the cursor. It has a goroutine only while there is data to send. Write in
-// quic-go returns when all but the last packet has been sent, so each subscription has at
-// most one write in flight, a blocked stream blocks only its own feeder, and buffering is
-// bounded.
+// A feeder serves one subscription. It reads the next piece (a run of whole frames), sends it in one blocking Write and
+// advances the cursor. It has a goroutine only while there is data to send, and is otherwise parked. Write in quic-go
+// returns when all but the last packet has been sent. Each subscription therefore has at most one write in flight, a
+// blocked stream blocks only its own feeder, and buffering is bounded.
 //
 // A lane wakes a set of feeders. A commit notifies each lane once. For each parked feeder,
 // the lane either writes a single small frame directly or restarts the feeder's goroutine.
@@ -19,6 +18,6 @@
 //     the partial frame.
 //   - FIN ends a subscription, and RESET tells the client to resume. Only a notice (lagged,
 //     moved) or a stream deletion ends with FIN.
-//   - A feeder reserves private memory above 256 KiB from a budget before allocating it.
+//   - Before a feeder allocates a buffer larger than 256 KiB, it reserves the memory from a budget.
 //   - Every feeder exits before Engine.Close returns.
 package egress

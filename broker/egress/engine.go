@@ -40,25 +40,25 @@ type Config struct {
 	// SlowConsumerTimeout is how long a write may make no progress (30 s).
 	SlowConsumerTimeout time.Duration
 	// MaxBytesPerConnection (256 MiB) and MaxBytes (1 GiB) limit the unsent bytes that were read from the log, for one
-	// connection and for all connections. Subscriptions have equal shares.
+	// connection and for all connections. Each limit is divided equally among the subscriptions.
 	MaxBytesPerConnection, MaxBytes int64
 	// PieceBytes is the size of one Write under load (32 KiB).
 	PieceBytes int
-	// LargeBytes limits the private copies of frames above 256 KiB, which are read from the log or converted (512 MiB).
-	// A connection can use a quarter. Subscriptions wait when this budget is exhausted.
+	// LargeBytes limits the memory for per-subscription copies of frames above 256 KiB (512 MiB). One connection can
+	// use a quarter of it. Subscriptions wait when this budget is exhausted.
 	LargeBytes int64
-	// LaneBytes limits a lane's writes in flight from the tail ring (64 MiB). With many subscriptions, pieces shrink to
-	// as little as 4 KiB.
+	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring (64 MiB). With many
+	// subscriptions, each write shrinks to as little as 4 KiB.
 	LaneBytes int64
-	// FlushDelay is the maximum time that the records of a busy shard wait to share a write (no delay). The limit is 1 s.
+	// FlushDelay is how long a busy shard's records may wait to be batched into one write (no delay). The maximum is 1
+	// s.
 	FlushDelay time.Duration
 }
 
 const (
 	minPiece = 4 << 10
 	maxPage  = 256 << 10
-	// stepBytes is the maximum number of bytes written under one deadline, so that a slow client can still receive a large
-	// frame.
+	// stepBytes is the most that is written under one deadline, so that a slow client can still receive a large frame.
 	stepBytes = 64 << 10
 )
 
@@ -162,7 +162,6 @@ func (e *Engine) Stats() Stats {
 	return s
 }
 
-// countWrite counts a piece that the transport has accepted.
 func (e *Engine) countWrite(bytes, records int) {
 	e.stats.bytes.Add(uint64(bytes))
 	e.stats.records.Add(uint64(records))
@@ -197,16 +196,16 @@ func (e *Engine) NewConn(id uint64) *Conn {
 // Subscriptions returns the number of running subscriptions on the connection.
 func (c *Conn) Subscriptions() int { return int(c.pages.subs.Load()) }
 
-// pageBytes returns how much a subscription may read ahead from the log. Shares are equal, so no subscription waits for
-// another.
+// pageBytes returns how many bytes a subscription may read ahead from the log. Every subscription has an equal share of
+// the limits, so none has to wait for memory.
 func (c *Conn) pageBytes(piece int) int {
 	share := min(c.pages.perSubscription(), c.enginePages.perSubscription())
 	return int(min(max(share, int64(piece)), maxPage))
 }
 
-// Start takes ownership of sub and writes its records to w, after any hello that the caller has written. The feeder's
-// goroutine calls end once, after it has closed sub and w.
-// If w has the method OmitNotices(), the feeder treats it as a Framer whose LastFrame returns NoFrame.
+// Start takes ownership of sub and writes its records to w. The caller must already have written any opening frame. The
+// feeder's goroutine calls end once, after it has closed sub and w. If w has the method OmitNotices(), the feeder
+// closes w without writing a final message.
 func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(stream.End)) {
 	if _, ok := w.(interface{ OmitNotices() }); ok {
 		w = noticeFree{w}

@@ -12,8 +12,8 @@ import (
 
 var errRemoved = errors.New("egress: the subscription was removed")
 
-// feeder writes one subscription. Its fields belong to its goroutine while it runs. Otherwise they belong to the lane
-// or committer that has borrowed the feeder.
+// feeder writes one subscription to its client. While the feeder's goroutine runs, only that goroutine uses its fields.
+// Otherwise the goroutine that is running group.serveParked may use them.
 type feeder struct {
 	engine       *Engine
 	lane         *lane
@@ -24,12 +24,12 @@ type feeder struct {
 	end          func(stream.End)
 	stopWatching func() bool // unregisters the callback for the end of w's context
 
-	state      feederState        // guarded by group.mu
-	cancelWait context.CancelFunc // ends a wait for memory; guarded by group.mu
-	largeBytes int                // bytes acquired for a large frame
+	state      feederState        // whether the feeder is running, parked or borrowed; guarded by group.mu
+	cancelWait context.CancelFunc // interrupts acquireLarge; guarded by group.mu
+	largeBytes int                // bytes that acquireLarge has reserved for a large frame
 	deadline   time.Time          // the write deadline of w
 
-	// A record that arrives before busyUntil waits for more until flushAt. Guarded by group.mu while parked.
+	// A record that arrives before busyUntil is delayed until flushAt for batching. group.mu guards both while parked.
 	busyUntil, flushAt time.Time
 }
 
@@ -57,7 +57,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 		case stream.Ended:
 			return f.sub.End(), true
 		case stream.Idle:
-			f.releaseLarge() // the records that needed the memory are no longer available
+			f.releaseLarge() // any reserved memory is unused, because there is nothing left to send
 			if f.park() {
 				return stream.End{}, false
 			}
@@ -72,7 +72,7 @@ func (f *feeder) feed() (e stream.End, ended bool) {
 				f.releaseLarge()
 			}
 		case stream.Large:
-			f.releaseLarge() // waiting while holding memory could deadlock
+			f.releaseLarge() // waiting for more memory while holding a reservation could deadlock
 			f.acquireLarge(f.sub.Need())
 		}
 	}
@@ -94,7 +94,7 @@ func (f *feeder) close(e stream.End) {
 func (f *feeder) write(b []byte) error {
 	for len(b) > 0 {
 		step := b
-		if len(b) > stepBytes+minPiece { // avoids a tiny last write
+		if len(b) > stepBytes+minPiece { // split only if the remainder is not tiny
 			step = b[:stepBytes]
 		}
 		if err := f.extendDeadline(); err != nil {
@@ -121,13 +121,13 @@ func (f *feeder) extendDeadline() error {
 	if err := f.w.SetWriteDeadline(f.deadline); err != nil {
 		return err
 	}
-	if f.sub.Removed() != 0 { // the new deadline may have replaced the interruption
+	if f.sub.Removed() != 0 { // the new deadline may have overwritten the expired one that Stop set to interrupt writes
 		return errRemoved
 	}
 	return nil
 }
 
-// endFromError returns the end that a failed write implies.
+// endFromError converts a write error into the subscription's End.
 func (f *feeder) endFromError(err error) stream.End {
 	switch r := f.sub.Removed(); {
 	case r != 0:
@@ -138,7 +138,7 @@ func (f *feeder) endFromError(err error) stream.End {
 	return f.interruptedEnd(stream.EndCancelled, err)
 }
 
-// interruptedEnd returns an end at the cursor, for a failure that the subscription did not report itself.
+// interruptedEnd returns an End at the subscription's next offset, for a failure that the feeder detected.
 func (f *feeder) interruptedEnd(r stream.EndReason, err error) stream.End {
 	return stream.End{Reason: r, Next: f.sub.Info().Next, Err: err}
 }
@@ -152,7 +152,7 @@ func (f *feeder) sendLastFrame(m wire.Message) {
 	_ = f.w.Close() // fails only if the client has disconnected
 }
 
-// finish ends the stream with the message, FIN or reset from which the client can decide whether to resume.
+// finish ends the stream with a final message, a FIN or a reset, which tells the client whether to resume.
 func (f *feeder) finish(e stream.End) stream.End {
 	last := f.lastFrame(e)
 	switch r := e.Reason; {

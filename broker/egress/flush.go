@@ -6,8 +6,9 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// planFlush decides whether the records after p may be delayed to share a write. They may if p has several records,
-// which indicates a busy shard. A backlog is not delayed, nor is a record that follows a pause of FlushDelay.
+// planFlush decides whether the records after p may be delayed for batching. It allows a delay if p has several
+// records, which indicates a busy shard. A backlog is never delayed, nor is a record that follows a pause of
+// FlushDelay.
 func (f *feeder) planFlush(p stream.Piece) {
 	f.busyUntil, f.flushAt = time.Time{}, time.Time{}
 	if delay := f.engine.cfg.FlushDelay; delay > 0 && p.Records > 1 && p.Next >= f.sub.Shard().Mark() {
@@ -24,14 +25,14 @@ func (f *feeder) batching() bool {
 	now := time.Now()
 	if f.flushAt.IsZero() && now.Before(f.busyUntil) {
 		f.flushAt = now.Add(f.engine.cfg.FlushDelay)
-		if f.state == running { // the first record may have arrived at any time during the last write
+		if f.state == running { // the record may have waited since the last write began, so count from then
 			f.flushAt = f.busyUntil
 		}
 	}
 	return now.Before(f.flushAt)
 }
 
-// deferFlush reports whether f is batching, and if so ensures that the group is flushed in time. The caller holds mu.
+// deferFlush reports whether f is delaying records, and if so schedules the group's flush. The caller holds mu.
 func (g *group) deferFlush(f *feeder) bool {
 	if !f.batching() {
 		return false
@@ -43,10 +44,10 @@ func (g *group) deferFlush(f *feeder) bool {
 	return true
 }
 
-// flush ends the wait of all parked feeders, so that they share one timer.
+// flush ends the batching delay of all the group's parked feeders at once, so that the group needs only one timer.
 func (g *group) flush() {
 	g.mu.Lock()
-	if g.flushAt.IsZero() || time.Until(g.flushAt) > 0 { // an earlier timer has replaced this one
+	if g.flushAt.IsZero() || time.Until(g.flushAt) > 0 { // this timer is stale, because the group was flushed earlier
 		g.mu.Unlock()
 		return
 	}

@@ -5,10 +5,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// NoFrame is the result of LastFrame for a protocol that reports the end itself. The feeder then only closes the writer.
+// NoFrame is returned by LastFrame if the protocol reports the end itself. The feeder then only closes the writer.
 var NoFrame wire.Message = new(wire.Unknown)
 
-// Framer is a Writer that replaces the native frames before and after the records. It is the hook for other protocols.
+// Framer is a Writer that supplies its own frames before and after the records, for protocols other than the native
+// one.
 type Framer interface {
 	// Preamble returns the next frames that precede the records, or nothing after the last. It may block.
 	Preamble() ([]byte, error)

@@ -33,8 +33,8 @@ func ParseLanePolicy(s string) (LanePolicy, bool) {
 	return 0, false
 }
 
-// inlineWakes is the maximum number of parked feeders that a committer wakes itself. Using the lane's goroutine would
-// add a wake-up before the first byte.
+// inlineWakes is the maximum number of parked feeders that the committing goroutine serves itself. Handing them to the
+// lane's goroutine would add latency.
 const inlineWakes = 8
 
 // lane wakes the feeders of a set of subscriptions.
@@ -46,7 +46,7 @@ type lane struct {
 	groups map[*stream.Shard]*group
 	dirty  []*group
 
-	wake chan struct{} // capacity 1
+	wake chan struct{} // signals additions to dirty; capacity 1
 	quit chan struct{}
 	done chan struct{}
 }
@@ -57,7 +57,7 @@ type group struct {
 	refs int // number of feeders; guarded by lane.mu
 
 	parkedCount atomic.Int32 // len(parked)
-	queued      atomic.Bool  // the group is in lane.dirty
+	queued      atomic.Bool  // whether the group is in lane.dirty
 	lastServed  atomic.Int64 // when feeders were last served, in nanoseconds after origin
 	origin      time.Time
 
@@ -103,7 +103,7 @@ func (l *lane) join(s *stream.Shard) *group {
 	l.subs.Add(1)
 	g := l.groups[s]
 	if g == nil {
-		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // the first commit may be written directly
+		g = &group{lane: l, origin: time.Now().Add(-2 * directGap)} // backdated, so the first commit counts as following a pause
 		l.groups[s] = g
 		s.Watch(g)
 	}
@@ -111,7 +111,7 @@ func (l *lane) join(s *stream.Shard) *group {
 	return g
 }
 
-// leave undoes join, for a feeder that is not parked.
+// leave undoes join. The feeder must not be parked.
 func (l *lane) leave(g *group, s *stream.Shard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +147,6 @@ func (l *lane) pieceBytes(c *Config) int {
 	return int(min(max(share, minPiece), int64(c.PieceBytes)))
 }
 
-// pickLane chooses the lane of a subscription.
 func (e *Engine) pickLane(c *Conn, id uint64) *lane {
 	if !e.cfg.SpreadConnections {
 		if l := c.lane.Load(); l != nil {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// largeShare divides Config.LargeBytes to give the limit of one connection.
+// largeShare limits each connection to 1/largeShare of Config.LargeBytes.
 const largeShare = 4
 
 // byteBudget limits memory. A request larger than the budget acquires the whole budget, so
@@ -29,17 +29,17 @@ func (r *byteBudget) release(n int) { r.free.Release(r.clamp(n)) }
 
 func (r *byteBudget) clamp(n int) int64 { return min(int64(n), r.size) }
 
-// acquireLarge waits for n bytes of private memory. Without this limit, thousands of stalled subscribers could each
-// hold a 16 MiB frame. It acquires nothing if the subscription is stopped or its client disconnects.
+// acquireLarge waits to reserve n bytes for a copy of a large frame. Without this limit, thousands of stalled
+// subscribers could each hold a 16 MiB frame. It reserves nothing if the subscription stops or its client disconnects.
 func (f *feeder) acquireLarge(n int) {
 	ctx, cancel := context.WithCancel(f.w.Context())
 	defer cancel()
 	f.setCancelWait(cancel)
 	defer f.setCancelWait(nil)
-	if f.sub.Removed() != 0 { // stopped before the wait could be cancelled
+	if f.sub.Removed() != 0 { // Stop may have run before setCancelWait, and then would not cancel the wait
 		return
 	}
-	// The connection's budget comes first, so that waiting for it blocks no other connection.
+	// Acquire the connection's budget first, so that the feeder holds none of the shared budget while it waits.
 	if f.conn.large.acquire(ctx, n) != nil {
 		return
 	}
@@ -50,7 +50,6 @@ func (f *feeder) acquireLarge(n int) {
 	f.largeBytes = n
 }
 
-// releaseLarge undoes acquireLarge.
 func (f *feeder) releaseLarge() {
 	if f.largeBytes > 0 {
 		f.engine.large.release(f.largeBytes)

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// directBytes is the size limit of a write for a feeder that stays parked. Such a write fits one packet, which quic-go
-	// copies without blocking.
+	// directBytes is the largest write that is made on behalf of a parked feeder, without starting its goroutine. Such
+	// a write fits one packet, which quic-go copies without blocking.
 	directBytes = 1200
-	// directGap is the shortest pause before a commit that is written directly. More frequent commits wake their
-	// feeders, which then batch the records.
+	// directGap is the minimum time since the previous commit for a write to be made on behalf of a parked feeder. More
+	// frequent commits start the feeders' goroutines, which then batch the records.
 	directGap = 25 * time.Microsecond
 )
 
@@ -23,7 +23,7 @@ type feederState uint8
 const (
 	running  feederState = iota // the feeder's goroutine is running
 	parked                      // the feeder is in group.parked
-	borrowed                    // a lane or committer is writing for the feeder
+	borrowed                    // serveParked is writing on the feeder's behalf
 )
 
 // park suspends the feeder until the next commit or interrupt. It returns false if work is already pending.
@@ -42,7 +42,7 @@ func (f *feeder) interrupt() {
 	if f.cancelWait != nil {
 		f.cancelWait()
 	}
-	if f.state != parked { // tryPark checks again before the feeder parks
+	if f.state != parked { // an active feeder notices the interruption before it parks, in tryPark
 		return
 	}
 	i := slices.Index(g.parked, f)
@@ -52,8 +52,8 @@ func (f *feeder) interrupt() {
 	go f.run()
 }
 
-// tryPark parks f unless it has work. It checks for work after f is listed, so that it misses no concurrent commit or
-// interrupt. The caller holds mu and owns f.
+// tryPark parks f unless f has work. It checks for work after adding f to g.parked, so that no concurrent commit or
+// interrupt is missed. The caller holds mu and has exclusive use of f.
 func (g *group) tryPark(f *feeder) bool {
 	f.state = parked
 	g.parked = append(g.parked, f)
@@ -67,8 +67,8 @@ func (g *group) tryPark(f *feeder) bool {
 	return false
 }
 
-// serveParked handles the parked feeders after a commit. It writes a small, isolated frame directly, and otherwise restarts
-// the feeders' goroutines.
+// serveParked handles the parked feeders after a commit. If the commit is small and follows a pause, it writes the
+// frame itself. Otherwise it restarts the feeders' goroutines.
 func (g *group) serveParked() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.lastServed.Swap(now) > int64(directGap)

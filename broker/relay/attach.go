@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// maxBackfillDistance is how many offsets below upstream's committed mark a feed may start for its first
-	// subscriber.
+	// maxBackfillDistance is how far below upstream's committed mark, in offsets, a new feed may start so that it
+	// includes its first subscriber's start offset.
 	maxBackfillDistance = 64 << 10
-	// maxBackfillBytes limits the records that a new feed fetches from below upstream's committed mark.
+	// maxBackfillBytes limits the size of the backfill: the older records that a new feed fetches to fill the ring.
 	maxBackfillBytes = 8 << 20
-	// maxSubscribeAttempts limits the attempts to subscribe at an offset that retention keeps removing.
+	// maxSubscribeAttempts limits the retries when retention removes the requested offset before a subscribe succeeds.
 	maxSubscribeAttempts = 3
 )
 
@@ -27,7 +27,7 @@ type feedState struct {
 	ready chan struct{}
 	err   error // why the feed could not start; set before ready is closed
 	stop  context.CancelFunc
-	// stopped is guarded by shard.mu. done is closed when the goroutine has ended.
+	// stopped is set by stopFeed and guarded by shard.mu. done is closed when the goroutine has ended.
 	stopped bool
 	done    chan struct{}
 }
@@ -132,8 +132,8 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 	return sub, nil
 }
 
-// attachAhead is attach for a mirror that is ahead of upstream's committed mark. An upstream relay may only be lagging.
-// If upstream rejects the offset, it has lost records.
+// attachAhead subscribes upstream at the mirror's mark, which is ahead of upstream's committed mark end. That is normal
+// if upstream is a lagging relay. If upstream rejects the offset, upstream has lost records.
 func (sh *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Subscription, error) {
 	sub, err := sh.subscribe(ctx, client.At(mark))
 	if isCursorError(err) {
@@ -142,13 +142,14 @@ func (sh *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Sub
 	return sub, err
 }
 
-// backfillBytes returns the backfill limit. Records can be large, and live subscribers wait for the backfill.
+// backfillBytes returns the size limit of a backfill. The limit is needed because live records wait behind the
+// backfill.
 func (sh *shard) backfillBytes() int64 {
 	return min(maxBackfillBytes, cmp.Or(sh.stream.relay.cfg.Shard.TailBytes, maxBackfillBytes)/2)
 }
 
-// subscribeFrom subscribes at from or at the oldest retained offset after it, and returns the start offset. It falls
-// back to the latest offset if retention keeps overtaking it.
+// subscribeFrom subscribes at from or at the oldest retained offset after it, and returns the start offset. If
+// retention removes the start offset on every attempt, it subscribes at the latest offset instead.
 func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.Subscription, uint64, error) {
 	for range maxSubscribeAttempts {
 		sub, err := sh.subscribe(ctx, client.At(from))
@@ -167,7 +168,8 @@ func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.S
 	return sub, sub.StartOffset(), nil
 }
 
-// feedStart returns the offset at which a feed starts. It is a backfill before end, but at least the mirror's mark.
+// feedStart returns a feed's start offset. That is Config.Backfill offsets before end, or earlier to include wanted,
+// but never below the mirror's committed mark.
 func (sh *shard) feedStart(end uint64, wanted *uint64) uint64 {
 	back := min(end, uint64(sh.stream.relay.cfg.Backfill))
 	from := end - back
@@ -199,7 +201,6 @@ func (sh *shard) handleUpstreamLoss(mark, end uint64) error {
 	}
 }
 
-// subscribe opens an upstream subscription to the shard.
 func (sh *shard) subscribe(ctx context.Context, start client.Start) (*client.Subscription, error) {
 	r := sh.stream.relay
 	c, err := r.client(ctx, sh.stream.Name.Tenant)

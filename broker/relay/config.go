@@ -20,7 +20,7 @@ type Config struct {
 	Self string
 	// Shard is the base configuration of every mirror.
 	Shard stream.Config
-	// Gone is called when a stream is retired, before its subscriptions end. It must not block. It is required.
+	// Gone is called when the relay stops serving a stream, before its subscriptions end. It must not block. Required.
 	Gone func(*Stream)
 	// Grown is called after shards were added to a stream. It must not block. If it is nil, the stream is closed
 	// instead, and reopened on its next use.
@@ -30,8 +30,8 @@ type Config struct {
 	IdleTimeout time.Duration
 	// HistoryReaders limits the subscribers that read history from upstream concurrently. The default is 256.
 	HistoryReaders int
-	// Backfill is the number of records below upstream's committed mark with which a feed starts, so that subscribers
-	// from another relay find their offset in the ring. The default is 4096.
+	// Backfill is how many older records the relay fetches when it starts to follow a shard, so that subscribers that
+	// move from another relay find their offset in the tail ring. The default is 4096.
 	Backfill int
 	// RingBytes limits the total size of all tail rings, and is enforced once a second. The default is 4 GiB.
 	RingBytes int64

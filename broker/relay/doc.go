@@ -19,11 +19,11 @@
 //   - One goroutine feeds each shard in order and resumes at its last offset after an interruption. If upstream no
 //     longer retains that offset, subscribers must resubscribe.
 //   - A stream deleted upstream ends the same way on the relay. A recreated stream never serves its predecessor's records.
-//   - Each publish receives one response, upstream's. If that is lost, the publish is resent only if it is idempotent.
+//   - Each publish receives upstream's response. If the response is lost, only an idempotent publish is resent.
 //   - All state of a stream is released after the idle timeout.
 //
 // # Concurrency
 //
-// A relay has one goroutine that closes idle streams and one per active shard. A closing stream has one until its
+// A relay has one goroutine that closes idle streams and one per active shard. A closing stream has a goroutine until its
 // subscribers have left. Close waits for all of them.
 package relay

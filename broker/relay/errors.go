@@ -45,11 +45,11 @@ func toStreamError(err error) *stream.Error {
 		return unreachableError(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
-	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // this concerns the relay's credentials, not the client's
+	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // upstream rejected the relay's credentials, not the client's
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
 		out.Message = "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it"
 	}
-	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // this concerns an upstream broker, not the relay
+	if e.Code == wire.CodeDraining || e.Code == wire.CodeNotLeader { // these describe an upstream broker, so report only that the shard is moving
 		out.Code, out.Retry, out.Reason = wire.CodeShardUnavailable, wire.RetryNow, stream.ReasonMoving
 	}
 	return out

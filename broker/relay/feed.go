@@ -33,7 +33,7 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 		if err == nil {
 			continue
 		}
-		_ = sub.Close() // the subscription is discarded either way
+		_ = sub.Close() // a close error is irrelevant, because sub has already failed or is being replaced
 		if errors.Is(err, errBackfillLimit) {
 			var from uint64
 			if sub, from, err = sh.subscribeFrom(ctx, sh.backfill.to, math.MaxUint64); err == nil {
@@ -59,11 +59,12 @@ func (sh *shard) feedMirror(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
-// errBackfillLimit ends a backfill at its byte limit. The feed skips to the live records; the rest is read as history.
+// errBackfillLimit reports that the older records fetched at the start of a feed have reached their size limit. The
+// feed then skips to the live records, and subscribers read the skipped records as history.
 var errBackfillLimit = errors.New("relay: backfill is complete")
 
-// retireIfFatal reports whether err ends the feed permanently. Unless the client was closed, it then retires the
-// stream, so that subscribers resubscribe and upstream validates their offsets.
+// retireIfFatal reports whether err ends the feed permanently. If so, it retires the stream, unless the upstream client
+// was closed. Subscribers then resubscribe, and upstream validates their offsets.
 func (sh *shard) retireIfFatal(err error) bool {
 	refused, _ := errors.AsType[*client.Error](err)
 	switch {
@@ -115,14 +116,14 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 			if err := flush(); err != nil {
 				return err
 			}
-			if f.Gap > 0 { // upstream dropped records; subscribers read them as history if they are retained
+			if f.Gap > 0 { // upstream dropped records for this feed; subscribers read them as history if still retained
 				sh.advanceMirror(f.Base)
 			} else if f.Skipped >= seglog.MinGap { // offsets that a restore skipped must not count as records
 				sh.bypassedOffsets.Add(f.Skipped)
 			}
 			base = f.Base
 		}
-		if len(f.Records.Meta) == 0 { // the relay's clock is not the append time
+		if len(f.Records.Meta) == 0 { // mark the append time as unknown, or the relay's own clock would be reported
 			f.Records.Meta = f.Records.Meta.AppendTime(f.Records.Count, 0)
 		}
 		run = append(run, f.Records)

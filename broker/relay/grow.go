@@ -51,7 +51,7 @@ func (s *Stream) openShards(c *client.Client, count uint32) error {
 	return nil
 }
 
-// growthGrace is how long after growth an upstream broker may still report an earlier shard count.
+// growthGrace is how long after shards were added an upstream broker may still report the earlier shard count.
 const growthGrace = 10 * time.Second
 
 // predatesGrowth reports whether a description probably comes from an upstream broker that has not learned of the
@@ -61,7 +61,7 @@ func (s *Stream) predatesGrowth(count uint32, routing wire.Routing, now time.Tim
 	return grown != nil && now.Sub(*grown) < growthGrace && routing == s.Routing && count > 0 && int(count) < len(s.shards())
 }
 
-// grow adds shards beside the existing ones, whose subscriptions and in-flight publishes continue.
+// grow adds shards until the stream has count of them. Existing subscriptions and in-flight publishes continue.
 func (s *Stream) grow(count uint32) {
 	r := s.relay
 	if r.cfg.Grown == nil {
@@ -97,7 +97,7 @@ type refresh struct {
 	done    chan struct{}
 }
 
-// refreshInBackground starts a Refresh unless the last is in progress or younger than maxAge, and returns the latest.
+// refreshInBackground starts a Refresh, unless one is running or started within maxAge. It returns the latest refresh.
 func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 	last := s.lastRefresh.Load()
 	if last != nil && (!isClosed(last.done) || time.Since(last.started) < maxAge) {
@@ -113,10 +113,10 @@ func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 	return s.lastRefresh.Load()
 }
 
-// maxRefreshWait limits how long a slow upstream delays the description of an open stream.
+// maxRefreshWait limits how long Describe waits for upstream before it uses an open stream's cached description.
 const maxRefreshWait = 250 * time.Millisecond
 
-// awaitRefresh brings the stream up to date if upstream responds promptly.
+// awaitRefresh refreshes the stream's description from upstream, waiting at most maxRefreshWait.
 func (s *Stream) awaitRefresh(ctx context.Context) {
 	latest := s.refreshInBackground(descriptionTTL)
 	ctx, cancel := context.WithDeadline(ctx, latest.started.Add(maxRefreshWait))

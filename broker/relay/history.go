@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// largeFrameBytes is the largest frame that Read returns in excess of maxBytes. For a larger one it sets Page.Need.
+// largeFrameBytes is the largest frame that Read returns even if it exceeds maxBytes. Larger frames set Page.Need.
 const largeFrameBytes = 256 << 10
 
 // historySub is an upstream subscription that reads history for one subscriber.
@@ -85,7 +85,6 @@ func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pag
 	return h.nextPage(limit, maxBytes, buf)
 }
 
-// open ensures that the reader has an upstream subscription at its offset.
 func (r *historyReader) open() error {
 	if r.current != nil && r.current.next != r.next {
 		r.Release()
@@ -101,8 +100,8 @@ func (r *historyReader) open() error {
 	return err
 }
 
-// readError converts an upstream error into a TooOldError or seglog.ErrClosed, never into corruption. After ErrClosed
-// the subscriber resubscribes and receives the actual cause.
+// readError converts an upstream error into a TooOldError or seglog.ErrClosed, never into a corruption error. ErrClosed
+// makes the subscriber resubscribe, and the new subscribe request reports the actual cause.
 func (r *historyReader) readError(err error) error {
 	if c, ok := errors.AsType[*client.CursorError](err); ok && c.Reason == wire.CursorTooOld {
 		return &seglog.TooOldError{Requested: c.Requested, Oldest: c.Available}
@@ -156,7 +155,6 @@ func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Pa
 	return out, nil
 }
 
-// splitRecords returns the first n records of r and the remainder.
 func splitRecords(r wire.Records, n uint64) (first, rest wire.Records) {
 	if uint64(r.Count) <= n {
 		return r, wire.Records{}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// slotIdleTime is how long a slot may be idle, for example during a write to a slow client, while others wait.
+	// slotIdleTime is how long a slot may be unused, as during a write to a slow client, before a waiter can take it.
 	slotIdleTime = time.Second
 	// slotMaxTime is how long a subscriber may use a slot while others wait.
 	slotMaxTime = 5 * time.Second
@@ -17,8 +17,8 @@ const (
 	preemptInterval = 250 * time.Millisecond
 )
 
-// historySlots limits concurrent history reads. A free slot is granted to the tenant that has the fewest, in arrival
-// order. A subscriber that stops reading loses its slot and must queue again, so that it cannot block the others.
+// historySlots limits concurrent history reads. A free slot goes to the earliest waiter of the tenant that holds the
+// fewest slots. A subscriber that stops reading loses its slot and must queue again, so it cannot block the others.
 type historySlots struct {
 	// mu guards all fields.
 	mu        sync.Mutex
@@ -28,18 +28,16 @@ type historySlots struct {
 	perTenant map[string]int // slots by tenant, including those granted but not yet activated
 }
 
-// slotWaiter is a queued request for a slot.
 type slotWaiter struct {
 	tenant  string
-	granted chan struct{} // capacity 1
+	granted chan struct{} // receives a value when the waiter gets a slot; capacity 1
 }
 
-// historySlot is an acquired slot.
 type historySlot struct {
 	tenant    string
 	stop      func()    // closes the upstream subscription
 	startedAt time.Time // historySlots.mu guards this and the following fields
-	idleSince time.Time // zero during a read
+	idleSince time.Time // when the last read ended; zero during a read
 	released  bool
 }
 
@@ -127,7 +125,7 @@ func (hs *historySlots) markBusy(slot *historySlot) bool {
 	return !slot.released
 }
 
-// markIdle records the end of a read. It releases the slot after slotMaxTime if others are waiting.
+// markIdle records the end of a read. If the slot has been held for slotMaxTime and there are waiters, it is released.
 func (hs *historySlots) markIdle(slot *historySlot) {
 	hs.mu.Lock()
 	now := time.Now()
@@ -159,7 +157,7 @@ func (hs *historySlots) releaseLocked(slot *historySlot) {
 	hs.freeLocked(slot.tenant)
 }
 
-// preemptIdle releases the slot that has been idle longest, if that is at least slotIdleTime and there is a waiter.
+// preemptIdle releases the longest-idle slot, if it has been idle for at least slotIdleTime and there is a waiter.
 func (hs *historySlots) preemptIdle(now time.Time) {
 	var victim *historySlot
 	hs.mu.Lock()

@@ -58,7 +58,8 @@ func (l *lookup) isFresh(now time.Time, age time.Duration) bool {
 func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
 	r.mu.Lock()
 	l := r.lookups[name]
-	// A relayed request must not join a lookup in flight, which could be waiting for that request in a loop of relays.
+	// In a loop of relays, the lookup in flight could be waiting for this very request, so a relayed request starts its
+	// own.
 	if l == nil || !l.isFresh(time.Now(), age) || len(via) > 0 && !l.finished() {
 		if err := r.admitLookup(name.Tenant); err != nil {
 			r.mu.Unlock()
@@ -96,7 +97,7 @@ func (r *Relay) admitLookup(tenant string) error {
 // cacheLookup stores l, and evicts a finished lookup if the cache is full. The caller holds mu.
 func (r *Relay) cacheLookup(name stream.Name, l *lookup) {
 	if len(r.lookups) >= maxCachedLookups {
-		for other, l := range r.lookups { // an arbitrary victim costs only another lookup
+		for other, l := range r.lookups { // evict any finished lookup; at worst it has to be repeated
 			if l.finished() {
 				delete(r.lookups, other)
 				break
@@ -106,7 +107,6 @@ func (r *Relay) cacheLookup(name stream.Name, l *lookup) {
 	r.lookups[name] = l
 }
 
-// runLookup sends the request and completes l.
 func (r *Relay) runLookup(name stream.Name, l *lookup, via []string) {
 	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
@@ -140,7 +140,7 @@ func (r *Relay) expireLookups(now time.Time) {
 // passed through. It waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
 	if s := r.findOpen(name); s != nil {
-		s.awaitRefresh(ctx) // clients use the result to map keys and discover shards
+		s.awaitRefresh(ctx) // clients route keys and discover shards with the result, so it must be recent
 	}
 	if s := r.findOpen(name); s != nil {
 		return client.Description{Shards: client.Shards{Count: uint32(len(s.shards())), Routing: s.Routing}, Details: s.details.Load()}, nil
@@ -148,8 +148,8 @@ func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (c
 	return r.describeCached(ctx, name, descriptionTTL, via)
 }
 
-// Object returns the FelixStream on which upstream checks a stream's permissions, so that a client has the same
-// permissions on the relay. It contacts upstream only if the stream is not open. An error is a *stream.Error.
+// Object returns the FelixStream resource against which upstream authorizes access to a stream, so that the relay
+// grants the same permissions. It contacts upstream only if the stream is not open. An error is a *stream.Error.
 func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object string, err error) {
 	var details *wire.StreamDetails
 	if s := r.findOpen(name); s != nil {
@@ -161,7 +161,7 @@ func (r *Relay) Object(ctx context.Context, name stream.Name) (namespace, object
 		}
 		details = d.Details
 	}
-	if details == nil || details.Object == "" { // upstream predates this field or does not know the stream
+	if details == nil || details.Object == "" { // upstream is too old to report the object, or lacks the stream
 		return name.Tenant, strings.TrimPrefix(name.Stream, wire.CacheLogPrefix), nil
 	}
 	return details.ObjectNamespace, details.Object, nil

@@ -41,7 +41,7 @@ func (r *Relay) maintain() {
 	}
 }
 
-// checkActive stops the stream's idle feeds and reports whether a shard is in use. If none is, it retires the stream.
+// checkActive stops the feeds of idle shards and reports whether any shard is in use. If not, it retires the stream.
 func (s *Stream) checkActive(now time.Time) bool {
 	idle := true
 	for _, sh := range s.shards() {
@@ -61,22 +61,22 @@ func (s *Stream) checkActive(now time.Time) bool {
 	return !idle
 }
 
-// restartFeed starts a feed for a shard that has subscribers but no feed, because one subscribed while it was stopping.
+// restartFeed starts a feed if the shard has none. A shard can lack one if a client subscribed while its feed stopped.
 func (sh *shard) restartFeed() {
 	sh.mu.Lock()
 	running := sh.feed != nil
 	sh.mu.Unlock()
 	if !running {
 		cancelled, cancel := context.WithCancel(context.Background())
-		cancel() // start the feed without waiting for it
+		cancel() // a cancelled context makes ensureFeed start the feed without waiting for it
 		_ = sh.ensureFeed(cancelled, nil)
 	}
 }
 
 const maxConcurrentRefreshes = 8
 
-// refreshStreams refreshes streams in the background with limited concurrency, because streams that were opened
-// together are always due together.
+// refreshStreams refreshes streams in the background. It limits concurrency, because streams that were opened together
+// always become due at the same time.
 func (r *Relay) refreshStreams(due []*Stream, now time.Time) {
 	if len(due) == 0 || !r.refreshing.CompareAndSwap(false, true) {
 		return
@@ -146,7 +146,7 @@ func (r *Relay) trimRings() {
 	}
 }
 
-// fairShare returns the largest cap on sizes that keeps their sum within total.
+// fairShare returns the largest per-item limit such that sizes, each capped at that limit, add up to at most total.
 func fairShare(sizes []int64, total int64) int64 {
 	sorted := slices.Sorted(slices.Values(sizes))
 	for i, n := range sorted {

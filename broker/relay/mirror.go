@@ -7,7 +7,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Mirror returns one shard of a stream that the caller knows from upstream's catalog. An error is a *stream.Error.
+// Mirror returns the relay's handle for shard index of source, a stream in upstream's catalog. Errors are
+// *stream.Error.
 func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32) (stream.Place, error) {
 	stale := &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady,

@@ -13,8 +13,8 @@ import (
 // oldestTimeout limits how long a slow or unreachable upstream delays a subscriber whose records are in the tail ring.
 const oldestTimeout = 2 * time.Second
 
-// refreshOldest updates sh.oldest with a request that starts after the call, so that the result reflects every
-// acknowledged trim. Upstream does not announce trims. Concurrent calls share a request.
+// refreshOldest fetches upstream's oldest offset into sh.oldest, because upstream does not announce trims. The request
+// starts after the call, so it reflects every acknowledged trim. Concurrent calls share a request.
 func (sh *shard) refreshOldest(ctx context.Context) {
 	if strings.HasPrefix(sh.stream.Name.Stream, wire.CacheLogPrefix) { // a cache cannot be trimmed
 		return

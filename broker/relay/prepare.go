@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// parkTimeout is how long a history subscription that Prepare opened waits for its subscriber.
+// parkTimeout is how long an upstream subscription that Prepare opened is kept until a history reader takes it over.
 const parkTimeout = 10 * time.Second
 
 // Prepare implements stream.Preparer. It starts the feed and resolves start as upstream would.
@@ -27,12 +27,12 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 	defer sh.touch()
 	switch end := sh.knownMark(); start.Kind {
 	case wire.StartEarliest:
-		if sh.canServeFromRing(ctx, 0) { // upstream still retains offset 0
+		if sh.canServeFromRing(ctx, 0) { // the ring and upstream both still have offset 0, so it is the earliest
 			return stream.Prepared{Live: end}, nil
 		}
 		return sh.resolveUpstream(ctx, client.Earliest())
 	case wire.StartOffset:
-		// Only the upstream knows whether a distant offset lies in the gap of a restore.
+		// A restore skips at least seglog.MinGap offsets, and only upstream knows whether a distant offset was skipped.
 		if start.Offset <= end && end-start.Offset < seglog.MinGap && sh.canServeFromRing(ctx, start.Offset) {
 			return stream.Prepared{Offset: start.Offset, Live: end}, nil
 		}
@@ -42,7 +42,8 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 	}
 }
 
-// resolveUpstream resolves start by subscribing upstream, and parks the subscription if start precedes the ring.
+// resolveUpstream resolves start by subscribing upstream. If start precedes the ring, it keeps (parks) that
+// subscription for the subscriber's first history read.
 func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (stream.Prepared, error) {
 	h, err := sh.openHistory(ctx, start)
 	if err != nil {
@@ -79,7 +80,7 @@ func (sh *shard) unpark(offset uint64) *historySub {
 	return nil
 }
 
-// closeParked closes the subscriptions that were parked no later than before.
+// closeParked closes the unused history subscriptions that Prepare opened at or before the given time.
 func (sh *shard) closeParked(before time.Time) {
 	var expired []*historySub
 	sh.mu.Lock()
@@ -109,7 +110,7 @@ func (sh *shard) openHistory(ctx context.Context, start client.Start) (*historyS
 	}
 	r.cfg.Metrics.Relay.History.Inc()
 	slot := r.slots.activate(tenant, func() {
-		_ = sub.Close() // the subscription is discarded either way
+		_ = sub.Close() // a close error is irrelevant, because sub is no longer needed
 		r.cfg.Metrics.Relay.History.Dec()
 	})
 	return &historySub{slots: r.slots, slot: slot, sub: sub, next: sub.StartOffset()}, nil

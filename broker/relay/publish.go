@@ -52,7 +52,6 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// publishError converts upstream's error for a publish into the error for the local publisher.
 func publishError(err error) error {
 	if e, ok := errors.AsType[*client.RefusedError](err); ok {
 		return &stream.RefusedError{Reason: stream.Refusal(e.Reason), Expected: e.Expected}

@@ -25,21 +25,21 @@ type Relay struct {
 
 	// mu guards the fields in this group.
 	mu              sync.Mutex
-	closed          bool                 // no more streams or clients are opened
-	upstreams       map[string]*upstream // by tenant
+	closed          bool                 // once set, no more streams or clients are opened
+	upstreams       map[string]*upstream // upstream clients by tenant
 	streams         map[stream.Name]*streamEntry
-	tenantRefs      map[string]int          // open streams and forwarded requests by tenant
+	tenantRefs      map[string]int          // number of open streams and forwarded requests by tenant
 	lookups         map[stream.Name]*lookup // cached and in-flight lookups
 	lookupsInFlight int
 	tenantLookups   map[string]int // lookups in flight by tenant
 
-	refreshing atomic.Bool // refreshStreams is running
+	refreshing atomic.Bool // whether refreshStreams is running
 }
 
 // streamEntry is a stream that is being opened or is open.
 type streamEntry struct {
 	done   chan struct{}
-	stream *Stream // stream or err is set, and then done is closed, under Relay.mu
+	stream *Stream // result of opening; this or err is set under Relay.mu before done is closed
 	err    error
 }
 
@@ -91,7 +91,7 @@ func (r *Relay) Open(ctx context.Context, name stream.Name) (*Stream, error) {
 	}
 }
 
-// open completes o. A stream that fails to open is removed, so that it does not count toward MaxStreams.
+// open opens the named stream and stores the result in o. On failure it removes o, which would count toward MaxStreams.
 func (r *Relay) open(name stream.Name, o *streamEntry) {
 	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)
 	defer cancel()
@@ -177,7 +177,7 @@ func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 			if len(to) > 0 {
 				sh.mirror.Spread(stream.EndMoved, to)
 			}
-			_ = sh.mirror.Close(ctx, stream.EndShutdown) // a mirror has no unconfirmed appends to report
+			_ = sh.mirror.Close(ctx, stream.EndShutdown) // Close fails only with uncommitted appends, which a mirror never has
 		}
 	}
 }
@@ -192,7 +192,7 @@ func (r *Relay) Close() {
 	r.mu.Unlock()
 	for _, s := range r.openStreams() {
 		for _, sh := range s.shards() {
-			_ = sh.mirror.CloseLog() // shard.Close cannot fail
+			_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		}
 	}
 	for _, u := range upstreams {

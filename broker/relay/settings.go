@@ -8,10 +8,10 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// confirmationTTL is how long an offset counts as retained after upstream accepted it.
+// confirmationTTL is how long the relay assumes that upstream retains an offset after accepting a subscription at it.
 const confirmationTTL = 5 * time.Second
 
-// maxAge returns the stream's age limit, or 0.
+// maxAge returns the stream's retention time, or 0 if it has none.
 func (s *Stream) maxAge() time.Duration {
 	d := s.details.Load()
 	if d == nil || d.MaxAgeMillis < 0 || d.MaxAgeMillis > math.MaxInt64/int64(time.Millisecond) {
@@ -59,8 +59,9 @@ func (sh *shard) confirmRetained(offset uint64) {
 	}
 }
 
-// canServeFromRing reports whether a subscriber can start at offset without an upstream subscription of its own.
-// The ring timestamps records on arrival, so it cannot determine when backfilled records expire.
+// canServeFromRing reports whether a subscriber can start at offset without an upstream subscription of its own. The
+// ring knows only when records reached the relay, not their age. For a stream with an age limit, records that predate
+// the feed are therefore served only if upstream has recently confirmed that it retains them.
 func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
 	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.confirmed.Load().covers(offset) {
 		return false

@@ -19,24 +19,24 @@ type shard struct {
 	openedAt        time.Time
 	lastUsed        atomic.Int64  // time of the last request or acknowledgement, in nanoseconds after openedAt
 	inFlight        atomic.Int64  // publishes that upstream has not acknowledged
-	bypassedOffsets atomic.Uint64 // offsets that the mirror passed without receiving them
+	bypassedOffsets atomic.Uint64 // number of offsets that the mirror skipped without receiving records
 	upstreamMark    atomic.Uint64 // the highest committed mark that upstream has reported
 
 	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
-	liveFrom  atomic.Uint64 // records below this offset were published before the feed subscribed
+	liveFrom  atomic.Uint64 // upstream's committed mark when the feed last subscribed
 	confirmed atomic.Pointer[confirmation]
 
-	backfill struct { // owned by the feed's goroutine
+	backfill struct { // state of the initial fetch of older records; used only by the feed's goroutine
 		to   uint64 // upstream's committed mark when the feed started
 		left int64  // remaining byte budget for records below backfill.to
 	}
 
 	mu     sync.Mutex
-	feed   *feedState    // guarded by mu; nil if no feed is running
-	parked []*historySub // guarded by mu; opened by Prepare and not yet used
+	feed   *feedState    // the running feed, or nil; guarded by mu
+	parked []*historySub // history subscriptions that Prepare opened and no reader has taken; guarded by mu
 
-	checkingOldest  bool          // guarded by mu; runOldestChecks is running
-	nextOldestCheck chan struct{} // guarded by mu; closed after the next check of oldest, or nil if no subscriber waits for one
+	checkingOldest  bool          // whether runOldestChecks is running; guarded by mu
+	nextOldestCheck chan struct{} // closed after the next update of oldest; nil if no caller is waiting; guarded by mu
 }
 
 var (

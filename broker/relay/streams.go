@@ -24,17 +24,17 @@ type Stream struct {
 	Routing wire.Routing
 
 	relay       *Relay
-	details     atomic.Pointer[wire.StreamDetails] // nil if upstream's version does not send details
+	details     atomic.Pointer[wire.StreamDetails] // upstream's stream settings; nil if upstream is too old to send them
 	refreshedAt time.Time                          // time of the last periodic refresh; owned by Relay.maintain
 	retireOnce  iolock.Once
 	retired     chan struct{} // closed when the relay stops serving the stream
 
-	shardList   atomic.Pointer[[]*shard]  // replaced under growMu
-	growMu      iolock.Mutex              // also held to close retired, so that a retired stream gains no shards
+	shardList   atomic.Pointer[[]*shard]  // the open shards; replaced under growMu
+	growMu      iolock.Mutex              // held to add shards and to close retired, so a retired stream gains no shards
 	grownAt     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	lastRefresh atomic.Pointer[refresh]
 
-	incarnation atomic.Pointer[string] // set by the first Relay.Mirror
+	incarnation atomic.Pointer[string] // the stream's incarnation, set by the first call of Relay.Mirror
 }
 
 // Places returns the handles of the stream's shards in order.
@@ -57,7 +57,7 @@ func (s *Stream) Mirrors() []*stream.Shard {
 	return out
 }
 
-// Hidden returns the number of offsets that a shard's mirror passed without receiving them.
+// Hidden returns the number of offsets that a shard's mirror skipped without receiving their records.
 func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].bypassedOffsets.Load() }
 
 // newStream looks up a stream upstream and opens its shards.
@@ -78,8 +78,8 @@ func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error
 	return s, nil
 }
 
-// mergeQueueSettings applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. Block
-// must come from upstream, because publishers wait there.
+// mergeQueueSettings applies upstream's lag limits and its Block or CatchUp policy to the relay's own settings. A relay
+// blocks publishers only by slowing its upstream subscription, so Block works only if upstream uses it too.
 func mergeQueueSettings(own stream.Queue, d *wire.StreamDetails) stream.Queue {
 	if d == nil {
 		return own
@@ -96,7 +96,7 @@ func (s *Stream) discard() { discardShards(s.shards()) }
 
 func discardShards(shards []*shard) {
 	for _, sh := range shards {
-		_ = sh.mirror.CloseLog() // shard.Close cannot fail
+		_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		sh.forwarder.Close()
 	}
 }
@@ -124,7 +124,7 @@ func (s *Stream) close(reason stream.EndReason) {
 	defer cancel()
 	for _, sh := range s.shards() {
 		sh.stopFeed()
-		_ = sh.mirror.Close(ctx, reason) // a mirror has no unconfirmed appends to report
+		_ = sh.mirror.Close(ctx, reason) // Close fails only with uncommitted appends, which a mirror never has
 	}
 	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
@@ -135,7 +135,7 @@ func (s *Stream) close(reason stream.EndReason) {
 			case <-ctx.Done():
 			}
 		}
-		_ = sh.mirror.CloseLog() // shard.Close cannot fail
+		_ = sh.mirror.CloseLog() // cannot fail, because closing a relayed shard's history is a no-op
 		sh.forwarder.Close()
 	}
 }

@@ -14,7 +14,7 @@ import (
 // redialDelay is how long the error of a failed dial is returned without another attempt.
 const redialDelay = 500 * time.Millisecond
 
-// upstream is one tenant's client of the upstream. sem guards client and the fields after it.
+// upstream manages one tenant's client of the upstream brokers. sem guards client and the fields after it.
 type upstream struct {
 	tenant   string
 	sem      chan struct{} // capacity 1; a lock whose wait can be cancelled
@@ -85,7 +85,7 @@ func (u *upstream) close() {
 	defer func() { <-u.sem }()
 	u.closed = true
 	if u.client != nil {
-		_ = u.client.Close() // requests in flight receive their own errors
+		_ = u.client.Close() // requests in flight report their own errors, so this one can be ignored
 	}
 }
 
@@ -142,7 +142,7 @@ func (r *Relay) closeIdleClients(now time.Time) {
 	}
 }
 
-// upstreamName returns a stream's name without its tenant, which the client implies.
+// upstreamName returns a stream's name without its tenant, because each upstream client is bound to one tenant.
 func upstreamName(n stream.Name) client.Stream {
 	return client.Stream{Namespace: n.Namespace, Name: n.Stream}
 }

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// codeRefused marks an idempotent publish that its shard rejected. The ack's reason is the stream.Refusal, and its
-// retry delay carries the sequence or offset. Only brokers see this code.
+// codeRefused is the error code, used only between brokers, for an idempotent publish that its shard rejected. The
+// ack's Reason is the stream.Refusal, and its RetryAfterMS field carries the expected sequence or the original offset.
 const codeRefused wire.Code = 0x8000
 
 // maxErrorText is the maximum length of an error message in an acknowledgement, in bytes.
@@ -48,7 +48,6 @@ func ackOf(id uint64, r stream.Result, st *State) wire.Ack {
 	return a
 }
 
-// resultOf decodes an acknowledgement.
 func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 	switch {
 	case a.OK:
@@ -68,13 +67,13 @@ func resultOf(a *wire.Ack, owner *stream.Owner) stream.Result {
 		Code: a.Code, Retry: a.Retry, Reason: a.Reason, Message: a.Message,
 		RetryAfter: time.Duration(a.RetryAfterMS) * time.Millisecond,
 	}
-	if !a.HasCode { // a Receiver always sends a code
+	if !a.HasCode { // a Receiver always sends a code, so this ack is invalid and the outcome is unknown
 		e.Code, e.Retry = wire.CodeInternal, wire.RetryOutcomeUnknown
 	}
 	return stream.Result{Err: e}
 }
 
-// hintOf returns the current owner that an acknowledgement names, or the zero State.
+// hintOf returns the shard owner that a failed acknowledgement redirects to, or the zero State if it names none.
 func hintOf(a *wire.Ack) State {
 	if a.OK || !a.HasOwner {
 		return State{}

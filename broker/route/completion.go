@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// handleAck completes the entry of an acknowledgement. It ignores an entry that has already timed out.
+// handleAck completes the forwarded publish that a acknowledges. It ignores a publish that has already timed out.
 func (l *link) handleAck(a *wire.Ack) error {
 	l.mu.Lock()
 	e := l.sent[a.RequestID]
@@ -21,7 +21,7 @@ func (l *link) handleAck(a *wire.Ack) error {
 		return nil
 	}
 	r, place := resultOf(a, e.owner), e.place
-	early := a.RequestID > l.lastWrittenID // the writer still uses the records
+	early := a.RequestID > l.lastWrittenID // the write loop is still reading the records, so markWritten completes e later
 	var blocked []*Place
 	if early {
 		e.earlyResult, e.hasEarlyResult, e.hint = r, true, hintOf(a)
@@ -40,7 +40,7 @@ func (l *link) handleAck(a *wire.Ack) error {
 	return nil
 }
 
-// remove takes e out of the sent entries, and returns the shard handles that may now resume. The caller holds mu.
+// remove stops tracking the sent publish e. It returns the shard handles that waited for capacity. The caller holds mu.
 func (l *link) remove(e *entry) []*Place {
 	delete(l.sent, e.id)
 	l.bytes -= e.size()
@@ -52,8 +52,8 @@ func (l *link) remove(e *entry) []*Place {
 	return blocked
 }
 
-// markWritten records that the writer no longer uses a batch's records, and completes the entries whose results arrived
-// early. The others may be completed and reused at any time afterwards.
+// markWritten records that the write loop has finished with the records of batch, and completes the publishes that were
+// acknowledged during the write. From then on, other goroutines may complete and recycle the remaining entries.
 func (l *link) markWritten(batch []*entry) {
 	var early []*entry
 	var blocked []*Place
@@ -75,14 +75,14 @@ func (l *link) markWritten(batch []*entry) {
 	}
 }
 
-// expireBy schedules a check for expired entries no later than deadline. The caller holds mu.
+// expireBy ensures that expire checks for timed-out publishes no later than deadline. The caller holds mu.
 func (l *link) expireBy(deadline time.Time) {
 	if l.nextExpiry.IsZero() || deadline.Before(l.nextExpiry) {
 		l.nextExpiry = deadline
 	}
 }
 
-// expire fails the entries whose deadlines have passed.
+// expire fails the queued and sent publishes whose deadlines have passed.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
 	if l.nextExpiry.IsZero() || now.Before(l.nextExpiry) {
@@ -93,7 +93,7 @@ func (l *link) expire(now time.Time) {
 	var expired []*entry
 	for id, e := range l.sent {
 		switch {
-		case now.Before(e.deadline) || id > l.lastWrittenID: // the writer has its own deadline
+		case now.Before(e.deadline) || id > l.lastWrittenID: // a publish that is still being written must not be completed
 			l.expireBy(e.deadline)
 		default:
 			expired = append(expired, e)

@@ -21,7 +21,8 @@ type Config struct {
 	// Dial connects to the Receiver of a node, usually through peer.Transport.Dial with KindForward. Required.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 
-	// HoldTime is how long a publish waits while its shard has no owner (2 s). MaxHeld limits such publishes (1024).
+	// HoldTime is how long a publish is held, waiting for its shard to have an owner (2 s). MaxHeld limits the number
+	// of held publishes (1024).
 	HoldTime time.Duration
 	MaxHeld  int
 	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result (8 s).
@@ -30,12 +31,12 @@ type Config struct {
 	SilenceTimeout time.Duration
 	// DialTimeout limits one connection attempt (1 s).
 	DialTimeout time.Duration
-	// IdleTimeout closes a connection without publishes (1 min).
+	// IdleTimeout is how long a connection stays open without publishes (1 min).
 	IdleTimeout time.Duration
 
-	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes (64 MiB and 65536, as much as a server
-	// admits). OwnerBytes and OwnerEntries limit those in flight to one broker (64 MiB, 32768), and WindowBytes and
-	// WindowEntries one shard's part of them (2 MiB, 2048). A publish above a limit is sent alone.
+	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes (64 MiB, 65536). OwnerBytes and
+	// OwnerEntries limit the publishes in flight to one broker (64 MiB, 32768). WindowBytes and WindowEntries limit the
+	// publishes in flight for one shard (2 MiB, 2048). A publish that exceeds a limit is sent alone.
 	ShardBytes, OwnerBytes, WindowBytes       int64
 	ShardEntries, OwnerEntries, WindowEntries int
 

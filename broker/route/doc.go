@@ -16,8 +16,8 @@
 //   - An error with a retry class other than outcome_unknown means that nothing was
 //     written. A publish that may have been written is resent only if it is idempotent.
 //   - A shard's batches are never reordered. They are in flight to one destination at a
-//     time, and sending pauses until returned batches are requeued in order. After
-//     rejecting a batch, the owner rejects the rest of that round.
+//     time, and sending pauses until rejected batches are requeued in order. After
+//     rejecting a batch, the owner rejects all later ones until the sender resends.
 //   - A Receiver never forwards. An owner hint is used only if its generation is newer than
 //     the request's.
 //   - A shard is identified by its stream's incarnation, so a publish to a deleted stream

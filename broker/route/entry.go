@@ -10,26 +10,26 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// entry is one pooled publish, from Place.Publish to its result.
+// entry tracks one publish from Place.Publish until its result is reported. Entries are reused through entryPool.
 type entry struct {
 	place     *Place
 	pub       *stream.Publish
 	done      func(stream.Result) // the publisher's callback
-	localDone func(stream.Result) // the callback for a local shard, bound once
+	localDone func(stream.Result) // handleLocalResult as a function value, stored to avoid an allocation
 	lastErr   error               // the error of the last attempt
 	seq       uint64              // position in the shard's publish order
 
 	deadline     time.Time     // when the publish times out; zero if it was never queued or forwarded
 	heldAt       time.Time     // start of the current wait for an owner, or zero
-	heldFor      time.Duration // total of the earlier waits
-	maybeWritten bool          // an earlier attempt may have been written
+	heldFor      time.Duration // total time spent in earlier waits for an owner
+	maybeWritten bool          // whether an earlier attempt may have been written
 
-	// The fields below are guarded by link.mu once a link has admitted the entry.
+	// The fields below are guarded by link.mu while the publish is queued on or sent over a link.
 	id             uint64 // request ID on the connection
 	round          uint32
 	owner          *stream.Owner
-	earlyResult    stream.Result // if hasEarlyResult, a result that arrived while the writer still used the records
-	hint           State         // if hasEarlyResult, the owner hint of that result
+	earlyResult    stream.Result // result that arrived while the publish was still being sent; valid if hasEarlyResult
+	hint           State         // owner that earlyResult redirects to, if any
 	hasEarlyResult bool
 }
 
@@ -79,7 +79,8 @@ func (e *entry) finish(r stream.Result) {
 
 func (e *entry) handleLocalResult(r stream.Result) { e.place.handleResult(e, r, false) }
 
-// expiry returns when e times out. The hold time applies only while the shard has no usable destination.
+// expiry returns when e times out. The limit hold applies only if held is set, meaning that the shard has no usable
+// owner.
 func (e *entry) expiry(hold time.Duration, held bool) time.Time {
 	if held && !e.heldAt.IsZero() {
 		if t := e.heldAt.Add(hold - e.heldFor); t.Before(e.deadline) {

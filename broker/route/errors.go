@@ -54,11 +54,11 @@ type retryClass uint8
 const (
 	permanent     retryClass = iota // report the error to the publisher
 	retryable                       // nothing was written, so retry at this or another broker
-	indeterminate                   // it may have been written, so retry only if it is idempotent
+	indeterminate                   // the publish may have been written, so retry only if it is idempotent
 )
 
-// classify returns the handling of an error. not_found and draining are final only for a local shard, because another
-// broker may be lagging or shutting down.
+// classify returns whether a publish that failed with err may be retried. not_found and draining are permanent only for
+// a local shard, because a remote broker may merely have an outdated catalog or be shutting down.
 func classify(err error, remote bool) retryClass {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
@@ -86,7 +86,7 @@ func classify(err error, remote bool) retryClass {
 	return permanent
 }
 
-// timeoutError returns the error for an entry that is no longer retried.
+// timeoutError returns the error to report when the forwarder stops retrying the publish.
 func (e *entry) timeoutError(reason string) error {
 	if e.maybeWritten {
 		return unknownOutcomeError("timed out waiting for an acknowledgement; the publish may have been written")

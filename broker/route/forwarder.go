@@ -19,19 +19,19 @@ type Forwarder struct {
 	now     func() time.Time
 	metrics *metrics.Forward
 
-	heldCount atomic.Int64 // number of publishes that wait for a destination
-	// closed stops all shards at once, before Close rejects their queued publishes one by one.
+	heldCount atomic.Int64 // number of publishes that are waiting for a usable shard owner
+	// closed makes all shard handles reject new publishes while Close fails their queued publishes one shard at a time.
 	closed atomic.Bool
 
 	mu     sync.Mutex
 	places map[Key]*Place
-	links  map[string]*link // by node
-	dirty  []*Place         // shard handles that the watcher must check
+	links  map[string]*link // connections to other brokers, by node ID
+	dirty  []*Place         // shard handles that the watch goroutine must check
 
 	wake      chan struct{} // capacity 1; signals additions to dirty
 	closing   chan struct{}
 	closeOnce iolock.Once
-	tasks     sync.WaitGroup // the watcher and the links
+	tasks     sync.WaitGroup // the watch goroutine and the goroutines of the links
 }
 
 // NewForwarder creates a forwarder. It connects to a broker on the first publish for that broker.
@@ -97,7 +97,6 @@ func (p *Place) remove(cause error) {
 	finishAll(rejected)
 }
 
-// link returns the link to a node, and creates it if necessary.
 func (f *Forwarder) link(node string) *link {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,7 +108,7 @@ func (f *Forwarder) link(node string) *link {
 	return l
 }
 
-// addHeld changes the number of held publishes by n, and returns the new total.
+// addHeld adds n to the number of publishes that are waiting for a shard owner, and returns the new total.
 func (f *Forwarder) addHeld(n int) int64 {
 	if n != 0 {
 		f.metrics.Held.Add(float64(n))
@@ -117,7 +116,7 @@ func (f *Forwarder) addHeld(n int) int64 {
 	return f.heldCount.Add(int64(n))
 }
 
-// scheduleCheck asks the watcher to check a shard handle.
+// scheduleCheck asks the watch goroutine to send or expire the queued publishes of p.
 func (f *Forwarder) scheduleCheck(p *Place) {
 	f.mu.Lock()
 	f.dirty = append(f.dirty, p)
@@ -148,7 +147,6 @@ func (f *Forwarder) Stats() Stats {
 	return s
 }
 
-// logFailure logs a failed connection or connection attempt.
 func (f *Forwarder) logFailure(node string, err error, lost int) {
 	f.log.Warn("publish forwarding connection failed", slog.String("broker", node), slog.Int("unacknowledged", lost), slog.Any("error", err))
 }

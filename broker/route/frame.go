@@ -18,15 +18,14 @@ const (
 	flagIdempotent = 1
 	flagMetadata   = 0x80
 
-	// headerBytes is the size of a frame's fixed header. A ping has nothing else; a publish adds its incarnation and
-	// records.
+	// headerBytes is the size of a frame's fixed header. A ping consists of the header only. In a publish, the stream's
+	// incarnation and the records follow the header.
 	headerBytes       = 44
 	maxIncarnationLen = 255
 )
 
 var errMalformedFrame = errors.New("route: malformed frame on a forwarding connection")
 
-// frameHeader is the fixed header of a frame.
 type frameHeader struct {
 	kind           byte
 	idempotent     bool

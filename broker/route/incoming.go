@@ -14,37 +14,38 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// maxTargets limits the shards that a connection caches.
+// maxTargets limits the number of shards that one connection tracks in incomingConn.shards.
 const maxTargets = 4096
 
 // maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
 const maxUnreadBytes = 1 << 20
 
-// incomingConn is one connection from another broker. Its reader never waits for a shard, so a slow shard delays only
-// its own publishes. The completing goroutine queues each response, and a separate goroutine writes them.
+// incomingConn is one connection from another broker. Its read loop never waits for a shard, so a slow shard delays
+// only its own publishes. The goroutine that completes a publish queues the response, and a write loop sends it.
 type incomingConn struct {
 	r      *Receiver
 	conn   net.Conn
 	in     *bufio.Reader
 	head   [headerBytes]byte
 	name   [4 + maxIncarnationLen]byte
-	shards map[string]*target // by shard number and incarnation, as in a frame
+	shards map[string]*target // keyed by the encoded shard number and incarnation from the frame
 
 	mu           sync.Mutex
-	pendingTaken sync.Cond // signalled when the writer takes pending, or the connection closes
-	pending      []byte    // encoded responses
+	pendingTaken sync.Cond // signalled when the write loop empties pending, or the connection closes
+	pending      []byte    // encoded responses that have not been written yet
 	closed       bool
 
 	wakeup chan struct{} // capacity 1; signals pending responses
-	done   chan struct{} // closed by close
+	done   chan struct{} // closed when the connection is closed
 }
 
-// target is a shard that the connection has sent publishes for.
+// target is the connection's state for one shard. The sender numbers its attempts to send the shard's queue as rounds,
+// and starts a new round when it resends rejected publishes.
 type target struct {
 	key Key
 
 	mu       sync.Mutex
-	roundErr error // rejects the remaining publishes of round
+	roundErr error // if set, the error for all further publishes in the round below
 	round    uint32
 }
 
@@ -138,7 +139,7 @@ func (in *incomingConn) publish(h *frameHeader) error {
 	return nil
 }
 
-// notServedError rejects a publish that reached the wrong broker. It is not forwarded again; the sender finds the owner.
+// notServedError rejects a publish that reached the wrong broker. The sender, not this broker, retries at the owner.
 func notServedError() *stream.Error {
 	return &stream.Error{
 		Code: wire.CodeNotLeader, Retry: wire.RetryRedirect, Message: "this broker does not serve the shard", Err: stream.ErrNotLeader,
@@ -163,7 +164,8 @@ func (in *incomingConn) readTarget(h *frameHeader) (*target, error) {
 	return t, nil
 }
 
-// roundError returns the error of an earlier publish in the round. Accepting a later one would reorder them.
+// roundError returns the error of a rejected publish in this round, if any. Accepting later publishes would reorder
+// them.
 func (t *target) roundError(round uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -187,7 +189,7 @@ func (t *receivedPublish) respond(r stream.Result, s *State) {
 		switch v := classify(r.Err, true); {
 		case v == retryable:
 			t.target.rejectRound(t.round, r.Err)
-		case v == indeterminate && t.pub.HasProducer: // the later publishes are certainly not written
+		case v == indeterminate && t.pub.HasProducer: // reject the following publishes as unwritten, so that all are resent in order
 			t.target.rejectRound(t.round, notServedError())
 		}
 	}
@@ -242,7 +244,6 @@ func (in *incomingConn) close() {
 	}
 }
 
-// write sends responses until the connection ends.
 func (in *incomingConn) write() {
 	var spare []byte
 	var p writeDeadline

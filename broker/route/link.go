@@ -18,21 +18,21 @@ type link struct {
 	state   linkState
 	retryAt time.Time // earliest time to dial again after a failure
 	backoff time.Duration
-	closing bool // prevents new connections
+	closing bool // set by close and abort to prevent new connections
 	stop    context.CancelFunc
 
-	queued         []*entry          // not yet taken by the writer
-	sent           map[uint64]*entry // taken by the writer, by ID
-	bytes          int64             // total size of the queued and sent entries
-	lastID         uint64            // the last ID assigned
-	lastStartedID  uint64            // IDs up to this one may have reached the owner
-	lastWrittenID  uint64            // the writer no longer uses the records of IDs up to this one
+	queued         []*entry          // publishes that the write loop has not taken yet
+	sent           map[uint64]*entry // unacknowledged publishes that the write loop has taken, by request ID
+	bytes          int64             // total size of the publishes in queued and sent
+	lastID         uint64            // last request ID assigned
+	lastStartedID  uint64            // highest request ID that may have reached the owner
+	lastWrittenID  uint64            // highest request ID whose records the write loop has finished with
 	busySince      time.Time         // when the link connected or last stopped being idle
-	nextExpiry     time.Time         // no later than the earliest deadline of an entry
+	nextExpiry     time.Time         // when to check for timeouts; at or before the earliest publish deadline
 	blockedHandles []*Place          // shard handles that found the link full or down
 
 	wakeup        chan struct{} // capacity 1; wakes the writer
-	pingRequested bool          // the writer must send a ping
+	pingRequested bool          // whether the write loop must send a ping
 }
 
 type linkState uint8
@@ -48,8 +48,8 @@ type admission uint8
 
 const (
 	admitted admission = iota
-	linkFull           // the link resumes the shard handle when it has capacity
-	linkDown           // the link resumes the shard handle after dialing, or returns a retry time
+	linkFull           // no capacity; the link wakes the shard handle when publishes complete
+	linkDown           // not connected; the link wakes the shard handle after dialing, or admit returns a retry time
 )
 
 const (
@@ -61,8 +61,8 @@ func newLink(f *Forwarder, node string) *link {
 	return &link{f: f, node: node, sent: make(map[uint64]*entry), wakeup: make(chan struct{}, 1)}
 }
 
-// admit queues the next entry of p. With linkDown, at is the time to retry, or zero if the link will resume p. The
-// caller holds p.mu.
+// admit queues e, the next publish of p, for sending. If the result is linkDown, at is the time to retry, or zero if
+// the link is dialing and will wake p afterwards. The caller holds p.mu.
 func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admission) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +99,7 @@ func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admissio
 	return time.Time{}, admitted
 }
 
-// wake signals the writer. The caller may hold mu.
+// wake signals the write loop. It never blocks, so the caller may hold mu.
 func (l *link) wake() {
 	select {
 	case l.wakeup <- struct{}{}:
@@ -134,7 +134,6 @@ func (l *link) abort() {
 	}
 }
 
-// run dials and serves one connection until it ends.
 func (l *link) run(ctx context.Context) {
 	conn, err := l.dial(ctx)
 	if err == nil {
@@ -149,7 +148,7 @@ func (l *link) dial(ctx context.Context) (net.Conn, error) {
 	return l.f.cfg.Dial(ctx, l.node)
 }
 
-// handleDisconnect returns the outstanding entries to their shard handles. The reader and the writer have exited.
+// handleDisconnect returns unfinished publishes to their shard handles. The read and write loops must have exited.
 func (l *link) handleDisconnect(err error) {
 	l.mu.Lock()
 	failedDial := l.state == linkDialing

@@ -13,47 +13,47 @@ import (
 
 // Place is this broker's handle for one shard, which routes publishes to the shard's owner. It implements stream.Place.
 //
-// All publishes in flight have one destination and were sent in order. If one is returned for a retry, sending pauses
-// until the others have completed or returned, and then resumes in the original order. A batch therefore never
-// overtakes another of its shard.
+// All publishes in flight have one destination and were sent in order. If a publish fails and must be retried, sending
+// pauses until the other publishes in flight have succeeded or failed, and then resumes in the original order. A batch
+// therefore never overtakes an earlier batch of the same shard.
 type Place struct {
 	f   *Forwarder
 	key Key
 
 	mu         sync.Mutex
-	waiting    []*entry // ordered by seq
-	returned   []*entry // entries that were sent and must be retried
+	waiting    []*entry // publishes that are waiting to be sent, ordered by seq
+	returned   []*entry // publishes that were sent, failed and must be retried
 	seq        uint64
-	writtenSeq uint64 // seq after the last entry that is known to be written
-	bytes      int64  // total size of the waiting and returned entries
+	writtenSeq uint64 // one more than the highest seq that is known to be written
+	bytes      int64  // total size of the publishes in waiting and returned
 
 	dest          destination // where the publishes in flight were sent
 	inFlight      int
 	inFlightBytes int64
-	round         uint32 // sent with forwarded publishes; increases when returned entries are requeued
+	round         uint32 // incremented on each resend, so the owner can tell retries from publishes sent earlier
 
-	sending   bool // a goroutine is running send
+	sending   bool // whether a goroutine is running send
 	removeErr error
 
-	awaitingDestination bool   // the waiting entries have no usable destination
-	holdReason          string // the Reason of the error if the held entries time out
-	heldCount           int    // this shard's part of Forwarder.heldCount
+	awaitingDestination bool   // whether the queued publishes are held because the shard has no usable owner
+	holdReason          string // error Reason to report if the held publishes time out
+	heldCount           int    // number of this shard's publishes counted in Forwarder.heldCount
 	retryAt             time.Time
 	retryReason         string // why sending is delayed until retryAt
 	backoff             time.Duration
 	triedGeneration     uint64 // highest owner generation that has been tried
-	hint                State  // the owner that the previous owner named
+	hint                State  // new owner that a rejection redirected to, if any
 
-	watched      bool      // the watcher tracks this handle
-	watchedSince time.Time // when the tracking began
-	nextExpiry   time.Time // no later than the earliest expiry of an entry
+	watched      bool      // whether the Forwarder's watch goroutine tracks this handle
+	watchedSince time.Time // when watched was set
+	nextExpiry   time.Time // when to check for timeouts; at or before the earliest publish expiry
 }
 
 // destination receives a shard's publishes: either the local shard or its remote owner.
 type destination struct {
 	shard *stream.Shard
 	link  *link
-	owner *stream.Owner // set only if link is set
+	owner *stream.Owner // the remote owner; nil for a local shard
 }
 
 // matches reports whether s names this destination. It ignores a remote owner's address and generation.
@@ -89,7 +89,7 @@ func (p *Place) state() State {
 	return p.applyHint(s)
 }
 
-// applyHint returns the owner hint instead of s if the hint is newer. The caller holds mu.
+// applyHint returns the owner from the last redirect (p.hint) if it is newer than s, or else s. The caller holds mu.
 func (p *Place) applyHint(s State) State {
 	if p.hint.Node != "" && p.hint.Generation > s.Generation && s.Local == nil {
 		return p.hint
@@ -141,7 +141,7 @@ func (p *Place) admissionError(e *entry) error {
 	return nil
 }
 
-// enqueue appends e to the waiting entries. The caller holds mu.
+// enqueue adds e to the send queue and starts its timeout. The caller holds mu.
 func (p *Place) enqueue(e *entry, now time.Time) {
 	if e.deadline.IsZero() {
 		e.deadline = now.Add(p.f.cfg.AnswerTimeout)
@@ -157,7 +157,7 @@ func (p *Place) trackExpiry(t time.Time) {
 	}
 }
 
-// handleResult completes e, or returns it for a retry. It is called once for each attempt to send e.
+// handleResult completes the publish e, or queues it for a retry. It is called once for each attempt to send e.
 func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 	if r.Err != nil {
 		switch v := classify(r.Err, remote); {
@@ -182,7 +182,7 @@ func (p *Place) handleResult(e *entry, r stream.Result, remote bool) {
 	case !more:
 	case remote:
 		p.sendWaiting()
-	default: // a shard's commit callback must not publish to a shard
+	default: // this is a local shard's commit callback, which must not publish, so let the watch goroutine send
 		p.f.scheduleCheck(p)
 	}
 }
@@ -195,7 +195,7 @@ func (p *Place) removeInFlight(e *entry) {
 	}
 }
 
-// handleTimeout fails an entry that a link did not complete in time.
+// handleTimeout fails a forwarded publish that was not acknowledged before its deadline.
 func (p *Place) handleTimeout(e *entry, cause error) {
 	p.mu.Lock()
 	p.removeInFlight(e)
@@ -204,8 +204,8 @@ func (p *Place) handleTimeout(e *entry, cause error) {
 	p.sendWaiting()
 }
 
-// recordHint stores the owner that a rejection named. It ignores a hint that is not newer than the destination, so that
-// a publish cannot bounce between two brokers.
+// recordHint stores the owner h that a rejection redirected to. It ignores h unless its generation is newer than the
+// current destination's, so that a publish cannot bounce between two brokers.
 func (p *Place) recordHint(h State) {
 	if h.Node == "" {
 		return
@@ -217,7 +217,7 @@ func (p *Place) recordHint(h State) {
 	}
 }
 
-// returnForRetry retains an entry whose attempt failed and can be repeated.
+// returnForRetry queues a publish for another attempt after a retryable failure.
 func (p *Place) returnForRetry(e *entry, err error) {
 	now := p.f.now()
 	p.mu.Lock()
@@ -234,7 +234,7 @@ func (p *Place) returnForRetry(e *entry, err error) {
 		e.finish(stream.Result{Err: cause})
 		return
 	}
-	if p.dest.link != nil && p.hint.Node == p.dest.link.node { // the hint was wrong as well
+	if p.dest.link != nil && p.hint.Node == p.dest.link.node { // the broker that a redirect named has failed too, so forget it
 		p.hint = State{}
 	}
 	p.returned = append(p.returned, e)
@@ -264,8 +264,8 @@ const (
 	maxRetryDelay = 250 * time.Millisecond
 )
 
-// requeue moves the returned entries back into the queue in their original order. It rejects those that a later publish
-// has overtaken, which happens if a shard stops and resumes accepting between the two. The caller holds mu.
+// requeue moves the publishes to retry back into the send queue, in their original order. It fails a publish if a later
+// one was already written, which happens if the shard rejects writes only briefly. The caller holds mu.
 func (p *Place) requeue(rejected *[]*entry) {
 	for _, e := range p.returned {
 		if e.seq >= p.writtenSeq || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches

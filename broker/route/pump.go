@@ -6,11 +6,10 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// maxInlineSends limits the queued publishes that a goroutine other than the watcher sends at a time.
+// maxInlineSends is how many queued publishes a goroutine sends before it leaves the rest to the watch goroutine.
 const maxInlineSends = 64
 
-// sendWaiting sends the waiting entries. Only one goroutine sends at a time, and it also sends entries that others add
-// meanwhile.
+// sendWaiting sends the queued publishes. If another goroutine is already sending, sendWaiting leaves them to it.
 func (p *Place) sendWaiting() { p.send(maxInlineSends) }
 
 func (p *Place) send(limit int) {
@@ -31,7 +30,7 @@ func (p *Place) send(limit int) {
 			break
 		}
 		shard := p.dest.shard
-		if shard == nil { // dequeueNext has passed the entry to the link
+		if shard == nil { // the owner is remote, and dequeueNext has already queued e on the link
 			continue
 		}
 		p.mu.Unlock()
@@ -51,15 +50,15 @@ func (p *Place) send(limit int) {
 	finishAll(rejected)
 }
 
-// finishAll reports the error of each rejected entry to its publisher.
+// finishAll completes each rejected publish with its lastErr.
 func finishAll(rejected []*entry) {
 	for _, e := range rejected {
 		e.finish(stream.Result{Err: e.lastErr})
 	}
 }
 
-// dequeueNext removes the oldest entry, and passes it to the link if the destination is remote. It returns nil if no
-// entry can be sent now. The caller holds mu.
+// dequeueNext removes the oldest queued publish, and passes it to the link if the owner is remote. It returns nil if no
+// publish can be sent now. The caller holds mu.
 func (p *Place) dequeueNext(rejected *[]*entry) *entry {
 	if len(p.returned) > 0 {
 		if p.inFlight > 0 {
@@ -89,7 +88,7 @@ func (p *Place) dequeueNext(rejected *[]*entry) *entry {
 	}
 	same := p.dest.matches(&s)
 	switch {
-	case !same && p.inFlight > 0: // the publishes in flight must complete first
+	case !same && p.inFlight > 0: // the owner changed, and the publishes in flight to the old owner must complete first
 		p.awaitDestination(stream.ReasonMoving, rejected)
 		return nil
 	case !same || p.dest.link != nil && p.dest.owner.Generation != s.Generation:
@@ -110,14 +109,14 @@ func (p *Place) dequeueNext(rejected *[]*entry) *entry {
 	if p.dest.link != nil {
 		if p.inFlight > 0 && (p.inFlightBytes+e.size() > p.f.cfg.WindowBytes || p.inFlight >= p.f.cfg.WindowEntries) {
 			p.stopAwaitingDestination()
-			return nil // the next response resumes sending
+			return nil // the shard's window is full; the next acknowledgement resumes sending
 		}
 		switch at, a := p.dest.link.admit(p, e, p.round); a {
 		case admitted:
 			p.inFlightBytes += e.size()
 		case linkFull:
 			p.stopAwaitingDestination()
-			return nil // the link resumes sending
+			return nil // the link calls sendWaiting when it has capacity again
 		case linkDown:
 			p.retryAt, p.retryReason = at, stream.ReasonOwnerUnavailable
 			p.awaitDestination(p.retryReason, rejected)
@@ -139,7 +138,8 @@ func (p *Place) newDestination(s *State) destination {
 	return destination{link: p.f.link(s.Node), owner: &stream.Owner{NodeID: s.Node, Addr: s.Addr, Generation: s.Generation}}
 }
 
-// rejectNewest moves the newest n waiting entries to rejected. The caller holds mu and calls finishAll after unlocking.
+// rejectNewest moves the newest n queued publishes to rejected. The caller holds mu and calls finishAll after
+// unlocking.
 func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error) {
 	keep := len(p.waiting) - n
 	for _, e := range p.waiting[keep:] {
@@ -151,8 +151,8 @@ func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error
 	p.waiting = p.waiting[:keep]
 }
 
-// awaitDestination marks the queued entries as held, within Config.HoldTime and Config.MaxHeld. It rejects the newest
-// first. The caller holds mu.
+// awaitDestination holds the queued publishes for up to Config.HoldTime while the shard has no usable owner. If that
+// exceeds Config.MaxHeld, it rejects the newest publishes. The caller holds mu.
 func (p *Place) awaitDestination(reason string, rejected *[]*entry) {
 	newlyHeld := !p.awaitingDestination
 	p.awaitingDestination, p.holdReason = true, reason

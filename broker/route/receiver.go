@@ -15,7 +15,8 @@ import (
 type ReceiverConfig struct {
 	// Table locates the local shards. Required.
 	Table Table
-	// Bytes limits the uncommitted publishes from all brokers (128 MiB), and ShardBytes those for one shard (32 MiB).
+	// Bytes limits the total size of uncommitted forwarded publishes (128 MiB). ShardBytes is the limit per shard (32
+	// MiB).
 	Bytes, ShardBytes int64
 	// AnswerTimeout is how long a broker may leave its responses unread (10 s).
 	AnswerTimeout time.Duration
@@ -65,7 +66,7 @@ func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	writing.Go(in.write)
 	err := in.read()
 	in.close()
-	_ = conn.Close() // also interrupts the writer
+	_ = conn.Close() // also interrupts a blocked write of responses
 	writing.Wait()
 	if err != nil && ctx.Err() == nil {
 		r.cfg.Log.Debug("publish forwarding connection closed",
@@ -90,7 +91,7 @@ func newByteBudget(total, perShard int64) *byteBudget {
 	return &byteBudget{totalLimit: total, shardLimit: perShard, byKey: make(map[Key]int64)}
 }
 
-// tryAcquire acquires n bytes. It always succeeds if the shard has no other publish.
+// tryAcquire reserves n bytes for shard k if the limits allow it. It always succeeds if k has no bytes reserved.
 func (r *byteBudget) tryAcquire(k Key, n int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

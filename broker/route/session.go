@@ -32,9 +32,9 @@ type session struct {
 	conn          net.Conn
 	startedAt     time.Time
 	lastActivity  atomic.Int64 // time of the last response or partial large write, in nanoseconds after startedAt
-	writeDeadline              // owned by the writer
-	buf           []byte       // owned by the writer
-	batch         []*entry     // owned by the writer
+	writeDeadline              // used only by the write loop, like the fields below
+	buf           []byte       // encoded frames to write
+	batch         []*entry     // publishes that are being written
 }
 
 // writeDeadline extends a write deadline at most once per eighth of the timeout, because
@@ -75,8 +75,8 @@ func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	return nil
 }
 
-// monitor pings an unresponsive owner and then fails the connection. It also closes an idle connection and expires
-// entries. It runs until ctx ends.
+// monitor runs until ctx ends. It pings an owner that has stopped responding, and fails the connection after
+// SilenceTimeout. It also closes an idle connection and fails publishes that have timed out.
 func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 	cfg := &s.l.f.cfg
 	tick := time.NewTicker(cfg.SilenceTimeout / 8)
@@ -114,7 +114,7 @@ func (s *session) monitor(ctx context.Context, fail context.CancelCauseFunc) {
 	}
 }
 
-// write sends the link's queued entries until ctx ends.
+// write is the write loop. It sends the link's queued publishes until ctx ends.
 func (s *session) write(ctx context.Context) error {
 	for {
 		select {
@@ -136,7 +136,7 @@ func (s *session) write(ctx context.Context) error {
 	}
 }
 
-// nextBatch moves about writeBytes of queued entries to the batch, and assigns their IDs.
+// nextBatch moves about writeBytes of queued publishes to s.batch, and assigns their request IDs.
 func (s *session) nextBatch() (ping, more bool) {
 	l := s.l
 	l.mu.Lock()
@@ -194,7 +194,7 @@ func (s *session) send(ping bool) error {
 	return nil
 }
 
-// flush writes b. IDs up to last may reach the owner from then on.
+// flush writes b. It first records that the requests with IDs up to last may have reached the owner.
 func (s *session) flush(last uint64, b []byte) error {
 	s.l.mu.Lock()
 	s.l.lastStartedID = max(s.l.lastStartedID, last)
@@ -209,7 +209,6 @@ func (s *session) flush(last uint64, b []byte) error {
 	return nil
 }
 
-// read handles responses until the connection ends.
 func (s *session) read() error {
 	frames := frameio.NewReader(s.conn, readBufferBytes)
 	var buf []byte
@@ -223,7 +222,7 @@ func (s *session) read() error {
 		}
 		s.lastActivity.Store(int64(s.l.f.now().Sub(s.startedAt)))
 		if h.Flags == 0 && h.Length == 0 {
-			continue // the response to a ping
+			continue // an empty frame is the response to a ping
 		}
 		a, err := wire.DecodeAck(h.Flags, buf)
 		if err != nil {

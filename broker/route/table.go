@@ -28,7 +28,7 @@ type State struct {
 // Table maps shards to their owners. Its methods are called often and concurrently, and must not block.
 type Table interface {
 	Lookup(Key) State
-	// Changed returns a channel that is closed when a result of Lookup may have changed. Call it before Lookup to miss
-	// no change.
+	// Changed returns a channel that is closed when a result of Lookup may have changed. Call Changed before Lookup, so
+	// that no change is missed.
 	Changed() <-chan struct{}
 }

@@ -54,7 +54,7 @@ func (f *Forwarder) checkHandle(watched map[*Place]time.Time, p *Place) {
 	}
 }
 
-// maxWatcherSends is how many publishes of one shard the watcher sends before it serves the others.
+// maxWatcherSends is how many publishes of one shard the watch goroutine sends before it moves on to other shards.
 const maxWatcherSends = 1024
 
 func (f *Forwarder) timeUntilNextCheck(watched map[*Place]time.Time) time.Duration {
@@ -66,8 +66,8 @@ func (f *Forwarder) timeUntilNextCheck(watched map[*Place]time.Time) time.Durati
 	return max(next, 0)
 }
 
-// expire fails the entries that have waited too long, and returns the time of the next check. more is false if the
-// handle needs no check until it is scheduled again.
+// expire fails the publishes that have waited too long, and returns the time of the next check. more is false if the
+// handle needs no check until the next call of scheduleCheck.
 func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 	var rejected []*entry
 	p.mu.Lock()
@@ -89,7 +89,8 @@ func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 	} else {
 		p.stopAwaitingDestination()
 		p.nextExpiry = time.Time{}
-		// A busy handle's queue empties often. It stays tracked for a while, which is cheaper than scheduling it again.
+		// A busy shard's queue empties often. Watching the handle a little longer is cheaper than rescheduling it each
+		// time.
 		at = p.watchedSince.Add(p.f.cfg.HoldTime)
 		more = p.watched && now.Before(at)
 		p.watched = more
@@ -99,7 +100,7 @@ func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 	return at, more
 }
 
-// removeExpired moves the expired entries of list to rejected, and returns the others. The caller holds mu.
+// removeExpired moves the timed-out publishes of list to rejected, and returns the rest. The caller holds mu.
 func (p *Place) removeExpired(list []*entry, now time.Time, rejected *[]*entry) []*entry {
 	keep := list[:0]
 	for _, e := range list {
