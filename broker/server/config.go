@@ -31,7 +31,7 @@ type Config struct {
 	// handshake, and is required with the other policies.
 	ClientAuth ClientAuth
 	ClientCAs  func() *x509.CertPool
-	// RequireALPN rejects clients that offer no protocol, which the published clients do by default (false).
+	// RequireALPN rejects clients that offer no ALPN protocol (false). The published clients offer none by default.
 	RequireALPN bool
 	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart (none).
 	StatelessResetKey *quic.StatelessResetKey
@@ -58,8 +58,8 @@ type Config struct {
 	// fails like Directory.Stream. via lists the relays that the request has passed through. If Describe is nil,
 	// Directory is used and the details are omitted.
 	Describe func(name stream.Name, via []string) (Description, error)
-	// Watch calls changed whenever Directory starts to return another Stream for name, until stop returns. changed must
-	// not block. If Watch is nil, clients are not notified of added shards.
+	// Watch calls changed whenever Directory starts to return a different Stream for name, until stop is called.
+	// changed must not block. If Watch is nil, clients are not notified of added shards.
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
@@ -91,7 +91,7 @@ type Config struct {
 	MaxConnectionsPerAddress int
 	// MaxStreams limits the bidirectional streams that a client has open on a connection (2048).
 	MaxStreams int
-	// MaxUniStreams limits a connection's unidirectional streams, which are for announcements and unacked publishes (64).
+	// MaxUniStreams limits a connection's unidirectional streams, such as those for unacknowledged publishes (64).
 	MaxUniStreams int
 	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated (16).
 	// A connection is closed if it opens more than 16 times as many streams before then.
@@ -103,22 +103,23 @@ type Config struct {
 	AuthTimeout time.Duration
 	// IdleTimeout closes a connection that receives nothing (30 s). Keep-alives are sent at a third of this time.
 	IdleTimeout time.Duration
-	// EventStreamWait is how long a subscribe waits for the client to allow an event stream and accept its hello (5 s).
+	// EventStreamWait is how long a subscribe waits to open an event stream and write its first frame (5 s).
 	EventStreamWait time.Duration
 
 	// PrepareWait is how long a subscribe waits for a shard whose records are stored elsewhere (8 s, which is below
 	// every client's timeout).
 	PrepareWait time.Duration
 
-	// StreamWindow (16 MiB) and ConnectionWindow (48 MiB) are the largest receive windows, so a blocked stream leaves
-	// most of its connection to the others. WindowBudget limits the total growth of all connections' windows beyond
-	// their first MiB (1 GiB).
+	// StreamWindow (16 MiB) and ConnectionWindow (48 MiB) are the largest receive windows. With the defaults, a blocked
+	// stream leaves most of the connection's window to other streams. WindowBudget limits the total growth of all
+	// connections' windows beyond their first MiB (1 GiB).
 	StreamWindow, ConnectionWindow, WindowBudget int64
 
 	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process (64
 	// MiB), of a connection (16 MiB), and of a connection to one shard (4 MiB).
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes int64
-	// PublishIngressWait is how long a publish waits for those budgets, during which its stream is not read (2 s).
+	// PublishIngressWait is how long a publish waits for the ingress limits above (2 s). Its stream is not read
+	// meanwhile.
 	PublishIngressWait time.Duration
 	// OverloadRetry is the delay suggested to a client whose request found no capacity (250 ms).
 	OverloadRetry time.Duration
@@ -129,16 +130,16 @@ type Config struct {
 	// MaxRecordBytes limits a record, and MaxBatchBytes the records of a publish. Their defaults and maximums are
 	// wire.MaxRecord and wire.MaxRecordsBytes.
 	MaxRecordBytes, MaxBatchBytes int
-	// PartialFrameBytes limits the frames that all connections are still receiving (256 MiB). One tenant can use half.
+	// PartialFrameBytes limits the total size of partially received frames (256 MiB). One tenant can use half of it.
 	PartialFrameBytes int64
-	// TenantLimits limits each tenant (unlimited).
+	// TenantLimits limits each tenant's connections, subscriptions and publish rate (unlimited).
 	TenantLimits TenantLimits
-	// KeepExpiredSessions lets authenticated streams and subscriptions outlive their token and its key (false).
+	// KeepExpiredSessions keeps streams and subscriptions open after their token expires or its key is removed (false).
 	KeepExpiredSessions bool
 
-	// Metrics receives the server's counts (not exported).
+	// Metrics receives the server's metrics. If it is nil, they are not exported.
 	Metrics *metrics.Metrics
-	// Log receives the server's log messages (discarded).
+	// Log receives the server's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
 
 	flushInterval time.Duration // the polling interval of connection.Flush; tests lengthen it

@@ -26,11 +26,11 @@ const (
 )
 
 const (
-	// earlyStreams times Config.MaxUnauthenticated limits the streams that a connection opens before it authenticates.
-	// Each stream costs some kilobytes, and one frame can open thousands.
+	// A connection may open earlyStreams * Config.MaxUnauthenticated streams before it authenticates. The limit is
+	// needed because each stream costs several kilobytes, and one frame can open thousands of streams.
 	earlyStreams = 16
-	// crowdedShare divides the authentication timeout while connection slots are scarce, so that clients without a token
-	// cannot occupy the slots.
+	// The authentication timeout is divided by crowdedShare while connection slots are scarce, so that clients without
+	// a token cannot occupy the slots.
 	crowdedShare = 10
 )
 
@@ -39,7 +39,7 @@ type connection struct {
 	transport.Conn
 	srv      *Server
 	native   native.Conn
-	path     udp.PathWatch // belongs to Server.watchPaths
+	path     udp.PathWatch // detects a dead network path; used only by Server.watchPaths
 	sessions sync.WaitGroup
 
 	authenticated    chan struct{} // closed when the first stream has authenticated
@@ -73,7 +73,6 @@ func (s *Server) serveConn(link transport.Conn, peer string) {
 	})
 }
 
-// acceptStream starts the session of a stream.
 func (c *connection) acceptStream(in transport.ReceiveStream, out transport.SendStream) {
 	if !c.isAuthenticated() {
 		if excess := c.earlyStreamCount.Add(1) - int64(earlyStreams*c.srv.cfg.MaxUnauthenticated); excess > 0 {
@@ -132,7 +131,7 @@ func (c *connection) Shutdown(ctx context.Context) {
 	c.close(closeShutdown, "broker shutting down")
 }
 
-// IsCancellation implements service.Transport. Only a client that cancels a stream causes a stream error.
+// IsCancellation implements service.Transport. A QUIC stream error always means that the client cancelled the stream.
 func (*connection) IsCancellation(err error) bool { return errors.As(err, new(*quic.StreamError)) }
 
 func (c *connection) close(code quic.ApplicationErrorCode, text string) {

@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// verifyHandshakes is the number of handshakes in progress at which QUIC validates source addresses, which costs a
-// round trip.
+// verifyHandshakes is the number of concurrent handshakes at which QUIC starts to validate the source addresses of new
+// connections. Validation costs a round trip.
 const verifyHandshakes = 256
 
 var (
@@ -26,7 +26,7 @@ var (
 // over the limit is rejected before any handshake work is done.
 type connLimiter struct {
 	max, perAddr int
-	maxTCP       int // 5/8 of the file descriptors; shard logs use 2/8, which leaves 1/8 for the WAL, peers and probes
+	maxTCP       int // TCP connection limit: 5/8 of the file descriptors, leaving 2/8 for shard logs and 1/8 for the rest
 	rejected     metrics.Counters[metrics.RejectReason]
 
 	mu          sync.Mutex
@@ -45,7 +45,7 @@ func newConnLimiter(maximum, perAddr int, rejected metrics.Counters[metrics.Reje
 
 type connSlotKey struct{}
 
-// connSlot is one connection's slot. connLimiter.mu guards its established field.
+// connSlot represents one connection in the limiter's counts. connLimiter.mu guards its established field.
 type connSlot struct {
 	addr        netip.Addr
 	tcp         bool

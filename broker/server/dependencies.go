@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Authenticator verifies tokens. An *auth.Error rejects the token. Any other error means that it could not be checked.
+// Authenticator verifies tokens. An *auth.Error means that the token is invalid. Any other error means that the token
+// could not be checked.
 type Authenticator interface {
 	Verify(ctx context.Context, tenant, token string) (*auth.Principal, error)
 }
@@ -26,7 +27,7 @@ type Directory interface {
 
 // CacheDirectory is implemented by a Directory that has caches.
 type CacheDirectory interface {
-	// Cache is Directory.Stream for a cache. The result has the name of the cache's change log.
+	// Cache is like Directory.Stream, but looks up a cache. The returned Stream is named after the cache's change log.
 	Cache(stream.Name) (*stream.Stream, error)
 	// CacheShardBytes returns the size limit of each shard of a cache.
 	CacheShardBytes(*stream.Stream) (int64, error)
@@ -51,7 +52,7 @@ type Proxy interface {
 
 // Inspector describes this broker's shards and subscriptions. Its methods do not block.
 type Inspector interface {
-	// InspectShard returns a view without its NodeID. An error is a *stream.Error.
+	// InspectShard describes a shard, leaving NodeID for the caller to set. An error is a *stream.Error.
 	InspectShard(m *wire.ShardInspect) (wire.ShardView, error)
 	// InspectSubscriptions returns all subscriptions to streams, in any order.
 	InspectSubscriptions() []stream.SubscriptionInfo

@@ -102,7 +102,7 @@ func httpTLS(cfg *Config) *tls.Config {
 		return base
 	}
 	base.ClientAuth = cfg.ClientAuth.tls()
-	base.SessionTicketsDisabled = true // a resumed session would outlive a removed CA
+	base.SessionTicketsDisabled = true // a resumed TLS session would be accepted even after its CA was removed
 	base.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		current := base.Clone()
 		current.ClientCAs = cfg.ClientCAs()

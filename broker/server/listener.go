@@ -85,8 +85,8 @@ type socket struct {
 	network   Network
 }
 
-// disableBufferWarning keeps quic-go from repeating the warning about socket buffers on the standard log. Only an
-// environment variable can disable that warning.
+// disableBufferWarning stops quic-go from printing its own warning about small socket buffers, which the broker already
+// logs. quic-go offers only an environment variable for this.
 var disableBufferWarning = sync.OnceFunc(func() {
 	const name = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 	if _, set := os.LookupEnv(name); !set {
@@ -142,18 +142,18 @@ func (s *socket) stopAccepting() {
 		s.http.StopAccepting()
 	}
 	for _, l := range s.listeners {
-		_ = l.Close() // fails only if it is already closed
+		_ = l.Close() // fails only if the listener is already closed
 	}
 }
 
 // close releases the sockets. The caller has closed the accepted connections.
 func (s *socket) close() {
 	if s.tcp != nil {
-		_ = s.tcp.Close() // fails only if it is already closed
+		_ = s.tcp.Close() // fails only if the listener is already closed
 		s.tcp.Wait()
 	}
 	_ = s.transport.Close() // reports only errors of the socket, which is closed next
-	_ = s.conn.Close()      // no writes are pending
+	_ = s.conn.Close()      // no writes are pending, so a close error cannot mean lost data
 }
 
 func boolGauge(b bool) float64 {

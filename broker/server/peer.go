@@ -18,7 +18,7 @@ func (s *Server) ServePeer(ctx context.Context, conn net.Conn, node string) {
 	defer s.peerConnections.Add(-1)
 	if s.peerConnections.Add(1) > maxPeerConnections {
 		s.cfg.Log.Warn("rejected a proxy connection: limit reached", slog.String("peer", node), slog.Int("limit", maxPeerConnections))
-		_ = conn.Close() // nothing was written
+		_ = conn.Close() // nothing was written, so a close error is irrelevant
 		return
 	}
 	link, err := tcpmux.Server(ctx, conn, tcpConfig(&s.cfg, s.windows))

@@ -61,7 +61,8 @@ func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, er
 	return s, nil
 }
 
-// usable reports whether the existing files can be reused. Unreadable files are an error, because a user may own them.
+// usable reports whether the existing files can be reused. It returns an error for files that it cannot parse, so that
+// they are not overwritten, because a user may have supplied them.
 func (s SelfSigned) usable(hosts []string, now time.Time) (bool, error) {
 	for _, name := range []string{s.CertFile, s.KeyFile} {
 		if found, err := exists(name); err != nil || !found {

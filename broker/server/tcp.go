@@ -29,7 +29,7 @@ func bind(ctx context.Context, cfg *Config) (net.PacketConn, udp.Report, net.Lis
 		switch {
 		case err == nil:
 		case port == "0" && errors.Is(err, syscall.EADDRINUSE) && attempt < portAttempts:
-			_ = conn.Close() // nothing was written
+			_ = conn.Close() // the socket is unused, so a close error is irrelevant
 			continue
 		default:
 			cfg.Log.Warn("the client port is unavailable for TCP; serving QUIC only", slog.Any("error", err))

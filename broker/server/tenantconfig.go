@@ -19,9 +19,10 @@ type TenantLimits struct {
 type TenantLimit struct {
 	Connections   int `json:"connections,omitempty"`
 	Subscriptions int `json:"subscriptions,omitempty"`
-	// PublishBytesPerSecond counts payloads plus 4 bytes per record.
+	// PublishBytesPerSecond limits the publish rate. Each record counts as its payload size plus 4 bytes.
 	PublishBytesPerSecond int64 `json:"publish_bytes_per_second,omitempty"`
-	// PublishBurstBytes is how far a tenant can get ahead of its rate. Defaults to PublishBytesPerSecond.
+	// PublishBurstBytes is how many bytes a tenant can publish at once above its rate. Defaults to
+	// PublishBytesPerSecond.
 	PublishBurstBytes int64 `json:"publish_burst_bytes,omitempty"`
 }
 

@@ -23,22 +23,22 @@ func WithPrincipal(ctx context.Context, p *auth.Principal) context.Context {
 	return context.WithValue(ctx, principalKey{}, p)
 }
 
-// request is one authenticated HTTP request. A proxy can send several tenants' requests over one socket, so each request
-// is a service connection of its own.
+// request is one authenticated HTTP request. Each request has its own service.Conn, because a proxy can send several
+// tenants' requests over one socket.
 type request struct {
 	service.Session
 	conn   *service.Conn
 	name   stream.Name
-	source service.Source // set unless the request is a publish
+	source service.Source // the stream to read from; unset for a publish
 }
 
-// openRequest authenticates and authorizes a request. abort must end ctx. The caller must close the result.
+// openRequest authenticates and authorizes a request. abort must cancel ctx. The caller must close the result.
 func (h *handler) openRequest(ctx context.Context, abort context.CancelFunc, r *http.Request, action auth.Action) (_ *request, err error) {
 	principal, _ := r.Context().Value(principalKey{}).(*auth.Principal)
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	subscribeOnly := false
 	if token = strings.TrimSpace(token); !strings.EqualFold(scheme, "Bearer") {
-		// Another site must not be able to publish with a cookie.
+		// Accept a cookie or query token only for reads, so that another site cannot publish with the user's cookie.
 		if token, subscribeOnly = "", action == auth.StreamSubscribe && principal == nil; subscribeOnly {
 			token = browserToken(r)
 		}
@@ -85,14 +85,14 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 	case e != nil:
 	case action == auth.StreamSubscribe:
 		r.source, e = r.OpenSource(service.StreamTarget(r.name))
-	default: // before the body is read
+	default: // authorize a publish now, to reject it before its body is read
 		_, e = r.Authorize(action, service.StreamTarget(r.name))
 	}
 	return e
 }
 
-// requireSubscribeOnly keeps powerful tokens out of URLs, which proxies log. An external authorizer cannot list its
-// grants, so only its permissions for this stream are checked.
+// requireSubscribeOnly rejects a token that grants more than subscribing, because proxies log URLs. An external
+// authorizer cannot list a token's permissions, so only the permissions on this stream are checked.
 func (r *request) requireSubscribeOnly() *stream.Error {
 	only := r.Principal().GrantsOnly(auth.StreamSubscribe)
 	for _, action := range []auth.Action{auth.StreamPublish, auth.StreamManage} {

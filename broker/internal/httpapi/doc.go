@@ -13,5 +13,5 @@
 // # Concurrency
 //
 // An event stream has one goroutine, which waits for its end and then for its feeders. On the data listener, an HTTP/1
-// connection is taken from net/http, which frees its buffers and lets an egress lane write without waking a feeder.
+// connection is hijacked. That frees the buffers of net/http and lets an egress lane write without waking a feeder.
 package httpapi

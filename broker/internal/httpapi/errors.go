@@ -56,7 +56,7 @@ func invalid(format string, args ...any) error {
 	return newError(wire.CodeInvalidRequest, "", format, args...)
 }
 
-// classify returns the native form of an error.
+// classify converts any error into a *stream.Error.
 func classify(err error) *stream.Error {
 	if e, ok := errors.AsType[*stream.Error](err); ok {
 		return e
@@ -77,7 +77,7 @@ func statusOf(e *stream.Error) int {
 	switch {
 	case statusByReason[e.Reason] != 0:
 		return statusByReason[e.Reason]
-	case e.Retry == wire.RetryOutcomeUnknown: // proxies and clients assume that 429 and 503 are safe to retry
+	case e.Retry == wire.RetryOutcomeUnknown: // not 429 or 503, which proxies and clients assume are safe to retry
 		return http.StatusInternalServerError
 	case statusByCode[e.Code] != 0:
 		return statusByCode[e.Code]

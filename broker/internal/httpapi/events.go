@@ -17,7 +17,8 @@ import (
 
 const (
 	eventStreamType = "text/event-stream"
-	// reconnectDelay is the shortest delay that clients are asked to wait. Jitter adds up to the same amount.
+	// reconnectDelay is the minimum delay before a client reconnects. A random jitter of up to the same length is
+	// added.
 	reconnectDelay = 500 * time.Millisecond
 	allShards      = -1
 )
@@ -27,8 +28,8 @@ type selection struct {
 	shard   int // a shard number, or allShards
 	json    bool
 	from    cursor
-	others  wire.Start // the position of the shards that from does not list
-	resumed bool       // from is the Last-Event-ID
+	others  wire.Start // start position of the shards that from does not list
+	resumed bool       // whether from came from the Last-Event-ID header
 }
 
 func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
@@ -60,7 +61,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Value
 		sel.from = nil
 	}
 	setEventHeaders(w)
-	w.Header().Set("Connection", "close")                                                            // the next attempt may reach another broker
+	w.Header().Set("Connection", "close")                                                            // lets the client's next attempt reach another broker
 	_, _ = w.Write(appendNotice(retryField(classify(err).RetryAfter), "end", bodyOf(err), sel.from)) // fails only if the client has disconnected
 	return nil
 }
@@ -69,7 +70,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Value
 func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selection) error {
 	ctx, abort := context.WithCancel(context.Background()) // a hijacked connection outlives its request
 	defer context.AfterFunc(r.Context(), abort)()
-	control := http.NewResponseController(w) // its methods fail only on a closed connection
+	control := http.NewResponseController(w) // errors from control are ignored below: they mean that the connection is closed
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Now().Add(transferTimeout))
 	req, err := h.openRequest(ctx, abort, r, auth.StreamSubscribe)
@@ -87,7 +88,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	setEventHeaders(w)
 	if conn := hijack(w, r, h.writeTimeout); conn != nil {
 		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)
-		go f.wait() // the service's shutdown waits until the request is closed
+		go f.wait() // Service.Close waits for this goroutine, which closes the request
 		return nil
 	}
 	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, h.keepAlive)

@@ -15,10 +15,10 @@ type eventWriter struct {
 	abort context.CancelFunc
 	sink  sink
 
-	writeLock chan struct{} // write lock (capacity 1); held until an event is complete, and guards the fields below
+	writeLock chan struct{} // lock (capacity 1) that guards the fields below; held until an event is complete
 	cursor    cursor
 	shards    int  // number of shards in the response; a resumed cursor can list more
-	wrote     bool // bytes were written since the last keep-alive check
+	wrote     bool // whether bytes were written since the last keep-alive check
 	keepAlive *time.Timer
 }
 
@@ -31,7 +31,7 @@ type gap struct {
 
 // appendNotice appends an event that is not a record.
 func appendNotice(dst []byte, name string, data any, id cursor) []byte {
-	text, _ := json.Marshal(data) // strings and numbers always encode
+	text, _ := json.Marshal(data) // cannot fail, because data contains only strings and numbers
 	dst = fmt.Appendf(dst, "event: %s\ndata: %s\n", name, text)
 	if id == nil {
 		return append(dst, '\n')
@@ -39,8 +39,7 @@ func appendNotice(dst []byte, name string, data any, id cursor) []byte {
 	return append(id.append(append(dst, idField...)), eventEnd...)
 }
 
-// lock takes the write lock. It returns false if the response has ended. The lock holder's write timeout limits the
-// wait.
+// lock takes the write lock, or returns false if the response has ended. The holder's write timeout limits the wait.
 func (w *eventWriter) lock() bool {
 	select {
 	case w.writeLock <- struct{}{}:
@@ -112,7 +111,7 @@ func (w *eventWriter) sendGap(i int, g gap) {
 	}
 }
 
-// sendEnd sends the last event.
+// sendEnd sends an "end" event that reports cause, and ends the response.
 func (w *eventWriter) sendEnd(cause error) {
 	if !w.lock() {
 		return

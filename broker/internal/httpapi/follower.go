@@ -15,8 +15,7 @@ import (
 const (
 	// startWait is how long a request waits for an unavailable shard before it responds.
 	startWait = 2 * time.Second
-	// resumeWait is how long an open response waits for an unavailable shard. The client then reconnects, perhaps to
-	// another broker.
+	// resumeWait is how long an open response waits for an unavailable shard before it ends and the client reconnects.
 	resumeWait = 10 * time.Second
 
 	firstRetry, lastRetry = 20 * time.Millisecond, 250 * time.Millisecond
@@ -31,22 +30,22 @@ type follower struct {
 	request       *request
 	out           eventWriter
 	initialShards int            // shard count when the response began
-	unwatch       func()         // nil unless added shards are watched
+	unwatch       func()         // stops watching for added shards; nil if there is no watch
 	liveShards    atomic.Int32   // number of shards that have not yet reported the stream's deletion
 	tasks         sync.WaitGroup // feeders and attempts to subscribe
 }
 
 func (f *follower) shardAt(i int) uint32 { return uint32(max(f.shard, 0) + i) }
 
-// subscribeAll fills in f.from and subscribes at those positions. The subscription of an unavailable shard is nil, so
-// that the other shards can start. If that shard starts at latest, the request fails instead, because no event id could
-// describe the position.
+// subscribeAll fills in f.from and subscribes at those positions. It returns a nil subscription for an unavailable
+// shard, so that the other shards can start. If the unavailable shard must start at the latest offset, the request
+// fails instead, because an event id cannot express that position.
 func (f *follower) subscribeAll() ([]*service.Subscription, error) {
 	shards, err := f.request.shardCount()
 	switch {
 	case err != nil:
 		return nil, err
-	case f.resumed: // the previous broker may have known of more shards
+	case f.resumed: // accept a cursor with more shards, because the previous broker may have known of added shards
 	case f.shard >= shards || len(f.from) > shards:
 		return nil, noSuchShard(max(f.shard, len(f.from)-1), shards)
 	}
@@ -54,7 +53,7 @@ func (f *follower) subscribeAll() ([]*service.Subscription, error) {
 		shards = 1
 	}
 	f.from = f.from.extend(shards, f.others)
-	if len(f.from) > shards { // addShards resumes the extra shards, unless the stream was recreated without them
+	if len(f.from) > shards { // the cursor has shards unknown here; addShards subscribes to them once they appear
 		f.svc.RefreshShards(f.request.name)
 	}
 	subs, errs := make([]*service.Subscription, shards), make([]error, shards)
@@ -100,7 +99,7 @@ func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Du
 				from = wire.StartAt(c.Available)
 				continue
 			}
-			// A deposed leader can be behind the broker that issued the id.
+			// Retry, because this broker may be a deposed leader that is behind the broker that issued the event id.
 			err = newError(wire.CodeShardUnavailable, stream.ReasonNotReady, "shard %d: %s", f.shardAt(i), classify(err).Message)
 		}
 		if err == nil || !unavailable(err) || time.Now().After(deadline) || !f.sleep(delay) {
@@ -148,7 +147,7 @@ func (f *follower) start(to sink, head []byte, subs []*service.Subscription, kee
 	}
 }
 
-// wait releases the follower once the response has ended.
+// wait blocks until the response has ended, and then releases the follower's resources.
 func (f *follower) wait() {
 	f.out.sink.wait(f.out.ctx)
 	f.out.abort()
@@ -205,7 +204,7 @@ func (f *follower) handleEnd(i int, end stream.End) {
 	case stream.EndCancelled, stream.EndSlow:
 		f.out.abort()
 	case stream.EndDeleted:
-		if f.liveShards.Add(-1) == 0 { // the other shards first deliver their committed records
+		if f.liveShards.Add(-1) == 0 { // end the response only after every shard has delivered its remaining records
 			f.out.sendEnd(&stream.Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Reason: reason, Message: "the stream was deleted"})
 		}
 	case stream.EndForbidden:

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxHeaderBytes = 96 << 10 // fits the longest token
+	maxHeaderBytes = 96 << 10 // large enough for the longest allowed token
 	// maxRequests limits the concurrent requests of an HTTP/2 connection.
 	maxRequests = 250
 )
@@ -83,7 +83,7 @@ func (l *Listener) Serve() error {
 
 // StopAccepting closes the port and idle connections. Requests in flight continue.
 func (l *Listener) StopAccepting() {
-	_ = l.socket.Close() // fails only if it is already closed
+	_ = l.socket.Close() // fails only if the socket is already closed
 	l.server.SetKeepAlivesEnabled(false)
 }
 
@@ -112,18 +112,18 @@ func (l admittingListener) Accept() (net.Conn, error) {
 			l.evictUnauthenticated(ctx, conn)
 			return conn, nil
 		}
-		_ = conn.Close() // nothing was written
+		_ = conn.Close() // the connection is rejected, so a close error is irrelevant
 	}
 }
 
-// evictUnauthenticated keeps a client without a token from holding a scarce slot by repeating requests. It leaves the
-// connection open while there are free slots, because a proxy may be about to reuse it.
+// evictUnauthenticated closes c if it has not authenticated and connection slots are scarce, and otherwise checks again
+// later. Idle timeouts are not enough, because a client without a token could keep repeating requests.
 func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admittedConn) {
 	time.AfterFunc(l.cfg.HeaderTimeout, func() {
 		switch {
 		case ctx.Err() != nil || c.authenticated.Load():
 		case l.cfg.Crowded():
-			_ = c.Close() // fails only if it is already closed
+			_ = c.Close() // fails only if the connection is already closed
 		default:
 			l.evictUnauthenticated(ctx, c)
 		}
@@ -133,7 +133,7 @@ func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admitted
 type admittedConn struct {
 	tcpmux.PushConn
 	release       context.CancelFunc
-	authenticated atomic.Bool // a request has been authorized
+	authenticated atomic.Bool // whether any request on the connection has been authorized
 }
 
 func (c *admittedConn) Close() error {

@@ -25,8 +25,8 @@ const maxKeyBytes = 1<<16 - 1
 // upload is the unread body of a publish.
 type upload struct {
 	body   io.Reader
-	length int64 // -1 if the length is unknown
-	lines  bool  // each line is a record
+	length int64 // size of the body in bytes, or -1 if it is unknown
+	lines  bool  // whether each line is a separate record (NDJSON)
 }
 
 // receipt is the position of a committed batch.
@@ -40,12 +40,12 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	if enc := r.Header.Get("Content-Encoding"); enc != "" && !strings.EqualFold(enc, "identity") {
 		return newError(wire.CodeInvalidRequest, reasonEncoding, "Content-Encoding %.32q is not supported", enc)
 	}
-	control := http.NewResponseController(w) // its methods fail only on a closed connection
+	control := http.NewResponseController(w) // errors from control are ignored below: they mean that the connection is closed
 	_ = control.SetReadDeadline(time.Now().Add(transferTimeout))
 	_ = control.SetWriteDeadline(time.Now().Add(2 * transferTimeout))
-	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // any other type is one record
+	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // a malformed type is treated like any non-NDJSON type
 	var interrupt sync.Once
-	defer interrupt.Do(func() {}) // control must not be used after the handler returns
+	defer interrupt.Do(func() {}) // disables Interrupt, because control is invalid after the handler returns
 	var key []byte
 	if query.Has("key") {
 		key = []byte(query.Get("key"))
@@ -83,7 +83,7 @@ func (h *handler) commitUpload(req *request, u *upload, key []byte) (result rece
 	err = req.Receive(uint32(size), func() (err error) {
 		if p.Records, err = u.records(limit); err == nil {
 			received = time.Now()
-			place, err = h.admitPublish(req, p) // the body stays charged to a budget during admission
+			place, err = h.admitPublish(req, p) // inside Receive, so the body's memory stays reserved meanwhile
 		}
 		return err
 	})
@@ -107,14 +107,14 @@ func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, 
 		}
 		return nil, e
 	}
-	if e := req.CheckCredentials(); e != nil { // precedes the errors of the lookup
+	if e := req.CheckCredentials(); e != nil { // report an expired token before any lookup error
 		return nil, e
 	}
 	st, err := h.svc.Lookup(service.StreamTarget(req.name))
 	if err != nil {
 		return nil, service.AsError(err)
 	}
-	// Without the pin, a relay's upstream could choose another shard than the one reported.
+	// Pin the shard count, or a relay's upstream could write to a different shard than the response reports.
 	p.Pin = service.Pin{Shards: uint32(len(st.Places())), Routing: st.Routing}
 	place, e := req.Admit(p, []byte(req.name.Tenant), []byte(req.name.Namespace), []byte(req.name.Stream))
 	if e != nil {

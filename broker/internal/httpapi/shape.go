@@ -12,7 +12,7 @@ const (
 	idField  = "id: "
 	eventEnd = "\n\n"
 
-	// The approximate size of an empty record's event.
+	// These are the approximate sizes of the event for an empty record, in each format.
 	textOverhead, jsonOverhead = 32, 128
 )
 
@@ -22,7 +22,7 @@ type textShape struct{}
 
 func (textShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 	for r := range f.All() {
-		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // clients convert CR to LF
+		if isText(r.Payload) && bytes.IndexByte(r.Payload, '\r') < 0 { // SSE clients would convert CR to LF, so it needs base64
 			for line := range bytes.SplitSeq(r.Payload, []byte("\n")) {
 				dst = append(append(append(dst, "data: "...), line...), '\n')
 			}
@@ -56,7 +56,7 @@ func (s jsonShape) Append(dst []byte, f *stream.Frame) ([]byte, error) {
 
 func (jsonShape) EncodedSize(r stream.Record) int { return jsonOverhead + r.Size() }
 
-// appendID ends the event of the record at offset. The id comes last, so that a write's final position is in its last bytes.
+// appendID appends the id line that ends a record's event. The id is last, so shardWriter finds it at a write's end.
 func appendID(dst []byte, offset uint64) []byte {
 	return append(strconv.AppendUint(append(dst, idField...), offset+1, 10), eventEnd...)
 }

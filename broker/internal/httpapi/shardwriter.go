@@ -14,23 +14,24 @@ import (
 )
 
 const (
-	// spliceBytes is the output size at which rewritten events are sent. Long ids can multiply the input's size.
+	// spliceBytes is the buffer size at which rewriteIDs writes its output, which long ids can make much larger than
+	// its input.
 	spliceBytes = 64 << 10
 	// maxOffsetBytes is the length of the largest offset and a comma.
 	maxOffsetBytes = 21
-	// endGrace is how long a subscriber that has lost its access may take to read the reason.
+	// endGrace is how long a subscriber whose access was revoked has to read the "end" event before it is disconnected.
 	endGrace = time.Second
 )
 
-// shardWriter is the egress writer of one shard. It receives that shard's shared events, split at any byte, and replaces
-// their ids with the response's cursor.
+// shardWriter is the egress writer of one shard. It receives events that are encoded once for all subscribers, and
+// replaces their ids with the response's cursor. A write may end in the middle of an event.
 type shardWriter struct {
 	out   *eventWriter
 	index int
 
-	inEvent bool   // an event is incomplete, so this writer holds the write lock
-	field   byte   // first byte of the incomplete line, or 0 between lines
-	id      uint64 // digits of an incomplete id line
+	inEvent bool   // whether the last write ended inside an event; if so, this writer holds the write lock
+	field   byte   // first byte of the current line, which identifies its field; 0 between lines
+	id      uint64 // value of the digits read so far on the current id line
 }
 
 func (s *shardWriter) Write(b []byte) (int, error) {
@@ -43,7 +44,7 @@ func (s *shardWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TryWriteAll accepts whole events if they result in one write that does not block.
+// TryWriteAll writes b, which contains whole events, only if that takes one non-blocking write.
 func (s *shardWriter) TryWriteAll(b []byte) error {
 	w := s.out
 	if !w.tryLock() {
@@ -114,8 +115,8 @@ func addDigits(n uint64, b []byte) uint64 {
 	return n
 }
 
-// SetWriteDeadline handles only the past deadline with which egress interrupts a write. The sink applies the slow
-// consumer timeout, because time spent waiting for another shard's event must not count.
+// SetWriteDeadline ignores future deadlines, and treats a past deadline as a request to abort the response. The sink
+// applies the slow-consumer timeout instead, because time spent waiting for another shard's event must not count.
 func (s *shardWriter) SetWriteDeadline(t time.Time) error {
 	if time.Until(t) < 0 {
 		time.AfterFunc(endGrace, s.out.abort)
@@ -123,7 +124,7 @@ func (s *shardWriter) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// Close aborts the response if the subscription ended inside an event, which clients then discard.
+// Close aborts the response if the subscription ended inside an event, so that the client discards the partial event.
 func (s *shardWriter) Close() error {
 	if s.inEvent {
 		s.inEvent = false
@@ -140,5 +141,5 @@ func (s *shardWriter) Context() context.Context { return s.out.ctx }
 // Preamble implements egress.Framer.
 func (*shardWriter) Preamble() ([]byte, error) { return nil, nil }
 
-// LastFrame implements egress.Framer. The follower reports the end.
+// LastFrame implements egress.Framer. It sends nothing, because follower.handleEnd reports the end.
 func (*shardWriter) LastFrame(stream.End) wire.Message { return egress.NoFrame }

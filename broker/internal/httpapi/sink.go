@@ -31,8 +31,7 @@ type connSink struct {
 	timeout time.Duration
 }
 
-// hijack takes over the request's connection. It returns nil for HTTP/2 and for connections that Listener did not
-// accept.
+// hijack takes over the request's connection. It returns nil for HTTP/2, or if Listener did not accept the connection.
 func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *connSink {
 	conn, ok := r.Context().Value(connKey{}).(*admittedConn)
 	if !ok {
@@ -48,7 +47,7 @@ func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *conn
 
 func responseHead(header http.Header) []byte {
 	head := bytes.NewBufferString("HTTP/1.1 200 OK\r\nConnection: close\r\n")
-	_ = header.Write(head) // a buffer does not fail
+	_ = header.Write(head) // writing to a bytes.Buffer cannot fail
 	return append(head.Bytes(), "\r\n"...)
 }
 
@@ -64,7 +63,7 @@ func (s *connSink) write(ctx context.Context, b []byte) error {
 func (s *connSink) finish(ctx context.Context) {
 	err := s.raw.AwaitWritable(ctx, s.timeout)
 	if secure, ok := s.conn.(*tls.Conn); ok && err == nil {
-		_ = secure.CloseWrite() // the connection is closed next
+		_ = secure.CloseWrite() // best effort, because the connection is closed next
 	}
 }
 
@@ -87,7 +86,7 @@ func (*responseSink) writable() bool { return false }
 func (s *responseSink) write(ctx context.Context, b []byte) error {
 	deadline := time.Now().Add(s.timeout)
 	_ = s.control.SetWriteDeadline(deadline)
-	err := ctx.Err() // the new deadline may have replaced the interruption
+	err := ctx.Err() // check ctx, because the new deadline may have overwritten the expired one that wait set
 	if err == nil {
 		_, err = s.w.Write(b)
 	}
@@ -95,7 +94,7 @@ func (s *responseSink) write(ctx context.Context, b []byte) error {
 		err = s.control.Flush()
 	}
 	if err == nil {
-		_ = s.control.SetWriteDeadline(time.Time{}) // HTTP/2 resets even an idle stream at its deadline
+		_ = s.control.SetWriteDeadline(time.Time{}) // clear the deadline, or HTTP/2 would reset the idle stream
 	} else if time.Now().After(deadline) {
 		return os.ErrDeadlineExceeded
 	}

@@ -13,7 +13,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 	if s.Principal() != nil {
 		return fatal(wire.CodeInvalidRequest, "the stream is already authenticated")
 	}
-	s.Offer.Features = m.ClientFeatures // decides whether the errors below carry a code
+	s.Offer.Features = m.ClientFeatures // set early, so that the errors below carry a code if the client supports codes
 	if s.svc.Draining() {
 		return &fatalError{service.DrainingError()}
 	}
@@ -21,7 +21,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 		return &fatalError{e}
 	}
 	s.Offer = m.Offer()
-	if s.conn.IsPeer() || s.alwaysProxied() { // these frames carry advertised addresses, which the client cannot use
+	if s.conn.IsPeer() || s.alwaysProxied() { // these features send advertised addresses, which such a client cannot use
 		s.Offer.Flags &^= wire.FlagAckOwner
 		s.Offer.Features &^= wire.FeatureShardMoved
 	}

@@ -7,11 +7,10 @@ import (
 	"felix.dev/felix/broker/wire/frameio"
 )
 
-// A frame's buffer starts at firstBytes, and then has at most growBy times the bytes received.
+// A frame's buffer starts at firstBytes and grows by the factor growBy whenever it is full.
 const firstBytes, growBy = service.UncountedFrame, 8
 
-// readPayload reads a frame within the budgets of its tenant and the broker. The caller owns the buffer even after an
-// error.
+// readPayload reads a frame within the tenant's and the broker's budgets. The caller must free buf even after an error.
 func (s *session) readPayload(h wire.Header) (buf *bufpool.Buffer, err error) {
 	err = s.Receive(h.Length, func() error {
 		buf, err = readPayload(s.frames, h)

@@ -24,7 +24,7 @@ func (s *session) cacheWatch(m *wire.CacheWatch) error {
 type watchWriter struct {
 	egress.Writer
 	watch *service.Watch
-	moves bool // the client accepts shard_moved
+	moves bool // whether the client accepts shard_moved
 }
 
 // Preamble implements egress.Framer.

@@ -29,7 +29,7 @@ func (s *session) responseContext() context.Context {
 	return s.conn.Context()
 }
 
-// admitCall reports whether the caller must serve c. If not, admitCall has sent the response.
+// admitCall admits c and reports whether the caller must serve it. If it returns false, it has already responded.
 func (s *session) admitCall(c *service.Call, pending *service.Batches) bool {
 	response, err := c.Admit(pending)
 	switch {
@@ -52,7 +52,6 @@ func (s *session) runCall(ctx context.Context, c *service.Call) {
 	s.respondToCall(c, response)
 }
 
-// callFailure returns the response for a call's error.
 func (s *session) callFailure(c *service.Call, err error) wire.Message {
 	switch redirect := errors.Is(err, service.ErrRedirect); {
 	case redirect && c.ID != 0:
@@ -71,7 +70,7 @@ func (s *session) respondToCall(c *service.Call, m wire.Message) {
 	s.respondVia(func(send func()) { send() }, c, m)
 }
 
-// respondVia is respondToCall, but passes the part that waits for the transport to run.
+// respondVia is like respondToCall, but passes any blocking write to run, which may start a goroutine for it.
 func (s *session) respondVia(run func(func()), c *service.Call, m wire.Message) {
 	scratch := bufpool.Take(service.RequestOverhead)
 	frame, err := encodeResponse(scratch.B, c.ID, m)
@@ -100,7 +99,7 @@ func (s *session) sendResponse(frame []byte) *stream.Error {
 		}
 		defer s.ReleaseResponse(n)
 	}
-	_ = s.out.sendFrame(frame) // the read loop notices a stream that has failed
+	_ = s.out.sendFrame(frame) // a write error can be ignored, because the read loop also notices the failed stream
 	return nil
 }
 

@@ -8,7 +8,7 @@ import (
 // handler serves one type of request on its stream's read loop. An error ends the stream.
 type handler struct {
 	serve  func(*session, wire.Message) error
-	oneWay bool // the request is also valid on a unidirectional stream
+	oneWay bool // whether the request is also valid on a unidirectional stream
 }
 
 // handlers maps the message type of each request that can follow auth to its handler.
@@ -64,7 +64,8 @@ func (s *session) dispatch(m wire.Message) error {
 	return h.serve(s, m)
 }
 
-// unsupported rejects a request that this broker does not serve. It ends the stream if the client predates that response.
+// unsupported rejects a request that this broker does not serve. It ends the stream if the client is too old to
+// understand an "unsupported" response.
 func (s *session) unsupported(m wire.Message) error {
 	if s.Offer.Features.Has(wire.FeatureUnsupported) {
 		return s.respond(wire.UnsupportedFor(m), nil)

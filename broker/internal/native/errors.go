@@ -35,7 +35,7 @@ func (s *session) errorMessage(e *stream.Error) *wire.ErrorMsg {
 	return m
 }
 
-// setAckError is errorMessage for a binary acknowledgement.
+// setAckError stores e in a binary acknowledgement, using only the fields that the client understands.
 func setAckError(ack *wire.Ack, e *stream.Error, offered wire.Flags) {
 	ack.Message = errorText(e)
 	if !offered.Has(wire.FlagAckCode) {
@@ -47,8 +47,8 @@ func setAckError(ack *wire.Ack, e *stream.Error, offered wire.Flags) {
 	}
 }
 
-// errorText returns the message for a client. It adds the word "forbidden", by which clients without error codes
-// recognize a permanent error.
+// errorText returns the message for a client. It prefixes permission errors with "forbidden", because clients without
+// error codes use that word to recognize a permanent error.
 func errorText(e *stream.Error) string {
 	text := service.Truncate(e.Message, service.MaxErrorText)
 	if e.Code == wire.CodeForbidden {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// resetFlushTimeout is how long a reset waits for the bytes that were written before it.
+// resetFlushTimeout limits how long CancelWrite waits for earlier writes to be sent before it resets the stream.
 const resetFlushTimeout = 250 * time.Millisecond
 
 // eventStream is the stream of a subscription. A reset discards undelivered bytes, which may include the last records
@@ -20,11 +20,11 @@ const resetFlushTimeout = 250 * time.Millisecond
 type eventStream struct {
 	transport.SendStream
 	link   Link
-	failed bool // the last write failed, so a flush cannot succeed
+	failed bool // whether the last write failed, in which case flushing is pointless
 }
 
-// openEventStream opens a subscription's stream and writes its hello. Clients wait for the hello before they accept
-// their next event stream.
+// openEventStream opens a subscription's stream and writes the hello frame that identifies the subscription. Clients
+// wait for that frame before they accept another event stream.
 func (s *session) openEventStream(id uint64) (*eventStream, *stream.Error) {
 	ctx, cancel := context.WithTimeout(s.conn.Context(), s.conn.Protocol.EventStreamWait)
 	defer cancel()
@@ -33,7 +33,7 @@ func (s *session) openEventStream(id uint64) (*eventStream, *stream.Error) {
 		return nil, s.svc.Overloaded("event_streams", "the client allows no more event streams on this connection")
 	}
 	deadline, _ := ctx.Deadline()
-	_ = out.SetWriteDeadline(deadline) // never fails
+	_ = out.SetWriteDeadline(deadline) // SetWriteDeadline never fails on either transport
 	if _, err := out.Write(wire.AppendMessage(nil, &wire.EventStreamHello{SubscriptionID: id})); err != nil {
 		out.CancelWrite(egress.ResetLost)
 		return nil, s.svc.Overloaded("event_streams", "the client's connection flow-control window is too full to open another event stream")

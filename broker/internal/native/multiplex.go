@@ -14,12 +14,12 @@ const (
 	// maxMultiplexed limits the multiplexed streams of a connection. A client needs one stream, and a second while it
 	// replaces the first.
 	maxMultiplexed = 4
-	// maxIdleWorkers limits the goroutines that all multiplexed streams retain to avoid growing a new stack per request.
+	// maxIdleWorkers limits the idle worker goroutines of all streams. Reusing a worker avoids growing a new stack.
 	maxIdleWorkers = 1024
 	// multiplexLeaderWait limits a multiplexed request's wait for a leader. It is short, because the client can retry at
 	// another broker and this broker may be partitioned.
 	multiplexLeaderWait = time.Second
-	// A stream gets a larger read buffer, and so larger batches, once a batch has busyBatch calls.
+	// Once a batch has busyBatch calls, the stream's read buffer grows to busyReadBuffer, which allows larger batches.
 	busyBatch, busyReadBuffer = 4, 32 << 10
 )
 
@@ -29,8 +29,8 @@ type multiplexer struct {
 	decoder multiplex.Decoder // owned by the read loop
 	idle    chan func()       // passes a job to an idle worker
 	workers sync.WaitGroup
-	// batches are admitted but not started, and belong to the read loop. Only requests that are already in the read
-	// buffer can join them, so no batch waits for the network, and the buffer limits a batch's size.
+	// batches holds calls that are admitted but not started. Only the read loop uses it. A request can join a batch
+	// only if it is already in the read buffer, so no batch waits for the network.
 	batches service.Batches
 
 	mu    sync.Mutex
@@ -59,7 +59,7 @@ func (s *session) multiplex(*wire.Multiplex) error {
 		if err != nil {
 			return s.headerError(h, err)
 		}
-		if len(x.batches) == 0 { // otherwise the frame is already buffered, and waiting would delay the batches
+		if len(x.batches) == 0 { // never wait for capacity while unstarted batches would be delayed by it
 			s.out.awaitCapacity()
 		}
 		if err := x.serveFrame(polls, h); err != nil {
@@ -132,8 +132,8 @@ func (x *multiplexer) startBatches() {
 	x.batches = x.batches[:0]
 }
 
-// runBatch responds to each call as it completes. A call continues on its own goroutine if it has to wait for a leader or
-// for the transport.
+// runBatch serves a batch and responds to each call as it completes. A call that has to wait for a leader or for the
+// transport continues on its own goroutine.
 func (x *multiplexer) runBatch(calls []*service.Call) {
 	s, deadline := x.s, time.Now().Add(service.RequestTimeout)
 	ctx, cancel := context.WithDeadline(s.conn.Context(), deadline)

@@ -12,7 +12,7 @@ import (
 // catchUpWait limits how long a session waits for shards that its client learned of from another broker.
 const catchUpWait = time.Second
 
-// pin is the shard count that a session's client batches its keys by.
+// pin is the shard count that the client used to group its keys into batches, as declared by pin_shards.
 type pin struct {
 	service.Pin
 	width *wire.PublishWidth // the last publish_width, or nil
@@ -29,8 +29,8 @@ func (p *pin) stopWatching() {
 	}
 }
 
-// forBatch returns the pin that maps a batch's key. A client that sends publish_width puts one key in a batch, so only
-// its idempotent batches depend on the shard count.
+// forBatch returns the shard count and routing with which to route a batch's key. publish_width applies only to
+// idempotent batches, because a client that sends it puts a single key in each batch.
 func (p *pin) forBatch(namespace, name []byte, idempotent bool) service.Pin {
 	if w := p.width; w != nil && idempotent && w.Stream == string(name) && w.Namespace == string(namespace) {
 		return service.Pin{Shards: w.Shards, Routing: w.Routing}
@@ -41,7 +41,7 @@ func (p *pin) forBatch(namespace, name []byte, idempotent bool) service.Pin {
 // publishWidth serves publish_width, which has no response.
 func (s *session) publishWidth(m *wire.PublishWidth) error {
 	if len(m.TenantID)+len(m.Namespace)+len(m.Stream) > service.MaxCachedName {
-		m = nil // no stream has such a name
+		m = nil // do not retain a name that is too long to belong to any stream
 	}
 	s.pin.width = m
 	return nil
@@ -57,7 +57,7 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	if m.Shards == 0 || s.AuthorizeDescribe(name) != nil {
 		return nil //nolint:nilerr // the next publish reports the missing permission
 	}
-	s.watchPinned(name) // before the lookup, so that no change is missed
+	s.watchPinned(name) // watch before the lookup, so that no change is missed
 	st := s.Publishable(name)
 	if st != nil && !s.pin.Fits(st) {
 		st = s.awaitPinnedShards(name)
@@ -68,7 +68,7 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	return nil
 }
 
-// awaitPinnedShards waits briefly for a stream to fit the pin, and returns the result of Publishable.
+// awaitPinnedShards waits briefly until the stream has the pinned shard count, and returns the result of Publishable.
 func (s *session) awaitPinnedShards(name stream.Name) *stream.Stream {
 	s.svc.RefreshShards(name)
 	ctx, cancel := context.WithTimeout(s.conn.Context(), catchUpWait)

@@ -19,18 +19,18 @@ type ackForm uint8
 const (
 	ackNone ackForm = iota
 	ackBinary
-	ackJSON // also for binary idempotent publishes
+	ackJSON // JSON response; binary idempotent publishes use it too
 )
 
-// publish is one pooled publish, from its frame to its response.
+// publish is the state of one publish from its frame to its response. Values are reused through publishPool.
 type publish struct {
 	service.Publish
 	session  *session
 	form     ackForm
 	id       uint64 // the request ID
 	received time.Time
-	ticket   uint64          // position in the publish window, or 0
-	frame    *bufpool.Buffer // backs the records; nil for a JSON publish
+	ticket   uint64          // position in the order of acknowledgements, or 0 if they are unordered
+	frame    *bufpool.Buffer // buffer that contains the records; nil for a JSON publish
 	ack      wire.Ack        // reused to encode the acknowledgement
 }
 
@@ -40,7 +40,7 @@ func (s *session) newPublish() *publish {
 	p, ok := publishPool.Get().(*publish)
 	if !ok {
 		p = new(publish)
-		p.Done = p.done // bound once for the life of p
+		p.Done = p.done // the method value allocates, so create it once per pooled object
 	}
 	p.session = s
 	return p
@@ -86,7 +86,7 @@ func (s *session) readPublish(h wire.Header) (*publish, stream.Place, error) {
 	if m.Acked {
 		p.expectAck(h.Flags, m.RequestID)
 	} else if h.Flags.Has(wire.FlagPublishAcked) {
-		p.free() // there is no request ID to respond to
+		p.free() // the request ID could not be decoded, so end the stream instead of responding
 		return nil, nil, fatal(wire.CodeInvalidRequest, "%v", err)
 	}
 	if err != nil {
@@ -137,8 +137,7 @@ func (s *session) shedFrame(h wire.Header, reason metrics.ShedReason) error {
 	return nil
 }
 
-// done responds to a publish and frees it. The goroutine that commits or rejects the publish calls done once. done does
-// not block.
+// done responds to a publish and frees it, without blocking. It is called once, on commit or rejection.
 func (p *publish) done(r stream.Result) {
 	svc := p.session.svc
 	svc.CountPublish(p.Records, r.Err)
@@ -190,7 +189,7 @@ func (s *session) jsonAck(id uint64, r stream.Result, withOffset bool) wire.Mess
 	refused, isRefused := errors.AsType[*stream.RefusedError](r.Err)
 	switch {
 	case isRefused && refused.Reason == stream.SequenceReused && !s.Offer.Features.Has(wire.FeatureSequenceReused):
-		r.Offset = refused.Offset // older clients understand "already written" only as a success
+		r.Offset = refused.Offset // older clients do not understand this rejection, so report the original batch as a success
 	case isRefused:
 		return &wire.PublishRefused{
 			RequestID: id, Reason: wire.RefusedReason{Kind: wire.RefusedKind(refused.Reason), Expected: refused.Expected}, Message: refused.Error(),

@@ -8,11 +8,11 @@ const publishWindow = 256
 // ackOrder delays acknowledgements until all earlier publishes are acknowledged. The window limits the number of
 // delayed acknowledgements. responseWriter.mu guards released and early.
 type ackOrder struct {
-	issued, released uint64 // the last ticket that was issued, and the last that was acknowledged
+	issued, released uint64 // sequence numbers (tickets) of the last publish received and the last acknowledged
 	early            map[uint64][]byte
 }
 
-// grantWindow enables ordered acknowledgements if the client offered to pipeline. It returns the window, or nil.
+// grantWindow enables ordered acknowledgements if the client supports pipelining. It returns the window size, or nil.
 func (s *session) grantWindow() *uint32 {
 	if s.out == nil || !s.Offer.Features.Has(wire.FeaturePublishPipeline) {
 		return nil
@@ -24,19 +24,19 @@ func (s *session) grantWindow() *uint32 {
 	return new(uint32(w.limit))
 }
 
-// reserveAck reserves the response to an acknowledged publish, and its position if the stream has a window.
+// reserveAck counts the response that p will need. If acknowledgements are ordered, it also assigns p's ticket.
 func (s *session) reserveAck(p *publish) {
 	if p.form == ackNone || s.out == nil {
 		return
 	}
 	s.out.reserve()
 	if o := s.out.order; o != nil {
-		o.issued++ // only the session uses this field
+		o.issued++ // needs no lock, because only the read loop uses this field
 		p.ticket = o.issued
 	}
 }
 
-// ackInOrder queues an acknowledgement after those of all lower tickets. It retains frame.
+// ackInOrder queues the acknowledgement frame once those of all lower tickets are queued. It may retain frame.
 func (w *responseWriter) ackInOrder(ticket uint64, frame []byte) {
 	w.mu.Lock()
 	o := w.order

@@ -8,7 +8,7 @@ import (
 )
 
 // redirect returns the response for a shard that this broker does not serve. It names the leader only if the leader's
-// address is known, because a redirected client does not return.
+// address is known, because a redirected client does not retry at this broker.
 func (s *session) redirect(leader *stream.Elsewhere) wire.Message {
 	switch {
 	case leader.Lost || leader.Addr == "" || s.alwaysProxied():

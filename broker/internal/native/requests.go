@@ -10,18 +10,17 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// producerInit issues a producer ID. A shard registers the producer with its first batch.
+// producerInit issues a random producer ID. A shard learns of the producer only from the producer's first batch.
 func (s *session) producerInit(m *wire.ProducerInit) error {
 	if s.svc.Draining() {
 		return s.respond(nil, service.DrainingError())
 	}
 	var id [8]byte
-	_, _ = rand.Read(id[:]) // documented never to fail
+	_, _ = rand.Read(id[:]) // crypto/rand.Read never fails
 	return s.respond(&wire.ProducerInitOK{RequestID: m.RequestID, ProducerID: binary.BigEndian.Uint64(id[:])}, nil)
 }
 
-// topology lists the brokers in random order, so that the clients of a failed broker do not all move to the same
-// broker.
+// topology lists the brokers in random order, so that a failed broker's clients do not all move to the same broker.
 func (s *session) topology(*wire.Topology) error {
 	var all []wire.Broker
 	if !s.alwaysProxied() {

@@ -36,21 +36,21 @@ type responseWriter struct {
 	limit        int           // maximum value of unacked
 	timeout      time.Duration // time limit of one Write
 	totalUnacked *atomic.Int64 // sum of unacked over all streams
-	flush        func()        // writePending, bound once
+	flush        func()        // writePending as a function value, stored to avoid an allocation
 	onTimeout    func()
-	order        *ackOrder // nil without a publish window
+	order        *ackOrder // orders acknowledgements; nil unless the client pipelines publishes
 	deadline     time.Time // the write deadline of out; belongs to the goroutine in writePending
 
 	mu         sync.Mutex
 	changed    sync.Cond
 	pending    []byte
 	spare      []byte
-	unacked    int    // reserved acknowledgements that the transport has not accepted
-	queuedAcks int    // the part of unacked that is in pending
-	appended   uint64 // responses that have been added to pending
-	written    uint64 // responses that the transport has accepted; at most appended
-	flushing   bool   // a goroutine is in writePending
-	err        error  // once err is set, nothing is written and unacked is 0
+	unacked    int    // number of expected acknowledgements that have not been written yet
+	queuedAcks int    // number of acknowledgements in pending
+	appended   uint64 // total number of responses added to pending
+	written    uint64 // total number of responses that the transport has accepted
+	flushing   bool   // whether a goroutine is running writePending
+	err        error  // first failure; once set, nothing is written and unacked is 0
 }
 
 func newResponseWriter(out responseStream, limit int, timeout time.Duration, total *atomic.Int64, onTimeout func()) *responseWriter {
@@ -61,8 +61,8 @@ func newResponseWriter(out responseStream, limit int, timeout time.Duration, tot
 }
 
 // awaitCapacity applies backpressure while too many publishes are unacknowledged or too many responses are unread. The
-// session calls awaitCapacity before acquiring any budget for a frame. Only the session reserves acknowledgements for
-// publishes, so the capacity remains available. A shards_changed notice may exceed the limit.
+// session calls it before acquiring any budget for a frame. No other goroutine admits publishes, so the capacity is
+// still free afterwards. A shards_changed notice may exceed the limit.
 func (w *responseWriter) awaitCapacity() {
 	if w == nil {
 		return
@@ -74,7 +74,7 @@ func (w *responseWriter) awaitCapacity() {
 	w.mu.Unlock()
 }
 
-// reserve counts an acknowledgement that will follow.
+// reserve counts an expected acknowledgement. A call of ack, ackMessage or ackInOrder must follow.
 func (w *responseWriter) reserve() {
 	if w == nil {
 		return
@@ -101,7 +101,7 @@ func (w *responseWriter) ack(ack *wire.Ack) {
 	w.ackQueued()
 }
 
-// ackMessage is ack for a JSON response.
+// ackMessage queues a reserved acknowledgement as a JSON message.
 func (w *responseWriter) ackMessage(m wire.Message) {
 	if w == nil {
 		return
@@ -127,10 +127,10 @@ func (w *responseWriter) ackQueued() {
 	}
 }
 
-// send writes an unreserved response and waits until the transport has accepted it.
+// send writes a response other than a publish acknowledgement, and waits until the transport has accepted it.
 func (w *responseWriter) send(m wire.Message) error { return w.sendFrame(wire.AppendMessage(nil, m)) }
 
-// queue copies an unreserved response to pending, and does not wait for the transport.
+// queue copies a response other than a publish acknowledgement to pending, without waiting for the transport.
 func (w *responseWriter) queue(frame []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,7 +148,6 @@ func (w *responseWriter) queue(frame []byte) {
 	}
 }
 
-// sendFrame is send for an encoded frame.
 func (w *responseWriter) sendFrame(frame []byte) error {
 	if w == nil {
 		return nil
@@ -239,7 +238,7 @@ func (w *responseWriter) failLocked(err error) {
 	w.changed.Broadcast()
 }
 
-// awaitAcks waits until all reserved acknowledgements are written. No reservation may follow.
+// awaitAcks waits until all expected acknowledgements are written. reserve must not be called afterwards.
 func (w *responseWriter) awaitAcks() {
 	if w == nil {
 		return
@@ -251,7 +250,7 @@ func (w *responseWriter) awaitAcks() {
 	}
 }
 
-// finish waits for all responses and sends a FIN, or resets the stream after a failure. No reservation may follow.
+// finish waits for all responses and sends a FIN, or resets a failed stream. reserve must not be called afterwards.
 func (w *responseWriter) finish() {
 	if w == nil {
 		return

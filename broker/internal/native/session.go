@@ -29,13 +29,13 @@ type requestStream interface {
 	CancelRead(quic.StreamErrorCode)
 }
 
-// session reads one client stream. It belongs to the goroutine in run. Other goroutines use only svc, conn, out and
-// Offer, which are constant after authentication.
+// session reads and serves one client stream on the goroutine that calls run. Other goroutines may use only svc, conn,
+// out and Offer, which are constant after authentication.
 type session struct {
 	service.Session
 	svc    *service.Service
 	conn   *Conn
-	out    *responseWriter // nil for a unidirectional stream
+	out    *responseWriter // writes responses; nil for a unidirectional stream
 	id     uint64          // the transport stream's ID
 	frames *frameio.Reader
 
@@ -64,7 +64,7 @@ func (s *session) run() {
 		if s.Principal() == nil {
 			s.countRejection(end.cause.Code)
 		}
-		s.out.awaitAcks()                         // a client fails its outstanding publishes when it reads an error
+		s.out.awaitAcks()                         // acks go first, because a client fails its pending publishes on an error
 		_ = s.out.send(s.errorMessage(end.cause)) // fails only if the stream has already ended
 	} else if errors.Is(err, errNotFelix) && s.Principal() == nil {
 		s.countRejection(wire.CodeInvalidRequest)
@@ -72,7 +72,7 @@ func (s *session) run() {
 			s.conn.Link.RejectProtocol()
 		}
 	}
-	s.Interrupt() // has no effect after a FIN
+	s.Interrupt() // cancels the receiving side, unless the client has already closed it
 	s.out.finish()
 }
 
@@ -80,7 +80,7 @@ func (s *session) countRejection(code wire.Code) {
 	reason := metrics.RejectProtocol
 	switch code {
 	case wire.CodeLimitExceeded:
-		return // counted as a tenant rejection
+		return // already counted in the metric for tenant limits
 	case wire.CodeDraining:
 		reason = metrics.RejectDraining
 	case wire.CodeUnauthenticated:
@@ -181,7 +181,7 @@ func (s *session) readRequest(h wire.Header, decode func(payload []byte)) error 
 	}
 	buf, err := s.readPayload(h)
 	defer buf.Give()
-	if errors.Is(err, service.ErrNoFrameMemory) { // the request ID is in the unread payload
+	if errors.Is(err, service.ErrNoFrameMemory) { // the request ID is unread, so end the stream instead of responding
 		return &fatalError{s.svc.Shed(metrics.ShedPartialFrames)}
 	}
 	if err == nil {

@@ -60,11 +60,11 @@ func localShards(st *stream.Stream) (shards []uint32) {
 	return shards
 }
 
-// endOnAddedShards reports added shards to a client that would silently miss their records. One error is enough, so
-// only the client's subscription to shard 0 ends. A client that omits one of this broker's shards has selected its
-// shards deliberately, so its subscriptions continue.
+// endOnAddedShards ends sub with an error when shards are added, if the client would otherwise silently miss their
+// records. One error is enough, so only the client's subscription to shard 0 ends. A client that does not read all of
+// this broker's shards has selected its shards deliberately, so its subscriptions continue.
 func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) (stop func()) {
-	svc, fixed := s.svc, &s.conn.Protocol.fixed // the subscription outlives the session
+	svc, fixed := s.svc, &s.conn.Protocol.fixed // the callbacks outlive the session, so they must not reference s
 	if svc.Watch == nil || s.Offer.FeaturesHi.Has(wire.FeatureHiResharding) {
 		return func() {}
 	}

@@ -14,7 +14,7 @@ import (
 const (
 	// authorizerTimeout limits one call to an external authorizer.
 	authorizerTimeout = 5 * time.Second
-	// authorizerBackoff is how long a session rejects requests after such a call has failed.
+	// authorizerBackoff is how long a session rejects requests after a call to the external authorizer has failed.
 	authorizerBackoff = time.Second
 )
 
@@ -35,7 +35,7 @@ func readAction(t *wire.Target) auth.Action {
 	return auth.StreamSubscribe
 }
 
-// decideTarget returns the decision for a stream, a group or a cache key.
+// decideTarget decides whether p may perform action on t, which is a stream, a consumer group or a cache key.
 func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target) (auth.Decision, error) {
 	switch {
 	case t.Cache:
@@ -86,8 +86,8 @@ func describeTarget(t *wire.Target) string {
 	return name
 }
 
-// undecidedError returns the error for a failed authorizer. It is retryable, because nothing was written and the
-// authorizer may recover or respond to another broker.
+// undecidedError returns the error for a request that the authorizer failed to decide. The error is retryable, because
+// nothing was written and the authorizer may recover or be reachable from another broker.
 func undecidedError() *stream.Error {
 	return retryAfter(wire.CodeShardUnavailable, stream.ReasonNotReady, authorizerBackoff, "the permission could not be checked")
 }

@@ -11,13 +11,13 @@ import (
 type Budget struct {
 	limit   int64
 	minCost int64 // minimum number of bytes charged for one acquisition
-	// failFast is set for a resource that can stall, such as a shard. After one wait has timed out, further requests fail
-	// at once until the next release.
+	// failFast is set for a resource that can stall, such as a shard. After one wait has timed out, further requests
+	// fail without waiting until the next Release.
 	failFast bool
 
 	mu      sync.Mutex
 	used    int64
-	waiting []*waiter // oldest first; no request overtakes the first waiter
+	waiting []*waiter // blocked requests, oldest first; they are served strictly in order
 	stalled bool
 }
 
@@ -70,7 +70,7 @@ func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 		return true
 	}
 	b.waiting = slices.Delete(b.waiting, i, i+1)
-	b.wakeWaiters() // the next request may be smaller
+	b.wakeWaiters() // the request behind w may be small enough to fit
 	b.stalled = b.failFast && wait.expired
 	return false
 }
@@ -108,17 +108,17 @@ func (b *Budget) Idle() bool { return b.Used() == 0 }
 // WaitBudget is the total time that one request may wait for budgets. The clock starts at the first wait. It is not safe
 // for concurrent use.
 type WaitBudget struct {
-	// Deferred, if set, starts the session's postponed work, which may occupy the budget that the session needs.
+	// Deferred, if set, starts requests that the session has queued, which may hold the bytes that it is waiting for.
 	Deferred func()
 
 	limit    time.Duration // 0 means unlimited
 	canceled <-chan struct{}
 	timer    *time.Timer
 	started  bool
-	expired  bool // the timer's value was received
+	expired  bool // whether the timer has fired for the current request
 }
 
-// expiredTimer is always ready.
+// expiredTimer is a closed channel that acts as a timer that has already fired.
 var expiredTimer = func() <-chan time.Time {
 	c := make(chan time.Time)
 	close(c)

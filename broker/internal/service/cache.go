@@ -36,7 +36,7 @@ var (
 	_ = handle(TypedHandler[*wire.CacheScan]{FeaturesHi: wire.FeatureHiCacheLog, Action: auth.CacheRead, responseBytes: 256 << 10, Serve: cacheScan})
 )
 
-// handleCacheRead registers a read of one key. An unreplicated shard serves it without blocking.
+// handleCacheRead registers the handler of a single-key read. An unreplicated shard serves such reads without blocking.
 func handleCacheRead[M wire.ShardRequest](features wire.Features, read func(*Call, M, *shardstate.State) wire.Message) struct{} {
 	return handle(TypedHandler[M]{
 		Features: features, Action: auth.CacheRead,
@@ -62,7 +62,6 @@ func handleCacheRead[M wire.ShardRequest](features wire.Features, read func(*Cal
 	})
 }
 
-// handleCacheWrite registers a write of one key.
 func handleCacheWrite[M wire.ShardRequest](features wire.Features, write func(M) cache.Write, response func(*Call, M, cache.Result) wire.Message) struct{} {
 	return handle(TypedHandler[M]{
 		Features: features, Action: auth.CacheWrite,

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// largeSnapshotPage is the size above which a watch's page counts as an unread response.
+// largeSnapshotPage is the size above which a snapshot page is charged to the budgets for unread responses.
 const largeSnapshotPage = 512 << 10
 
 // Watch is a subscription to a cache's changes that may begin with a snapshot. The caller passes it to Source.Register,
@@ -18,14 +18,14 @@ const largeSnapshotPage = 512 << 10
 type Watch struct {
 	// Subscribe is the equivalent subscription to the change log.
 	Subscribe wire.Subscribe
-	// Started is the response, which Source.Register completes.
+	// Started is the response to the client. Source.Register fills in its fields.
 	Started wire.CacheWatchStarted
 
 	retained bool
 	encode   func(*wire.CachePage) []byte
 	scan     wire.CacheScan
 	scanCall *Call
-	more     bool   // the snapshot has unread pages
+	more     bool   // whether the snapshot has more pages to read
 	page     []byte // the encoded page that NextPage has not returned yet
 	reserved int64  // bytes that the current page occupies in the response budgets
 }
@@ -62,19 +62,19 @@ func (s *Session) NewWatch(m *wire.CacheWatch, size uint32, encode func(*wire.Ca
 	}
 	w.scan = wire.CacheScan{CacheRef: m.CacheRef, Shard: *sub.Shard, Filter: sub.CacheFilter}
 	w.scanCall = s.NewCall(Handlers[w.scan.MessageType()], &w.scan, size)
-	return w, s.svc.awaitLeader(s.conn.ctx, leaderWait, func() bool { // clients do not retry the first opening of a watch
-		at, _ := s.conn.Resolve(st, *sub.Shard, nil) // the subscription reports a missing shard
+	return w, s.svc.awaitLeader(s.conn.ctx, leaderWait, func() bool { // wait, because clients do not retry a failed cache_watch
+		at, _ := s.conn.Resolve(st, *sub.Shard, nil) // a missing shard is reported later, when subscribing
 		return at.Leader != nil && !at.Leader.Lost && at.Leader.Addr == ""
 	})
 }
 
-// registerChangeLog is register for a cache. w is nil if the client subscribed to the log itself.
+// registerChangeLog subscribes to a cache's change log. w is nil if the request was a plain subscribe, not a watch.
 func (a *readAccess) registerChangeLog(at *Location, o stream.SubscribeOptions, w *Watch) (sub *Subscription, err error) {
 	f := wire.CacheFilter{Prefix: a.target.Key, Exact: !a.target.Prefix}
 	if err := cache.Validate(f.Prefix, nil); err != nil {
 		return nil, err
 	}
-	o.Offsets, o.Lagged, o.Shape = true, true, nil // a watcher could not detect dropped changes
+	o.Offsets, o.Lagged, o.Shape = true, true, nil // always on, or the client could miss dropped changes unnoticed
 	if f != (wire.CacheFilter{}) {
 		o.Shape = cache.RecordShape{Filter: f}
 	}
@@ -143,14 +143,14 @@ func (w *Watch) NextPage(ctx context.Context) (page []byte, err error) {
 		if w.more {
 			_, err = w.readPage(ctx)
 		} else {
-			w.scanCall = nil // frees the session, which the call references
+			w.scanCall = nil // lets the garbage collector free the session that the call references
 		}
 	}
 	page, w.page = w.page, nil
 	return page, err
 }
 
-// Release returns the budget of the current page. w may be nil.
+// Release releases the memory that is reserved for the current page. w may be nil.
 func (w *Watch) Release() {
 	if w != nil && w.reserved != 0 {
 		w.scanCall.session.ReleaseResponse(w.reserved)

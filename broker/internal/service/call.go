@@ -13,10 +13,10 @@ import (
 const (
 	// RequestTimeout limits a shard request, not counting the wait of a long poll.
 	RequestTimeout = 8 * time.Second
-	// RequestBytes limits the shard requests in flight. A tenant can use half of it and a connection a quarter. Large
-	// responses that clients have not read yet have a second budget of the same size.
+	// RequestBytes limits the memory of the shard requests in flight. A tenant can use half of it and a connection a
+	// quarter. Large responses that clients have not read yet have a second budget of the same size.
 	RequestBytes = 256 << 20
-	// RequestOverhead accounts for a request's goroutine or its small response.
+	// RequestOverhead is the size charged per request for its goroutine or a small response.
 	RequestOverhead = 8 << 10
 )
 
@@ -39,7 +39,7 @@ type Call struct {
 
 	// ID lets the protocol match the response to its request.
 	ID uint64
-	// Redirect reports that the client follows redirects. Otherwise the call is forwarded to the leader if possible.
+	// Redirect is set if the client follows redirects. Otherwise the call is forwarded to the leader if possible.
 	Redirect bool
 	// LeaderWait limits the wait while the shard has no leader.
 	LeaderWait time.Duration
@@ -110,7 +110,8 @@ func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 // delay a shutdown.
 func (c *Call) Release() { releaseAll(c.session.inFlightBudgets(), c.cost) }
 
-// Withhold returns the error that replaces a response that cannot be sent. The request may have taken effect.
+// Withhold returns the error e to send instead of a response that cannot be sent. It releases any records that a group
+// poll claimed. If the request is not safe to repeat, it marks the outcome as unknown.
 func (c *Call) Withhold(response wire.Message, e *stream.Error) *stream.Error {
 	if records, ok := response.(*wire.GroupRecords); ok {
 		c.releaseClaims(records)

@@ -6,8 +6,8 @@ import "context"
 // share one leadership check. A request may join only if it had already arrived when the batch began.
 type Batches [][]*Call
 
-// copyLocation reports whether c can join a batch, and if so copies that batch's location to c. The location was resolved
-// after c's request arrived.
+// copyLocation reports whether c can join a batch, and if so copies that batch's location to c. The location is recent
+// enough, because it was resolved after c's request arrived.
 func (bs *Batches) copyLocation(c *Call) bool {
 	for _, batch := range *bs {
 		first, t := batch[0], &c.Target
@@ -35,8 +35,8 @@ func (bs *Batches) Add(c *Call) bool {
 	return true
 }
 
-// ServeBatch serves a batch and calls finish as each call completes. finish must call Release, or Run to wait for a
-// leader.
+// ServeBatch serves a batch and calls finish as each call completes. finish must call either Call.Release, or Call.Run
+// to retry the call once its shard has a leader.
 func ServeBatch(ctx context.Context, calls []*Call, finish FinishFunc) {
 	calls[0].handler.ServeAll(ctx, calls, finish)
 }

@@ -24,8 +24,8 @@ func (c *Call) SetOrigin(o *wire.Origin) {
 	c.subject = delegatedSubject(c.subject, o.Subject)
 }
 
-// delegatedSubject names a relay's client. Any client can claim to be a relay, so the result starts with the
-// authenticated subject, and the claimed subject cannot make the result too long to be recorded as a publisher.
+// delegatedSubject returns the subject of a relay's client. Any client can claim to be a relay, so the result starts
+// with the authenticated subject. A claimed subject is hashed if the result would be too long to store with records.
 func delegatedSubject(authenticated, claimed string) string {
 	prefix := authenticated + " for "
 	if len(prefix)+len(claimed) <= wire.MaxPublisher {
@@ -38,7 +38,6 @@ func delegatedSubject(authenticated, claimed string) string {
 	return hashed[:min(len(hashed), wire.MaxPublisher)]
 }
 
-// resolveShard sets the call's Location.
 func (c *Call) resolveShard() error {
 	st, err := c.svc.Lookup(c.Target)
 	if err != nil {
@@ -104,7 +103,7 @@ func (c *Call) routeOnce(ctx context.Context) (wire.Message, error) {
 		return c.handler.Serve(ctx, c, c.request)
 	case c.Leader.Lost || c.Leader.Addr == "":
 		return nil, NoLeaderError(c.Leader)
-	case c.Redirect || c.svc.Forward == nil || c.session.conn.IsPeer(): // always redirecting peers rules out loops
+	case c.Redirect || c.svc.Forward == nil || c.session.conn.IsPeer(): // never forward a peer's request again, which could loop
 		return nil, ErrRedirect
 	}
 	return c.forward(ctx)

@@ -67,7 +67,7 @@ func serveStateGet(ctx context.Context, c *Call, m *wire.StateGet) (wire.Message
 	return &wire.StateValue{RequestID: m.RequestID, Value: v.Value, Version: v.Version, AsOf: v.AsOf}, nil
 }
 
-// validatePublishIf checks the record region, which a multiplexed request carries as the client encoded it.
+// validatePublishIf checks the encoding of the records, because a multiplexed request carries them unparsed.
 func validatePublishIf(m *wire.PublishIf) error {
 	if _, err := wire.ParseRecords(m.Records.Count, m.Records.Bytes); err != nil {
 		return Errorf(wire.CodeInvalidRequest, "%v", err)

@@ -26,14 +26,14 @@ type Conn struct {
 	svc   *Service
 	ctx   context.Context
 	id    uint64
-	order uint64  // ranks connections by age, also across brokers as far as their clocks agree
-	peer  *tenant // the usage of another broker, named by its node ID; nil for a client
+	order uint64  // connect time in Unix nanoseconds, which orders connections across brokers
+	peer  *tenant // resource usage of the peer broker; nil for a client
 
-	ingress  Budget // publishes that have arrived, and small ones that are arriving
-	uploads  Budget // large frames that are arriving
+	ingress  Budget // memory of received publishes, and of small ones still being received
+	uploads  Budget // memory of large frames that are still being received
 	requests RequestBudgets
 	tenants  []*tenant      // the tenants that this connection counts against; guarded by tenants.mu
-	feeders  sync.WaitGroup // started subscriptions
+	feeders  sync.WaitGroup // counts the subscriptions that have started and not ended
 
 	mu            sync.Mutex
 	limiters      map[stream.Place]*shardLimiter
@@ -77,7 +77,7 @@ func (c *Conn) Subscriptions() int {
 	return c.subscriptions
 }
 
-// ReservedBytes returns the total of the connection's publish budgets.
+// ReservedBytes returns the total bytes that are acquired from the connection's publish budgets.
 func (c *Conn) ReservedBytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

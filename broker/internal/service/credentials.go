@@ -18,7 +18,7 @@ const (
 	maxPrincipals = 8
 )
 
-// addPrincipal records an authentication, which can renew the connection's sessions and subscriptions later.
+// addPrincipal records a successful authentication, so that its token can replace an expired token on this connection.
 func (c *Conn) addPrincipal(p *auth.Principal) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -27,8 +27,7 @@ func (c *Conn) addPrincipal(p *auth.Principal) {
 	}
 }
 
-// successor returns the connection's most recent valid principal that has the same identity as ended, or nil if there
-// is none.
+// successor returns the connection's newest valid principal with the same identity as ended, or nil if there is none.
 func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	c.mu.Lock()
 	recent := c.principals
@@ -41,7 +40,7 @@ func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	return nil
 }
 
-// requireCredentials is the credential check with which each operation begins.
+// requireCredentials calls CheckCredentials, unless the protocol does so itself. Every operation starts with it.
 func (s *Session) requireCredentials() *stream.Error {
 	if s.ProtocolChecksCredentials {
 		return nil
@@ -49,8 +48,8 @@ func (s *Session) requireCredentials() *stream.Error {
 	return s.CheckCredentials()
 }
 
-// CheckCredentials returns an error if the session's token is no longer valid and has no successor. Operations call it
-// themselves. Between two rounds of Service.CheckCredentials it costs one atomic load.
+// CheckCredentials returns an error if the session's token is no longer valid and the connection has no newer token for
+// the same subject. Operations call it themselves. It checks at most once per call of Service.CheckCredentials.
 func (s *Session) CheckCredentials() *stream.Error {
 	if s.credentialRound == s.svc.credentialRound.Load() {
 		return nil
@@ -62,11 +61,11 @@ func (s *Session) recheckCredentials() *stream.Error {
 	round := s.svc.credentialRound.Load()
 	if reason := s.principal.Ended(); reason != "" {
 		next := s.conn.successor(s.principal)
-		if next == nil { // the session's round stays behind, so that the next request fails too
+		if next == nil { // credentialRound is not updated, so the next request is checked and fails too
 			s.conn.reportEnded(s.principal, reason)
 			return credentialsEnded(reason)
 		}
-		s.principal, s.routes = next, routeCache{} // the new token may grant less
+		s.principal, s.routes = next, routeCache{} // drop cached permissions, because the new token may grant fewer
 		s.releaseGrants()
 	}
 	s.credentialRound = round
@@ -111,7 +110,7 @@ func (sub *Subscription) allowedFor(p *auth.Principal) bool {
 }
 
 func (sub *Subscription) renewOrEnd(reason auth.Reason) {
-	// RefreshGrants keeps checking the permissions that an external authorizer decides.
+	// Permissions from an external authorizer need no check here, because RefreshGrants checks them periodically.
 	next := sub.conn.successor(sub.principal)
 	if next.Judged() || next != nil && sub.allowedFor(next) {
 		sub.principal = next
@@ -119,7 +118,7 @@ func (sub *Subscription) renewOrEnd(reason auth.Reason) {
 	}
 	sub.stopCredentialChecks()
 	sub.conn.reportEnded(sub.principal, reason)
-	// Every client resubscribes after a reset. The client then continues with a new token or receives a typed error.
+	// Stopping resets the stream, so the client resubscribes. It then uses a new token or gets an authentication error.
 	sub.Stop(stream.EndForbidden)
 }
 

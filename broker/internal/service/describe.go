@@ -14,7 +14,8 @@ import (
 const (
 	// maxRelayHops limits the length of a relay chain.
 	maxRelayHops = 8
-	// relayLoopRetry is the delay suggested after a loop, which only a configuration change removes.
+	// relayLoopRetry is the retry delay after a relay loop. It is long, because only a configuration change fixes a
+	// loop.
 	relayLoopRetry = 5 * time.Second
 )
 
@@ -28,7 +29,7 @@ type Description struct {
 // Describe returns a stream's description, which has no shards if the stream does not exist. via lists the relays that
 // the request has passed through.
 func (s *Session) Describe(name stream.Name, via []string) (d Description, e *stream.Error) {
-	// This check comes first, because in a loop even the authorization would wait for this relay.
+	// Check for a loop first, because authorization can query upstream, which in a loop would wait for this relay.
 	if id := s.svc.RelayID; id != "" && (slices.Contains(via, id) || len(via) >= maxRelayHops) {
 		s.svc.Log.Error("relay chain has a loop or is too long, rejecting requests", slog.String("relay", id), slog.Any("via", via))
 		return d, relayLoopError()
@@ -51,7 +52,7 @@ func relayLoopError() *stream.Error {
 	return retryAfter(wire.CodeShardUnavailable, "relay_loop", relayLoopRetry, "relay chain has a loop or is too long")
 }
 
-// logTarget returns the target for a log's name, which is a stream or a whole cache.
+// logTarget returns the target for name, which is the name of a stream or of a cache's change log.
 func logTarget(name stream.Name) wire.Target {
 	return (&wire.Subscribe{TenantID: name.Tenant, Namespace: name.Namespace, Stream: name.Stream}).Object()
 }
@@ -64,8 +65,7 @@ func ignoreNotFound(err error) *stream.Error {
 }
 
 // AuthorizeDescribe returns an error unless the session may learn whether a stream or change log exists. A principal
-// may describe every stream in its home tenant. In other tenants, it may describe only streams that it may read or
-// write.
+// may describe every stream in its home tenant, and in other tenants only the streams that it may read or write.
 func (s *Session) AuthorizeDescribe(name stream.Name) *stream.Error {
 	if e := s.requireCredentials(); e != nil {
 		return e

@@ -30,7 +30,7 @@ func (s *Service) Overloaded(reason, message string) *stream.Error {
 // DrainingError returns the error for new work during a shutdown.
 func DrainingError() *stream.Error { return Errorf(wire.CodeDraining, "the broker is shutting down") }
 
-// AsError returns the *stream.Error in err. Any other error occurred before anything was written, so it is retryable.
+// AsError returns the *stream.Error in err. It reports any other error as retryable, assuming that nothing was written.
 func AsError(err error) *stream.Error {
 	if e, ok := errors.AsType[*stream.Error](err); ok {
 		return e

@@ -22,21 +22,20 @@ const (
 	grantRefreshWorkers = 8
 )
 
-// grant is an external authorizer's cached, revocable permission to publish or subscribe. A nil grant comes from a
-// signed token and lasts as long as that token.
+// grant is an external authorizer's cached, revocable permission to publish or subscribe. A nil grant stands for a
+// permission from a signed token, which lasts as long as that token.
 type grant struct {
 	principal *auth.Principal
 	action    auth.Action
 	stream    auth.Stream
-	onRevoke  func() // nil if the grant's user calls valid instead
+	onRevoke  func() // called on revocation; nil if the holder polls valid instead
 
 	ended atomic.Bool
-	until time.Time // when the authorizer is called again; guarded by grantSet.mu
+	until time.Time // when the grant must be checked with the authorizer again; guarded by grantSet.mu
 }
 
 func (g *grant) valid() bool { return g == nil || !g.ended.Load() }
 
-// grantSet is the set of grants in use.
 type grantSet struct {
 	mu  sync.Mutex
 	all map[*grant]struct{}
@@ -133,7 +132,7 @@ func (s *Service) revokeGrant(g *grant) {
 	}
 }
 
-// publishGrant returns the session's grant to publish to a stream. The grant outlasts changes of the directory.
+// publishGrant returns the session's grant to publish to a stream. Unlike a cached route, it survives catalog changes.
 func (s *Session) publishGrant(name stream.Name) (*grant, *stream.Error) {
 	if g := s.grants[name]; g != nil && g.valid() {
 		return g, nil

@@ -49,8 +49,8 @@ func groupPoll(ctx context.Context, c *Call, m *wire.GroupPoll) (wire.Message, e
 	return response, err
 }
 
-// releaseClaims undoes a poll whose response is withheld. Otherwise the client's retries would use up the delivery
-// attempts of records that the client never received, and turn them into dead letters.
+// releaseClaims releases the records of a poll whose response cannot be sent. Otherwise the client's retries would use
+// up the delivery attempts of records that the client never received, and turn those records into dead letters.
 func (c *Call) releaseClaims(m *wire.GroupRecords) {
 	poll, ok := c.request.(*wire.GroupPoll)
 	if !ok {
@@ -70,7 +70,7 @@ func (c *Call) releaseClaims(m *wire.GroupRecords) {
 	release.handler, release.request, release.Target = Handlers[settle.MessageType()], settle, settle.Target()
 	ctx, cancel := context.WithTimeout(c.session.conn.ctx, RequestTimeout)
 	defer cancel()
-	_, _ = release.route(ctx) // after a failure, the claims expire
+	_, _ = release.route(ctx) // best effort: if this fails, the claims time out
 }
 
 // reserveBytes adds n bytes to the call's share of the request budgets, without waiting.

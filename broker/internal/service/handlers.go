@@ -7,8 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Handlers maps the message type of each shard request to its handler. It is written only during package
-// initialization.
+// Handlers maps the message type of each shard request to its handler. It is constant after package initialization.
 var Handlers = map[string]*Handler{}
 
 // Handler serves requests of any Go type.
@@ -20,14 +19,14 @@ type TypedHandler[M wire.ShardRequest] struct {
 	Features   wire.Features
 	FeaturesHi wire.FeaturesHi
 	Action     auth.Action
-	// Serve may block until ctx ends. An error that wraps stream.ErrNotLeader promises that nothing was changed, and
-	// the request is routed again.
+	// Serve handles the request and may block until ctx ends. It may return stream.ErrNotLeader only if it changed
+	// nothing, because the request is then routed again.
 	Serve func(context.Context, *Call, M) (wire.Message, error)
 	// ServeAll replaces Serve for requests that are cheaper in batches. All calls have the same shard and message type.
 	// ServeAll calls finish once for each call, on the calling goroutine and before it returns.
 	ServeAll func(ctx context.Context, calls []*Call, finish FinishFunc)
 
-	needsLog      bool          // the request is invalid for a Memory stream
+	needsLog      bool          // whether the request is invalid for a Memory stream
 	responseBytes int64         // bytes reserved for the response while the request is in flight
 	validate      func(M) error // if set, checks the request before it is routed
 	// inline, if set, is tried first on the session's goroutine. It must not block, and returns nil to defer to Serve.

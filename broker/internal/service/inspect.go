@@ -17,8 +17,8 @@ const (
 	maxSubscriptionPage     = 1000
 )
 
-// authorizeInspection returns the tenant that the session may inspect, or nil for all tenants. A token reaches only
-// its own tenant, because tenants sign their own tokens.
+// authorizeInspection returns the tenant that the session may inspect, or nil for all tenants. A signed token is
+// limited to its own tenant, because tenants sign their own tokens and could grant themselves any permission.
 func (s *Session) authorizeInspection(tenant *string) (*string, *stream.Error) {
 	if e := s.requireCredentials(); e != nil {
 		return nil, e

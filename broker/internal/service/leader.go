@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// leaderWait is how long a request waits by default while its shard has no leader. It covers an election, because
-	// some published clients do not retry.
+	// leaderWait is how long a request waits by default while its shard has no leader. It is long enough for an
+	// election, because some published clients do not retry.
 	leaderWait = 5 * time.Second
 	// A waiting request checks for a leader at intervals that double between these limits.
 	firstLeaderCheck, lastLeaderCheck = 2 * time.Millisecond, 50 * time.Millisecond
@@ -38,9 +38,9 @@ func (s *Service) Lookup(t wire.Target) (*stream.Stream, error) {
 	return nil, Errorf(wire.CodeNotFound, "cache %s not found", name)
 }
 
-// Resolve locates a shard for every operation except a publish, which the shard handle forwards itself. If another
-// broker leads the shard and useMirror accepts that broker, Resolve opens a local mirror. useMirror may be nil. Peers
-// are never served from a mirror, which rules out loops.
+// Resolve locates a shard for any operation except a publish, which the shard handle forwards itself. If another broker
+// leads the shard and useMirror returns true for that broker, Resolve opens a local mirror. useMirror may be nil. To
+// prevent loops, peer brokers are never served from a mirror.
 func (c *Conn) Resolve(st *stream.Stream, index uint32, useMirror func(leader string) bool) (at Location, err error) {
 	place, ok := st.Place(index)
 	if !ok {
@@ -64,11 +64,10 @@ func (l *Location) NewLeader() *stream.Elsewhere {
 	if _, leader := l.Place.Here(); leader != nil {
 		return leader
 	}
-	return &stream.Elsewhere{Reason: stream.ReasonMoving} // the routing table has not caught up
+	return &stream.Elsewhere{Reason: stream.ReasonMoving} // the routing table still lists this broker as the leader
 }
 
-// awaitLeader repeats attempt for at most limit, until attempt finds a leader. It returns an error
-// only if a shutdown ends the wait.
+// awaitLeader retries attempt until it finds a leader or limit has passed. It returns an error only during a shutdown.
 func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
 	for interval := firstLeaderCheck; attempt(); interval = min(2*interval, lastLeaderCheck) {
 		if s.Draining() {
@@ -95,7 +94,7 @@ func NoLeaderError(leader *stream.Elsewhere) *stream.Error {
 	return &stream.Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: reasonOf(leader), Message: "no broker serves the shard at the moment"}
 }
 
-// notServedError is NoLeaderError for clients that are never redirected.
+// notServedError returns the error for a shard that is not served here, for clients that cannot be redirected.
 func notServedError(leader *stream.Elsewhere) *stream.Error {
 	e := NoLeaderError(leader)
 	if !leader.Lost {

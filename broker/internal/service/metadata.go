@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// earlierGoClient is the offer of Go clients and relays that predate record metadata.
+// earlierGoClient is the feature set that identifies Go clients and relays from before record metadata was added.
 const earlierGoClient = wire.FeatureRedirect | wire.FeatureErrorCodes | wire.FeatureShardMoved | wire.FeatureUnsupported |
 	wire.FeatureSubscriptionLagged | wire.FeatureIdempotentProducer | wire.FeatureSequenceReused
 
@@ -20,12 +20,12 @@ func batchKeyApplies(offer wire.Offer, p *stream.Publish) bool {
 	return p.Records.Count == 1 || p.HasProducer && !offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) && offer.Features&^wire.FeatureExtended != earlierGoClient
 }
 
-// prepareMetadata validates the keys and headers of a publish, and adds its routing key and its
-// publisher. If the metadata cannot be stored, a publish with headers is rejected. A publish with only keys loses them
-// instead, because such publishes were valid before brokers stored keys.
+// prepareMetadata validates the keys and headers of a publish, and adds its routing key and publisher to the records'
+// metadata. If the metadata cannot be stored, a publish with headers is rejected. A publish with only keys is accepted
+// without its keys, because such publishes were valid before brokers stored keys.
 func (s *Service) prepareMetadata(p *stream.Publish, offer wire.Offer, storeKeys bool, subject string) *stream.Error {
 	r := &p.Records
-	// Other clients send a key only for routing, which must not make an upgrade irreversible.
+	// Storing metadata prevents a downgrade, so a key that an older client sends only for routing must not enable it.
 	requested := storeKeys || len(r.Meta) > 0 || offer.FeaturesHi.Has(wire.FeatureHiRecordMetadata) || s.RecordPublishers
 	if len(r.Meta) == 0 && p.Keyed && (storeKeys || p.Shard != nil || batchKeyApplies(offer, p)) && len(r.Bytes)+2*len(p.Key) <= wire.MaxRecordsWithMetadata {
 		r.Meta = make(wire.Metadata, 0, len(p.Key)+runBytes).Append(r.Count, wire.Attributes{Keyed: true, Key: p.Key})
@@ -78,5 +78,5 @@ func (s *Service) recordsPublisher(subject string) bool {
 	return s.RecordPublishers && len(subject) <= wire.MaxPublisher && utf8.ValidString(subject)
 }
 
-// runBytes is the maximum encoding overhead of a metadata run that has one field.
+// runBytes is the maximum overhead of encoding one attribute, such as a key, for consecutive records.
 const runBytes = 9

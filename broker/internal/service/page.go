@@ -47,8 +47,7 @@ func (src *Source) Read(index uint32, from wire.Start, limit int, respond func(*
 	return nil
 }
 
-// readPage registers a subscription while it reads. The subscription resolves the start position and keeps a mirror
-// replicating.
+// readPage reads a page under a temporary subscription, which resolves the start position and keeps a mirror updated.
 func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, error) {
 	sub, err := src.Subscribe(index, from, nil)
 	if err != nil {
@@ -61,7 +60,7 @@ func (src *Source) readPage(index uint32, from wire.Start, limit int) (*Page, er
 	}
 	ctx, cancel := context.WithTimeout(src.opened.conn.ctx, src.opened.conn.svc.PrepareWait)
 	defer cancel()
-	// A new mirror is still receiving the newest records.
+	// Wait for the records, because a newly opened mirror may still be receiving them.
 	if poll(ctx, func() bool { return shard.Mark() >= min(page.End, page.Next+uint64(limit)) }) {
 		page.Records, page.Next, err = shard.Read(ctx, stream.ReadOptions{From: page.Next, End: page.End, MaxRecords: limit, MaxBytes: pageBytes})
 	}

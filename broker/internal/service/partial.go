@@ -11,20 +11,21 @@ import (
 )
 
 const (
-	// UncountedFrame is the largest frame that Receive does not count. The limit on transport streams bounds the memory of
-	// such frames.
+	// UncountedFrame is the largest frame that Receive does not charge to a budget. The limit on the number of
+	// transport streams already limits the total memory of such frames.
 	UncountedFrame = 8 << 10
 	// LargeFrame is the size above which an arriving frame uses separate budgets, so that it cannot block small frames.
 	LargeFrame = 64 << 10
-	// stalledFrameAge is how long a frame can take to arrive while other frames are rejected for lack of its memory.
+	// stalledFrameAge is how long a partially received frame may occupy an exhausted budget before its session is
+	// interrupted.
 	stalledFrameAge = 10 * time.Second
 )
 
-// ErrNoFrameMemory reports that Receive did not read its frame.
+// ErrNoFrameMemory reports that Receive did not read a frame because the memory budget was exhausted.
 var ErrNoFrameMemory = errors.New("server: too many frames are partially received")
 
-// frameCost returns the bytes charged for a frame. They include the unused part of a frame's buffer and a fixed
-// overhead, which dominate for tiny publishes.
+// frameCost returns the bytes charged for a frame. The cost includes unused buffer capacity and a fixed overhead, which
+// make up most of the memory of a tiny publish.
 func frameCost(length uint32) int64 {
 	const overhead = 512
 	if length > LargeFrame {
@@ -71,8 +72,8 @@ func (c *Conn) ReserveUpload(length uint32) error {
 // ReleaseUpload undoes ReserveUpload.
 func (c *Conn) ReleaseUpload(length uint32) { c.uploads.Release(frameCost(length)) }
 
-// Receive calls read while length bytes count against the budgets of the tenant and the broker. Before authentication,
-// the protocol must limit frames itself.
+// Receive reserves length bytes from the tenant's and the broker's budgets while it calls read. It reserves nothing
+// before authentication, so the protocol must limit the size of those frames itself.
 func (s *Session) Receive(length uint32, read func() error) error {
 	if length <= UncountedFrame || s.home == nil {
 		return read()

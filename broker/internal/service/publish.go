@@ -17,7 +17,7 @@ type Pin struct {
 	Routing wire.Routing
 }
 
-// Fits reports whether st has, or could have grown from, the pinned shards.
+// Fits reports whether the pin is valid for st: the routing is the same, and st has at least the pinned shard count.
 func (p Pin) Fits(st *stream.Stream) bool {
 	return p.Shards <= uint32(len(st.Places())) && p.Routing == st.Routing
 }
@@ -50,7 +50,7 @@ func (s *Session) Reserve(p *Publish, length uint32) bool {
 // Admit validates and authorizes a publish, applies the tenant's rate and acquires the budgets. It returns the shard
 // handle to publish to. The names are byte slices so that a binary protocol need not allocate.
 func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Place, *stream.Error) {
-	s.Wait.Reset() // the time that the client took to send the batch does not count
+	s.Wait.Reset() // the time spent receiving the batch does not count toward the wait limit
 	if p.cost == 0 {
 		p.cost = frameCost(uint32(p.Records.Size() + len(p.Key)))
 	}
@@ -76,7 +76,7 @@ func (s *Session) Admit(p *Publish, tenant, namespace, name []byte) (stream.Plac
 			Message: "the stream has fewer shards than the batch was built for, or different routing",
 		}
 	}
-	if s.tenant.limit.PublishBytesPerSecond != 0 { // a throttled publish must not occupy the shared budgets
+	if s.tenant.limit.PublishBytesPerSecond != 0 { // throttle first, so a delayed publish holds no shared budget
 		if e := s.throttle(p.Records.Size()); e != nil {
 			return nil, e
 		}

@@ -12,11 +12,11 @@ import (
 // byteRate is a token bucket that can go into debt. Unlike rate.Limiter, it admits a batch larger than the burst and
 // delays the following batches instead.
 type byteRate struct {
-	debtBytes float64 // the debt at updatedAt
+	debtBytes float64 // bytes published ahead of the rate, as of updatedAt
 	updatedAt time.Time
 }
 
-// debt returns the published bytes that the rate has not covered by now.
+// debt returns how many bytes the tenant has published ahead of its rate at the time now.
 func (r *byteRate) debt(l *TenantLimit, now time.Time) float64 {
 	return max(0, r.debtBytes-now.Sub(r.updatedAt).Seconds()*float64(l.PublishBytesPerSecond))
 }

@@ -10,11 +10,12 @@ import (
 const (
 	// maxCachedRoutes limits the routes and the grants that a session caches.
 	maxCachedRoutes = 256
-	// MaxCachedName limits the names that a session retains. No stream has a longer name.
+	// MaxCachedName is the maximum length of a stream name that a session caches. No valid name is longer.
 	MaxCachedName = 1024
 	// Idle shard budgets are evicted when the broker or a connection has this many of them.
 	maxBrokerLimiters, maxConnLimiters = 4096, 256
-	// shardShare limits one shard to a quarter of Config.MaxUnanswered, so that a stalled shard cannot block other shards.
+	// shardShare limits one shard to 1/shardShare of Config.MaxUnanswered, so a stalled shard cannot block other
+	// shards.
 	shardShare = 4
 )
 
@@ -27,7 +28,7 @@ type route struct {
 	limiters   []*shardLimiter // indexed by shard; an entry is nil until its first use
 }
 
-// routeCache reduces the authorization and lookup of a known stream to a comparison.
+// routeCache caches a session's authorized streams, so that repeated publishes skip authorization and lookup.
 type routeCache struct {
 	last   *route
 	byName map[string]*route

@@ -44,10 +44,10 @@ type Service struct {
 	caches                   cache.Manager
 	groups                   groups.Coordinator
 	connIDs, subscriptionIDs atomic.Uint64
-	credentialRound          atomic.Uint64 // counts calls of CheckCredentials
+	credentialRound          atomic.Uint64 // number of calls of CheckCredentials so far
 
 	draining atomic.Bool
-	polls    context.Context // ends long polls when the shutdown begins
+	polls    context.Context // cancelled when the shutdown begins, which ends long polls
 	endPolls context.CancelFunc
 	stop     context.CancelFunc // ends the background tasks
 	tasks    sync.WaitGroup     // background tasks and open connections
@@ -76,7 +76,6 @@ func New(cfg *Config) *Service {
 	return s
 }
 
-// runPeriodically runs task in the background at each interval until ctx ends.
 func (s *Service) runPeriodically(ctx context.Context, interval time.Duration, task func(now time.Time)) {
 	s.tasks.Go(func() {
 		for tick := time.Tick(interval); ; {
@@ -129,7 +128,7 @@ func (s *Service) BeginShutdown() {
 	s.endPolls()
 }
 
-// Drain waits for the admitted publishes to complete, and then briefly for their acknowledgements and for calls.
+// Drain waits for admitted publishes to complete, then briefly for their acknowledgements and for shard requests.
 func (s *Service) Drain(ctx context.Context) error {
 	if !poll(ctx, s.ingress.Idle) {
 		return fmt.Errorf("server: %d publishes left unacknowledged: %w", s.UnsentAcks.Load(), context.Cause(ctx))

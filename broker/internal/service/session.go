@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// peerPermissions cover the requests that another broker forwards after authorizing its client.
+// peerPermissions are granted to other brokers, which authorize their own clients before forwarding requests.
 var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream.manage:*", "cache.read:*", "cache.write:*"}
 
 // Session is one sequence of requests under one principal. Its operations require Authenticate or Assume first.
@@ -21,12 +21,12 @@ type Session struct {
 	Offer wire.Offer
 	// StoreKeys is true if the key of a publish is the key of all its records, and is stored with them.
 	StoreKeys bool
-	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request, to end the session
-	// on an error. Operations then skip their own check, which could fail just after the protocol's check has passed.
+	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request and ends the
+	// session if that fails. Operations then skip their own check, whose failure would leave the session open.
 	ProtocolChecksCredentials bool
 	// Wait limits how long the current request waits for capacity.
 	Wait WaitBudget
-	// Interrupt makes the read function of Receive fail. It may be called from any goroutine.
+	// Interrupt aborts the read that is in progress in Receive. It may be called from any goroutine.
 	Interrupt func()
 
 	svc       *Service
@@ -37,8 +37,8 @@ type Session struct {
 
 	routes          routeCache
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
-	undecidedUntil  time.Time              // the authorizer is not called before this time
-	credentialRound uint64                 // the round in which the principal last passed its check
+	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
+	credentialRound uint64                 // value of Service.credentialRound when the token was last checked
 }
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
@@ -55,7 +55,7 @@ func (s *Session) Close() {
 // Principal returns the session's principal, or nil before authentication.
 func (s *Session) Principal() *auth.Principal { return s.principal }
 
-// Authenticate verifies a token and assumes its principal.
+// Authenticate verifies a token and makes its principal the session's principal.
 func (s *Session) Authenticate(tenant, token string) *stream.Error {
 	ctx, cancel := context.WithTimeout(s.conn.ctx, s.svc.AuthTimeout)
 	defer cancel()
@@ -83,7 +83,7 @@ func (c *Conn) verifyToken(ctx context.Context, tenant, token string) (*auth.Pri
 	return c.svc.Auth.Verify(ctx, tenant, token)
 }
 
-// tokenError counts and logs a failed verification. Only the log contains the reason.
+// tokenError counts and logs a failed token verification. It returns an error for the client that omits the reason.
 func (s *Session) tokenError(err error) *stream.Error {
 	results, log := s.svc.Metrics.Sessions.Auth, s.svc.Log
 	rejected, ok := errors.AsType[*auth.Error](err)

@@ -25,7 +25,7 @@ type readAccess struct {
 	principal *auth.Principal
 	target    wire.Target
 	decision  auth.Decision
-	round     uint64 // the credential round in which the principal was checked
+	round     uint64 // value of Service.credentialRound when the token was last checked
 }
 
 // OpenSource authorizes subscriptions to a target and page reads from it.
@@ -40,7 +40,6 @@ func (s *Session) OpenSource(target wire.Target) (Source, *stream.Error) {
 	return Source{opened: readAccess{s.conn, s.tenant, s.principal, target, d, s.credentialRound}}, nil
 }
 
-// access returns the most recent authorization.
 func (src *Source) access() *readAccess {
 	if a := src.renewed.Load(); a != nil {
 		return a
@@ -48,8 +47,9 @@ func (src *Source) access() *readAccess {
 	return &src.opened
 }
 
-// reauthorize returns an error if the source's token or permission has ended. It renews both by the rules of a started
-// subscription, so the source stays readable while an external authorizer is unavailable.
+// reauthorize returns an error if the source's token has expired or its permission was revoked. It switches to a newer
+// token if the connection has one. Like a running subscription, the source stays readable while an external authorizer
+// is unavailable.
 func (src *Source) reauthorize() *stream.Error {
 	a := src.access()
 	c, principal := a.conn, a.principal
@@ -105,11 +105,11 @@ type Subscription struct {
 	egress *egress.Conn
 }
 
-// Subscribe is Register for clients that are never redirected. It uses a mirror if another broker leads the shard.
-// It first checks that the token and the permission are still valid.
+// Subscribe is like Register, for clients that cannot be redirected. It first checks that the token and the permission
+// are still valid, and uses a mirror if another broker leads the shard.
 func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) (*Subscription, error) {
 	svc := src.opened.conn.svc
-	if svc.Draining() { // precedes the errors of the lookup
+	if svc.Draining() { // checked first, so that a shutdown is reported instead of a lookup error
 		return nil, DrainingError()
 	}
 	if e := src.reauthorize(); e != nil {
@@ -119,7 +119,7 @@ func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) 
 	if err != nil {
 		return nil, err
 	}
-	if index >= uint32(len(st.Places())) { // another broker has learned of added shards first
+	if index >= uint32(len(st.Places())) { // the client may have learned of added shards from another broker
 		svc.RefreshShards(st.Name)
 		return nil, notServedError(&stream.Elsewhere{Reason: wire.ReasonShardsMismatch})
 	}

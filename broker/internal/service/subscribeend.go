@@ -22,7 +22,7 @@ func (c *Conn) endLabel(end stream.End) metrics.EndReason {
 	if end.Reason != stream.EndCancelled {
 		return cmp.Or(endLabels[end.Reason], metrics.EndReason(end.Reason.String()))
 	}
-	// A connection's streams end just before its context does, so the context alone cannot distinguish the two cases.
+	// When a connection closes, its streams fail just before its context ends, so the write error must be checked too.
 	if c.ctx.Err() != nil || end.Err != nil && !c.Transport.IsCancellation(end.Err) {
 		return metrics.EndConnection
 	}
@@ -47,11 +47,11 @@ func (sub *Subscription) reportEnd(end stream.End) {
 	if end.Err != nil {
 		attrs = append(attrs, slog.Any("error", end.Err))
 	}
-	c.svc.Log.LogAttrs(context.Background(), level, text, attrs...) // c.ctx may have ended
+	c.svc.Log.LogAttrs(context.Background(), level, text, attrs...) // not c.ctx, which may already be cancelled
 }
 
-// endMessage returns the log level and message for a reason. It warns only of ends that neither the client nor an
-// administrator requested.
+// endMessage returns the log level and message for a reason. Ends that the client or an administrator requested are not
+// warnings.
 func endMessage(reason metrics.EndReason) (slog.Level, string) {
 	switch reason {
 	case metrics.EndLagged:

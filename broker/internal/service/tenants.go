@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// tenantRetry is the delay suggested to a client whose tenant has no free connection or subscription.
+	// tenantRetry is the retry delay for a client whose tenant has reached its connection or subscription limit.
 	tenantRetry = time.Second
 	// maxIdleTenants is the number of tenants above which idle ones are evicted.
 	maxIdleTenants = 1024
@@ -32,7 +32,7 @@ type tenant struct {
 	limit       TenantLimit
 	partial     frameBudgets
 	requests    RequestBudgets
-	connections int // guarded by tenants.mu
+	connections int // number of open connections; guarded by tenants.mu
 
 	mu            sync.Mutex
 	subscriptions int
@@ -49,7 +49,7 @@ type tenants struct {
 	byName map[string]*tenant
 }
 
-// joinTenant counts the connection against a tenant's limit, once, until leaveTenants.
+// joinTenant counts the connection against a tenant's limit until leaveTenants. Repeated calls count it only once.
 func (c *Conn) joinTenant(name string) (*tenant, *stream.Error) {
 	if c.IsPeer() {
 		return c.peer, nil

@@ -17,7 +17,7 @@ func (s *Service) Brokers() []wire.Broker {
 	return slices.DeleteFunc(all, func(b wire.Broker) bool { return b.Addr == "" || leaving && b.NodeID == s.NodeID })
 }
 
-// Owner describes the broker that serves shard i, whose handle is p. A standalone broker names no owner.
+// Owner describes the broker that serves shard i, whose handle is p. On a standalone broker, only Shard is set.
 func (s *Service) Owner(i int, p stream.Place) wire.ShardOwner {
 	o := wire.ShardOwner{Shard: uint32(i)}
 	if !s.Cluster {
