@@ -19,12 +19,12 @@ import (
 // BookName is the name of the file in the data directory that stores the [Book].
 const BookName = "cluster.json"
 
-// These are the file's format versions. They share one layout, and differ only in which older releases reject them.
+// Format versions of the address book file. The layout is the same; a higher version only locks out older releases.
 const (
 	bookVersion = 1
 	// bookVersionImplicit is rejected by release bd82a1b, which would otherwise ignore a recovery or a fence.
 	bookVersionImplicit = 2
-	// bookVersionFinalized is rejected by release eedd0898. Later releases check the finalized version itself.
+	// bookVersionFinalized is rejected by release eedd0898. Later releases check the file's Finalized field instead.
 	bookVersionFinalized = 3
 )
 
@@ -39,8 +39,8 @@ type Book struct {
 	mu            sync.Mutex                 // guards the fields below; never held during disk I/O
 	state         bookState                  // the file's contents, including any unwritten changes
 	dirty         bool                       // state has changes that were not written because the disk was full
-	reportedAddrs map[string]reportedAddress // by node, from status reports; overrides state.Brokers
-	fromCatalog   map[string]peerAddress     // by node, as of the last call to updateFromCatalog
+	reportedAddrs map[string]reportedAddress // addresses from status reports, by node; they override state.Brokers
+	fromCatalog   map[string]peerAddress     // the catalog's addresses at the last updateFromCatalog, by node
 }
 
 // bookState is the JSON content of the file.
@@ -49,8 +49,8 @@ type bookState struct {
 	Cluster  string `json:"cluster,omitempty"`
 	Node     string `json:"node,omitempty"`
 	Instance string `json:"instance,omitempty"`
-	// Founding is set while this broker bootstraps the cluster. Settled is set once it has received the
-	// catalog; from then on its replica of the metadata group must exist.
+	// Founding is set while this broker bootstraps the cluster. Settled is set once the broker has received the
+	// catalog; from then on the broker's replica of the metadata group must exist.
 	Founding bool `json:"founding,omitempty"`
 	Settled  bool `json:"settled,omitempty"`
 	// Recovering is set from the start to the end of a forced recovery from this broker.
@@ -70,8 +70,8 @@ type peerAddress struct {
 	Peer     string `json:"peer"`
 }
 
-// reportedAddress is an address reported by the broker itself or relayed by a peer. Since identifies the
-// broker start that it belongs to; a later start takes precedence.
+// reportedAddress is a peer address from a status report. Since is the start id of the broker at that address. An
+// address with a higher Since replaces one with a lower Since.
 type reportedAddress struct {
 	peerAddress
 
@@ -105,7 +105,7 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	return b, nil
 }
 
-// Cluster returns the id of the broker's cluster, or "" if it has not joined one. It is used in peer.Config.
+// Cluster returns the id of the broker's cluster, or "" if the broker has not joined one. Pass it in peer.Config.
 func (b *Book) Cluster() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -115,7 +115,7 @@ func (b *Book) Cluster() string {
 // Node returns the name under which the broker joined its cluster, or "" if it has not joined.
 func (b *Book) Node() string { return b.current().Node }
 
-// Resolve returns a node's peer address. It is used in peer.Config.
+// Resolve returns a node's peer address. Pass this method in peer.Config.
 func (b *Book) Resolve(node string) (addr string, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,7 +150,7 @@ func (b *Book) nextStartID(now int64) (int64, error) {
 	if next.Cluster == "" {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.state = next // setCluster writes it later
+		b.state = next // kept in memory until setCluster writes the file
 		return next.Since, nil
 	}
 	return next.Since, b.writeOrDefer(next)
@@ -163,7 +163,7 @@ func (b *Book) setCluster(cluster string, self quorum.Server, bootstrapping bool
 	})
 }
 
-// update changes the file atomically.
+// update applies change to a copy of the state and atomically replaces the file with the result.
 func (b *Book) update(change func(*bookState)) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
@@ -206,8 +206,8 @@ func (b *Book) markJoined() error {
 	return b.write(next)
 }
 
-// updateFromCatalog stores the catalog's broker addresses. An address that is unchanged since the previous
-// call does not override a reported one, which may be newer.
+// updateFromCatalog stores the catalog's broker addresses. A catalog address that is unchanged since the previous call
+// does not override an address from a status report, which may be newer.
 func (b *Book) updateFromCatalog(brokers map[string]peerAddress) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
@@ -233,8 +233,8 @@ func (b *Book) pruneReported(brokers map[string]peerAddress) {
 		if b.fromCatalog[node] == p {
 			continue
 		}
-		// A reported address of the same instance is at least as recent, because the catalog may still be
-		// replaying old entries.
+		// Keep a reported address of the same instance. The catalog may still be replaying old entries, so its address
+		// may be the older one.
 		if h, ok := b.reportedAddrs[node]; ok && h.Instance != p.Instance {
 			delete(b.reportedAddrs, node)
 		}
@@ -248,7 +248,8 @@ func (b *Book) current() bookState {
 	return b.state
 }
 
-// mergeReported records addresses from a status report, except those for which the same or a later start is known.
+// mergeReported records addresses from a status report. It skips a broker whose known address has the same or a later
+// start id.
 func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -267,7 +268,6 @@ func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 // maxReportedAddresses limits the number of addresses learned from status reports.
 const maxReportedAddresses = 1000
 
-// reportedAddresses returns a copy of the addresses learned from status reports.
 func (b *Book) reportedAddresses() map[string]reportedAddress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -294,8 +294,8 @@ func (b *Book) isDirty() bool {
 	return b.dirty
 }
 
-// writeOrDefer is like write, but if the disk is full it applies the change in memory and leaves it for the
-// next write. The caller must hold b.writeMu.
+// writeOrDefer is like write, but if the disk is full it updates only the in-memory state, which the next successful
+// write persists. The caller must hold b.writeMu.
 func (b *Book) writeOrDefer(next bookState) error {
 	err := b.write(next)
 	if !vfs.IsFull(err) {

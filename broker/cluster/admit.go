@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// onHello returns this broker's identity. It also responds before the broker has joined a cluster.
+// onHello returns this broker's identity, even if this broker has not joined a cluster yet.
 func (c *Cluster) onHello(context.Context, string, json.RawMessage) (any, error) {
 	cluster := c.cfg.Book.Cluster()
 	return helloResponse{
@@ -33,7 +33,8 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	if meta == nil {
 		return nil, retryableError(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
 	}
-	// Record the broker's new address now. The catalog change that stores it may need this broker's vote.
+	// Record the joining broker's new address now. Committing that address to the catalog may need the joining broker's
+	// vote.
 	if b, ok := c.State().Broker(from); !req.Forwarded && ok && b.Instance == req.Broker.Instance {
 		c.cfg.Book.mergeReported(map[string]reportedAddress{from: {peerAddress{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
 		c.peers.syncPollers()
@@ -53,9 +54,9 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 
 // admitBroker registers a broker. It runs on the metadata leader.
 //
-// A broker that has data of this cluster but is not registered was removed, and is rejected. A broker without
-// data whose node id is registered has lost its volume. It replaces the registered instance, unless that
-// instance is still running.
+// A broker that has data of this cluster but is not registered was removed, and is rejected. A broker without data
+// whose node id is registered has lost its volume. Such a broker replaces the registered instance, unless that instance
+// is still running.
 func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinResponse, error) {
 	if err := c.awaitMetadataReady(ctx); err != nil {
 		return joinResponse{}, err
@@ -104,12 +105,12 @@ func (c *Cluster) admitBroker(ctx context.Context, req joinRequest) (joinRespons
 	return joinResponse{Cluster: st.Cluster(), Index: index, Brokers: peerAddresses(c.State()), Finalized: c.cfg.Capabilities.Finalized()}, nil
 }
 
-// replaceAfterExchanges is the number of exchange intervals for which a broker must be unreachable before an instance
-// at another address replaces it.
+// replaceAfterExchanges is the number of status exchange intervals for which a broker must be unreachable before a new
+// instance at another address may take over its node id.
 const replaceAfterExchanges = 6
 
-// checkReplaceable returns an error if the registered instance of a node id may still be running. A replacement abandons
-// its Durable shards, so one failed request is not enough.
+// checkReplaceable returns an error if the registered instance of a node id may still be running. Replacing an instance
+// abandons that instance's Durable shards, so one failed request is not enough to treat it as down.
 func (c *Cluster) checkReplaceable(ctx context.Context, registered, joining catalog.Broker) error {
 	if registered.NodeID == c.cfg.Self.Node {
 		return nodeTakenError(registered, joining)
@@ -152,7 +153,7 @@ func (c *Cluster) awaitMetadataReady(ctx context.Context) error {
 	return nil
 }
 
-// noLeaderReason explains why this broker knows no reachable metadata leader. It returns "" if it knows one.
+// noLeaderReason explains why this broker knows no reachable metadata leader. It returns "" if there is such a leader.
 func (c *Cluster) noLeaderReason() string {
 	meta := c.meta.Load()
 	if meta == nil {
@@ -164,8 +165,8 @@ func (c *Cluster) noLeaderReason() string {
 	return describeMinority(c.State(), c.cfg.Self.Node, c.peers.lastReports())
 }
 
-// describeMinority lists the unreachable voters if the metadata group lacks a majority. Otherwise it reports
-// an election.
+// describeMinority returns a message that lists the unreachable voters if the metadata group lacks a majority.
+// Otherwise the message states that an election is in progress.
 func describeMinority(st *catalog.State, self string, lastReports map[string]lastReport) string {
 	g, _ := st.Group(catalog.MetadataGroup)
 	var missing []string

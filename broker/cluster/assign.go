@@ -15,11 +15,12 @@ import (
 // maxConcurrentMoves limits the number of durable shards being migrated in the cluster.
 const maxConcurrentMoves = 4
 
-// downAfterIntervals is the number of exchange intervals without a report after which a broker receives no new
-// assignments. It retains its existing ones, because membership does not expire.
+// downAfterIntervals is the number of status exchange intervals without a report after which a broker receives no new
+// assignments. The broker retains its existing assignments, because membership does not expire.
 const downAfterIntervals = 3
 
-// applyPlan proposes the changes in the current placement plan. more is true if some must wait for a later call.
+// applyPlan proposes the changes in the current placement plan. more is true if some changes must wait for a later
+// call.
 func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
@@ -34,8 +35,8 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 	plan := placement.Plan(placement.View{State: st, Down: down})
 	var targets []catalog.GroupTarget
 	for _, t := range plan.Targets {
-		// Only the initially assigned broker may bootstrap a group, so its target is fixed until it has
-		// members.
+		// Only the initially assigned broker may bootstrap a group, so the group's target must not change until the
+		// group has members.
 		if g, ok := st.Group(t.ID); ok && len(g.Members) > 0 {
 			targets = append(targets, t)
 		} else {
@@ -64,8 +65,8 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 	return more, nil
 }
 
-// beginMoves starts migrations of unreplicated shards, up to maxConcurrentMoves. A Memory shard has no data to
-// copy and moves at once. Its new owner starts above every offset that the old owner may have assigned.
+// beginMoves starts migrations of unreplicated shards, up to maxConcurrentMoves. A Memory shard has no data to copy and
+// moves at once. The new owner starts above every offset that the old owner may have assigned.
 func (s *placementController) beginMoves(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
 	inProgress := countDurableMoves(c.State())
@@ -93,8 +94,8 @@ func (s *placementController) beginMoves(ctx context.Context, moves []catalog.Mo
 	return nil
 }
 
-// proposeIgnoringStale proposes a command that was derived from a possibly outdated catalog. It ignores
-// rejections that this can cause, because the caller plans again from the current catalog.
+// proposeIgnoringStale proposes a command that was derived from a possibly outdated catalog. It ignores rejections that
+// an outdated catalog can cause, because the caller plans again from the current catalog.
 func (c *Cluster) proposeIgnoringStale(ctx context.Context, cmd catalog.Command) error {
 	r, err := c.Propose(ctx, cmd)
 	if err != nil {
@@ -109,7 +110,6 @@ func (c *Cluster) proposeIgnoringStale(ctx context.Context, cmd catalog.Command)
 	return r.Err
 }
 
-// countDurableMoves returns the number of durable shards being migrated.
 func countDurableMoves(st *catalog.State) int {
 	n := 0
 	for e := range st.Unsettled() {
@@ -122,7 +122,6 @@ func countDurableMoves(st *catalog.State) int {
 	return n
 }
 
-// memoryMoves returns the pending migrations of Memory shards.
 func memoryMoves(st *catalog.State) []catalog.MoveShard {
 	var out []catalog.MoveShard
 	for e := range st.Unsettled() {

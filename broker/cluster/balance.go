@@ -7,21 +7,21 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// balancer decides when to transfer a group to its preferred leader. It transfers one group at a time, and
+// balancer decides when to transfer a group's leadership to the preferred leader. It transfers one group at a time, and
 // backs off exponentially for a group that needs repeated transfers.
 type balancer struct {
 	settleTime time.Duration
 	groups     map[uint32]*groupBalance
-	notBefore  time.Time // no transfer starts before this time, unless urgent is set
+	notBefore  time.Time // earliest start of the next transfer; ignored if urgent is set
 	urgent     bool      // an administrator requested a rebalance; skip the delays until it is complete
 }
 
 // groupBalance is the rebalancing history of one group.
 type groupBalance struct {
 	leader      string
-	leaderSince time.Time // when leader was first observed
+	leaderSince time.Time // when the current leader was first observed
 	attempts    int
-	nextAttempt time.Time // earliest time of the next attempt
+	nextAttempt time.Time // earliest time of this group's next transfer attempt
 }
 
 // maxBalanceBackoff limits the delay between two transfers of the same group.
@@ -31,7 +31,6 @@ func newBalancer(settle time.Duration) *balancer {
 	return &balancer{settleTime: settle, groups: make(map[uint32]*groupBalance)}
 }
 
-// leaderTransfer describes a transfer of a group's leadership between two brokers.
 type leaderTransfer struct {
 	group    uint32
 	from, to string

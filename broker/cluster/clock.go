@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/internal/wallclock"
 )
 
-// exchangeReports sends this broker's report to a peer and applies the response. Clocks are compared only here, because
-// the network delay of an unsolicited report is unknown.
+// exchangeReports sends this broker's status report to a peer and records the peer's report from the response. Clocks
+// are compared only here, because the network delay is known only for a round trip.
 func (c *Cluster) exchangeReports(ctx context.Context, node string) error {
 	var resp report
 	own, sent := c.buildReport(), time.Now()
@@ -22,7 +22,8 @@ func (c *Cluster) exchangeReports(ctx context.Context, node string) error {
 	return nil
 }
 
-// startClock compares clocks with the peers before any record is timestamped or expired. It needs no majority.
+// startClock compares this broker's clock with the peers' clocks. It runs before any record is timestamped or expired,
+// and does not need a majority of the peers to respond.
 func (c *Cluster) startClock(ctx context.Context) {
 	if c.cfg.Clock.Trusted() {
 		return
@@ -34,8 +35,8 @@ func (c *Cluster) startClock(ctx context.Context) {
 	c.wg.Go(func() { c.watchClock(c.ctx) })
 }
 
-// watchClock notifies the peers when the clock's problem changes, and gives up leadership while the host's
-// clock is wrong.
+// watchClock notifies the peers when a clock problem appears, changes or clears. While the host's clock is wrong, it
+// transfers this broker's leaderships to other brokers.
 func (c *Cluster) watchClock(ctx context.Context) {
 	var reported wallclock.Problem
 	var shed time.Time
@@ -45,7 +46,7 @@ func (c *Cluster) watchClock(ctx context.Context) {
 			reported = problem
 			c.peers.broadcast()
 		}
-		// A transfer pauses proposals, so one that fails is not repeated at once.
+		// A leadership transfer pauses proposals, so wait before repeating a failed transfer.
 		if problem.WrongHost() && time.Since(shed) >= c.cfg.Timings.Exchange {
 			transfers, cancel := context.WithTimeout(ctx, c.cfg.Timings.Change)
 			if c.transferAway(transfers, c.State().Groups(), c.leadAndClockCheck()) {
@@ -63,7 +64,7 @@ func (n *peerMonitor) hasWrongClock(node string) bool {
 	return clock != nil && clock.Problem.WrongHost()
 }
 
-// otherNodes returns the brokers that this one exchanges reports with.
+// otherNodes returns the node ids of all brokers in the address book except this broker.
 func (c *Cluster) otherNodes() []string {
 	return slices.DeleteFunc(c.cfg.Book.nodes(), func(node string) bool { return node == c.cfg.Self.Node })
 }

@@ -20,7 +20,7 @@ type Cluster struct {
 	startID  int64 // identifies this start of the broker; increases with each start
 	machine  *stateMachine
 	meta     atomic.Pointer[quorum.Group] // the metadata group; nil until it is open
-	caughtUp atomic.Bool                  // Start has caught up with the catalog
+	caughtUp atomic.Bool                  // set once Start has caught up with the cluster's catalog
 
 	catalogNotifier *notifier // signals a catalog change
 	leaderNotifier  *notifier // signals that a group's known leader may have changed
@@ -32,7 +32,7 @@ type Cluster struct {
 	mover               *shardMover
 	commitSignal        wakeup                    // signals that this broker committed a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
-	readyTerm           atomic.Uint64             // the last term in which awaitMetadataReady passed its barrier
+	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
 
 	ctx    context.Context // parent context of all background goroutines
 	cancel context.CancelFunc
@@ -40,7 +40,7 @@ type Cluster struct {
 
 	done     chan struct{} // closed when this broker leaves the cluster or is closed
 	doneOnce sync.Once
-	doneErr  error // set before done is closed
+	doneErr  error // why done was closed; set before the close
 
 	closeOnce iolock.Once
 	closeErr  error
@@ -97,8 +97,8 @@ func New(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Start bootstraps, joins or rejoins the cluster. It returns once this broker's catalog is at least as recent
-// as the cluster's was when Start was called. The caller must call Close even if Start fails.
+// Start bootstraps, joins or rejoins the cluster. It returns once the local catalog includes every change that was
+// committed before the call. The caller must call Close even if Start fails.
 //
 // Start waits for peers and for a majority until ctx ends. Any error not caused by ctx is permanent.
 func (c *Cluster) Start(ctx context.Context) error {
@@ -156,11 +156,11 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return c.closeErr
 }
 
-// Done returns a channel that is closed by Close, or when this broker stops being a member because it was
-// removed or replaced or cannot apply the catalog. Err returns the reason.
+// Done returns a channel that is closed by Close, or when this broker stops being a member: the broker was removed or
+// replaced, or cannot apply the catalog. Err returns the reason.
 func (c *Cluster) Done() <-chan struct{} { return c.done }
 
-// Err returns the reason why Done is closed, or nil if it is still open.
+// Err returns the reason why the Done channel was closed, or nil if the channel is still open.
 func (c *Cluster) Err() error {
 	select {
 	case <-c.done:
@@ -188,14 +188,15 @@ func (c *Cluster) finish(err error) {
 // State returns this broker's copy of the catalog.
 func (c *Cluster) State() *catalog.State { return c.machine.state.Load() }
 
-// Changed returns a channel that is closed at the next catalog change. Call it before State to miss no change.
+// Changed returns a channel that is closed at the next catalog change. To avoid missing a change, call Changed before
+// State.
 func (c *Cluster) Changed() <-chan struct{} { return c.catalogNotifier.changed() }
 
-// LeadersChanged returns a channel that is closed when a group's known leader may have changed. Call it before
-// Leader to miss no change.
+// LeadersChanged returns a channel that is closed when a group's known leader may have changed. To avoid missing a
+// change, call LeadersChanged before Leader.
 func (c *Cluster) LeadersChanged() <-chan struct{} { return c.leaderNotifier.changed() }
 
-// Group returns this broker's replica of a group, if it is open.
+// Group returns this broker's replica of a group, or false if the replica is not open.
 func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
 	if id == catalog.MetadataGroup {
 		g := c.meta.Load()

@@ -20,34 +20,35 @@ import (
 type Config struct {
 	// Self is this broker's node id and the instance id of its data directory. Required.
 	Self quorum.Server
-	// Broker is the addresses, zone and version to register. NodeID and Instance are copied from Self. Peer is
-	// required.
+	// Broker contains the addresses, zone and version to register. Broker.Peer is required. NodeID and Instance are
+	// copied from Self.
 	Broker catalog.Broker
 	// Book stores the cluster's id and peer addresses. Required.
 	Book *Book
 
-	// Found makes this broker bootstrap a cluster if it belongs to none. It first waits for every address in
+	// Found makes this broker bootstrap a cluster if it belongs to none. The broker first waits for every address in
 	// Join to confirm that no cluster exists, so all brokers can start at once with the same list.
 	Found bool
 	// Join lists peer addresses (host:port) of the cluster's brokers. An existing member needs them only if
 	// the other members' addresses have changed.
 	Join []string
-	// Import is the catalog of a standalone broker that bootstraps a cluster. Optional.
+	// Import, if set, is this broker's catalog from when it ran standalone. A bootstrap imports its streams.
 	Import *catalog.State
-	// ImportVersion is the finalized version of Import. If it is 0, a new cluster is finalized at the supported version.
+	// ImportVersion is the finalized format version of Import. If it is 0, a new cluster is finalized at the highest
+	// version that this broker supports.
 	ImportVersion capability.Version
-	// Capabilities receives the cluster's finalized version. Optional.
+	// Capabilities, if set, is updated with the cluster's finalized format version.
 	Capabilities *capability.Gate
 	// Settings are the initial settings of a cluster that this broker bootstraps.
 	Settings catalog.Settings
 	// Recover requests a forced recovery; see FinishRecovery. While it is set, a broker without
 	// data never bootstraps a cluster.
 	Recover *Recovery
-	// CheckShards, if set, returns an error if this broker's shard replicas cannot be the only ones.
+	// CheckShards, if set, returns an error if the cluster cannot be recovered from this broker's shard replicas alone.
 	// It is called before a forced recovery begins, while no group is open.
 	CheckShards func() error
-	// ResumeOffset returns an offset above all that a shard may have assigned since it was last
-	// seen at highest. A forced recovery and the deletion of a stream with a lost shard require it.
+	// ResumeOffset returns an offset above every offset that a shard may have assigned, given the shard's highest known
+	// offset. It is required for a forced recovery and for deleting a stream with a lost shard.
 	ResumeOffset func(highest uint64) uint64
 
 	// Peer carries RPCs and Node runs the Raft groups. Both are required. Peer must use the Book's Cluster and
@@ -67,7 +68,7 @@ type Config struct {
 	// again after an error or a restart. If it is nil, durable shards are not migrated.
 	MoveShard func(ctx context.Context, m ShardMove) error
 
-	// Served, if set, waits until this broker serves the streams in its current catalog.
+	// Served, if set, waits until this broker is ready to serve every stream in its current catalog.
 	Served func(ctx context.Context) error
 
 	// Facts, if set, returns information about this broker to include in status reports. The content is opaque
@@ -75,7 +76,8 @@ type Config struct {
 	Facts func() json.RawMessage
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool
-	// Clock is compared with the peers' clocks. The caller runs it. It defaults to a clock that reads Now and stores nothing.
+	// Clock is the wall clock to compare with the peers' clocks. The caller must run its background loop. The default
+	// clock reads Now and persists nothing.
 	Clock *wallclock.Clock
 
 	Timings Timings
@@ -92,7 +94,7 @@ type Timings struct {
 	Call     time.Duration // timeout of an RPC to another broker [2 s]
 	Change   time.Duration // timeout of a membership change [10 s]
 	Propose  time.Duration // timeout of a proposal whose context has no deadline [10 s]
-	Settle   time.Duration // minimum time that a leader serves before it is rebalanced [10 s]
+	Settle   time.Duration // minimum leader tenure before a rebalancing transfer [10 s]
 }
 
 func (t Timings) withDefaults() Timings {

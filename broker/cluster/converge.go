@@ -47,8 +47,8 @@ func (c *Cluster) converge(ctx context.Context, r *replica) {
 	}
 }
 
-// stepOnce performs the next membership step and returns the delay before the following one. A negative delay
-// means to wait for a change.
+// stepOnce performs the next membership step and returns the delay before the following step. A negative delay means
+// that the caller should wait until the catalog or the group changes.
 func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration) {
 	const whenChanged = -1
 	st := r.group.State()
@@ -126,7 +126,7 @@ func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipVi
 		caughtUp: r.group.CaughtUp,
 	}
 	if g.Leader == c.cfg.Self.Node && g.Term == st.Term {
-		v.reported = quorumMembers(g.Members) // otherwise it stays nil, which forces a report
+		v.reported = quorumMembers(g.Members) // A new leader or term leaves reported nil, which forces a report.
 	}
 	if r.id == catalog.MetadataGroup {
 		for _, b := range cat.Brokers() {
@@ -138,17 +138,17 @@ func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipVi
 	return v, nil
 }
 
-// executeStep performs one membership step.
 func (c *Cluster) executeStep(ctx context.Context, r *replica, term uint64, v *membershipView, s step) error {
 	switch s.kind {
 	case stepReport:
-		// A broker deletes its replica once the catalog omits it, so the membership must be committed.
+		// A broker deletes its replica once the catalog omits that broker from the group, so report only a committed
+		// membership.
 		if err := r.group.Ready(ctx); err != nil {
 			return err
 		}
 		result, err := c.Propose(ctx, catalog.ReportGroup{ID: r.id, Term: term, Leader: c.cfg.Self.Node, Members: catalogMembers(v.members)})
 		if err == nil && errors.Is(result.Err, catalog.ErrStale) {
-			return nil // a later leader has already reported
+			return nil // a leader of a later term has already reported the membership
 		}
 		return errors.Join(err, result.Err)
 	case stepAdd:

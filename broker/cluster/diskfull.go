@@ -39,8 +39,8 @@ func (c *Cluster) LacksSpace(group uint32) bool {
 	return full > 0 && writable <= voters/2
 }
 
-// ShedLeadership transfers the quorum groups that this broker leads to brokers with free space,
-// so that publishers see no errors when its reserve runs out. It skips groups without a writable majority.
+// ShedLeadership transfers the leadership of this broker's data groups to brokers with free space, so that publishers
+// see no errors when this broker's reserved disk space runs out. It skips groups without a writable majority.
 func (c *Cluster) ShedLeadership(ctx context.Context) {
 	groups := slices.DeleteFunc(slices.Clone(c.State().Groups()), func(g catalog.Group) bool {
 		return g.ID == catalog.MetadataGroup || c.LacksSpace(g.ID)
@@ -48,8 +48,8 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	c.transferAway(ctx, groups, c.leadAndClockCheck(), c.leadCheck()) // prefer a successor with a correct clock, but accept any that has space
 }
 
-// transferAway transfers the leadership of each of the groups that this broker leads. It picks the successor with the
-// first predicate in choices that accepts a broker, and reports whether it attempted a transfer.
+// transferAway transfers the leadership of each of the groups that this broker leads, and reports whether it attempted
+// any transfer. The predicates in choices are tried in order until one accepts a broker as the successor.
 func (c *Cluster) transferAway(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
 	var transfers sync.WaitGroup
 	for _, g := range groups {

@@ -22,13 +22,14 @@ type DivergedReplica struct {
 	Detected  time.Time // zero until the replica is quarantined
 }
 
-// onMetadataDiverged stops the broker, because all of its state derives from the wrong catalog.
+// onMetadataDiverged stops the broker when its metadata replica conflicts with the majority's history. All of the
+// broker's state was derived from that replica's catalog and cannot be trusted.
 func (c *Cluster) onMetadataDiverged() {
 	c.finish(permanentError(CodeDiverged, "the catalog of broker %s diverged from the majority's: restart the broker to quarantine and rebuild it", c.cfg.Self.Node))
 }
 
-// awaitVerifiedCatalog waits until the metadata replica is known to share the majority's
-// history. The index of a catalog recovered from a snapshot does not prove that.
+// awaitVerifiedCatalog waits until the metadata replica is known to share the majority's history. Reaching the leader's
+// index is not enough, because the catalog may have been loaded from a diverged snapshot.
 func (c *Cluster) awaitVerifiedCatalog(ctx context.Context) error {
 	poll := time.NewTicker(verifiedPollInterval)
 	defer poll.Stop()
@@ -42,7 +43,7 @@ func (c *Cluster) awaitVerifiedCatalog(ctx context.Context) error {
 	return nil
 }
 
-// closeDiverged closes a replica that has diverged. Opening it again quarantines its data.
+// closeDiverged closes a replica if it has diverged. The replica's data is quarantined when it is next opened.
 func (r *replicaManager) closeDiverged(ctx context.Context, id uint32) error {
 	if rep := (*r.open.Load())[id]; rep != nil && rep.group.State().Diverged {
 		return r.closeReplica(ctx, rep)
@@ -56,8 +57,9 @@ func (r *replica) followsOrLeads() bool {
 	return !s.Diverged && (s.Leading || s.LeaderKnown)
 }
 
-// quarantineIfDiverged quarantines an unassigned, closed replica if it has entries that its group lacks. It fails if no
-// leader can supply its history, so that the replica stays until its records are known to exist elsewhere.
+// quarantineIfDiverged quarantines an unassigned, closed replica that has entries which the group's leader lacks. It
+// fails if no leader can supply the group's history, so that the replica is not deleted until its records are known to
+// exist elsewhere.
 func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 	if stored, err := c.cfg.Node.Stores(id); !stored {
 		return err
@@ -81,7 +83,8 @@ func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 	return err
 }
 
-// onHistory returns the history of a group that this broker leads. The barrier proves that it has every committed entry.
+// onHistory returns the history of a group that this broker leads. It first completes a Raft barrier, which proves that
+// the history includes every committed entry.
 func (c *Cluster) onHistory(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var id uint32
 	if err := json.Unmarshal(body, &id); err != nil {
@@ -97,9 +100,9 @@ func (c *Cluster) onHistory(ctx context.Context, _ string, body json.RawMessage)
 	return g.History(), nil
 }
 
-// yieldToCatalogTerm makes a leader step down if the catalog has a later term for its group,
-// and reports whether it has. If the group was rolled back and the catalog was not, the
-// catalog would otherwise reject this leader's reports and route clients to a former leader.
+// yieldToCatalogTerm makes a leader step down if the catalog has a later term for the leader's group, and reports
+// whether the catalog has such a term. If the group was rolled back and the catalog was not, the catalog would
+// otherwise reject this leader's reports and route clients to a former leader.
 func (c *Cluster) yieldToCatalogTerm(ctx context.Context, r *replica, term uint64) bool {
 	g, ok := c.State().Group(r.id)
 	if !ok || g.Term <= term {
@@ -113,7 +116,7 @@ func (c *Cluster) yieldToCatalogTerm(ctx context.Context, r *replica, term uint6
 	return true
 }
 
-// divergedReplicas lists the conflicts that leaders report and the quarantines that brokers report.
+// divergedReplicas lists the replicas that a leader reports as diverged or that a broker has quarantined.
 func divergedReplicas(brokers []BrokerStatus, lastReports map[string]lastReport) (list []DivergedReplica) {
 	for i := range brokers {
 		b := &brokers[i]

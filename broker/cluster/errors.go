@@ -43,11 +43,11 @@ const (
 	CodeDiverged Code = "diverged"
 )
 
-// Error is a cluster error. Its fields are preserved when it is returned to another broker.
+// Error is a cluster error. Its fields are preserved when an RPC returns the error to another broker.
 type Error struct {
 	Code    Code
 	Message string
-	Retry   bool // retrying the same request may succeed
+	Retry   bool // whether retrying the same request may succeed
 }
 
 // Error returns the message.
@@ -107,13 +107,11 @@ func fromPeerError(err error) error {
 	}
 }
 
-// isPermanent reports whether err is an *Error that must not be retried.
 func isPermanent(err error) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && !e.Retry
 }
 
-// isCanceled reports whether ctx has ended or err is a context error.
 func isCanceled(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
 }

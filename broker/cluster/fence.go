@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// surveyPeers contacts every known peer address once. It returns the other brokers that are
-// running as members of this cluster, and fences this broker if it finds a recovered cluster.
+// surveyPeers contacts every known peer address once and returns the other brokers that are running as members of this
+// cluster. If a peer shows that the cluster was recovered without this broker, this broker is fenced.
 func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	addrs := slices.Clone(c.cfg.Join)
 	for _, p := range c.cfg.Book.current().Brokers {
@@ -38,8 +38,8 @@ func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	return slices.DeleteFunc(slices.Compact(running), func(node string) bool { return node == "" })
 }
 
-// fenceIfSuperseded stops this broker if err is a refusal by a cluster that was recovered without
-// it. The fence is stored, so that old members cannot form a majority while that cluster is down.
+// fenceIfSuperseded stops this broker if err is a refusal by a cluster that was recovered without this broker. The
+// fence is persisted, so that old members cannot form a majority while the recovered cluster is down.
 func (c *Cluster) fenceIfSuperseded(err error) {
 	refused, ok := errors.AsType[*peer.RefusedError](err)
 	if !ok || refused.Reason != peer.RefusedCluster || !clusterid.Supersedes(refused.Cluster, c.cfg.Book.Cluster()) {

@@ -10,21 +10,21 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 )
 
-// The finalized version is replicated in two ways. Up to capability.Implicit it travels in status
-// reports, because release eedd0898 stops at a catalog command that it does not know. Later
-// versions are committed to the catalog. Each broker also stores the version in its Book.
+// The finalized format version is replicated in two ways. Versions up to capability.Implicit are sent in status
+// reports, because release eedd0898 stops when it meets an unknown catalog command. Later versions are committed to the
+// catalog. Each broker also stores the version in its Book.
 
-// Enabled reports whether the cluster is finalized at a format version or a later one.
+// Enabled reports whether the cluster's finalized format version is at least version.
 func (c *Cluster) Enabled(version int) bool { return int(c.cfg.Capabilities.Finalized()) >= version }
 
-// AllSupport reports whether every registered broker is known to support a format version. A broker that has not
-// reported since this one started counts as not supporting it.
+// AllSupport reports whether every registered broker is known to support a format version. A peer that has not reported
+// since this broker started counts as not supporting the version.
 func (c *Cluster) AllSupport(version int) bool {
 	return c.caughtUp.Load() && len(versionBlockers(c.brokerVersions(), capability.Version(version))) == 0
 }
 
-// Serves reports whether other brokers can handle requests for a capability that stores nothing and therefore
-// needs no finalization.
+// Serves reports whether the other brokers can handle requests that need feature. It is meant for features that store
+// no data and can therefore be used before the upgrade is finalized.
 func (c *Cluster) Serves(feature capability.Capability) bool {
 	if c.cfg.Capabilities.Enabled(feature) {
 		return true
@@ -37,7 +37,7 @@ func (c *Cluster) Serves(feature capability.Capability) bool {
 	return true
 }
 
-// brokerVersion contains the format versions in a registered broker's last report. They are 0 if it has not reported.
+// brokerVersion contains the format versions from a broker's last status report, or zeros if there is no report.
 type brokerVersion struct {
 	node                 string
 	supported, finalized capability.Version
@@ -80,7 +80,7 @@ type Versions struct {
 	Finalized int
 	// Supported is the highest format version that any broker supports.
 	Supported int
-	// Blockers are the reasons why Supported cannot be finalized now. There are none if it is finalized.
+	// Blockers are the reasons why Supported cannot be finalized now. It is empty if Supported is already finalized.
 	Blockers []string
 }
 
@@ -103,8 +103,8 @@ func upgradeStatus(finalized capability.Version, brokers []brokerVersion) Versio
 	return out
 }
 
-// Finalize raises the finalized version to the one that the brokers support, which cannot be undone. It fails unless all
-// brokers are reachable and support the same version, and returns once all of them have stored it.
+// Finalize irreversibly raises the finalized version to the version that the brokers support. It fails unless all
+// brokers are reachable and support the same version, and returns once every broker has stored the new version.
 func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 	if !c.caughtUp.Load() {
 		return Versions{}, retryableError(CodeNoLeader, "broker %s has not joined its cluster yet", c.cfg.Self.Node)
@@ -152,7 +152,7 @@ func (c *Cluster) finalizeImplicitly() error {
 	return c.storeFinalized(capability.Implicit)
 }
 
-// learnFinalized adopts the finalized version of the catalog and of the other brokers.
+// learnFinalized raises this broker's finalized version to the highest one in the catalog or in the peers' reports.
 func (c *Cluster) learnFinalized() {
 	v := capability.Version(c.State().Finalized())
 	if !c.Enabled(int(capability.Implicit)) {
@@ -165,8 +165,8 @@ func (c *Cluster) learnFinalized() {
 	}
 }
 
-// discoverFinalized learns the finalized version before the broker serves. A leader of release eedd0898 does not send
-// it to a joining broker, which could otherwise drop the keys of its first publishes.
+// discoverFinalized learns the finalized version before this broker serves clients. A leader of release eedd0898 omits
+// the version from its join response. Without the version, this broker could drop the keys of its first publishes.
 func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	if !c.Enabled(int(capability.Implicit)) {
 		c.exchangeAll(ctx)
@@ -175,8 +175,8 @@ func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	return c.storeFinalized(capability.Version(c.State().FormatVersion()))
 }
 
-// storeFinalized stores a finalized version and then enables it. It ignores a version that is not higher. A full disk
-// only postpones the write, because the other brokers refuse an older release as well.
+// storeFinalized persists a higher finalized version and then enables its capabilities. If the disk is full, the write
+// is postponed. That is safe because the other brokers also refuse a broker that is rolled back to an older release.
 func (c *Cluster) storeFinalized(v capability.Version) error {
 	gate := c.cfg.Capabilities
 	if v <= gate.Finalized() {
@@ -209,8 +209,8 @@ func (c *Cluster) finalizeBootstrap() error {
 	return c.storeFinalized(c.cfg.Capabilities.Supported())
 }
 
-// admitVersion refuses a broker that is too old for the cluster. Releases up to eedd0898 name their version only in
-// status reports, so it requests one.
+// admitVersion refuses a joining broker that is too old for the cluster. Releases up to eedd0898 omit their version
+// from the join request, so admitVersion requests a status report from such a broker.
 func (c *Cluster) admitVersion(ctx context.Context, req joinRequest) error {
 	c.learnFinalized()
 	finalized, supported := c.cfg.Capabilities.Finalized(), req.Supported

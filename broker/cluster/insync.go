@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Lacks returns the reasons why this broker's replicas are not known to be up to date, or nil if they all are.
-// It uses the leaders' last status reports and does not block. While there are reasons, it triggers a status
+// Lacks returns the reasons why this broker's replicas are not known to be up to date, or nil if all are up to date. It
+// uses the leaders' last status reports and does not block. While any replica is behind, Lacks triggers a status
 // exchange at most once per Timings.Retry.
 //
 // A replica's own state is not sufficient after a restart, because the leader's log may be much longer than

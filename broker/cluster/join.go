@@ -31,8 +31,8 @@ func (c *Cluster) join(ctx context.Context) error {
 	case bootstrapping:
 		return c.bootstrap(ctx, cluster)
 	case cluster != "":
-		// Old members could form a majority among themselves, so look for a recovered cluster
-		// before serving.
+		// After a forced recovery, the excluded members could form a majority among themselves. Check that the cluster
+		// was not recovered without this broker before serving.
 		var survey sync.WaitGroup
 		survey.Go(func() { c.surveyPeers(ctx) })
 		err := c.rejoin(ctx)
@@ -123,9 +123,9 @@ func (c *Cluster) onMetadataLeadership(l quorum.Leadership) {
 	c.placementController.wake.signal()
 }
 
-// discoverCluster reports whether a cluster already exists. It returns when one join address belongs to a
-// cluster, or when all have confirmed that they belong to none. An unreachable address could be a member, so
-// it is retried until it responds.
+// discoverCluster reports whether a cluster already exists. It returns when one join address belongs to a cluster, or
+// when every address has confirmed that it belongs to none. An unreachable address could belong to a member, so that
+// address is retried until it responds.
 func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) {
 	missing := slices.Clone(c.cfg.Join)
 	lastLogged, began := time.Time{}, time.Now()
@@ -165,13 +165,12 @@ func (c *Cluster) sendHello(ctx context.Context, addr string) (helloResponse, er
 	return a, err
 }
 
-// waitRetry sleeps for about Timings.Retry.
 func (c *Cluster) waitRetry(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
 
-// retryDelaySince returns a delay that grows to Timings.Retry with the time already waited. Brokers that start together
-// usually wait for each other only briefly.
+// retryDelaySince returns a retry delay that grows with the time since began, up to Timings.Retry. The first delays are
+// short, because brokers that start together usually wait for each other only briefly.
 func (c *Cluster) retryDelaySince(began time.Time) time.Duration {
 	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
 }
@@ -187,12 +186,12 @@ func sleepFor(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// bootstrap creates a cluster with this broker as its only member. If cluster is not empty, it resumes the
+// bootstrap creates a cluster with this broker as the only member. If cluster is not empty, bootstrap resumes the
 // interrupted bootstrap of that cluster.
 func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 	if cluster == "" {
 		var b [16]byte
-		_, _ = rand.Read(b[:]) // never fails
+		_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 		cluster = hex.EncodeToString(b[:])
 		if err := c.cfg.Book.setCluster(cluster, c.cfg.Self, true); err != nil {
 			return err
@@ -228,7 +227,7 @@ func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 	return c.cfg.Book.markJoined()
 }
 
-// proposeWithRetry retries a proposal until it has a result, fails permanently or ctx ends.
+// proposeWithRetry proposes cmd repeatedly until the catalog returns a result, the error is permanent or ctx ends.
 func (c *Cluster) proposeWithRetry(ctx context.Context, cmd catalog.Command) (catalog.Result, error) {
 	for {
 		try, cancel := context.WithTimeout(ctx, c.cfg.Timings.Propose)

@@ -26,7 +26,7 @@ func (c *Cluster) Leader(group uint32) (node string, term uint64, ok bool) {
 		case st.LeaderKnown && st.Term >= best.term:
 			return st.Leader.Node, st.Term, true
 		case best.node == c.cfg.Self.Node || best.term < st.Term:
-			return "", st.Term, false // the table entry is stale
+			return "", st.Term, false // the leader table's entry is stale, so the leader is unknown
 		}
 	}
 	return best.node, best.term, best.node != ""
@@ -56,14 +56,13 @@ func (c *Cluster) refreshLeaderTable() {
 	}
 }
 
-// metadataLeader returns the known leader of the metadata group.
 func (c *Cluster) metadataLeader() (node string, ok bool) {
 	node, _, ok = c.Leader(catalog.MetadataGroup)
 	return node, ok
 }
 
-// eligibilityCheck is like leadAndClockCheck, but disregards clocks in a group where no voter qualifies, as after all
-// hosts' clocks have jumped.
+// eligibilityCheck is like leadAndClockCheck, but ignores clock problems in a group where no voter would otherwise be
+// able to lead. That happens, for example, after the clocks of all hosts have jumped.
 func (c *Cluster) eligibilityCheck() func(group uint32, node string) bool {
 	st, fit, able := c.State(), c.leadAndClockCheck(), c.leadCheck()
 	return func(group uint32, node string) bool {

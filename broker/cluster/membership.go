@@ -9,7 +9,7 @@ import (
 
 // desiredMembers is a group's desired membership, as node ids.
 type desiredMembers struct {
-	voters   []string // the preferred leader first
+	voters   []string // node ids of the voters, with the preferred leader first
 	learners []string
 }
 
@@ -25,8 +25,7 @@ type membershipView struct {
 	server func(node string) (quorum.Server, bool)
 	// up reports whether a node is reachable.
 	up func(node string) bool
-	// caughtUp reports whether a server is close to the end of the leader's log, and how many entries it
-	// lacks.
+	// caughtUp reports whether a server is close to the end of the leader's log, and the server's lag in entries.
 	caughtUp func(quorum.Server) (bool, uint64)
 }
 
@@ -59,8 +58,8 @@ type step struct {
 // in the catalog before the next. A new member starts as a learner. A voter leaves only after all desired
 // voters have been promoted.
 //
-// A server whose data directory is no longer registered can never return, and is removed first. While it
-// counts as a voter, it only makes a majority harder to reach.
+// A server whose data directory is no longer registered can never return, and is removed first. As long as such a
+// server is a voter, it only makes a majority harder to reach.
 func nextStep(v membershipView) step {
 	if !sameMembers(v.members, v.reported) {
 		return step{stepReport, v.self, "members changed"}
@@ -162,8 +161,8 @@ func planRemove(v membershipView) step {
 	return step{stepRemove, candidate, "the catalog assigns it no replica"}
 }
 
-// planTransfer transfers the leadership to a voter that stays. It tries them in turn, because a voter that
-// reaches only this leader loses its election.
+// planTransfer chooses a desired voter to take over the leadership. Successive calls try the voters in turn, because a
+// voter that can reach only this leader would lose its election every time.
 func planTransfer(v membershipView) step {
 	next := slices.Index(v.desired.voters, v.successor) + 1
 	for _, node := range slices.Concat(v.desired.voters[next:], v.desired.voters[:next]) {
@@ -175,7 +174,8 @@ func planTransfer(v membershipView) step {
 	return step{stepWait, v.self, "the leader must be removed as a voter, but no remaining voter has caught up"}
 }
 
-// countVotersWithout returns the number of caught-up voters other than excluded, and the majority size without it.
+// countVotersWithout returns the number of caught-up voters other than excluded, and the size of a majority once
+// excluded is removed.
 func countVotersWithout(v membershipView, excluded quorum.Server) (alive, need int) {
 	voters := 0
 	for _, m := range v.members {
@@ -198,7 +198,6 @@ func memberOf(members []quorum.Member, s quorum.Server) (quorum.Member, bool) {
 	return members[i], true
 }
 
-// sameMembers reports whether two lists have the same members in any order.
 func sameMembers(a, b []quorum.Member) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(m quorum.Member) bool { return !slices.Contains(b, m) })
 }

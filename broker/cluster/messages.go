@@ -30,18 +30,18 @@ const (
 type helloResponse struct {
 	Node       string `json:"node"`
 	Instance   string `json:"instance"`
-	Cluster    string `json:"cluster,omitempty"` // empty if it has not joined one
-	Bootstraps bool   `json:"founds,omitempty"`  // it is configured to bootstrap a cluster and has none yet
+	Cluster    string `json:"cluster,omitempty"` // the broker's cluster id; empty before it joins
+	Bootstraps bool   `json:"founds,omitempty"`  // the broker has no cluster and is configured to bootstrap one
 	// AwaitsRecovery is set if the broker has not opened its Raft groups because another broker will recover the
 	// cluster.
 	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
 
-// joinRequest asks the metadata leader to register a broker. Any other broker forwards it to the leader.
+// joinRequest asks the metadata leader to register a broker. A non-leader forwards the request to the leader.
 type joinRequest struct {
 	Protocol int            `json:"protocol"`
 	Broker   catalog.Broker `json:"broker"`
-	Since    int64          `json:"since"` // the broker's start id
+	Since    int64          `json:"since"` // start id, which increases each time the broker starts
 	// Cluster is the cluster that the broker's data belongs to. It is empty for a new broker.
 	Cluster string `json:"cluster,omitempty"`
 	// Forwarded is set on a forwarded request, which is not forwarded again.
@@ -64,7 +64,7 @@ type report struct {
 	Node      string                     `json:"node"`
 	Instance  string                     `json:"instance"`
 	Peer      string                     `json:"peer"`
-	Since     int64                      `json:"since"` // the broker's start id
+	Since     int64                      `json:"since"` // start id, which increases each time the broker starts
 	Supported capability.Version         `json:"commands,omitempty"`
 	Finalized capability.Version         `json:"enabled,omitempty"`
 	Addresses map[string]reportedAddress `json:"heard,omitempty"`
@@ -74,7 +74,7 @@ type report struct {
 
 	DiskFull    bool                `json:"disk_full,omitempty"`
 	Quarantined []quorum.Divergence `json:"quarantined,omitempty"`
-	Clock       *wallclock.Reading  `json:"clock,omitempty"` // nil if the broker does not compare clocks
+	Clock       *wallclock.Reading  `json:"clock,omitempty"` // the broker's clock; nil if clock checks are off
 }
 
 // groupReport is the status of a broker's replica of a group.
@@ -97,7 +97,7 @@ type memberReport struct {
 	Instance string `json:"instance"`
 	Voter    bool   `json:"voter,omitempty"`
 	CaughtUp bool   `json:"caught_up,omitempty"`
-	Lag      uint64 `json:"lag,omitempty"` // in log entries
+	Lag      uint64 `json:"lag,omitempty"` // number of log entries behind the leader
 	Diverged bool   `json:"diverged,omitempty"`
 }
 
@@ -143,12 +143,10 @@ type transferRequest struct {
 	To    string `json:"to"` // node id
 }
 
-// barrierResponse contains the metadata leader's applied index.
 type barrierResponse struct {
 	Index uint64 `json:"index"`
 }
 
-// removalNotice notifies a broker that it was removed.
 type removalNotice struct {
 	Cluster  string `json:"cluster"`
 	Instance string `json:"instance"`

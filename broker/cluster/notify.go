@@ -15,7 +15,8 @@ type notifier struct {
 
 func newNotifier() *notifier { return &notifier{ch: make(chan struct{})} }
 
-// changed returns a channel that is closed at the next change. Call it before reading the state to miss no change.
+// changed returns a channel that is closed at the next change. To avoid missing a change, call changed before reading
+// the state.
 func (n *notifier) changed() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()

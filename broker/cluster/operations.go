@@ -40,14 +40,14 @@ func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	return resultError(c.Propose(ctx, catalog.SetSettings{Settings: s}))
 }
 
-// Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or
-// if the metadata group would lose its majority. With force, the broker's unreplicated shards are abandoned.
+// Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or if the
+// metadata group would lose its majority. With force, the broker's unreplicated shards are abandoned.
 func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 	return c.runOperation(ctx, operation{Name: operationRemove, Node: node, Force: force})
 }
 
-// Move moves a group's replica from one broker to another, where it stays until the set of brokers changes. To
-// keep the brokers balanced, it may move a replica of another group in the opposite direction.
+// Move moves a group's replica from one broker to another. The replica stays there until the set of brokers changes. To
+// keep the brokers balanced, Move may also move a replica of another group in the opposite direction.
 func (c *Cluster) Move(ctx context.Context, group uint32, from, to string) error {
 	return c.runOperation(ctx, operation{Name: operationMove, Group: group, From: from, To: to})
 }
@@ -120,7 +120,7 @@ func (c *Cluster) runOperationLocally(ctx context.Context, op operation) error {
 func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) error {
 	st := c.State()
 	b, ok := st.Broker(node)
-	if !ok { // the catalog distinguishes a removed broker from an unknown one
+	if !ok { // propose anyway, because the catalog can tell an already removed broker from an unknown one
 		return resultError(c.Propose(ctx, catalog.RemoveBroker{Node: node}))
 	}
 	if node == c.cfg.Self.Node {
@@ -133,7 +133,7 @@ func (c *Cluster) removeBroker(ctx context.Context, node string, force bool) err
 		return err
 	}
 	c.cfg.Log.Info("removed a broker", "broker", node, "instance", b.Instance)
-	// The broker no longer receives the catalog, so notify it directly. If it is down, it learns of the
+	// The removed broker no longer receives the catalog, so notify it directly. A broker that is down learns of its
 	// removal when it tries to rejoin.
 	call, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
@@ -177,7 +177,7 @@ func (c *Cluster) moveReplica(ctx context.Context, op operation) error {
 	case !c.peers.isUp(serverOf(b)):
 		return retryableError(CodeBusy, "broker %s is unreachable", op.To)
 	case slices.Contains(g.Target, op.To) && !slices.Contains(g.Target, op.From):
-		return nil // already moved
+		return nil // the replica has already been moved
 	case slices.Contains(g.Target, op.To):
 		return permanentError(CodeInvalid, "group %d is on broker %s already", op.Group, op.To)
 	}
@@ -227,7 +227,6 @@ func replaceNode(nodes []string, from, to string) []string {
 	return out
 }
 
-// sameNodes reports whether two targets contain the same brokers, in any order.
 func sameNodes(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

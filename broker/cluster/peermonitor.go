@@ -17,7 +17,7 @@ import (
 // separate goroutine, so that an unresponsive peer does not delay the others.
 type peerMonitor struct {
 	c           *Cluster
-	anyDiskFull atomic.Bool // some entry of reports has DiskFull set
+	anyDiskFull atomic.Bool // whether any peer's last report has DiskFull set
 
 	mu      sync.Mutex
 	reports map[string]lastReport // by node
@@ -28,8 +28,8 @@ type peerMonitor struct {
 // lastReport is the most recent status report received from a broker.
 type lastReport struct {
 	report     report
-	receivedAt time.Time // when the report arrived; zero if none has
-	failure    string    // error of the last exchange, if it failed after the report arrived
+	receivedAt time.Time // when the report arrived; zero if there is no report
+	failure    string    // error of the last status exchange; empty if a report arrived since
 	// previousAt is when the last report of an earlier instance with this node id arrived.
 	previousAt time.Time
 }
@@ -92,9 +92,8 @@ func (n *peerMonitor) broadcast() {
 	}
 }
 
-// poll exchanges status reports with a broker, periodically and after each broadcast. It skips a periodic
-// exchange if the peer has reported recently. After a failure it retries sooner, backing off to the normal
-// interval.
+// poll exchanges status reports with a peer, periodically and after each broadcast. It skips a periodic exchange if the
+// peer has reported recently. After a failed exchange, poll retries early and then backs off to the normal interval.
 func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 	t := n.c.cfg.Timings
 	failures := 0
@@ -134,7 +133,7 @@ func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 	}
 }
 
-// onExchange records another broker's status report and responds with this broker's.
+// onExchange records another broker's status report and responds with this broker's report.
 func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessage) (any, error) {
 	var r report
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -144,7 +143,7 @@ func (c *Cluster) onExchange(_ context.Context, from string, body json.RawMessag
 		return nil, permanentError(CodeInvalid, "exchange: peer %s sent a status report as %s", from, r.Node)
 	}
 	if st := c.State(); st.WasRemoved(r.Node, r.Instance) {
-		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // the sender may not know yet
+		return nil, removedError(st, quorum.Server{Node: r.Node, Instance: r.Instance}) // tell the sender that it was removed
 	}
 	c.peers.recordReport(&r)
 	return c.buildReport(), nil
@@ -248,7 +247,6 @@ func (n *peerMonitor) presumedReachable(node string) bool {
 	return node == n.c.cfg.Self.Node || n.reports[node].failure == ""
 }
 
-// lastReports returns the most recent report of every broker.
 func (n *peerMonitor) lastReports() map[string]lastReport {
 	n.mu.Lock()
 	defer n.mu.Unlock()

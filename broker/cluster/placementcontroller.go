@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// placementController reconciles placement and leadership while this broker leads the
-// metadata group. It also detects when this broker has been isolated for a long time.
+// placementController reconciles placement and leadership while this broker leads the metadata group. On a broker that
+// has long had no metadata leader, it checks whether the broker was removed from the cluster.
 type placementController struct {
 	c                  *Cluster
 	wake               wakeup
 	balancer           *balancer
 	rebalanceRequested atomic.Bool // an administrator requested an immediate rebalance
-	removalSuspected   atomic.Bool // a peer reported that this broker was removed
+	removalSuspected   atomic.Bool // set when a peer reports that this broker was removed
 
 	cancel context.CancelFunc
 	done   chan struct{}
 
 	lastInputs      placementInputs // inputs of the last plan that was fully applied
-	leaderlessSince time.Time       // zero while there is a metadata leader
+	leaderlessSince time.Time       // when the metadata leader was lost; zero while there is a leader
 }
 
 // placementInputs identifies the inputs of a placement plan.
@@ -137,8 +137,8 @@ func (c *Cluster) transfer(ctx context.Context, h leaderTransfer) error {
 	})
 }
 
-// checkMembership registers this broker again if it has had no metadata leader for an exchange interval, or
-// suspects its removal. The response reveals whether it was removed while it was unreachable.
+// checkMembership sends a new join request if this broker has had no metadata leader for an exchange interval, or if a
+// peer reported this broker as removed. The response reveals whether this broker was removed while unreachable.
 func (s *placementController) checkMembership(ctx context.Context) {
 	c := s.c
 	now := time.Now()

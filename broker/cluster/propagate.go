@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// spreadTimeout limits the wait for other brokers. A broker that is down catches up later.
+// spreadTimeout limits the wait for other brokers to receive a catalog change. A broker that is down catches up later.
 const spreadTimeout = 2 * time.Second
 
 // syncRequest asks a broker to respond once its catalog has reached an index.
@@ -17,8 +17,8 @@ type syncRequest struct {
 	Index uint64 `json:"index"`
 }
 
-// Spread waits until the other brokers serve this broker's current catalog, so that clients can use a change
-// through any broker. It gives up after two seconds, or when ctx ends.
+// Spread waits until the other brokers have applied this broker's current catalog and serve its streams, so that
+// clients can use a change through any broker. It gives up after two seconds, or when ctx ends.
 func (c *Cluster) Spread(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
@@ -36,7 +36,7 @@ func (c *Cluster) Spread(ctx context.Context) {
 	wg.Wait()
 }
 
-// onSync responds once this broker serves the catalog at the requested index.
+// onSync responds once this broker has applied the catalog up to the requested index and serves its streams.
 func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var req syncRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -51,7 +51,6 @@ func (c *Cluster) onSync(ctx context.Context, _ string, body json.RawMessage) (a
 	return struct{}{}, c.cfg.Served(ctx)
 }
 
-// awaitCatalog waits until the local catalog has reached index.
 func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 	for {
 		at, more := c.machine.appliedIndex()
@@ -68,9 +67,9 @@ func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 	}
 }
 
-// pushCommits appends an empty entry after each commit, so that the metadata group's followers learn the
-// commit index at once. Raft would otherwise send it with the next entry or after Timings.Commit. Commits that
-// occur while an empty entry is in flight share the next one.
+// pushCommits appends an empty entry after each commit, so that the metadata group's followers learn the commit index
+// at once. Raft would otherwise send the index only with the next entry or after Timings.Commit. A single further empty
+// entry covers all commits that occur while one is in flight.
 func (c *Cluster) pushCommits(ctx context.Context) {
 	for {
 		select {
@@ -83,7 +82,7 @@ func (c *Cluster) pushCommits(ctx context.Context) {
 			continue
 		}
 		wait, cancel := context.WithTimeout(ctx, spreadTimeout)
-		_ = meta.Ready(wait) // on failure, the next leader propagates the commit index
+		_ = meta.Ready(wait) // Ready appends the empty entry. If that fails, the next leader sends the commit index.
 		cancel()
 	}
 }

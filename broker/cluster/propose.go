@@ -37,7 +37,7 @@ func (c *Cluster) Propose(ctx context.Context, cmd catalog.Command) (catalog.Res
 	outcome, unregister := c.machine.addWaiter(id)
 	defer unregister()
 	var lastErr error
-	maybeAppended := false // an earlier attempt may have reached the log
+	maybeAppended := false // whether an earlier attempt may have reached the log
 	for {
 		changed := c.leaderNotifier.changed()
 		index, err := c.appendEntry(ctx, data)

@@ -23,9 +23,9 @@ type Recovery struct {
 // Recovering reports whether a forced recovery of this broker has begun and not finished.
 func (b *Book) Recovering() bool { return b.current().Recovering }
 
-// beginRecovery commits the survivor to a requested recovery with one atomic write. From then on
-// every start resumes the recovery, with or without the request. It runs before the peer
-// transport serves, so no connection from an old member predates the new cluster id.
+// beginRecovery records a requested recovery and the new cluster id in one atomic write. From then on every start
+// resumes the recovery, even without the request. beginRecovery runs before the peer transport starts, so no old member
+// can connect under the previous cluster id.
 func (c *Cluster) beginRecovery() error {
 	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	switch {
@@ -39,7 +39,7 @@ func (c *Cluster) beginRecovery() error {
 	}
 	running := c.surveyPeers(c.ctx)
 	if c.cfg.Book.current().SupersededBy != "" {
-		return nil // Start reports the fence
+		return nil // this broker is fenced; Start returns the error
 	}
 	if _, err := c.cfg.Book.PlanRecovery(); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (c *Cluster) recoverCatalog(ctx context.Context) error {
 	if c.cfg.ResumeOffset == nil {
 		return errors.New("a forced recovery requires Config.ResumeOffset")
 	}
-	if !c.cfg.Capabilities.Enabled(capability.ForcedRecovery) { // no other broker remains
+	if !c.cfg.Capabilities.Enabled(capability.ForcedRecovery) { // finalizing is safe, because no other broker remains
 		if err := c.storeFinalized(capability.Implicit); err != nil {
 			return err
 		}
@@ -73,10 +73,9 @@ func (c *Cluster) recoverCatalog(ctx context.Context) error {
 	return nil
 }
 
-// FinishRecovery completes a forced recovery after Start, and does nothing if none is in
-// progress. It waits until this broker has taken over every group and calls skipOffsets, which
-// must move every shard past the offsets that may have been lost. Other brokers can join only
-// afterwards, and the caller must not accept publishes before.
+// FinishRecovery completes a forced recovery after Start, and does nothing if no recovery is in progress. It waits
+// until this broker has taken over every group and calls skipOffsets, which must move every shard past the offsets that
+// may have been lost. Until FinishRecovery returns, other brokers cannot join and the caller must not accept publishes.
 func (c *Cluster) FinishRecovery(ctx context.Context, skipOffsets func(context.Context) error) error {
 	if !c.cfg.Book.Recovering() {
 		return nil

@@ -12,7 +12,7 @@ type RecoveryPlan struct {
 	Cluster    string   `json:"cluster"`     // the cluster's current id
 	Survivor   string   `json:"survivor"`    // node id of the broker to recover from
 	Fenced     []string `json:"fenced"`      // node ids of the other members, which the recovery fences
-	InProgress bool     `json:"in_progress"` // an earlier recovery was interrupted
+	InProgress bool     `json:"in_progress"` // whether an earlier recovery was interrupted
 }
 
 // RecoveredFrom reports whether the cluster had the given id before a forced recovery.
@@ -20,7 +20,7 @@ func (p RecoveryPlan) RecoveredFrom(cluster string) bool {
 	return clusterid.Supersedes(p.Cluster, cluster)
 }
 
-// PlanRecovery describes a forced recovery from this broker, or returns why it is impossible.
+// PlanRecovery describes a forced recovery from this broker, or returns an error if no recovery is possible.
 func (b *Book) PlanRecovery() (RecoveryPlan, error) {
 	p := b.current()
 	switch {

@@ -18,8 +18,8 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	lastLogged := began
 	for {
 		index, failures, err := c.registerOnce(ctx)
-		// A join address in another cluster is fatal only if no member of this cluster responds within
-		// Timings.Propose.
+		// A join address that belongs to another cluster is a fatal error only if no member of this cluster responds
+		// within Timings.Propose.
 		early := errors.Is(err, ErrForeign) && time.Since(began) < c.cfg.Timings.Propose
 		if err == nil || isPermanent(err) && !early {
 			return index, err
@@ -88,8 +88,8 @@ func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []st
 	return 0, failures, err
 }
 
-// exchangeWithAddr exchanges status reports with the broker at addr. This lets members find each other after
-// all of their addresses have changed.
+// exchangeWithAddr exchanges status reports with the broker at addr. The reports contain peer addresses, so members can
+// find each other even after all of their addresses have changed.
 func (c *Cluster) exchangeWithAddr(ctx context.Context, addr string) {
 	if c.cfg.Book.Cluster() == "" {
 		return
@@ -97,7 +97,8 @@ func (c *Cluster) exchangeWithAddr(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timings.Call)
 	defer cancel()
 	var resp report
-	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.buildReport(), &resp) == nil { // the join request that follows reports any error
+	// An error is ignored, because the join request that follows reports it.
+	if c.cfg.Peer.CallAddr(ctx, addr, methodExchange, c.buildReport(), &resp) == nil {
 		c.peers.recordReport(&resp)
 	}
 }
@@ -114,8 +115,8 @@ func (c *Cluster) orderJoinCandidates(nodes []string) []string {
 	return nodes
 }
 
-// foreignSeedError returns ErrForeign if err shows that a join address belongs to another cluster, and
-// otherwise err. It is not used for stored peer addresses, which another cluster may legitimately have reused.
+// foreignSeedError returns ErrForeign if err shows that a join address belongs to another cluster, and otherwise
+// returns err. Do not use it for stored peer addresses, which another cluster may legitimately have reused.
 func foreignSeedError(addr string, err error) error {
 	refused, ok := errors.AsType[*peer.RefusedError](err)
 	if !ok || refused.Reason != peer.RefusedCluster {

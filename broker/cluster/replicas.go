@@ -23,13 +23,13 @@ type replicaManager struct {
 	c    *Cluster
 	wake wakeup
 
-	open atomic.Pointer[map[uint32]*replica] // copy-on-write; writers hold mu
-	// openErrors has the error of each replica that the last attempt could not open. It is replaced as a whole.
+	open atomic.Pointer[map[uint32]*replica] // open replicas by group id; copy-on-write, and writers hold mu
+	// openErrors maps a group id to the error from the last attempt to open its replica. The map is copy-on-write.
 	openErrors atomic.Pointer[map[uint32]error]
 
 	mu sync.Mutex
 
-	// purged contains the unassigned groups that are known to have no local data. Only run uses it.
+	// purged is the set of unassigned groups that are known to have no local data. Only the run method uses it.
 	purged map[uint32]bool
 
 	cancel context.CancelFunc // stops run
@@ -155,7 +155,7 @@ func (r *replicaManager) run(ctx context.Context) {
 		if failures++; err == nil {
 			failures = 0
 		} else {
-			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxRetryDelay))) // garbage collected if it never fires
+			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxRetryDelay))) // time.After needs no Stop
 		}
 		select {
 		case <-changed:
@@ -195,15 +195,15 @@ func (r *replicaManager) reconcile(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// needsReplica reports whether a server is in a group's target or is still one of its members.
+// needsReplica reports whether self is in a group's target or is still a member of the group.
 func needsReplica(g *catalog.Group, self quorum.Server) bool {
 	return slices.Contains(g.Target, self.Node) || slices.ContainsFunc(g.Members, func(m catalog.Member) bool {
 		return m.Node == self.Node && m.Instance == self.Instance
 	})
 }
 
-// openGroup opens the local replica of a group. A group without reported members has not been bootstrapped. It
-// is initially assigned only to the cluster's bootstrap broker, which bootstraps it here.
+// openGroup opens the local replica of a group. A group without reported members has not been bootstrapped yet. Such a
+// group is assigned only to the cluster's bootstrap broker, and openGroup bootstraps the group there.
 func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error {
 	c := r.c
 	m, onLeader, err := c.cfg.NewMachine(g.ID)
@@ -240,9 +240,9 @@ func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error 
 	return nil
 }
 
-// removeReplica deletes the local data of an unassigned group. It first closes the replica, if it is open, so
-// that it acknowledges no more entries. If the latest catalog then still omits this broker, no majority can
-// depend on the data.
+// removeReplica deletes the local data of an unassigned group. An open replica is closed first, so that it acknowledges
+// no more entries. If the latest catalog then still omits this broker from the group, no majority can depend on the
+// data.
 func (r *replicaManager) removeReplica(ctx context.Context, id uint32, rep *replica) error {
 	c := r.c
 	verified := rep != nil && rep.followsOrLeads()
@@ -257,7 +257,7 @@ func (r *replicaManager) removeReplica(ctx context.Context, id uint32, rep *repl
 		return fmt.Errorf("cluster: sync catalog before removing the replica of group %d: %w", id, err)
 	}
 	if g, ok := c.State().Group(id); ok && needsReplica(&g, c.cfg.Self) {
-		return nil // reassigned to this broker; the next reconcile reopens it
+		return nil // the group was reassigned to this broker; the next reconcile reopens the replica
 	}
 	if !verified {
 		if err := c.quarantineIfDiverged(sync, id); err != nil {

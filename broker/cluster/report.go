@@ -10,7 +10,8 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// versionReport returns a report without addresses, so that its receiver does not begin to poll this cluster.
+// versionReport returns a status report with only this broker's identity and versions. It omits the peer addresses, so
+// that a receiver that has not been admitted does not begin to poll this cluster.
 func (c *Cluster) versionReport() report {
 	gate := c.cfg.Capabilities
 	return report{Node: c.cfg.Self.Node, Instance: c.cfg.Self.Instance, Since: c.startID, Supported: gate.Supported(), Finalized: gate.Finalized()}
@@ -18,7 +19,6 @@ func (c *Cluster) versionReport() report {
 
 func (r report) supported() capability.Version { return max(r.Supported, capability.Baseline) }
 
-// buildReport returns this broker's current status report.
 func (c *Cluster) buildReport() report {
 	out := c.versionReport()
 	out.Peer, out.Addresses, out.Moves, out.Quarantined = c.cfg.Broker.Peer, c.cfg.Book.reportedAddresses(), c.mover.failedMoves(), c.cfg.Node.Quarantined()
@@ -57,7 +57,7 @@ func (c *Cluster) buildReport() report {
 	return out
 }
 
-// stuckText describes why a replica is stuck. It omits the group id and the duration, so that groups with the
+// stuckText describes why a replica is stuck. The text omits the group id and the duration, so that groups with the
 // same cause have the same text.
 func stuckText(err error, machine quorum.Machine) string {
 	if e, ok := errors.AsType[*quorum.StuckError](err); ok && e.Err != nil {
@@ -88,7 +88,6 @@ func memberReports(g *quorum.Group, self quorum.Server) []memberReport {
 	return out
 }
 
-// group returns the report's entry for a group, or nil if there is none.
 func (r report) group(id uint32) *groupReport {
 	for i := range r.Groups {
 		if r.Groups[i].Group == id {

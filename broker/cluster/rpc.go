@@ -8,7 +8,6 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// registerHandlers registers the handlers for RPCs from other brokers.
 func (c *Cluster) registerHandlers() {
 	for method, h := range map[string]func(context.Context, string, json.RawMessage) (any, error){
 		methodHello:    c.onHello,
@@ -44,7 +43,7 @@ func (c *Cluster) onBarrier(ctx context.Context, _ string, _ json.RawMessage) (a
 	return barrierResponse{Index: index}, nil
 }
 
-// Sync waits until this broker's catalog is at least as recent as the metadata leader's was when Sync was
+// Sync waits until this broker's catalog includes every change that the metadata leader had applied when Sync was
 // called.
 func (c *Cluster) Sync(ctx context.Context) error {
 	var a barrierResponse
@@ -120,7 +119,7 @@ func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (
 	return struct{}{}, nil
 }
 
-// call sends an RPC to a broker, or runs local if that broker is this one.
+// call sends an RPC to node. If node is this broker, call runs the function local instead.
 func (c *Cluster) call(ctx context.Context, node, method string, req, resp any, local func(context.Context) error) error {
 	if node == c.cfg.Self.Node {
 		return local(ctx)

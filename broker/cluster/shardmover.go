@@ -70,7 +70,7 @@ func (m *shardMover) run(ctx context.Context) {
 		m.pruneFailures(incoming)
 		var retry <-chan time.Time
 		if failures > 0 {
-			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // garbage collected if it never fires
+			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // time.After needs no Stop
 		}
 		select {
 		case <-changed:
@@ -122,7 +122,7 @@ func (m *shardMover) migrate(ctx context.Context, move ShardMove) error {
 	return nil
 }
 
-// pruneFailures discards the errors of shards that are no longer incoming.
+// pruneFailures discards the recorded errors of shards that are no longer being migrated to this broker.
 func (m *shardMover) pruneFailures(incoming []ShardMove) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

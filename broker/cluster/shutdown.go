@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// closeGrace is how long closing waits for open files after its context has ended. The next broker on this
-// data directory must not find them still in use.
+// closeGrace is how long Close keeps waiting for groups to close their files after its context has ended. The next
+// broker to use this data directory must not find the files still in use.
 const closeGrace = 5 * time.Second
 
 // withCloseGrace returns a context that ends closeGrace after ctx does.
@@ -25,8 +25,8 @@ func withCloseGrace(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// closeGroup closes a group, transferring its leadership only while ctx lasts. It waits for the group to stop
-// until graceCtx ends.
+// closeGroup closes a group. It tries to transfer the group's leadership until ctx ends, and waits for the group to
+// stop until graceCtx ends.
 func closeGroup(ctx, graceCtx context.Context, g *quorum.Group) error {
 	err := g.Close(ctx)
 	if err != nil && ctx.Err() != nil {

@@ -19,14 +19,14 @@ import (
 // docs/internals/formats/cluster.md.
 const entryVersion = 1
 
-// maxRecentIDs is the number of applied entry ids retained for deduplication. A proposal is retried within
-// seconds, if at all.
+// maxRecentIDs is the number of applied entry ids retained for deduplication. A short history suffices, because a
+// proposal is retried only within seconds.
 const maxRecentIDs = 1024
 
 // logEntry is an entry of the metadata group.
 type logEntry struct {
 	Version int             `json:"v"`
-	ID      string          `json:"id"`      // random; deduplicates a retried proposal
+	ID      string          `json:"id"`      // random id that deduplicates a retried proposal
 	Command json.RawMessage `json:"command"` // encoded by catalog.EncodeCommand
 }
 
@@ -47,15 +47,14 @@ type stateMachine struct {
 
 	// Only the applying goroutine uses recentIDs and failure.
 	recentIDs []string
-	failure   error // once set, no further entries are applied
+	failure   error // why an entry could not be applied; once set, no further entries are applied
 
 	mu            sync.Mutex
-	waiters       map[string]chan applyResult // by entry id; each channel has capacity 1
+	waiters       map[string]chan applyResult // receive the results of proposals, by entry id; capacity 1
 	index         uint64                      // last applied log index
 	indexAdvanced chan struct{}               // closed and replaced when index advances
 }
 
-// applyResult is the outcome of applying an entry.
 type applyResult struct {
 	index  uint64
 	result catalog.Result
@@ -69,14 +68,14 @@ func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMach
 	return m
 }
 
-// newEntry encodes a command as a log entry. Pass the id to await the result with addWaiter.
+// newEntry encodes a command as a log entry. Pass the returned id to addWaiter to receive the command's result.
 func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err error) {
 	command, err := catalog.EncodeCommand(cmd, at)
 	if err != nil {
 		return "", nil, fmt.Errorf("cluster: encode command: %w", err)
 	}
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	id = hex.EncodeToString(b[:])
 	data, err = json.Marshal(logEntry{Version: entryVersion, ID: id, Command: command})
 	return id, data, err
@@ -108,15 +107,15 @@ func (m *stateMachine) loadManifest(data []byte) error {
 	return nil
 }
 
-// Apply applies an entry. An entry that cannot be decoded comes from a later release. Skipping it would make
-// this broker's catalog diverge, so the state machine stops applying entries.
+// Apply applies a log entry. An entry that cannot be decoded comes from a later release. Skipping such an entry would
+// make this broker's catalog diverge, so the state machine stops applying entries.
 func (m *stateMachine) Apply(index, _ uint64, data []byte) any {
 	st := m.state.Load()
 	if m.failure != nil {
 		return applyResult{index: index, result: catalog.Result{Err: m.failure}}
 	}
 	if at, _ := m.appliedIndex(); index <= at {
-		return applyResult{index: index} // already included in the recovered snapshot
+		return applyResult{index: index} // the recovered snapshot already includes this entry
 	}
 	e, err := readEntry(data)
 	if err != nil {
@@ -155,7 +154,7 @@ func readEntry(data []byte) (logEntry, error) {
 	return e, nil
 }
 
-// advance publishes a new state and wakes the goroutines waiting for the entry or its index.
+// advance publishes a new state and wakes the goroutines that wait for entry id or for the applied index.
 func (m *stateMachine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
 	before := m.state.Swap(st)
 	if before.Version() != st.Version() {
@@ -174,8 +173,8 @@ func (m *stateMachine) advance(st *catalog.State, index uint64, id string, resul
 	}
 }
 
-// addWaiter returns a channel that receives an entry's result once it is applied locally, and a function that
-// unregisters it.
+// addWaiter returns a channel that receives an entry's result once the entry is applied locally, and a function that
+// unregisters the channel.
 func (m *stateMachine) addWaiter(id string) (outcome <-chan applyResult, unregister func()) {
 	w := make(chan applyResult, 1)
 	m.mu.Lock()
@@ -188,7 +187,7 @@ func (m *stateMachine) addWaiter(id string) (outcome <-chan applyResult, unregis
 	}
 }
 
-// appliedIndex returns the applied index and a channel that is closed when it advances.
+// appliedIndex returns the applied index and a channel that is closed when the index advances.
 func (m *stateMachine) appliedIndex() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,7 +217,7 @@ type snapshot struct {
 	recentIDs []string
 }
 
-// Persist encodes the state as a manifest. The caller stores it durably.
+// Persist encodes the state as a manifest. The caller stores the manifest durably.
 func (s *snapshot) Persist() ([]byte, error) {
 	st, err := s.state.Encode()
 	if err != nil {

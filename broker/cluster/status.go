@@ -14,7 +14,7 @@ type Status struct {
 	Cluster  string
 	Asked    string // the broker that produced this status
 	Leader   string // the metadata leader; empty if none is known
-	Problem  string // why the catalog cannot be changed; empty if it can
+	Problem  string // why the catalog cannot be changed now; empty otherwise
 	Index    uint64 // applied index of the local catalog
 	Settings catalog.Settings
 	Brokers  []BrokerStatus // sorted by node id
@@ -29,8 +29,8 @@ type BrokerStatus struct {
 	catalog.Broker
 
 	Up      bool
-	Trouble string    // why it is unreachable
-	Heard   time.Time // time of its last report; zero if none since this broker started
+	Trouble string    // why the broker is unreachable
+	Heard   time.Time // time of the broker's last report; zero if none has been received
 	Holds   Holdings
 	// Facts is the last reported result of the broker's Config.Facts, or nil.
 	Facts json.RawMessage
@@ -41,19 +41,19 @@ type BrokerStatus struct {
 	CanStop bool
 	// Because lists the reasons why InSync or CanStop is false.
 	Because []string
-	// ClockProblem describes what is wrong with the broker's clock. It is empty if nothing is.
+	// ClockProblem describes what is wrong with the broker's clock. It is empty if the clock is correct.
 	ClockProblem string
 }
 
 // Holdings counts a broker's replicas, leaderships and shards.
 type Holdings struct {
-	Replicas int  // replicas of data groups
-	Leads    int  // data groups that it leads
-	Shards   int  // unreplicated shards that it owns
-	Voter    bool // whether it votes in the metadata group
+	Replicas int  // number of data group replicas
+	Leads    int  // number of data groups that the broker leads
+	Shards   int  // number of unreplicated shards that the broker owns
+	Voter    bool // whether the broker votes in the metadata group
 }
 
-// Nothing reports whether the broker has no holdings, which means that a drain is complete.
+// Nothing reports whether the broker has no replicas, leaderships, shards or metadata vote, as after a completed drain.
 func (h Holdings) Nothing() bool { return h == Holdings{} }
 
 // GroupStatus is the status of one Raft group.
@@ -75,7 +75,7 @@ type MemberStatus struct {
 	CaughtUp bool
 	Lag      uint64 // entries behind the leader, as last known to the leader
 	Applied  uint64
-	State    string // empty unless the replica is restoring, diverged or stuck
+	State    string // problem description; empty unless the replica is restoring, diverged or stuck
 }
 
 // MoveStatus is the status of an unreplicated shard's migration.

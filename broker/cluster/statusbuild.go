@@ -87,7 +87,7 @@ func groupStatus(
 	return out
 }
 
-// hasFollower reports whether a reachable broker follows a leader.
+// hasFollower reports whether any reachable broker reports leader as the leader of group.
 func hasFollower(lastReports map[string]lastReport, group uint32, leader string) bool {
 	for _, w := range lastReports {
 		if own := w.report.group(group); w.failure == "" && own != nil && own.Leader == leader {
@@ -97,7 +97,7 @@ func hasFollower(lastReports map[string]lastReport, group uint32, leader string)
 	return false
 }
 
-// ownLastReport returns a member's own report on its replica of a group, or nil.
+// ownLastReport returns the status that member m last reported for its own replica of group, or nil.
 func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group uint32) *groupReport {
 	w, ok := lastReports[m.Node]
 	if !ok || w.report.Instance != m.Instance {
@@ -106,7 +106,7 @@ func ownLastReport(lastReports map[string]lastReport, m catalog.Member, group ui
 	return w.report.group(group)
 }
 
-// assessBroker computes a broker's group holdings, InSync, CanStop and Because.
+// assessBroker fills in a broker's replica and leader counts and its InSync, CanStop and Because fields.
 func assessBroker(b *BrokerStatus, groups []GroupStatus) {
 	b.InSync, b.CanStop = b.Up, true
 	if !b.Up {

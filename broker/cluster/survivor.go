@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// checkSurvivor rejects a forced recovery that this broker's data could not finish. It must
-// precede beginRecovery, which fences the brokers that could be the survivor instead.
+// checkSurvivor rejects a forced recovery that could not be finished with this broker's data. It must run before
+// beginRecovery, which fences the other brokers and so rules out recovering from one of them.
 func (c *Cluster) checkSurvivor() error {
 	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	if r == nil || *r != (Recovery{Cluster: stored.Cluster, Survivor: c.cfg.Self.Node}) || !stored.Settled || stored.Recovering || stored.SupersededBy != "" {
