@@ -41,8 +41,8 @@ func (c RegisterBroker) apply(t *transition) error {
 	return nil
 }
 
-// replaceInstance assigns the Memory shards of a replaced instance to the new instance, because they lose no
-// more than in a restart. Durable shards remain assigned to the old instance, and are therefore reported as
+// replaceInstance assigns the Memory shards of a replaced instance to the new instance, because a Memory shard loses
+// its records on any restart anyway. Durable shards remain assigned to the old instance, and are therefore reported as
 // lost.
 func (t *transition) replaceInstance(old *Broker, instance string) {
 	for e := range t.old.All() {
@@ -116,9 +116,9 @@ func (c RemoveBroker) apply(t *transition) error {
 	return nil
 }
 
-// Holdings returns the assignments that prevent a broker's removal: the groups whose members or target include
-// it, and the unreplicated shards that it owns or is receiving. Being a learner of the metadata group does not
-// count.
+// Holdings returns the assignments that prevent a broker's removal: the groups whose members or target include the
+// broker, and the unreplicated shards that the broker owns or is receiving. Being a learner of the metadata group does
+// not count.
 func (s *State) Holdings(node string) *HoldsError {
 	h := &HoldsError{Node: node, Shards: s.ShardsOwnedBy(node)}
 	for _, g := range s.Groups() {

@@ -33,11 +33,11 @@ func (c FoundCluster) apply(t *transition) error {
 
 func (ImportStreams) kind() Kind { return "import_streams" }
 
-// apply adds the streams and tombstones that are not present yet. Every shard is assigned to the bootstrap
-// broker, which stored them while it was standalone.
+// apply adds the streams and tombstones that are not present yet. Every shard is assigned to the bootstrap broker,
+// which stored the shards when it ran standalone.
 func (c ImportStreams) apply(t *transition) error {
 	if !t.old.importing {
-		return nil // a retried page that arrived after FinishImport
+		return nil // ignore a retried ImportStreams command that arrives after FinishImport
 	}
 	if len(t.old.brokers) != 1 {
 		return errors.New("catalog: import streams: other brokers have joined")

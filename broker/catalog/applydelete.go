@@ -67,7 +67,7 @@ func (c ReportEnds) apply(t *transition) error {
 		case !found:
 			e.Ends = slices.Insert(e.Ends, i, r)
 		case e.Ends[i].End < r.End:
-			e.Ends[i] = r // the highest report wins, so that no offset is reused
+			e.Ends[i] = r // keep the highest reported end, so that no offset is reused
 		}
 	}
 	t.setResultEntry(&e)
@@ -108,8 +108,8 @@ func (c DeleteStream) apply(t *transition) error {
 func (t *transition) writeTombstone(e *Entry, ends []uint64) {
 	g := tombstone{name: e.Spec.Name, floor: e.floor, floors: make([]uint64, max(len(ends), len(e.floors)))}
 	for i := range g.floors {
-		g.floors[i] = e.firstOffset(i) // a floor never decreases
-		if e.isRestored() {            // a restored stream can start below the tombstone that it replaced
+		g.floors[i] = e.firstOffset(i) // a shard's floor (its lowest unused offset) never decreases
+		if e.isRestored() {            // a restored stream can start below the previous tombstone's floor
 			g.floors[i] = max(g.floors[i], e.floor)
 		}
 		if i < len(ends) {

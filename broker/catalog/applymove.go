@@ -45,7 +45,7 @@ func (c FinishMove) apply(t *transition) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Owner == c.To && p.Epoch == c.Epoch+1: // already applied
+	case p.Owner == c.To && p.Epoch == c.Epoch+1: // this command is a retry and was already applied
 		t.setResultEntry(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To:
@@ -62,7 +62,7 @@ func (c CancelMove) apply(t *transition) error {
 	switch {
 	case err != nil:
 		return err
-	case p.Moving == "" && p.Epoch == c.Epoch+1 && p.Owner != c.To: // already applied
+	case p.Moving == "" && p.Epoch == c.Epoch+1 && p.Owner != c.To: // this command is a retry and was already applied
 		t.setResultEntry(e)
 		return nil
 	case p.Epoch != c.Epoch || p.Moving != c.To && p.Moving != "":
@@ -71,8 +71,8 @@ func (c CancelMove) apply(t *transition) error {
 		t.setResultEntry(e)
 		return nil
 	}
-	// Increment the epoch so that a delayed FinishMove is rejected. The destination lacks any records that the
-	// owner accepts from now on.
+	// Increment the epoch so that a delayed FinishMove is rejected. Otherwise the shard would move to a destination
+	// that lacks the records which the owner accepts from now on.
 	p.Moving, p.Epoch = "", p.Epoch+1
 	t.setAssignment(e, c.Shard, p)
 	return nil

@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// recoveryMargin is added to an offset that is already at or above RecoverCluster.Resume.
+// recoveryMargin is the number of offsets that a recovery skips if an offset is already at or above
+// RecoverCluster.Resume.
 const recoveryMargin = 1 << 40
 
 // RecoverCluster continues a cluster that lost its majority, under a new id and with one broker.
 //
-// The survivor's catalog may lack the latest changes, so every offset that the catalog assigns
-// later is at least Resume: those of Memory shards, added shards and new streams. The caller must
-// skip the offsets of the existing Durable and Quorum shards.
+// The survivor's catalog may lack the latest changes, so offsets that it considers unused may have been assigned.
+// Memory shards, added shards and new streams therefore start at Resume or above. The caller must skip the offsets of
+// the existing Durable and Quorum shards.
 type RecoverCluster struct {
 	Cluster  string `json:"cluster"`  // id of the recovered cluster
 	Survivor string `json:"survivor"` // node id of the remaining broker

@@ -56,8 +56,8 @@ func (c CreateStream) apply(t *transition) error {
 	return nil
 }
 
-// reserveBlocks reserves the first block of offsets for each shard of a Memory stream, starting at shard from.
-// It modifies e, which must not be shared yet.
+// reserveBlocks reserves the first block of offsets for each shard of a Memory stream, starting at shard number from.
+// It modifies e, so e must not be visible to readers yet.
 func (t *transition) reserveBlocks(e *Entry, from int) {
 	for i := from; i < len(e.Reserved); i++ {
 		e.Reserved[i] = saturatingAdd(e.FirstOffsets[i], t.limits.ReserveBlock)
@@ -100,7 +100,6 @@ func (t *transition) assignShards(spec *StreamSpec, places []ShardPlace, n uint3
 	return out, nil
 }
 
-// anyNonDraining reports whether at least one broker is not draining.
 func (s *State) anyNonDraining() bool {
 	for _, b := range s.brokers {
 		if !b.Draining {
@@ -167,7 +166,7 @@ func (c UpdateStream) apply(t *transition) error {
 
 func (ReserveOffsets) kind() Kind { return "reserve_offsets" }
 
-// apply raises offset reservations. It ignores those of deleted streams and of shards whose epoch has changed.
+// apply raises offset reservations. It ignores reservations for deleted streams and for shards whose epoch has changed.
 func (c ReserveOffsets) apply(t *transition) error {
 	for _, m := range c.Marks {
 		existing := t.next.Lookup(m.Name)

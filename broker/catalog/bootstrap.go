@@ -8,8 +8,8 @@ import (
 // importPageBytes is the approximate maximum size of an ImportStreams command.
 const importPageBytes = 256 << 10
 
-// Founding returns the commands, in order, that bootstrap a cluster from a standalone broker's catalog. After
-// an interruption they can all be proposed again from the start.
+// Founding returns the commands, in order, that bootstrap a cluster from a standalone broker's catalog. After an
+// interruption, the whole sequence can be proposed again.
 func Founding(found FoundCluster, standalone *State) ([]Command, error) {
 	return bootstrapCommands(found, standalone, importPageBytes)
 }

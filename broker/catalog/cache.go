@@ -26,7 +26,7 @@ const (
 type CacheLimits struct {
 	// MaxBytes limits the size of the keys, values and counters. It is divided equally among the shards.
 	MaxBytes int64 `json:"max_bytes,omitempty"`
-	// HistoryBytes is how much of each shard's change log compaction retains for watches.
+	// HistoryBytes is the number of bytes of each shard's change log that compaction retains for watchers.
 	HistoryBytes int64 `json:"history_bytes,omitempty"`
 }
 
@@ -40,7 +40,8 @@ func (l CacheLimits) normalized() CacheLimits {
 	return l
 }
 
-// WithLogSettings returns s with the stream settings of a cache's change log. It returns a stream's spec unchanged.
+// WithLogSettings fills in the retention, queue and tail settings of a cache's change log. If s does not describe a
+// cache, s is returned unchanged.
 func (s StreamSpec) WithLogSettings() StreamSpec {
 	const maxWatchLag, tailBytes = 64 << 20, 4 << 20
 	if s.Name.IsCache() {
@@ -51,12 +52,12 @@ func (s StreamSpec) WithLogSettings() StreamSpec {
 	return s
 }
 
-// CacheName returns the name of a cache's entry.
+// CacheName returns the name under which a cache is stored in the catalog.
 func CacheName(tenant, namespace, cache string) Name {
 	return Name{Tenant: tenant, Namespace: namespace, Stream: cachePrefix + cache}
 }
 
-// IsCache reports whether n names a cache's entry.
+// IsCache reports whether n names a cache rather than a stream.
 func (n Name) IsCache() bool { return strings.HasPrefix(n.Stream, cachePrefix) }
 
 // Base returns the name of the stream or cache within its namespace, as users write it.
@@ -70,7 +71,7 @@ func (n Name) Describe() string {
 	return "stream " + n.String()
 }
 
-// ValidateEntry is Validate for a name that may be a stream's or a cache's.
+// ValidateEntry is like Validate, but also accepts the name of a cache.
 func (n Name) ValidateEntry() error {
 	if !n.IsCache() {
 		return n.Validate()

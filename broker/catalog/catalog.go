@@ -28,9 +28,9 @@ const (
 type Config struct {
 	// Path is the catalog file. Its directory must exist.
 	Path string
-	// InMemory stores no file, for a broker without storage, which loses its streams when it stops. Offsets
-	// then start at the current time in nanoseconds, so that a cursor from before a restart is rejected as too
-	// old.
+	// InMemory keeps the catalog only in memory, for a broker without storage. Such a broker loses its streams when it
+	// stops. Offsets then start at the current time in nanoseconds, so that a cursor from before a restart is rejected
+	// as too old.
 	InMemory bool
 	// FS is the file system. It defaults to vfs.OS.
 	FS vfs.FS
@@ -82,7 +82,6 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// limits returns the configured limits as Settings.
 func (c Config) limits() Settings {
 	return Settings{MaxStreams: c.MaxStreams, MaxGraves: c.MaxGraves, ReserveBlock: c.ReserveBlock}
 }
@@ -94,10 +93,10 @@ type Catalog struct {
 	current atomic.Pointer[State] // the state visible to readers; always durable
 
 	mu               iolock.Mutex             // serializes changes; held while the file is written
-	requestedOffsets map[string]*reservations // guarded by mu; keyed by incarnation
-	reservedAll      bool                     // guarded by mu; Reserve has written since Open
-	journal          journal                  // guarded by mu
-	finalized        capability.Version       // guarded by mu; 0 until Finalize
+	requestedOffsets map[string]*reservations // requested reservations by incarnation; guarded by mu
+	reservedAll      bool                     // whether Reserve has written since Open; guarded by mu
+	journal          journal                  // write position in the file's journal; guarded by mu
+	finalized        capability.Version       // format version set by Finalize, or 0; guarded by mu
 }
 
 // Open reads the catalog file. It writes nothing, so it succeeds on a full disk.

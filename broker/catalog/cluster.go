@@ -17,7 +17,7 @@ const (
 	MaxBrokers   = 128
 	MaxGroups    = 64
 	MaxReplicas  = 7
-	maxTextBytes = 255 // bytes in an address, zone, version or id
+	maxTextBytes = 255 // maximum length of an address, zone, version or id
 )
 
 // Settings are the cluster-wide settings. They are replicated, because the effect of a command depends on
@@ -25,7 +25,7 @@ const (
 type Settings struct {
 	Groups       uint32 `json:"groups"`        // number of data groups; default 8; immutable
 	Replicas     int    `json:"replicas"`      // desired replicas per group; default 3
-	MaxStreams   int    `json:"max_streams"`   // default DefaultMaxStreams
+	MaxStreams   int    `json:"max_streams"`   // stream limit; default DefaultMaxStreams
 	MaxGraves    int    `json:"max_graves"`    // tombstone limit; default 10000
 	ReserveBlock uint64 `json:"reserve_block"` // offsets reserved for a new Memory shard; default 2^24
 	// Voters is the desired number of metadata voters, which can only increase. 0 means 5 and is stored as 0,
@@ -75,9 +75,9 @@ type Broker struct {
 	Peer     string    `json:"peer"`             // host:port for other brokers
 	Client   string    `json:"client,omitempty"` // host:port for clients
 	Admin    string    `json:"admin,omitempty"`  // host:port of the admin server
-	Zone     string    `json:"zone,omitempty"`   // replicas are spread over zones
+	Zone     string    `json:"zone,omitempty"`   // failure zone; replicas are spread over zones
 	Version  string    `json:"version,omitempty"`
-	Draining bool      `json:"draining,omitempty"` // set by SetDraining only
+	Draining bool      `json:"draining,omitempty"` // whether a drain was requested; only SetDraining changes it
 	Joined   time.Time `json:"joined"`             // time of the instance's first registration; set by RegisterBroker
 }
 
@@ -132,12 +132,12 @@ func (g *Group) Has(node string) bool {
 
 // ShardPlace is a shard's assignment, either to a Raft group or to a single owner.
 type ShardPlace struct {
-	Group uint32 `json:"group,omitempty"` // 0 unless the shard is a Quorum shard
-	Owner string `json:"owner,omitempty"` // node id
+	Group uint32 `json:"group,omitempty"` // Raft group of a Quorum shard; otherwise 0
+	Owner string `json:"owner,omitempty"` // node id of an unreplicated shard's owner
 	// Instance is the owner's instance that stores the shard's data. If the owner's volume has since been
 	// wiped, a durable shard is lost, and the new instance must not serve it as empty.
 	Instance string `json:"instance,omitempty"`
-	Epoch    uint64 `json:"epoch,omitempty"`  // incremented by every completed or cancelled move
+	Epoch    uint64 `json:"epoch,omitempty"`  // ownership epoch; incremented by each finished or cancelled move
 	Moving   string `json:"moving,omitempty"` // destination node of a migration in progress
 }
 

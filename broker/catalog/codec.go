@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A command that gains a field or changes its meaning needs a new version, which must not be proposed until
-// all brokers support it (see versions.go). Validation rules are part of the meaning, because brokers that
-// disagree on whether a command is valid would diverge.
+// A command that gains a field or changes its meaning needs a new version. The new version must not be proposed until
+// all brokers support it (see versions.go). Validation rules are part of the meaning, because brokers that disagree on
+// whether a command is valid would diverge.
 
 // MaxCommandBytes is the maximum size of an encoded command.
 const MaxCommandBytes = 512 << 10
@@ -96,7 +96,7 @@ func decodeAs[C Command](raw json.RawMessage) (Command, error) {
 func indexDecoders(all ...func(json.RawMessage) (Command, error)) map[Kind]func(json.RawMessage) (Command, error) {
 	out := make(map[Kind]func(json.RawMessage) (Command, error), len(all))
 	for _, read := range all {
-		zero, _ := read(nil) // cannot fail for nil input
+		zero, _ := read(nil) // decoding nil returns the zero command and cannot fail
 		out[zero.kind()] = read
 	}
 	return out

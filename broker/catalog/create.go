@@ -32,7 +32,7 @@ func (c *Catalog) CreateFor(owner Owner, spec StreamSpec, requestID string) (e E
 	return c.CreateFrom(CreateStream{Spec: spec, RequestID: requestID, Owner: owner})
 }
 
-// CreateFrom is Create with all the options of the command. It generates the incarnation.
+// CreateFrom is like Create, but accepts every option of CreateStream. It generates cmd.Incarnation itself.
 func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

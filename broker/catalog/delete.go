@@ -1,8 +1,8 @@
 package catalog
 
-// Delete deletes a stream. ends has, for each shard, the offset that its next record would have had. A
-// tombstone makes the next stream of that name start above these offsets. Every cursor of the deleted stream,
-// including one at its very end, is then too old for the new stream, which all clients handle.
+// Delete deletes a stream. ends has, for each shard, the offset that the shard's next record would have had. A
+// tombstone makes the next stream of that name start above these offsets. The new stream then rejects every cursor of
+// the deleted stream as too old, which is an error that all clients handle.
 //
 // Delete returns the removed entry. The caller must remove the stream's data.
 func (c *Catalog) Delete(n Name, ends []uint64) (Entry, error) {

@@ -13,13 +13,13 @@ type Entry struct {
 	Incarnation string
 	// FirstOffsets are the first offsets of this incarnation, one for each shard.
 	FirstOffsets []uint64
-	// Reserved has each Memory shard's persisted reservation, which is above every offset that it has
-	// assigned. After a restart the shard resumes there. It is nil for other streams.
+	// Reserved contains each Memory shard's persisted reservation, an offset above every offset that the shard has
+	// assigned. After a restart the shard resumes at that offset. Reserved is nil for other streams.
 	Reserved  []uint64
 	CreatedAt time.Time
 	// RequestID is the id of the request that created the stream. It may be empty.
 	RequestID string
-	// Owner is the object that manages the stream. Only UpdateStream changes it.
+	// Owner is the external object that manages the stream. Only UpdateStream changes the owner.
 	Owner Owner
 	// Places has each shard's assignment. It is nil on a standalone broker.
 	Places []ShardPlace
@@ -30,8 +30,8 @@ type Entry struct {
 	// Restore is set if the stream was created from a backup.
 	Restore Restore
 
-	// floors has the first offset of each shard that an earlier incarnation had, including shards that this
-	// one has not added yet. Any other shard starts at floor.
+	// floors[i] is the lowest offset that shard i may use, given the offsets of earlier incarnations. It can include
+	// shards that this incarnation has not added yet. Shards beyond len(floors) start at floor.
 	floors []uint64
 	floor  uint64
 }
@@ -48,9 +48,10 @@ func (e *Entry) StartOffsets() []uint64 {
 	return out
 }
 
-// NewLogOffset returns the offset at which a shard begins when its log is created. The offsets of a cache are versions,
-// and a recreation can move a key to any shard, so each shard of a cache begins above all shards of earlier incarnations.
-// FirstOffsets cannot contain that offset, because brokers of all releases must compute the same catalog.
+// NewLogOffset returns the offset at which a shard's newly created log begins. A cache uses offsets as key versions,
+// and recreating a cache can move a key to any shard. Each shard of a cache therefore begins above all shards of
+// earlier incarnations. That offset is not stored in FirstOffsets, because brokers of all releases must compute the
+// same catalog.
 func (e *Entry) NewLogOffset(shard int) uint64 {
 	if !e.Spec.Name.IsCache() || e.isRestored() {
 		return e.FirstOffsets[shard]

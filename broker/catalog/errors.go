@@ -13,8 +13,8 @@ var (
 	ErrLimit    = errors.New("stream limit reached")
 	// ErrMissing is returned by Open if Config.MustExist is set and there is no file.
 	ErrMissing = errors.New("catalog file is missing")
-	// ErrOfCluster is returned by Open for a file that contains a cluster's state. Changing it on one broker
-	// would make it diverge from the others.
+	// ErrOfCluster is returned by Open for a file that contains a cluster's state. Changing that file on one broker
+	// would make the broker's catalog diverge from the cluster's.
 	ErrOfCluster = errors.New("the catalog belongs to a cluster member: start the broker with its cluster configuration")
 
 	// ErrDeleting means that the stream is being deleted. Retry once the deletion is complete.
@@ -23,13 +23,13 @@ var (
 	ErrImporting = errors.New("the bootstrap broker is still importing its streams into the cluster")
 	// ErrPlacement means that an assignment is invalid. Recompute it from the latest state and retry.
 	ErrPlacement = errors.New("shard assigned to an ineligible broker or group")
-	// ErrStale means that a concurrent change took effect first. Decide again from the latest state.
+	// ErrStale means that a concurrent change took effect first. Reread the state before retrying.
 	ErrStale = errors.New("the request is based on stale catalog state")
 
 	ErrNoCluster    = errors.New("the cluster has not been bootstrapped")
 	ErrOtherCluster = errors.New("a different cluster is already bootstrapped")
 	ErrNoBroker     = errors.New("no such broker")
-	// ErrNodeTaken means that another instance has the node id. Remove it first, or name it in
+	// ErrNodeTaken means that another instance has the node id. Remove that instance first, or name it in
 	// RegisterBroker.Replaces.
 	ErrNodeTaken = errors.New("the node id is in use by another instance")
 	// ErrRemoved means that the instance was removed or replaced. The broker can rejoin only with an empty
@@ -56,7 +56,7 @@ func (e *BrokerError) Unwrap() error { return e.Err }
 type HoldsError struct {
 	Node   string   `json:"node"`
 	Groups []uint32 `json:"groups,omitempty"` // groups whose members or target include the broker
-	Shards int      `json:"shards,omitempty"` // unreplicated shards that it owns or is receiving
+	Shards int      `json:"shards,omitempty"` // number of unreplicated shards that the broker owns or is receiving
 }
 
 // Error returns a message with the numbers of groups and shards.

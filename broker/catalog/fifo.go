@@ -19,7 +19,7 @@ func (q fifo[V]) len() int { return q.byAge.len }
 // find returns nil if no item has the key.
 func (q fifo[V]) find(key string) *fifoItem[V] { return q.byKey.get(key) }
 
-// oldest returns the first item of a queue that is not empty.
+// oldest returns the item that was pushed first. The queue must not be empty.
 func (q fifo[V]) oldest() *fifoItem[V] {
 	n := q.byAge.root
 	for n.left != nil {

@@ -37,8 +37,8 @@ type fileBody struct {
 	Finalized int `json:"finalized,omitempty"` // added in file version 8
 }
 
-// encode encodes a state deterministically, in the lowest version that can represent it, so that older
-// releases can read it unless they would lose information. See versionOf.
+// encode encodes a state deterministically. It uses the lowest file version that can represent the state (see
+// versionOf), so that older releases can read the file unless they would lose information.
 func encode(s *State) ([]byte, error) {
 	env, err := envelopeOf(s)
 	if err != nil {
@@ -65,15 +65,15 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 	return fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw}, err
 }
 
-// versionOf returns the one file version that is valid for a state. Decoding compares it with the declared
-// version, which the checksum does not cover.
+// versionOf returns the only file version that is valid for a state. The checksum does not cover the version field, so
+// decoding validates that field by comparing it with this result.
 func versionOf(s *State, cluster bool) int {
 	switch {
 	case s.finalized != 0:
 		return 8
 	case s.anyEntry((*Entry).isCacheOrCompressed):
 		return 7
-	case s.anyEntry((*Entry).isRestored): // earlier releases must also refuse the gap records in such a stream's log
+	case s.anyEntry((*Entry).isRestored): // a restored stream's log has gap records, which earlier releases cannot read
 		return 6
 	case s.anyRejectNew():
 		return 5

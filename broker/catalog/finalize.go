@@ -27,7 +27,7 @@ func (c Finalize) apply(t *transition) error {
 // Finalized returns the version of the latest Finalize, or 0 if there was none.
 func (s *State) Finalized() int { return s.finalized }
 
-// FormatVersion returns the lowest format version that can have produced the state. It visits every stream.
+// FormatVersion returns the lowest format version that supports everything in the state. It scans all streams.
 func (s *State) FormatVersion() int {
 	if s.anyEntry(func(e *Entry) bool { return e.isCacheOrCompressed() || e.isRestored() }) {
 		return max(s.finalized, int(capability.Implicit))
@@ -35,7 +35,7 @@ func (s *State) FormatVersion() int {
 	return max(s.finalized, int(capability.Baseline))
 }
 
-// FormatVersion returns the lowest format version that can have written the file.
+// FormatVersion returns the lowest format version that supports everything in the catalog file.
 func (c *Catalog) FormatVersion() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -45,8 +45,8 @@ func (c *Catalog) FormatVersion() int {
 	return c.State().FormatVersion()
 }
 
-// Finalize sets the format version in which the file is written, and rewrites the file so that releases that do not
-// support the version refuse it. Without a call, the file's version depends only on its content.
+// Finalize sets the format version and rewrites the file, so that releases without support for that version refuse the
+// file. Until Finalize is called, the file's version depends only on its content.
 func (c *Catalog) Finalize(version int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,16 +7,17 @@ import (
 	"fmt"
 )
 
-// A journaled file is a snapshot followed by a preallocated area that records overwrite from the
-// front; see docs/internals/formats/catalog.md. The area is filled with white space and the file
-// stays valid JSON, so a release without journal support reports the version and not corruption.
+// A journaled file is a snapshot followed by a preallocated journal area, which records fill from the front; see
+// docs/internals/formats/catalog.md. The unused area contains white space, so the file stays valid JSON. A release
+// without journal support therefore reports an unsupported version rather than corruption.
 const (
 	journalVersion = 6
 	journalOpen    = `,"journal":[null` + "\n"
 	journalClose   = "]}\n"
 	recordPrefix   = `,{"crc32c":`
-	journalPadding = "\t" // never occurs in a record
-	// minJournalBytes lets the largest stream entry fit in the journal's last quarter, which creations cannot use.
+	journalPadding = "\t" // fills the unused journal area; never occurs in a record
+	// minJournalBytes is the minimum journal size. Stream creations may not use the journal's last quarter, and that
+	// quarter must be able to hold the largest stream entry.
 	minJournalBytes = 128 << 10
 )
 
@@ -24,9 +25,9 @@ const (
 // has no journal. Positions are file offsets with start <= next <= next+tornBytes <= end.
 type journal struct {
 	start, next, end int
-	tornBytes        int    // bytes at next that an unfinished append may have written
+	tornBytes        int    // number of bytes after next that an unfinished append may have written
 	seq              uint64 // sequence number of the last record
-	synced           bool   // this process has made the file and its name durable
+	synced           bool   // whether this process has fsynced the file and its directory
 }
 
 type journalRecord struct {
@@ -45,8 +46,8 @@ type journalChange struct {
 	RemovedTombstones []fileName      `json:"removed_tombstones,omitempty"`
 }
 
-// encodeJournaled returns a file with an empty journal. The journal is as large as the snapshot,
-// so the cost of the next rewrite is constant per byte appended.
+// encodeJournaled encodes a state as a file with an empty journal. The journal area is at least as large as the
+// snapshot, so the amortised cost of rewriting the file is constant per appended byte.
 func encodeJournaled(s *State) ([]byte, journal, error) {
 	return encodeWithJournal(s, func(snapshot int) int { return max(snapshot, minJournalBytes) })
 }
@@ -68,7 +69,7 @@ func encodeWithJournal(s *State, size func(snapshot int) int) ([]byte, journal, 
 
 func padding(n int) []byte { return bytes.Repeat([]byte(journalPadding), n) }
 
-// encodeRecord returns the record that turns old into next.
+// encodeRecord returns the journal record that describes the change from state old to state next.
 func encodeRecord(seq uint64, old, next *State) ([]byte, error) {
 	change := journalChange{Seq: seq, Floor: next.floor}
 	for c := range next.Changes(old) {

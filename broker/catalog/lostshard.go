@@ -1,7 +1,7 @@
 package catalog
 
 // ShardLost reports whether a Durable shard's only copy is on a volume that was replaced or removed from the cluster.
-// That is permanent, because such an instance cannot rejoin. e must be nil or an entry of s.
+// The loss is permanent, because a removed instance cannot rejoin. e must be nil or an entry of s.
 func (s *State) ShardLost(e *Entry, shard uint32) bool {
 	if e == nil || e.Spec.Durability != Durable || int(shard) >= len(e.Places) {
 		return false

@@ -6,7 +6,6 @@ import (
 	"regexp"
 )
 
-// maxNamePartLen is the maximum length of a tenant, namespace or stream name.
 const maxNamePartLen = 128
 
 var partPattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)

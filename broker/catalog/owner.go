@@ -14,7 +14,6 @@ type Owner struct {
 	UID       string `json:"uid,omitempty"` // changes if the object is deleted and recreated
 }
 
-// ownerPattern matches Kubernetes object names and UIDs.
 var ownerPattern = regexp.MustCompile(`^[A-Za-z0-9]([-A-Za-z0-9.]{0,251}[A-Za-z0-9])?$`)
 
 // Validate returns an error unless the owner is zero or all of its fields are valid.
@@ -38,8 +37,8 @@ func (o Owner) String() string {
 	return o.Namespace + "/" + o.Name + " (" + o.UID + ")"
 }
 
-// Condition is a precondition on the stream that a change refers to. It is checked when the change is applied,
-// so one of two conflicting changes fails with ErrConflict, regardless of their order or of the brokers that
+// Condition is a precondition on the stream that a change refers to. The condition is checked when the change is
+// applied, so one of two conflicting changes fails with ErrConflict, regardless of their order or of the brokers that
 // received them.
 type Condition struct {
 	Incarnation string `json:"incarnation,omitempty"` // empty matches any incarnation

@@ -39,9 +39,9 @@ func (c *Catalog) commit(old, next *State) error {
 	return nil
 }
 
-// persist appends a change to the journal, or compacts the file once the journal is three
-// quarters full. If the disk has no space for that, the last quarter takes all changes except
-// creations, so that streams can still be deleted.
+// persist appends a change to the journal, or compacts the file once the journal is three quarters full. If the disk
+// has no space for the compaction, the journal's last quarter accepts all changes except stream creations, so that
+// streams can still be deleted.
 func (c *Catalog) persist(old, next *State) error {
 	j := &c.journal
 	if j.end == 0 || next.finalized != old.finalized || raisesVersion(old, next) {
@@ -74,7 +74,7 @@ func raisesVersion(old, next *State) bool {
 	return false
 }
 
-// appendRecord durably appends a journal record. It reopens the file each time, so that a Catalog needs no closing.
+// appendRecord durably appends a journal record. It reopens the file each time, so that Catalog needs no Close method.
 func (c *Catalog) appendRecord(record []byte) error {
 	j := &c.journal
 	f, err := c.cfg.FS.OpenFile(c.cfg.Path, os.O_RDWR, 0)
@@ -95,7 +95,7 @@ func (c *Catalog) appendRecord(record []byte) error {
 	}
 	if err := writeSynced(f, record, j.next); err != nil {
 		j.tornBytes, j.synced = len(record), false
-		return errors.Join(err, j.eraseTorn(f)) // a refused change must not appear after a restart
+		return errors.Join(err, j.eraseTorn(f)) // erase the record, so that the failed change cannot appear after a restart
 	}
 	j.next, j.seq = j.next+len(record), j.seq+1
 	return nil
@@ -142,7 +142,8 @@ func (c *Catalog) encodeFile(s *State) ([]byte, journal, error) {
 	case large && (enabled || c.finalized == 0):
 		return encodeJournaled(s)
 	case enabled:
-		// No record fits this journal. It raises the file's version, so that release bd82a1b refuses to start.
+		// Write a one-byte journal, too small for any record. The journal only raises the file's version, so that
+		// release bd82a1b refuses to start.
 		return encodeWithJournal(s, func(int) int { return 1 })
 	}
 	data, err := encode(s)

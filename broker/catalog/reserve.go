@@ -5,14 +5,12 @@ import (
 	"fmt"
 )
 
-// reservations has the highest offset that each shard of a Memory stream has requested since the catalog was
-// opened.
+// reservations tracks the highest offset that each shard of a Memory stream has requested since Open.
 type reservations struct {
 	byShard []uint64
 }
 
-// reservationsOf returns the reservations of a memory stream. The caller holds
-// c.mu.
+// reservationsOf returns the reservations of a Memory stream. The caller must hold c.mu.
 func (c *Catalog) reservationsOf(e *Entry) *reservations {
 	r := c.requestedOffsets[e.Incarnation]
 	if r == nil {
@@ -27,8 +25,8 @@ func (c *Catalog) reservationsOf(e *Entry) *reservations {
 // the persisted reservation, below which the shard may assign any offset. A shard must call Reserve before it
 // reaches its reservation, preferably early and in the background.
 //
-// One write reserves a whole block for each of the stream's shards that is running low. After a restart every
-// Memory shard is running low, so the first write covers all streams.
+// One write reserves a whole block for each shard of the stream that has less than half a block left. After a restart
+// that is true of every Memory shard, so the first write covers all streams.
 func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

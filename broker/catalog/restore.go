@@ -9,14 +9,15 @@ import (
 
 const (
 	maxRestoreSourceBytes = 512
-	// maxRestoredOffsets exceeds the number of offsets that a restored stream will ever assign. The stream need not
-	// resume above a tombstone that is further ahead, such as that of a shard whose final offset was unknown.
+	// maxRestoredOffsets exceeds the number of offsets that a restored stream will ever assign. If a tombstone's offset
+	// is further ahead than this, the stream can never reach it and need not resume above it. Such a tombstone is
+	// written for a shard whose final offset was unknown.
 	maxRestoredOffsets = 1 << 56
 )
 
 // Restore records that a stream was created from a backup. It is zero for other streams.
 type Restore struct {
-	// Source identifies the restored data, which makes the creation idempotent.
+	// Source identifies the backup, so that a repeated request to restore the same backup succeeds.
 	Source string `json:"source"`
 	// Pending is set while records are being imported. The stream rejects clients meanwhile.
 	Pending bool `json:"pending,omitempty"`
@@ -24,12 +25,12 @@ type Restore struct {
 	ResumeOffset uint64 `json:"resume_offset,omitempty"`
 }
 
-// Origin makes CreateStream begin a restore.
+// Origin describes the backup from which CreateStream restores a stream.
 type Origin struct {
 	Source       string `json:"source"`
 	ResumeOffset uint64 `json:"resume_offset"`
-	// FirstOffsets has one element per shard of a Durable or Quorum stream. It overrides a
-	// tombstone, because the offsets get their original records back.
+	// FirstOffsets is the first offset of each shard of a Durable or Quorum stream. The offsets may be below a
+	// tombstone's, because the restore puts the original records back at their original offsets.
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
 }
 
@@ -43,7 +44,7 @@ func (c CreateStream) isRetryOf(existing *Entry) bool {
 	return c.RequestID != "" && c.RequestID == existing.RequestID || existing.Spec == c.Spec.Normalized() && existing.Owner == c.Owner
 }
 
-// restoreEntry returns a copy of e with the offsets of the origin. g is the tombstone of the stream's name.
+// restoreEntry returns a copy of e with the backup's offsets. g is the tombstone of the stream's name.
 func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
 	hasLog := e.Spec.Durability == Durable || e.Spec.Durability == Quorum
 	switch {
@@ -73,7 +74,6 @@ func (o *Origin) restoreEntry(e Entry, g tombstone) (*Entry, error) {
 
 func (e *Entry) isRestored() bool { return e.Restore != Restore{} }
 
-// usesRestore reports whether a command uses the restore fields of version 5.
 func usesRestore(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:

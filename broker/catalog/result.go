@@ -14,8 +14,8 @@ type Result struct {
 	Changed bool
 	// Created is true if CreateStream created the stream.
 	Created bool
-	// Entry is the affected stream after the command, or its last entry if the command deleted it. It is nil
-	// for other commands and for a repeated deletion.
+	// Entry is the affected stream's entry after the command, or the stream's last entry if the command deleted the
+	// stream. Entry is nil for commands that affect no stream and for a repeated deletion.
 	Entry *Entry
 }
 
@@ -37,8 +37,8 @@ type resultJSON struct {
 type errorJSON struct {
 	Reason  string      `json:"reason,omitempty"`
 	Message string      `json:"message"`
-	Invalid *Name       `json:"invalid,omitempty"` // set for an InvalidError; Message then omits the name
-	Broker  *string     `json:"broker,omitempty"`  // set for a BrokerError; Message then omits the node id
+	Invalid *Name       `json:"invalid,omitempty"` // stream name of an InvalidError; Message then omits the name
+	Broker  *string     `json:"broker,omitempty"`  // node id of a BrokerError; Message then omits the id
 	Holds   *HoldsError `json:"holds,omitempty"`
 }
 

@@ -17,14 +17,13 @@ type Durability string
 
 // Durability levels. Quorum requires a cluster.
 const (
-	Memory  Durability = "Memory"  // in the owner's memory
-	Durable Durability = "Durable" // on the owner's disk
-	Quorum  Durability = "Quorum"  // on the disks of a majority of the shard's group
+	Memory  Durability = "Memory"  // stored in the memory of the shard's owner
+	Durable Durability = "Durable" // stored on the disk of the shard's owner
+	Quorum  Durability = "Quorum"  // stored on the disks of a majority of the shard's Raft group
 	// Postgres records are committed in a database. Every broker can read them, and the shard has no owner.
 	Postgres Durability = "Postgres"
 )
 
-// errQuorumStandalone rejects a Quorum stream on a standalone broker.
 var errQuorumStandalone = fmt.Errorf("durability %s needs a cluster: start the broker as a cluster member, or use %s", Quorum, Durable)
 
 // OnFull is the policy for a subscription whose lag exceeds its limit.
@@ -89,7 +88,7 @@ type Queue struct {
 // Fsync configures when a log is synced. A zero field selects the broker's default.
 type Fsync struct {
 	Mode  FsyncMode     `json:"mode,omitempty"`
-	Every time.Duration `json:"every_ns,omitempty"` // the interval of FsyncInterval
+	Every time.Duration `json:"every_ns,omitempty"` // time between syncs if Mode is FsyncInterval
 }
 
 // Database locates the records of a Postgres stream. It is zero for other streams.
@@ -100,23 +99,22 @@ type Database struct {
 	Stream string `json:"stream,omitempty"`
 }
 
-// maxDatabaseFieldBytes limits the length of each Database field.
 const maxDatabaseFieldBytes = 255
 
 // StreamSpec is a stream's desired settings. It can be compared with ==.
 type StreamSpec struct {
 	Name       Name
-	Shards     uint32     // default 1; can only increase
+	Shards     uint32     // shard count; default 1; can only increase
 	Durability Durability // default Durable; immutable
 	Routing    wire.Routing
 	Retention  Retention
 	Queue      Queue
-	TailBytes  int64 // 0 selects the broker's default
+	TailBytes  int64 // size of the in-memory tail ring; 0 selects the broker's default
 	Fsync      Fsync
-	Database   Database // immutable
+	Database   Database // location of a Postgres stream's records; immutable
 
 	Compression Compression
-	Cache       CacheLimits // zero unless Name.IsCache
+	Cache       CacheLimits // limits of a cache; zero for a stream
 }
 
 // Normalized fills in the defaults that do not depend on the broker's configuration.

@@ -11,12 +11,12 @@ import (
 // new State. Values returned by its methods share its slices, which must not be modified.
 type State struct {
 	streams streamIndex
-	// tombstones has the deleted names that have not been reused, oldest first, up to the configured limit.
+	// tombstones has one tombstone per deleted, not yet reused stream name, oldest first, up to the configured limit.
 	tombstones fifo[tombstone]
-	// floor is the first offset of a new stream whose name has no tombstone. It is at least every offset in an
-	// evicted tombstone.
+	// floor is the first offset of a new stream whose name has no tombstone. Evicting a tombstone raises floor to at
+	// least that tombstone's offsets, so they are never reused.
 	floor uint64
-	// finalized is the version of the latest Finalize.
+	// finalized is the format version set by the latest Finalize command.
 	finalized int
 
 	// The remaining fields are zero on a standalone broker.
@@ -57,13 +57,13 @@ func (s *State) Importing() bool { return s.importing }
 // Settings returns the cluster's settings.
 func (s *State) Settings() Settings { return s.settings }
 
-// Index returns the log index of the last applied command, even if it was rejected.
+// Index returns the log index of the last applied command, including a rejected command.
 func (s *State) Index() uint64 { return s.index }
 
 // Version returns the log index of the last command that changed the state.
 func (s *State) Version() uint64 { return s.version }
 
-// Broker returns the registered broker with a node id.
+// Broker returns the broker that is registered under a node id, or false if there is none.
 func (s *State) Broker(node string) (Broker, bool) {
 	b := s.brokers[node]
 	if b == nil {
@@ -88,7 +88,7 @@ func (s *State) WasRemoved(node, instance string) bool {
 	return slices.Contains(s.removedInstances, instanceID{node, instance})
 }
 
-// Group returns the Raft group with an id.
+// Group returns the Raft group with the given id, or false if there is none.
 func (s *State) Group(id uint32) (Group, bool) {
 	g := s.groups[id]
 	if g == nil {

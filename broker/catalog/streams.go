@@ -9,13 +9,13 @@ import (
 
 // streamIndex stores the streams, with secondary indexes that avoid full scans.
 type streamIndex struct {
-	byName        tree[string, *Entry] // by Name.key
+	byName        tree[string, *Entry] // all streams, by Name.key
 	byIncarnation tree[string, *Entry]
 	unsettled     tree[string, *Entry] // streams that are being deleted or moved, by Name.key
-	ownedCounts   tree[string, int]    // unreplicated shards, by node id of the owner
+	ownedCounts   tree[string, int]    // number of unreplicated shards, by the owner's node id
 }
 
-// set stores the stream of a name, or removes it if e is nil.
+// set stores e under name n, or removes that name's stream if e is nil.
 func (x *streamIndex) set(n Name, e *Entry) {
 	key := n.key()
 	if old := x.byName.get(key); old != nil {

@@ -1,15 +1,14 @@
 package catalog
 
-// tombstone records, for a deleted name, the offsets at which a recreated stream must
-// start.
+// tombstone records the offsets at which a deleted stream must start if it is recreated.
 type tombstone struct {
 	name   Name
 	floors []uint64 // first offset of each shard
-	floor  uint64   // first offset of the shards beyond floors
+	floor  uint64   // first offset of any shard whose index is len(floors) or higher
 }
 
-// takeTombstone removes and returns a name's tombstone. If there is none, it returns one at the catalog's
-// floor.
+// takeTombstone removes and returns a name's tombstone. For a name without a tombstone, it returns a new tombstone that
+// starts every shard at State.floor.
 func (t *transition) takeTombstone(n Name) tombstone {
 	item := t.next.tombstones.find(n.key())
 	if item == nil {
@@ -19,8 +18,8 @@ func (t *transition) takeTombstone(n Name) tombstone {
 	return item.value
 }
 
-// addTombstone adds a tombstone. Above the limit, it evicts the oldest ones and raises the catalog's floor to
-// cover them.
+// addTombstone adds a tombstone. If the count then exceeds the limit, it evicts the oldest tombstones and raises
+// State.floor, so that their offsets are not reused.
 func (t *transition) addTombstone(g tombstone) {
 	all := t.next.tombstones.push(g.name.key(), g)
 	for all.len() > t.limits.MaxGraves {
@@ -31,7 +30,7 @@ func (t *transition) addTombstone(g tombstone) {
 	t.next.tombstones = all
 }
 
-// highestFloor returns an offset above all that were assigned under the name.
+// highestFloor returns an offset above every offset that was assigned under the tombstone's name.
 func (g *tombstone) highestFloor() uint64 {
 	high := g.floor
 	for _, f := range g.floors {

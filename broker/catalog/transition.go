@@ -14,7 +14,7 @@ type transition struct {
 	limits    Settings
 	result    Result
 
-	brokersCopied, groupsCopied bool // next has its own copy of the map
+	brokersCopied, groupsCopied bool // whether next has its own copy of the brokers or groups map
 }
 
 // applyWithLimits applies a command. limits are the cluster's settings or a standalone broker's configuration.
@@ -46,7 +46,7 @@ func (t *transition) apply(cmd Command) error {
 	return cmd.apply(t)
 }
 
-// checkAllowed rejects a command that requires a bootstrapped cluster or a finished import, if there is none.
+// checkAllowed rejects a command that cannot run before the cluster is bootstrapped or while streams are imported.
 func (t *transition) checkAllowed(cmd Command) error {
 	switch cmd.(type) {
 	case FoundCluster:
@@ -113,12 +113,10 @@ func (t *transition) markRemoved(node, instance string) {
 	t.result.Changed = true
 }
 
-// lastN returns the last limit elements of list.
 func lastN[T any](list []T, limit int) []T { return list[max(0, len(list)-limit):] }
 
 func (t *transition) setResultEntry(e *Entry) { t.result.Entry = e }
 
-// knownBroker returns a registered broker, or ErrNoBroker.
 func (t *transition) knownBroker(node string) (*Broker, error) {
 	if b := t.next.brokers[node]; b != nil {
 		return b, nil

@@ -9,8 +9,8 @@ import (
 // tree is an immutable ordered map. A change copies O(log n) nodes and shares the rest, which
 // lets diff skip everything that two versions have in common. The zero value is empty.
 //
-// It is a treap whose priorities are hashes of the keys, so its shape depends only on the set
-// of keys. The seed is random, so users cannot choose names that unbalance it.
+// The tree is a treap whose priorities are hashes of the keys, so its shape depends only on the set of keys. The hash
+// seed is random, so users cannot choose names that unbalance the tree.
 type tree[K cmp.Ordered, V comparable] struct {
 	root *treeNode[K, V]
 	len  int
@@ -40,7 +40,7 @@ func (t tree[K, V]) get(key K) (value V) {
 	return value
 }
 
-// with returns a tree in which key has the given value. The zero value removes the key.
+// with returns a tree in which key has the given value. Passing the zero value removes the key.
 func (t tree[K, V]) with(key K, value V) tree[K, V] {
 	var absent V
 	switch old := t.get(key); {
@@ -60,12 +60,12 @@ func (t tree[K, V]) values() iter.Seq[V] {
 	return func(yield func(V) bool) { t.root.walk(yield) }
 }
 
-// diff yields, in key order, the old and new value of each key whose value differs in since.
+// diff yields, in key order, the old and new value of each key whose value differs between since and t.
 func (t tree[K, V]) diff(since tree[K, V]) iter.Seq2[V, V] {
 	return func(yield func(V, V) bool) { since.root.diff(t.root, yield) }
 }
 
-// outranks reports whether n belongs closer to the root than other. A nil node is below all others.
+// outranks reports whether n belongs closer to the root than other. A nil node has the lowest priority.
 func (n *treeNode[K, V]) outranks(other *treeNode[K, V]) bool {
 	return n != nil && (other == nil || n.priority > other.priority || n.priority == other.priority && n.key < other.key)
 }
@@ -89,7 +89,7 @@ func (n *treeNode[K, V]) insert(leaf *treeNode[K, V]) *treeNode[K, V] {
 	return n.withChildren(n.left, n.right.insert(leaf))
 }
 
-// remove removes a key that is present.
+// remove returns the subtree without key, which must be present.
 func (n *treeNode[K, V]) remove(key K) *treeNode[K, V] {
 	switch {
 	case key == n.key:
@@ -100,7 +100,7 @@ func (n *treeNode[K, V]) remove(key K) *treeNode[K, V] {
 	return n.withChildren(n.left, n.right.remove(key))
 }
 
-// split divides a subtree at a key that is absent.
+// split divides a subtree into the keys below and above key, which must be absent.
 func (n *treeNode[K, V]) split(key K) (less, greater *treeNode[K, V]) {
 	switch {
 	case n == nil:
@@ -113,7 +113,7 @@ func (n *treeNode[K, V]) split(key K) (less, greater *treeNode[K, V]) {
 	return n.withChildren(n.left, less), greater
 }
 
-// join is the inverse of split.
+// join merges two subtrees. Every key in n must be less than every key in greater.
 func (n *treeNode[K, V]) join(greater *treeNode[K, V]) *treeNode[K, V] {
 	switch {
 	case n == nil || greater == nil:
@@ -128,8 +128,8 @@ func (n *treeNode[K, V]) walk(yield func(V) bool) bool {
 	return n == nil || n.left.walk(yield) && yield(n.value) && n.right.walk(yield)
 }
 
-// diff compares two subtrees that cover the same key range. If their roots differ, the key with
-// the higher priority is absent from the other subtree, because it would be the root there too.
+// diff compares two subtrees that cover the same key range. If their root keys differ, the root key with the higher
+// priority must be absent from the other subtree; otherwise that key would be the root of both.
 func (n *treeNode[K, V]) diff(next *treeNode[K, V], yield func(V, V) bool) bool {
 	var absent V
 	switch {

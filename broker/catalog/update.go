@@ -3,12 +3,12 @@ package catalog
 // Change lists the settings to update. A nil field is left unchanged. The name, durability and routing are
 // immutable.
 type Change struct {
-	Shards    *uint32    `json:"shards,omitempty"` // can only increase
+	Shards    *uint32    `json:"shards,omitempty"` // new shard count; can only increase
 	Retention *Retention `json:"retention,omitempty"`
 	Queue     *Queue     `json:"queue,omitempty"`
 	TailBytes *int64     `json:"tail_bytes,omitempty"`
 	Fsync     *Fsync     `json:"fsync,omitempty"`
-	Owner     *Owner     `json:"owner,omitempty"` // a zero Owner removes the owner
+	Owner     *Owner     `json:"owner,omitempty"` // new owner; a zero Owner clears the owner
 	// If is a precondition. A mismatch causes ErrConflict, unless the stream already has the requested Owner.
 	If Condition `json:"if,omitzero"`
 	// FinishRestore clears Restore.Pending. It requires command version 5.
@@ -18,13 +18,12 @@ type Change struct {
 	Cache       *CacheLimits `json:"cache,omitempty"`
 }
 
-// ownerAlreadySet reports whether the stream already has the requested owner. A change that is retried after
-// an unknown outcome must not conflict with itself.
+// ownerAlreadySet reports whether the stream already has the requested owner. A retried ownership change then succeeds,
+// even though its precondition names the previous owner.
 func (ch Change) ownerAlreadySet(e *Entry) bool {
 	return ch.Owner != nil && *ch.Owner == e.Owner && (ch.If.Incarnation == "" || ch.If.Incarnation == e.Incarnation)
 }
 
-// apply returns s with the change applied.
 func (ch Change) apply(s StreamSpec) StreamSpec {
 	if ch.Shards != nil {
 		s.Shards = *ch.Shards
@@ -50,7 +49,7 @@ func (ch Change) apply(s StreamSpec) StreamSpec {
 	return s
 }
 
-// Update changes a stream's settings or owner. It writes nothing if they already have the requested values.
+// Update changes a stream's settings or owner. It writes nothing if the stream already has the requested values.
 func (c *Catalog) Update(n Name, ch Change) (Entry, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,14 +13,14 @@ import (
 // per-shard state and record metadata.
 const VersionShardState = 6
 
-// latestVersions has the highest version of each command that has more than one.
+// latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.
 var latestVersions = map[Kind]int{
 	FoundCluster{}.kind(): 2, SetSettings{}.kind(): 2, ImportStreams{}.kind(): 6,
 	CreateStream{}.kind(): 6, UpdateStream{}.kind(): 6, SealStream{}.kind(): 2,
 }
 
-// CommandVersion returns the version in which a command is encoded. Requires returns the capability that must
-// be enabled before it is proposed.
+// CommandVersion returns the version in which a command is encoded. See Requires for the capability that must be
+// enabled before the command is proposed.
 func CommandVersion(cmd Command) int {
 	switch {
 	case usesCacheOrCompression(cmd):
@@ -83,7 +83,6 @@ func usesRejectNew(cmd Command) bool {
 	return false
 }
 
-// usesCacheOrCompression reports whether a command uses the fields of version 6.
 func usesCacheOrCompression(cmd Command) bool {
 	switch c := cmd.(type) {
 	case ImportStreams:

@@ -8,9 +8,9 @@ type step struct {
 	group    int
 }
 
-// balance equalizes load by moving one unit at a time along a path of steps, from a broker to one whose load
-// is more than a unit lower. findGroup returns a group that permits a step between two brokers, or a negative
-// number. apply applies all steps of a path, or none if they conflict.
+// balance equalizes the brokers' load. It repeatedly moves one unit along a path of steps, from a broker to another
+// broker whose load is more than a unit lower. findGroup returns a group that permits a step between two brokers, or a
+// negative number. apply applies all steps of a path, or none if the steps conflict.
 func balance(nodes []string, load map[string]int, unit int, findGroup func(from, to string) int, apply func([]step) bool) {
 	for improved := true; improved; {
 		improved = false

@@ -7,10 +7,9 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// brokers is the set of brokers that can receive assignments: those that are not draining, or all if every
-// broker is.
+// brokers is the set of brokers that can receive assignments. It excludes draining brokers, unless all are draining.
 type brokers struct {
-	nodes []string // sorted with compareByOrdinal
+	nodes []string // node ids, sorted with compareByOrdinal
 	zone  map[string]string
 	down  map[string]bool
 }
@@ -40,7 +39,6 @@ func (b *brokers) has(node string) bool {
 	return ok
 }
 
-// upNodes returns the nodes that are not down.
 func (b *brokers) upNodes() []string {
 	return slices.DeleteFunc(slices.Clone(b.nodes), func(n string) bool { return b.down[n] })
 }

@@ -12,7 +12,7 @@ import (
 func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	spec = spec.Normalized()
 	if spec.Shards <= from || spec.Shards > catalog.MaxShards {
-		return nil // the catalog reports the invalid shard count
+		return nil // the catalog rejects the invalid shard count later
 	}
 	out := make([]catalog.ShardPlace, 0, spec.Shards-from)
 	if spec.Durability == catalog.Quorum {
@@ -41,16 +41,16 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	return out
 }
 
-// GroupOf returns a shard's Raft group, from 1 to groups, or 0 if groups is 0. A stream's shards use
-// consecutive groups, so that as few as possible share one.
+// GroupOf returns a shard's Raft group, from 1 to groups, or 0 if groups is 0. A stream's shards use consecutive
+// groups, so that as few shards as possible share a group.
 func GroupOf(n catalog.Name, shard, groups uint32) uint32 {
 	if groups == 0 {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(n.String())) // never fails
+	_, _ = h.Write([]byte(n.String())) // hash writes never fail
 	x := h.Sum64()
-	x ^= x >> 33 // mix, because FNV's low bits are poorly distributed
+	x ^= x >> 33 // mix the hash, because FNV's low bits are poorly distributed
 	x *= 0xff51afd7ed558ccd
 	x ^= x >> 33
 	return uint32((x+uint64(shard))%uint64(groups)) + 1

@@ -6,9 +6,9 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// voterCount returns a group's number of voters. An even number tolerates no more failures than the next lower odd
-// number and needs a larger majority, so it is rounded down. Two is the exception, because it provides a
-// second copy.
+// voterCount returns the number of voters that a group should have. An even count is rounded down, because it tolerates
+// no more failures than the next lower odd count and needs a larger majority. A count of two is kept, because it
+// provides a second copy of the data.
 func voterCount(wanted, available int) int {
 	n := max(1, min(wanted, available))
 	if n > 2 && n%2 == 0 {
@@ -17,7 +17,7 @@ func voterCount(wanted, available int) int {
 	return n
 }
 
-// groupTargets returns the new targets of the groups whose target must change.
+// groupTargets returns a new target (list of assigned brokers) for each group whose assignment must change.
 func groupTargets(v View) []catalog.GroupTarget {
 	b := brokersOf(v)
 	if len(b.nodes) == 0 {
@@ -72,7 +72,7 @@ func (b *brokers) balanceReplicas(sets [][]string, dataGroups []int, load map[st
 		if i < 0 || slices.Contains(set, to) {
 			return nil
 		}
-		// Append the new broker, because it has no data yet and should not be the preferred leader.
+		// Put the new broker last, because it has no data yet and should not be the preferred leader.
 		out := append(slices.Delete(slices.Clone(set), i, i+1), to)
 		if !b.evenlySpread(out) {
 			return nil

@@ -2,9 +2,9 @@ package placement
 
 import "slices"
 
-// balanceLeaders equalizes the number of preferred leaderships per broker by reordering the replica sets. The
-// metadata group's preferred leader does not change. That leadership has half the weight of the others, so the
-// brokers' counts differ by at most one whether or not it is included.
+// balanceLeaders equalizes the number of preferred leaderships per broker by reordering the replica sets. The metadata
+// group's preferred leader does not change. Leading the metadata group counts as half a leadership, so the brokers'
+// counts differ by at most one whether or not that group is counted.
 func balanceLeaders(nodes []string, sets [][]string, dataGroups []int) {
 	const unit = 2
 	leads := make(map[string]int)
@@ -23,7 +23,7 @@ func balanceLeaders(nodes []string, sets [][]string, dataGroups []int) {
 		return -1
 	}
 	balance(nodes, leads, unit, findGroup, func(path []step) bool {
-		for _, s := range path { // the steps have distinct source brokers, and therefore distinct groups
+		for _, s := range path { // no two steps change the same group, because each starts at a different leader
 			set := slices.Clone(sets[s.group])
 			i := slices.Index(set, s.to)
 			set[0], set[i] = set[i], set[0]

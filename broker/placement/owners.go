@@ -23,8 +23,8 @@ func ownerLoad(s *catalog.State) map[string]int {
 	return load
 }
 
-// moveCandidates yields the streams that may need a move started or cancelled. Every stream is
-// visited only while a draining or removed broker still owns shards.
+// moveCandidates yields the streams that may need a migration started or cancelled. It scans all streams only while a
+// draining or removed broker still owns shards.
 func moveCandidates(s *catalog.State, b *brokers) iter.Seq[*catalog.Entry] {
 	staying := 0
 	for _, node := range b.nodes {

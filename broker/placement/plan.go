@@ -12,7 +12,7 @@ type View struct {
 
 // Changes is the set of catalog changes that a plan requires.
 type Changes struct {
-	// Targets are the groups whose target changes.
+	// Targets are the new assignments of the groups whose assigned brokers change.
 	Targets []catalog.GroupTarget
 	// Cancels are migrations whose destination is draining or removed. Apply them before Moves.
 	Cancels []catalog.MoveShard

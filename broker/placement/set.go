@@ -39,7 +39,6 @@ func (b *brokers) removeReplica(set []string, node string, load map[string]int) 
 	return slices.DeleteFunc(slices.Clone(set), func(x string) bool { return x == node })
 }
 
-// countInZone counts the replicas of set that are in a zone.
 func (b *brokers) countInZone(set []string, zone string) int {
 	n := 0
 	for _, node := range set {
@@ -50,8 +49,8 @@ func (b *brokers) countInZone(set []string, zone string) int {
 	return n
 }
 
-// pickReplicaToRemove returns the replica to remove: the one on the most loaded broker of the zone with the most
-// replicas. In a tie it spares the preferred leader.
+// pickReplicaToRemove returns the most loaded broker of set in the zone with the most replicas. In a tie, it avoids
+// choosing the preferred leader.
 func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string {
 	worst := 0
 	for i := range set {
@@ -71,8 +70,7 @@ func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string 
 	return set[worst]
 }
 
-// pickBrokerToAdd returns the broker to add to set: the least loaded candidate in the zone with the fewest
-// replicas.
+// pickBrokerToAdd returns the least loaded candidate in the zone where set has the fewest replicas.
 func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) string {
 	free := slices.DeleteFunc(slices.Clone(from), func(n string) bool { return slices.Contains(set, n) })
 	best := ""
@@ -87,7 +85,8 @@ func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) strin
 	return best
 }
 
-// evenlySpread reports whether no zone has at least two more replicas than a zone that could accept another.
+// evenlySpread reports whether set is spread evenly over the zones. A set is uneven if one zone has at least two more
+// replicas than another zone that still has a broker outside the set.
 func (b *brokers) evenlySpread(set []string) bool {
 	most := 0
 	for _, n := range set {
