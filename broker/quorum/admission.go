@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/broker/internal/lineage"
 )
 
-// historyProtocol is the version of history checks. A dialer offers it in the connection's
-// target, and the acceptor confirms it in the ID of its hello. Earlier releases ignore both.
+// historyProtocol is the version of the protocol with which servers compare log histories. A dialer offers the version
+// in its dial target, and the acceptor confirms it in the hello frame's id. Earlier releases ignore both.
 const historyProtocol = 1
 
 // maxAdmittedLeaders limits the number of leaders whose history a replica remembers.
@@ -25,7 +25,8 @@ func formatHistoryOffer(process uint64) string {
 	return fmt.Sprintf(" h%d:%x", historyProtocol, process)
 }
 
-// parseHistoryOffer returns the dialer's process ID, or 0 if it does not offer history checks.
+// parseHistoryOffer returns the dialer's process ID from a dial target, or 0 if the dialer does not offer history
+// checks.
 func parseHistoryOffer(target string) uint64 {
 	for field := range strings.FieldsSeq(target) {
 		if text, ok := strings.CutPrefix(field, fmt.Sprintf("h%d:", historyProtocol)); ok {
@@ -37,16 +38,17 @@ func parseHistoryOffer(target string) uint64 {
 	return 0
 }
 
-// admission withholds a leader's requests from raft until its history has been accepted.
+// admission withholds a leader's requests from raft until this replica has accepted that leader's log history.
 type admission struct {
 	mu      sync.Mutex
 	leaders map[leaderTerm]*lineage.History
 
-	rejected        atomic.Bool      // the most recently presented history was rejected
+	rejected        atomic.Bool      // whether the most recently received history was rejected
 	followedHistory *lineage.History // history of the last leader whose request was passed to raft; used only by inbox.loop
 }
 
-// leaderTerm identifies a leader by its process, because a restored server can repeat a term.
+// leaderTerm identifies a leader by process and term. The term alone is not enough, because a server that was restored
+// from a backup can repeat a term.
 type leaderTerm struct{ processID, term uint64 }
 
 func (a *admission) get(l leaderTerm) *lineage.History {
@@ -60,13 +62,13 @@ func (a *admission) set(l leaderTerm, h *lineage.History) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.leaders == nil || a.leaders[l] == nil && len(a.leaders) >= maxAdmittedLeaders {
-		a.leaders = map[leaderTerm]*lineage.History{} // an active leader presents its history again
+		a.leaders = map[leaderTerm]*lineage.History{} // forgetting all leaders is safe, because an active leader resends its history
 	}
 	a.leaders[l] = h
 	a.rejected.Store(h == nil)
 }
 
-// onHistory responds to a leader's history. It does not wait for the disk.
+// onHistory accepts or rejects the log history that a leader has sent. It does not wait for the disk.
 func (g *Group) onHistory(c *inbound, f frame) {
 	d := decoder{b: f.body}
 	from := leaderTerm{c.processID, d.uint()}
@@ -84,15 +86,15 @@ func (g *Group) onHistory(c *inbound, f frame) {
 	c.respond(f, frameOK, appendUints(nil, flagIf(accepted != nil, flagSuccess), g.sessionID, ours.Commit))
 }
 
-// isLeaderAdmitted reports whether the leader of a term has presented an acceptable history.
-// Leaders of earlier releases cannot present one and are trusted.
+// isLeaderAdmitted reports whether this replica has accepted the history of a term's leader. Leaders of earlier
+// releases cannot send a history and are trusted.
 func (g *Group) isLeaderAdmitted(c *inbound, term uint64) bool {
 	return !g.diverged.Load() && (c.processID == 0 || g.admission.get(leaderTerm{c.processID, term}) != nil)
 }
 
-// admitWrite returns errUnverified unless a leader may change the log. It compares the
-// histories again when the leader changes, because another one may have written in between.
-// commit is the commit index that the request implies.
+// admitWrite returns errUnverified unless a leader may change the log. When the leader changes, admitWrite compares the
+// histories again, because another leader may have written since the first comparison. commit is the commit index that
+// the request implies.
 func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 	from := leaderTerm{c.processID, term}
 	h := g.admission.get(from)
@@ -104,7 +106,7 @@ func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 		return errUnverified
 	}
 	g.admission.followedHistory = h
-	if term < g.raft.CurrentTerm() { // raft rejects the request
+	if term < g.raft.CurrentTerm() { // raft itself rejects a request from an old term
 		return nil
 	}
 	if h != nil {
@@ -132,8 +134,8 @@ func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool
 	return request, !g.diverged.Load() && ours.Accepts(theirs), nil
 }
 
-// bindToLeader syncs the first commit of a leader's term before the follower acknowledges
-// further entries. A majority then rejects other histories even after a power failure.
+// bindToLeader syncs the first commit index of a leader's term to disk before this follower acknowledges further
+// entries. A majority then rejects leaders with a conflicting history, even after a power failure.
 func (g *Group) bindToLeader(term, commit uint64) {
 	if term <= g.commitFile.syncedTerm.Load() {
 		return

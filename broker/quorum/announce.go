@@ -10,13 +10,12 @@ import (
 // announceDelay is how long a leader waits for new entries to carry the commit index before sending it separately.
 const announceDelay = 3 * time.Millisecond
 
-// announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends it
-// only with the next entries or after Timings.Commit, which is long because idle groups also send at that
-// interval.
+// announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends the index
+// only with the next entries or after Timings.Commit. That interval is long, because idle groups also send at it.
 type announcer struct {
 	g       *Group
-	leading atomic.Bool   // as last reported by the leadership loop
-	wake    chan struct{} // capacity 1
+	leading atomic.Bool   // whether this server leads, as last reported by the leadership loop
+	wake    chan struct{} // signals that an announcement is due; capacity 1
 }
 
 func newAnnouncer(g *Group) *announcer { return &announcer{g: g, wake: make(chan struct{}, 1)} }
@@ -32,8 +31,8 @@ func (a *announcer) notify() {
 	}
 }
 
-// onFollowerAck is called when a follower acknowledges entries. A follower that is slower than the majority
-// was skipped by the last announcement, because it lacked the entry.
+// onFollowerAck schedules an announcement if a follower that acknowledged entries has not been sent the commit index.
+// The last announcement skipped any follower that did not have the committed entry yet.
 func (a *announcer) onFollowerAck(id raft.ServerID, term uint64) {
 	if f, ok := a.g.trans.progress.lookup(id, term); ok && f.sentCommit < a.g.raft.CommitIndex() {
 		a.notify()
@@ -56,7 +55,7 @@ func (a *announcer) loop() {
 		case <-a.g.closing:
 			return
 		}
-		if a.g.raft.CommitIndex() != commit { // entries are flowing, and each carries the commit index
+		if a.g.raft.CommitIndex() != commit { // more entries were committed, and their requests carry the commit index; check again later
 			a.notify()
 			continue
 		}
@@ -64,8 +63,8 @@ func (a *announcer) loop() {
 	}
 }
 
-// announce sends the commit index to the followers that have the committed entry but have not been sent its
-// index. It does not wait for their responses.
+// announce sends the commit index to the followers that have the committed entry but do not know that it is committed.
+// announce does not wait for responses.
 func (a *announcer) announce() {
 	g := a.g
 	term, commit := g.raft.CurrentTerm(), g.raft.CommitIndex()

@@ -6,7 +6,8 @@ import "github.com/hashicorp/raft"
 // barriers) never reach the state machine, so those that directly follow the last applied entry count as
 // applied.
 func (g *Group) appliedIndex(commit uint64) uint64 {
-	at := max(g.fsm.applied.Load(), g.internalApplied.Load(), g.log.snapshotIndex()) // compacted entries cannot be inspected
+	// Start at the snapshot or later, because compacted entries cannot be inspected.
+	at := max(g.fsm.applied.Load(), g.internalApplied.Load(), g.log.snapshotIndex())
 	from := at
 	for at < commit {
 		m, ok := g.log.metaAt(at + 1)

@@ -17,13 +17,11 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// boltState is a StateStore in a raft-boltdb file. The file contains no log entries, so it stays at a few
-// pages with a negligible free list.
+// boltState is a StateStore in a raft-boltdb file. The file contains no log entries, so it stays a few pages long.
 type boltState struct{ store *raftboltdb.BoltStore }
 
 var errBoltPanic = errors.New("bolt panicked")
 
-// openBolt opens or creates the file.
 func openBolt(path string) (StateStore, error) {
 	err := checkBoltFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,7 +57,7 @@ func openBoltFile(path string) (StateStore, error) {
 	err := catchPanic(func() (err error) {
 		b.store, err = raftboltdb.New(raftboltdb.Options{
 			Path: path,
-			// Persist the free list. Otherwise bolt rebuilds it in its own goroutine, where a panic on a
+			// Persist the free list. Otherwise bolt rebuilds the list in a goroutine of its own, where a panic on a
 			// corrupt file would crash the process.
 			BoltOptions: &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, NoStatistics: true},
 		})
@@ -99,15 +97,15 @@ func (b boltState) Set(key string, value []byte) error {
 
 func (b boltState) Close() error { return catchPanic(b.store.Close) }
 
-// checkBoltFile validates a file's meta pages before bolt opens it, for two reasons. bolt maps the file using
-// the sizes stored in it. It also falls back to the older of its two meta pages if the newer is corrupt, which
-// could undo a vote. A crash corrupts neither page, because each one's content fits in one sector.
+// checkBoltFile validates a file's two meta pages before bolt opens the file, for two reasons. First, bolt maps the
+// file using the sizes in those pages. Second, bolt falls back to the older page if the newer is corrupt, which could
+// undo a vote. A crash corrupts neither page, because each page's content fits in one sector.
 func checkBoltFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = f.Close() }() // opened read-only
+	defer func() { _ = f.Close() }() // a read-only file loses nothing if Close fails
 	info, err := f.Stat()
 	if err != nil {
 		return err
@@ -134,7 +132,6 @@ const (
 	boltMetaBytes  = 64 // size of bolt's meta struct, whose last 8 bytes are its checksum
 )
 
-// validBoltMeta reports whether a meta page matches its checksum.
 func validBoltMeta(head []byte) bool {
 	sum := fnv.New64a()
 	_, _ = sum.Write(head[:boltMetaBytes-8])

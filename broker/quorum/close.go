@@ -15,7 +15,7 @@ const (
 // returns an error and the shutdown continues once the disk or the state machine responds. The group cannot be
 // reopened until then.
 func (g *Group) Close(ctx context.Context) error {
-	g.closeOnce.Do(func() { go g.shutdown(ctx) }) // g.closed signals completion
+	g.closeOnce.Do(func() { go g.shutdown(ctx) }) // shutdown closes g.closed when it is done
 	select {
 	case <-g.closed:
 		return nil
@@ -42,8 +42,8 @@ func (g *Group) shutdown(ctx context.Context) {
 	if i, ok := g.cfg.Machine.(Interrupter); ok {
 		i.Interrupt()
 	}
-	// From here on nothing is written, applied or sent, so the stores may return inaccurate results to unblock
-	// raft.
+	// From here on nothing is written, applied or sent. The stores can therefore safely return inaccurate results to
+	// unblock raft, such as success for a write that they skipped.
 	future := g.raft.Shutdown()
 	g.log.close()
 	g.stable.interrupt()

@@ -9,7 +9,7 @@ import (
 
 var errMalformedFrame = errors.New("quorum: malformed frame")
 
-// decoder parses a frame body. After the first error it returns zero values, and end reports the error.
+// decoder parses a frame body. After the first error it returns zero values, and the end method returns the error.
 type decoder struct {
 	b      []byte
 	failed bool
@@ -44,7 +44,6 @@ func (d *decoder) end() error {
 	return nil
 }
 
-// appendUints appends each value as a uvarint.
 func appendUints(b []byte, values ...uint64) []byte {
 	for _, v := range values {
 		b = binary.AppendUvarint(b, v)
@@ -62,9 +61,9 @@ const (
 	flagNoBackoff  = 1 << 1
 	flagTransfer   = 1 << 2
 	flagAbsent     = 1 << 3 // the responder does not have the group open
-	flagRetry      = 1 << 4 // the responder cannot acknowledge the term yet
-	flagUnverified = 1 << 5 // the leader must present its history
-	flagFloor      = 1 << 6 // the voter enforces its vote floor
+	flagRetry      = 1 << 4 // the responder has not stored the term yet; retry
+	flagUnverified = 1 << 5 // the leader must send its log history first
+	flagFloor      = 1 << 6 // the voter enforces its vote floor (see floor.go)
 )
 
 func flagIf(on bool, value uint64) uint64 {
@@ -137,7 +136,6 @@ func decodeVote(body []byte, from []byte) (*raft.RequestVoteRequest, error) {
 	return v, d.end()
 }
 
-// encodeInstallResponse encodes the response to a snapshot install.
 func encodeInstallResponse(term uint64, success bool) []byte {
 	return appendUints(nil, term, flagIf(success, flagSuccess))
 }
@@ -170,7 +168,7 @@ func decodeInstall(body []byte, from []byte) (*raft.InstallSnapshotRequest, []by
 	return i, manifest, nil
 }
 
-// validEntry rejects entries that would make raft panic.
+// validEntry reports whether raft can handle an entry without panicking.
 func validEntry(l *raft.Log) bool {
 	if l.Index == 0 || l.Term == 0 {
 		return false
@@ -185,7 +183,7 @@ func validEntry(l *raft.Log) bool {
 	}
 }
 
-// validConfiguration rejects an encoded configuration that is empty or would make raft panic.
+// validConfiguration reports whether an encoded configuration has servers and decodes without a panic.
 func validConfiguration(b []byte) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	return len(raft.DecodeConfiguration(b).Servers) > 0

@@ -15,28 +15,28 @@ import (
 const (
 	commitFileName = "commit"
 	commitMagic    = "FLXQCM01"
-	// These intervals limit how far the file lags after a process crash and a power failure.
-	// The write delays the apply path, so it must be rare.
+	// These intervals limit how stale the file is after a process crash (write) and a power failure (sync). Writing the
+	// file delays the apply path, so writes must be rare.
 	commitWriteInterval = 100 * time.Millisecond
 	commitSyncInterval  = 5 * time.Second
 )
 
-// commitFile persists a lower bound of the commit index, which raft forgets at a restart. It
-// distinguishes applied entries from an uncommitted tail. A stale or missing value is safe
-// for Raft and only weakens divergence detection, so a failed write does not stop the group.
+// commitFile persists a lower bound of the commit index, which raft forgets at a restart. The bound separates committed
+// entries from an uncommitted tail. A stale or missing value is safe for Raft and only weakens divergence detection, so
+// a failed write does not stop the group.
 type commitFile struct {
 	g *Group
 
-	index      atomic.Uint64 // highest known commit; written under mu
-	written    atomic.Uint64 // index in the file; written under mu
-	synced     atomic.Uint64 // index on stable storage
+	index      atomic.Uint64 // highest known commit index; written under mu
+	written    atomic.Uint64 // commit index last written to the file; written under mu
+	synced     atomic.Uint64 // commit index last synced to disk
 	syncedTerm atomic.Uint64 // latest term whose first commit was synced
 	flushing   atomic.Bool   // a background flush is running
-	lastSync   time.Time     // used only by the node's ticker
+	lastSync   time.Time     // time of the last periodic sync; used only by the node's ticker
 
 	mu        iolock.Mutex
 	term      uint64   // term of the entry at index
-	file      vfs.File // nil before the first write
+	file      vfs.File // the open commit file; nil before the first write
 	lastWrite time.Time
 }
 
@@ -68,8 +68,8 @@ func openCommitFile(g *Group) *commitFile {
 
 func (c *commitFile) path() string { return filepath.Join(c.g.n.groupDir(c.g.id), commitFileName) }
 
-// advance records that a stored entry is committed. The first commit of each term is synced
-// before advance returns: it binds this replica to the leader's history.
+// advance records that a stored entry is committed. The first commit of each term is synced before advance returns, so
+// that this replica rejects conflicting histories even after a power failure.
 func (c *commitFile) advance(index, term uint64) {
 	c.mu.Lock()
 	if index > c.index.Load() {
@@ -86,7 +86,7 @@ func (c *commitFile) advance(index, term uint64) {
 		}
 		c.syncedTerm.Store(term)
 	case due:
-		_ = c.flush(false) // the ticker retries
+		_ = c.flush(false) // the node's ticker retries a failed flush
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// holdDuration is how long a snapshot install prevents compaction after it last reported progress.
+// holdDuration is how long a follower's snapshot install blocks compaction after the follower last reported progress.
 const holdDuration = 30 * time.Second
 
 // compactionHold retains the entries from an index onwards for a follower that is installing a snapshot.
@@ -20,7 +20,8 @@ func (s *logStore) holdEntries(follower string, index uint64) {
 	s.holds[follower] = compactionHold{index: index, until: time.Now().Add(holdDuration)}
 }
 
-// releaseHold makes a hold expire after a short delay, because the follower has yet to receive the entries.
+// releaseHold lets a follower's compactionHold expire after a short delay. The delay gives the follower time to receive
+// the entries that follow the snapshot.
 func (s *logStore) releaseHold(follower string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -30,8 +31,8 @@ func (s *logStore) releaseHold(follower string) {
 	}
 }
 
-// notePressure records that the write-ahead log is full. For pressureDuration, compaction ignores holds and
-// retains no trailing entries.
+// notePressure records that the write-ahead log is full. For pressureDuration, compaction then retains no entries for
+// lagging followers or snapshot installs.
 func (s *logStore) notePressure() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,15 +80,15 @@ func (s *logStore) invalidate() {
 	s.obsolete = true
 }
 
-// purge removes invalidated entries from the store, and must succeed before any other write. It removes them all at
-// once, because the entry that conflicts with the snapshot identifies the later ones as invalid after a restart.
+// purge removes invalidated entries from the store, and must succeed before any other write. All entries are removed at
+// once. After a partial removal, a restart could not tell that the remaining entries conflict with the snapshot.
 func (s *logStore) purge() error {
 	if !s.isObsolete() {
 		return nil
 	}
 	s.purgeMu.Lock()
 	defer s.purgeMu.Unlock()
-	if !s.isObsolete() { // a concurrent call has finished, and the store may have new entries
+	if !s.isObsolete() { // a concurrent purge has finished, and the store may now have valid entries
 		return nil
 	}
 	if err := s.store.TruncateTo(s.store.Last() + 1); err != nil {
@@ -148,8 +149,8 @@ func (s *logStore) compactRetaining(high uint64, trailingBytes int64) error {
 	return nil
 }
 
-// compactionOverdue reports whether the store has invalidated entries, or entries that were retained for holds that have ended.
-// raft compacts only after a snapshot, and an idle group takes none.
+// compactionOverdue reports whether the store has invalidated entries, or entries retained for a snapshot install that
+// has ended. raft would not remove those: it compacts only after a snapshot, and an idle group takes none.
 func (s *logStore) compactionOverdue(now time.Time) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -177,7 +178,7 @@ func (s *logStore) maxRemovableIndex(n int64) uint64 {
 	return s.first + uint64(i) - 1
 }
 
-// entryOverhead is the size accounted for each entry in addition to its data.
+// entryOverhead is the number of bytes added to each entry's data size when the log's size is estimated.
 const entryOverhead = 64
 
 // dropMetasThrough discards the metadata of the entries up to index. The caller must hold s.mu.
@@ -199,7 +200,8 @@ func (s *logStore) dropMetasThrough(index uint64) {
 	s.first += n
 }
 
-// recordSnapshot records a new snapshot, and invalidates the entries if they do not continue it.
+// recordSnapshot records a new snapshot. It invalidates the log if the log ends before the snapshot or conflicts with
+// it.
 func (s *logStore) recordSnapshot(index, term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

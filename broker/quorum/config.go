@@ -31,9 +31,9 @@ type NodeConfig struct {
 	Self Server
 	// Dir contains one directory per group. It is created if it is missing.
 	Dir  string
-	FS   vfs.FS          // for all files except bolt's, which always uses the OS; defaults to vfs.OS
+	FS   vfs.FS          // file system for all files except the bolt file; defaults to vfs.OS
 	WAL  *wal.Log        // stores the groups' entries; the caller closes it after the node
-	Peer *peer.Transport // must not be serving before NewNode registers KindRaft; the caller closes it after the node
+	Peer *peer.Transport // transport to other brokers; start serving it after NewNode, and close it after the node
 
 	// QuarantineDir receives the data of diverged replicas. Defaults to "diverged" next to Dir.
 	QuarantineDir string
@@ -53,8 +53,8 @@ type NodeConfig struct {
 	// use FileState.
 	State func(path string) (StateStore, error)
 
-	// Admit, if set, is called before a command entry is stored. An error counts as a failed
-	// write of the log. It must not block.
+	// Admit, if set, is called before a command entry is stored, and must not block. An error from Admit counts as a
+	// failed write of the log.
 	Admit func(group uint32, data []byte) error
 
 	Metrics Metrics
@@ -67,7 +67,7 @@ type Metrics struct {
 	Proposed   func(group uint32, took time.Duration, err error)
 	Stored     func(group uint32, entries, bytes int, took time.Duration, err error)
 	Snapshot   func(group uint32, took time.Duration, err error)
-	Installed  func(group uint32, took time.Duration, err error) // a follower installed a snapshot
+	Installed  func(group uint32, took time.Duration, err error) // called after a follower installs a snapshot
 	Stuck      func(group uint32, stuck bool)
 }
 

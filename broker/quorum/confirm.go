@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// confirmations batches ConfirmLeader calls. One round is in flight, and later calls share the next.
+// confirmations batches ConfirmLeader calls into heartbeat rounds. At most one round is in flight, and all calls that
+// arrive meanwhile share the next round.
 type confirmations struct {
 	mu      sync.Mutex
 	next    *confirmation
@@ -17,7 +18,7 @@ type confirmations struct {
 
 type confirmation struct {
 	done chan struct{}
-	term uint64 // 0 if the round failed
+	term uint64 // the term that a majority confirmed; 0 if none did
 }
 
 var errUnconfirmed = fmt.Errorf("%w: no majority confirmed the leadership", ErrNotLeader)
@@ -96,10 +97,12 @@ func (g *Group) majorityInTerm(term uint64) bool {
 	return false
 }
 
-// maxTermRequests limits the outstanding requests to one server. Rounds do not wait for a minority.
+// maxTermRequests limits the outstanding requestTerm heartbeats to one server. ConfirmLeader does not wait for a slow
+// minority, so requests to such a server could otherwise accumulate.
 const maxTermRequests = 1024
 
-// requestTerm sends a heartbeat in the background. Unless it returns false, votes receives the outcome.
+// requestTerm sends a heartbeat in the background and reports whether it did. If so, votes later receives whether the
+// server is still in term.
 func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
 	l, err := g.trans.link(addr)
 	if err != nil || l.termRequests.Load() >= maxTermRequests {

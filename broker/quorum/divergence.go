@@ -36,10 +36,10 @@ type divergenceRecord struct {
 	Divergence
 
 	Version     int    `json:"version"`
-	RebuildTo   uint64 `json:"rebuild_to"`             // index of the vote floor
-	RebuildTerm uint64 `json:"rebuild_term,omitempty"` // term of the vote floor; earlier releases omit it
-	Saved       bool   `json:"saved"`                  // the quarantine directory is complete
-	Cleared     bool   `json:"cleared"`                // the replica's log and snapshot are deleted
+	RebuildTo   uint64 `json:"rebuild_to"`             // index that the rebuilt log must reach (the vote floor; see floor.go)
+	RebuildTerm uint64 `json:"rebuild_term,omitempty"` // term of the entry at RebuildTo; earlier releases omit it
+	Saved       bool   `json:"saved"`                  // whether the data has been copied to the quarantine directory
+	Cleared     bool   `json:"cleared"`                // whether the replica's log and snapshot have been deleted
 }
 
 func readDivergence(fsys vfs.FS, dir string) (r divergenceRecord, err error) {
@@ -75,8 +75,8 @@ func (g *Group) recordDivergence(leader string, ours, theirs lineage.History) er
 	return r.write(g.n.cfg.FS, g.n.groupDir(g.id))
 }
 
-// onDiverged handles a leader's confirmation that a majority shares the history that this
-// replica rejected. The replica withdraws from the group until it is opened again.
+// onDiverged handles a leader's confirmation that a majority shares the history that this replica rejected. The replica
+// stops taking part in the group until the group is reopened.
 func (g *Group) onDiverged(from Server, body []byte) error {
 	d := decoder{b: body}
 	session, commit := d.uint(), d.uint()
@@ -85,11 +85,12 @@ func (g *Group) onDiverged(from Server, body []byte) error {
 		return errMalformedFrame
 	}
 	ours := g.history()
-	ours.Commit = min(ours.Commit, commit) // the confirmation does not cover later commits
+	ours.Commit = min(ours.Commit, commit) // the leader's confirmation covers only entries up to commit
 	if g.diverged.Load() || session != g.sessionID || ours.Accepts(theirs) {
 		return nil
 	}
-	// A rollback across membership changes can leave two majorities. Neither may erase the other.
+	// A rollback across membership changes can leave two majorities. Do not quarantine a replica that follows a leader
+	// of its own, because neither majority may erase the other's data.
 	if _, leader := g.raft.LeaderWithID(); leader != "" {
 		return errOtherLeader
 	}

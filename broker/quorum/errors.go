@@ -10,8 +10,8 @@ var (
 	// ErrNotLeader means that this server does not lead the group, or is transferring leadership.
 	// Nothing was appended; retry on the leader.
 	ErrNotLeader = errors.New("quorum: not the leader")
-	// ErrOutcomeUnknown means that leadership was lost or a timeout expired after the entry
-	// was proposed. It may still be committed.
+	// ErrOutcomeUnknown means that leadership was lost or a timeout expired after the entry was proposed. The entry may
+	// still be committed.
 	ErrOutcomeUnknown = errors.New("quorum: outcome unknown")
 	// ErrStuck means that this server's storage or state machine has not responded in time. State.Stuck gives the
 	// cause. Nothing was appended.
@@ -57,7 +57,7 @@ type StuckError struct {
 	Group uint32
 	What  string // the component: "log store", "state store" or "machine"
 	Since time.Time
-	Err   error // the component's last error; nil if it has not returned
+	Err   error // the component's last error; nil if the operation hangs
 }
 
 func (e *StuckError) Error() string {

@@ -10,8 +10,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// FileState returns a NodeConfig.State that stores the values in a JSON file on fsys and replaces it
-// atomically. It is for tests with simulated disks, which bolt cannot use.
+// FileState returns a NodeConfig.State that stores the values in an atomically replaced JSON file on fsys. It is meant
+// for tests with simulated disks, which bolt cannot use.
 func FileState(fsys vfs.FS) func(path string) (StateStore, error) {
 	return func(path string) (StateStore, error) {
 		s := &fileState{fs: fsys, path: path, values: map[string][]byte{}}
@@ -33,7 +33,7 @@ type fileState struct {
 	fs   vfs.FS
 	path string
 
-	mu     iolock.Mutex // held across disk I/O
+	mu     iolock.Mutex // guards values; held across disk I/O
 	values map[string][]byte
 }
 

@@ -11,10 +11,10 @@ import (
 // the election to a voter with more committed entries.
 const electionDeferralTimeouts = 10
 
-// defersElection reports whether a newly opened replica should withhold a pre-vote request,
-// because another voter rejects its history or is running but has not opened the group yet.
-// Two restored replicas would otherwise race the newer one and might discard its records.
-// Safety does not depend on this.
+// defersElection reports whether a newly opened replica should withhold a pre-vote request. It does so while another
+// voter rejects this replica's history, or is running but has not opened the group yet. Two replicas restored from a
+// backup could otherwise win the election and discard the records of a newer third replica. Raft's safety does not
+// depend on this delay.
 func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 	g, election := t.g, t.g.n.cfg.Timings.Election
 	if time.Since(g.openedAt) > electionDeferralTimeouts*election || g.raft.CommitIndex() > 0 {
@@ -24,7 +24,7 @@ func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 	objections, sent := make(chan bool, len(servers)), 0
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && s.ID != target && string(s.ID) != g.n.self && g.n.spawn(func() {
-			b, err := t.sendVoteRequest(framePreVote, s.Address, request) // changes no state
+			b, err := t.sendVoteRequest(framePreVote, s.Address, request) // a pre-vote changes no state on the voter
 			objections <- err == nil && b.term == 0 || errors.Is(err, errGroupNotOpen)
 		}) {
 			sent++

@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// A replica keeps its server ID when it is deleted and assigned again, and when it is quarantined. It has then forgotten
-// entries that it acknowledged, and a server with an outdated configuration still counts it as a voter. This file has
-// the rule that makes that safe:
+// A replica keeps its server ID when it is deleted and assigned again, and when it is quarantined. The replica has then
+// forgotten entries that it acknowledged, but a server with an outdated configuration still counts it as a voter. The
+// following rule keeps elections safe:
 //
 //	A replica that starts with an empty log supports only a log that has reached its vote floor.
 //
-// The floor is the position that a current leader had committed after the replica lost its log. Until a leader has
-// supplied it, the replica supports no log. Support means granting a vote, and for the replica's own log, standing for
-// election. docs/internals/replication.md has the reasoning.
+// The vote floor is a log position that a current leader had committed after the replica lost its log. Until a leader
+// has supplied the floor, the replica supports no log. To support a log means to grant a vote or, for the replica's own
+// log, to stand for election. docs/internals/replication.md has the reasoning.
 
 // position identifies a log by its last entry.
 type position struct{ term, index uint64 }
@@ -23,17 +23,17 @@ var bootstrapPosition = position{term: 1, index: 1}
 
 // reached reports whether a log is at least as up to date as another, in Raft's order.
 func (p position) reached(other position) bool {
-	if other.term == 0 || p.term == other.term { // earlier releases stored no term for a rebuild
+	if other.term == 0 || p.term == other.term { // compare indexes alone if other has no term, as in floors of earlier releases
 		return p.index >= other.index
 	}
 	return p.term > other.term
 }
 
-// mayElect reports whether a replica may support a candidate's log. floor is nil if none is stored. Raft's own
-// conditions apply as well.
+// mayElect reports whether the vote floor lets a replica with log own vote for a candidate's log. floor is nil if no
+// floor is stored. Raft's own voting conditions apply as well.
 func mayElect(floor *position, own, candidate position) bool {
 	if floor == nil {
-		return own.index > 0 // the replica bootstrapped the group, or an earlier release filled its log
+		return own.index > 0 // without a floor, a non-empty log was bootstrapped here or written by an earlier release
 	}
 	return own.reached(*floor) || candidate.reached(*floor)
 }
@@ -43,27 +43,28 @@ func (g *Group) mayVoteFor(candidate position) bool {
 	return mayElect(g.floor.Load(), g.log.position(), candidate)
 }
 
-// mayCampaign reports whether this replica may stand for election. A partial log may end at an old configuration, even
-// one in which this server is the only voter.
+// mayCampaign reports whether this replica may stand for election. A log below the vote floor must not campaign,
+// because it may end at an old configuration, even one in which this server is the only voter.
 func (g *Group) mayCampaign() bool { return g.mayVoteFor(g.log.position()) }
 
 // isEmpty reports whether the replica has neither entries nor a floor.
 func (g *Group) isEmpty() bool { return g.floor.Load() == nil && g.log.position().index == 0 }
 
-// openFloor loads the floor. An empty replica adopts GroupConfig.MinTerm, so that a deposed leader cannot
-// supply the floor.
+// openFloor loads the vote floor. An empty replica also raises its term to GroupConfig.MinTerm, so that a deposed
+// leader cannot supply the floor.
 func (g *Group) openFloor() error {
-	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil { // a floor set by a quarantine is newer
+	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil {
+		// Keep a floor that a quarantine has just set, because it is newer.
 		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
 	}
-	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.isEmpty() || term >= g.cfg.MinTerm { // 0 if none is stored
+	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.isEmpty() || term >= g.cfg.MinTerm { // term is 0 if none is stored
 		return nil
 	}
 	return g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, g.cfg.MinTerm))
 }
 
-// learnFloor stores a leader's term and commit index as the floor of an empty replica. It precedes the first
-// entry. Only the inbox's loop may call it.
+// learnFloor stores a leader's term and commit index as the vote floor of an empty replica. It must run before the
+// replica stores its first entry, and only on the inbox's goroutine.
 func (g *Group) learnFloor(floor position) error {
 	if !g.isEmpty() {
 		return nil

@@ -15,18 +15,18 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// forcedTermStep skips the terms that the other servers may have reached without this one.
-// Clients see terms as generations, which should not decrease.
+// forcedTermStep is added to the term in a forced recovery, to skip the terms that the lost servers may have reached.
+// Clients see terms as shard generations, which should not decrease.
 const forcedTermStep = 1000
 
-// forceSoleVoter appends a configuration with this server as the only member. Raft uses the
-// latest configuration in its log, so the server elects itself and commits every entry it has.
-// Repeating it after an interruption appends another such entry.
+// forceSoleVoter appends a configuration with this server as the only member. Raft uses the latest configuration in its
+// log, so the server elects itself and commits every entry it has. Repeating the call after an interruption appends
+// another such configuration.
 //
 // raft.RecoverCluster is not used because it restores a snapshot into the state machine, and a
 // Machine restores only from another server.
 func (g *Group) forceSoleVoter() error {
-	last, _ := g.log.LastIndex() // never fails
+	last, _ := g.log.LastIndex() // LastIndex never fails
 	last = max(last, g.log.snapshotIndex())
 	if !g.cfg.ForceSoleVoter || last == 0 && len(g.cfg.Bootstrap) == 0 {
 		return nil
@@ -39,7 +39,7 @@ func (g *Group) forceSoleVoter() error {
 		g.quarantined = false
 		g.floor.Store(nil)
 	}
-	term, _ := g.stable.GetUint64([]byte(keyTerm)) // 0 if none is stored
+	term, _ := g.stable.GetUint64([]byte(keyTerm)) // term is 0 if none is stored
 	term += forcedTermStep
 	// Unlike SetUint64, Set returns a storage error instead of retrying.
 	if err := g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, term)); err != nil {
@@ -55,8 +55,8 @@ func (g *Group) forgetDivergence() error {
 	return errors.Join(fsys.Remove(filepath.Join(dir, divergenceFileName)), fsys.SyncDir(dir))
 }
 
-// Recoverable returns the groups that have a history to continue with GroupConfig.ForceSoleVoter.
-// It returns a *DamagedError if the Raft state of any group is corrupt. No group may be open.
+// Recoverable returns the groups that have stored state from which GroupConfig.ForceSoleVoter can recover. It returns a
+// *DamagedError if the Raft state of any group is corrupt. No group may be open.
 func (n *Node) Recoverable() (ids []uint32, err error) {
 	stored, err := n.storedGroups()
 	if err != nil {
@@ -74,8 +74,8 @@ func (n *Node) Recoverable() (ids []uint32, err error) {
 	return ids, nil
 }
 
-// Snapshots returns the state machine's part of the newest snapshot of each group that a forced
-// recovery would continue. dir is NodeConfig.Dir. It changes no files.
+// Snapshots returns the manifest of the newest snapshot of each group that a forced recovery would use. dir is
+// NodeConfig.Dir. Snapshots changes no files.
 func Snapshots(fsys vfs.FS, dir string) (map[uint32][]byte, error) {
 	n := &Node{cfg: NodeConfig{FS: fsys, Dir: dir}}
 	n.cfg.setDefaults()
@@ -96,8 +96,8 @@ func Snapshots(fsys vfs.FS, dir string) (map[uint32][]byte, error) {
 	return snapshots, nil
 }
 
-// Replay passes the newest snapshot of a closed group to m, and then the stored commands, which can precede the snapshot.
-// It includes uncommitted commands, as GroupConfig.ForceSoleVoter does, and modifies nothing.
+// Replay passes a closed group's newest snapshot to m, and then all stored commands, even those that the snapshot
+// covers. Like GroupConfig.ForceSoleVoter, it includes uncommitted commands. It modifies no files.
 func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
 	snapshots, err := Snapshots(fsys, dir)
 	if err != nil {
@@ -122,12 +122,11 @@ func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
 	return nil
 }
 
-// noRemoveFS is a file system whose Remove does nothing.
 type noRemoveFS struct{ vfs.FS }
 
 func (noRemoveFS) Remove(string) error { return nil }
 
-// storedGroups returns the groups that have a directory, except those that Open would empty.
+// storedGroups returns the groups that have a directory, except diverged groups whose data Open would discard.
 func (n *Node) storedGroups() (ids []uint32, _ error) {
 	dirs, err := n.cfg.FS.ReadDir(n.cfg.Dir)
 	if err != nil {

@@ -23,7 +23,7 @@ const (
 	framePreVote    frameKind = 'W'
 	frameInstall    frameKind = 'I'
 	frameTimeoutNow frameKind = 'T'
-	frameHistory    frameKind = 'L' // a leader presents its history
+	frameHistory    frameKind = 'L' // a leader's log history, for the follower to accept or reject
 	frameDiverged   frameKind = 'D' // a majority shares the history that the follower rejected
 	frameOK         frameKind = 'o' // a successful response to the request with the same id
 	frameError      frameKind = 'e' // an error response: a key of errorCodes, or a message
@@ -57,7 +57,7 @@ type frameConn struct {
 	conn net.Conn
 	r    *bufio.Reader
 
-	checksHistory bool // the acceptor confirmed historyProtocol; set when dialing
+	checksHistory bool // whether the acceptor confirmed historyProtocol; set when dialing
 
 	mu iolock.Mutex
 	w  *bufio.Writer
@@ -129,4 +129,4 @@ func readBody(r io.Reader, size int) ([]byte, error) {
 	}
 }
 
-func (c *frameConn) close() { _ = c.conn.Close() } // the reader observes the close
+func (c *frameConn) close() { _ = c.conn.Close() } // a close error is irrelevant; the pending read fails

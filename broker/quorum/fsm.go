@@ -74,8 +74,8 @@ func (f *fsm) entryData(l *raft.Log) ([]byte, bool) {
 	}
 }
 
-// StoreConfiguration receives each committed configuration. Implementing it also makes raft count the entry as
-// applied; otherwise no snapshot could be taken while only the membership changes.
+// StoreConfiguration receives each committed configuration. Because fsm has this method, raft counts configuration
+// entries as applied. Otherwise no snapshot could be taken while only the membership changes.
 func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	f.applied.Store(max(index, f.applied.Load()))
 	f.g.trans.progress.retain(c)
@@ -86,7 +86,7 @@ func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	select {
 	case <-f.g.closing:
-		return nil, ErrClosed // the state may lack dropped entries
+		return nil, ErrClosed // Apply drops entries while the group closes, so the state may be incomplete
 	default:
 	}
 	s, err := f.machine.Snapshot()
@@ -96,10 +96,10 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return fsmSnapshot{Snapshot: s, applied: f.applied.Load()}, nil
 }
 
-// Restore implements raft.FSM. It passes the incoming snapshot to the state machine, and then makes it the
-// newest snapshot.
+// Restore implements raft.FSM. It passes the incoming snapshot to the state machine, and then stores that snapshot as
+// the newest.
 func (f *fsm) Restore(manifest io.ReadCloser) error {
-	defer func() { _ = manifest.Close() }() // an in-memory reader
+	defer func() { _ = manifest.Close() }() // closing an in-memory reader cannot fail
 	index, data := f.g.snaps.incomingManifest()
 	from := f.snapshotSender.Load()
 	if index == 0 || from == nil {
@@ -116,7 +116,6 @@ func (f *fsm) Restore(manifest io.ReadCloser) error {
 	return f.g.snaps.publishIncoming()
 }
 
-// fsmSnapshot adapts a Snapshot to raft.FSMSnapshot.
 type fsmSnapshot struct {
 	Snapshot
 

@@ -31,11 +31,11 @@ type Group struct {
 	announcer  *announcer
 	commitFile *commitFile
 
-	sessionID   uint64 // random for each Open; tags the terms that this server leads
+	sessionID   uint64 // random id of this Open; stored in the first entry of each term that this server leads
 	openedAt    time.Time
 	admission   admission
-	diverged    atomic.Bool              // the replica awaits quarantine
-	quarantined bool                     // the replica has been emptied after a divergence
+	diverged    atomic.Bool              // whether the replica has diverged and awaits quarantine
+	quarantined bool                     // whether the replica was emptied after a divergence
 	floor       atomic.Pointer[position] // minimum log position that this replica may vote for (see floor.go); nil if there is none
 
 	internalApplied atomic.Uint64 // highest internal raft entry that appliedIndex has counted as applied
@@ -53,7 +53,7 @@ type Group struct {
 	closed        chan struct{} // closed when the shutdown is complete
 	closeOnce     sync.Once
 	running       sync.WaitGroup
-	runMu         sync.Mutex // orders calls to spawn before running.Wait
+	runMu         sync.Mutex // ensures that spawn adds no goroutine after running.Wait begins
 }
 
 // Member is one server of a group. A member that is not a voter is a learner, which replicates the log without
@@ -69,15 +69,15 @@ type State struct {
 	Leader      Server
 	LeaderKnown bool
 	Term        uint64
-	Applied     uint64 // includes raft's internal entries
+	Applied     uint64 // last applied index, counting raft's internal entries
 	Commit      uint64
 	Last        uint64
 	LastContact time.Time // last contact with the leader; zero if there was none or this server leads
 	Voter       bool      // this server is a voter in the latest configuration
 	Restoring   bool      // a snapshot is being installed
-	Stuck       error     // a *StuckError, or nil
-	// Unverified means that no leader or election has confirmed the replica's history since
-	// it was opened or rejected a leader. Its data must not be served.
+	Stuck       error     // why the replica is stuck (a *StuckError), or nil
+	// Unverified means that no leader or election has confirmed the replica's history since the replica was opened or
+	// last rejected a leader. The replica's data must not be served.
 	Unverified bool
 	// Diverged means that the history conflicts with the majority's. Close the group and open
 	// it with a new Machine to quarantine and rebuild the replica.
@@ -100,8 +100,8 @@ func (g *Group) State() State {
 	return s
 }
 
-// Leadership is State with only Term, Leading, Leader, LeaderKnown, LastContact and Stuck set. It is cheap enough to call
-// for every request.
+// Leadership is like State, but sets only Term, Leading, Leader, LeaderKnown, LastContact and Stuck. It is cheap enough
+// to call for every request.
 func (g *Group) Leadership() State {
 	s, _ := g.leadership()
 	return s
@@ -123,7 +123,7 @@ func (g *Group) leadership() (s State, leads bool) {
 		s.Leader, err = ParseServer(string(id))
 		s.LeaderKnown = err == nil
 	}
-	// raft learns of a new leader late if its main loop is blocked on the disk or a restore.
+	// Prefer the latest heartbeat, because raft learns of a new leader late if its main loop is blocked on I/O.
 	if h := g.inbox.heartbeat.Load(); h != nil && h.term > s.Term {
 		s.Term, s.Leading, s.Leader, s.LeaderKnown, s.LastContact = h.term, false, h.conn.from, true, h.received
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLog adapts raft's logger to slog, one level lower. Most of raft's errors only report an unreachable
-// peer, and this package logs the important events itself. A disabled level costs one comparison.
+// raftLog adapts raft's logger to slog, and lowers each message's severity by one level. Most of raft's errors only
+// report an unreachable peer, and this package logs the important events itself.
 type raftLog struct {
 	log  *slog.Logger
 	args []any

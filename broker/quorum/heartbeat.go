@@ -9,7 +9,6 @@ import (
 // maxHeartbeats limits the number of groups in one heartbeat frame.
 const maxHeartbeats = 4096
 
-// heartbeat is a heartbeat received from a leader.
 type heartbeat struct {
 	conn     *inbound
 	term     uint64
@@ -46,14 +45,14 @@ func (n *Node) handleHeartbeats(c *inbound, f frame) {
 		if term >= current {
 			g.inbox.putHeartbeat(&heartbeat{conn: c, term: term, received: now})
 		}
-		// A new term is not acknowledged until the main loop has stored it.
+		// A heartbeat with a new term is not acknowledged until raft's main loop has stored that term.
 		flags := flagIf(term == current, flagSuccess) | flagIf(term > current, flagRetry)
 		body = appendUints(body, id, term, current, g.raft.LastIndex(), flags)
 	}
 	c.respond(f, frameOK, body)
 }
 
-// putHeartbeat records the latest heartbeat of the highest term. It never blocks.
+// putHeartbeat records h as the latest heartbeat, unless a higher term was already seen. It never blocks.
 func (b *inbox) putHeartbeat(h *heartbeat) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -74,10 +73,10 @@ func (b *inbox) deliverHeartbeat() {
 // deliverHeartbeatDuring passes an undelivered heartbeat to raft's fast path, so that a
 // slow write or snapshot restore does not let the election timer expire.
 //
-// The fast path checks and sets raft's term and state without synchronizing with the main
-// loop, which can make logs diverge. It is safe only while neither can change. The caller
-// therefore guarantees that the main loop cannot finish handling busy, and this method
-// requires that busy and the heartbeat both carry this follower's current term.
+// The fast path checks and sets raft's term and state without synchronizing with the main loop, which can make logs
+// diverge. The fast path is safe only while the term and state cannot change. busy is the request that the main loop is
+// handling, and the caller guarantees that the main loop cannot finish it. The heartbeat is delivered only if both it
+// and busy carry this follower's current term.
 func (b *inbox) deliverHeartbeatDuring(busy raft.RPC) {
 	var term uint64
 	switch r := busy.Command.(type) {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// heartbeatBatcher coalesces the heartbeats of all groups that this server leads to one follower into one
-// frame per node tick. raft requests ten heartbeats per timeout for each group, and receives the cached
-// response while that is fresh.
+// heartbeatBatcher sends one follower the heartbeats of all groups that this server leads, in one frame per node tick.
+// raft requests ten heartbeats per timeout for each group. Those requests are answered from the follower's cached
+// response while that response is recent.
 type heartbeatBatcher struct {
 	link *link
-	wake chan struct{} // capacity 1
+	wake chan struct{} // signals that raft requested a heartbeat; capacity 1
 
 	mu      sync.Mutex
 	groups  map[uint32]*heartbeatState
@@ -46,8 +46,8 @@ func (t Timings) maxResponseAge() time.Duration { return max(t.Lease, t.tickInte
 // heartbeatRPCTimeout limits the wait for a heartbeat response. It is well above the lease.
 func (t Timings) heartbeatRPCTimeout() time.Duration { return 2 * t.Heartbeat }
 
-// send waits for the next frame. It then returns the follower's cached response if that is fresh, and
-// otherwise waits for the response to that frame.
+// send waits until the next heartbeat frame is sent. It then returns the follower's cached response if that response is
+// recent, and otherwise waits for the response to the new frame.
 func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, closing <-chan struct{}) heartbeatResponse {
 	timings := b.link.node.cfg.Timings
 	now := time.Now()
@@ -84,7 +84,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, 
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if h.sentAt.IsZero() && h.resp.err == nil {
-			return heartbeatResponse{err: errTimeout} // the term has changed
+			return heartbeatResponse{err: errTimeout} // a heartbeat of a newer term has replaced this one
 		}
 		return h.resp
 	case <-closing:
@@ -164,8 +164,8 @@ func (b *heartbeatBatcher) encodeDue(now time.Time) []byte {
 	return body
 }
 
-// handleResponse distributes the response to a frame that was sent at the given time. A lost frame is reported
-// only to the callers that were already waiting, because the next frame may succeed.
+// handleResponse passes the response to a heartbeat frame, sent at the given time, to each group. A lost frame is
+// reported only to the callers that were already waiting, because the next frame may succeed.
 func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

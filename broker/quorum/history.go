@@ -17,20 +17,20 @@ const termIDBytes = 8
 
 var errRebuilding = errors.New("quorum: this replica cannot lead until it has caught up")
 
-// randomID returns a non-zero value that no restored copy of this server can repeat.
+// randomID returns a random non-zero ID. Unlike a counter, it is not repeated by a server restored from a backup.
 func randomID() uint64 {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	return binary.BigEndian.Uint64(b[:]) | 1
 }
 
-// tagTerm adds this leader's ID to the entry that starts its term. raft sets AppendedAt
-// only on entries that it creates locally.
+// tagTerm stores this leader's session ID in the no-op entry that starts its term. Entries received from another leader
+// are skipped; they have no AppendedAt, which raft sets only on entries that it creates locally.
 func (g *Group) tagTerm(first *raft.Log) error {
 	if first.Type != raft.LogNoop || first.AppendedAt.IsZero() {
 		return nil
 	}
-	if !g.mayCampaign() { // a sole voter elects itself without a request
+	if !g.mayCampaign() { // check here too, because a sole voter elects itself without any vote request
 		return errRebuilding
 	}
 	first.Data = binary.BigEndian.AppendUint64(nil, g.sessionID)
@@ -53,18 +53,18 @@ func (g *Group) history() lineage.History {
 	return g.historyAt(max(g.commitFile.index.Load(), g.raft.CommitIndex()))
 }
 
-// historyAt returns the history with the given commit index. The caller reads that index first, so that the entries up
-// to it cannot change during the call.
+// historyAt returns the history with the given commit index. The caller must read that index before the call, so that
+// the entries up to the index cannot change while the history is built.
 func (g *Group) historyAt(commit uint64) lineage.History {
 	h := g.snaps.history()
 	h.Commit = min(max(h.Commit, commit), h.Last)
 	return h
 }
 
-// leaderHistory returns the history that this server writes as the leader of a term.
+// leaderHistory returns this server's history as the leader of term, extended to cover all entries that it will append.
 func (g *Group) leaderHistory(term uint64) lineage.History {
 	h := g.history()
-	if t, _ := h.At(h.Last); t.Number < term { // heartbeats start before the first entry is stored
+	if t, _ := h.At(h.Last); t.Number < term { // heartbeats start before the term's first entry is stored, so add the term
 		h.Terms = append(h.Terms, lineage.Term{Number: term, Start: h.Last + 1, ID: g.sessionID})
 	}
 	h.Last = math.MaxUint64
@@ -73,7 +73,7 @@ func (g *Group) leaderHistory(term uint64) lineage.History {
 
 // history returns the terms of the newest snapshot and of the entries after it.
 func (s *snapStore) history() lineage.History {
-	s.mu.Lock() // prevents compaction beyond the snapshot while the log is read
+	s.mu.Lock() // holding mu prevents compaction beyond the snapshot while the log is read
 	defer s.mu.Unlock()
 	h := lineage.History{Terms: slices.Clone(s.terms)}
 	var term uint64
@@ -93,7 +93,7 @@ func (s *logStore) extendHistory(h *lineage.History, term uint64) {
 		return
 	}
 	for _, m := range s.metas[h.Last+1-s.first:] {
-		if m.term == 0 || m.term < term { // truncated, or left over from before a snapshot install
+		if m.term == 0 || m.term < term { // the entry is deleted, or left over from before a snapshot install
 			return
 		}
 		h.Last++

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// recheckInterval is the interval at which a leader presents its history to every follower again.
+	// recheckInterval is the interval at which a leader resends its log history to every follower.
 	recheckInterval = 30 * time.Second
-	// confirmInterval limits how often a leader commits a barrier for a follower that rejects it.
+	// confirmInterval limits how often a leader commits a barrier for a follower that rejects the leader's history.
 	confirmInterval = time.Second
 )
 
-// withVerification runs a leader's request. If the follower requires the leader's history, it presents the
-// history and repeats the request.
+// withVerification runs a leader's request. If the follower has not accepted the leader's history yet, withVerification
+// sends the history and repeats the request.
 func (t *transport) withVerification(l *link, term uint64, request func() error) error {
 	err := request()
 	if errors.Is(err, errUnverified) {
@@ -27,11 +27,11 @@ func (t *transport) withVerification(l *link, term uint64, request func() error)
 	return err
 }
 
-// presentHistory sends this leader's history to a follower. It returns errUnverified if the follower rejects it.
+// presentHistory sends this leader's history to a follower. It returns errUnverified if the history is rejected.
 func (t *transport) presentHistory(l *link, term uint64) error {
 	g := t.g
 	history := g.leaderHistory(term).Append(nil)
-	if !t.leads(term) { // otherwise the history may include a successor's entries
+	if !t.leads(term) { // after a loss of leadership, the history may include a later leader's entries
 		return ErrNotLeader
 	}
 	f, err := l.senders[connControl].roundTrip(g.n.cfg.Timings.heartbeatRPCTimeout(), frameHistory, g.id, appendUints(nil, term), history)
@@ -45,7 +45,7 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	}
 	accepted, confirm := flags&flagSuccess != 0, false
 	t.progress.update(raft.ServerID(l.name), term, func(f *follower) {
-		if f.sessionID != session { // it restarted, possibly with a shorter log
+		if f.sessionID != session { // the follower restarted, possibly with a shorter log
 			*f = follower{term: term, sessionID: session}
 		}
 		if confirm = !accepted && time.Since(f.lastConfirmAt) >= confirmInterval; confirm {
@@ -65,8 +65,8 @@ func (t *transport) presentHistory(l *link, term uint64) error {
 	return errUnverified
 }
 
-// confirmDivergence commits a barrier after a follower's rejection, which a deposed leader
-// cannot do. Success proves that a majority shares this history, so the follower has diverged.
+// confirmDivergence commits a barrier after a follower has rejected this leader's history. A deposed leader cannot
+// commit, so success proves that a majority shares this history and that the follower has diverged.
 func (t *transport) confirmDivergence(l *link, term, session, commit uint64) error {
 	g := t.g
 	ctx, cancel := context.WithTimeout(g.n.ctx, g.n.cfg.ProposeTimeout)
@@ -103,7 +103,7 @@ func (n *Node) recheckLoop() {
 			g.recheckFollowers()
 		}
 		if len(n.Quarantined()) > 0 {
-			_ = n.scanQuarantine() // the previous list stays until a scan succeeds
+			_ = n.scanQuarantine() // on error, keep the previous list until a scan succeeds
 		}
 	}
 }
@@ -119,12 +119,13 @@ func (g *Group) recheckFollowers() {
 			continue // the member is this server, is unreachable or runs an earlier release
 		}
 		if l, err := g.trans.link(s.Address); err == nil {
-			g.spawn(func() { _ = g.trans.presentHistory(l, term) }) // presentHistory handles a rejection
+			// presentHistory handles a rejection itself; other errors wait for the next recheck.
+			g.spawn(func() { _ = g.trans.presentHistory(l, term) })
 		}
 	}
 }
 
-// withHistory adds this candidate's history to a vote request if the voter supports it.
+// withHistory adds this candidate's history to a vote request if the voter supports history checks.
 func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
 	c, err := l.senders[connControl].connection(2 * t.g.n.cfg.Timings.Election)
 	if err != nil || !c.checksHistory {
@@ -133,8 +134,8 @@ func (t *transport) withHistory(l *link, request []byte) ([]byte, error) {
 	return t.g.history().Append(appendBytes(nil, request)), nil
 }
 
-// AdvanceTerm makes this server a follower in the given term, unless its term is higher.
-// A group that was rolled back uses it to pass a term that is recorded elsewhere.
+// AdvanceTerm makes this server a follower in the given term, unless its own term is higher. It lets a group that was
+// rolled back catch up with a higher term that is recorded elsewhere, such as in the catalog.
 func (g *Group) AdvanceTerm(ctx context.Context, term uint64) error {
 	done := make(chan raft.RPCResponse, 1)
 	rpc := raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}, RespChan: done}

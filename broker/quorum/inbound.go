@@ -21,8 +21,8 @@ type inboundKey struct {
 // maxDisconnected limits the number of servers recorded as disconnected.
 const maxDisconnected = 1024
 
-// register registers a connection and closes the previous one of the same server and kind, which the peer must
-// have abandoned.
+// register records a connection and closes the previous connection of the same server and kind. The peer dials again
+// only after abandoning that connection.
 func (h *inboundConns) register(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	before := h.open[inboundKey{s, kind}]
@@ -45,7 +45,7 @@ func (h *inboundConns) unregister(s Server, kind connKind, c *inbound) {
 	delete(h.open, inboundKey{s, kind})
 	if kind == connControl {
 		if len(h.disconnected) >= maxDisconnected {
-			clear(h.disconnected) // at worst this delays an election slightly
+			clear(h.disconnected) // forgetting a disconnect at worst delays an election slightly
 		}
 		h.disconnected[s] = time.Now()
 	}

@@ -37,8 +37,8 @@ type inbox struct {
 	install *install // the latest queued or running install; nil if there is none
 	wake    chan struct{}
 
-	heartbeat atomic.Pointer[heartbeat] // latest received, nil before the first; written under mu
-	delivered *heartbeat                // latest passed to raft; used only by loop
+	heartbeat atomic.Pointer[heartbeat] // latest received heartbeat; nil before the first; written under mu
+	delivered *heartbeat                // latest heartbeat passed to raft; used only by loop
 }
 
 type request struct {
@@ -47,8 +47,8 @@ type request struct {
 	install *install
 }
 
-// install is a snapshot being installed on this replica. If the leader repeats the request after a broken
-// connection, it waits for the same install.
+// install is a snapshot being installed on this replica. If the leader repeats its request after a broken connection,
+// the repeated request waits for the install that is already running.
 type install struct {
 	term, index uint64
 	from        Server
@@ -124,7 +124,7 @@ func (b *inbox) next() (request, bool) {
 		}
 		b.mu.Unlock()
 		if b.heartbeat.Load() != b.delivered {
-			continue // dispatch may have consumed its signal
+			continue // a heartbeat is pending, but dispatch may have consumed its wake signal
 		}
 		select {
 		case <-b.wake:
@@ -192,7 +192,7 @@ func (b *inbox) handle(r request) ([]byte, error) {
 	}
 }
 
-// appendEntries passes an admitted leader's request to raft. The response is nil only with an error.
+// appendEntries passes a request from a leader with an accepted history to raft. It returns a response or an error.
 func (b *inbox) appendEntries(request *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	a := new(rewriteAppend(*request, b.g.log.view(request.PrevLogEntry)))
 	b.commitAhead(a)
@@ -231,13 +231,13 @@ func (b *inbox) dispatch(rpc raft.RPC, onTick func()) (any, error) {
 	for {
 		select {
 		case incoming <- rpc:
-			// raft responds exactly once, and cannot shut down until that is received.
+			// raft now responds exactly once, and cannot shut down until the response is received, so ignore closing.
 			incoming, closing, wake = nil, nil, b.wake
 		case <-wake:
 			b.deliverHeartbeatDuring(rpc)
 		case a := <-responses:
 			select {
-			case <-b.g.closing: // the stores may have dropped the request's writes
+			case <-b.g.closing: // do not acknowledge, because closing stores may have dropped the request's writes
 				return nil, ErrClosed
 			default:
 				return a.Response, a.Error
@@ -250,8 +250,9 @@ func (b *inbox) dispatch(rpc raft.RPC, onTick func()) (any, error) {
 	}
 }
 
-// handleInstall makes raft install a snapshot. A snapshot that this replica has already passed is acknowledged
-// without installing it. raft would otherwise roll back to it and discard entries that the leader has counted.
+// handleInstall makes raft install a snapshot. If this replica has already applied the snapshot's entries, the request
+// is acknowledged without an install. raft would otherwise roll back to the snapshot and discard entries that the
+// leader has counted as replicated.
 func (b *inbox) handleInstall(r request) {
 	if !slices.ContainsFunc(b.waiters(r.install), func(waiter request) bool { return !waiter.c.closed.Load() }) {
 		b.finishInstall(r.install)
@@ -263,7 +264,7 @@ func (b *inbox) handleInstall(r request) {
 		err = b.g.admitWrite(r.c, i.Term, i.LastLogIndex)
 	}
 	switch {
-	case err != nil: // reported below
+	case err != nil: // the error is sent to the waiters below
 	case i.LastLogIndex <= b.g.raft.AppliedIndex() && i.Term >= b.g.raft.CurrentTerm(): // acknowledge without installing
 	case b.g.log.contains(i.LastLogIndex, i.LastLogTerm):
 		term, done, err = b.commitUpTo(i)
@@ -295,8 +296,8 @@ func (b *inbox) handleInstall(r request) {
 	}
 }
 
-// commitUpTo commits the log up to the last entry of a snapshot instead of installing it. raft would empty the log,
-// including later entries that this replica has acknowledged.
+// commitUpTo commits the log up to a snapshot's last entry, which the log already contains. Installing the snapshot
+// instead would empty the log, including later entries that this replica has acknowledged.
 func (b *inbox) commitUpTo(i *raft.InstallSnapshotRequest) (term uint64, done bool, err error) {
 	response, err := b.appendEntries(&raft.AppendEntriesRequest{
 		RPCHeader: i.RPCHeader, Term: i.Term,
@@ -308,7 +309,7 @@ func (b *inbox) commitUpTo(i *raft.InstallSnapshotRequest) (term uint64, done bo
 	return response.Term, response.Success, nil
 }
 
-// finishInstall stops further requests from joining an install, and returns those that are waiting for it.
+// finishInstall stops further requests from joining an install, and returns the requests that are waiting for it.
 func (b *inbox) finishInstall(i *install) []request {
 	b.mu.Lock()
 	defer b.mu.Unlock()

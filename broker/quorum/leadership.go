@@ -10,7 +10,7 @@ import (
 // stuck group is reported as not leading.
 type leadership struct {
 	g        *Group
-	changes  chan bool     // raft's NotifyCh; raft blocks while it is full
+	changes  chan bool     // raft's NotifyCh; raft blocks while the channel is full
 	wake     chan struct{} // signals that the group became stuck or recovered
 	reported Leadership    // the last reported value; used only by loop
 }
@@ -62,7 +62,7 @@ func (g *Group) handleStuckChange(stuck *StuckError) {
 	}
 	if stuck != nil {
 		g.logger.Error("Raft group is stuck on this broker; another replica can take over leadership", "err", error(stuck))
-		if stuck.Err == nil { // after an error, raft completes the proposals with a more precise result
+		if stuck.Err == nil { // fail proposals only on a hang; after a write error, raft fails them with a more precise error
 			g.proposals.expire(time.Now())
 		}
 	} else {
@@ -74,11 +74,11 @@ func (g *Group) handleStuckChange(stuck *StuckError) {
 	}
 }
 
-// electionTrigger makes a follower start an election promptly. raft checks for leader
-// contact only at random intervals of one to two timeouts. The trigger forces that check
-// when it is due, and earlier if the leader's connection closed, as it does after a crash.
+// electionTrigger makes a follower start an election promptly. raft checks for leader contact only at random intervals
+// of one to two timeouts. The trigger forces that check as soon as the leader has been silent for too long, and earlier
+// if the leader's connection has closed, as it does after a crash.
 type electionTrigger struct {
-	lastContact    time.Time // the leader contact for which stagger was chosen
+	lastContact    time.Time // time of the leader contact for which the random delay stagger was chosen
 	stagger        time.Duration
 	timeoutLowered bool
 }
@@ -97,7 +97,7 @@ func (g *Group) checkLeaderContact(now time.Time) {
 		i.reset(g)
 		i.lastContact, i.stagger = contact, g.n.randomDuration(t.Heartbeat/4)
 	}
-	// Until the limit, only raft's own randomized check applies, because a busy host delays heartbeats.
+	// Wait longer than the heartbeat timeout before forcing raft's check, because a busy host delays heartbeats.
 	limit := t.Heartbeat * 3 / 2
 	if s, err := ParseServer(string(leader)); err == nil && g.n.inbound.isDisconnected(s) {
 		limit = max(t.Lease, t.Heartbeat/2)
@@ -105,8 +105,8 @@ func (g *Group) checkLeaderContact(now time.Time) {
 	if now.Sub(contact) < limit+i.stagger || i.timeoutLowered || !g.isVoter() {
 		return
 	}
-	// Lowering the timeout makes raft check immediately. reset restores it, because a leader derives its
-	// heartbeat interval from it.
+	// Lowering the timeout makes raft check for leader contact immediately. reset restores the timeout, because a
+	// leader derives its heartbeat interval from the timeout.
 	i.timeoutLowered = true
 	c := g.raft.ReloadableConfig()
 	c.HeartbeatTimeout = min(limit, t.loweredHeartbeat())

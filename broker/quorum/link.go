@@ -12,9 +12,9 @@ import (
 	"felix.dev/felix/broker/peer"
 )
 
-// link is this broker's outgoing connections to one other server.
+// link contains this broker's outgoing connections to one other server.
 type link struct {
-	termRequests atomic.Int32 // outstanding calls of requestTerm
+	termRequests atomic.Int32 // number of requestTerm heartbeats in flight
 
 	node       *Node
 	to         Server
@@ -76,7 +76,7 @@ func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 		c.close()
 		return nil, ErrClosed
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout)) // if this fails, so does the read
+	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout)) // if setting the deadline fails, the read fails too
 	hello, err := c.read()
 	_ = conn.SetReadDeadline(time.Time{})
 	if err == nil && (hello.kind != frameHello || len(hello.body) > 0) {
@@ -91,7 +91,7 @@ func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 	return c, nil
 }
 
-// track registers a connection for Close to close, and increments wait if it is not nil. It returns false if
+// track registers a connection so that Node.Close closes it, and adds 1 to wait unless wait is nil. It returns false if
 // the node is closed.
 func (n *Node) track(c net.Conn, wait *sync.WaitGroup) bool {
 	n.mu.Lock()

@@ -24,9 +24,9 @@ type entryStore interface {
 	NoteState(written int, checkpointBytes int64)
 }
 
-// logStore is a group's raft.LogStore. It keeps each entry's term and type in memory, because raft reads them
-// most often. It returns commands without their data, which the transport and the fsm load on demand. Hundreds
-// of entries can therefore wait for a state machine or a follower without using memory.
+// logStore is a group's raft.LogStore. It keeps each entry's term and type in memory, because raft reads those fields
+// most often. Commands are returned without their data, which the transport and the fsm load on demand. Hundreds of
+// entries can therefore wait for a state machine or a follower without using memory.
 type logStore struct {
 	g     *Group
 	store entryStore
@@ -38,21 +38,20 @@ type logStore struct {
 	mu    sync.RWMutex
 	first uint64 // index of metas[0]
 	metas []entryMeta
-	// baseIndex and baseTerm identify the newest snapshot's last entry, which raft may request after it is
-	// compacted.
+	// baseIndex and baseTerm identify the newest snapshot's last entry, which raft may request even after compaction.
 	baseIndex, baseTerm uint64
 	bytes               int64 // data size of all entries in metas
 	bytesSinceSnapshot  int64 // data size of the entries after baseIndex
 	deletedCount        int   // number of deleted entries, which form a suffix of metas
 	holds               map[string]compactionHold
-	limitedByHold       bool // a hold limited the last compaction
-	obsolete            bool // every entry in store is invalid and awaits purge
+	limitedByHold       bool // whether the last compaction retained entries for a snapshot install
+	obsolete            bool // whether every entry in store is invalid and awaits purge
 	pressureAt          time.Time
 	closed              bool
 }
 
-// entryMeta is an entry without its data. Term 0 marks a deleted entry that raft still counts as part of its
-// log. It matches no real entry, so raft eventually overwrites it.
+// entryMeta is an entry without its data. Term 0 marks a deleted entry that raft still counts as part of its log. No
+// real entry has term 0, so raft sees a conflict and eventually overwrites the deleted entry.
 type entryMeta struct {
 	term   uint64
 	termID uint64 // the leader's session ID, on the first entry of a term; otherwise 0
@@ -87,15 +86,15 @@ func openLog(g *Group, store entryStore, baseIndex, baseTerm uint64) (*logStore,
 		}
 		s.appendMeta(metaOf(e.Term, raft.LogType(e.Type), e.Data))
 	}
-	if !s.continuesSnapshot() { // an install was interrupted; purge follows later, because the disk may be full
+	if !s.continuesSnapshot() { // a snapshot install was interrupted; purge the entries later, because the disk may be full now
 		s.invalidate()
 		s.dropMetasThrough(last)
 	}
 	return s, nil
 }
 
-// continuesSnapshot reports whether the entries belong to the snapshot's history. Entries from before an install do not
-// if they end before the snapshot or conflict with it. The caller holds s.mu.
+// continuesSnapshot reports whether the stored entries are consistent with the newest snapshot. Entries left from
+// before a snapshot install are not if they end before the snapshot or conflict with it. The caller must hold s.mu.
 func (s *logStore) continuesSnapshot() bool {
 	switch {
 	case len(s.metas) == 0:
@@ -105,7 +104,7 @@ func (s *logStore) continuesSnapshot() bool {
 	case s.first <= s.baseIndex:
 		return s.metas[s.baseIndex-s.first].term == s.baseTerm
 	}
-	return s.metas[0].term >= s.baseTerm || s.metas[0].term == 0 // term 0: a write is replacing the entry
+	return s.metas[0].term >= s.baseTerm || s.metas[0].term == 0 // term 0 marks an entry that is being overwritten
 }
 
 // appendMeta appends an entry's metadata. The caller must hold s.mu, unless s is not shared yet.
@@ -158,7 +157,6 @@ func (s *logStore) metaAt(index uint64) (entryMeta, bool) {
 	return entryMeta{}, false
 }
 
-// contains reports whether the log has an entry with this index and term.
 func (s *logStore) contains(index, term uint64) bool {
 	m, ok := s.metaAt(index)
 	return ok && m.term == term
@@ -196,8 +194,8 @@ func (s *logStore) load(index, term uint64) ([]byte, error) {
 // StoreLog stores one entry.
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs appends entries, which are durable if it returns nil. It overwrites entries marked as deleted, and
-// any left by a failed append.
+// StoreLogs appends entries, which are durable if StoreLogs returns nil. It overwrites entries that are marked as
+// deleted or were left by a failed append.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -213,7 +211,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	size, offered, err := s.write(logs)
 	stop(err)
 	s.onStored(len(logs), size, time.Since(began), err)
-	if err != nil && offered { // the next leader may commit the followers' copies
+	if err != nil && offered { // followers may have received the entries, and the next leader may commit them
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	return err
@@ -281,7 +279,7 @@ func (s *logStore) markDeletedLocked(from uint64) {
 	}
 }
 
-// hasDeleted reports whether raft counts entries that are deleted. The server must not lead while it does.
+// hasDeleted reports whether raft still counts deleted entries as part of the log. If so, this server must not lead.
 func (s *logStore) hasDeleted() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -312,8 +310,8 @@ func (s *logStore) isClosed() bool {
 	return s.closed
 }
 
-// close makes all later writes fail. raft is shutting down, and may have been told that a term was stored when
-// it was not.
+// close makes all later writes fail. During shutdown, raft may have been told that a term was stored when it was not,
+// so no entry may be stored afterwards.
 func (s *logStore) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,16 +7,15 @@ type Machine interface {
 	// none. The machine's own storage may be ahead of the manifest, because of later entries or an interrupted
 	// Restore.
 	Recover(manifest []byte) error
-	// Apply applies the next committed entry. After Recover, it may receive entries that the machine's storage
-	// already contains. It must not retain or modify data. On the proposing server, Proposal.Wait returns the
-	// result. If Apply takes longer than NodeConfig.AppendTimeout, the group is stuck and gives up its
-	// leadership.
+	// Apply applies the next committed entry, and must not retain or modify data. After Recover, Apply may receive
+	// entries that the machine's storage already contains. On the proposing server, Proposal.Wait returns the result.
+	// If Apply takes longer than NodeConfig.AppendTimeout, the group is stuck and gives up its leadership.
 	Apply(index, term uint64, data []byte) any
 	// Snapshot captures the state after the entries applied so far. It blocks Apply, so it must be fast.
 	Snapshot() (Snapshot, error)
-	// Restore replaces the state with the one that the manifest describes at index, and fetches missing data
-	// from the given server. It may take a long time. After an error it is called again with the same or a
-	// newer manifest, and should reuse the data already fetched.
+	// Restore replaces the state with the one that the manifest describes at index, and fetches missing data from the
+	// given server. Restore may take a long time. After an error, Restore is called again with the same or a newer
+	// manifest, and should reuse the data already fetched.
 	Restore(index uint64, manifest []byte, from Server) error
 }
 
@@ -24,11 +23,11 @@ type Machine interface {
 // Restore must then return promptly, with any result, and entries passed to later calls of Apply are dropped.
 type Interrupter interface{ Interrupt() }
 
-// StateReporter may be implemented by a Machine whose entries supersede each other, so that the
-// write-ahead log reclaims them early.
+// StateReporter may be implemented by a Machine whose entries overwrite the state of earlier entries. The write-ahead
+// log uses the reports to reclaim superseded entries early.
 type StateReporter interface {
-	// ReportState is called after each Apply. It returns the bytes of the entry that were state
-	// writes, and the approximate cost of the next snapshot in bytes.
+	// ReportState is called after each Apply. It returns how many of the entry's bytes were state updates, and the
+	// approximate cost of the next snapshot in bytes.
 	ReportState() (written int, snapshotBytes int64)
 }
 
@@ -44,5 +43,5 @@ type Snapshot interface {
 // Leadership reports that this server has gained or lost the leadership of its group.
 type Leadership struct {
 	Leading bool
-	Term    uint64 // the term in which it leads or last led
+	Term    uint64 // the term in which this server leads or last led
 }

@@ -13,7 +13,6 @@ import (
 // in flight.
 const caughtUpEntries = 128
 
-// removalPollInterval is how often awaitRemoval checks the commit index.
 const removalPollInterval = 5 * time.Millisecond
 
 // Members returns the members of the latest configuration, which may not be committed yet.
@@ -84,7 +83,8 @@ func (g *Group) AddLearner(ctx context.Context, s Server) error {
 		if _, ok := g.member(s); ok {
 			return nil, nil
 		}
-		// A response may have arrived after the server's removal, and it may have deleted its replica since.
+		// Discard stale progress. A late response from a removed server may have recorded progress, and that server may
+		// have deleted its replica since.
 		g.trans.progress.retain(g.raft.GetConfiguration().Configuration())
 		return g.raft.AddNonvoter(raft.ServerID(s.String()), raft.ServerAddress(s.String()), 0, timeout), nil
 	})
@@ -129,8 +129,9 @@ func (g *Group) Remove(ctx context.Context, s Server) error {
 	})
 }
 
-// awaitRemoval delays an entry that leaves its recipient without a vote until the entry is committed. If only that
-// server had the entry when this leader failed, it would neither campaign nor vote for the others' shorter logs.
+// awaitRemoval withholds a configuration entry that removes or demotes its recipient until the entry is committed. If
+// only the recipient had the entry when this leader failed, the recipient would neither campaign nor vote for the other
+// servers' shorter logs, and no leader might be elected.
 func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesRequest) {
 	for _, e := range args.Entries {
 		if e.Type != raft.LogConfiguration || e.Term != args.Term || hasVoter(raft.DecodeConfiguration(e.Data), id) {

@@ -26,13 +26,13 @@ type Node struct {
 	openEntryStore func(key string) (entryStore, error)
 
 	startedAt  time.Time
-	watchClock atomic.Int64    // nanoseconds on the watchdogs' clock; see advanceClock
+	watchClock atomic.Int64    // the watchdogs' time in nanoseconds, which excludes process pauses
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	inbound    inboundConns
 
-	processID   uint64                       // random; distinguishes this Node from other runs of the same server
-	quarantined atomic.Pointer[[]Divergence] // written under scanMu
+	processID   uint64                       // random id that distinguishes this Node from other runs of the server
+	quarantined atomic.Pointer[[]Divergence] // the result of Quarantined; written under scanMu
 	scanMu      iolock.Mutex
 
 	running sync.WaitGroup // goroutines started by spawn
@@ -48,15 +48,15 @@ type Node struct {
 // GroupConfig configures one group's replica.
 type GroupConfig struct {
 	Machine Machine
-	// Bootstrap lists the group's initial voters. It is ignored if this server already has state for the
-	// group. Every initial voter may be given the same list. A server that joins an existing group leaves it
-	// empty, and the leader adds it.
+	// Bootstrap lists the group's initial voters, and is ignored if this server already has state for the group. Every
+	// initial voter may be given the same list. To join an existing group, leave Bootstrap empty and have the leader
+	// add this server.
 	Bootstrap []Server
 	// MinTerm is a term that the group is known to have reached. A replica that opens empty rejects leaders of earlier
 	// terms. Set it if this server may have deleted a replica of the group before.
 	MinTerm uint64
-	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries
-	// that it lacks are lost. The caller must ensure that the other members never reach it again.
+	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries that this server
+	// lacks are lost. The caller must ensure that the other members never reach this server again.
 	ForceSoleVoter bool
 	// OnLeader, if set, is called for each leadership change, in order, from one goroutine. It must return
 	// promptly. Call Group.Ready before serving.
@@ -65,7 +65,6 @@ type GroupConfig struct {
 	OnDiverged func()
 }
 
-// maxGroupID is the highest group id.
 const maxGroupID = 1<<32 - 1
 
 // keyPrefix is the prefix of the groups' keys in the write-ahead log.
@@ -186,8 +185,8 @@ func (n *Node) Pressure(keys []string) {
 	}
 }
 
-// Reclaim implements wal.Config.Reclaim. It compacts each group's log up to its index in pins, but retains the entries
-// that a follower needs after a snapshot install. It does not wait for the groups.
+// Reclaim implements wal.Config.Reclaim. It compacts each group's log up to the index that pins has for the group's
+// key, but retains the entries that a follower needs after a snapshot install. It does not wait for the compactions.
 func (n *Node) Reclaim(pins map[string]uint64) {
 	for key, index := range pins {
 		if g := n.groupOf(key); g != nil {
@@ -229,7 +228,7 @@ func (n *Node) Close(ctx context.Context) error {
 		links = append(links, l)
 	}
 	for c := range n.conns {
-		_ = c.Close() // unblocks its reader
+		_ = c.Close() // closing unblocks the connection's reader
 	}
 	n.mu.Unlock()
 	n.cancel()

@@ -56,7 +56,6 @@ func (n *Node) reserveGroupID(id uint32) error {
 	return nil
 }
 
-// releaseGroupID ends the reservation that reserveGroupID made.
 func (n *Node) releaseGroupID(id uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -138,7 +137,7 @@ func (g *Group) openStores() (manifest []byte, err error) {
 	return manifest, nil
 }
 
-// openEntries reads the snapshot, the log and the commit index. It leaves nothing to close.
+// openEntries reads the snapshot, the log and the commit index. It leaves no files open.
 func (g *Group) openEntries() (manifest []byte, err error) {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	newest, manifest, path, err := readSnaps(fsys, dir)
@@ -167,11 +166,11 @@ func (g *Group) openEntries() (manifest []byte, err error) {
 	return manifest, nil
 }
 
-// openState opens the state store. It must exist if the replica has any other state, because this server might
-// otherwise vote twice in a term.
+// openState opens the store of the term and vote. That store must exist if the replica has any other state, because
+// this server might otherwise vote twice in a term.
 func (g *Group) openState(path string, hasOtherState bool) (*stableStore, error) {
 	info, err := g.n.cfg.FS.Stat(path)
-	if err == nil && info.Size() == 0 && !hasOtherState { // earlier releases did not create the file atomically
+	if err == nil && info.Size() == 0 && !hasOtherState { // earlier releases could leave an empty file after a crash during creation
 		err = g.n.cfg.FS.Remove(path)
 	}
 	created := err != nil || info.Size() == 0 && !hasOtherState
@@ -182,7 +181,7 @@ func (g *Group) openState(path string, hasOtherState bool) (*stableStore, error)
 		return nil, fmt.Errorf("quorum: group %d: %w", g.id, err)
 	}
 	store, err := g.n.cfg.State(path)
-	if err != nil && created { // for example on a full disk
+	if err != nil && created { // failing to create the file, as on a full disk, is not corruption
 		return nil, fmt.Errorf("quorum: group %d: create %s: %w", g.id, path, err)
 	}
 	if err != nil {

@@ -42,13 +42,13 @@ type pipeline struct {
 	inFlight     chan *appendFuture
 	completed    chan raft.AppendFuture
 	closed       chan struct{}
-	broken       chan struct{} // closed when loop ends, as it does after a failed request
+	broken       chan struct{} // closed when loop ends, such as after a failed request
 	once         sync.Once
-	entriesAhead chan []*raft.Log // entries to send before they are stored; received only while no request is in flight
+	entriesAhead chan []*raft.Log // entries to send while the leader is still storing them; received only while no request is in flight
 
 	mu        iolock.Mutex              // serializes sending
 	next      raft.AppendEntriesRequest // header of the request that would follow raft's last one
-	sentAhead *sentAhead                // the request that was sent ahead of raft, or nil
+	sentAhead *sentAhead                // the request sent before raft asked for it (see sendahead.go), or nil
 }
 
 // appendFuture is a pipelined request and its response. It implements raft.AppendFuture.
@@ -66,7 +66,8 @@ func (a *appendFuture) Request() *raft.AppendEntriesRequest   { return a.args }
 func (a *appendFuture) Response() *raft.AppendEntriesResponse { return a.resp }
 
 // AppendEntries implements raft.AppendPipeline. It sends all entries, in several requests if necessary, because raft
-// would not send a remainder before its next entry or Timings.Commit. It waits while too many requests are in flight.
+// would not send the remaining entries until its next entry or Timings.Commit. It blocks while too many requests are in
+// flight.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	for rest := *args; ; {
 		if p.t.g.muted() {
@@ -98,7 +99,7 @@ func lastOf(args *raft.AppendEntriesRequest) (index, term uint64) {
 	return args.PrevLogEntry, args.PrevLogTerm
 }
 
-// send starts a request, and leaves in a.args the entries that fit it.
+// send starts a request and truncates a.args.Entries to the entries that fit in that request.
 func (p *pipeline) send(a *appendFuture) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,8 +135,8 @@ func (p *pipeline) Close() error {
 	return nil
 }
 
-// loop awaits each response in order. After a failure, raft stops consuming responses but may still send.
-// Closing p.broken keeps it from blocking on the full queue.
+// loop awaits each response in order. After a failure, raft stops consuming responses but may still send requests. loop
+// then closes p.broken, so that raft does not block on the full queue.
 func (p *pipeline) loop() {
 	defer close(p.broken)
 	p.t.addPipeline(p)

@@ -20,7 +20,7 @@ type follower struct {
 	lastContact time.Time
 
 	sessionID     uint64    // the follower's Group.sessionID; 0 before a history check
-	lastConfirmAt time.Time // start of the last confirmDivergence
+	lastConfirmAt time.Time // when confirmDivergence was last started for this follower
 	diverged      bool
 }
 
@@ -29,7 +29,6 @@ func (p *progress) recordMatch(id raft.ServerID, term, match uint64) {
 	p.update(id, term, func(f *follower) { f.match, f.lastContact = max(f.match, match), time.Now() })
 }
 
-// recordSentCommit records that a commit index is being sent to a follower.
 func (p *progress) recordSentCommit(id raft.ServerID, term, commit uint64) {
 	p.update(id, term, func(f *follower) { f.sentCommit = max(f.sentCommit, commit) })
 }

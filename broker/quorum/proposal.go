@@ -26,7 +26,7 @@ func failedProposal(err error) *Proposal {
 	return p
 }
 
-// finish sets the outcome. Only the first call has an effect, and it returns true.
+// finish sets the outcome and returns true. Later calls have no effect and return false.
 func (p *Proposal) finish(result any, err error) (first bool) {
 	p.once.Do(func() {
 		p.result, p.err = result, err

@@ -17,7 +17,8 @@ const (
 	// maxAppendEntries is the maximum number of entries that raft stores or sends at once. It is also the capacity of
 	// raft's proposal channel.
 	maxAppendEntries = 512
-	// maxProposals leaves capacity in that channel for raft's own entries, so that Propose never blocks.
+	// maxProposals limits the pending proposals. It leaves room in raft's proposal channel for raft's own entries, so
+	// that Propose never blocks.
 	maxProposals = maxAppendEntries - 64
 )
 
@@ -25,12 +26,12 @@ const (
 type proposals struct {
 	g *Group
 
-	mu      sync.Mutex // also held during the non-blocking submit to raft, which fixes the order
+	mu      sync.Mutex // guards the queue; held while submitting to raft, so that queue order matches log order
 	waiting []pendingProposal
 	wake    chan struct{}
-	stopped bool // loop has ended
+	stopped bool // whether the loop goroutine has ended
 
-	paused atomic.Bool // new entries are rejected during a leadership transfer
+	paused atomic.Bool // set during a leadership transfer, to reject new proposals
 }
 
 type pendingProposal struct {
@@ -64,16 +65,15 @@ func (q *proposals) put(submit func() raft.ApplyFuture) *Proposal {
 	return p
 }
 
-// idle reports whether no proposal is in flight.
 func (q *proposals) idle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.waiting) == 0
 }
 
-// bindToShutdown makes a future fail when the group shuts down. raft abandons queued futures at shutdown,
-// which would block their waiters forever. Its ShutdownCh field exists for this purpose, but raft sets it only
-// on some futures and has no API for it.
+// bindToShutdown makes a future fail when the group shuts down. raft abandons queued futures at shutdown, which would
+// block their waiters forever. A future's ShutdownCh field prevents that, but raft sets the field only on some futures
+// and has no API for setting it.
 func (q *proposals) bindToShutdown(f raft.ApplyFuture) raft.ApplyFuture {
 	setShutdownCh(f, q.g.raftStopped)
 	return f
@@ -82,7 +82,7 @@ func (q *proposals) bindToShutdown(f raft.ApplyFuture) raft.ApplyFuture {
 func setShutdownCh(f raft.Future, ended chan struct{}) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return // an error future, which is already complete
+		return // f is an error future, which is already complete
 	}
 	if field := v.Elem().FieldByName("ShutdownCh"); field.CanSet() && field.Type() == reflect.TypeOf(ended) {
 		field.Set(reflect.ValueOf(ended))
@@ -112,7 +112,7 @@ func (q *proposals) loop() {
 		w := q.waiting[0]
 		q.mu.Unlock()
 
-		err := w.future.Error() // always returns; see bindToShutdown
+		err := w.future.Error() // cannot block forever; see bindToShutdown
 		q.mu.Lock()
 		q.waiting[0] = pendingProposal{}
 		q.waiting = q.waiting[1:]
@@ -159,7 +159,8 @@ func proposalError(err error) error {
 		return ErrNotLeader
 	case errors.Is(err, ErrOutcomeUnknown):
 		return err
-	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors): // the log retained nothing of the write
+	case errors.Is(err, wal.ErrDiskFull), errors.Is(err, wal.ErrReadOnly), errors.Is(err, wal.ErrNoDescriptors):
+		// Nothing of the failed write was stored.
 		return fmt.Errorf("%w: %w", ErrStuck, err)
 	default: // leadership was lost, the log failed, or the group is closing
 		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)

@@ -17,15 +17,15 @@ import (
 
 // Quarantiner must be implemented by a Machine that has storage of its own.
 type Quarantiner interface {
-	// Quarantine durably moves into dir all data that a diverged replica's manifest (nil if
-	// there is none) and commands may have created. It is called before Recover, and again
-	// after an error or a crash.
+	// Quarantine durably moves a diverged replica's data into dir. It must move all data that the manifest (nil if
+	// there is none) and the commands may have created. Quarantine is called before Recover, and again after an error
+	// or a crash.
 	Quarantine(dir string, manifest []byte, commands iter.Seq2[[]byte, error]) error
 }
 
-// quarantine empties a replica that has diverged, after saving its data. It resumes after a
-// crash. The term and vote are retained, so the server keeps its identity and membership.
-// The barrier that confirmed the divergence becomes its vote floor.
+// quarantine saves the data of a diverged replica and then empties the replica. It resumes after a crash. The term and
+// vote are retained, so the server keeps its identity and membership. The position of the barrier that confirmed the
+// divergence becomes the replica's vote floor (see floor.go).
 func (g *Group) quarantine() error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	r, err := readDivergence(fsys, dir)
@@ -113,7 +113,7 @@ func (g *Group) saveReplica(store entryStore, to string) error {
 	return nil
 }
 
-// describesLog reports whether a file of a group is valid only with the group's entries.
+// describesLog reports whether a file in a group's directory is meaningless without the group's log entries.
 func describesLog(name string) bool {
 	return name == commitFileName || strings.HasSuffix(name, snapSuffix)
 }
@@ -129,7 +129,7 @@ func commandsIn(store entryStore) iter.Seq2[[]byte, error] {
 	}
 }
 
-// copyEntries copies the group's entries out of the shared write-ahead log into a new one.
+// copyEntries copies the group's entries from the shared write-ahead log into a new write-ahead log in dir.
 func (g *Group) copyEntries(store entryStore, dir string) (err error) {
 	log, _, err := wal.Open(wal.Config{FS: g.n.cfg.FS, Dir: dir, CacheBytes: -1})
 	if err != nil {
@@ -179,7 +179,7 @@ func (n *Node) Quarantined() []Divergence {
 	return nil
 }
 
-// scanQuarantine refreshes the result of Quarantined. It ignores files that it did not create.
+// scanQuarantine refreshes the result of Quarantined. It ignores files that no quarantine created.
 func (n *Node) scanQuarantine() error {
 	n.scanMu.Lock()
 	defer n.scanMu.Unlock()
@@ -201,7 +201,7 @@ func (n *Node) scanQuarantine() error {
 func (n *Node) DeleteQuarantined() error {
 	var errs []error
 	for _, d := range n.Quarantined() {
-		// The order of deletion leaves diverged.json until last.
+		// RemoveAll deletes diverged.json last, so a partly deleted replica is still listed.
 		if err := vfs.RemoveAll(n.cfg.FS, filepath.Join(n.cfg.QuarantineDir, d.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, fmt.Errorf("quorum: delete quarantined replica: %w", err))
 		}

@@ -12,9 +12,8 @@ import (
 // removedSuffix is appended to a group's directory name when its removal begins.
 const removedSuffix = ".removed"
 
-// Remove deletes this server's state of a group, which must not be open. The group
-// must have removed the server from its members before. After an error, the next Remove
-// or Open finishes the removal.
+// Remove deletes this server's replica of a group. The replica must be closed, and this server must no longer be a
+// member of the group. After an error, the next Remove or Open finishes the removal.
 func (n *Node) Remove(id uint32) error {
 	if err := n.reserveGroupID(id); err != nil {
 		return err
@@ -41,7 +40,6 @@ func (n *Node) resumeRemoval(id uint32) error {
 	return n.finishRemoval(id)
 }
 
-// finishRemovals finishes the removals that a crash interrupted.
 func (n *Node) finishRemovals() error {
 	list, err := n.cfg.FS.ReadDir(n.cfg.Dir)
 	if err != nil {
@@ -53,7 +51,7 @@ func (n *Node) finishRemovals() error {
 		if !removed || err != nil {
 			continue
 		}
-		if err := n.finishRemoval(uint32(id)); err != nil { // a full disk must not prevent the start
+		if err := n.finishRemoval(uint32(id)); err != nil { // only log the error, so that a full disk does not prevent startup
 			n.cfg.Log.Warn("cannot finish removing a replica; it is retried later", "err", err)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 )
 
 // A leader sends new entries while it writes them to its own log (section 10.2.1 of the Raft dissertation), so a commit
-// waits for one disk sync instead of two in a row. raft replicates an entry only after StoreLogs has returned, and the
-// pipeline then gives it the response to the request that was sent ahead. A follower's copy therefore never counts before
-// the leader's is durable.
+// waits for one disk sync instead of two in a row. raft asks to replicate an entry only after StoreLogs has returned,
+// and only then receives the response to the early request. A follower's copy therefore never counts before the
+// leader's copy is durable.
 
-// sentAhead is a request whose entries raft has not replicated yet.
+// sentAhead is a request that was sent before raft asked the pipeline to replicate its entries.
 type sentAhead struct {
 	prev, last uint64
 	sent       pendingAppend
@@ -61,7 +61,7 @@ func (t *transport) removePipeline(p *pipeline) {
 
 // sendAhead sends entries if they directly follow the pipeline's last request.
 func (p *pipeline) sendAhead(logs []*raft.Log) {
-	if !p.mu.TryLock() { // raft is sending, and loop must not wait for it
+	if !p.mu.TryLock() { // skip if raft is sending, because the pipeline's loop must not block on it
 		return
 	}
 	defer p.mu.Unlock()
@@ -70,12 +70,13 @@ func (p *pipeline) sendAhead(logs []*raft.Log) {
 		return
 	}
 	args.Entries, args.LeaderCommitIndex = logs, p.t.g.raft.CommitIndex()
-	if sent, err := p.t.sendEntries(p.link, p.id, &args); err == nil { // otherwise raft's own request reports the error
+	if sent, err := p.t.sendEntries(p.link, p.id, &args); err == nil { // on failure, raft's own request for these entries reports the error
 		p.sentAhead = &sentAhead{prev: args.PrevLogEntry, last: logs[len(logs)-1].Index, sent: sent}
 	}
 }
 
-// takeSentAhead returns the request that already has exactly the entries of args, or nil. The caller holds p.mu.
+// takeSentAhead returns the request that was sent ahead if it has exactly the entries of args, or else nil. The caller
+// must hold p.mu.
 func (p *pipeline) takeSentAhead(args *raft.AppendEntriesRequest) *sentAhead {
 	early := p.sentAhead
 	if early == nil || len(args.Entries) == 0 {
@@ -85,12 +86,12 @@ func (p *pipeline) takeSentAhead(args *raft.AppendEntriesRequest) *sentAhead {
 	if last, _ := lastOf(args); early.prev == args.PrevLogEntry && early.last == last {
 		return early
 	}
-	early.sent.cancel() // the follower skips the entries that it receives twice
+	early.sent.cancel() // raft's request is sent instead; the follower skips any entries that it receives twice
 	return nil
 }
 
-// commitAhead passes a request's commit index to raft before its entries, as a request without entries that the leader
-// could have sent. The follower then applies committed entries while it syncs the new ones, instead of afterwards.
+// commitAhead passes a request's commit index to raft first, in a copy of the request without entries. The follower
+// then applies committed entries while it syncs the new entries, instead of afterwards.
 func (b *inbox) commitAhead(args *raft.AppendEntriesRequest) {
 	commit := min(args.LeaderCommitIndex, args.PrevLogEntry)
 	if len(args.Entries) == 0 || commit <= b.g.raft.CommitIndex() {

@@ -53,8 +53,8 @@ type peerSender struct {
 	lastID       uint64
 }
 
-// call is a request that awaits its response. done is called once, with either a frame or an error, by the
-// goroutine that reads or drops the connection. It must not block.
+// call is a request that awaits its response. done is called once, with either a frame or an error, by the goroutine
+// that reads or drops the connection. done must not block.
 type call struct {
 	conn     *frameConn
 	done     func(f frame, err error)
@@ -98,7 +98,7 @@ func (l *peerSender) connection(timeout time.Duration) (*frameConn, error) {
 	return nil, errConnection
 }
 
-// dial opens a connection and then reads from it until it closes.
+// dial opens a connection and then reads responses until the connection closes.
 func (l *peerSender) dial(attempt chan struct{}) {
 	c, err := l.link.node.dialPeer(l.link.to, l.kind)
 	l.mu.Lock()
@@ -171,9 +171,9 @@ func (l *peerSender) dropConn(c *frameConn, err error) {
 }
 
 // dropIfUnresponsive is called after a request times out. It drops the connection if no frame has arrived for
-// silenceLimit, because the peer may be reachable on a new connection long before this one fails. Dropping the
-// control connection also drops a silent data connection, whose silence alone proves nothing. A peer that is
-// merely slow retains both.
+// silenceLimit, because a new connection may succeed long before TCP gives up on the old one. Dropping the control
+// connection also drops the data connection if that has been silent for as long. A peer that is slow but still sends
+// frames keeps both connections.
 func (l *peerSender) dropIfUnresponsive() {
 	l.mu.Lock()
 	c, since := l.conn, l.waitingSince
@@ -200,8 +200,7 @@ func (l *peerSender) dropSilent(since time.Time) {
 	}
 }
 
-// start sends a request. Unless it returns an error, k.done is called, except after cancel has abandoned the
-// request.
+// start sends a request. If start succeeds, k.done is called later, unless the returned cancel is called first.
 func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
 	c, err := l.connection(timeout)
 	if err != nil {

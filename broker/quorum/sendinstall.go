@@ -25,14 +25,15 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	if int64(len(data)) != args.Size {
 		return fmt.Errorf("quorum: snapshot has %d bytes, not %d", len(data), args.Size)
 	}
-	if !t.leads(args.Term) { // otherwise the snapshot may be a later leader's
+	if !t.leads(args.Term) { // after a loss of leadership, the snapshot may come from a later leader
 		return ErrNotLeader
 	}
 	t.g.log.holdEntries(string(id), args.LastLogIndex)
 	defer t.g.log.releaseHold(string(id))
 	return t.sendWithRetry(l, id, args.Term, func() error {
 		err := t.sendInstall(l, id, args, resp, data)
-		if err != nil && t.g.log.snapshotIndex() == args.LastLogIndex { // otherwise raft sends the newer snapshot
+		if err != nil && t.g.log.snapshotIndex() == args.LastLogIndex {
+			// Retry only if the snapshot is still the newest; otherwise raft sends the newer one.
 			return fmt.Errorf("%w: %w", errNotStored, err)
 		}
 		return err

@@ -13,7 +13,7 @@ import (
 type inbound struct {
 	*frameConn
 	from   Server
-	name   []byte      // the raft id of from
+	name   []byte      // the dialer's raft server id
 	closed atomic.Bool // the connection has ended, so responses are no longer needed
 
 	processID uint64 // the dialer's Node.processID, or 0 if it does not support history checks
@@ -25,7 +25,7 @@ func (n *Node) serve(ctx context.Context, conn *peer.Conn) {
 }
 
 func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
-	defer func() { _ = conn.Close() }() // the connection is finished or unusable
+	defer func() { _ = conn.Close() }() // a close error is irrelevant, because the connection is no longer used
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	if !n.track(conn, &n.serving) {
@@ -69,8 +69,7 @@ func (n *Node) accept(ctx context.Context, conn net.Conn, node, target string) {
 
 func (c *inbound) respondError(f frame, err error) { c.respond(f, frameError, encodeError(err)) }
 
-// respond writes the response to a request. If the write fails, it closes the connection, which ends its
-// reader.
+// respond writes the response to a request. If the write fails, respond closes the connection to stop its reader.
 func (c *inbound) respond(f frame, kind frameKind, body []byte) {
 	if err := c.write(kind, f.group, f.id, body); err != nil {
 		c.close()

@@ -31,5 +31,4 @@ func (s Server) Validate() error {
 	return nil
 }
 
-// maxServerBytes is the maximum length of a server id.
 const maxServerBytes = 256

@@ -18,7 +18,6 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// maxManifestBytes is the maximum size of a manifest.
 const maxManifestBytes = 64 << 20
 
 // A snapshot file contains snapMagic, the header's length (4 bytes), the JSON header, the manifest, and a
@@ -36,7 +35,7 @@ type snapHeader struct {
 	Term          uint64       `json:"term"`
 	Configuration uint64       `json:"configuration_index"`
 	Servers       []snapMember `json:"servers"`
-	// Terms is the history up to Index. Earlier releases omit and ignore it.
+	// Terms lists the leader terms of the log up to Index. Earlier releases omit and ignore the field.
 	Terms []lineage.Term `json:"terms,omitempty"`
 }
 
@@ -127,7 +126,7 @@ func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte
 	if err != nil {
 		return nil, nil, dir, err
 	}
-	var names []string // oldest first, because ReadDir sorts and indexes are zero-padded
+	var names []string // snapshot files, oldest first (ReadDir sorts, and indexes are zero-padded)
 	for _, e := range list {
 		switch name := e.Name(); {
 		case e.IsDir():
@@ -152,7 +151,7 @@ func readSnaps(fsys vfs.FS, dir string) (newest *storedSnapshot, manifest []byte
 		return nil, nil, path, err
 	}
 	for _, old := range names[:len(names)-1] {
-		_ = fsys.Remove(filepath.Join(dir, old)) // retried at the next Open
+		_ = fsys.Remove(filepath.Join(dir, old)) // the next Open retries a failed removal
 	}
 	terms := lineage.History{Terms: h.Terms, Last: h.Index}.Prefix(h.Index, h.Term)
 	return &storedSnapshot{h.meta(int64(len(manifest))), terms}, manifest, path, nil

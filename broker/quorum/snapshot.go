@@ -35,7 +35,7 @@ func (g *Group) Snapshot(ctx context.Context) error {
 	}
 }
 
-// tryBeginSnapshot reports whether the caller may snapshot or compact. If so, it must call endSnapshot.
+// tryBeginSnapshot reports whether the caller may snapshot or compact. If so, the caller must call endSnapshot.
 func (g *Group) tryBeginSnapshot() bool {
 	select {
 	case g.snapshotSem <- struct{}{}:
@@ -47,8 +47,8 @@ func (g *Group) tryBeginSnapshot() bool {
 
 func (g *Group) endSnapshot() { <-g.snapshotSem }
 
-// snapshotAdvances reports whether a snapshot would cover more entries than the newest one does.
-// Barriers count, or the election of an idle group would pin the write-ahead log indefinitely.
+// snapshotAdvances reports whether a new snapshot would cover more entries than the newest snapshot. Barrier entries
+// count too. Otherwise an idle group's election entries would keep write-ahead log files from being deleted.
 func (g *Group) snapshotAdvances() bool {
 	base := g.log.snapshotIndex()
 	if g.fsm.applied.Load() > base {
@@ -70,7 +70,7 @@ func (g *Group) snapshot() error {
 	f := g.raft.Snapshot()
 	setShutdownCh(f, g.raftStopped)
 	err := f.Error()
-	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // the barrier is still queued
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) { // raft has not applied the barrier yet, so there is nothing to snapshot
 		return nil
 	}
 	if m := g.n.cfg.Metrics.Snapshot; m != nil {
@@ -113,10 +113,10 @@ func (g *Group) relievePressure() {
 	g.compactInBackground(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
 }
 
-// compactInBackground removes the entries up to index in the background, after a snapshot if they need one.
+// compactInBackground removes the entries up to index in the background, taking a snapshot first if necessary.
 func (g *Group) compactInBackground(index uint64, warning string) {
 	if !g.tryBeginSnapshot() {
-		return // the write-ahead log repeats its request
+		return // a snapshot or compaction is running; the write-ahead log asks again later
 	}
 	if !g.spawn(func() {
 		defer g.endSnapshot()

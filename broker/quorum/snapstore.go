@@ -16,9 +16,9 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// snapStore is a group's raft.SnapshotStore. It retains only the newest snapshot, in one file. A snapshot from
-// the leader is written and takes effect only after the state machine has restored it. Until then, a restart
-// resumes from the previous one.
+// snapStore is a group's raft.SnapshotStore. It retains only the newest snapshot, in one file. A snapshot from the
+// leader is written to disk only after the state machine has restored it. Until then, a restart resumes from the
+// previous snapshot.
 type snapStore struct {
 	g   *Group
 	fs  vfs.FS
@@ -32,12 +32,11 @@ type snapStore struct {
 	publishMu iolock.Mutex // serializes publish; held across disk I/O; acquired before mu
 
 	mu       sync.Mutex
-	newest   *raft.SnapshotMeta // nil if there is no snapshot
-	terms    []lineage.Term     // history up to newest
-	incoming *incomingSnapshot  // nil unless an install is in progress
+	newest   *raft.SnapshotMeta // metadata of the newest snapshot; nil if there is none
+	terms    []lineage.Term     // leader terms of the log up to the newest snapshot
+	incoming *incomingSnapshot  // the snapshot being installed, or nil
 }
 
-// incomingSnapshot is a snapshot that is being installed.
 type incomingSnapshot struct {
 	meta     *raft.SnapshotMeta
 	manifest []byte
@@ -95,7 +94,7 @@ type snapSink struct {
 	s       *snapStore
 	meta    *raft.SnapshotMeta
 	buf     bytes.Buffer
-	local   bool            // taken from the local state machine, so its data is already durable
+	local   bool            // whether the snapshot is of the local state machine, whose data is already durable
 	history lineage.History // this server's history, if local is set
 }
 
@@ -115,7 +114,7 @@ func (k *snapSink) ID() string { return k.meta.ID }
 // Cancel drops the snapshot.
 func (k *snapSink) Cancel() error { return nil }
 
-// Close publishes a local snapshot. A received snapshot stays pending until the state machine has restored it.
+// Close stores a local snapshot as the newest. A received snapshot stays pending until the state machine restores it.
 func (k *snapSink) Close() error {
 	k.meta.Size = int64(k.buf.Len())
 	if k.local {

@@ -28,9 +28,9 @@ type stableStore struct {
 	g     *Group
 	store StateStore
 
-	mu      iolock.Mutex // held while the store writes
+	mu      iolock.Mutex // guards cached and probing; held while the store writes
 	cached  map[string][]byte
-	probing bool // a call of probe is scheduled
+	probing bool // whether a call of probe is scheduled
 	closed  chan struct{}
 	once    sync.Once
 }
@@ -49,8 +49,8 @@ const (
 // errNotFound reports a missing key. raft matches its text, which must not change.
 var errNotFound = errors.New("not found")
 
-// openStable reads all values and checks that they belong to this server. It claims an empty store for this
-// server.
+// openStable reads all values and checks that they belong to this server. In an empty store, it records this server as
+// the owner.
 func openStable(g *Group, store StateStore, path string) (*stableStore, error) {
 	s := &stableStore{g: g, store: store, cached: map[string][]byte{}, closed: make(chan struct{})}
 	for _, key := range []string{keyServer, keyTerm, keyVoteTerm, keyVotedFor, keyFloor} {
@@ -112,9 +112,9 @@ func (s *stableStore) GetUint64(key []byte) (uint64, error) {
 // Set stores a value, which is durable if Set returns nil.
 func (s *stableStore) Set(key, value []byte) error { return s.write(string(key), value) }
 
-// SetUint64 stores a number. raft panics if it cannot store its term, so that write is retried while the group
-// is reported as stuck. If the group closes first, SetUint64 returns nil without storing the term. This is
-// safe because the log then rejects all writes and no responses are sent.
+// SetUint64 stores a number. raft panics if it cannot store its term, so a failed write of the term is retried, and the
+// group is reported as stuck meanwhile. If the group closes first, SetUint64 returns nil without storing the term. That
+// is safe because the log then rejects all writes and no responses are sent.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
 	k := string(key)
 	v := binary.BigEndian.AppendUint64(nil, value)
@@ -162,8 +162,8 @@ func (s *stableStore) write(key string, value []byte) error {
 	return nil
 }
 
-// probe rewrites an unchanged value until the store works again, and then clears the failure. Raft does not retry a vote,
-// so the replica would otherwise stay stuck until the next term.
+// probe rewrites an unchanged value until the store works again, and then clears the watchdog's failure. raft does not
+// retry a failed write of a vote, so the replica would otherwise stay stuck until the next term.
 func (s *stableStore) probe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

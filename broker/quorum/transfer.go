@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transferPollInterval is the interval at which a transfer checks its progress.
 const transferPollInterval = time.Millisecond
 
 var errNoElection = errors.New("the target did not start an election in time")
@@ -62,10 +61,9 @@ func (g *Group) Transfer(ctx context.Context, s Server) error {
 
 // transfer brings the target up to date and tells it to start an election.
 //
-// It replaces raft's LeadershipTransferToServer, which waits without a deadline for the
-// target's replication goroutine and rejects all proposals meanwhile, even in later terms.
-// Here every step has a deadline. The waits only help the target win: TimeoutNow starts an
-// ordinary election, which is safe at any time.
+// transfer replaces raft's LeadershipTransferToServer, which waits without a deadline for the target's replication
+// goroutine and rejects all proposals meanwhile, even in later terms. Here every step has a deadline. The waits only
+// help the target win: TimeoutNow starts an ordinary election, which is safe at any time.
 func (g *Group) transfer(to Server, term uint64) error {
 	if !g.transferring.CompareAndSwap(false, true) {
 		return raft.ErrLeadershipTransferInProgress
@@ -78,14 +76,15 @@ func (g *Group) transfer(to Server, term uint64) error {
 		return ok && f.match >= index || steppedDown()
 	}
 
-	// A target that has stopped replicating fails here, without interrupting proposals.
+	// Check the target before pausing proposals, so that a transfer to a stalled target does not interrupt them.
 	last := g.raft.LastIndex()
 	if !g.poll(timeout, func() bool { return replicated(last) }) {
 		return ErrBehind
 	}
 	g.proposals.paused.Store(true)
 	defer g.proposals.paused.Store(false)
-	g.poll(timeout/2, g.proposals.idle) // a slow state machine must not prevent the transfer
+	// Wait for pending proposals, but continue on timeout so that a slow state machine cannot block the transfer.
+	g.poll(timeout/2, g.proposals.idle)
 	if !g.poll(timeout, func() bool { return replicated(g.raft.LastIndex()) }) {
 		return ErrBehind
 	}

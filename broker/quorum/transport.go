@@ -90,8 +90,8 @@ func (t *transport) link(addr raft.ServerAddress) (*link, error) {
 	return t.g.n.linkTo(to), nil
 }
 
-// AppendEntries sends a heartbeat or entries. It truncates args.Entries to those that fit one request, from
-// which raft learns how many were sent.
+// AppendEntries sends a heartbeat or entries. It truncates args.Entries to the entries that fit in one request, which
+// tells raft how many were sent.
 func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	l, err := t.link(addr)
 	if err != nil {
@@ -118,13 +118,13 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 		}
 		err = t.awaitResponse(sent, resp)
 		if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term && resp.LastLog == args.PrevLogEntry {
-			return errNotStored // the logs match, so the write failed
+			return errNotStored // the logs match, so the rejection means that the follower's write failed
 		}
 		return err
 	})
 }
 
-// sendWithRetry repeats a request at a fixed interval while a member is unreachable or cannot store it. raft's
+// sendWithRetry repeats a request at a fixed interval while a member is unreachable or cannot store the request. raft's
 // own backoff grows to 10 s, which would delay a follower that has recovered.
 func (t *transport) sendWithRetry(l *link, id raft.ServerID, term uint64, send func() error) error {
 	for {
@@ -153,14 +153,13 @@ func (t *transport) leads(term uint64) bool {
 	return t.g.raft.State() == raft.Leader && t.g.raft.CurrentTerm() == term && !t.g.muted()
 }
 
-// isMember reports whether a server is in the latest configuration.
 func (t *transport) isMember(id raft.ServerID) bool {
 	return slices.ContainsFunc(t.g.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 // pendingAppend is an AppendEntries request in flight.
 type pendingAppend struct {
-	result chan appendResult // capacity 1, so that delivering the response never blocks
+	result chan appendResult // receives the response; capacity 1, so that the sender never blocks
 	cancel func()
 	sender *peerSender
 }
@@ -176,7 +175,7 @@ func (t *transport) sendEntries(l *link, id raft.ServerID, args *raft.AppendEntr
 	if err != nil {
 		return pendingAppend{}, err
 	}
-	if !t.leads(args.Term) { // check after encoding, because the commit index or the entries may be a later leader's
+	if !t.leads(args.Term) { // check after encoding: once leadership is lost, the encoded data may come from a later leader
 		return pendingAppend{}, ErrNotLeader
 	}
 	result := make(chan appendResult, 1)
@@ -218,8 +217,8 @@ func (t *transport) awaitResponse(sent pendingAppend, resp *raft.AppendEntriesRe
 	}
 }
 
-// encodeAppend encodes a request's body in parts, loading the entries' data. It truncates args.Entries to
-// those that fit.
+// encodeAppend loads the entries' data and encodes a request body in parts. It truncates args.Entries to the entries
+// that fit within maxRequestBytes.
 func (t *transport) encodeAppend(args *raft.AppendEntriesRequest) ([][]byte, error) {
 	parts := make([][]byte, 1, 1+2*len(args.Entries))
 	size := 0

@@ -17,9 +17,9 @@ func (n *Node) Stores(id uint32) (bool, error) {
 	return err == nil, err
 }
 
-// QuarantineIfDiverged quarantines a closed replica if it has committed entries that its group lacks. Call it before
-// Remove, because a leader checks only members. The leader must have committed a barrier before it captured history. An
-// unreadable replica is an error, because its shards may still be the only copy.
+// QuarantineIfDiverged quarantines a closed replica that has committed entries which the leader's history lacks. Call
+// it before Remove, because a leader checks only current members. The leader must have committed a barrier before it
+// captured history. An unreadable replica is an error, because its shards may still be the only copy.
 func (n *Node) QuarantineIfDiverged(id uint32, m Machine, leader string, history []byte) error {
 	if err := n.reserveGroupID(id); err != nil {
 		return err
@@ -38,7 +38,7 @@ func (n *Node) QuarantineIfDiverged(id uint32, m Machine, leader string, history
 	return nil
 }
 
-// recordIfDiverged compares the stored history of a replica that is not running with its leader's.
+// recordIfDiverged records a divergence if the stored history of a closed replica conflicts with the leader's history.
 func (g *Group) recordIfDiverged(leader string, history []byte) error {
 	theirs, err := lineage.Decode(history)
 	if err != nil {

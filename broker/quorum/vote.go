@@ -8,9 +8,9 @@ import (
 
 // ballot is the response to a vote or pre-vote request.
 type ballot struct {
-	term          uint64 // 0 if the request did not reach raft, so that neither server adopts the other's term
+	term          uint64 // the voter's term; 0 if the request was rejected before raft saw it, so that no term changes
 	granted       bool
-	enforcesFloor bool // the voter enforces its vote floor, which earlier releases do not
+	enforcesFloor bool // whether the voter enforces its vote floor; false for earlier releases
 }
 
 func (b ballot) encode() []byte {
@@ -35,7 +35,8 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 		return ballot{}, err
 	}
 	own, candidate := g.log.position(), position{term: v.LastLogTerm, index: v.LastLogIndex}
-	if candidate == bootstrapPosition && g.cfg.MinTerm == 0 { // this is the group's first election, and only the candidate may have been bootstrapped
+	if candidate == bootstrapPosition && g.cfg.MinTerm == 0 {
+		// In the group's first election, this replica may be empty because only the candidate was bootstrapped.
 		if err := g.learnFloor(bootstrapPosition); err != nil {
 			return ballot{}, err
 		}
@@ -44,8 +45,8 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 		return ballot{}, nil
 	}
 	b.forgetStaleLeader()
-	// raft rejects a candidate whose ID is not a voter in the local configuration, which may be outdated. It takes the
-	// candidate's identity from Addr.
+	// raft rejects a candidate whose ID is not a voter in the local configuration, which may be outdated. Substitute
+	// any voter's ID to pass that check; raft takes the candidate's real identity from Addr.
 	v.ID = anyVoter(g.raft.GetConfiguration().Configuration())
 	var command any = v
 	if r.f.kind == framePreVote {
@@ -56,21 +57,23 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 	case *raft.RequestPreVoteResponse:
 		return ballot{term: a.Term, granted: a.Granted, enforcesFloor: true}, err
 	case *raft.RequestVoteResponse:
-		// raft stores a vote's term before its candidate. After a crash in between, it would grant the previous
-		// candidate a vote without comparing logs.
+		// Compare the logs again. raft stores a vote's term before the candidate's name, and after a crash between the
+		// two writes it would grant the previous candidate a vote without comparing logs.
 		return ballot{term: a.Term, granted: a.Granted && candidate.reached(own), enforcesFloor: true}, err
 	}
 	return ballot{}, errOrMalformed(err)
 }
 
-// forgetStaleLeader clears the leader of a candidate. raft records the sender of a snapshot, or of entries during a
-// leadership transfer, as the leader without ending the candidacy. Only a follower forgets a silent leader, so the
-// candidate would reject every vote request. An empty request without a sender clears the leader.
+// forgetStaleLeader clears the leader that raft has recorded while this server is a candidate. raft records the sender
+// of a snapshot, or of entries during a leadership transfer, as the leader without ending the candidacy. Only a
+// follower forgets a silent leader, so the candidate would reject every vote request. An empty AppendEntries request
+// without a sender clears the leader.
 func (b *inbox) forgetStaleLeader() {
 	r := b.g.raft
 	term := r.CurrentTerm()
 	if leader, _ := r.LeaderWithID(); leader != "" && r.State() == raft.Candidate {
-		_, _ = b.dispatch(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}}, nil) // fails only during shutdown
+		// The error is ignored, because dispatch fails only during shutdown.
+		_, _ = b.dispatch(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: rpcHeader(nil), Term: term}}, nil)
 	}
 }
 
@@ -98,7 +101,7 @@ func (t *transport) RequestVote(_ raft.ServerID, addr raft.ServerAddress, args *
 func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	request := encodeVote(args.Term, args.LastLogIndex, args.LastLogTerm, false)
 	if t.defersElection(id, request) {
-		return nil // resp grants nothing
+		return nil // the zero resp counts as a denied pre-vote
 	}
 	b, err := t.solicitVote(framePreVote, addr, args.Term, request)
 	if err == nil {
@@ -107,7 +110,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, ar
 	return err
 }
 
-// solicitVote requests a vote, and discards it if it comes from an empty replica on an earlier release.
+// solicitVote requests a vote, and discards a vote that comes from an empty replica running an earlier release.
 func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term uint64, request []byte) (ballot, error) {
 	b, err := t.sendVoteRequest(kind, addr, request)
 	if err != nil {
@@ -116,8 +119,8 @@ func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term ui
 	return t.discountEmptyVoter(b, addr, term)
 }
 
-// discountEmptyVoter revokes the vote of an empty replica on an earlier release. Only such a replica also grants a
-// pre-vote to an empty log.
+// discountEmptyVoter revokes the vote of an empty replica that runs an earlier release. It detects such a replica by
+// requesting a pre-vote for an empty log, which no other replica grants.
 func (t *transport) discountEmptyVoter(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
 	if !b.granted || b.enforcesFloor || t.g.log.position() == bootstrapPosition {
 		return b, nil

@@ -16,22 +16,22 @@ const (
 	componentLog component = iota
 	componentState
 	componentMachine
-	numComponents // number of components
+	numComponents
 )
 
 func (w component) String() string {
 	return [numComponents]string{"log store", "state store", "machine"}[w]
 }
 
-// muteDuration is how long a failed write mutes a group. The group may then stand for election again, because
-// the disk may have free space by then and no other server may be able to lead.
+// muteDuration is how long a group sends no requests after a failed write. The group may then stand for election again,
+// because the disk may have free space by then and no other server may be able to lead.
 const muteDuration = 5 * time.Second
 
-// watchdog detects that this server's replica is stuck, because an operation has hung or failed. A stuck group
-// is muted, so that another server can lead.
+// watchdog detects that this server's replica is stuck because an operation has hung or failed. A stuck replica is
+// muted: it sends no requests, so that another server can become the leader.
 type watchdog struct {
 	g     *Group
-	since [numComponents]atomic.Int64 // Node.watchClock plus 1 at the start of the current operation; 0 if idle
+	since [numComponents]atomic.Int64 // start of each component's current operation, as Node.watchClock plus 1; 0 if idle
 
 	mu       sync.Mutex
 	hung     [numComponents]*StuckError
@@ -92,8 +92,7 @@ func (w *watchdog) check(now time.Time) {
 	}
 }
 
-// publishAndUnlock recomputes the current error, unlocks w.mu, and notifies the group if it became stuck or
-// recovered.
+// publishAndUnlock recomputes w.current, unlocks w.mu, and notifies the group if the group became stuck or recovered.
 func (w *watchdog) publishAndUnlock() {
 	var current *StuckError
 	for comp := range numComponents {
