@@ -16,9 +16,9 @@ const (
 	maxApplyRetryDelay = time.Second
 )
 
-// Apply implements quorum.Machine. It returns a []stream.Result for a batch entry, a changeResult for other
-// entries, and nil if it was interrupted. It retries failed writes until the entry is applied, which the Raft
-// group detects as a stuck state machine.
+// Apply implements quorum.Machine. It returns a []stream.Result for a batch entry, a changeResult for other entries,
+// and nil if interrupted. Failed writes are retried until the entry is applied. Meanwhile, the Raft group reports the
+// state machine as stuck.
 func (g *Group) Apply(index, term uint64, data []byte) any {
 	g.begunIndex.Store(index)
 	result := g.apply(index, term, data)
@@ -59,7 +59,7 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	}
 }
 
-// haltAt blocks until the group closes, at an entry that is corrupt or comes from a later release. Skipping
+// haltAt handles an entry that is corrupt or comes from a later release, by blocking until the group closes. Skipping
 // the entry would make this replica diverge.
 func (g *Group) haltAt(index uint64, err error) any {
 	err = fmt.Errorf("replica: group %d stopped at entry %d, which this release cannot apply: %w", g.cfg.Group, index, err)
@@ -108,7 +108,6 @@ func (g *Group) applyBatch(index, term uint64, body []byte) any {
 	return out
 }
 
-// resetScratch clears the per-entry scratch space of applyBatch.
 func (g *Group) resetScratch() {
 	for _, s := range g.touchedShards {
 		clear(s.batches)
@@ -118,8 +117,7 @@ func (g *Group) resetScratch() {
 	g.touchedShards = g.touchedShards[:0]
 }
 
-// applyTo applies a shard's part of an entry, retrying until it succeeds. It returns false if it was
-// interrupted.
+// applyTo applies an entry's batches for one shard, retrying failed writes. It returns false if interrupted.
 func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream.Result) bool {
 	skip := func() {
 		for i := range results {
@@ -127,7 +125,7 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 		}
 	}
 	return s.writeWithRetry(skip, func() error {
-		if index <= s.applied.Load() { // a checkpoint included the entry
+		if index <= s.applied.Load() { // the shard's restored checkpoint already includes this entry
 			skip()
 			return nil
 		}
@@ -154,8 +152,8 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 
 // writeWithRetry repeats apply until storage accepts it. It returns false if it was interrupted.
 //
-// It calls skip instead if the shard lacks data and its stream was deleted. That happens when the
-// log is replayed after the shard's files were removed, and possibly no replica has them any more.
+// skip is called instead if the shard lacks data and its stream was deleted. That happens when the Raft log is replayed
+// after the shard's files were removed, and possibly no replica has the files any more.
 func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -192,7 +190,7 @@ func (s *shard) recoverLog(err error) error {
 		damaged = s.log.Err() != nil
 		if !damaged && !incomplete {
 			s.g.cfg.Log.Warn("reopened a failed log", "shard", s.key, "err", err)
-			return err // the caller retries after a delay
+			return err // the log is reopened; the caller retries the append after a delay
 		}
 	}
 	if damaged || incomplete {
@@ -239,7 +237,6 @@ func (g *Group) setStuck(err error) {
 	g.proposer.rejectQueued(storageError(err))
 }
 
-// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -26,11 +26,11 @@ type backfill struct {
 	s       *shard
 	upTo    uint64 // the offset that the log must reach
 	oldest  uint64 // records below this offset are not needed
-	rebuild bool   // the log is corrupt and must be replaced
+	rebuild bool   // whether the log is corrupt and must be replaced
 	peers   []string
-	// applied is the index of an entry after which the shard existed. A peer that has applied that entry and
-	// lacks the shard has since dropped it. A peer that is further behind may not have opened it yet. If
-	// applied is 0, run uses this broker's current index.
+	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
+	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If applied is
+	// 0, run uses this broker's current index.
 	applied uint64
 
 	bytes      int64
@@ -38,7 +38,7 @@ type backfill struct {
 	buf        []byte
 }
 
-// run tries each peer in turn. Records that were fetched are retained if it fails.
+// run tries each peer in turn until the log is complete. If run fails, the records fetched so far are retained.
 func (f *backfill) run(ctx context.Context) error {
 	if f.applied == 0 {
 		f.applied = f.s.g.begunIndex.Load()
@@ -88,7 +88,7 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.Close() }() // every request has already succeeded or failed
+	defer func() { _ = c.Close() }() // a close error is irrelevant, because no request is in flight
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
 	lastLogged := time.Now()
@@ -117,7 +117,6 @@ func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	return ErrNoShard
 }
 
-// fetchPage fetches one page and appends it.
 func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	log := f.s.log
 	at := max(log.Next(), f.oldest)
@@ -134,7 +133,7 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		if f.applied == 0 || p.next < f.applied {
 			return errNoRecords
 		}
-		return f.reset(f.upTo) // a later entry drops the shard
+		return f.reset(f.upTo) // a later Raft entry drops the shard, so its records are not needed
 	case statusTooOld:
 		if p.oldest <= at || p.next < f.upTo {
 			return errNoRecords
@@ -145,9 +144,10 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 		return errNoRecords
 	}
 	if p.next < f.upTo || len(p.records) == 0 && at < f.upTo {
-		return errNoRecords // the peer is behind too
+		return errNoRecords // the peer lacks the records too
 	}
-	if end, inside := seglog.GapEnd(p.records, at); inside { // earlier releases report a trim into a gap
+	if end, inside := seglog.GapEnd(p.records, at); inside {
+		// Earlier releases can report an oldest offset inside a gap record, so restart after the gap.
 		return f.reset(end)
 	}
 	if f.rebuild || log.Next() < f.oldest {
@@ -158,8 +158,8 @@ func (f *backfill) fetchPage(ctx context.Context, c net.Conn) error {
 	return f.append(p.records)
 }
 
-// reset empties the log and restarts it at base. Call it only after a peer has confirmed that it has the
-// records from there, or that the shard is dropped.
+// reset empties the log and restarts it at base. Call reset only after a peer has confirmed that it has the records
+// from base onwards, or that the shard is dropped.
 func (f *backfill) reset(base uint64) error {
 	log := f.s.log
 	if err := f.s.withNewEpoch(func() error {
@@ -178,7 +178,7 @@ func (f *backfill) reset(base uint64) error {
 	return nil
 }
 
-// append appends those of the records that the log does not have yet.
+// append appends the given records, skipping any that the log already contains.
 func (f *backfill) append(records []seglog.Record) error {
 	records, err := seglog.RecordsFrom(records, f.s.log.Next())
 	if err != nil {

@@ -11,13 +11,13 @@ type pendingPublish struct {
 	s             *shard
 	p             *stream.Publish
 	reservedBytes int64 // bytes reserved against the limit of a KeepAll shard
-	// fullErr is set if the shard had no capacity. An idempotent publish or a command is still proposed, because
-	// it may succeed without appending, as a duplicate does.
+	// fullErr is set if the publish would exceed the shard's size limit. An idempotent publish or a command is still
+	// proposed, because it may succeed without appending, for example as a duplicate.
 	fullErr *stream.Error
 }
 
-// reserve returns the item for a publish, and reserves capacity for it in a KeepAll shard. The limit is
-// checked only against the leader's log and pending publishes. Replicas append every committed entry.
+// reserve wraps p in a pendingPublish and, in a KeepAll shard, reserves p's bytes against the size limit. Only the
+// leader checks the limit, against its log and its pending publishes. Replicas append every committed entry.
 func (s *shard) reserve(p *stream.Publish) pendingPublish {
 	i := pendingPublish{s: s, p: p}
 	set := s.settings.Load()
@@ -25,7 +25,9 @@ func (s *shard) reserve(p *stream.Publish) pendingPublish {
 		return i
 	}
 	i.reservedBytes = p.Room()
-	pending := s.reservedBytes.Add(i.reservedBytes) // before reading the log's size, so that a concurrent apply is counted twice instead of missed
+	// Reserve before reading the log's size, so that a concurrently applied publish is counted twice instead of
+	// missed.
+	pending := s.reservedBytes.Add(i.reservedBytes)
 	if pending+s.log.Stats().Bytes > set.MaxBytes {
 		s.reservedBytes.Add(-i.reservedBytes)
 		i.reservedBytes, i.fullErr = 0, stream.NoRoom(set.MaxBytes)
@@ -33,7 +35,7 @@ func (s *shard) reserve(p *stream.Publish) pendingPublish {
 	return i
 }
 
-// complete releases the item's reservation and completes the publish.
+// complete releases the publish's reserved bytes and reports the result to the publisher.
 func (i *pendingPublish) complete(r stream.Result) {
 	if i.reservedBytes != 0 {
 		i.s.reservedBytes.Add(-i.reservedBytes)

@@ -129,7 +129,6 @@ func (g *Group) applyOpen(o Opening) bool {
 	}, "open shard", o.Key)
 }
 
-// add registers a shard with the group.
 func (g *Group) add(s *shard) {
 	g.mu.Lock()
 	g.byKey[s.key], g.bySlot[s.slot] = s, s
@@ -164,7 +163,7 @@ func (g *Group) remove(s *shard) {
 	g.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(g.ctx, dropTimeout)
 		defer cancel()
-		s.mu.Lock() // any repair stops soon, because s.dropped is set
+		s.mu.Lock() // waits only briefly for a repair, which stops because s.dropped is set
 		defer s.mu.Unlock()
 		if err := s.shutdown(ctx, stream.EndDeleted); err != nil {
 			g.cfg.Log.Warn("failed to close a dropped shard", "shard", s.key, "err", err)
@@ -175,7 +174,6 @@ func (g *Group) remove(s *shard) {
 	})
 }
 
-// setShards replaces the group's set of shards.
 func (g *Group) setShards(byKey map[ShardKey]*shard) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

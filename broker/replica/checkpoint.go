@@ -12,8 +12,8 @@ import (
 
 var errNoStateDir = errors.New("replica: config: StateDir is required for shards with state")
 
-// checkpoint is everything about a shard except its records, after one entry. It can be ahead of
-// the group: the shard then skips the batch entries that the checkpoint includes.
+// checkpoint is a shard's offsets and state, without its records, as of one Raft entry. A checkpoint can be ahead of
+// the group's applied index. The shard then skips the batch entries that the checkpoint already includes.
 type checkpoint struct {
 	stream.ReplicaState
 	applied uint64 // index of the last entry that wrote to the shard
@@ -74,7 +74,7 @@ func (s *shard) stateDir() (statelog.Dir, error) {
 	return s.g.cfg.StateDir(s.opening())
 }
 
-// saveCheckpoint stores a checkpoint, unless the file has the same or a later revision.
+// saveCheckpoint stores a checkpoint, unless the state file already has the same or a later revision.
 func (s *shard) saveCheckpoint(c checkpoint) error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
@@ -111,8 +111,8 @@ func (s *shard) removeFiles() error {
 	return s.g.cfg.RemoveLog(s.key)
 }
 
-// loadState reads the state of a shard that was opened from a manifest. If it is missing or
-// corrupt, the shard is repaired in the background.
+// loadState reads the state file of a shard that was opened from a manifest. If the file is missing or corrupt, the
+// shard is repaired in the background.
 func (s *shard) loadState(e *manifestEntry) error {
 	if e.revision == 0 {
 		return nil
@@ -134,10 +134,10 @@ func (s *shard) loadState(e *manifestEntry) error {
 		s.lostState.Store(true)
 		s.markForRepair(errors.Join(errStateLost, err))
 		return nil
-	case revision == e.revision: // records may have followed the last change
+	case revision == e.revision: // same state, but use the manifest's offsets, because records may have been appended since
 		c = e.checkpoint(file.State)
 	}
-	s.savedRevision = e.revision // a later file may not have a durable name yet
+	s.savedRevision = e.revision // not the file's revision, because the rename of a newer file may not be durable yet
 	defer s.checkLog()
 	return s.restoreCheckpoint(c)
 }

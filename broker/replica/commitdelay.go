@@ -7,7 +7,8 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// beginDelay starts the commit delay if e is the only entry in flight.
+// beginDelay starts the commit delay if e is the only entry in flight. During the delay, the proposer waits briefly for
+// more publishes, so that they share the next entry.
 func (w *proposer) beginDelay(e *inflightEntry, expiry *time.Timer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -21,7 +22,7 @@ func (w *proposer) beginDelay(e *inflightEntry, expiry *time.Timer) {
 	}
 }
 
-// expireDelay proposes the publishes that arrived in time.
+// expireDelay ends the commit delay and proposes the publishes that were queued during it.
 func (w *proposer) expireDelay() {
 	w.mu.Lock()
 	w.delay.Update(time.Now(), 0)

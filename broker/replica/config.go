@@ -21,8 +21,8 @@ type Opening struct {
 
 // Settings are the parts of a spec that this package uses.
 type Settings struct {
-	MaxBytes int64         // retention limit; 0 means unlimited
-	MaxAge   time.Duration // retention limit; 0 means unlimited
+	MaxBytes int64         // retention limit by size; 0 means unlimited
+	MaxAge   time.Duration // retention limit by age; 0 means unlimited
 	// KeepAll rejects publishes at MaxBytes instead of removing old records.
 	KeepAll bool
 }
@@ -36,8 +36,8 @@ type Config struct {
 	OpenLog func(o Opening) (Log, error)
 	// RemoveLog removes the data of a shard whose log is closed. Missing data is not an error.
 	RemoveLog func(key ShardKey) error
-	// StateDir locates a shard's state, which RemoveLog and QuarantineLogs must include. It may be
-	// nil if no commands are submitted.
+	// StateDir returns the directory of a shard's state file, which RemoveLog and QuarantineLogs must also handle.
+	// StateDir may be nil if no state commands are submitted.
 	StateDir func(o Opening) (statelog.Dir, error)
 	// QuarantineLogs durably moves the closed logs of a diverged replica into dir. It skips
 	// missing logs. If it is nil, a diverged replica stays closed.
@@ -47,14 +47,14 @@ type Config struct {
 	Shard func(o Opening) (stream.Config, error)
 	// Settings decodes a spec.
 	Settings func(spec []byte) (Settings, error)
-	// Peers, if set, returns the other nodes that may have the group's records. Lost records are fetched from
-	// them.
+	// Peers, if set, returns the other nodes from which lost records of the group may be fetched.
 	Peers func() []string
 	// Deleted, if set, reports whether the deletion of a shard's stream is committed.
 	Deleted func(ShardKey) bool
 	// Dial opens a fetch connection to a node, as peer.Transport.Dial does with KindFetch.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
-	// Moved returns the redirect that sends clients to the leader of a term, or nil if its address is unknown.
+	// Moved returns the redirect that sends clients to node, the leader in term, or nil if the node's address is
+	// unknown.
 	Moved func(node string, term uint64) *stream.Moved
 	// Changed, if set, is called when shards are added or removed, and when serving starts or stops. It must
 	// not block or call the group.
@@ -77,10 +77,10 @@ type Config struct {
 
 // Metrics are optional callbacks for a group's events. They must not block.
 type Metrics struct {
-	Proposed func(publishes, bytes int) // an entry was proposed
-	Fetched  func(bytes int)            // records were received from another broker
-	Sent     func(bytes int)            // records were sent to another broker
-	Broken   func()                     // a shard was found to be corrupt or incomplete
+	Proposed func(publishes, bytes int) // called when an entry is proposed
+	Fetched  func(bytes int)            // called when records are received from another broker
+	Sent     func(bytes int)            // called when records are sent to another broker
+	Broken   func()                     // called when a shard is found to be corrupt or incomplete
 }
 
 // Validate returns an error that lists every invalid field.

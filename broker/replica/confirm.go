@@ -8,8 +8,8 @@ import (
 
 var _ stream.LeaderConfirmer = (*shard)(nil)
 
-// ConfirmLeader implements stream.LeaderConfirmer. A serving leader has applied all entries of
-// earlier terms, and applies its own before it acknowledges them, so it need not wait for an index.
+// ConfirmLeader implements stream.LeaderConfirmer. It need not wait for a read index: a serving leader has applied all
+// entries of earlier terms, and applies each of its own entries before acknowledging that entry.
 func (s *shard) ConfirmLeader(ctx context.Context) error {
 	if !s.g.Serving() {
 		return notLeaderError(nil)

@@ -72,7 +72,7 @@ func (h *digester) add(r *seglog.Record) {
 	if r.Kind == seglog.KindEvents {
 		var head [12]byte
 		var run wire.Metadata
-		records, _ := wire.FrameRecords(r.Frame) // a malformed frame shows as missing records
+		records, _ := wire.FrameRecords(r.Frame) // ignore the error: a malformed frame appears in the digest as missing records
 		attributes := records.Meta.Reader(0)
 		for i, payload := range records.All() {
 			a := attributes.Next()
@@ -81,7 +81,7 @@ func (h *digester) add(r *seglog.Record) {
 			}
 			binary.BigEndian.PutUint64(head[:], h.Next)
 			binary.BigEndian.PutUint32(head[8:], uint32(len(payload)))
-			_, _ = h.hash.Write(head[:]) // never fails
+			_, _ = h.hash.Write(head[:]) // hash writes never fail
 			_, _ = h.hash.Write(payload)
 			if len(a.Publisher) == 0 {
 				a.Publisher = nil

@@ -42,7 +42,7 @@ const (
 
 var errBadEntry = errors.New("replica: entry cannot be read")
 
-// CarriesRecords reports whether applying a Raft entry appends more than an offset gap to shard logs.
+// CarriesRecords reports whether a Raft entry appends records to shard logs. An entry that only skips offsets does not.
 func CarriesRecords(entry []byte) bool {
 	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeader)
 }
@@ -56,7 +56,8 @@ type reader struct {
 func (r *reader) bytes(n int) []byte {
 	if n < 0 || n > len(r.b) {
 		r.truncated, r.b = true, nil
-		return make([]byte, min(max(n, 0), producerFieldsLen)) // zeros, enough for any fixed-size field; the caller checks truncated
+		// Return zeros so that fixed-size reads do not panic; the caller checks truncated.
+		return make([]byte, min(max(n, 0), producerFieldsLen))
 	}
 	out := r.b[:n:n]
 	r.b = r.b[n:]
@@ -67,7 +68,6 @@ func (r *reader) u8() byte    { return r.bytes(1)[0] }
 func (r *reader) u32() uint32 { return binary.BigEndian.Uint32(r.bytes(4)) }
 func (r *reader) u64() uint64 { return binary.BigEndian.Uint64(r.bytes(8)) }
 
-// readLengthPrefixed reads a length-prefixed byte string.
 func (r *reader) readLengthPrefixed() []byte {
 	n := r.u32()
 	if r.truncated || uint64(n) > uint64(len(r.b)) {
@@ -139,7 +139,7 @@ func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	return p.Records.AppendRegion(b)
 }
 
-// readItem reads one batch, which aliases the entry's bytes.
+// readItem decodes one batch and its shard's slot from a batch entry. The batch aliases the entry's bytes.
 func readItem(r *reader) (slot uint32, b stream.Batch, err error) {
 	slot = r.u32()
 	flags := r.u8()

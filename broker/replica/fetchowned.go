@@ -13,10 +13,10 @@ import (
 // ownedGroup is the group id in a fetch request for an unreplicated shard.
 const ownedGroup = 0
 
-// Page is a run of committed records, with the range of offsets that its source holds.
+// Page is a sequence of committed records, with the range of offsets that the serving broker stores.
 type Page struct {
 	Oldest, Next uint64
-	// Records is empty if the requested offset is outside the range.
+	// Records is empty if the requested offset is outside [Oldest, Next).
 	Records []seglog.Record
 }
 

@@ -23,7 +23,7 @@ type Fetches struct {
 	mu            sync.RWMutex // guards groups; no other lock is acquired under it
 	groups        map[uint32]*Group
 	sem           chan struct{}
-	readOwnedPage func(key ShardKey, from uint64, maxBytes int) (Page, error) // set by ServeOwned
+	readOwnedPage func(key ShardKey, from uint64, maxBytes int) (Page, error) // reads an unreplicated shard; set by ServeOwned
 
 	ownedState func(key ShardKey) (*shardstate.State, bool)
 }
@@ -51,7 +51,7 @@ func (f *Fetches) Remove(g *Group) {
 
 // Serve handles the requests on one connection and then closes it. It is the handler of peer.KindFetch.
 func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
-	defer func() { _ = c.Close() }() // the peer resumes on a new connection
+	defer func() { _ = c.Close() }() // a close error is irrelevant, because the peer resumes on a new connection
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
 	defer stop()
 	var out, frames []byte
@@ -117,7 +117,7 @@ func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 	return p.append(out), frames
 }
 
-// find returns the replica that a request names, or nil and the response.
+// find returns the shard replica that a request names. If there is none, it returns nil and the error response to send.
 func (f *Fetches) find(q *fetchRequest) (*shard, page) {
 	f.mu.RLock()
 	g := f.groups[q.group]
@@ -125,6 +125,6 @@ func (f *Fetches) find(q *fetchRequest) (*shard, page) {
 	if g == nil || !g.isVerified() {
 		return nil, page{status: statusNoGroup}
 	}
-	applied := g.appliedUpTo() // read before the lookup, so that a shard dropped by this index is missing
+	applied := g.appliedUpTo() // read before the lookup, so that the lookup reflects every entry up to this index
 	return g.find(q.key), page{status: statusNoShard, next: applied}
 }

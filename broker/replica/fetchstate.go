@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// ServeOwnedState also serves the state of unreplicated shards. Call it before Serve.
+// ServeOwnedState makes f also serve the state of unreplicated shards, which it gets from read. Call it before Serve.
 func (f *Fetches) ServeOwnedState(read func(key ShardKey) (*shardstate.State, bool)) {
 	f.ownedState = read
 }
@@ -82,7 +82,7 @@ func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate
 	return s.State, err
 }
 
-// fetchCheckpoint returns a peer's current checkpoint, which is no older than the checkpoint least.
+// fetchCheckpoint fetches the shard's current checkpoint from one of peers. The result is at least as recent as least.
 func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
 	err = errStateLost
 	for _, node := range peers {
@@ -103,7 +103,7 @@ func (s *shard) checkpointFrom(ctx context.Context, node string, least checkpoin
 	}
 	defer func() { _ = c.Close() }() // the response has already been read, or the fetch has failed
 	p, state, err := fetchState(ctx, c, fetchRequest{group: s.g.cfg.Group, key: s.key, from: least.applied})
-	if p.status == statusNoShard && p.next >= least.applied { // a later entry drops the shard
+	if p.status == statusNoShard && p.next >= least.applied { // a later Raft entry drops the shard, so its state is not needed
 		least.applied = math.MaxUint64
 		return least, nil
 	}
@@ -128,7 +128,7 @@ func (s *shard) repairState(ctx context.Context) error {
 	return s.restoreCheckpoint(c)
 }
 
-// checkpointToInstall returns the checkpoint to install for the manifest entry e. It may be newer than e.
+// checkpointToInstall returns the checkpoint to install for manifest entry e. The checkpoint may be newer than e.
 func (s *shard) checkpointToInstall(ctx context.Context, e *manifestEntry, peers []string) (checkpoint, error) {
 	own, err := s.checkpoint()
 	switch revision := own.Tables.Revision(); {

@@ -31,8 +31,8 @@ const (
 
 	statusOK         = 0
 	statusNoGroup    = 1 // the group is not available; try another broker
-	statusNoShard    = 2 // next is the responder's applied index
-	statusTooOld     = 3 // oldest is the responder's oldest offset
+	statusNoShard    = 2 // the shard is not open; the next field is the responder's applied index
+	statusTooOld     = 3 // the offset was trimmed; the oldest field is the responder's oldest offset
 	statusUnreadable = 4 // the responder cannot read the data; try another broker
 )
 
@@ -96,7 +96,7 @@ func (p *page) append(b []byte) []byte {
 	return b
 }
 
-// readPage reads a response. The records alias the returned buffer, which is buf unless that was too small.
+// readPage reads a response into buf, or into a new buffer if buf is too small. The records alias the returned buffer.
 func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	var head [responseLen]byte
 	if _, err := io.ReadFull(in, head[:]); err != nil {

@@ -21,16 +21,17 @@ type Group struct {
 	raft
 	proposer *proposer
 
-	mu       sync.RWMutex // guards the maps, and orders changes of serving with changes of the maps
+	mu       sync.RWMutex // guards byKey and bySlot; also held while serving changes
 	byKey    map[ShardKey]*shard
 	bySlot   map[uint32]*shard
-	nextSlot uint32 // used only by the applying goroutine
+	nextSlot uint32 // slot number for the next opened shard; used only by the applying goroutine
 	serving  atomic.Bool
 
 	servingTerm   atomic.Uint64
 	confirmLeader func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
 
-	// The shards include all entries up to appliedIndex, and may include those up to begunIndex. 0 means unknown.
+	// begunIndex is the last Raft entry whose Apply has started, and appliedIndex is the last whose Apply has finished.
+	// 0 means unknown.
 	begunIndex, appliedIndex atomic.Uint64
 
 	stuck         atomic.Pointer[failure]
@@ -48,7 +49,6 @@ type Group struct {
 	closeOnce iolock.Once
 }
 
-// failure wraps an error for storage in an atomic.Pointer.
 type failure struct{ err error }
 
 // New returns a group with no shards. Pass it to quorum.Node.Open as the Machine, together with its OnLeader
@@ -83,8 +83,8 @@ func (g *Group) start(r raft) {
 	g.tasks.Go(g.reclaimLoop)
 }
 
-// Serving reports whether this broker leads and has applied all entries of earlier leaders. Only then do its
-// shards accept subscriptions and publishes.
+// Serving reports whether this broker leads the group and has applied all entries of earlier leaders. Only then do the
+// group's shards accept subscriptions and publishes.
 func (g *Group) Serving() bool { return g.serving.Load() }
 
 // Shard returns one of the group's shards, or false if this replica does not have it.
@@ -110,7 +110,6 @@ func (g *Group) appliedUpTo() uint64 {
 	return at
 }
 
-// shardsBySlot returns the shards, sorted by slot.
 func (g *Group) shardsBySlot() []*shard {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -142,7 +141,7 @@ type Status struct {
 	Serving   bool
 	Shards    int
 	Repairing int   // number of shards being repaired from other brokers
-	Stuck     error // why entries cannot be applied; nil if they can
+	Stuck     error // why entries cannot be applied, or nil
 }
 
 // Status describes the group.

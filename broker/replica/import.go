@@ -14,16 +14,18 @@ import (
 // importHeader is the size of an import entry without records.
 const importHeader = entryHeader + keyLen + 8 + 8
 
-// Import appends to a shard on all replicas and returns its new end. Only the leader accepts it.
-// The caller must ensure that every broker supports import entries.
+// Import appends to a shard on all replicas and returns the shard's next offset. It must be called on the leader. The
+// caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
-	if len(in.Records) > 0 { // a forced recovery must append its gap before users can free space
+	if len(in.Records) > 0 {
+		// Only imports with records need disk space. A forced recovery imports an offset gap without records, and must
+		// finish before users can free space.
 		if err := g.cfg.Admit(key); err != nil {
 			return 0, err
 		}
 	}
 	data, err := encodeImport(key, in)
-	if err == nil { // an entry that cannot be decoded would stop every replica
+	if err == nil { // verify the encoding, because an undecodable entry would stop every replica
 		_, _, err = readImport(data[entryHeader:])
 	}
 	if err != nil {
@@ -56,8 +58,9 @@ func (g *Group) applyImport(index uint64, body []byte) any {
 	}
 	var result stream.Result
 	if !s.writeWithRetry(func() { result.Err = ErrNoShard }, func() (err error) {
-		// Imports are idempotent, so none is skipped by index. A forced recovery's gap can therefore lower s.applied,
-		// which is necessary if the entries that a checkpoint included were lost.
+		// Imports are idempotent, so they are applied even if index <= s.applied. The import with which a forced
+		// recovery skips offsets can therefore lower s.applied. That is necessary if entries that a checkpoint included
+		// were lost.
 		before := s.Mark()
 		if result, err = s.ApplyImport(in); s.Mark() > before {
 			s.applied.Store(index)

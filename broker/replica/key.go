@@ -8,7 +8,7 @@ import (
 
 // ShardKey identifies a shard permanently, because a recreated stream has a new incarnation.
 type ShardKey struct {
-	Incarnation string // 32 hexadecimal digits, lower case
+	Incarnation string // the stream's incarnation id: 32 lower-case hexadecimal digits
 	Shard       uint32
 }
 
@@ -17,7 +17,6 @@ func (k ShardKey) String() string { return fmt.Sprintf("%s/%d", k.Incarnation, k
 
 const incarnationLen = 16
 
-// incarnation decodes the key's incarnation into bytes.
 func (k ShardKey) incarnation() (out [incarnationLen]byte, err error) {
 	b, err := hex.DecodeString(k.Incarnation)
 	if err != nil || len(b) != len(out) || hex.EncodeToString(b) != k.Incarnation {

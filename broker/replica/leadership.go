@@ -12,7 +12,7 @@ import (
 
 // leadershipState stores the latest leadership notification for leadershipLoop.
 type leadershipState struct {
-	wake chan struct{} // capacity 1
+	wake chan struct{} // signals a new notification; capacity 1
 
 	mu     sync.Mutex // guards the fields below; no other lock is acquired under it
 	latest quorum.Leadership
@@ -35,7 +35,7 @@ func (g *Group) OnLeader(l quorum.Leadership) {
 	wake(m.wake)
 }
 
-// take returns the latest notification and a context that the next one cancels.
+// take returns the latest leadership notification and a context that is canceled by the next notification.
 func (m *leadershipState) take(parent context.Context) (quorum.Leadership, context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	m.mu.Lock()
@@ -75,7 +75,7 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 			return
 		}
 		if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
-			return // another notification follows
+			return // leadership was lost, and OnLeader is called again
 		}
 		if ctx.Err() == nil {
 			g.cfg.Log.Warn("the leader cannot serve yet", "err", err)
@@ -84,11 +84,11 @@ func (g *Group) becomeLeader(ctx context.Context, term uint64) {
 	}
 }
 
-// startServing admits publishers and subscribers, unless a later notification has arrived.
+// startServing lets the shards accept publishes and subscriptions, unless the leadership has changed in the meantime.
 func (g *Group) startServing(ctx context.Context, term uint64) {
 	g.mu.Lock()
-	// OnLeader stores a loss of leadership and then pauses under g.mu. Either that pause follows this block
-	// and undoes it, or this block sees the notification.
+	// OnLeader records a loss of leadership and then calls pause, which takes g.mu. Either this block sees the loss, or
+	// pause runs after this block and stops serving again.
 	m := &g.leadership
 	m.mu.Lock()
 	leading := ctx.Err() == nil && m.latest.Leading
@@ -132,7 +132,7 @@ func (g *Group) stepDown(ctx context.Context) {
 	deadline := time.Now().Add(g.cfg.HandOver)
 	for !g.otherLeaderKnown(g.State()) && time.Now().Before(deadline) {
 		if !sleep(ctx, 10*time.Millisecond) {
-			return // a new notification arrived, and this broker may lead again
+			return // the leadership changed again, and this broker may be the leader
 		}
 	}
 	g.redirectSubscribers()
@@ -147,10 +147,9 @@ func (g *Group) hasSubscribers() bool {
 	return false
 }
 
-// otherLeaderKnown reports whether another broker is known to lead.
 func (g *Group) otherLeaderKnown(st quorum.State) bool { return st.LeaderKnown && !st.Leading }
 
-// redirectSubscribers ends the subscriptions of all shards, and names the new leader if it is known.
+// redirectSubscribers ends the subscriptions of all shards, and tells the subscribers the new leader if one is known.
 func (g *Group) redirectSubscribers() {
 	reason, to := stream.EndDeposed, (*stream.Moved)(nil)
 	if st := g.State(); g.otherLeaderKnown(st) {

@@ -19,7 +19,7 @@ const (
 	manifestEntryLen = 4 + keyLen + 1 + 4*8 + 4 + 4
 	flagSealed       = 1
 
-	// manifestStateVersion is written only if a shard has flagState.
+	// manifestStateVersion is the manifest version that is written if any shard has a state file (flagState).
 	manifestStateVersion = 2
 	flagState            = 2
 )
@@ -39,8 +39,8 @@ type manifestEntry struct {
 	slot uint32
 	Opening
 	state stream.ReplicaState
-	// revision is the revision of the shard's tables. If it is not 0, applied has the same meaning as in a
-	// checkpoint.
+	// revision is the revision of the shard's state tables, or 0 if the shard has none. If revision is not 0, applied
+	// is the index of the last Raft entry that wrote to the shard.
 	revision, applied uint64
 }
 

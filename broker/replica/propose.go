@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// While entries are in flight, another is proposed only once minBatchItems or minBatchBytes are queued. A
-	// smaller queue waits for an entry to complete, and then shares the next one.
+	// While entries are in flight, another entry is proposed only once minBatchItems publishes or minBatchBytes are
+	// queued. With fewer, the publishes wait until an entry completes, and then share the next entry.
 	minBatchItems = 64
 	minBatchBytes = 256 << 10
-	// maxPooledItems limits the item capacity of an entry that is reused.
+	// maxPooledItems is the largest items capacity with which an inflightEntry is kept for reuse.
 	maxPooledItems = 4096
 )
 
@@ -33,10 +33,10 @@ type proposer struct {
 
 	mu            sync.Mutex // guards the fields below; no other lock is acquired under it
 	waiting       []pendingPublish
-	bytes         int // encoded size of waiting
+	bytes         int // total encoded size of the publishes in waiting
 	inflight      int
 	inflightBytes int  // total size of the entries in flight
-	sending       bool // a goroutine is running send
+	sending       bool // whether a goroutine is running send
 	delay         commitdelay.Delay
 	closeErr      error
 	free          []*inflightEntry // reusable entries; at most Config.InflightEntries
@@ -135,7 +135,7 @@ func (w *proposer) send() {
 		}
 		w.g.cfg.Metrics.Proposed(len(e.items), len(b))
 		e.proposal = w.g.Propose(b)
-		w.inflightQueue <- e // has capacity for every entry in flight
+		w.inflightQueue <- e // never blocks: the channel has room for every entry in flight
 	}
 }
 
@@ -193,7 +193,7 @@ func (w *proposer) ackLoop() {
 		}
 		<-e.proposal.Done()
 		w.beginDelay(e, expiry)
-		e.finish() // before the next entry is built, so that acknowledged publishers can add to it
+		e.finish() // acknowledge before building the next entry, so that these publishers' next publishes can join it
 		w.mu.Lock()
 		w.inflight--
 		w.inflightBytes -= e.bytes
@@ -211,18 +211,17 @@ func (w *proposer) ackLoop() {
 	}
 }
 
-// idle reports whether no entries are in flight.
 func (w *proposer) idle() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.inflight == 0
 }
 
-// finish completes the publishes of an entry.
+// finish reports the result of a completed Raft entry to each publish in that entry.
 func (e *inflightEntry) finish() {
 	got, err := e.proposal.Result()
 	results, _ := got.([]stream.Result)
-	if err == nil && len(results) != len(e.items) { // Apply was interrupted
+	if err == nil && len(results) != len(e.items) { // missing results mean that Apply was interrupted
 		err = ErrClosed
 	}
 	e.proposal = nil

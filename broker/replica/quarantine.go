@@ -10,8 +10,8 @@ import (
 
 var _ quorum.Quarantiner = (*Group)(nil)
 
-// Quarantine implements quorum.Quarantiner. It includes shards that exist only in the
-// abandoned history: a later shard with the same key must not find their records.
+// Quarantine implements quorum.Quarantiner. It also moves shards that were opened only by the diverged entries, so that
+// a later shard with the same key does not find their records.
 func (g *Group) Quarantine(dir string, snapshot []byte, commands iter.Seq2[[]byte, error]) error {
 	if g.cfg.QuarantineLogs == nil {
 		return errors.New("replica: config: QuarantineLogs is required to rebuild a diverged replica")
@@ -33,7 +33,7 @@ func (g *Group) Quarantine(dir string, snapshot []byte, commands iter.Seq2[[]byt
 		if len(data) < entryHeader || data[0] != entryVersion || data[1] != kindOpen {
 			continue
 		}
-		if c, err := readChange(kindOpen, data[entryHeader:]); err == nil { // otherwise it was never applied
+		if c, err := readChange(kindOpen, data[entryHeader:]); err == nil { // an undecodable entry was never applied and opened no shard
 			keys = append(keys, c.Key)
 		}
 	}

@@ -9,11 +9,10 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// repairRetryDelay is the delay before a failed repair is retried.
 const repairRetryDelay = 2 * time.Second
 
-// repairLoop repairs corrupt or incomplete shards. It first transfers the leadership, if this broker has it,
-// and then fetches the records from other brokers.
+// repairLoop repairs corrupt or incomplete shards by fetching their records from other brokers. If this broker leads
+// the group, it transfers the leadership first.
 func (g *Group) repairLoop() {
 	lastErr := make(map[*shard]string) // last logged error of each shard
 	for {
@@ -39,8 +38,8 @@ func (g *Group) repairLoop() {
 	}
 }
 
-// waitForRepairs waits until a shard may need repair, or for delay if that is not negative. It returns false
-// if the group is closed.
+// waitForRepairs waits until a shard may need repair or delay has passed. A negative delay means no timeout. It returns
+// false if the group is closed.
 func (g *Group) waitForRepairs(delay time.Duration) bool {
 	var after <-chan time.Time
 	if delay >= 0 {
@@ -60,7 +59,7 @@ func (g *Group) waitForRepairs(delay time.Duration) bool {
 var errStillLeader = errors.New("replica: this broker is still the leader; no other broker has taken over")
 
 func (g *Group) repairOne(s *shard) error {
-	if g.State().Leading { // a follower may be behind the leader, so another broker must lead first
+	if g.State().Leading { // followers may lack this leader's latest records, so fetch only after another broker leads
 		ctx, cancel := context.WithTimeout(g.ctx, repairRetryDelay)
 		err := g.Transfer(ctx, quorum.Server{})
 		cancel()
@@ -90,7 +89,7 @@ func (s *shard) repair(ctx context.Context) error {
 	if err := f.run(ctx); err != nil {
 		return err
 	}
-	if err := s.sync(s.Mark()); err != nil { // a manifest may already describe these records as durable
+	if err := s.sync(s.Mark()); err != nil { // sync now, because a manifest may already describe these records as durable
 		return err
 	}
 	if err := s.saveCurrent(); err != nil {

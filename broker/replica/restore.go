@@ -48,7 +48,7 @@ func (g *Group) Recover(b []byte) error {
 		switch {
 		case s == nil:
 		case err != nil:
-			_ = s.CloseLog() // the shard was never used
+			_ = s.CloseLog() // a close error is irrelevant, because the shard was never used
 		default:
 			g.add(s)
 		}
@@ -56,8 +56,8 @@ func (g *Group) Recover(b []byte) error {
 	return err
 }
 
-// Restore implements quorum.Machine. It fetches the records that this broker lacks, one shard at a time, and
-// then moves all shards to the manifest's positions. Fetched records are retained if it is interrupted.
+// Restore implements quorum.Machine. It fetches the records that this broker lacks, one shard at a time, and then moves
+// all shards to the manifest's positions. If Restore is interrupted, the fetched records are retained.
 func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 	m, err := parseManifest(g.cfg.Group, b)
 	if err != nil {
@@ -81,7 +81,7 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 			err = s.install(g.ctx, e, index, from.Node)
 		}
 		if err != nil {
-			for _, s := range fresh { // these shards were never registered
+			for _, s := range fresh { // close the newly opened shards, which the group does not track yet
 				_ = s.CloseLog()
 			}
 			return fmt.Errorf("replica: group %d: catch up from %s: shard %s: %w", g.cfg.Group, from.Node, e.Key, err)
@@ -97,19 +97,19 @@ func (g *Group) Restore(index uint64, b []byte, from quorum.Server) error {
 	return nil
 }
 
-// install stores the records and state of a manifest entry. It advances e if it obtains a later checkpoint.
+// install fetches and stores the records and state that manifest entry e describes. If a peer supplies a later
+// checkpoint, install updates e to match.
 func (s *shard) install(ctx context.Context, e *manifestEntry, index uint64, from string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	peers := append([]string{from}, s.g.cfg.Peers()...) // the others are fallbacks if the leader cannot read its log
+	peers := append([]string{from}, s.g.cfg.Peers()...) // try the leader first, and the other peers if the leader cannot read its log
 	st, err := s.checkpointToInstall(ctx, e, peers)
 	if err != nil {
 		return err
 	}
 	st.Oldest, st.Sealed = max(st.Oldest, e.state.Oldest), st.Sealed || e.state.Sealed
 	e.state, e.applied = st.ReplicaState, st.applied
-	// The shard counts as intact after the install, so a log that a reader found corrupt must be fetched
-	// again.
+	// The install clears the shard's need for repair, so a log that is known to be corrupt must be fetched again now.
 	_, damaged := errors.AsType[*seglog.CorruptionError](s.repairCause())
 	f := backfill{s: s, upTo: st.Next, oldest: st.Oldest, rebuild: damaged, peers: peers, applied: index}
 	if err := f.run(ctx); err != nil {

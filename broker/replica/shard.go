@@ -16,30 +16,31 @@ type shard struct {
 	*stream.Shard
 	g    *Group
 	key  ShardKey
-	slot uint32 // identifies the shard in entries
+	slot uint32 // short id of the shard in Raft entries
 	log  *reopenableLog
 
 	spec          atomic.Pointer[Opening]
 	settings      atomic.Pointer[Settings]
 	sealed        atomic.Bool
-	failure       atomic.Pointer[failure] // why the shard needs repair; nil if it is intact
-	dropped       atomic.Bool             // the shard was removed from the group
+	failure       atomic.Pointer[failure] // why the shard needs repair; nil if the shard is intact
+	dropped       atomic.Bool             // whether the shard was removed from the group
 	epoch         atomic.Uint64           // incremented before and after the log is reset or reopened
 	synced        atomic.Pointer[syncPoint]
 	reservedBytes atomic.Int64 // bytes reserved by pending publishes
 
-	trimDue    atomic.Bool // a trim entry awaits trimLog
-	trimFailed atomic.Bool // the last trimLog failed
-	saveDue    atomic.Bool // a trim command awaits saveTrim
+	trimDue    atomic.Bool // set when a trim was applied and trimLog has yet to remove the segments
+	trimFailed atomic.Bool // whether the last trimLog call failed
+	saveDue    atomic.Bool // set when a trim command was applied and saveTrim has yet to run
 
 	// mu is held while an entry is applied to the shard and during a repair, so entries wait for the repair.
 	// It is held across disk and network I/O.
 	mu iolock.Mutex
 
-	// positionMu guards the contents of a checkpoint. Unlike mu, it is not held across retries or network I/O.
+	// positionMu guards the offsets and state that a checkpoint captures. Unlike mu, it is not held across retries or
+	// network I/O.
 	positionMu iolock.Mutex
 	applied    atomic.Uint64 // index of the last entry that wrote to the shard
-	sums       []StateSum    // checksums of earlier revisions
+	sums       []StateSum    // checksums of earlier revisions of the shard's state
 	lostState  atomic.Bool
 
 	saveMu        iolock.Mutex // guards the state file
@@ -51,7 +52,7 @@ type shard struct {
 	results   []stream.Result
 }
 
-// syncPoint records that all records below next were durable in a log epoch.
+// syncPoint records that all records below offset next are durable. It is valid only while shard.epoch equals epoch.
 type syncPoint struct{ epoch, next uint64 }
 
 // open opens a shard at the position st. A corrupt or incomplete log is not an error, and is repaired later.
@@ -64,14 +65,16 @@ func (g *Group) open(o Opening, slot uint32, st stream.ReplicaState) (*shard, er
 	}
 	s.log = log
 	cfg, err := g.cfg.Shard(o)
-	if err = errors.Join(err, cfg.Validate()); err != nil { // every replica of this release gets the same error, so it must not stop the group
+	if err = errors.Join(err, cfg.Validate()); err != nil {
+		// Fall back to defaults: every replica of this release gets the same error, so failing would stop the whole
+		// group.
 		g.cfg.Log.Error("failed to decode shard settings, using defaults", "shard", o.Key, "err", err)
 		cfg = stream.Config{Shard: o.Key.Shard}
 	}
 	s.readSettings(o.Spec)
 	s.Shard, err = stream.OpenReplica(cfg, stream.Replicated{Proposer: s, Log: log, State: st, Damaged: s.onCorruption})
 	if err != nil {
-		_ = log.Close() // the log was never used
+		_ = log.Close() // a close error is irrelevant, because the log was never used
 		return nil, err
 	}
 	s.sealed.Store(st.Sealed)
@@ -134,7 +137,6 @@ func (s *shard) markForRepair(err error) {
 	wake(s.g.repairWake)
 }
 
-// onCorruption is called when a reader finds corruption.
 func (s *shard) onCorruption(err error) { s.markForRepair(err) }
 
 // leadIfReady admits subscribers if the group is serving and the shard has all of its data. The caller must hold
@@ -145,7 +147,7 @@ func (s *shard) leadIfReady() {
 	}
 }
 
-// shutdown closes the shard, and closes its log once its subscribers have finished or ctx ends.
+// shutdown closes the shard, and closes the shard's log once all subscribers have finished or ctx ends.
 func (s *shard) shutdown(ctx context.Context, reason stream.EndReason) error {
 	err := s.Close(ctx, reason)
 	ticker := time.NewTicker(10 * time.Millisecond)

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// snapshot is the position of every shard after one entry.
+// snapshot captures every shard's offsets and state as of one Raft entry.
 type snapshot struct {
 	g        *Group
 	shards   []*shard
@@ -64,8 +64,8 @@ func (s *snapshot) Persist() ([]byte, error) {
 // Release implements quorum.Snapshot.
 func (s *snapshot) Release() { s.shards, s.manifest.shards = nil, nil }
 
-// reopenIfFailed reopens a failed log, so that the next snapshot can succeed. An idle shard has no append that
-// would reopen it.
+// reopenIfFailed reopens a failed log, so that the next snapshot can succeed. A failed log is otherwise reopened only
+// by an append, which an idle shard never receives.
 func (s *shard) reopenIfFailed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,8 +84,8 @@ func needsReopen(err error) bool {
 	return errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)
 }
 
-// sync makes all records below next durable. It skips a shard that was dropped in the meantime, because an
-// entry after the snapshot drops it again on replay.
+// sync makes all records below offset next durable. It skips a shard that has been dropped, because replaying the Raft
+// log after the snapshot drops that shard again.
 func (s *shard) sync(next uint64) error {
 	if s.dropped.Load() {
 		return nil

@@ -2,19 +2,19 @@ package replica
 
 import "felix.dev/felix/broker/quorum"
 
-// syncCost is the number of bytes that take about as long to write as syncing a shard does.
+// syncCost is the estimated cost of syncing one shard, expressed as the number of bytes that take as long to write.
 const syncCost = 256 << 10
 
 var _ quorum.StateReporter = (*Group)(nil)
 
-// stateCost estimates the cost of the next snapshot. It belongs to the applying goroutine.
+// stateCost estimates the cost of the next snapshot. Only the goroutine that applies entries may use it.
 type stateCost struct {
 	commandBytes int              // bytes of commands since the last report
 	shards       map[uint32]int64 // estimated snapshot cost by slot, for the shards written since the last snapshot
 	total        int64
 }
 
-// add accounts for the shard's part of the entry that was just applied.
+// add updates the estimate with the batches that were just applied to s.
 func (c *stateCost) add(s *shard) {
 	before, cost := c.commandBytes, int64(syncCost)
 	for i := range s.batches {

@@ -21,11 +21,11 @@ type StateSum struct {
 type StateDigest struct {
 	// Applied is the index of the last entry that wrote to the shard.
 	Applied uint64 `json:"applied"`
-	// Sums are in ascending order and end with the current state.
+	// Sums are the checksums of recent revisions, oldest first. The last is the checksum of the current state.
 	Sums []StateSum `json:"sums"`
 }
 
-// rememberSum records a state that was just replaced. The caller holds positionMu.
+// rememberSum records the checksum of a state revision that was just replaced. The caller must hold positionMu.
 func (s *shard) rememberSum(old *shardstate.State) {
 	if len(s.sums) == 2*minRetainedSums {
 		s.sums = slices.Delete(s.sums, 0, minRetainedSums)
@@ -70,8 +70,8 @@ func (s *shard) verifyStateFile() error {
 	return err
 }
 
-// Compare reports whether two replicas have the same state at their newest common revision.
-// ok is false if they are too far apart to have one.
+// Compare reports whether two replicas have the same state at their newest common revision. ok is false if the digests
+// have no revision in common.
 func (d StateDigest) Compare(other StateDigest) (equal, ok bool) {
 	for a, b := d.Sums, other.Sums; len(a) > 0 && len(b) > 0; {
 		switch x, y := a[len(a)-1], b[len(b)-1]; {

@@ -8,11 +8,10 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// maxTrims limits the number of trims in one entry.
 const maxTrims = 1024
 
-// trimLoop proposes retention trims while this broker is serving. Replicating them makes all replicas agree on
-// the oldest offset, and ensures that none removes records that a follower has not stored yet.
+// trimLoop proposes retention trims while this broker is serving. Trims are replicated so that all replicas agree on
+// the oldest offset, and so that no replica removes records that a follower has not stored yet.
 func (g *Group) trimLoop() {
 	t := time.NewTicker(g.cfg.TrimEvery)
 	defer t.Stop()
@@ -22,7 +21,7 @@ func (g *Group) trimLoop() {
 		case <-g.ctx.Done():
 			return
 		}
-		wake(g.reclaimWake) // retries failed removals: a quiet shard may get no further trim entry
+		wake(g.reclaimWake) // retry failed segment removals, because an idle shard may get no further trim entry
 		if g.Serving() {
 			g.proposeTrims()
 		}
@@ -47,7 +46,7 @@ func (g *Group) proposeTrims() {
 			bySize, sizeErr = s.log.TrimPoint(maxBytes+extra, 0, false)
 			bySize = max(bySize, pinned)
 		}
-		if err := errors.Join(ageErr, sizeErr); err != nil { // the offsets reached so far are valid
+		if err := errors.Join(ageErr, sizeErr); err != nil { // continue, because the trim points computed before the error are valid
 			g.cfg.Log.Warn("failed to check shard retention", "shard", s.key, "err", err)
 		}
 		if byAge > s.Oldest() {
@@ -59,14 +58,15 @@ func (g *Group) proposeTrims() {
 	}
 	for entry := range slices.Chunk(trims, maxTrims) {
 		p := g.Propose(appendTrims(nil, entry))
-		<-p.Done() // completes within the proposal timeout
+		<-p.Done() // the proposal completes within the proposal timeout
 		if _, err := p.Result(); err != nil {
 			g.cfg.Log.Debug("retention postponed until the next check", "err", err)
 			break
 		}
 	}
-	// A trim entry does not name the limit that caused it, so the leader, which serves the
-	// subscribers, expires its own rings. ExpireTail stops at the applied trim.
+	// Records that expired by age must also leave the in-memory tail ring. A trim entry does not record which limit
+	// caused it, so only the leader, which serves the subscribers, does this. ExpireTail never goes past the applied
+	// trim.
 	for s, offset := range expired {
 		s.ExpireTail(offset)
 	}
@@ -105,8 +105,8 @@ func (g *Group) applyTrims(trims []trim) {
 	wake(g.reclaimWake)
 }
 
-// saveTrim writes a checkpoint ahead of the next Raft snapshot. Offline commands do not read the Raft log, and would
-// otherwise find the trimmed records that share a segment with retained ones.
+// saveTrim writes a checkpoint without waiting for the next Raft snapshot. Offline commands do not read the Raft log,
+// so they would otherwise return trimmed records that share a segment with retained records.
 func (s *shard) saveTrim() {
 	if err := s.saveCurrent(); err != nil {
 		s.saveDue.Store(true)
