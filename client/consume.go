@@ -31,6 +31,8 @@ type ConsumeConfig struct {
 	Metadata bool
 	// OnError, if set, receives the broker and network errors that Consume retries. It may be called concurrently.
 	OnError func(error)
+	// OnReady, if set, is called once for each shard, after its first successful poll. It may be called concurrently.
+	OnReady func(shard uint32)
 }
 
 const (
@@ -227,8 +229,11 @@ func (s *shardConsumer) pollLoop(ctx, requests context.Context) {
 		}
 		if err := s.retry(ctx, func() error { return s.poll(requests, opts) }); err != nil {
 			s.fail(err)
-		} else {
+		} else if opts.Wait == 0 {
 			opts.Wait = consumeWait
+			if s.cfg.OnReady != nil {
+				s.cfg.OnReady(s.index)
+			}
 		}
 	}
 }

@@ -275,7 +275,8 @@ func (f *Forwarder) failMatching(match func(*Forward) bool, cause error) {
 		case isDefinitive(cause) || errors.Is(cause, ErrClosed):
 			b.Done(0, cause)
 		default:
-			b.Done(0, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: "the records could not be forwarded", Err: cause})
+			const message = "the records could not be forwarded, because the upstream is unreachable"
+			b.Done(0, &Error{Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Message: message, Err: cause})
 		}
 	}
 }

@@ -34,6 +34,8 @@ type SubscribeConfig struct {
 	// the number of records missed. If SkipLost is false, Next returns a *CursorError.
 	SkipLost bool
 
+	// OnRetry is called with each transient error that Subscribe retries before the subscription opens.
+	OnRetry func(err error)
 	// OnLagged is called when the broker disconnects the subscriber for being too slow. The subscription then resumes
 	// at position, unless NoReconnect is set.
 	OnLagged func(resumeFrom, position uint64)

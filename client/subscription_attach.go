@@ -181,6 +181,9 @@ func (c *Client) attachWithRetry(ctx context.Context, t subscribeTarget, cfg Sub
 		case refused && e.Code == wire.CodeNotFound:
 			return nil, err
 		}
+		if cfg.OnRetry != nil {
+			cfg.OnRetry(err)
+		}
 		addr = c.nextBroker(lastAddr, err)
 		if waitErr := r.Wait(ctx, retryAfterOf(err)); waitErr != nil {
 			return nil, waitErr

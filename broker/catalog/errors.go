@@ -8,7 +8,7 @@ import (
 // Errors that reject a change and leave the catalog unmodified. Unless noted, a retry fails again until the
 // catalog changes.
 var (
-	ErrExists   = errors.New("a stream with this name already exists with different settings")
+	ErrExists   = errors.New("the name already exists with different settings")
 	ErrNotFound = errors.New("no such stream")
 	ErrLimit    = errors.New("stream limit reached")
 	// ErrMissing is returned by Open if Config.MustExist is set and there is no file.

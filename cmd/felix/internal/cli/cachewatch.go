@@ -56,7 +56,7 @@ shard's current values.`,
 			case err == io.EOF: //nolint:errorlint // a wrapped EOF is a lost connection
 				return errors.New("the cache was deleted")
 			}
-			return err
+			return a.explainLateAuthError(err)
 		})
 	}
 	return cmd

@@ -42,8 +42,8 @@ Output formats:
 
   text   each payload followed by a newline
   raw    payloads without separators
-  json   one object per line with offset, shard and payload (payload_base64 if it is not valid UTF-8),
-         and the record's time, key, headers and publisher`,
+  json   one object per line with offset, shard, time, key, headers,
+         publisher and payload (payload_base64 if it is not valid UTF-8)`,
 		Example: `  felix sub orders                                    # new records only
   felix sub orders --from earliest
   felix sub orders --group billing                    # continue where the group stopped
@@ -63,10 +63,10 @@ Output formats:
 	output.register(cmd, "output", "o", "output format")
 	asJSON := f.Bool("json", false, "shorthand for --output json")
 	f.Uint64VarP(&o.count, "count", "n", 0, "exit after this many records (default no limit)")
-	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration (default no limit)")
+	f.DurationVar(&o.timeout, "timeout", 0, "exit if no record arrives for this duration; fail if the subscription has not opened by then (default no limit)")
 	f.BoolVar(&o.toEnd, "to-end", false, "exit at the offset where the stream ended when the command started")
 	f.BoolVar(&o.noResume, "no-resume", false, "fail instead of resuming after a lost connection or a slow-subscriber disconnect")
-	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one")
+	f.BoolVar(&o.skipLost, "skip-lost", false, "resume at the oldest retained record if retention has removed the next one; does not apply to the start position")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "suppress notices, progress and the summary")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		stream, err := parseStream(args[0])
@@ -133,12 +133,14 @@ func (a *app) sub(ctx context.Context, stream client.Stream, o *subOptions) erro
 		return err
 	}
 	r := newSubRun(a, stream, o)
+	r.sharded.Store(len(shards) > 1)
 	if o.group != "" {
-		err = r.consume(ctx, c)
+		err = r.consume(ctx, c, len(shards))
 	} else {
 		err = r.run(ctx, c, shards)
 	}
 	r.finish()
+	err = a.explainLateAuthError(err)
 	if err == nil || r.received > 0 {
 		r.notice("%s", r.summary())
 	}

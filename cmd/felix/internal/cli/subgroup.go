@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -31,7 +32,7 @@ func checkGroupFlags(f *pflag.FlagSet, name string) error {
 }
 
 // consume prints a group's records, and acknowledges each after it has reached standard output.
-func (r *subRun) consume(ctx context.Context, c *client.Client) error {
+func (r *subRun) consume(ctx context.Context, c *client.Client, shards int) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	if r.opts.timeout > 0 {
@@ -41,8 +42,11 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	cfg := client.ConsumeConfig{Metadata: r.opts.output == "json", OnError: func(err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		r.lastRetried = err
 		r.notice("retrying: %s", oneLine(err))
 	}}
+	var ready atomic.Int64 // number of shards that have been polled successfully
+	cfg.OnReady = func(uint32) { ready.Add(1) }
 	var stopped error
 	err := c.Consume(ctx, r.stream, r.opts.group, cfg, func(_ context.Context, d client.Delivery) error {
 		r.reportRemoved(ctx, c, &d)
@@ -62,11 +66,15 @@ func (r *subRun) consume(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return fmt.Errorf("consume as group %q: %w", r.opts.group, err)
 	}
+	if errors.Is(context.Cause(ctx), errIdle) && ready.Load() < int64(shards) {
+		return r.notOpenedError()
+	}
 	return r.classifyEnd(ctx, cmp.Or(stopped, ctx.Err()))
 }
 
-// reportRemoved prints a notice if records were removed from the offsets that the group skipped before delivery d.
+// reportRemoved prints a notice if offsets that the group skipped before delivery d are no longer retained.
 // Delivery.Skipped also counts control records and offset gaps, so reportRemoved must read the stream to find out.
+// The client cannot determine whether the removed offsets contained records, so the notice does not claim a loss.
 func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.Delivery) {
 	if d.Skipped == 0 || d.Attempts > 1 || r.opts.quiet {
 		return
@@ -76,6 +84,7 @@ func (r *subRun) reportRemoved(ctx context.Context, c *client.Client, d *client.
 	if e, ok := errors.AsType[*client.CursorError](err); ok && e.Available > from {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.notice("the group skipped records below offset %d of shard %d, because a trim or retention removed them", min(e.Available, d.Offset), d.Shard)
+		r.notice("the group skipped offsets %d to %d of shard %d, which a trim or retention removed; they may or may not have contained records",
+			from, min(e.Available, d.Offset)-1, d.Shard)
 	}
 }

@@ -2,12 +2,14 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,6 +44,8 @@ type subRun struct {
 	begin     time.Time
 	endReason string // the reason that reading ended, for error messages
 
+	sharded atomic.Bool // the stream is known to have several shards, so notices also name shard 0
+
 	mu               sync.Mutex // guards the remaining fields and orders writes to standard output and standard error
 	out              *bufio.Writer
 	printer          printer
@@ -52,6 +56,7 @@ type subRun struct {
 	gaps             uint64
 	next             map[uint32]uint64
 	idleTimer        *time.Timer // nil without a timeout
+	lastRetried      error       // the last transient error, or nil if there was none
 }
 
 func newSubRun(a *app, stream client.Stream, o *subOptions) *subRun {
@@ -83,10 +88,14 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 	}()
 	for _, shard := range shards {
 		s, err := r.subscribe(ctx, c, shard)
+		if err != nil && errors.Is(context.Cause(ctx), errIdle) {
+			return r.notOpenedError()
+		}
 		if err != nil {
 			return r.classifyEnd(ctx, err)
 		}
 		subs = append(subs, s)
+		r.setLastRetried(nil)
 	}
 	r.startProgress(subs)
 	group, groupCtx := errgroup.WithContext(ctx)
@@ -97,6 +106,20 @@ func (r *subRun) run(ctx context.Context, c *client.Client, shards []uint32) err
 		group.Go(func() error { return r.followNewShards(groupCtx, c, group, uint32(len(shards))) })
 	}
 	return r.classifyEnd(ctx, group.Wait())
+}
+
+func (r *subRun) setLastRetried(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.lastRetried = err
+}
+
+// notOpenedError returns the error for a --timeout that expired before every shard could be read.
+func (r *subRun) notOpenedError() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	cause := cmp.Or(r.lastRetried, errors.New("the broker has not responded"))
+	return fmt.Errorf("the subscription did not open within %s: %w", term.Duration(r.opts.timeout), cause)
 }
 
 // followNewShards starts a goroutine in group for each shard that is added to the stream.
@@ -113,6 +136,7 @@ func (r *subRun) followNewShards(ctx context.Context, c *client.Client, group *e
 		if err != nil {
 			return err
 		}
+		r.sharded.Store(true)
 		r.notice("shard %d was added; reading from offset %d", s.Shard(), s.StartOffset())
 		group.Go(func() error {
 			defer func() { _ = s.Close() }() // Close never fails
@@ -153,20 +177,23 @@ func (r *subRun) subscribe(ctx context.Context, c *client.Client, shard uint32) 
 }
 
 func (r *subRun) subscribeConfig(shard uint32) client.SubscribeConfig {
-	of := ""
-	if shard > 0 {
-		of = fmt.Sprintf(" on shard %d", shard)
+	of := func() string {
+		if shard == 0 && !r.sharded.Load() {
+			return ""
+		}
+		return fmt.Sprintf(" on shard %d", shard)
 	}
 	return client.SubscribeConfig{
 		Start: r.opts.from, Shard: shard, NoReconnect: r.opts.noResume, SkipLost: r.opts.skipLost, Metadata: r.opts.output == "json",
+		OnRetry: r.setLastRetried,
 		OnLagged: func(from, position uint64) {
-			r.notice("disconnected as a slow subscriber%s at offset %d; next unread offset is %d", of, from, position)
+			r.notice("disconnected as a slow subscriber%s at offset %d; next unread offset is %d", of(), from, position)
 		},
-		OnLost: func(err error) { r.notice("subscription interrupted%s: %s", of, oneLine(err)) },
+		OnLost: func(err error) { r.notice("subscription interrupted%s: %s", of(), oneLine(err)) },
 		OnResumed: func(g client.Resumed) {
-			r.notice("resumed%s at offset %d after %s and %s", of, g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
+			r.notice("resumed%s at offset %d after %s and %s", of(), g.Position, term.Duration(g.Down), term.Plural(g.Attempts, "attempt"))
 		},
-		OnGap: func(from, to uint64) { r.notice("offsets %d to %d%s are missing", from, to-1, of) },
+		OnGap: func(from, to uint64) { r.notice("offsets %d to %d%s are missing", from, to-1, of()) },
 	}
 }
 

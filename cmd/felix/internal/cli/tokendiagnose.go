@@ -30,6 +30,18 @@ func explainAuthError(s *settings.Settings, err error) error {
 	return fmt.Errorf("%w: %s", err, reason)
 }
 
+// explainLateAuthError is explainAuthError for a command that was already connected. It reads the settings again,
+// because the token file may have been renewed since.
+func (a *app) explainLateAuthError(err error) error {
+	if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != wire.CodeUnauthenticated || a.existingClient != nil {
+		return err
+	}
+	if s, resolveErr := a.resolveSettings(); resolveErr == nil && s.Token.Value != "" {
+		return explainAuthError(s, err)
+	}
+	return err
+}
+
 // diagnoseToken describes a problem that the configured token's claims reveal, or returns "" if there is none.
 func diagnoseToken(s *settings.Settings, now time.Time) string {
 	token, err := parseTokenUnverified(s.Token.Value)

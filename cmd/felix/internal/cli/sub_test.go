@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"felix.dev/felix/broker"
+)
+
+func (c *command) wantStderr(t *testing.T, want string) {
+	t.Helper()
+	if got := c.err.String(); !strings.Contains(got, want) {
+		t.Errorf("standard error lacks %q:\n%s", want, got)
+	}
+}
+
+func TestSubTimeoutFailsIfNeverOpened(t *testing.T) {
+	h := newTestBroker(t, func(c *broker.Config) { c.TenantLimits.Default.Subscriptions = 2 })
+	h.run(t, 0, "", "stream", "create", "wide", "--shards", "3")
+	h.run(t, 0, "", "sub", "wide", "--group", "g", "--timeout", "1s")
+	h.run(t, 1, "", "sub", "wide", "--group", "g", "--timeout", "1ns").wantStderr(t, "did not open within")
+	sub := h.run(t, 1, "", "sub", "wide", "--timeout", "1s")
+	sub.wantStderr(t, "did not open within")
+	sub.wantStderr(t, "tenant_subscriptions")
+}
+
+func TestSubGroupClaimsNoLossInRestoreGap(t *testing.T) {
+	h := newTestBroker(t, nil)
+	dir := filepath.Join(t.TempDir(), "backup")
+	h.run(t, 0, "", "stream", "create", "orders")
+	h.run(t, 0, "", "pub", "orders", "a", "b", "c")
+	h.run(t, 0, "", "backup", "create", dir)
+	h.run(t, 0, "", "backup", "restore", dir, "--stream", "dev/default/orders", "--as", "r")
+	h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "3")
+	h.run(t, 0, "", "stream", "trim", "r", "--before", "1000")
+	h.run(t, 0, "", "pub", "r", "d")
+	h.run(t, 0, "", "sub", "r", "--group", "h", "-n", "1").wantStderr(t, "may or may not have contained records")
+}
+
+// The shard count lookup needs no permission, as docs/reference/permissions.md states.
+func TestSubDiscoveryNeedsNoPermission(t *testing.T) {
+	h := newTestBroker(t, nil)
+	mint := h.run(t, 0, "", "token", "mint", "--subject", "worker", "--perm", "stream.subscribe:stream:dev/default/q")
+	token := strings.TrimSpace(mint.out.String())
+	h.run(t, 1, "", "sub", "nope", "--token", token).wantStderr(t, "not_found")
+	h.run(t, 1, "", "sub", "nope", "--token", token, "--shard", "0").wantStderr(t, "forbidden")
+	h.run(t, 1, "", "sub", "demo", "--token", token).wantStderr(t, "forbidden")
+}
