@@ -97,7 +97,7 @@ func planBackup(streams []admin.Stream, exclude []admin.Name) ([]streamBackup, e
 			return nil, fmt.Errorf("the restore of stream %s is incomplete; finish it, delete the stream or use --exclude", st.Spec.Name)
 		}
 		if slices.ContainsFunc(st.Shards, isLost) {
-			lost = append(lost, "--exclude "+st.Spec.Name.String())
+			lost = append(lost, "--exclude "+st.Spec.String())
 		}
 		s := streamBackup{Spec: st.Spec, Incarnation: st.Incarnation}
 		for j := range st.Shards {
