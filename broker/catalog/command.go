@@ -76,7 +76,7 @@ type ReportEnds struct {
 }
 
 // DeleteStream deletes a stream in one step, without sealing it first. A standalone broker always uses this command. A
-// cluster uses it only if a shard will never report its final offset.
+// cluster uses it in a forced recovery, to finish a deletion that the recovered catalog lacks.
 type DeleteStream struct {
 	Name        Name     `json:"name"`
 	Incarnation string   `json:"incarnation,omitempty"` // incarnation to delete; empty matches any

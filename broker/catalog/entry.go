@@ -30,8 +30,8 @@ type Entry struct {
 	// Restore is set if the stream was created from a backup.
 	Restore Restore
 
-	// floors[i] is the lowest offset that shard i may use, given the offsets of earlier incarnations. It can include
-	// shards that this incarnation has not added yet. Shards beyond len(floors) start at floor.
+	// floors[i] is the first offset of shard i, which is above the offsets of earlier incarnations unless the stream
+	// was restored. floors can include shards that have not been added yet. Any other shard starts at floor.
 	floors []uint64
 	floor  uint64
 }

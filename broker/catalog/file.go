@@ -73,7 +73,7 @@ func versionOf(s *State, cluster bool) int {
 		return 8
 	case s.anyEntry((*Entry).isCacheOrCompressed):
 		return 7
-	case s.anyEntry((*Entry).isRestored): // a restored stream's log has gap records, which earlier releases cannot read
+	case s.anyEntry((*Entry).isRestored): // earlier releases must refuse a restored stream, whose log can have gap records
 		return 6
 	case s.anyRejectNew():
 		return 5

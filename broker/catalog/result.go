@@ -15,7 +15,7 @@ type Result struct {
 	// Created is true if CreateStream created the stream.
 	Created bool
 	// Entry is the affected stream's entry after the command, or the stream's last entry if the command deleted the
-	// stream. Entry is nil for commands that affect no stream and for a repeated deletion.
+	// stream. Only commands that name a single stream set Entry, and a repeated deletion leaves it nil.
 	Entry *Entry
 }
 

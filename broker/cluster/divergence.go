@@ -57,9 +57,9 @@ func (r *replica) followsOrLeads() bool {
 	return !s.Diverged && (s.Leading || s.LeaderKnown)
 }
 
-// quarantineIfDiverged quarantines an unassigned, closed replica that has entries which the group's leader lacks. It
-// fails if no leader can supply the group's history, so that the replica is not deleted until its records are known to
-// exist elsewhere.
+// quarantineIfDiverged quarantines an unassigned, closed replica that has committed entries which the group's leader
+// lacks. It fails if no leader can supply the group's history, so that the replica is not deleted until its records are
+// known to exist elsewhere.
 func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 	if stored, err := c.cfg.Node.Stores(id); !stored {
 		return err

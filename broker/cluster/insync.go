@@ -7,8 +7,8 @@ import (
 )
 
 // Lacks returns the reasons why this broker's replicas are not known to be up to date, or nil if all are up to date. It
-// uses the leaders' last status reports and does not block. While any replica is behind, Lacks triggers a status
-// exchange at most once per Timings.Retry.
+// uses the leaders' last status reports and does not block. While a replica is not known to be up to date, Lacks
+// triggers a status exchange at most once per Timings.Retry.
 //
 // A replica's own state is not sufficient after a restart, because the leader's log may be much longer than
 // the replica knows.

@@ -24,8 +24,8 @@ type Recovery struct {
 func (b *Book) Recovering() bool { return b.current().Recovering }
 
 // beginRecovery records a requested recovery and the new cluster id in one atomic write. From then on every start
-// resumes the recovery, even without the request. beginRecovery runs before the peer transport starts, so no old member
-// can connect under the previous cluster id.
+// resumes the recovery, even without the request. beginRecovery runs before the peer transport accepts connections, so
+// no old member can connect under the previous cluster id.
 func (c *Cluster) beginRecovery() error {
 	r, stored := c.cfg.Recover, c.cfg.Book.current()
 	switch {

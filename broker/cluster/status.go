@@ -30,7 +30,7 @@ type BrokerStatus struct {
 
 	Up      bool
 	Trouble string    // why the broker is unreachable
-	Heard   time.Time // time of the broker's last report; zero if none has been received
+	Heard   time.Time // time of the broker's last report; zero if none has arrived since Status.Asked started
 	Holds   Holdings
 	// Facts is the last reported result of the broker's Config.Facts, or nil.
 	Facts json.RawMessage

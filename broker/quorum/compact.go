@@ -81,7 +81,7 @@ func (s *logStore) invalidate() {
 }
 
 // purge removes invalidated entries from the store, and must succeed before any other write. All entries are removed at
-// once. After a partial removal, a restart could not tell that the remaining entries conflict with the snapshot.
+// once, because after a restart only the entry that conflicts with the snapshot shows that the later ones are invalid.
 func (s *logStore) purge() error {
 	if !s.isObsolete() {
 		return nil

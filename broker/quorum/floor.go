@@ -54,7 +54,7 @@ func (g *Group) isEmpty() bool { return g.floor.Load() == nil && g.log.position(
 // leader cannot supply the floor.
 func (g *Group) openFloor() error {
 	if b, err := g.stable.Get([]byte(keyFloor)); err == nil && g.floor.Load() == nil {
-		// Keep a floor that a quarantine has just set, because it is newer.
+		// The stored floor is used only if a quarantine has not just set a newer one.
 		g.floor.Store(&position{term: binary.BigEndian.Uint64(b), index: binary.BigEndian.Uint64(b[8:])})
 	}
 	if term, _ := g.stable.GetUint64([]byte(keyTerm)); !g.isEmpty() || term >= g.cfg.MinTerm { // term is 0 if none is stored

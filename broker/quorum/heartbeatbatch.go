@@ -84,7 +84,7 @@ func (b *heartbeatBatcher) send(group uint32, term uint64, owner leaderChecker, 
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if h.sentAt.IsZero() && h.resp.err == nil {
-			return heartbeatResponse{err: errTimeout} // a heartbeat of a newer term has replaced this one
+			return heartbeatResponse{err: errTimeout} // the term changed or the leadership ended before any response
 		}
 		return h.resp
 	case <-closing:

@@ -40,6 +40,7 @@ func (n *Node) resumeRemoval(id uint32) error {
 	return n.finishRemoval(id)
 }
 
+// finishRemovals finishes the removals that a crash interrupted.
 func (n *Node) finishRemovals() error {
 	list, err := n.cfg.FS.ReadDir(n.cfg.Dir)
 	if err != nil {

@@ -172,8 +172,8 @@ func (l *peerSender) dropConn(c *frameConn, err error) {
 
 // dropIfUnresponsive is called after a request times out. It drops the connection if no frame has arrived for
 // silenceLimit, because a new connection may succeed long before TCP gives up on the old one. Dropping the control
-// connection also drops the data connection if that has been silent for as long. A peer that is slow but still sends
-// frames keeps both connections.
+// connection also drops the data connection if that has been silent for as long; silence on the data connection alone
+// does not prove a failure. A peer that is slow but still sends frames keeps both connections.
 func (l *peerSender) dropIfUnresponsive() {
 	l.mu.Lock()
 	c, since := l.conn, l.waitingSince

@@ -17,8 +17,8 @@ import (
 )
 
 // snapStore is a group's raft.SnapshotStore. It retains only the newest snapshot, in one file. A snapshot from the
-// leader is written to disk only after the state machine has restored it. Until then, a restart resumes from the
-// previous snapshot.
+// leader is written to disk and takes effect only after the state machine has restored it. Until then, a restart
+// resumes from the previous snapshot.
 type snapStore struct {
 	g   *Group
 	fs  vfs.FS

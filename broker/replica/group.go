@@ -21,7 +21,7 @@ type Group struct {
 	raft
 	proposer *proposer
 
-	mu       sync.RWMutex // guards byKey and bySlot; also held while serving changes
+	mu       sync.RWMutex // guards byKey and bySlot, and orders writes of the serving flag with changes of those maps
 	byKey    map[ShardKey]*shard
 	bySlot   map[uint32]*shard
 	nextSlot uint32 // slot number for the next opened shard; used only by the applying goroutine
@@ -30,8 +30,8 @@ type Group struct {
 	servingTerm   atomic.Uint64
 	confirmLeader func(ctx context.Context, term uint64) error // set to quorum.Group.ConfirmLeader by Start
 
-	// begunIndex is the last Raft entry whose Apply has started, and appliedIndex is the last whose Apply has finished.
-	// 0 means unknown.
+	// The shards include every Raft entry up to appliedIndex, and may include entries up to begunIndex. Apply and
+	// Restore advance both indexes. 0 means unknown.
 	begunIndex, appliedIndex atomic.Uint64
 
 	stuck         atomic.Pointer[failure]

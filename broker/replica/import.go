@@ -18,8 +18,8 @@ const importHeader = entryHeader + keyLen + 8 + 8
 // caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
 	if len(in.Records) > 0 {
-		// Only imports with records need disk space. A forced recovery imports an offset gap without records, and must
-		// finish before users can free space.
+		// An import without records bypasses admission, because a forced recovery must append its offset gap before
+		// users can free disk space.
 		if err := g.cfg.Admit(key); err != nil {
 			return 0, err
 		}
