@@ -27,6 +27,7 @@ func Scheme() (*runtime.Scheme, error) {
 	return scheme, nil
 }
 
+// appName must equal the value of the name label in desired.Selector.
 const appName = "felix"
 
 // ManagerCache returns the options of the manager's informer cache. An empty namespaces list means all namespaces. For

@@ -55,8 +55,8 @@ func DSN(s *v1alpha1.FelixStream, secret *corev1.Secret) (text []byte, reason, m
 
 // DSNs returns the desired contents of the Secret from which brokers read connection strings. sources maps each key
 // that a FelixStream references to the connection string, or to nil if the user's Secret is unavailable. current is the
-// existing contents. An existing key is kept if its source is unavailable or inUse reports true, because a retained
-// stream outlives its FelixStream.
+// existing contents. An existing key is kept if its source is unavailable. An unreferenced key is kept while inUse
+// reports true, because a retained stream outlives its FelixStream.
 func DSNs(sources, current map[string][]byte, inUse func(key string) bool) map[string][]byte {
 	out := make(map[string][]byte, len(sources))
 	for key, text := range sources {

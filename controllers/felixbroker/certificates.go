@@ -65,6 +65,7 @@ func (r *Reconciler) secretData(ctx context.Context, reader client.Reader, b *v1
 	return secret.Data, nil
 }
 
+// readSecret returns nil and no error if the Secret does not exist.
 func readSecret(ctx context.Context, reader client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	switch err := reader.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret); {

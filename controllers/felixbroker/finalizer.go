@@ -19,8 +19,8 @@ import (
 	"felix.dev/felix/controllers/desired"
 )
 
-// Finalizer blocks the deletion of a FelixBroker while streams reference it or its volumes would be destroyed. It also
-// gives the operator time to delete the objects that the garbage collector would leave behind.
+// Finalizer blocks the deletion of a FelixBroker while it is protected (see finalizeDeletion), and until the operator
+// has deleted the objects that the garbage collector would leave behind.
 const Finalizer = "felix.dev/broker"
 
 func (r *Reconciler) addFinalizer(ctx context.Context, b *v1alpha1.FelixBroker) error {

@@ -191,7 +191,7 @@ func (r *Reconciler) reconcileActive(ctx context.Context, b *v1alpha1.FelixBroke
 		o.addError(&terminatingError{kind: "StatefulSet", name: s.set.Name})
 		return
 	}
-	// Save the planner's timers only when the plan is executed, because they record when its actions were taken.
+	// Save the planner's timers only after the early returns above, because the timers assume that the actions run.
 	r.planMemory.set(b.UID, o.plan.Memory)
 	if len(o.plan.Actions) == 0 {
 		return

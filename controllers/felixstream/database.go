@@ -61,6 +61,7 @@ func (r *Reconciler) readDSNState(ctx context.Context, s *v1alpha1.FelixStream, 
 	return out, nil
 }
 
+// readSecret returns nil and no error if the Secret does not exist.
 func readSecret(ctx context.Context, from client.Reader, namespace, name string) (*corev1.Secret, error) {
 	secret := &corev1.Secret{}
 	err := from.Get(ctx, types.NamespacedName{Namespace: namespace, Name: name}, secret)

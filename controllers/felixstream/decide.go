@@ -20,8 +20,8 @@ type snapshot struct {
 	// contenders are the FelixStreams that use the same stream name. The FelixStream being reconciled is included
 	// unless it is being deleted.
 	contenders []v1alpha1.FelixStream
-	// brokerProblem explains why the brokers could not be queried, or is nil. actual is the stream that the brokers
-	// report, and is nil if the stream does not exist.
+	// brokerProblem explains why the brokers could not be queried. Only if it is nil does a nil actual mean that the
+	// stream does not exist. actual is the stream that the brokers report.
 	brokerProblem *status.StreamProblem
 	actual        *admin.Stream
 }

@@ -83,8 +83,8 @@ func nameKey(s *v1alpha1.FelixStream) string {
 	return s.Spec.BrokerRef.Name + "/" + s.WireName().String()
 }
 
-// createdOrDeleted passes only create and delete events. No other event can change which FelixStream owns a contested
-// stream name.
+// createdOrDeleted drops all update events except the start of a deletion. No other update can change which FelixStream
+// owns a contested stream name.
 func createdOrDeleted() predicate.Predicate {
 	return predicate.Funcs{
 		UpdateFunc: func(e event.UpdateEvent) bool {

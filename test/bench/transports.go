@@ -76,8 +76,8 @@ func (p *plan) addNATSFanout(s settings, w workload, targets ...target) {
 		s.duration, s.warmup = max(s.duration, pacedDuration), pacedWarmup
 	}
 	n := strconv.Itoa(w.subscribers)
-	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and more than 200
-	// MiB in total slows it down.
+	// Shrink the publish window as subscribers increase. NATS buffers the window once per subscriber, and a larger
+	// total slows it down.
 	window := min(4<<20, 200<<20/max(w.subscribers, 1))
 	load := []string{"--size", strconv.Itoa(w.size), "--fanout", n, "--rate", strconv.Itoa(w.rate), "--window", strconv.Itoa(window)}
 	commands := s.overEachTransport(append([]string{scenario, "--conns", n, "--config", connectionsConfig}, load...)...)

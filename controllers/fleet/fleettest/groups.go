@@ -42,6 +42,7 @@ func groupSize(want, n int) int {
 	return n
 }
 
+// wantedSize returns the desired number of replicas of g. s.mu must be held.
 func (s *Sim) wantedSize(g *group) int {
 	if g.id == 0 {
 		return groupSize(s.voters, len(s.brokers))

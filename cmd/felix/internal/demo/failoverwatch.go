@@ -88,8 +88,8 @@ func (f *failover) awaitNextAck(ctx context.Context, at time.Time) (time.Duratio
 	}
 }
 
-// awaitFullWindow waits briefly until the maximum number of publishes is in flight, so that the kill interrupts them.
-// It returns the number in flight.
+// awaitFullWindow waits briefly until at least publishWindow publishes are in flight across all publishers, so that the
+// kill interrupts them. It returns the number in flight.
 func (f *failover) awaitFullWindow(ctx context.Context) int {
 	for deadline := time.Now().Add(2 * time.Second); time.Now().Before(deadline) && f.inFlight() < publishWindow; {
 		if pause(ctx, 100*time.Microsecond) != nil {

@@ -35,8 +35,8 @@ type Config struct {
 	// Brokers is the number of brokers. It defaults to 3.
 	Brokers int
 	// Port is the first broker's client port. That broker's admin and peer ports are Port+1 and Port+2, and each
-	// further broker's ports are 10 higher. Port defaults to 5000. If any default port is in use, arbitrary free ports
-	// are chosen.
+	// further broker's ports are 10 higher. If Port is 0, the ports start at 5000, or are arbitrary free ports if any
+	// of those is in use.
 	Port int
 	// FreePorts selects arbitrary free ports instead of ports based on Port.
 	FreePorts bool

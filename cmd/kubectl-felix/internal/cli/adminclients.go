@@ -41,8 +41,8 @@ func (a *app) connectAdmin(ctx context.Context, api *kube.API, b *v1alpha1.Felix
 	return &adminClients{api: api, broker: b, identity: identity, pods: runningPods(b, pods), clients: map[string]*admin.Client{}}, nil
 }
 
-// runningPods returns the names of the running pods, ready pods first. If pods is nil because the pods could not be
-// listed, it returns the pod names in the FelixBroker's status.
+// runningPods returns the names of the running pods, ready pods first. If pods is nil, which means that the pods were
+// not listed, it returns the pod names in the FelixBroker's status.
 func runningPods(b *v1alpha1.FelixBroker, pods []corev1.Pod) []string {
 	var names, unready []string
 	if pods == nil {

@@ -93,7 +93,7 @@ func (r *archive) add(name, text string) error {
 	return nil
 }
 
-// addGap records that item could not be collected because of err. It does nothing if err is nil.
+// addGap records that item could not be collected because of err. It does nothing if err is nil or ctx has ended.
 func (r *archive) addGap(ctx context.Context, item string, err error) {
 	if err != nil && ctx.Err() == nil {
 		r.gaps = append(r.gaps, gapOf(item, err))

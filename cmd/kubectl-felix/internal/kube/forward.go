@@ -55,7 +55,7 @@ func (a *API) Dial(ctx context.Context, pod string, port int32) (net.Conn, error
 	case <-ctx.Done():
 		go func() {
 			if r := <-done; r.conn != nil {
-				_ = r.conn.Close() // ctx was cancelled, so no caller will use this connection
+				_ = r.conn.Close() // the dial timed out or was cancelled, so no caller will use this connection
 			}
 		}()
 		return nil, fmt.Errorf("connect to pod %s: %w", pod, ctx.Err())
