@@ -80,6 +80,8 @@ clean: ## Remove build output (keeps ./data)
 ##@ Test
 
 .PHONY: test
+# Most tests have small heaps and allocate quickly, so fewer collections save CPU time.
+test sim: export GOGC ?= 400
 test: ## Run the unit tests with the race detector, and the simulated clusters
 	RACE=0 hack/test.sh -p $(AT_ONCE) -count=1 -timeout 20m $(CLUSTERS) $(FULL_SIZE) $(filter-out $(CLUSTERS),$(filter $(NO_RACE),$(PACKAGES)))
 	hack/test.sh -count=1 -run "^Test($$(tr ' ' '|' <<<'$(RACED_CLUSTER_TESTS)'))$$" $(filter ./broker%,$(CLUSTERS))

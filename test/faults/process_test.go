@@ -165,7 +165,7 @@ func (p *process) start() {
 		p.t.Fatal(err)
 	}
 	cmd := exec.Command(self)
-	cmd.Env = append(append(os.Environ(), brokerEnv+"="+string(config)), p.env...)
+	cmd.Env = append(append(os.Environ(), "GOGC=100", brokerEnv+"="+string(config)), p.env...) // memory is measured with the default GOGC
 	cmd.Stderr = os.Stderr
 	cmd.WaitDelay = testWait
 	in, err := cmd.StdinPipe()
