@@ -91,7 +91,7 @@ func (b *Broker) adminTLS() (*tls.Config, error) {
 	return out, nil
 }
 
-// serveHTTP starts an admin server on addr, which runs until stop is called. name prefixes its errors.
+// serveHTTP starts an admin server on addr, which runs until the stop function is called. name prefixes its errors.
 func (b *Broker) serveHTTP(ctx context.Context, name, addr string, cfg *admin.Config) (ln net.Listener, stop context.CancelFunc, err error) {
 	none := func() {}
 	srv, err := admin.New(*cfg)

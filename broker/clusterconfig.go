@@ -13,9 +13,9 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Cluster configures the broker as a cluster member. Zero values select the defaults in parentheses.
+// Cluster configures the broker as a cluster member. Zero values select the defaults.
 type Cluster struct {
-	// Listen is the TCP address for connections from other brokers (":5002").
+	// Listen is the TCP address for connections from other brokers. Defaults to ":5002".
 	Listen string `json:"listen,omitempty"`
 	// Advertise is the host:port at which other brokers reach this one. A host name is resolved for each connection.
 	// Required, unless Listen or Config.Advertise names a host.
@@ -24,33 +24,33 @@ type Cluster struct {
 	// Join bootstraps a new cluster.
 	Join []string `json:"join,omitempty"`
 	// Found makes this broker bootstrap a cluster if no broker in Join belongs to one. Set it on exactly one broker, so
-	// that all brokers of a new cluster can start at once (false).
+	// that all brokers of a new cluster can start at once.
 	Found bool `json:"found,omitempty"`
 	// Founder is the node id of the bootstrap broker. Unlike Found, it can have the same value on all brokers. It
-	// requires Join and cannot be combined with Found (none).
+	// requires Join and cannot be combined with Found.
 	Founder string `json:"founder,omitempty"`
 	// Rejoin lets a removed broker quarantine its data under DataDir/removed at start-up and join as a new instance.
-	// Without Rejoin, a removed broker refuses to start. Set it if every running broker should be a member (false).
+	// Without Rejoin, a removed broker refuses to start. Set it if every running broker should be a member.
 	Rejoin bool `json:"rejoin,omitempty"`
-	// Recover forces the cluster to continue from one broker, which can lose acknowledged records (none).
+	// Recover forces the cluster to continue from one broker, which can lose acknowledged records.
 	Recover *Recovery `json:"recover,omitempty"`
 	// AlwaysProxy serves all shards through this broker to clients that cannot request proxying, such as the Python and
-	// Rust clients, instead of redirecting them (false).
+	// Rust clients, instead of redirecting them.
 	AlwaysProxy bool `json:"always_proxy,omitempty"`
-	// Zone is the broker's failure domain. Replicas are spread across zones (none).
+	// Zone is the broker's failure domain. Replicas are spread across zones.
 	Zone string `json:"zone,omitempty"`
 	// CAFile, CertFile and KeyFile configure mutual TLS between brokers. The certificate must name the node. Required.
 	CAFile   string `json:"ca_file,omitempty"`
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// Groups is the number of Raft groups for Quorum streams (8), Replicas the number of brokers in each (3), and
-	// Voters the number of catalog voters: 1, 3 or 5 (5). They apply at bootstrap. Afterwards, only the admin API can
-	// change Replicas and Voters.
+	// Groups is the number of Raft groups for Quorum streams (default 8), Replicas the number of brokers in each
+	// (default 3), and Voters the number of catalog voters: 1, 3 or 5 (default 5). They apply at bootstrap. Afterwards,
+	// only the admin API can change Replicas and Voters.
 	Groups   int `json:"groups,omitempty"`
 	Replicas int `json:"replicas,omitempty"`
 	Voters   int `json:"voters,omitempty"`
-	// Heartbeat is how long a follower waits for contact from its leader (500ms), Election how long a candidate waits
-	// for votes, and Lease how long a leader continues without a majority (both equal to Heartbeat).
+	// Heartbeat is how long a follower waits for contact from its leader (default 500ms), Election how long a candidate
+	// waits for votes, and Lease how long a leader continues without a majority (both equal to Heartbeat).
 	Heartbeat Duration `json:"heartbeat,omitzero"`
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`

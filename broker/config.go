@@ -27,25 +27,25 @@ import (
 // Duration is a time.Duration that is encoded as text, such as "30s".
 type Duration = admin.Duration
 
-// Config configures a broker. Zero values select the defaults in parentheses.
+// Config configures a broker. Zero values select the defaults.
 type Config struct {
 	// DataDir is the directory for all persistent state. If it is empty, the broker stores nothing and cannot create
-	// Durable streams (none; in development mode "./data").
+	// Durable streams. In development mode it defaults to "./data".
 	DataDir string `json:"data_dir,omitempty"`
-	// Listen is the UDP and TCP address for clients (":5000"; in development mode "127.0.0.1:5000").
+	// Listen is the UDP and TCP address for clients. Defaults to ":5000" ("127.0.0.1:5000" in development mode).
 	Listen string `json:"listen,omitempty"`
-	// Advertise is the host:port that the broker reports to clients as its address (none).
+	// Advertise is the host:port that the broker reports to clients as its address.
 	Advertise string `json:"advertise,omitempty"`
-	// NodeID identifies the broker (the host name).
+	// NodeID identifies the broker. Defaults to the host name.
 	NodeID string `json:"node_id,omitempty"`
-	// RequireALPN rejects clients that offer no ALPN protocol. The published clients offer none by default (false).
+	// RequireALPN rejects clients that offer no ALPN protocol. The published clients offer none by default.
 	RequireALPN bool `json:"require_alpn,omitempty"`
-	// DisableTCP serves clients over QUIC only (false).
+	// DisableTCP serves clients over QUIC only.
 	DisableTCP bool `json:"disable_tcp,omitempty"`
-	// RecordPublishers stores the subject of the publisher's token with each record. Relays ignore it (false).
+	// RecordPublishers stores the subject of the publisher's token with each record. Relays ignore it.
 	RecordPublishers bool `json:"record_publishers,omitempty"`
 	// Dev enables development mode. It creates under DataDir a signing key, a token with all permissions in the tenant
-	// "dev", the stream dev/default/demo, and a context file for the felix command (false).
+	// "dev", the stream dev/default/demo, and a context file for the felix command.
 	Dev bool `json:"dev,omitempty"`
 
 	TLS     TLS            `json:"tls,omitzero"`
@@ -55,22 +55,23 @@ type Config struct {
 	Limits  Limits         `json:"limits,omitzero"`
 	Streams StreamDefaults `json:"streams,omitzero"`
 	Egress  Egress         `json:"egress,omitzero"`
-	// HTTP enables the HTTP data API (none).
+	// HTTP enables the HTTP data API.
 	HTTP *HTTP `json:"http,omitempty"`
-	// TenantLimits limits what each tenant can use (unlimited).
+	// TenantLimits limits what each tenant can use. Defaults to no limits.
 	TenantLimits TenantLimits `json:"tenant_limits,omitzero"`
 	// Postgres configures streams stored in PostgreSQL.
 	Postgres Postgres `json:"postgres,omitzero"`
-	// Cluster runs the broker as a cluster member (standalone).
+	// Cluster runs the broker as a cluster member. By default the broker is standalone.
 	Cluster *Cluster `json:"cluster,omitempty"`
-	// Relay runs the broker as a relay for the streams of another broker or cluster (none).
+	// Relay runs the broker as a relay for the streams of another broker or cluster.
 	Relay *Relay `json:"relay,omitempty"`
 
-	// ShutdownTimeout limits the graceful shutdown in Run (15 s).
+	// ShutdownTimeout limits the graceful shutdown in Run. Defaults to 15 s.
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
 	// DiskReserveBytes is the disk space reserved for operations that must work on a full disk, such as deleting
-	// streams. It is capped at an eighth of the volume (16 MiB; 64 MiB in a cluster). A negative value disables it.
+	// streams. It is capped at an eighth of the volume. Defaults to 16 MiB, or 64 MiB in a cluster. A negative value
+	// disables it.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
 	// FS is the file system that stores the logs. It defaults to Volume.
@@ -95,8 +96,8 @@ type Config struct {
 type TLS struct {
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// ClientCAFile contains the CAs of client certificates (none). ClientAuth is "None", "Optional" or "Required"
-	// ("Required" if ClientCAFile is set, otherwise "None").
+	// ClientCAFile contains the CAs of client certificates. ClientAuth is "None", "Optional" or "Required". It defaults
+	// to "Required" if ClientCAFile is set, and otherwise to "None".
 	ClientCAFile string `json:"client_ca_file,omitempty"`
 	ClientAuth   string `json:"client_auth,omitempty"`
 	// PublicCertFile and PublicKeyFile are an optional second certificate, which is served to clients whose SNI name it
@@ -127,14 +128,14 @@ func (t *TLS) clientAuth() (server.ClientAuth, error) {
 type Auth struct {
 	// Keys maps each tenant to its JWK set file. Required, except in development mode and with Kubernetes or OIDC.
 	Keys map[string]string `json:"keys,omitempty"`
-	// SystemTenant is a tenant whose tokens can manage the streams of all tenants, subject to their permissions (none).
+	// SystemTenant is a tenant whose tokens can manage the streams of all tenants, subject to their permissions.
 	SystemTenant string `json:"system_tenant,omitempty"`
-	// Kubernetes also accepts ServiceAccount tokens (none).
+	// Kubernetes also accepts ServiceAccount tokens.
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
-	// OIDC lists the OpenID Connect issuers that tenants trust (none).
+	// OIDC lists the OpenID Connect issuers that tenants trust.
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
 	// KeepExpiredSessions keeps publishers and subscriptions open after their token expires or its signing key is
-	// removed (false).
+	// removed.
 	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }
 
@@ -169,7 +170,7 @@ type Limits struct {
 	MaxRecordBytes         int      `json:"max_record_bytes,omitempty"`
 	MaxBatchBytes          int      `json:"max_batch_bytes,omitempty"`
 	PartialFrameBytes      int64    `json:"partial_frame_bytes,omitempty"`
-	// MaxStreams limits the number of streams in the catalog (10000).
+	// MaxStreams limits the number of streams in the catalog. Defaults to 10000.
 	MaxStreams int `json:"streams,omitempty"`
 }
 
@@ -185,7 +186,7 @@ type StreamDefaults struct {
 	BatchEvents  int      `json:"batch_events,omitempty"`
 	BatchBytes   int      `json:"batch_bytes,omitempty"`
 	SegmentBytes int64    `json:"segment_bytes,omitempty"`
-	// Fsync is "Always" or "Interval" ("Always").
+	// Fsync is "Always" or "Interval". Defaults to "Always".
 	Fsync      string   `json:"fsync,omitempty"`
 	FsyncEvery Duration `json:"fsync_every,omitzero"`
 }
@@ -198,8 +199,8 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	// MaxFlushDelay limits how long a write to a subscriber is delayed to batch records (200 µs). Zero disables the
-	// delay.
+	// MaxFlushDelay limits how long a write to a subscriber is delayed to batch records. Defaults to 200 µs. Zero
+	// disables the delay.
 	MaxFlushDelay *Duration `json:"flush_delay,omitempty"`
 	// FlushDelay, if it is not zero, overrides MaxFlushDelay.
 	FlushDelay Duration `json:"-"`
@@ -365,14 +366,14 @@ func (c *Config) path(elem ...string) string {
 
 // Admin configures the admin API server.
 type Admin struct {
-	// Listen is the TCP address (":5001"; in development mode "127.0.0.1:5001").
+	// Listen is the TCP address. Defaults to ":5001" ("127.0.0.1:5001" in development mode).
 	Listen string `json:"listen,omitempty"`
-	// TLS serves HTTPS with the broker's certificate (false).
+	// TLS serves HTTPS with the broker's certificate.
 	TLS bool `json:"tls,omitempty"`
 	// ClientCAFile contains the CAs of admin client certificates. A client whose certificate has the URI
-	// admin.OperatorURI has all permissions and needs no token. Requires TLS (none).
+	// admin.OperatorURI has all permissions and needs no token. Requires TLS.
 	ClientCAFile string `json:"client_ca_file,omitempty"`
-	// Disabled turns off the admin server (false).
+	// Disabled turns off the admin server.
 	Disabled bool `json:"disabled,omitempty"`
 }
 
@@ -408,13 +409,14 @@ type Postgres struct {
 	// this broker has a file.
 	Dir string `json:"dir,omitempty"`
 	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
-	// TENANT.NAME, with any dots in the tenant doubled (false).
+	// TENANT.NAME, with any dots in the tenant doubled.
 	Flat bool `json:"flat,omitempty"`
-	// Connections limits the connections to each database, excluding the one for LISTEN. The minimum is 4 (8).
+	// Connections limits the connections to each database, excluding the one for LISTEN. The minimum is 4. Defaults to
+	// 8.
 	Connections int `json:"connections,omitempty"`
-	// StatementTimeout limits each database statement (10s).
+	// StatementTimeout limits each database statement. Defaults to 10s.
 	StatementTimeout Duration `json:"statement_timeout,omitzero"`
-	// NoListen disables LISTEN, so streams find new records only by polling (false).
+	// NoListen disables LISTEN, so streams find new records only by polling.
 	NoListen bool `json:"no_listen,omitempty"`
 }
 

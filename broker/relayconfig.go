@@ -19,10 +19,10 @@ type Relay struct {
 	Upstream Upstream `json:"upstream,omitzero"`
 	// Pool lists the client addresses of relays with the same upstream. Clients discover them, and are redirected to
 	// them when this relay shuts down. Alternatively, PoolSRV is a DNS name with their SRV records, such as
-	// "_quic._udp.NAME-brokers.NAMESPACE.svc" (none).
+	// "_quic._udp.NAME-brokers.NAMESPACE.svc".
 	Pool    []string `json:"pool,omitempty"`
 	PoolSRV string   `json:"pool_srv,omitempty"`
-	// IdleTimeout, HistoryReaders and Backfill are described in relay.Config (1 min, 256, 4096).
+	// IdleTimeout, HistoryReaders and Backfill are described in relay.Config. The defaults are 1 min, 256 and 4096.
 	IdleTimeout    Duration `json:"idle_timeout,omitzero"`
 	HistoryReaders int      `json:"history_readers,omitempty"`
 	Backfill       int      `json:"backfill,omitempty"`
@@ -34,10 +34,10 @@ type Relay struct {
 type Upstream struct {
 	// Addrs are the upstream's client addresses, which are tried in order. Required.
 	Addrs []string `json:"addrs,omitempty"`
-	// Transport is "quic", "tcp" or "auto" ("quic").
+	// Transport is "quic", "tcp" or "auto". Defaults to "quic".
 	Transport client.Transport `json:"transport,omitempty"`
-	// CAFile contains the upstream's CA certificates (the system roots). ServerName is the name in the upstream's
-	// certificate (the host of the address).
+	// CAFile contains the upstream's CA certificates. Defaults to the system roots. ServerName is the name in the
+	// upstream's certificate (the host of the address).
 	CAFile     string `json:"ca_file,omitempty"`
 	ServerName string `json:"server_name,omitempty"`
 	// CertFile and KeyFile are the client certificate for an upstream that requires one.

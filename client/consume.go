@@ -245,7 +245,7 @@ func (s *shardConsumer) poll(ctx context.Context, opts PollOptions) error {
 		if s.incarnation.Load() == nil {
 			s.incarnation.CompareAndSwap(nil, new(incarnation))
 		}
-		if *s.incarnation.Load() != incarnation { // The stream was recreated between another shard's first poll and this shard's.
+		if *s.incarnation.Load() != incarnation { // The stream was recreated between the first polls of another shard and this shard.
 			return &Error{Code: wire.CodeNotFound, Retry: wire.RetryFatal, Message: "stream was deleted: " + s.group.stream.String()}
 		}
 	}

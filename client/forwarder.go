@@ -30,7 +30,7 @@ type Forward struct {
 
 	id           uint64
 	queuedAt     time.Time
-	sent         bool // the batch was written to a stream and may be stored
+	sent         bool // the batch was written to a transport stream and may be stored
 	awaitsResend bool // the broker rejected the batch without storing it; it will be resent to another broker
 }
 
@@ -48,16 +48,16 @@ type Forwarder struct {
 	closed  bool
 	running bool // the run goroutine is active
 	// queue contains the unfinished batches. queue[i] has the ID base+i, and is nil if it finished before an earlier
-	// batch. queue[:next] were written to the current stream, and inflight of those await a response.
+	// batch. queue[:next] were written to the current transport stream, and inflight of those await a response.
 	queue    []*Forward
 	base     uint64
 	next     int
 	inflight int
-	// leaveReason is the reason to switch brokers, or nil. While it is set, nothing more is sent on the current stream.
-	// addr is the broker to connect to next, or "" for any.
+	// leaveReason is the reason to switch brokers, or nil. While it is set, nothing more is sent on the current
+	// transport stream. addr is the broker to connect to next, or "" for any.
 	leaveReason error
 	addr        string
-	// gotResponse is set once the current stream has received a response.
+	// gotResponse is set once the current transport stream has received a response.
 	gotResponse     bool
 	pin             pinner
 	canNameShard    bool
@@ -66,7 +66,7 @@ type Forwarder struct {
 
 const (
 	maxInflightForwards = 1024
-	// forwarderIdleTimeout is how long an idle stream stays open.
+	// forwarderIdleTimeout is how long an idle transport stream stays open.
 	forwarderIdleTimeout = 30 * time.Second
 )
 
@@ -166,8 +166,8 @@ func (f *Forwarder) encodeQueued(out []byte, hasMetadata bool) []byte {
 	return out
 }
 
-// find returns the unfinished batch with this ID if it was written to the current stream, and otherwise nil. The caller
-// holds mu.
+// find returns the unfinished batch with this ID if it was written to the current transport stream, and otherwise nil.
+// The caller holds mu.
 func (f *Forwarder) find(id uint64) *Forward {
 	if id < f.base || id-f.base >= uint64(f.next) {
 		return nil
@@ -192,7 +192,7 @@ func (f *Forwarder) remove(b *Forward) {
 }
 
 // deferResend marks b for resending after a broker that no longer serves the shard rejected b. The Forwarder stops
-// sending on the current stream and resends b on a new stream to addr. The caller holds mu.
+// sending on the current transport stream and resends b on a new transport stream to addr. The caller holds mu.
 func (f *Forwarder) deferResend(b *Forward, reason error, addr string) {
 	if !b.awaitsResend {
 		b.awaitsResend = true

@@ -74,7 +74,8 @@ func (f *Forwarder) handleConnectError(ctx context.Context, err error) {
 	f.failMatching(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
 }
 
-// serve runs writeLoop and readResponses until the stream ends. It returns nil if the stream was closed for being idle.
+// serve runs writeLoop and readResponses until the transport stream ends. It returns nil if the transport stream was
+// closed for being idle.
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
@@ -95,8 +96,8 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	return err
 }
 
-// writeLoop writes queued batches until the stream fails, must be replaced or is idle. It returns nil for an idle
-// stream.
+// writeLoop writes queued batches until the transport stream fails, must be replaced or is idle. It returns nil for an
+// idle transport stream.
 func (f *Forwarder) writeLoop(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
@@ -112,7 +113,7 @@ func (f *Forwarder) writeLoop(st *publishStream) error {
 		}
 		if out = f.encodeQueued(out[:0], st.hasMetadata); len(out) > 0 {
 			lastWrite = time.Now()
-			_ = st.stream.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the stream is closed
+			_ = st.stream.SetWriteDeadline(lastWrite.Add(timeout)) // fails only if the transport stream is closed
 			if _, err := st.stream.Write(out); err != nil {
 				// The broker may have sent an error before it stopped reading. Give readResponses time to receive that
 				// error.
@@ -160,7 +161,7 @@ func (f *Forwarder) oldestQueuedAt() (time.Time, bool) {
 	return f.queue[0].queuedAt, true // remove drops leading nil entries, so queue[0] is never nil
 }
 
-// readResponses handles the broker's responses, and returns the error that ended the stream.
+// readResponses handles the broker's responses, and returns the error that ended the transport stream.
 func (f *Forwarder) readResponses(st *publishStream) error {
 	for {
 		h, payload, ok, err := st.frames.Peek()
@@ -184,14 +185,14 @@ func (f *Forwarder) readResponses(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether the stream received any
-// response.
+// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether the transport stream
+// received any response.
 func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
 	if asCredentialsEnded(reason) != nil {
 		for _, b := range f.queue[:f.next] {
-			// The broker discarded this stream's unacknowledged batches. An idempotent batch stays marked as sent,
-			// because an earlier attempt may have stored it.
+			// The broker discarded this transport stream's unacknowledged batches. An idempotent batch stays marked as
+			// sent, because an earlier attempt may have stored it.
 			if b != nil && !b.Idempotent {
 				b.sent = false
 			}

@@ -23,7 +23,7 @@ type publishResponse struct {
 	newShards *Shards
 }
 
-// decodePublishResponse decodes one frame of a publish stream. After an error, the stream is unusable.
+// decodePublishResponse decodes one frame of a transport stream. After an error, the transport stream is unusable.
 func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, error) {
 	if h.Flags != 0 {
 		a, err := wire.DecodeAck(h.Flags, payload)
@@ -49,15 +49,15 @@ func decodePublishResponse(h wire.Header, payload []byte) (publishResponse, erro
 	case *wire.ShardsChanged:
 		return publishResponse{newShards: &Shards{Count: m.Shards, Routing: m.Routing}}, nil
 	case *wire.ErrorMsg:
-		// The broker sends this error before it ends the stream.
+		// The broker sends this error before it ends the transport stream.
 		return publishResponse{}, errorOf(m.Message, m.Code, m.Retry, m.Detail)
 	}
 	return publishResponse{}, &ProtocolError{Where: wherePublish, Err: fmt.Errorf("unexpected message %q", m.MessageType())}
 }
 
 // handleResponse completes or retries the batch that a responds to. Responses arrive in any order. If handleResponse
-// returns an error, the caller must abandon the stream. That error does not itself fail any batch. The caller holds
-// q.p.mu.
+// returns an error, the caller must abandon the transport stream. That error does not itself fail any batch. The caller
+// holds q.p.mu.
 func (q *publishQueue) handleResponse(a publishResponse) error {
 	if a.newShards != nil {
 		q.p.handleShardsChanged(*a.newShards)
@@ -136,7 +136,7 @@ func (q *publishQueue) retryLater(b *batch, failed *Error) error {
 	return nil
 }
 
-// readResponses handles the broker's responses, and returns the error that ended the stream.
+// readResponses handles the broker's responses, and returns the error that ended the transport stream.
 func (q *publishQueue) readResponses(st *publishStream) error {
 	for {
 		if err := q.handleBuffered(st); err != nil {
@@ -195,7 +195,7 @@ func (q *publishQueue) isDrainRejection(failed *Error) bool {
 }
 
 // markUnsent reports whether a stopping broker rejected b, and if so marks b as unsent. b keeps its position in the
-// queue. The broker rejects all later batches too, so the next stream resends them in order.
+// queue. The broker rejects all later batches too, so the next transport stream resends them in order.
 func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	if !q.isDrainRejection(failed) {
 		return false
@@ -205,8 +205,8 @@ func (q *publishQueue) markUnsent(b *batch, failed *Error) bool {
 	return true
 }
 
-// failOvertaken runs when the stream has ended. A batch that markUnsent marked is failed if a later batch was stored,
-// because resending it would reorder the two batches.
+// failOvertaken runs when the transport stream has ended. A batch that markUnsent marked is failed if a later batch was
+// stored, because resending it would reorder the two batches.
 func (q *publishQueue) failOvertaken() {
 	for _, b := range q.unfinished(q.next) {
 		failed := b.drainErr
@@ -217,11 +217,11 @@ func (q *publishQueue) failOvertaken() {
 	}
 }
 
-// handleDiscarded handles the batches that the broker discarded because the stream's token became invalid. The batches
-// fail unless the publisher retries.
+// handleDiscarded handles the batches that the broker discarded because the transport stream's token became invalid.
+// The batches fail unless the publisher retries.
 func (q *publishQueue) handleDiscarded(ended Error) {
 	if q.p.client.tokens.MayRecover(ended.Reason) {
-		ended.Retry = wire.RetryNow // a retry can succeed, because the next stream uses a new token
+		ended.Retry = wire.RetryNow // a retry can succeed, because the next transport stream uses a new token
 	}
 	for _, b := range q.unfinished(q.next) {
 		switch {

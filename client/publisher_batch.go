@@ -31,14 +31,15 @@ type batch struct {
 	// sealed is set when the batch accepts no more records.
 	sealed bool
 
-	// sendCount counts the writes of the batch to a stream. If it is not 0, the batch may have been stored.
+	// sendCount counts the writes of the batch to a transport stream. If it is not 0, the batch may have been stored.
 	sendCount int
 	// sequence is the batch's idempotent sequence number, if sequenced is set.
 	sequence  uint64
 	sequenced bool
 	// awaitsResend is set if the broker did not store the batch, so the batch can be resent under a new producer ID.
 	awaitsResend bool
-	// drainErr is the error with which a stopping broker rejected the batch. It is cleared when the stream ends.
+	// drainErr is the error with which a stopping broker rejected the batch. It is cleared when the transport stream
+	// ends.
 	drainErr *Error
 
 	done      chan struct{}

@@ -10,26 +10,26 @@ import (
 )
 
 // An idempotent publish queue gives each batch a sequence number. The invariant is that a producer ID and sequence
-// number never identify two different batches. After a transient error, the queue abandons the stream and resends all
-// unacknowledged batches on a new one, in order and with the same numbers. The broker acknowledges duplicates without
-// storing them again.
+// number never identify two different batches. After a transient error, the queue abandons the transport stream and
+// resends all unacknowledged batches on a new one, in order and with the same numbers. The broker acknowledges
+// duplicates without storing them again.
 //
 // A batch that fails permanently leaves a missing sequence number, which would block all later batches. The queue then
 // requests a new producer ID and restarts at 0. The later batches that were sent under the old ID can never be stored,
 // because the missing number precedes them.
 
-// redirectCause is the error that ends a stream so that the queue connects to another broker.
+// redirectCause is the error that ends a transport stream so that the queue connects to another broker.
 type redirectCause struct{ addr string }
 
 func (e *redirectCause) Error() string { return "the shard is led by broker " + e.addr }
 
-// restartCause is the error that ends a stream so that the queue resends after a backoff.
+// restartCause is the error that ends a transport stream so that the queue resends after a backoff.
 type restartCause struct{ cause error }
 
 func (e *restartCause) Error() string { return "retrying: " + e.cause.Error() }
 func (e *restartCause) Unwrap() error { return e.cause }
 
-// initProducer requests a producer ID on a new stream.
+// initProducer requests a producer ID on a new transport stream.
 func (q *publishQueue) initProducer(ctx context.Context, cn *conn, st *controlStream) error {
 	ctx, cancel := cn.requestContext(ctx)
 	defer cancel()
@@ -153,7 +153,7 @@ func (q *publishQueue) drainFrom(b *batch) {
 	q.draining = true
 }
 
-// noResendsInFlight reports whether no unfinished batch on this stream is a resend. The caller holds q.p.mu.
+// noResendsInFlight reports whether no unfinished batch on this transport stream is a resend. The caller holds q.p.mu.
 func (q *publishQueue) noResendsInFlight() bool {
 	for _, b := range q.unfinished(q.next) {
 		if b.sendCount > 1 {
@@ -182,7 +182,7 @@ func (q *publishQueue) finishDrain() error {
 
 var errNewProducer = errors.New("a batch failed permanently, so a new producer ID is required")
 
-// abortDrain switches to a new producer ID if the stream is lost while q.draining is set. Batches before
+// abortDrain switches to a new producer ID if the transport stream is lost while q.draining is set. Batches before
 // missingSequence may have been stored, so they fail. Later batches cannot have been stored. The caller holds q.p.mu.
 func (q *publishQueue) abortDrain(cause error) {
 	for _, b := range q.unfinished(q.next) {
@@ -205,8 +205,8 @@ func (q *publishQueue) abandonProducer(err error) error {
 	return &restartCause{err}
 }
 
-// resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the stream, because
-// only a new stream requests an ID. The caller holds q.p.mu.
+// resetProducer discards the producer ID and marks all batches as unsent. The caller must abandon the transport stream,
+// because only a new transport stream requests an ID. The caller holds q.p.mu.
 func (q *publishQueue) resetProducer() {
 	q.hasProducer, q.draining, q.streamFullErr = false, false, nil
 	for _, b := range q.batches {

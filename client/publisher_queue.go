@@ -20,8 +20,8 @@ const (
 	maxFreeBufferSize = 256 << 10
 )
 
-// publishQueue contains a publisher's pending batches and the stream that they are sent on. Publisher.mu guards all
-// fields, and every publishQueue method in this file requires that lock.
+// publishQueue contains a publisher's pending batches and the transport stream that they are sent on. Publisher.mu
+// guards all fields, and every publishQueue method in this file requires that lock.
 type publishQueue struct {
 	p *Publisher
 	// shard is the only shard that the queue serves, if the publisher uses sequence numbers. Otherwise it is ignored.
@@ -29,18 +29,18 @@ type publishQueue struct {
 	// leader is the broker that leads the queue's shards, or "" if it is unknown or unreachable.
 	leader string
 
-	// batches contains the unfinished batches in order. batches[i] has the ID base+i, and is nil if it finished before an
-	// earlier batch. batches[:next] were sent on the current stream.
+	// batches contains the unfinished batches in order. batches[i] has the ID base+i, and is nil if it finished before
+	// an earlier batch. batches[:next] were sent on the current transport stream.
 	batches []*batch
 	base    uint64
 	next    int
 	// openBatches contains, for each shard, the batch that accepts new records. That batch is in batches[next:].
 	openBatches []*batch
 
-	// writerParked is set while the queue's goroutine waits on wake, which has capacity 1.
+	// writerParked is set while the queue's goroutine waits on the wake channel, which has capacity 1.
 	writerParked bool
 	wake         chan struct{}
-	// stream is the current stream, or nil if there is none.
+	// stream is the current transport stream, or nil if there is none.
 	stream *publishStream
 	pin    pinner
 	// writeStart is when the Write in progress began, or zero if there is none.
@@ -49,7 +49,7 @@ type publishQueue struct {
 	singleWriteAt time.Time
 	// deferredWrite contains frames that writeDirect could not write without blocking. writeLoop sends them next.
 	deferredWrite outgoingWrite
-	// inflight counts the batches on this stream that await a response.
+	// inflight counts the batches on this transport stream that await a response.
 	inflight int
 	// lateResponses counts the responses that may still arrive for batches that timed out.
 	lateResponses int
@@ -81,7 +81,7 @@ type publishQueue struct {
 	// leaveReason is the reason to switch brokers, or nil. It is set when the broker cannot serve or does not lead the
 	// shard. The queue then stops sending, and switches once no batch is in flight.
 	leaveReason error
-	// addr is the broker for the next stream, or "" for any. redirects counts the redirects since the last
+	// addr is the broker for the next transport stream, or "" for any. redirects counts the redirects since the last
 	// acknowledgement.
 	addr      string
 	redirects int
@@ -243,7 +243,7 @@ func (q *publishQueue) seal(b *batch) {
 	}
 }
 
-// find returns the unfinished batch with this ID if it was sent on the current stream, and otherwise nil.
+// find returns the unfinished batch with this ID if it was sent on the current transport stream, and otherwise nil.
 func (q *publishQueue) find(id uint64) *batch {
 	if id < q.base || id-q.base >= uint64(q.next) {
 		return nil
@@ -327,7 +327,8 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 	}
 }
 
-// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the stream is still usable.
+// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the transport stream is still
+// usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
 	case b.sequenced:
@@ -390,7 +391,7 @@ func (q *publishQueue) expire(since time.Time) {
 	p := q.p
 	err := fmt.Errorf("no response within %v", p.client.cfg.PublishTimeout)
 	if !q.writeStart.IsZero() && q.writeStart.Before(since) {
-		// A write has been blocked for the whole timeout, so try a new stream.
+		// A write has been blocked for the whole timeout, so try a new transport stream.
 		q.stream.fail(err)
 	}
 	for _, b := range q.unfinished(len(q.batches)) {

@@ -145,7 +145,7 @@ func (p *Publisher) lookUpRouting(maxAge time.Duration) {
 // count that it was built with. The client sends that count in a pin_shards message. The broker then selects the same
 // shard on every attempt, which also lets that shard deduplicate an idempotent batch.
 
-// pinner tracks the shard count that is pinned on one publish stream.
+// pinner tracks the shard count that is pinned on one transport stream.
 type pinner struct {
 	supported bool
 	pinned    Shards

@@ -12,13 +12,13 @@ import (
 	"felix.dev/felix/client/internal/backoff"
 )
 
-// publishStream is the network stream of a publish queue or a Forwarder.
+// publishStream is the transport stream of a publish queue or a Forwarder.
 type publishStream struct {
 	*controlStream
 	addr   string // the broker's address
 	once   sync.Once
 	failed chan struct{} // closed by fail
-	err    error         // the error that ended the stream; set before the failed channel is closed
+	err    error         // the error that ended the transport stream; set before the failed channel is closed
 	// finishing is set once the send side is being closed gracefully. The end of the receive side is then expected, and
 	// the send side must not be reset, because that could discard undelivered data.
 	finishing atomic.Bool
@@ -47,7 +47,7 @@ func (cn *conn) allowsDirectPublish() bool {
 	return !cn.client.cfg.NoDirectPublish && cn.flags.Has(wire.FlagAckOwner) && cn.featuresHi.Has(wire.FeatureHiResharding)
 }
 
-// fail cancels the stream. Only the first call has an effect.
+// fail cancels the transport stream. Only the first call has an effect.
 func (st *publishStream) fail(err error) {
 	st.once.Do(func() {
 		st.err = err
@@ -59,7 +59,7 @@ func (st *publishStream) fail(err error) {
 	})
 }
 
-// connect opens a stream and, if the queue needs one, requests a producer ID.
+// connect opens a transport stream and, if the queue needs one, requests a producer ID.
 func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	q.p.mu.Lock()
 	addr := q.addr
@@ -77,8 +77,8 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.cancel()
-			// The connection's initial stream was authenticated with a token that is no longer valid. Open a new
-			// stream.
+			// The connection's initial transport stream was authenticated with a token that is no longer valid. Open a
+			// new transport stream.
 			if asCredentialsEnded(err) != nil {
 				return q.connect(ctx)
 			}
@@ -103,7 +103,7 @@ func (q *publishQueue) setAddr(addr string) {
 	q.addr = addr
 }
 
-// openStream opens a stream to the broker at addr, or to any broker if addr is empty.
+// openStream opens a transport stream to the broker at addr, or to any broker if addr is empty.
 func (q *publishQueue) openStream(ctx context.Context, addr string) (*conn, *controlStream, error) {
 	cn, err := q.p.client.pool.Get(ctx, addr, false)
 	if err != nil {
@@ -150,10 +150,11 @@ func (q *publishQueue) finishStream(st *publishStream) {
 	}
 }
 
-// finishTimeout limits the wait for a broker to close its side of a finished stream.
+// finishTimeout limits the wait for a broker to close its side of a finished transport stream.
 const finishTimeout = 2 * time.Second
 
-// run is the publish queue's goroutine. Whenever there are batches to send, run opens a stream and sends them.
+// run is the publish queue's goroutine. Whenever there are batches to send, run opens a transport stream and sends
+// them.
 func (q *publishQueue) run() {
 	ctx := q.p.lifetime
 	defer q.failRemaining()
@@ -217,8 +218,8 @@ func (q *publishQueue) backOff(ctx context.Context, r *backoff.Backoff) error {
 	return r.Wait(ctx, pause)
 }
 
-// handleConnectError handles a failure to open a stream. If the publisher retries and the error is transient, the
-// batches stay queued until they time out. Otherwise they fail immediately.
+// handleConnectError handles a failure to open a transport stream. If the publisher retries and the error is transient,
+// the batches stay queued until they time out. Otherwise they fail immediately.
 func (q *publishQueue) handleConnectError(err error) {
 	q.p.mu.Lock()
 	defer q.p.mu.Unlock()
@@ -230,13 +231,14 @@ func (q *publishQueue) handleConnectError(err error) {
 	q.failAll(err)
 }
 
-// serve runs writeLoop and readResponses until the stream ends.
+// serve runs writeLoop and readResponses until the transport stream ends.
 func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.p.mu.Lock()
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.p.mu.Unlock()
-	// A publish timeout discarded the producer ID after connect returned. Only a new stream can request another ID.
+	// A publish timeout discarded the producer ID after connect returned. Only a new transport stream can request
+	// another ID.
 	if q.lacksProducer() {
 		st.fail(&restartCause{errNewProducer})
 	}
@@ -247,7 +249,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	if err := q.writeLoop(st); err != nil {
 		// The broker may have sent an error before it stopped reading. Give readResponses time to receive that error.
 		st.stream.CancelWrite(0)
-		_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the stream is closed
+		_ = st.stream.SetReadDeadline(time.Now().Add(finalErrorTimeout)) // fails only if the transport stream is closed
 		reading.Wait()
 		return
 	}
@@ -320,7 +322,8 @@ func (q *publishQueue) writeLoop(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd calls resolveInflight for a stream that has ended, and logs a warning if any batches were unfinished.
+// handleStreamEnd calls resolveInflight for a transport stream that has ended, and logs a warning if any batches were
+// unfinished.
 func (q *publishQueue) handleStreamEnd(st *publishStream) {
 	p := q.p
 	if unfinished := q.resolveInflight(st.addr, st.err); unfinished > 0 && p.lifetime.Err() == nil {
@@ -330,7 +333,7 @@ func (q *publishQueue) handleStreamEnd(st *publishStream) {
 }
 
 // resolveInflight selects the next broker, and fails the sent batches that cannot be resent. It returns the number of
-// batches that were unfinished when the stream ended.
+// batches that were unfinished when the transport stream ended.
 func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	p := q.p
 	p.mu.Lock()
@@ -349,7 +352,7 @@ func (q *publishQueue) resolveInflight(addr string, reason error) int {
 	case shouldFailOver(reason):
 		q.addr = p.client.pool.FailOver(addr)
 	case !isA[*redirectCause](reason):
-		q.addr = "" // the next stream may use any broker
+		q.addr = "" // the next transport stream may use any broker
 	}
 	waiting := len(q.unfinished(len(q.batches)))
 	if waiting > 0 && !isA[*redirectCause](reason) {

@@ -21,7 +21,7 @@ type Client struct {
 	Token string
 	// TokenSource, if set, replaces Token and is called for each request. It must be safe for concurrent use.
 	TokenSource func() (string, error)
-	// HTTP sends the requests. Defaults to http.DefaultClient, which has no timeout other than the context's.
+	// HTTP sends the requests. Defaults to http.DefaultClient, which has no timeout other than the context's deadline.
 	HTTP *http.Client
 }
 

@@ -14,7 +14,7 @@ type Consistency interface {
 	DeleteQuarantined(ctx context.Context, node string) error
 }
 
-// DivergedReplica is a replica whose history conflicted with the majority's.
+// DivergedReplica is a replica whose history conflicted with the majority's history.
 type DivergedReplica struct {
 	// Node id.
 	Node string `json:"node"`

@@ -48,10 +48,10 @@ func (e *Entry) StartOffsets() []uint64 {
 	return out
 }
 
-// NewLogOffset returns the offset at which a shard's newly created log begins. A cache uses offsets as key versions,
-// and recreating a cache can move a key to any shard. Each shard of a cache therefore begins above all shards of
-// earlier incarnations. That offset is not stored in FirstOffsets, because brokers of all releases must compute the
-// same catalog.
+// NewLogOffset returns the first offset of a shard's newly created log. A cache uses offsets as key versions, and
+// recreating it can move a key to any shard. To keep versions increasing, each cache shard begins above every offset
+// that earlier incarnations used. This offset is computed here instead of being stored in FirstOffsets, because brokers
+// of all releases must compute the same catalog.
 func (e *Entry) NewLogOffset(shard int) uint64 {
 	if !e.Spec.Name.IsCache() || e.isRestored() {
 		return e.FirstOffsets[shard]

@@ -30,7 +30,7 @@ type Origin struct {
 	Source       string `json:"source"`
 	ResumeOffset uint64 `json:"resume_offset"`
 	// FirstOffsets is the first offset of each shard of a Durable or Quorum stream. The offsets may be below a
-	// tombstone's, because the restore puts the original records back at their original offsets.
+	// tombstone's offsets, because the restore puts the original records back at their original offsets.
 	FirstOffsets []uint64 `json:"first_offsets,omitempty"`
 }
 

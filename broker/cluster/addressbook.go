@@ -78,7 +78,7 @@ type reportedAddress struct {
 	Since int64 `json:"since"`
 }
 
-// OpenBook reads the book in dir, which must exist. If there is no file, the broker belongs to no cluster.
+// OpenBook reads the address book in dir, which must exist. If there is no file, the broker belongs to no cluster.
 func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	b := &Book{
 		fs: fsys, path: filepath.Join(dir, BookName), state: bookState{Version: bookVersion},
@@ -126,7 +126,7 @@ func (b *Book) Resolve(node string) (addr string, ok bool) {
 	return p.Peer, ok && p.Peer != ""
 }
 
-// owner returns the broker that wrote the book, or the zero Server if it has not joined a cluster.
+// owner returns the broker that wrote the address book, or the zero Server if it has not joined a cluster.
 func (b *Book) owner() quorum.Server {
 	b.mu.Lock()
 	defer b.mu.Unlock()

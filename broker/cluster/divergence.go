@@ -14,7 +14,7 @@ import (
 // verifiedPollInterval is how often a starting broker checks whether its catalog has been verified.
 const verifiedPollInterval = 20 * time.Millisecond
 
-// DivergedReplica is a replica whose history conflicted with the majority's.
+// DivergedReplica is a replica whose history conflicted with the majority's history.
 type DivergedReplica struct {
 	Node      string
 	Group     uint32

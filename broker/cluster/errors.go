@@ -39,7 +39,7 @@ const (
 	CodeVersion Code = "version"
 	// CodeDamaged means that this broker's stored cluster state is corrupt or missing.
 	CodeDamaged Code = "damaged"
-	// CodeDiverged means that this broker's catalog conflicts with the majority's. The next start rebuilds it.
+	// CodeDiverged means that this broker's catalog conflicts with the majority's catalog. The next start rebuilds it.
 	CodeDiverged Code = "diverged"
 )
 

@@ -243,7 +243,8 @@ func (c *Cluster) proposeWithRetry(ctx context.Context, cmd catalog.Command) (ca
 	}
 }
 
-// followCatalog updates the book, the peer monitor, the leader table and the finalized version on catalog changes.
+// followCatalog updates the address book, the peer monitor, the leader table and the finalized version on catalog
+// changes.
 func (c *Cluster) followCatalog() {
 	for {
 		changed := c.Changed()

@@ -45,7 +45,7 @@ func newPeerMonitor(c *Cluster) *peerMonitor {
 	return &peerMonitor{c: c, reports: make(map[string]lastReport), pollers: make(map[string]*peerPoller)}
 }
 
-// start begins polling the brokers in the book.
+// start begins polling the brokers in the address book.
 func (n *peerMonitor) start() {
 	n.mu.Lock()
 	n.started = true
@@ -53,7 +53,7 @@ func (n *peerMonitor) start() {
 	n.syncPollers()
 }
 
-// syncPollers starts and stops pollers so that there is one for each other broker in the book.
+// syncPollers starts and stops pollers so that there is one for each other broker in the address book.
 func (n *peerMonitor) syncPollers() {
 	nodes := n.c.otherNodes()
 	n.c.cfg.Clock.SetPeers(nodes)

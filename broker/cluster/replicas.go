@@ -65,7 +65,7 @@ func (r *replicaManager) group(id uint32) (*quorum.Group, bool) {
 	return rep.group, true
 }
 
-// list returns the open replicas, including the metadata group's, sorted by id.
+// list returns the open replicas, including the metadata group's replica, sorted by id.
 func (r *replicaManager) list() []*replica {
 	open := *r.open.Load()
 	out := make([]*replica, 0, len(open))

@@ -29,25 +29,25 @@ type Writer interface {
 	Context() context.Context
 }
 
-// Config configures an Engine. A zero value selects the default in parentheses.
+// Config configures an Engine. A zero value selects the default.
 type Config struct {
-	// Lanes is the number of lanes (4).
+	// Lanes is the number of lanes. Defaults to 4.
 	Lanes int
 	// Policy picks a subscription's lane (SubscriberIDHash).
 	Policy LanePolicy
 	// SpreadConnections lets one connection's subscriptions use several lanes.
 	SpreadConnections bool
-	// SlowConsumerTimeout is how long a write may make no progress (30 s).
+	// SlowConsumerTimeout is how long a write may make no progress. Defaults to 30 s.
 	SlowConsumerTimeout time.Duration
-	// MaxBytesPerConnection (256 MiB) and MaxBytes (1 GiB) limit the unsent bytes that were read from the log, for one
-	// connection and for all connections. Each limit is divided equally among the subscriptions.
+	// MaxBytesPerConnection (default 256 MiB) and MaxBytes (default 1 GiB) limit the unsent bytes that were read from
+	// the log, for one connection and for all connections. Each limit is divided equally among the subscriptions.
 	MaxBytesPerConnection, MaxBytes int64
-	// PieceBytes is the size of one Write under load (32 KiB).
+	// PieceBytes is the size of one Write under load. Defaults to 32 KiB.
 	PieceBytes int
-	// LargeBytes limits the memory for per-subscription copies of frames above 256 KiB (512 MiB). One connection can
-	// use a quarter of it. Subscriptions wait when this budget is exhausted.
+	// LargeBytes limits the memory for per-subscription copies of frames above 256 KiB. Defaults to 512 MiB. One
+	// connection can use a quarter of it. Subscriptions wait when this budget is exhausted.
 	LargeBytes int64
-	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring (64 MiB). With many
+	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring. Defaults to 64 MiB. With many
 	// subscriptions, each write shrinks to as little as 4 KiB.
 	LaneBytes int64
 	// FlushDelay is how long a busy shard's records may wait to be batched into one write (no delay). The maximum is 1

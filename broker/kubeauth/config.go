@@ -18,7 +18,7 @@ const (
 	DefaultTimeout  = 2 * time.Second
 )
 
-// Config configures an Authenticator. Zero values select the defaults, shown in parentheses.
+// Config configures an Authenticator. Zero values select the defaults.
 type Config struct {
 	// Reviews sends reviews to the API server. Required.
 	Reviews Reviews
@@ -35,16 +35,16 @@ type Config struct {
 	// cluster permissions are denied.
 	BrokerNamespace, Broker string
 
-	// AllowFor and DenyFor are how long allowed and denied results are cached (60 s, 10 s).
+	// AllowFor and DenyFor are how long allowed and denied results are cached. The defaults are 60 s and 10 s.
 	AllowFor, DenyFor time.Duration
-	// Timeout limits one review, including its time in the queue (2 s). The default is below the clients' connection
-	// timeout.
+	// Timeout limits one review, including its time in the queue. Defaults to 2 s. The default is below the clients'
+	// connection timeout.
 	Timeout time.Duration
-	// MaxTokens and MaxDecisions limit the cached valid tokens and allowed permissions (4096, 16384). Denials are
-	// cached separately, up to a quarter of these limits.
+	// MaxTokens and MaxDecisions limit the cached valid tokens and allowed permissions. The defaults are 4096 and
+	// 16384. Denials are cached separately, up to a quarter of these limits.
 	MaxTokens, MaxDecisions int
-	// MaxAsking limits the reviews in flight (32), and MaxWaiting those queued or in flight (2048). Token reviews and
-	// access reviews are counted separately.
+	// MaxAsking limits the reviews in flight (default 32), and MaxWaiting those queued or in flight (default 2048).
+	// Token reviews and access reviews are counted separately.
 	MaxAsking, MaxWaiting int
 
 	// Now is the clock (time.Now).

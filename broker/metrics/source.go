@@ -7,9 +7,9 @@ import "time"
 type Source interface {
 	// State returns the broker-wide values.
 	State() State
-	// Streams calls yield for each stream until yield returns false.
+	// Streams calls the yield callback for each stream until it returns false.
 	Streams(yield func(StreamState) bool)
-	// Subscriptions calls yield for each active subscription until yield returns false.
+	// Subscriptions calls the yield callback for each active subscription until it returns false.
 	Subscriptions(yield func(SubscriptionState) bool)
 }
 

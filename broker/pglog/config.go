@@ -9,17 +9,17 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// Config applies to all databases of a broker. Zero values select the defaults, shown in parentheses.
+// Config applies to all databases of a broker. Zero values select the defaults.
 type Config struct {
 	// PollInterval is how often each stream is read if no notification arrives, and how often the database and its DSN
-	// file are checked (5s).
+	// file are checked. Defaults to 5s.
 	PollInterval time.Duration
-	// StatementTimeout limits every statement (10s).
+	// StatementTimeout limits every statement. Defaults to 10s.
 	StatementTimeout time.Duration
-	// MaxConns limits the connections to one database, excluding the LISTEN connection (8). A value below MinConns is
-	// raised to MinConns.
+	// MaxConns limits the connections to one database, excluding the LISTEN connection. Defaults to 8. A value below
+	// MinConns is raised to MinConns.
 	MaxConns int
-	// CacheBytes limits the history page cache of each database (16 MiB).
+	// CacheBytes limits the history page cache of each database. Defaults to 16 MiB.
 	CacheBytes int64
 	// NoListen disables LISTEN, so that only polling finds new records.
 	NoListen bool

@@ -31,7 +31,7 @@ type NodeConfig struct {
 	Self Server
 	// Dir contains one directory per group. It is created if it is missing.
 	Dir  string
-	FS   vfs.FS          // file system for all files except bolt's, which always uses the OS; defaults to vfs.OS
+	FS   vfs.FS          // file system for all files except the bolt database, which uses the OS; defaults to vfs.OS
 	WAL  *wal.Log        // stores the groups' entries; the caller closes it after the node
 	Peer *peer.Transport // transport to other brokers; start serving it after NewNode, and close it after the node
 

@@ -18,7 +18,7 @@ const (
 
 var errOtherLeader = errors.New("quorum: the replica follows a leader with a different history")
 
-// Divergence describes a replica whose history conflicted with the majority's.
+// Divergence describes a replica whose history conflicted with the majority's history.
 type Divergence struct {
 	Group    uint32    `json:"group"`
 	Detected time.Time `json:"detected"`

@@ -79,8 +79,8 @@ type State struct {
 	// Unverified means that no leader or election has confirmed the replica's history since the replica was opened or
 	// last rejected a leader. The replica's data must not be served.
 	Unverified bool
-	// Diverged means that the history conflicts with the majority's. Close the group and open
-	// it with a new Machine to quarantine and rebuild the replica.
+	// Diverged means that the history conflicts with the majority's history. Close the group and open it with a new
+	// Machine to quarantine and rebuild the replica.
 	Diverged bool
 	// Rebuilding means that the replica was quarantined and has not caught up yet.
 	Rebuilding bool

@@ -83,7 +83,7 @@ func (t *transport) confirmDivergence(l *link, term, session, commit uint64) err
 	return err
 }
 
-// Diverged reports, on the leader, whether a member's history conflicts with the majority's.
+// Diverged reports, on the leader, whether a member's history conflicts with the majority's history.
 func (g *Group) Diverged(s Server) bool {
 	f, ok := g.trans.progress.lookup(raft.ServerID(s.String()), g.raft.CurrentTerm())
 	return ok && f.diverged

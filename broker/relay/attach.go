@@ -25,7 +25,7 @@ const (
 // feedState tracks the goroutine that feeds a shard's mirror from an upstream subscription.
 type feedState struct {
 	ready chan struct{}
-	err   error // why the feed could not start; set before ready is closed
+	err   error // why the feed could not start; set before the ready channel is closed
 	stop  context.CancelFunc
 	// stopped is set by stopFeed and guarded by shard.mu. done is closed when the goroutine has ended.
 	stopped bool

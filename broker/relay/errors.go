@@ -45,7 +45,7 @@ func toStreamError(err error) *stream.Error {
 		return unreachableError(err)
 	}
 	out := &stream.Error{Code: e.Code, Retry: e.Retry, Reason: e.Reason, RetryAfter: e.RetryAfter, Message: e.Message, Err: err}
-	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // upstream rejected the relay's credentials, not the client's
+	if e.Code == wire.CodeForbidden || e.Code == wire.CodeUnauthenticated { // upstream rejected the credentials of the relay, not of the client
 		out.Code, out.Retry, out.Reason, out.RetryAfter = wire.CodeShardUnavailable, wire.RetryAfter, reasonForbidden, time.Second
 		out.Message = "upstream denied the relay access to the stream; the relay's own ServiceAccount or token needs the publish or subscribe permission on it"
 	}

@@ -29,7 +29,7 @@ const (
 // lookup is a request for a stream's description from upstream, and caches its result.
 type lookup struct {
 	done        chan struct{}
-	description client.Description // this and the following fields are set before done is closed
+	description client.Description // this and the following fields are set before the done channel is closed
 	err         error
 	finishedAt  time.Time
 }

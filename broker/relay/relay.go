@@ -39,7 +39,7 @@ type Relay struct {
 // streamEntry is a stream that is being opened or is open.
 type streamEntry struct {
 	done   chan struct{}
-	stream *Stream // result of opening; this or err is set under Relay.mu before done is closed
+	stream *Stream // result of opening; this or err is set under Relay.mu before the done channel is closed
 	err    error
 }
 

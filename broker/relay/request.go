@@ -30,7 +30,7 @@ func (r *Relay) Forward(ctx context.Context, m wire.ShardRequest, origin *wire.O
 	return response, nil
 }
 
-// retainClient keeps a tenant's upstream client open until release is called.
+// retainClient keeps a tenant's upstream client open until the release function is called.
 func (r *Relay) retainClient(tenant string) (release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

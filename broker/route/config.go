@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/metrics"
 )
 
-// Config configures a Forwarder. A zero value selects the default in parentheses.
+// Config configures a Forwarder. A zero value selects the default.
 type Config struct {
 	// Self is the node id of this broker.
 	Self string
@@ -21,22 +21,24 @@ type Config struct {
 	// Dial connects to the Receiver of a node, usually through peer.Transport.Dial with KindForward. Required.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 
-	// HoldTime is how long a publish is held, waiting for its shard to have an owner (2 s). MaxHeld limits the number
-	// of held publishes (1024).
+	// HoldTime is how long a publish is held, waiting for its shard to have an owner. Defaults to 2 s. MaxHeld limits
+	// the number of held publishes. Defaults to 1024.
 	HoldTime time.Duration
 	MaxHeld  int
-	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result (8 s).
+	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result. Defaults to 8 s.
 	AnswerTimeout time.Duration
-	// SilenceTimeout closes a connection with publishes in flight whose owner is unresponsive, even to pings (1.5 s).
+	// SilenceTimeout closes a connection with publishes in flight whose owner is unresponsive, even to pings. Defaults
+	// to 1.5 s.
 	SilenceTimeout time.Duration
-	// DialTimeout limits one connection attempt (1 s).
+	// DialTimeout limits one connection attempt. Defaults to 1 s.
 	DialTimeout time.Duration
-	// IdleTimeout is how long a connection stays open without publishes (1 min).
+	// IdleTimeout is how long a connection stays open without publishes. Defaults to 1 min.
 	IdleTimeout time.Duration
 
-	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes (64 MiB, 65536). OwnerBytes and
-	// OwnerEntries limit the publishes in flight to one broker (64 MiB, 32768). WindowBytes and WindowEntries limit the
-	// publishes in flight for one shard (2 MiB, 2048). A publish that exceeds a limit is sent alone.
+	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes. The defaults are 64 MiB and 65536.
+	// OwnerBytes and OwnerEntries limit the publishes in flight to one broker. The defaults are 64 MiB and 32768.
+	// WindowBytes and WindowEntries limit the publishes in flight for one shard. The defaults are 2 MiB and 2048. A
+	// publish that exceeds a limit is sent alone.
 	ShardBytes, OwnerBytes, WindowBytes       int64
 	ShardEntries, OwnerEntries, WindowEntries int
 

@@ -19,7 +19,7 @@
 //     time, and sending pauses until rejected batches are requeued in order. After
 //     rejecting a batch, the owner rejects all later ones until the sender resends.
 //   - A Receiver never forwards. An owner hint is used only if its generation is newer than
-//     the request's.
+//     the request's generation.
 //   - A shard is identified by its stream's incarnation, so a publish to a deleted stream
 //     never reaches a recreated one.
 //   - Queues are limited in bytes and entries per shard and per owner, and held publishes

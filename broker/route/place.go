@@ -205,7 +205,7 @@ func (p *Place) handleTimeout(e *entry, cause error) {
 }
 
 // recordHint stores the owner h that a rejection redirected to. It ignores h unless its generation is newer than the
-// current destination's, so that a publish cannot bounce between two brokers.
+// current destination's generation, so that a publish cannot bounce between two brokers.
 func (p *Place) recordHint(h State) {
 	if h.Node == "" {
 		return

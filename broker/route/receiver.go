@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// ReceiverConfig configures a Receiver. A zero value selects the default in parentheses.
+// ReceiverConfig configures a Receiver. A zero value selects the default.
 type ReceiverConfig struct {
 	// Table locates the local shards. Required.
 	Table Table
-	// Bytes limits the total size of uncommitted forwarded publishes (128 MiB). ShardBytes is the limit per shard (32
-	// MiB).
+	// Bytes limits the total size of uncommitted forwarded publishes. Defaults to 128 MiB. ShardBytes is the limit per
+	// shard. Defaults to 32 MiB.
 	Bytes, ShardBytes int64
-	// AnswerTimeout is how long a broker may leave its responses unread (10 s).
+	// AnswerTimeout is how long a broker may leave its responses unread. Defaults to 10 s.
 	AnswerTimeout time.Duration
 	// Log receives the receiver's log messages. If it is nil, they are discarded.
 	Log *slog.Logger

@@ -8,8 +8,8 @@ import (
 // its segment is synced. The log releases records once they are synced in the segment, and Open replays the rest.
 type Journal interface {
 	// Append copies data, the encoded records of the offsets [from, next), and returns before the copy is durable. The
-	// journal later calls done once with the result, in append order; done must not block. If Append returns false, it
-	// has done nothing and the log must sync its segment instead.
+	// journal later calls the done callback once with the result, in append order. The callback must not block. If
+	// Append returns false, it has done nothing and the log must sync its segment instead.
 	Append(from, next uint64, data []byte, done func(from, next uint64, err error)) bool
 	// Replay calls f for each stored append, in append order. It may include appends that were released or
 	// never reported as durable.

@@ -27,9 +27,9 @@ func Survey(fsys vfs.FS, dir string) (Extent, error) {
 	return Extent{Segments: n, First: ls.segments[0], Last: last, Continued: slices.Contains(ls.indexes, last)}, nil
 }
 
-// Scan verifies a log like Inspect and passes each readable record to visit. The record's frame is valid only during
-// the call. After corruption, Scan continues with the next segment. If journal is not nil, Scan finally visits the
-// records that recovery would restore from it.
+// Scan verifies a log like Inspect and passes each readable record to the visit callback. The record's frame is valid
+// only during the call. After corruption, Scan continues with the next segment. If journal is not nil, Scan finally
+// visits the records that recovery would restore from it.
 func Scan(fsys vfs.FS, dir string, journal Journal, visit func(Record) error) (Report, error) {
 	report, err := inspect(fsys, dir, visit)
 	if err != nil || journal == nil || len(report.Segments) == 0 {

@@ -111,8 +111,8 @@ func (w *writer) close() {
 	_ = w.file.Close() // a close error adds nothing: the file is already synced, or the log is poisoned
 }
 
-// acquire returns the readers' handle, which stays open until release. ok is false if retention has removed
-// the segment. After Close it returns ErrClosed.
+// acquire returns the readers' handle, which stays open until the release method is called. ok is false if retention
+// has removed the segment. After Close it returns ErrClosed.
 func (s *segment) acquire(fsys vfs.FS) (f vfs.File, ok bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,27 +21,27 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Config configures a Server. A zero value selects the default in parentheses, and does not disable a limit.
+// Config configures a Server. A zero value selects the default, and does not disable a limit.
 type Config struct {
-	// Addr is the UDP and TCP address to listen on (":5000").
+	// Addr is the UDP and TCP address to listen on. Defaults to ":5000".
 	Addr string
 	// Certificate chooses the server's certificate at each handshake. Required.
 	Certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error)
-	// ClientAuth is the policy for client certificates (ClientAuthNone). ClientCAs returns the trusted CAs at each
-	// handshake, and is required with the other policies.
+	// ClientAuth is the policy for client certificates. Defaults to ClientAuthNone. ClientCAs returns the trusted CAs
+	// at each handshake, and is required with the other policies.
 	ClientAuth ClientAuth
 	ClientCAs  func() *x509.CertPool
-	// RequireALPN rejects clients that offer no ALPN protocol (false). The published clients offer none by default.
+	// RequireALPN rejects clients that offer no ALPN protocol. The published clients offer none by default.
 	RequireALPN bool
-	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart (none).
+	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart.
 	StatelessResetKey *quic.StatelessResetKey
-	// DisableGRO receives datagrams one by one (false).
+	// DisableGRO receives datagrams one by one.
 	DisableGRO bool
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
 	Network network.Host
-	// DisableTCP serves QUIC only (false).
+	// DisableTCP serves QUIC only.
 	DisableTCP bool
-	// HTTP enables the listener of the HTTP data API (none).
+	// HTTP enables the listener of the HTTP data API.
 	HTTP *HTTP
 
 	// Auth, Directory and Egress are required. The server does not close Egress.
@@ -49,7 +49,7 @@ type Config struct {
 	Directory Directory
 	Egress    *egress.Engine
 
-	// NodeID names this broker in a topology ("broker").
+	// NodeID names this broker in a topology. Defaults to "broker".
 	NodeID string
 	// Advertise is the host:port that clients receive for this broker. If it is empty, the topology is empty and clients
 	// continue to use their configured address.
@@ -58,8 +58,8 @@ type Config struct {
 	// fails like Directory.Stream. via lists the relays that the request has passed through. If Describe is nil,
 	// Directory is used and the details are omitted.
 	Describe func(name stream.Name, via []string) (Description, error)
-	// Watch calls changed whenever Directory starts to return a different Stream for name, until stop is called.
-	// changed must not block. If Watch is nil, clients are not notified of added shards.
+	// Watch calls the changed callback whenever Directory starts to return a different Stream for name, until the stop
+	// function is called. The callback must not block. If Watch is nil, clients are not notified of added shards.
 	Watch func(name stream.Name, changed func(*stream.Stream)) (stop func())
 	// Refresh, if set, is called when a client knows of shards that Directory lacks. It must not block.
 	Refresh func(name stream.Name)
@@ -68,73 +68,76 @@ type Config struct {
 	// RelayID is the unique name of this relay. It is empty if the broker is not a relay.
 	RelayID string
 
-	// Cluster reports that there are other brokers to forward publishes and redirect clients to (false).
+	// Cluster reports that there are other brokers to forward publishes and redirect clients to.
 	Cluster bool
 	// Proxy serves shards that other brokers lead. If it is nil, subscribers are always redirected.
 	Proxy Proxy
-	// RecordPublishers stores the subject of the publisher's token with each batch (false).
+	// RecordPublishers stores the subject of the publisher's token with each batch.
 	RecordPublishers bool
 	// Capabilities decides which formats publishes may use. If it is nil, all formats are allowed.
 	Capabilities *capability.Gate
 	// MetadataEnabled, if set, must also report true for record metadata to be stored. It must not block.
 	MetadataEnabled func() bool
-	// AlwaysProxy uses Proxy for all clients that cannot request proxying themselves, and sends them no broker addresses
-	// (false).
+	// AlwaysProxy uses Proxy for all clients that cannot request proxying themselves, and sends them no broker
+	// addresses.
 	AlwaysProxy bool
 	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is
 	// nil, clients are always redirected.
 	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 
-	// MaxConnections limits connections, including handshakes (8192). MaxConnectionsPerAddress limits the connections of
-	// one IPv4 address or IPv6 /64 (half of MaxConnections).
+	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits the
+	// connections of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections.
 	MaxConnections           int
 	MaxConnectionsPerAddress int
-	// MaxStreams limits the bidirectional streams that a client has open on a connection (2048).
+	// MaxStreams limits the bidirectional streams that a client has open on a connection. Defaults to 2048.
 	MaxStreams int
-	// MaxUniStreams limits a connection's unidirectional streams, such as those for unacknowledged publishes (64).
+	// MaxUniStreams limits a connection's unidirectional streams, such as those for unacknowledged publishes. Defaults
+	// to 64.
 	MaxUniStreams int
-	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated (16).
-	// A connection is closed if it opens more than 16 times as many streams before then.
+	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated.
+	// Defaults to 16. A connection is closed if it opens more than 16 times as many streams before then.
 	MaxUnauthenticated int
-	// MaxSubscriptions limits the subscriptions of a connection (1024).
+	// MaxSubscriptions limits the subscriptions of a connection. Defaults to 1024.
 	MaxSubscriptions int
-	// AuthTimeout closes a connection on which no stream has authenticated (10 s). While three quarters of
+	// AuthTimeout closes a connection on which no stream has authenticated. Defaults to 10 s. While three quarters of
 	// MaxConnections are in use, new connections get a tenth of this time.
 	AuthTimeout time.Duration
-	// IdleTimeout closes a connection that receives nothing (30 s). Keep-alives are sent at a third of this time.
+	// IdleTimeout closes a connection that receives nothing. Defaults to 30 s. Keep-alives are sent at a third of this
+	// time.
 	IdleTimeout time.Duration
-	// EventStreamWait is how long a subscribe waits to open an event stream and write its first frame (5 s).
+	// EventStreamWait is how long a subscribe waits to open an event stream and write its first frame. Defaults to 5 s.
 	EventStreamWait time.Duration
 
-	// PrepareWait is how long a subscribe waits for a shard whose records are stored elsewhere (8 s, which is below
-	// every client's timeout).
+	// PrepareWait is how long a subscribe waits for a shard whose records are stored elsewhere. Defaults to 8 s, which
+	// is below every client's timeout.
 	PrepareWait time.Duration
 
-	// StreamWindow (16 MiB) and ConnectionWindow (48 MiB) are the largest receive windows. With the defaults, a blocked
-	// stream leaves most of the connection's window to other streams. WindowBudget limits the total growth of all
-	// connections' windows beyond their first MiB (1 GiB).
+	// StreamWindow (default 16 MiB) and ConnectionWindow (default 48 MiB) are the largest receive windows. With the
+	// defaults, a blocked stream leaves most of the connection's window to other streams. WindowBudget limits the total
+	// growth of all connections' windows beyond their first MiB. Defaults to 1 GiB.
 	StreamWindow, ConnectionWindow, WindowBudget int64
 
-	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process (64
-	// MiB), of a connection (16 MiB), and of a connection to one shard (4 MiB).
+	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process
+	// (default 64 MiB), of a connection (default 16 MiB), and of a connection to one shard (default 4 MiB).
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes int64
-	// PublishIngressWait is how long a publish waits for the ingress limits above (2 s). Its stream is not read
-	// meanwhile.
+	// PublishIngressWait is how long a publish waits for the ingress limits above. Defaults to 2 s. Its stream is not
+	// read meanwhile.
 	PublishIngressWait time.Duration
-	// OverloadRetry is the delay suggested to a client whose request found no capacity (250 ms).
+	// OverloadRetry is the delay suggested to a client whose request found no capacity. Defaults to 250 ms.
 	OverloadRetry time.Duration
-	// MaxUnanswered limits a stream's publishes whose acknowledgement the transport has not accepted yet (4096).
-	// AnswerTimeout is how long a client may leave responses unread before the stream is reset (30 s).
+	// MaxUnanswered limits a stream's publishes whose acknowledgement the transport has not accepted yet. Defaults to
+	// 4096. AnswerTimeout is how long a client may leave responses unread before the stream is reset. Defaults to 30 s.
 	MaxUnanswered int
 	AnswerTimeout time.Duration
 	// MaxRecordBytes limits a record, and MaxBatchBytes the records of a publish. Their defaults and maximums are
 	// wire.MaxRecord and wire.MaxRecordsBytes.
 	MaxRecordBytes, MaxBatchBytes int
-	// PartialFrameBytes limits the total size of partially received frames (256 MiB). One tenant can use half of it.
+	// PartialFrameBytes limits the total size of partially received frames. Defaults to 256 MiB. One tenant can use
+	// half of it.
 	PartialFrameBytes int64
-	// TenantLimits limits each tenant's connections, subscriptions and publish rate (unlimited).
+	// TenantLimits limits each tenant's connections, subscriptions and publish rate. Defaults to no limits.
 	TenantLimits TenantLimits
-	// KeepExpiredSessions keeps streams and subscriptions open after their token expires or its key is removed (false).
+	// KeepExpiredSessions keeps streams and subscriptions open after their token expires or its key is removed.
 	KeepExpiredSessions bool
 
 	// Metrics receives the server's metrics. If it is nil, they are not exported.

@@ -17,9 +17,9 @@ import (
 type HTTP struct {
 	// Listen is the TCP address. Required.
 	Listen string `json:"listen,omitempty"`
-	// Plaintext disables TLS, for use behind a proxy that terminates it (false).
+	// Plaintext disables TLS, for use behind a proxy that terminates it.
 	Plaintext bool `json:"plaintext,omitempty"`
-	// AllowedOrigins lists the origins whose web pages may use the API, or "*" for all (none).
+	// AllowedOrigins lists the origins whose web pages may use the API, or "*" for all.
 	AllowedOrigins []string `json:"allowed_origins,omitempty"`
 }
 

@@ -136,8 +136,8 @@ func (w *sequencer) preempt() error {
 	return err
 }
 
-// writeCommands executes a batch of commands and calls done when it has committed or failed. If appends is set, the
-// caller must be the sequencer and no write group may be in flight.
+// writeCommands executes a batch of commands and calls the done callback when it has committed or failed. If appends is
+// set, the caller must be the sequencer and no write group may be in flight.
 func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
 	if err := w.shard.writeError(); err != nil {
 		done(Result{Err: err})

@@ -22,7 +22,8 @@ func (s compressedShape) Append(dst []byte, f *Frame) ([]byte, error) {
 // SetCompression changes Config.Compress. Running subscriptions use the new setting from their next write.
 func (s *Shard) SetCompression(on bool) { s.compress.Store(on) }
 
-// syncCompression switches the subscription's encoding to match the shard's setting. It returns true if compressed.
+// syncCompression updates the subscription's encoding and reports whether it is compressed. The encoding is compressed
+// only if the shard enables compression and the subscription opted in.
 func (s *Subscription) syncCompression() bool {
 	want := s.opts.Compressed && s.shard.compress.Load()
 	if want == s.compressed {

@@ -23,7 +23,8 @@ type SubscribeOptions struct {
 	Compressed bool
 	// Deleted is set if the client supports the stream_deleted notice.
 	Deleted bool
-	// Live is the source's committed mark, which can be ahead of a mirror's. A subscription may start at up to Live.
+	// Live is the source's committed mark, which can be ahead of a mirror's mark. A subscription may start at up to
+	// Live.
 	Live uint64
 	// Conn and Principal identify the subscriber in SubscriptionInfo.
 	Conn, Principal string

@@ -31,7 +31,7 @@ func (s State) String() string {
 	return [...]string{"waiting", "live", "behind", "blocked"}[min(s, Blocked)]
 }
 
-// Subscription is a subscriber's cursor in a shard. Only one goroutine at a time, normally the feeder's, may call Next,
+// Subscription is a subscriber's cursor in a shard. Only one goroutine at a time, normally the feeder, may call Next,
 // Need, HoldsLarge, Direct, Advance, Changed, End and Close. The other methods are concurrency-safe unless noted.
 type Subscription struct {
 	shard       *Shard

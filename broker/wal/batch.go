@@ -13,8 +13,8 @@ type batch struct {
 	startsFile bool     // whether the log rolls to a new file before writing this batch
 }
 
-// waiter is an append that awaits a commit. The result goes to the callback done for Journal.Append, and to the channel
-// result for blocking operations.
+// waiter is an append that awaits a commit. Journal.Append receives the outcome through the done callback, and blocking
+// operations receive it on the result channel.
 type waiter struct {
 	owner  owner
 	upTo   uint64 // the append's end offset or last index, which pins the file; 0 if it stores no data

@@ -27,8 +27,8 @@ type journalRef struct {
 
 func (j *Journal) pins(upTo uint64) bool { return !j.forgotten && upTo > j.released }
 
-// Append copies data, the bytes of the offsets [from, next), and returns before it is durable. It blocks only
-// while the pending batch is full. The committer later calls done once with from, next and the result, in this
+// Append copies data, the bytes of the offsets [from, next), and returns before it is durable. It blocks only while the
+// pending batch is full. The committer later calls the done callback once with from, next and the result, in this
 // journal's append order; done must not block.
 //
 // If Append returns false, it has done nothing and the caller must sync its own file. That happens when no

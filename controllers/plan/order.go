@@ -29,7 +29,7 @@ const (
 func (v *view) restartPriority(p *Pod) int {
 	b := v.brokers[p.Ordinal]
 	switch {
-	// Unhealthy pods restart first, even the metadata leader's, because no other pod may stop until they have
+	// Unhealthy pods restart first, even the metadata leader's pod, because no other pod may stop until they have
 	// recovered.
 	case !v.isHealthy(p):
 		return priorityUnhealthy

@@ -45,7 +45,8 @@ func walk(n ast.Node, visit func(ast.Node)) {
 	}
 }
 
-// slug returns the anchor that GitHub generates for a heading. Goldmark's ids replace underscores, unlike GitHub's.
+// slug returns the anchor that GitHub generates for a heading. Goldmark's ids replace underscores, unlike GitHub's
+// anchors.
 func slug(heading *ast.Heading, source []byte) string {
 	var title []byte
 	walk(heading, func(n ast.Node) {

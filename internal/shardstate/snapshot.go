@@ -62,7 +62,7 @@ func DecodeSnapshot(r io.Reader) (Snapshot, error) {
 	return Snapshot{batch.Finish(), position}, nil
 }
 
-// ScanSnapshot verifies a snapshot and passes each entry to visit, which must not retain the value.
+// ScanSnapshot verifies a snapshot and passes each entry to the visit callback, which must not retain the value.
 func ScanSnapshot(r io.Reader, visit func(Change)) (revision uint64, position []byte, err error) {
 	var header, page bytes.Buffer
 	if err := readBlock(r, &header); err != nil {

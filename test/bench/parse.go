@@ -16,7 +16,7 @@ type metrics map[string]float64
 // pairPattern matches a name=value pair in the output of a reference program.
 var pairPattern = regexp.MustCompile(`(\S+?)=([-+0-9.eE]+)(?:\s|$)`)
 
-// metricAliases maps the metric names of reference programs to Felix's.
+// metricAliases maps the metric names of reference programs to Felix's metric names.
 var metricAliases = map[string]string{
 	"frames/s":          "msgs_per_s",
 	"MB/s":              "mb_per_s",

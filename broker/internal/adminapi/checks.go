@@ -38,7 +38,7 @@ func StreamsCheck(streams *registry.Registry) admin.Check {
 }
 
 // ShardHealth counts the shards on this broker that cannot be read, or that are poisoned. It ignores streams that are
-// being deleted and streams in PostgreSQL, whose failures are not the broker's.
+// being deleted and streams in PostgreSQL, whose failures are not broker failures.
 func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 	var unreadable, poisoned []string
 	for s := range streams.All() {

@@ -9,8 +9,8 @@ const (
 	maxRounds = 3
 	// minRound is the commit duration below which a delay is not worthwhile.
 	minRound = 100 * time.Microsecond
-	// maxMisses caps the count of failed delays. At the cap, 510 commits pass between delays, so failed delays do not
-	// affect the 99th percentile of latency.
+	// maxMisses caps backoffLevel, which each failed delay raises. At the cap, 510 commits pass between delays, so
+	// failed delays do not affect the 99th percentile of latency.
 	maxMisses = 9
 	// A delay counts as successful if the commit after it has at least gatheredRatio times as many records as were
 	// queued while that commit ran.

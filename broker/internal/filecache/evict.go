@@ -22,7 +22,7 @@ const (
 )
 
 // acquire reserves a descriptor and calls open. If open fails because the process is out of descriptors, acquire evicts
-// other files and retries. On success the caller must call release.
+// other files and retries. On success the caller must call the release function.
 func (c *FS) acquire(name string, open func() error) error {
 	victim, ok := c.reserve()
 	if !ok {

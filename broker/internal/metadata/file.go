@@ -31,7 +31,7 @@ type File struct {
 // deletion is a stream deletion that is waiting for the shards' final offsets.
 type deletion struct {
 	done chan struct{}
-	err  error // result of the deletion; set before done is closed
+	err  error // result of the deletion; set before the done channel is closed
 }
 
 // OpenFile opens the catalog in dataDir, or a catalog in memory if dataDir is empty.

@@ -23,7 +23,7 @@ type Collector struct {
 
 	clients    atomic.Pointer[clientSources] // source of connection and load statistics; nil until SetServer
 	lastSample atomic.Pointer[sample]
-	stop, done chan struct{} // stop ends the sampling goroutine, which closes done; nil before Start
+	stop, done chan struct{} // channels that stop the sampling goroutine and report its exit; nil before Start
 }
 
 type clientSources struct {

@@ -41,7 +41,7 @@ type item struct {
 // task is one scheduled reconcile of a stream, whose result callers can wait for.
 type task struct {
 	done chan struct{}
-	err  error // result of the reconcile; set before done is closed
+	err  error // result of the reconcile; set before the done channel is closed
 }
 
 func (t *task) finish(err error) {

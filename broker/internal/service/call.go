@@ -20,7 +20,7 @@ const (
 	RequestOverhead = 8 << 10
 )
 
-// RequestBudgets limits the memory of one connection's, tenant's or broker's shard requests.
+// RequestBudgets limits the memory of the shard requests of one connection, tenant or broker.
 type RequestBudgets struct{ InFlight, Unread Budget }
 
 func newRequestBudgets(limit int64) RequestBudgets {

@@ -26,7 +26,7 @@ type Location struct {
 	Leader *stream.Elsewhere // the remote leader, or the reason why there is no leader
 }
 
-// Lookup returns the stream of a target, or the change log of its cache.
+// Lookup returns the stream that t names. If t names a cache, it returns the cache's change log.
 func (s *Service) Lookup(t wire.Target) (*stream.Stream, error) {
 	name := stream.Name{Tenant: t.Tenant, Namespace: t.Namespace, Stream: t.Name}
 	if !t.Cache {

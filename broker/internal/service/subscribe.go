@@ -199,8 +199,8 @@ func (sub *Subscription) Cancel() {
 	sub.tenant.removeSubscription()
 }
 
-// Start delivers records to out until the subscription ends or loses its authorization, and then calls done. If confirm
-// is not nil, Start calls it before the first write.
+// Start delivers records to the out parameter until the subscription ends or loses its authorization, and then calls
+// the done callback. If confirm is not nil, Start calls it before the first write.
 func (sub *Subscription) Start(out egress.Writer, confirm func(), done func(stream.End)) {
 	c, svc := sub.conn, sub.conn.svc
 	svc.Metrics.Subscriptions.Started.Inc()

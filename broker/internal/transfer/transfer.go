@@ -106,8 +106,8 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	return log, nil
 }
 
-// verifyPrefix discards the local log unless its last record matches the owner's. A former
-// owner may hold unacknowledged records at offsets that were reassigned.
+// verifyPrefix discards the local log unless its last record matches the owner's record. A former owner may hold
+// unacknowledged records at offsets that were reassigned.
 func (s *Service) verifyPrefix(ctx context.Context, src *source, log *seglog.Log) error {
 	if log.Next() == log.Oldest() {
 		return nil

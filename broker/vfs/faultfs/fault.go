@@ -90,8 +90,8 @@ func (f *FS) SetWriteback(p float64) {
 	f.writebackProbability = p
 }
 
-// Hold blocks matching operations, before they take effect, until release is called. entered receives the path
-// of each blocked call. name selects paths as in Fault.
+// Hold blocks matching operations, before they take effect, until the release function is called. The entered channel
+// receives the path of each blocked call. name selects paths as in Fault.
 func (f *FS) Hold(op Op, name func(string) bool) (entered <-chan string, release func()) {
 	h := &hold{op: op, name: name, entered: make(chan string, 64), released: make(chan struct{})}
 	f.mu.Lock()

@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// monitor closes a connection on which requests would otherwise hang. That is the case if packets arrive from the
-// broker but the path no longer delivers the client's, or if the broker is unresponsive and another broker is known.
+// monitor closes a connection on which requests would otherwise hang. It does so if the broker's packets arrive but the
+// client's packets are lost, or if the broker is unresponsive and another broker is known.
 func (p *Pool[C]) monitor(cn *Conn) {
 	var path udp.PathWatch
 	p.monitorPathOnly(cn, &path)

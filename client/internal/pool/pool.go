@@ -91,7 +91,7 @@ type Pool[C Member] struct {
 // dialAttempt is a dial in progress, which any number of callers can wait for.
 type dialAttempt struct {
 	done chan struct{}
-	err  error // set before done is closed
+	err  error // set before the done channel is closed
 }
 
 // New returns an empty pool. Dials are cancelled when lifetime ends.
@@ -373,7 +373,7 @@ func (p *Pool[C]) serve(c C) {
 	}
 }
 
-// Each calls visit for each connection with its number of subscriptions. visit runs with the pool's lock held.
+// Each calls the visit callback, under the pool's lock, for each connection with its number of subscriptions.
 func (p *Pool[C]) Each(visit func(c C, subscriptions int)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

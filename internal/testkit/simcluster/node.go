@@ -40,7 +40,7 @@ type process struct {
 	exitErr atomic.Pointer[error]         // error with which the broker last exited or failed to start
 	started chan struct{}                 // closed after the first attempt to start
 	done    chan struct{}
-	err     error // error of the last shutdown; set before done is closed
+	err     error // error of the last shutdown; set before the done channel is closed
 }
 
 // Start starts the broker and waits until it serves. The broker is not restarted if it exits.

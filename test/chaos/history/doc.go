@@ -18,5 +18,6 @@
 //
 // # Concurrency
 //
-// A Recorder is safe for concurrent use. The checks start no goroutines except porcupine's, which it waits for.
+// A Recorder is safe for concurrent use. The checks start no goroutines except those that porcupine starts and waits
+// for.
 package history

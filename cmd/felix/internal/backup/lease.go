@@ -71,7 +71,7 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
-// keepAlive renews the lease until stop is closed. It returns an error if the lease expires.
+// keepAlive renews the lease until the stop channel is closed. It returns an error if the lease expires.
 func (l *lease) keepAlive(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		select {

@@ -73,7 +73,7 @@ type shardBackup struct {
 	// kind are verified and retained but not restored.
 	State map[string]object `json:"state,omitempty"`
 
-	// earlierTable is the earlier backup's TableShard state. It is set if a restore prepended that backup's chunks.
+	// earlierTable is the shard table of an earlier backup. It is set if a restore prepends chunks from that backup.
 	earlierTable shardTable
 	// rewoundGroups names the consumer groups whose entries in State are replaced by those of groupsFrom, the earlier
 	// backup's copy of the shard.

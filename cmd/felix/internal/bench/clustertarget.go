@@ -173,7 +173,8 @@ func (c *cluster) streams(ctx context.Context, p *params) (_ []client.Stream, er
 	}
 }
 
-// entryAddrs returns the address that clients connect to: the leader's or one follower's, as --through selects.
+// entryAddrs returns the address that clients connect to: the address of the leader or of one follower, as --through
+// selects.
 func (c *cluster) entryAddrs(leader string) []string {
 	addrs := c.files.Addrs()
 	at := slices.IndexFunc(addrs, func(a string) bool { return (a == leader) == (c.entryRole == throughLeader) })

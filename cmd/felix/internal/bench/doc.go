@@ -7,7 +7,7 @@
 // # Method
 //
 // The broker runs in a child process (the hidden command `bench broker`), so getrusage and /proc report its CPU and
-// memory separately from the load generator's. The parent marks the start and end of the measurement on the child's
+// memory separately from the load generator. The parent marks the start and end of the measurement on the child's
 // standard input. The child responds with one JSON object per line and exits when its input closes.
 //
 // With --durability quorum, each broker is such a process, configured as by `felix dev-cluster`. The load starts

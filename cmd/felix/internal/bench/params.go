@@ -119,8 +119,8 @@ func (p *params) minFanout() int {
 func (p *params) windowRecords() int { return max(minWindowRecords, p.Window/p.Size) }
 
 // queueEntries returns the subscriber queue limit to configure, or 0 for the broker's default. A healthy subscriber can
-// lag by a whole window, with one entry per record. The limit is raised only if the window would not fit, so that
-// stalled subscribers are normally measured with the default.
+// lag by a whole window, with one entry per record. The limit is raised only if the window exceeds three quarters of
+// the default, so that stalled subscribers are normally measured with the default.
 func (p *params) queueEntries() int {
 	if p.Queue == 0 && p.windowRecords() > defaultQueueEntries*3/4 {
 		return p.windowRecords() * 4 / 3

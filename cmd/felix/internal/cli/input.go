@@ -36,7 +36,7 @@ type inputRecord struct {
 	location string
 }
 
-// forEachRecord passes every record to yield, which may retain it, until the input ends or yield returns an error.
+// forEachRecord passes every record to the yield callback, which may retain it, until the input ends or a call fails.
 func (in *input) forEachRecord(yield func(inputRecord) error) error {
 	for i, arg := range in.args {
 		if err := in.emit([]byte(arg), fmt.Sprintf("record argument %d", i+1), yield); err != nil {

@@ -49,7 +49,7 @@ type inflightRecord struct {
 	pending *client.Pending
 }
 
-// run publishes until stop is closed, and then waits for all acknowledgements.
+// run publishes until the stop channel is closed, and then waits for all acknowledgements.
 func (p *seqPublisher) run(ctx context.Context, stop <-chan struct{}) error {
 	inflight := make(chan inflightRecord, 2*publishWindow)
 	var acks sync.WaitGroup

@@ -40,7 +40,7 @@ func choosePorts(ctx context.Context, cfg *Config, brokers []*Broker) error {
 	return nil
 }
 
-// chooseHTTP assigns an HTTP listener to every broker, based on the first broker's.
+// chooseHTTP assigns an HTTP listener to every broker, based on the first broker's listener.
 func chooseHTTP(first *broker.HTTP, brokers []*Broker) error {
 	if first == nil {
 		return nil

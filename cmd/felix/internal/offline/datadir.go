@@ -205,9 +205,8 @@ func (d *DataDir) addShard(path string, state *catalog.State, logs map[string]in
 	return nil
 }
 
-// Scan calls visit for every readable record of a shard, including those that are only in the
-// write-ahead log or the state log. It omits trimmed records. It then reports any records that are
-// corrupt or missing.
+// Scan calls the visit callback for every readable record of a shard, including those that are only in the write-ahead
+// log or the state log. It omits trimmed records. It then reports any records that are corrupt or missing.
 func (d *DataDir) Scan(s *Shard, visit func(seglog.Record) error) error {
 	state, _ := d.State(s) // scanState below reports any error, after the records are visited
 	trimmed := state.Trimmed()
