@@ -44,7 +44,7 @@ func (b *Broker) openClock(ctx context.Context) error {
 
 // clockCheck returns the clock's readiness check, and whether the clock has a problem. The broker stays ready, because
 // it may own the only copy of a shard.
-func (b *Broker) clockCheck() (_ admin.Check, ok bool) {
+func (b *Broker) clockCheck() (_ admin.Check, hasProblem bool) {
 	r := b.clock.Reading()
 	return admin.Check{Name: "clock", Ready: true, Message: r.Describe()}, r.Problem != ""
 }

@@ -64,20 +64,20 @@ func (r *shardRequest) attempt(ctx context.Context) (wire.Message, error) {
 		r.lastAddr = ""
 		cn, err := r.connect(ctx, r.route.addr)
 		if isA[*ConnectError](err) && c.pool.Unreachable(r.route.addr) {
-			r.route.proxy = true
+			r.route.useProxy = true
 			cn, err = r.connect(ctx, "")
 		}
 		if err != nil {
 			return nil, err
 		}
-		r.lastAddr, r.frame.Proxy = cn.Addr, r.route.proxy
+		r.lastAddr, r.frame.Proxy = cn.Addr, r.route.useProxy
 		response, err := cn.roundTrip(ctx, r.frame, &r.target, r.deadline)
 		moved, ok := response.(*wire.ShardRedirect)
 		if !ok {
 			return response, err
 		}
 		// If a broker redirects to its own address, it shares that address with the leader, so ask it to proxy.
-		r.route = requestRoute{addr: moved.Addr, proxy: moved.Addr == cn.Addr}
+		r.route = requestRoute{addr: moved.Addr, useProxy: moved.Addr == cn.Addr}
 		c.requestRoutes.set(&r.target, Shards{Count: moved.Shards, Routing: moved.Routing}, r.route)
 	}
 	return nil, &Error{Code: wire.CodeNotLeader, Retry: wire.RetryRedirect, Message: r.frame.Message.MessageType() + ": too many redirects"}
@@ -99,8 +99,8 @@ const maxRequestRoutes = 4096
 
 // requestRoute is the destination of a shard's requests. The zero value is any broker.
 type requestRoute struct {
-	addr  string
-	proxy bool // ask the broker to forward the request to the leader instead of redirecting
+	addr     string
+	useProxy bool // ask the broker to forward the request to the leader instead of redirecting
 }
 
 // requestRoutes caches the leaders that redirects have reported. The zero value is ready to use.
@@ -111,7 +111,7 @@ type requestRoutes struct {
 
 type requestObject struct {
 	namespace, name string
-	cache           bool
+	isCache         bool
 }
 
 type objectRoutes struct {

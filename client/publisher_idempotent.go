@@ -252,7 +252,7 @@ func (q *publishQueue) failStoppedBatches() {
 func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) error {
 	var failure error
 	if a.refused != nil {
-		failure = q.refusalFailure(a.refused)
+		failure = q.resolveRejection(a.refused)
 	} else if q.failOverAfter(a.failure); !q.isDrainRejection(a.failure) {
 		failure = a.failure
 	}
@@ -268,8 +268,8 @@ func (q *publishQueue) handleStopOnErrorFailure(b *batch, a publishResponse) err
 	return q.finishDrain()
 }
 
-// refusalFailure returns the error for a refused batch, or nil if the batch can be resent under a new producer ID.
-func (q *publishQueue) refusalFailure(m *wire.PublishRefused) error {
+// resolveRejection returns the error for a refused batch, or nil if the batch can be resent under a new producer ID.
+func (q *publishQueue) resolveRejection(m *wire.PublishRefused) error {
 	switch kind := m.Reason.Kind; {
 	case kind == wire.RefusedGap, kind == wire.RefusedUnknown:
 		return nil

@@ -69,7 +69,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 		return nil, err
 	}
 	setDefault(&cfg.ResumeTimeout, DefaultResumeTimeout)
-	t := subscribeTarget{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, metadata: cfg.Metadata}
+	t := subscribeTarget{stream: s, shard: cfg.Shard, cacheFilter: cfg.cacheFilter, includeMetadata: cfg.Metadata}
 	a, err := c.attachWithRetry(ctx, t, cfg)
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (c *Client) Subscribe(ctx context.Context, s Stream, cfg SubscribeConfig) (
 	sub := &Subscription{
 		client: c, target: t, cfg: cfg, startOffset: a.startOffset, liveOffset: a.liveOffset, hasOffsets: a.hasOffsets,
 		attached: a, current: a, lifetime: lifetime, cancel: cancel, retry: backoff.New(),
-		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, metadata: cfg.Metadata},
+		dec: decoder{id: a.id, expected: a.startOffset, hasExpected: a.hasOffsets, includeMetadata: cfg.Metadata},
 	}
 	if cfg.Start.kind == startAt && a.hasOffsets {
 		// Expect the requested offset. If delivery starts later, the first batch shows whether the offsets in between

@@ -25,8 +25,8 @@ type subscribeTarget struct {
 	// proxyFor is the node ID of an unreachable leader. If it is set, the broker is asked to proxy the subscription.
 	proxyFor string
 	// noProxy disables subscribing through another broker when the leader is unreachable.
-	noProxy  bool
-	metadata bool
+	noProxy         bool
+	includeMetadata bool
 }
 
 // attachment is one event stream of a subscription. Each resume creates a new attachment.
@@ -104,7 +104,7 @@ func (cn *conn) subscribe(ctx context.Context, t subscribeTarget, start Start) (
 	if !cn.featuresHi.Has(wire.FeatureHiProxy) {
 		t.proxyFor = ""
 	}
-	t.metadata = t.metadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
+	t.includeMetadata = t.includeMetadata && cn.featuresHi.Has(wire.FeatureHiRecordMetadata)
 	m, err := cn.request(ctx, subscribeRequest(cn.client.cfg.Tenant, t, start))
 	if err != nil {
 		return nil, nil, err
@@ -148,7 +148,7 @@ func (cn *conn) awaitStream(ctx context.Context, id uint64) (*eventstream.Stream
 func subscribeRequest(tenant string, t subscribeTarget, start Start) *wire.Subscribe {
 	m := &wire.Subscribe{
 		TenantID: tenant, Namespace: t.stream.Namespace, Stream: t.stream.Name, ProxyFor: t.proxyFor, CacheFilter: t.cacheFilter,
-		Metadata: t.metadata,
+		Metadata: t.includeMetadata,
 	}
 	if t.shard != 0 {
 		m.Shard = &t.shard

@@ -27,9 +27,9 @@ type decoder struct {
 	// expanded is the decompressed payload of the last compressed frame.
 	expanded []byte
 
-	metadata   bool                 // whether to populate Event.Metadata
-	meta       wire.Metadata        // the metadata of the current frame
-	attributes wire.AttributeReader // reads meta; positioned at the first record of rest
+	includeMetadata bool                 // whether to populate Event.Metadata
+	meta            wire.Metadata        // the metadata of the current frame
+	attributes      wire.AttributeReader // reads meta; positioned at the first record of rest
 }
 
 // streamEnd describes the last frame of an event stream.
@@ -86,7 +86,7 @@ func (d *decoder) appendEvents(dst []Event, limit int) []Event {
 		n := 4 + int(binary.BigEndian.Uint32(d.rest))
 		e := d.next
 		e.Payload = d.rest[4:n:n]
-		if d.metadata {
+		if d.includeMetadata {
 			e.Metadata = NewMetadata(d.attributes.Next())
 		}
 		dst = append(dst, e)
@@ -102,7 +102,7 @@ func (d *decoder) appendEvents(dst []Event, limit int) []Event {
 
 func (d *decoder) endFrame() {
 	d.rest, d.remaining = nil, 0
-	if d.metadata {
+	if d.includeMetadata {
 		d.meta, d.attributes = nil, wire.AttributeReader{}
 	}
 }
@@ -152,7 +152,7 @@ func (d *decoder) beginBatch(r wire.Records, base uint64, hasOffsets bool, skipp
 		d.hasExpected, d.expected = true, base+uint64(r.Count)
 	}
 	d.rest, d.remaining, d.next = r.Bytes, r.Count, next
-	if d.metadata {
+	if d.includeMetadata {
 		d.meta, d.attributes = r.Meta, r.Meta.Reader(0)
 	}
 	return nil

@@ -114,14 +114,14 @@ func (c *Config) Validate() error {
 
 // Engine runs the feeders of all subscriptions of a broker.
 type Engine struct {
-	cfg      Config
-	lanes    []*lane
-	nextLane atomic.Uint64
-	feeders  sync.WaitGroup
-	large    *byteBudget
-	pages    readAheadLimit
-	stats    counters
-	timers   timers
+	cfg              Config
+	lanes            []*lane
+	nextLane         atomic.Uint64
+	feeders          sync.WaitGroup
+	largeFrameBudget *byteBudget
+	pages            readAheadLimit
+	stats            counters
+	timers           timers
 }
 
 // readAheadLimit is a byte limit that subscriptions share equally.
@@ -143,7 +143,7 @@ func New(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	cfg.setDefaults()
-	e := &Engine{cfg: cfg, large: newByteBudget(cfg.LargeBytes), pages: readAheadLimit{limit: cfg.MaxBytes}}
+	e := &Engine{cfg: cfg, largeFrameBudget: newByteBudget(cfg.LargeBytes), pages: readAheadLimit{limit: cfg.MaxBytes}}
 	for range cfg.Lanes {
 		e.lanes = append(e.lanes, newLane())
 	}
@@ -180,17 +180,17 @@ func (e *Engine) Close() {
 
 // Conn holds the egress budgets and the lane of one connection.
 type Conn struct {
-	id          uint64
-	pages       readAheadLimit
-	enginePages *readAheadLimit // the read-ahead limit that all connections share
-	large       *byteBudget
-	lane        atomic.Pointer[lane]
+	id               uint64
+	pages            readAheadLimit
+	enginePages      *readAheadLimit // the read-ahead limit that all connections share
+	largeFrameBudget *byteBudget
+	lane             atomic.Pointer[lane]
 }
 
 // NewConn returns the state for a new connection.
 func (e *Engine) NewConn(id uint64) *Conn {
 	limit := e.cfg.MaxBytesPerConnection
-	return &Conn{id: id, pages: readAheadLimit{limit: limit}, enginePages: &e.pages, large: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
+	return &Conn{id: id, pages: readAheadLimit{limit: limit}, enginePages: &e.pages, largeFrameBudget: newByteBudget(min(limit, e.cfg.LargeBytes/largeShare))}
 }
 
 // Subscriptions returns the number of running subscriptions on the connection.

@@ -40,11 +40,11 @@ func (f *feeder) acquireLarge(n int) {
 		return
 	}
 	// Acquire the connection's budget first, so that the feeder holds none of the shared budget while it waits.
-	if f.conn.large.acquire(ctx, n) != nil {
+	if f.conn.largeFrameBudget.acquire(ctx, n) != nil {
 		return
 	}
-	if f.engine.large.acquire(ctx, n) != nil {
-		f.conn.large.release(n)
+	if f.engine.largeFrameBudget.acquire(ctx, n) != nil {
+		f.conn.largeFrameBudget.release(n)
 		return
 	}
 	f.largeBytes = n
@@ -52,8 +52,8 @@ func (f *feeder) acquireLarge(n int) {
 
 func (f *feeder) releaseLarge() {
 	if f.largeBytes > 0 {
-		f.engine.large.release(f.largeBytes)
-		f.conn.large.release(f.largeBytes)
+		f.engine.largeFrameBudget.release(f.largeBytes)
+		f.conn.largeFrameBudget.release(f.largeBytes)
 		f.largeBytes = 0
 	}
 }

@@ -111,14 +111,14 @@ func checkBoltFile(path string) error {
 		return err
 	}
 	var head [boltMetaBytes]byte
-	if _, err := f.ReadAt(head[:], boltPageHeader); err != nil {
+	if _, err := f.ReadAt(head[:], boltPageHeaderLen); err != nil {
 		return fmt.Errorf("%w: the file has %d bytes", errBoltMeta, info.Size())
 	}
 	page := int64(binary.NativeEndian.Uint32(head[8:]))
 	if !validBoltMeta(head[:]) || page < minBoltPage || info.Size() < 4*page || info.Size()%page != 0 {
 		return fmt.Errorf("%w: page 0, in a file of %d bytes", errBoltMeta, info.Size())
 	}
-	if _, err := f.ReadAt(head[:], page+boltPageHeader); err != nil || !validBoltMeta(head[:]) {
+	if _, err := f.ReadAt(head[:], page+boltPageHeaderLen); err != nil || !validBoltMeta(head[:]) {
 		return fmt.Errorf("%w: page 1, in a file of %d bytes", errBoltMeta, info.Size())
 	}
 	return nil
@@ -127,9 +127,9 @@ func checkBoltFile(path string) error {
 var errBoltMeta = errors.New("corrupt meta page")
 
 const (
-	minBoltPage    = 1024
-	boltPageHeader = 16
-	boltMetaBytes  = 64 // size of bolt's meta struct, whose last 8 bytes are its checksum
+	minBoltPage       = 1024
+	boltPageHeaderLen = 16
+	boltMetaBytes     = 64 // size of bolt's meta struct, whose last 8 bytes are its checksum
 )
 
 func validBoltMeta(head []byte) bool {

@@ -54,8 +54,8 @@ func (c *confirmation) covers(offset uint64) bool {
 
 // confirmRetained notes that upstream has just accepted a subscription at offset.
 func (sh *shard) confirmRetained(offset uint64) {
-	if !sh.confirmed.Load().covers(offset) {
-		sh.confirmed.Store(&confirmation{offset, time.Now()})
+	if !sh.retentionConfirmation.Load().covers(offset) {
+		sh.retentionConfirmation.Store(&confirmation{offset, time.Now()})
 	}
 }
 
@@ -63,7 +63,7 @@ func (sh *shard) confirmRetained(offset uint64) {
 // ring knows only when records reached the relay, not their age. For a stream with an age limit, records that predate
 // the feed are therefore served only if upstream has recently confirmed that it retains them.
 func (sh *shard) canServeFromRing(ctx context.Context, offset uint64) bool {
-	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.confirmed.Load().covers(offset) {
+	if !sh.mirror.Holds(offset) || sh.stream.maxAge() != 0 && offset < sh.liveFrom.Load() && !sh.retentionConfirmation.Load().covers(offset) {
 		return false
 	}
 	if offset >= sh.oldest.Load() && offset < sh.knownMark() {

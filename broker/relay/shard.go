@@ -22,9 +22,9 @@ type shard struct {
 	bypassedOffsets atomic.Uint64 // number of offsets that the mirror skipped without receiving records
 	upstreamMark    atomic.Uint64 // the highest committed mark that upstream has reported
 
-	oldest    atomic.Uint64 // upstream's oldest offset, as of the last check
-	liveFrom  atomic.Uint64 // upstream's committed mark when the feed last subscribed
-	confirmed atomic.Pointer[confirmation]
+	oldest                atomic.Uint64 // upstream's oldest offset, as of the last check
+	liveFrom              atomic.Uint64 // upstream's committed mark when the feed last subscribed
+	retentionConfirmation atomic.Pointer[confirmation]
 
 	backfill struct { // state of the initial fetch of older records; used only by the feed's goroutine
 		to   uint64 // upstream's committed mark when the feed started

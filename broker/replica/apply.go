@@ -32,10 +32,10 @@ func (g *Group) apply(index, term uint64, data []byte) any {
 	if g.ctx.Err() != nil {
 		return nil
 	}
-	if len(data) < entryHeader || data[0] != entryVersion {
+	if len(data) < entryHeaderLen || data[0] != entryVersion {
 		return g.haltAt(index, fmt.Errorf("%w: unsupported version", errBadEntry))
 	}
-	body := data[entryHeader:]
+	body := data[entryHeaderLen:]
 	switch kind := data[1]; kind {
 	case kindBatch:
 		return g.applyBatch(index, term, body)
@@ -72,7 +72,7 @@ func (g *Group) haltAt(index uint64, err error) any {
 func (g *Group) applyBatch(index, term uint64, body []byte) any {
 	r := reader{b: body}
 	at, n := int64(r.u64()), r.u32()
-	if r.truncated || uint64(n)*itemHeader > uint64(len(r.b)) {
+	if r.truncated || uint64(n)*itemHeaderLen > uint64(len(r.b)) {
 		return g.haltAt(index, fmt.Errorf("%w: %d batches in %d bytes", errBadEntry, n, len(body)))
 	}
 	defer g.resetScratch()

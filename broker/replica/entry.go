@@ -23,9 +23,9 @@ const (
 	kindTrim      = 6
 	kindImport    = 9
 
-	entryHeader       = 2
-	batchHeader       = entryHeader + 8 + 4
-	itemHeader        = 4 + 1 + 4 + 4
+	entryHeaderLen    = 2
+	batchHeaderLen    = entryHeaderLen + 8 + 4
+	itemHeaderLen     = 4 + 1 + 4 + 4
 	producerFieldsLen = 16
 	keyLen            = incarnationLen + 4
 	trimItemLen       = 4 + 8
@@ -44,7 +44,7 @@ var errBadEntry = errors.New("replica: entry cannot be read")
 
 // CarriesRecords reports whether a Raft entry appends records to shard logs. An entry that only skips offsets does not.
 func CarriesRecords(entry []byte) bool {
-	return len(entry) >= entryHeader && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeader)
+	return len(entry) >= entryHeaderLen && (entry[1] == kindBatch || entry[1] == kindImport && len(entry) > importHeaderLen)
 }
 
 // reader decodes fields from a byte slice. A read past the end sets truncated.
@@ -97,7 +97,7 @@ func (r *reader) end(name string) error {
 }
 
 func itemSize(p *stream.Publish) int {
-	n := itemHeader + p.Records.Size()
+	n := itemHeaderLen + p.Records.Size()
 	if p.HasProducer {
 		n += producerFieldsLen
 	}

@@ -20,14 +20,14 @@ import (
 //	          per record: u8 kind, u8 flags (1: producer), u32 count, u64 base, i64 time,
 //	          u32 length, with flag 1: u64 producer, u64 sequence; the frame
 const (
-	fetchVersion  = 1
-	stateVersion  = 2 // the version byte of a request for a shard's state instead of its records
-	requestLen    = 1 + 4 + keyLen + 8 + 4
-	responseLen   = 1 + 8 + 8 + 4 + 4 + 4
-	recordHeader  = 1 + 1 + 4 + 8 + 8 + 4
-	maxFetchBytes = 4 << 20
+	fetchVersion    = 1
+	stateVersion    = 2 // the version byte of a request for a shard's state instead of its records
+	requestLen      = 1 + 4 + keyLen + 8 + 4
+	responseLen     = 1 + 8 + 8 + 4 + 4 + 4
+	recordHeaderLen = 1 + 1 + 4 + 8 + 8 + 4
+	maxFetchBytes   = 4 << 20
 	// maxFetchResponseBytes is the maximum response size. A single record can exceed the requested size.
-	maxFetchResponseBytes = maxFetchBytes + recordHeader + producerFieldsLen + wire.HeaderLen + wire.MaxPayload
+	maxFetchResponseBytes = maxFetchBytes + recordHeaderLen + producerFieldsLen + wire.HeaderLen + wire.MaxPayload
 
 	statusOK         = 0
 	statusNoGroup    = 1 // the group is not available; try another broker
@@ -105,7 +105,7 @@ func readPage(in io.Reader, buf []byte) (page, []byte, error) {
 	r := reader{b: head[:]}
 	p := page{status: r.u8(), oldest: r.u64(), next: r.u64()}
 	n, size, sum := r.u32(), r.u32(), r.u32()
-	if size > maxFetchResponseBytes || uint64(n)*recordHeader > uint64(size) {
+	if size > maxFetchResponseBytes || uint64(n)*recordHeaderLen > uint64(size) {
 		return page{}, buf, fmt.Errorf("%w: %d records in %d bytes", errFetchProtocol, n, size)
 	}
 	if cap(buf) < int(size) {

@@ -83,7 +83,7 @@ func TestGoldenEntries(t *testing.T) {
 		golden(t, name, b)
 	}
 	got := goldenEntries(t)
-	r := reader{b: got["batch"][batchHeader:]}
+	r := reader{b: got["batch"][batchHeaderLen:]}
 	for i, want := range goldenPublishes() {
 		slot, b, err := readItem(&r)
 		if err != nil || slot != uint32(i+1) {
@@ -96,15 +96,15 @@ func TestGoldenEntries(t *testing.T) {
 	if err := r.end("the batches"); err != nil {
 		t.Error(err)
 	}
-	r = reader{b: got["batch-noroom"][batchHeader:]}
+	r = reader{b: got["batch-noroom"][batchHeaderLen:]}
 	if slot, b, err := readItem(&r); err != nil || slot != 3 || !b.NoRoom || !b.HasProducer {
 		t.Errorf("a batch without room: slot %d, %+v, %v", slot, b, err)
 	}
-	c, err := readChange(kindOpen, got["open"][entryHeader:])
+	c, err := readChange(kindOpen, got["open"][entryHeaderLen:])
 	if d := cmp.Diff(Opening{testKey(2), 77, []byte(`{"maxBytes":1}`)}, c.Opening); err != nil || d != "" {
 		t.Errorf("open: %v (-want +got):\n%s", err, d)
 	}
-	if trims, err := readTrims(got["trim"][entryHeader:]); err != nil || len(trims) != 2 || trims[1] != (trim{7, 1 << 40}) {
+	if trims, err := readTrims(got["trim"][entryHeaderLen:]); err != nil || len(trims) != 2 || trims[1] != (trim{7, 1 << 40}) {
 		t.Errorf("trims: %v %v", trims, err)
 	}
 }
@@ -156,16 +156,16 @@ func TestCorruptInputIsRejected(t *testing.T) {
 		}
 	}
 	for name, b := range goldenEntries(t) {
-		for i := entryHeader; i < len(b); i++ {
-			short := b[entryHeader:i]
+		for i := entryHeaderLen; i < len(b); i++ {
+			short := b[entryHeaderLen:i]
 			var err error
 			switch b[1] {
 			case kindBatch:
-				if i < batchHeader {
+				if i < batchHeaderLen {
 					continue
 				}
-				r := reader{b: b[batchHeader:i]}
-				for range binary.BigEndian.Uint32(b[batchHeader-4:]) {
+				r := reader{b: b[batchHeaderLen:i]}
+				for range binary.BigEndian.Uint32(b[batchHeaderLen-4:]) {
 					if _, _, err = readItem(&r); err != nil {
 						break
 					}

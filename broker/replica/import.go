@@ -11,8 +11,8 @@ import (
 	"felix.dev/felix/internal/logpage"
 )
 
-// importHeader is the size of an import entry without records.
-const importHeader = entryHeader + keyLen + 8 + 8
+// importHeaderLen is the size of an import entry without records.
+const importHeaderLen = entryHeaderLen + keyLen + 8 + 8
 
 // Import appends to a shard on all replicas and returns the shard's next offset. It must be called on the leader. The
 // caller must ensure that every broker supports import entries.
@@ -26,7 +26,7 @@ func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (nex
 	}
 	data, err := encodeImport(key, in)
 	if err == nil { // verify the encoding, because an undecodable entry would stop every replica
-		_, _, err = readImport(data[entryHeader:])
+		_, _, err = readImport(data[entryHeaderLen:])
 	}
 	if err != nil {
 		return 0, fmt.Errorf("replica: import into shard %s: %w", key, err)

@@ -13,11 +13,11 @@ import (
 // A manifest is the content of a snapshot: every shard's position and settings, without its records. The
 // encoding is in docs/internals/formats/quorum.md.
 const (
-	manifestMagic    = "FELIXQMF"
-	manifestVersion  = 1
-	manifestHeader   = 8 + 2 + 2 + 4 + 4 + 4
-	manifestEntryLen = 4 + keyLen + 1 + 4*8 + 4 + 4
-	flagSealed       = 1
+	manifestMagic     = "FELIXQMF"
+	manifestVersion   = 1
+	manifestHeaderLen = 8 + 2 + 2 + 4 + 4 + 4
+	manifestEntryLen  = 4 + keyLen + 1 + 4*8 + 4 + 4
+	flagSealed        = 1
 
 	// manifestStateVersion is the manifest version that is written if any shard has a state file (flagState).
 	manifestStateVersion = 2
@@ -51,7 +51,7 @@ func (e *manifestEntry) checkpoint(tables *shardstate.State) checkpoint {
 }
 
 func (m *manifest) encode() ([]byte, error) {
-	size := manifestHeader + 4
+	size := manifestHeaderLen + 4
 	for i := range m.shards {
 		size += manifestEntryLen + len(m.shards[i].Spec) + len(m.shards[i].state.Producers)
 	}
@@ -93,7 +93,7 @@ func (m *manifest) encode() ([]byte, error) {
 }
 
 func parseManifest(group uint32, b []byte) (*manifest, error) {
-	if len(b) < manifestHeader+4 || string(b[:8]) != manifestMagic {
+	if len(b) < manifestHeaderLen+4 || string(b[:8]) != manifestMagic {
 		return nil, errBadManifest
 	}
 	version := binary.BigEndian.Uint16(b[8:])

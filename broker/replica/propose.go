@@ -96,8 +96,8 @@ func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 	if err := s.repairCause(); err != nil && s.log.Next() < s.Mark() {
 		return storageError(err)
 	}
-	if size := batchHeader + itemSize(p); size > quorum.MaxEntryBytes {
-		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeader-itemHeader-producerFieldsLen)
+	if size := batchHeaderLen + itemSize(p); size > quorum.MaxEntryBytes {
+		return tooLargeError(p.Records.Size(), quorum.MaxEntryBytes-batchHeaderLen-itemHeaderLen-producerFieldsLen)
 	}
 	return w.g.cfg.Admit(s.key)
 }
@@ -141,7 +141,7 @@ func (w *proposer) send() {
 
 // takeLocked removes the next entry's publishes from the queue. The caller must hold mu.
 func (w *proposer) takeLocked() *inflightEntry {
-	n, size := 0, batchHeader
+	n, size := 0, batchHeaderLen
 	for n < len(w.waiting) {
 		more := itemSize(w.waiting[n].p)
 		if n > 0 && size+more > w.g.cfg.EntryBytes {
@@ -163,7 +163,7 @@ func (w *proposer) takeLocked() *inflightEntry {
 		clear(w.waiting[rest:])
 		w.waiting = w.waiting[:rest]
 	}
-	w.bytes -= size - batchHeader
+	w.bytes -= size - batchHeaderLen
 	w.inflight++
 	w.inflightBytes += size
 	return e

@@ -17,7 +17,7 @@ func (b *fixture) sizes() (out []int) {
 	defer b.mu.Unlock()
 	for _, e := range b.entries {
 		if e.data[1] == kindBatch {
-			r := reader{b: e.data[entryHeader+8:]}
+			r := reader{b: e.data[entryHeaderLen+8:]}
 			out = append(out, int(r.u32()))
 		}
 	}

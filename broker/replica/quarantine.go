@@ -30,10 +30,10 @@ func (g *Group) Quarantine(dir string, snapshot []byte, commands iter.Seq2[[]byt
 		if err != nil {
 			return fmt.Errorf("replica: group %d: list shards: %w", g.cfg.Group, err)
 		}
-		if len(data) < entryHeader || data[0] != entryVersion || data[1] != kindOpen {
+		if len(data) < entryHeaderLen || data[0] != entryVersion || data[1] != kindOpen {
 			continue
 		}
-		if c, err := readChange(kindOpen, data[entryHeader:]); err == nil { // an undecodable entry was never applied and opened no shard
+		if c, err := readChange(kindOpen, data[entryHeaderLen:]); err == nil { // an undecodable entry was never applied and opened no shard
 			keys = append(keys, c.Key)
 		}
 	}

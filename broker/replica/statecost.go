@@ -19,7 +19,7 @@ func (c *stateCost) add(s *shard) {
 	before, cost := c.commandBytes, int64(syncCost)
 	for i := range s.batches {
 		if b := &s.batches[i]; b.IsCommand() {
-			c.commandBytes += itemHeader + len(b.Command.Data)
+			c.commandBytes += itemHeaderLen + len(b.Command.Data)
 		}
 	}
 	if c.commandBytes > before {

@@ -48,7 +48,7 @@ type connSlotKey struct{}
 // connSlot represents one connection in the limiter's counts. connLimiter.mu guards its established field.
 type connSlot struct {
 	addr        netip.Addr
-	tcp         bool
+	isTCP       bool
 	established bool
 }
 
@@ -59,7 +59,7 @@ func (l *connLimiter) connContext(ctx context.Context, info *quic.ClientInfo) (c
 
 // admit takes a connection slot and releases it when ctx ends, even during the handshake.
 func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Context, error) {
-	slot := &connSlot{addr: addrOf(remote), tcp: remote.Network() == "tcp"}
+	slot := &connSlot{addr: addrOf(remote), isTCP: remote.Network() == "tcp"}
 	if err := l.acquire(slot); err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.total >= l.max, slot.tcp && l.tcp >= l.maxTCP:
+	case l.total >= l.max, slot.isTCP && l.tcp >= l.maxTCP:
 		l.rejected.With(metrics.RejectConnections).Inc()
 		return errConnections
 	case l.byAddr[slot.addr] >= l.perAddr:
@@ -86,7 +86,7 @@ func (l *connLimiter) acquire(slot *connSlot) error {
 		return errAddress
 	}
 	l.total++
-	if slot.tcp {
+	if slot.isTCP {
 		l.tcp++
 	}
 	l.byAddr[slot.addr]++
@@ -111,7 +111,7 @@ func (l *connLimiter) release(slot *connSlot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.total--
-	if slot.tcp {
+	if slot.isTCP {
 		l.tcp--
 	}
 	if slot.established {

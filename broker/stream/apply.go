@@ -73,7 +73,7 @@ func (r *replicaShard) admitBatches(g *writeGroup, term uint64, at int64, batche
 	next := r.next
 	if r.term != 0 && r.term != term {
 		p := &r.publishes[len(batches)]
-		*p = Publish{control: true, Records: wire.Records{Count: 1, Bytes: binary.BigEndian.AppendUint64(nil, term)}}
+		*p = Publish{isControl: true, Records: wire.Records{Count: 1, Bytes: binary.BigEndian.AppendUint64(nil, term)}}
 		g.publishes = append(g.publishes, p)
 		next++
 	}

@@ -27,10 +27,10 @@ type Publish struct {
 	// Command is set by Submit. Records then contains the command's data, so that size limits apply to the command.
 	Command *shardstate.Command
 
-	control  bool      // whether this is a control record, which takes one offset and is never delivered
-	digest   uint64    // hash of Records, if HasProducer is set
-	offset   uint64    // offset of the first record, once assigned
-	queuedAt time.Time // when the publish was queued; zero unless a subscriber can block it
+	isControl bool      // whether this is a control record, which takes one offset and is never delivered
+	digest    uint64    // hash of Records, if HasProducer is set
+	offset    uint64    // offset of the first record, once assigned
+	queuedAt  time.Time // when the publish was queued; zero unless a subscriber can block it
 }
 
 // Result is the outcome of a Publish: the offset of its first record, or an *Error or *RefusedError. Owner is set if

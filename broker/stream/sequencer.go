@@ -174,7 +174,7 @@ func (w *sequencer) admitPublishes(g *writeGroup) (end uint64) {
 				continue
 			}
 		}
-		if p.Room() > free && !p.control {
+		if p.Room() > free && !p.isControl {
 			p.Done(Result{Err: NoRoom(maxBytes)})
 			continue
 		}

@@ -77,7 +77,7 @@ func (s *Shard) Publish(p *Publish) { s.writer.publish(p) }
 // StartGeneration appends a generation-start record, which takes one offset and is reported to subscribers only in
 // skipped_before. done is called like Publish.Done.
 func (s *Shard) StartGeneration(body []byte, done func(Result)) {
-	s.Publish(&Publish{control: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
+	s.Publish(&Publish{isControl: true, Records: wire.Records{Count: 1, Bytes: body}, Done: done})
 }
 
 // writeError returns the error for new writes if the log is poisoned, and otherwise nil.

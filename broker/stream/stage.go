@@ -43,7 +43,7 @@ func (a *appender) stage(g *writeGroup, now int64, to destination) {
 // publishes up to the batch limits. An idempotent publish needs its own log record, so it is never merged.
 func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (after int) {
 	first := g.publishes[i]
-	if first.control {
+	if first.isControl {
 		a.next++
 		if to&toLog != 0 {
 			g.records = append(g.records, seglog.Record{Kind: seglog.KindGenerationStart, Base: a.next - 1, Count: 1, TimeMicros: now, Frame: first.Records.Bytes})
@@ -55,7 +55,7 @@ func (a *appender) stageFrame(g *writeGroup, i int, now int64, to destination) (
 	j := i + 1
 	for ; j < len(g.publishes) && !first.HasProducer; j++ {
 		p := g.publishes[j]
-		if p.HasProducer || p.control || int(count+p.Records.Count) > a.shard.cfg.BatchEvents || bytes+len(p.Records.Bytes) > a.shard.cfg.BatchBytes {
+		if p.HasProducer || p.isControl || int(count+p.Records.Count) > a.shard.cfg.BatchEvents || bytes+len(p.Records.Bytes) > a.shard.cfg.BatchBytes {
 			break
 		}
 		if n := metaBytes + len(p.Records.Meta); n > 0 && n+bytes+len(p.Records.Bytes) > min(a.shard.cfg.BatchBytes, maxJoinedBytes) {

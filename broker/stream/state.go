@@ -161,7 +161,7 @@ func unconfirmedError(cause error) *Error {
 // runCommand executes a command and stores the records that it appends, if any, in p.
 func runCommand(batch *shardstate.Batch, c *shardstate.Command, in shardstate.Input, p *Publish) Result {
 	out := batch.Run(*c, in)
-	p.Records, p.control = out.Records, out.Control
+	p.Records, p.isControl = out.Records, out.Control
 	switch {
 	case out.Control:
 		p.Records.Count = 1

@@ -14,7 +14,7 @@ type fifoState struct {
 	changed       sync.Cond
 	next, serving uint64 // the next ticket to issue, and the ticket that may acquire the lock next
 	readers       int
-	writer        bool
+	hasWriter     bool
 }
 
 func (q *fifoLock) lock() *fifoState {
@@ -32,7 +32,7 @@ func (q *fifoLock) acquire(exclusive, wait bool) bool {
 	s := q.lock()
 	defer s.mu.Unlock()
 	ticket := s.next
-	blocked := func() bool { return s.serving != ticket || s.writer || exclusive && s.readers > 0 }
+	blocked := func() bool { return s.serving != ticket || s.hasWriter || exclusive && s.readers > 0 }
 	if !wait && blocked() {
 		return false
 	}
@@ -40,7 +40,7 @@ func (q *fifoLock) acquire(exclusive, wait bool) bool {
 		s.changed.Wait()
 	}
 	s.serving++
-	if s.writer = exclusive; !exclusive {
+	if s.hasWriter = exclusive; !exclusive {
 		s.readers++
 		s.changed.Broadcast() // the next waiter may also be a reader and can share the lock
 	}
@@ -51,8 +51,8 @@ func (q *fifoLock) release(exclusive bool) {
 	s := q.lock()
 	defer s.mu.Unlock()
 	switch {
-	case exclusive && s.writer:
-		s.writer = false
+	case exclusive && s.hasWriter:
+		s.hasWriter = false
 	case !exclusive && s.readers > 0:
 		s.readers--
 	default:

@@ -96,7 +96,7 @@ func (b *Batch) Run(c Command, in Input) Outcome {
 	if len(b.changes) > first {
 		b.state.revision++
 	}
-	return Outcome{Result: result, Records: tx.records, Control: tx.control}
+	return Outcome{Result: result, Records: tx.records, Control: tx.isControl}
 }
 
 // Changes returns the changes of all commands so far, in order.

@@ -11,10 +11,10 @@ import (
 
 // docs/internals/formats/state.md specifies the format.
 const (
-	snapshotMagic   = "FELIXSST"
-	snapshotVersion = 1
-	snapshotHeader  = len(snapshotMagic) + 2 + 8 + 8
-	blockHeader     = 4 + 4
+	snapshotMagic     = "FELIXSST"
+	snapshotVersion   = 1
+	snapshotHeaderLen = len(snapshotMagic) + 2 + 8 + 8
+	blockHeaderLen    = 4 + 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -28,25 +28,25 @@ type Snapshot struct {
 
 // Encode writes the snapshot, one page at a time.
 func (s Snapshot) Encode(w io.Writer) error {
-	b := binary.BigEndian.AppendUint16(append(make([]byte, blockHeader), snapshotMagic...), snapshotVersion)
+	b := binary.BigEndian.AppendUint16(append(make([]byte, blockHeaderLen), snapshotMagic...), snapshotVersion)
 	b = binary.BigEndian.AppendUint64(b, s.State.Revision())
 	b = append(binary.BigEndian.AppendUint64(b, s.State.Sum()), s.Position...)
 	if err := writeBlock(w, b); err != nil {
 		return err
 	}
 	for cursor, more := "", s.State.Size() > 0; more; more = cursor != "" {
-		b, cursor = s.State.Page(b[:blockHeader], cursor)
+		b, cursor = s.State.Page(b[:blockHeaderLen], cursor)
 		if err := writeBlock(w, b); err != nil {
 			return err
 		}
 	}
-	return writeBlock(w, b[:blockHeader])
+	return writeBlock(w, b[:blockHeaderLen])
 }
 
 // writeBlock fills in the header that b starts with, and writes b.
 func writeBlock(w io.Writer, b []byte) error {
-	binary.BigEndian.PutUint32(b, uint32(len(b)-blockHeader))
-	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[blockHeader:], castagnoli))
+	binary.BigEndian.PutUint32(b, uint32(len(b)-blockHeaderLen))
+	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[blockHeaderLen:], castagnoli))
 	_, err := w.Write(b)
 	return err
 }
@@ -69,7 +69,7 @@ func ScanSnapshot(r io.Reader, visit func(Change)) (revision uint64, position []
 		return 0, nil, err
 	}
 	h, ok := bytes.CutPrefix(header.Bytes(), []byte(snapshotMagic))
-	if !ok || header.Len() < snapshotHeader {
+	if !ok || header.Len() < snapshotHeaderLen {
 		return 0, nil, fmt.Errorf("%w: the snapshot has no header", ErrCorrupt)
 	}
 	if v := binary.BigEndian.Uint16(h); v != snapshotVersion {
@@ -97,7 +97,7 @@ func ScanSnapshot(r io.Reader, visit func(Change)) (revision uint64, position []
 
 func readBlock(r io.Reader, body *bytes.Buffer) error {
 	body.Reset()
-	var h [blockHeader]byte
+	var h [blockHeaderLen]byte
 	_, err := io.ReadFull(r, h[:])
 	if size := binary.BigEndian.Uint32(h[:]); size > MaxPageBytes {
 		return fmt.Errorf("%w: the snapshot has a block of %d bytes", ErrCorrupt, size)

@@ -14,11 +14,11 @@ import (
 type Tx struct {
 	*State
 
-	batch    *Batch
-	in       Input
-	replaced []*hashedEntry // the previous entry for each change; nil if there was none
-	records  wire.Records
-	control  bool
+	batch     *Batch
+	in        Input
+	replaced  []*hashedEntry // the previous entry for each change; nil if there was none
+	records   wire.Records
+	isControl bool
 }
 
 // TimeMicros returns the leader's Unix time for the command. It can decrease between commands.
@@ -92,7 +92,7 @@ func (tx *Tx) Append(payload []byte) (offset uint64) {
 // AppendControl appends a control record, which uses one offset but carries no event. It cannot be combined with
 // Append.
 func (tx *Tx) AppendControl() {
-	tx.control = true
+	tx.isControl = true
 	first := tx.in.Next
 	if tx.in.StartsGeneration {
 		first--
@@ -111,7 +111,7 @@ func (s *State) RewindControl(next uint64) uint64 {
 
 func (tx *Tx) validate(c Command, changes []Change) error {
 	switch events := tx.records.Count > 0; {
-	case !c.Appends && (events || tx.control), events && tx.control:
+	case !c.Appends && (events || tx.isControl), events && tx.isControl:
 		return errors.New("shardstate: the command is not permitted to append these records")
 	case events && tx.in.Full:
 		return ErrLogFull

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	entryHeader = 8 + 8
+	entryHeaderLen = 8 + 8
 	// An entry can exceed the size limit of a log record, so it is stored in fragments.
 	fragmentBytes = 1 << 20
 	flagFirst     = 1
@@ -34,15 +34,15 @@ func (e *entry) append(b []byte) []byte {
 }
 
 func parseEntry(b []byte) (*entry, error) {
-	if len(b) < entryHeader || binary.BigEndian.Uint64(b[8:]) > uint64(len(b)-entryHeader) {
+	if len(b) < entryHeaderLen || binary.BigEndian.Uint64(b[8:]) > uint64(len(b)-entryHeaderLen) {
 		return nil, fmt.Errorf("%w: truncated log entry", shardstate.ErrCorrupt)
 	}
-	end := entryHeader + binary.BigEndian.Uint64(b[8:])
+	end := entryHeaderLen + binary.BigEndian.Uint64(b[8:])
 	records, err := logpage.Parse(b[end:])
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", shardstate.ErrCorrupt, err)
 	}
-	changes, err := shardstate.ParseChanges(b[entryHeader:end])
+	changes, err := shardstate.ParseChanges(b[entryHeaderLen:end])
 	return &entry{binary.BigEndian.Uint64(b), changes, records}, err
 }
 

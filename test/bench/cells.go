@@ -40,8 +40,8 @@ type group struct {
 type metricRef struct {
 	command string
 	key     string
-	// inverse converts seconds per million operations to operations per second.
-	inverse bool
+	// invert converts seconds per million operations to operations per second.
+	invert bool
 }
 
 // relation is the comparison between a cell's result and its threshold.
@@ -184,7 +184,7 @@ var (
 	rate    = func(name string) metricRef { return metricRef{command: name, key: "msgs_per_s"} }
 	cpuCost = func(name string) metricRef { return metricRef{command: name, key: "broker_cpu_s_per_mdeliveries"} }
 	perCPU  = func(name string) metricRef {
-		return metricRef{command: name, key: "broker_cpu_s_per_mdeliveries", inverse: true}
+		return metricRef{command: name, key: "broker_cpu_s_per_mdeliveries", invert: true}
 	}
 )
 

@@ -21,9 +21,9 @@ func samples(results []result, group string, v metricRef) (all []float64, failed
 			failed = append(failed, r.Error)
 		case !ok:
 			failed = append(failed, "no "+v.key)
-		case v.inverse && f == 0:
+		case v.invert && f == 0:
 			failed = append(failed, v.key+" is 0")
-		case v.inverse:
+		case v.invert:
 			all = append(all, 1e6/f)
 		default:
 			all = append(all, f)

@@ -28,7 +28,7 @@ type workload struct{ size, subscribers, rate int }
 // metricSpec is a metric that both Felix and the compared system report.
 type metricSpec struct {
 	name, unit, key string
-	inverse         bool
+	invert          bool
 	relation        relation
 }
 
@@ -103,7 +103,7 @@ func (p *plan) addPeerCells(group, label, peer string, targets ...target) {
 				limit = 1 / limit
 			}
 			p.addRatioCell(group, fmt.Sprintf("%s: %s, %s", label, want.name, t), want.unit,
-				metricRef{t, want.key, want.inverse}, metricRef{peer, want.key, want.inverse}, want.relation, limit)
+				metricRef{t, want.key, want.invert}, metricRef{peer, want.key, want.invert}, want.relation, limit)
 		}
 	}
 }

@@ -72,7 +72,7 @@ func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64)
 	return result, err
 }
 
-const commandHeader = 17
+const commandHeaderLen = 17
 
 // Command encodes a validated write as u8 op, u64 operand, u64 size limit and a wire.CacheChange. The change's expiry
 // field holds the TTL plus 1, or 0 for no TTL. A change without a TTL can thus be logged without re-encoding.
@@ -81,7 +81,7 @@ func (w Write) Command(maxBytes int64) shardstate.Command {
 	if w.TTLMillis != nil {
 		change.ExpiresAtMillis = min(*w.TTLMillis, math.MaxInt64) + 1
 	}
-	b := append(make([]byte, 0, commandHeader+wire.CacheChangeOverhead+len(w.Key)+len(w.Value)), byte(w.Op))
+	b := append(make([]byte, 0, commandHeaderLen+wire.CacheChangeOverhead+len(w.Key)+len(w.Value)), byte(w.Op))
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, w.Operand), uint64(maxBytes))
 	return shardstate.Command{Machine: machine, Appends: w.Op != Add, Data: wire.AppendCacheChange(b, change)}
 }
@@ -98,10 +98,10 @@ type command struct {
 var errMalformed = errors.New("cache: malformed command")
 
 func parseCommand(b []byte) (c command, err error) {
-	if len(b) < commandHeader || Op(b[0]) < Put || Op(b[0]) > opExpire {
+	if len(b) < commandHeaderLen || Op(b[0]) < Put || Op(b[0]) > opExpire {
 		return c, errMalformed
 	}
-	c = command{op: Op(b[0]), operand: binary.BigEndian.Uint64(b[1:]), maxBytes: int64(binary.BigEndian.Uint64(b[9:])), record: b[commandHeader:]}
+	c = command{op: Op(b[0]), operand: binary.BigEndian.Uint64(b[1:]), maxBytes: int64(binary.BigEndian.Uint64(b[9:])), record: b[commandHeaderLen:]}
 	if c.change, err = wire.ParseCacheChange(c.record); err != nil || c.change.Deleted {
 		return c, errMalformed
 	}

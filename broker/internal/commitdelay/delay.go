@@ -9,9 +9,9 @@ const (
 	maxRounds = 3
 	// minRound is the commit duration below which a delay is not worthwhile.
 	minRound = 100 * time.Microsecond
-	// maxMisses caps backoffLevel, which each failed delay raises. At the cap, 510 commits pass between delays, so
+	// maxBackoffLevel caps backoffLevel, which each failed delay raises. At the cap, 510 commits pass between delays, so
 	// failed delays do not affect the 99th percentile of latency.
-	maxMisses = 9
+	maxBackoffLevel = 9
 	// A delay counts as successful if the commit after it has at least gatheredRatio times as many records as were
 	// queued while that commit ran.
 	gatheredRatio = 8
@@ -29,11 +29,11 @@ type Commit struct {
 
 // Delay is the state of one queue. The zero value is ready to use.
 type Delay struct {
-	awaitedRecords          int // number of records that the delay still waits for; 0 if no delay is active
-	earlyDeadline, deadline time.Time
-	needsReview             bool // the last delay completed after earlyDeadline, so review must evaluate it
-	retried                 bool // an earlier late delay failed its review, so the next failed review counts as a failed delay
-	misses, commitsToSkip   int
+	awaitedRecords              int // number of records that the delay still waits for; 0 if no delay is active
+	earlyDeadline, deadline     time.Time
+	needsReview                 bool // the last delay completed after earlyDeadline, so review must evaluate it
+	retried                     bool // an earlier late delay failed its review, so the next failed review counts as a failed delay
+	backoffLevel, commitsToSkip int
 }
 
 // Begin starts a delay and returns its maximum duration, or 0 for no delay. Call it before c is acknowledged, and only
@@ -88,9 +88,11 @@ func (d *Delay) Update(now time.Time, records int) {
 	}
 }
 
-func (d *Delay) recordHit() { d.awaitedRecords, d.retried, d.misses = 0, false, max(d.misses-1, 0) }
+func (d *Delay) recordHit() {
+	d.awaitedRecords, d.retried, d.backoffLevel = 0, false, max(d.backoffLevel-1, 0)
+}
 
 func (d *Delay) recordMiss() {
-	d.awaitedRecords, d.retried, d.misses = 0, false, min(d.misses+1, maxMisses)
-	d.commitsToSkip = 1<<d.misses - 2
+	d.awaitedRecords, d.retried, d.backoffLevel = 0, false, min(d.backoffLevel+1, maxBackoffLevel)
+	d.commitsToSkip = 1<<d.backoffLevel - 2
 }

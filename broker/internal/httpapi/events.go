@@ -26,7 +26,7 @@ const (
 // selection is a parsed request for events.
 type selection struct {
 	shard   int // a shard number, or allShards
-	json    bool
+	asJSON  bool
 	from    cursor
 	others  wire.Start // start position of the shards that from does not list
 	resumed bool       // whether from came from the Last-Event-ID header
@@ -37,7 +37,7 @@ func parseSelection(query url.Values, lastEventID string) (sel selection, err er
 		return sel, err
 	}
 	format := cmp.Or(query.Get("format"), "text")
-	if sel.json = format == "json"; !sel.json && format != "text" {
+	if sel.asJSON = format == "json"; !sel.asJSON && format != "text" {
 		return sel, invalid("format %.32q: must be text or json", format)
 	}
 	sel.resumed = lastEventID != ""

@@ -88,7 +88,7 @@ func unavailable(err error) bool {
 // no longer retained.
 func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*service.Subscription, error) {
 	var shape stream.Shape = textShape{}
-	if f.json {
+	if f.asJSON {
 		shape = jsonShape{f.shardAt(i)}
 	}
 	deadline := time.Now().Add(wait)

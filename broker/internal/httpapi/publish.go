@@ -24,9 +24,9 @@ const maxKeyBytes = 1<<16 - 1
 
 // upload is the unread body of a publish.
 type upload struct {
-	body   io.Reader
-	length int64 // size of the body in bytes, or -1 if it is unknown
-	lines  bool  // whether each line is a separate record (NDJSON)
+	body       io.Reader
+	length     int64 // size of the body in bytes, or -1 if it is unknown
+	splitLines bool  // whether each line is a separate record (NDJSON)
 }
 
 // receipt is the position of a committed batch.
@@ -61,7 +61,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	}
 	defer req.close()
 	req.Interrupt = func() { interrupt.Do(func() { _ = control.SetReadDeadline(time.Now()) }) }
-	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, lines: mediaType == "application/x-ndjson"}, key)
+	result, err := h.commitUpload(req, &upload{body: r.Body, length: r.ContentLength, splitLines: mediaType == "application/x-ndjson"}, key)
 	if err == nil {
 		writeJSON(w, http.StatusOK, result)
 	}
@@ -70,7 +70,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 
 func (h *handler) commitUpload(req *request, u *upload, key []byte) (result receipt, err error) {
 	limit := h.svc.MaxRecordBytes
-	if u.lines {
+	if u.splitLines {
 		limit = h.svc.MaxBatchBytes
 	}
 	size, err := u.size(service.UncountedFrame, limit)
@@ -147,7 +147,7 @@ func (u *upload) records(limit int) (wire.Records, error) {
 		return wire.Records{}, err
 	case len(body) > limit:
 		return wire.Records{}, tooLarge(limit)
-	case u.lines:
+	case u.splitLines:
 		return splitLines(body)
 	}
 	return wire.RecordsOf(body), nil

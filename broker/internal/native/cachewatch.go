@@ -23,8 +23,8 @@ func (s *session) cacheWatch(m *wire.CacheWatch) error {
 // watchWriter is the event stream of a cache watch.
 type watchWriter struct {
 	egress.Writer
-	watch *service.Watch
-	moves bool // whether the client accepts shard_moved
+	watch        *service.Watch
+	acceptsMoves bool // whether the client accepts shard_moved
 }
 
 // Preamble implements egress.Framer.
@@ -35,7 +35,7 @@ func (w *watchWriter) LastFrame(e stream.End) wire.Message {
 	switch r := e.Reason; {
 	case r == stream.EndLagged || r == stream.EndTooOld:
 		return &wire.CacheWatchLagged{ResumeFrom: e.Next}
-	case w.moves && (r == stream.EndDeposed || r == stream.EndShutdown || r == stream.EndMoved && e.Moved == nil):
+	case w.acceptsMoves && (r == stream.EndDeposed || r == stream.EndShutdown || r == stream.EndMoved && e.Moved == nil):
 		return &wire.ShardMoved{SubscriptionID: w.watch.Started.SubscriptionID, ResumeFrom: &e.Next}
 	}
 	return nil

@@ -14,7 +14,7 @@ const (
 	// election, because some published clients do not retry.
 	leaderWait = 5 * time.Second
 	// A waiting request checks for a leader at intervals that double between these limits.
-	firstLeaderCheck, lastLeaderCheck = 2 * time.Millisecond, 50 * time.Millisecond
+	minLeaderPollInterval, maxLeaderPollInterval = 2 * time.Millisecond, 50 * time.Millisecond
 )
 
 // Location is where a shard is served. Exactly one of Shard and Leader is set.
@@ -69,7 +69,7 @@ func (l *Location) NewLeader() *stream.Elsewhere {
 
 // awaitLeader retries attempt until it finds a leader or limit has passed. It returns an error only during a shutdown.
 func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
-	for interval := firstLeaderCheck; attempt(); interval = min(2*interval, lastLeaderCheck) {
+	for interval := minLeaderPollInterval; attempt(); interval = min(2*interval, maxLeaderPollInterval) {
 		if s.Draining() {
 			return DrainingError()
 		}

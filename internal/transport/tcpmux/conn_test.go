@@ -67,8 +67,8 @@ func TestBacklogLimitClosesConnection(t *testing.T) {
 		for range 3 {
 			c.encrypt(make([]byte, maxBacklog))
 		}
-		if err := closeReason(c); !strings.Contains(err.Error(), errBacklog.Error()) {
-			t.Errorf("got %v, want %v", err, errBacklog)
+		if err := closeReason(c); !strings.Contains(err.Error(), errBacklogFull.Error()) {
+			t.Errorf("got %v, want %v", err, errBacklogFull)
 		}
 	})
 }

@@ -20,7 +20,7 @@ const (
 	lingerTimeout = 250 * time.Millisecond
 )
 
-var errBacklog = errors.New("the peer does not read control frames")
+var errBacklogFull = errors.New("the peer does not read control frames")
 
 // socket is the net.Conn under TLS. Its Write never blocks, because crypto/tls cannot resume an interrupted write. Bytes
 // that the kernel does not accept form a backlog, which a temporary goroutine sends.
@@ -68,7 +68,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pending != nil && len(*s.pending)+len(p) > maxBacklog {
-		s.fail(errBacklog)
+		s.fail(errBacklogFull)
 	}
 	if s.err != nil {
 		return 0, s.err

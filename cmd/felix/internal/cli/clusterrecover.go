@@ -52,7 +52,7 @@ See docs/operations/forced-recovery.md.`,
 	confirmed := f.String("confirm", "", "cluster id, to confirm without a prompt; does nothing if that cluster was already recovered")
 	dryRun := f.Bool("dry-run", false, "check the data, print the cluster id and what would be lost, and change nothing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if o.config == "" && !o.cluster.member && len(o.cluster.join) == 0 {
+		if o.config == "" && !o.cluster.isMember && len(o.cluster.join) == 0 {
 			return usagef("pass the --config file or the flags that the surviving broker runs with")
 		}
 		if !f.Changed("log-level") {

@@ -19,13 +19,13 @@ import (
 )
 
 type exportOptions struct {
-	data        string
-	name        admin.Name // stream to export; an empty tenant matches any tenant
-	incarnation string
-	shard       int
-	from        uint64
-	output      enumFlag
-	state       bool
+	data         string
+	name         admin.Name // stream to export; an empty tenant matches any tenant
+	incarnation  string
+	shard        int
+	from         uint64
+	output       enumFlag
+	includeState bool
 }
 
 func (a *app) exportCommand() *cobra.Command {
@@ -46,7 +46,7 @@ missing, the command prints the readable records and exits with status 1.`,
 	f.StringVar(&o.incarnation, "incarnation", "", "incarnation to read, if the directory has several")
 	f.IntVar(&o.shard, "shard", -1, "shard to read, or -1 for all shards")
 	f.Uint64Var(&o.from, "from", 0, "first offset to print (default the oldest)")
-	f.BoolVar(&o.state, "state", false, "print the shards' state (commits, groups, cache entries) as JSON lines instead of records")
+	f.BoolVar(&o.includeState, "state", false, "print the shards' state (commits, groups, cache entries) as JSON lines instead of records")
 	cmd.MarkFlagsMutuallyExclusive("state", "from")
 	o.output.register(cmd, "output", "o", "output format")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -77,7 +77,7 @@ func (a *app) export(ctx context.Context, o *exportOptions) error {
 	}
 	out := bufio.NewWriter(a.env.Stdout)
 	printShard, unit := o.printShard, "record"
-	if o.state {
+	if o.includeState {
 		printShard, unit = printState, "key"
 	}
 	for i := range shards {

@@ -9,10 +9,10 @@ import (
 )
 
 type clusterOptions struct {
-	member bool
-	join   []string
-	node   string
-	zone   string
+	isMember bool
+	join     []string
+	node     string
+	zone     string
 
 	listen, advertise string
 	ca, cert, key     string
@@ -20,7 +20,7 @@ type clusterOptions struct {
 
 func (o *clusterOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&o.member, "cluster", false, "run in a cluster: rejoin the cluster stored in --data, or bootstrap a new one")
+	f.BoolVar(&o.isMember, "cluster", false, "run in a cluster: rejoin the cluster stored in --data, or bootstrap a new one")
 	f.StringSliceVar(&o.join, "join", nil, "peer address (HOST:PORT) of a broker in the cluster to join; implies --cluster; may be repeated")
 	f.StringVar(&o.node, "node-id", "", "name of this broker in the cluster (default the host name)")
 	f.StringVar(&o.zone, "zone", "", "availability zone of this broker; replicas are spread across zones")
@@ -34,7 +34,7 @@ func (o *clusterOptions) register(cmd *cobra.Command) {
 // apply overrides cfg with the flags that were set.
 func (o *clusterOptions) apply(cfg *broker.Config) error {
 	cfg.NodeID = cmp.Or(o.node, cfg.NodeID)
-	if cfg.Cluster == nil && !o.member && len(o.join) == 0 {
+	if cfg.Cluster == nil && !o.isMember && len(o.join) == 0 {
 		if o.listen+o.advertise+o.ca+o.cert+o.key+o.zone != "" {
 			return usagef("--zone and --peer-* require --cluster or --join")
 		}

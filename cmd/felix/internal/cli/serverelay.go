@@ -12,7 +12,7 @@ import (
 )
 
 type relayOptions struct {
-	relay      bool
+	isRelay    bool
 	upstream   []string
 	ca, server string
 	transport  string
@@ -23,7 +23,7 @@ type relayOptions struct {
 
 func (o *relayOptions) register(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&o.relay, "relay", false, "run as a stateless relay of the --upstream brokers")
+	f.BoolVar(&o.isRelay, "relay", false, "run as a stateless relay of the --upstream brokers")
 	f.StringSliceVar(&o.upstream, "upstream", nil, "HOST:PORT of an upstream broker or relay; implies --relay; may be repeated")
 	f.StringVar(&o.transport, "upstream-transport", "", "transport to upstream brokers: quic, tcp, or auto to fall back from QUIC to TCP (default quic)")
 	f.StringVar(&o.ca, "upstream-ca", "", "PEM file with the CA certificates that verify upstream brokers (default the system roots)")
@@ -35,7 +35,7 @@ func (o *relayOptions) register(cmd *cobra.Command) {
 
 // apply overrides cfg with the flags that were set. dataGiven reports whether --data was set.
 func (o *relayOptions) apply(cfg *broker.Config, dataGiven bool) error {
-	if cfg.Relay == nil && !o.relay && len(o.upstream) == 0 {
+	if cfg.Relay == nil && !o.isRelay && len(o.upstream) == 0 {
 		if o.ca+o.server+o.token+o.transport != "" || len(o.tokens)+len(o.pool) > 0 {
 			return usagef("--upstream-* and --pool require --upstream")
 		}
