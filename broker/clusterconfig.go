@@ -50,7 +50,7 @@ type Cluster struct {
 	Replicas int `json:"replicas,omitempty"`
 	Voters   int `json:"voters,omitempty"`
 	// Heartbeat is how long a follower waits for contact from its leader (default 500ms), Election how long a candidate
-	// waits for votes, and Lease how long a leader continues without a majority (both equal to Heartbeat).
+	// waits for votes, and Lease how long a leader continues without a majority (both default to Heartbeat).
 	Heartbeat Duration `json:"heartbeat,omitzero"`
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`

@@ -69,9 +69,8 @@ type Config struct {
 	// ShutdownTimeout limits the graceful shutdown in Run. Defaults to 15 s.
 	ShutdownTimeout Duration `json:"shutdown_timeout,omitzero"`
 
-	// DiskReserveBytes is the disk space reserved for operations that must work on a full disk, such as deleting
-	// streams. It is capped at an eighth of the volume. Defaults to 16 MiB, or 64 MiB in a cluster. A negative value
-	// disables it.
+	// DiskReserveBytes reserves space for operations that must work on a full disk, such as deleting streams. Defaults
+	// to 16 MiB (64 MiB in a cluster), capped at an eighth of the volume. A negative value disables it.
 	DiskReserveBytes int64 `json:"disk_reserve_bytes,omitempty"`
 
 	// FS is the file system that stores the logs. It defaults to Volume.
@@ -96,8 +95,8 @@ type Config struct {
 type TLS struct {
 	CertFile string `json:"cert_file,omitempty"`
 	KeyFile  string `json:"key_file,omitempty"`
-	// ClientCAFile contains the CAs of client certificates. ClientAuth is "None", "Optional" or "Required". It defaults
-	// to "Required" if ClientCAFile is set, and otherwise to "None".
+	// ClientCAFile contains the CAs of client certificates. ClientAuth is "None", "Optional" or "Required". ClientAuth
+	// defaults to "Required" if ClientCAFile is set, and otherwise to "None".
 	ClientCAFile string `json:"client_ca_file,omitempty"`
 	ClientAuth   string `json:"client_auth,omitempty"`
 	// PublicCertFile and PublicKeyFile are an optional second certificate, which is served to clients whose SNI name it
@@ -134,8 +133,7 @@ type Auth struct {
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// OIDC lists the OpenID Connect issuers that tenants trust.
 	OIDC []OIDCIssuer `json:"oidc,omitempty"`
-	// KeepExpiredSessions keeps publishers and subscriptions open after their token expires or its signing key is
-	// removed.
+	// KeepExpiredSessions keeps publishers and subscriptions open after their token expires or its key is removed.
 	KeepExpiredSessions bool `json:"keep_expired_sessions,omitempty"`
 }
 
@@ -199,8 +197,7 @@ type Egress struct {
 	SlowConsumerTimeout   Duration `json:"slow_consumer_timeout,omitzero"`
 	MaxBytesPerConnection int64    `json:"max_bytes_per_connection,omitempty"`
 	PieceBytes            int      `json:"piece_bytes,omitempty"`
-	// MaxFlushDelay limits how long a write to a subscriber is delayed to batch records. Defaults to 200 µs. Zero
-	// disables the delay.
+	// MaxFlushDelay limits the batching delay of a write to a subscriber. Defaults to 200 µs. Zero disables the delay.
 	MaxFlushDelay *Duration `json:"flush_delay,omitempty"`
 	// FlushDelay, if it is not zero, overrides MaxFlushDelay.
 	FlushDelay Duration `json:"-"`
@@ -411,8 +408,7 @@ type Postgres struct {
 	// Flat stores the files of all tenants directly in Dir, as a mounted Kubernetes Secret does. Each is named
 	// TENANT.NAME, with any dots in the tenant doubled.
 	Flat bool `json:"flat,omitempty"`
-	// Connections limits the connections to each database, excluding the one for LISTEN. The minimum is 4. Defaults to
-	// 8.
+	// Connections limits the connections to each database, excluding the one for LISTEN. Defaults to 8 (minimum 4).
 	Connections int `json:"connections,omitempty"`
 	// StatementTimeout limits each database statement. Defaults to 10s.
 	StatementTimeout Duration `json:"statement_timeout,omitzero"`

@@ -37,7 +37,7 @@ type Upstream struct {
 	// Transport is "quic", "tcp" or "auto". Defaults to "quic".
 	Transport client.Transport `json:"transport,omitempty"`
 	// CAFile contains the upstream's CA certificates. Defaults to the system roots. ServerName is the name in the
-	// upstream's certificate (the host of the address).
+	// upstream's certificate. It defaults to the host of the address.
 	CAFile     string `json:"ca_file,omitempty"`
 	ServerName string `json:"server_name,omitempty"`
 	// CertFile and KeyFile are the client certificate for an upstream that requires one.

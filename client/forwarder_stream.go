@@ -74,8 +74,7 @@ func (f *Forwarder) handleConnectError(ctx context.Context, err error) {
 	f.failMatching(func(b *Forward) bool { return final || b.queuedAt.Before(since) }, err)
 }
 
-// serve runs writeLoop and readResponses until the transport stream ends. It returns nil if the transport stream was
-// closed for being idle.
+// serve runs writeLoop and readResponses until the transport stream ends. It returns nil after an idle timeout.
 func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	f.mu.Lock()
 	f.next, f.inflight = 0, 0
@@ -96,8 +95,7 @@ func (f *Forwarder) serve(ctx context.Context, st *publishStream) error {
 	return err
 }
 
-// writeLoop writes queued batches until the transport stream fails, must be replaced or is idle. It returns nil for an
-// idle transport stream.
+// writeLoop writes queued batches until the transport stream fails or must be replaced. It returns nil when idle.
 func (f *Forwarder) writeLoop(st *publishStream) error {
 	timeout := f.client.cfg.PublishTimeout
 	tick := time.NewTicker(time.Second)
@@ -185,8 +183,7 @@ func (f *Forwarder) readResponses(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether the transport stream
-// received any response.
+// handleStreamEnd fails the batches that cannot be resent or have timed out. It reports whether any response arrived.
 func (f *Forwarder) handleStreamEnd(reason error) bool {
 	f.mu.Lock()
 	if asCredentialsEnded(reason) != nil {

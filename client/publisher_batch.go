@@ -38,8 +38,7 @@ type batch struct {
 	sequenced bool
 	// awaitsResend is set if the broker did not store the batch, so the batch can be resent under a new producer ID.
 	awaitsResend bool
-	// drainErr is the error with which a stopping broker rejected the batch. It is cleared when the transport stream
-	// ends.
+	// drainErr is a stopping broker's rejection of the batch. It is cleared when the transport stream ends.
 	drainErr *Error
 
 	done      chan struct{}

@@ -327,8 +327,7 @@ func (q *publishQueue) failureFor(b *batch, cause error) error {
 	}
 }
 
-// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the transport stream is still
-// usable.
+// rejectHeaders fails a batch whose headers the broker cannot store. It reports whether the transport stream is usable.
 func (q *publishQueue) rejectHeaders(b *batch) bool {
 	switch {
 	case b.sequenced:

@@ -77,8 +77,7 @@ func (q *publishQueue) connect(ctx context.Context) (*publishStream, error) {
 	if q.lacksProducer() {
 		if err := q.initProducer(ctx, cn, st); err != nil {
 			st.cancel()
-			// The connection's initial transport stream was authenticated with a token that is no longer valid. Open a
-			// new transport stream.
+			// The connection's initial transport stream used a token that is no longer valid, so open a new one.
 			if asCredentialsEnded(err) != nil {
 				return q.connect(ctx)
 			}
@@ -153,8 +152,7 @@ func (q *publishQueue) finishStream(st *publishStream) {
 // finishTimeout limits the wait for a broker to close its side of a finished transport stream.
 const finishTimeout = 2 * time.Second
 
-// run is the publish queue's goroutine. Whenever there are batches to send, run opens a transport stream and sends
-// them.
+// run is the publish queue's goroutine. Whenever batches are pending, it opens a transport stream and sends them.
 func (q *publishQueue) run() {
 	ctx := q.p.lifetime
 	defer q.failRemaining()
@@ -237,8 +235,7 @@ func (q *publishQueue) serve(ctx context.Context, st *publishStream) {
 	q.stream, q.next, q.inflight, q.lateResponses, q.leaveReason = st, 0, 0, 0, nil
 	q.pin, q.singleWriteAt, q.deferredWrite = pinner{supported: st.canPin}, time.Time{}, outgoingWrite{}
 	q.p.mu.Unlock()
-	// A publish timeout discarded the producer ID after connect returned. Only a new transport stream can request
-	// another ID.
+	// A publish timeout discarded the producer ID after connect returned. A new ID needs a new transport stream.
 	if q.lacksProducer() {
 		st.fail(&restartCause{errNewProducer})
 	}
@@ -322,8 +319,7 @@ func (q *publishQueue) writeLoop(st *publishStream) error {
 	}
 }
 
-// handleStreamEnd calls resolveInflight for a transport stream that has ended, and logs a warning if any batches were
-// unfinished.
+// handleStreamEnd calls resolveInflight after a transport stream ends, and logs a warning if batches were unfinished.
 func (q *publishQueue) handleStreamEnd(st *publishStream) {
 	p := q.p
 	if unfinished := q.resolveInflight(st.addr, st.err); unfinished > 0 && p.lifetime.Err() == nil {

@@ -37,8 +37,7 @@ type Config struct {
 
 	// AllowFor and DenyFor are how long allowed and denied results are cached. The defaults are 60 s and 10 s.
 	AllowFor, DenyFor time.Duration
-	// Timeout limits one review, including its time in the queue. Defaults to 2 s. The default is below the clients'
-	// connection timeout.
+	// Timeout limits one review, including queueing. Defaults to 2 s, which is below the clients' connection timeout.
 	Timeout time.Duration
 	// MaxTokens and MaxDecisions limit the cached valid tokens and allowed permissions. The defaults are 4096 and
 	// 16384. Denials are cached separately, up to a quarter of these limits.

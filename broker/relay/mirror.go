@@ -7,8 +7,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Mirror returns the relay's handle for the shard with the given index. The source stream comes from the upstream's
-// catalog. Any error is a *stream.Error.
+// Mirror returns the relay's handle for one shard of a stream in the upstream's catalog. Any error is a *stream.Error.
 func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32) (stream.Place, error) {
 	stale := &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady,

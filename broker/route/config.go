@@ -27,8 +27,7 @@ type Config struct {
 	MaxHeld  int
 	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result. Defaults to 8 s.
 	AnswerTimeout time.Duration
-	// SilenceTimeout closes a connection with publishes in flight whose owner is unresponsive, even to pings. Defaults
-	// to 1.5 s.
+	// SilenceTimeout closes a connection with publishes in flight if the owner ignores even pings. Defaults to 1.5 s.
 	SilenceTimeout time.Duration
 	// DialTimeout limits one connection attempt. Defaults to 1 s.
 	DialTimeout time.Duration

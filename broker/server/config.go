@@ -78,8 +78,7 @@ type Config struct {
 	Capabilities *capability.Gate
 	// MetadataEnabled, if set, must also report true for record metadata to be stored. It must not block.
 	MetadataEnabled func() bool
-	// AlwaysProxy uses Proxy for all clients that cannot request proxying themselves, and sends them no broker
-	// addresses.
+	// AlwaysProxy uses Proxy for all clients that cannot request proxying, and sends them no broker addresses.
 	AlwaysProxy bool
 	// Forward sends a shard request to its leader, or upstream from a relay. An error is a *stream.Error. If Forward is
 	// nil, clients are always redirected.
@@ -91,8 +90,7 @@ type Config struct {
 	MaxConnectionsPerAddress int
 	// MaxStreams limits the bidirectional streams that a client has open on a connection. Defaults to 2048.
 	MaxStreams int
-	// MaxUniStreams limits a connection's unidirectional streams, such as those for unacknowledged publishes. Defaults
-	// to 64.
+	// MaxUniStreams limits a connection's unidirectional streams, as used for unacknowledged publishes. Defaults to 64.
 	MaxUniStreams int
 	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated.
 	// Defaults to 16. A connection is closed if it opens more than 16 times as many streams before then.
@@ -102,8 +100,7 @@ type Config struct {
 	// AuthTimeout closes a connection on which no stream has authenticated. Defaults to 10 s. While three quarters of
 	// MaxConnections are in use, new connections get a tenth of this time.
 	AuthTimeout time.Duration
-	// IdleTimeout closes a connection that receives nothing. Defaults to 30 s. Keep-alives are sent at a third of this
-	// time.
+	// IdleTimeout closes a connection that receives nothing. Defaults to 30 s. Keep-alives use a third of this time.
 	IdleTimeout time.Duration
 	// EventStreamWait is how long a subscribe waits to open an event stream and write its first frame. Defaults to 5 s.
 	EventStreamWait time.Duration
@@ -120,8 +117,7 @@ type Config struct {
 	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process
 	// (default 64 MiB), of a connection (default 16 MiB), and of a connection to one shard (default 4 MiB).
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes int64
-	// PublishIngressWait is how long a publish waits for the ingress limits above. Defaults to 2 s. Its stream is not
-	// read meanwhile.
+	// PublishIngressWait is how long a publish waits for the limits above, blocking its stream. Defaults to 2 s.
 	PublishIngressWait time.Duration
 	// OverloadRetry is the delay suggested to a client whose request found no capacity. Defaults to 250 ms.
 	OverloadRetry time.Duration
@@ -132,8 +128,7 @@ type Config struct {
 	// MaxRecordBytes limits a record, and MaxBatchBytes the records of a publish. Their defaults and maximums are
 	// wire.MaxRecord and wire.MaxRecordsBytes.
 	MaxRecordBytes, MaxBatchBytes int
-	// PartialFrameBytes limits the total size of partially received frames. Defaults to 256 MiB. One tenant can use
-	// half of it.
+	// PartialFrameBytes limits the memory for partially received frames. Defaults to 256 MiB. One tenant can use half.
 	PartialFrameBytes int64
 	// TenantLimits limits each tenant's connections, subscriptions and publish rate. Defaults to no limits.
 	TenantLimits TenantLimits
