@@ -51,7 +51,7 @@ func (n *Network) awaitLink(ctx context.Context, l link, addr string) error {
 		switch {
 		case closed:
 			return dialError(addr, net.ErrClosed)
-		case forward.cut || back.cut:
+		case forward.isCut || back.isCut:
 		case refusing:
 			return dialError(addr, syscall.ECONNREFUSED)
 		case forward.delay+back.delay == 0:

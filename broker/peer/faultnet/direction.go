@@ -91,7 +91,7 @@ func (d *direction) awaitDelivery(due time.Time) bool {
 		rule, changed := d.rule()
 		var timer *time.Timer
 		var expired <-chan time.Time
-		if !rule.cut {
+		if !rule.isCut {
 			left := time.Until(due)
 			if left <= 0 {
 				return true

@@ -4,19 +4,19 @@ import "time"
 
 // rule describes the faults of a link. The zero value has none.
 type rule struct {
-	cut           bool
+	isCut         bool
 	delay, jitter time.Duration
 	closeOneIn    int // if positive, each chunk closes its connection with probability 1/closeOneIn
 }
 
 // Cut blocks traffic between a and b in both directions.
 func (n *Network) Cut(a, b string) {
-	n.updateRules(func(r *rule) { r.cut = true }, link{a, b}, link{b, a})
+	n.updateRules(func(r *rule) { r.isCut = true }, link{a, b}, link{b, a})
 }
 
 // CutOneWay blocks traffic in one direction. Dials block in both, because a handshake needs a round trip.
 func (n *Network) CutOneWay(from, to string) {
-	n.updateRules(func(r *rule) { r.cut = true }, link{from, to})
+	n.updateRules(func(r *rule) { r.isCut = true }, link{from, to})
 }
 
 // Delay adds a latency of delay, plus a random amount up to jitter, to one direction.
@@ -45,7 +45,7 @@ func (n *Network) Partition(groups ...[]string) {
 			}
 		}
 	}
-	n.updateRules(func(r *rule) { r.cut = true }, cut...)
+	n.updateRules(func(r *rule) { r.isCut = true }, cut...)
 }
 
 // Heal removes the faults of the link between a and b. It does not undo Isolate or Refuse.
@@ -120,7 +120,7 @@ func (d *direction) rule() (r rule, changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r = n.ruleOf(d.link)
-	r.cut = r.cut || d.proxy.stranded
+	r.isCut = r.isCut || d.proxy.stranded
 	return r, n.changed
 }
 
@@ -130,6 +130,6 @@ func (n *Network) ruleOf(l link) rule {
 		return rule{}
 	}
 	r := n.links[l]
-	r.cut = r.cut || n.isolated[l.from] || n.isolated[l.to]
+	r.isCut = r.isCut || n.isolated[l.from] || n.isolated[l.to]
 	return r
 }

@@ -16,7 +16,7 @@ type group struct {
 type member struct {
 	node     string
 	diskID   int // ID of the data directory that the member joined with; with another directory the member cannot vote
-	voter    bool
+	isVoter  bool
 	caughtUp bool
 }
 
@@ -186,14 +186,14 @@ func (s *Sim) electLeaders() {
 // canLead reports whether node is a live voter of g. s.mu must be held.
 func (s *Sim) canLead(g *group, node string) bool {
 	m := g.member(node)
-	return m != nil && m.voter && s.isLive(m)
+	return m != nil && m.isVoter && s.isLive(m)
 }
 
 // hasMajority reports whether a majority of g's voters is live. s.mu must be held.
 func (s *Sim) hasMajority(g *group) bool {
 	voters, up := 0, 0
 	for _, m := range g.members {
-		if m.voter {
+		if m.isVoter {
 			voters++
 			if s.isLive(m) {
 				up++

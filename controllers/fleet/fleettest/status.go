@@ -71,9 +71,9 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 			out.Leads++
 		}
 		if g.id == 0 {
-			out.Voter = m.voter
+			out.Voter = m.isVoter
 		}
-		if !m.caughtUp || !m.voter {
+		if !m.caughtUp || !m.isVoter {
 			out.InSync = false
 			out.Because = append(out.Because, fmt.Sprintf("group %d: its replica is lagging", g.id))
 		}
@@ -97,7 +97,7 @@ func (s *Sim) brokerStatus(b *broker) admin.ClusterBroker {
 func (s *Sim) keepsMajorityWithout(g *group, without string) bool {
 	voters, healthy := 0, 0
 	for _, m := range g.members {
-		if m.voter {
+		if m.isVoter {
 			voters++
 			if m.node != without && s.isLive(m) && m.caughtUp {
 				healthy++
@@ -110,7 +110,7 @@ func (s *Sim) keepsMajorityWithout(g *group, without string) bool {
 func (s *Sim) groupStatus(g *group) admin.ClusterGroup {
 	out := admin.ClusterGroup{Group: g.id, Target: slices.Clone(g.target), Leader: g.leader, Term: g.term, Members: []admin.ClusterMember{}}
 	for _, m := range g.members {
-		status := admin.ClusterMember{Node: m.node, Voter: m.voter, Up: s.isLive(m), CaughtUp: m.caughtUp && s.isLive(m), Instance: strconv.Itoa(m.diskID)}
+		status := admin.ClusterMember{Node: m.node, Voter: m.isVoter, Up: s.isLive(m), CaughtUp: m.caughtUp && s.isLive(m), Instance: strconv.Itoa(m.diskID)}
 		if !status.CaughtUp {
 			status.Lag = 100
 		}

@@ -58,7 +58,7 @@ func (s *Sim) catchUp(g *group) {
 	}
 	for _, m := range g.members {
 		if s.isUp(m.node) && !s.isLive(m) { // the broker lost its data and rejoins as a learner
-			m.diskID, m.voter, m.caughtUp = s.brokers[m.node].diskID, false, false
+			m.diskID, m.isVoter, m.caughtUp = s.brokers[m.node].diskID, false, false
 			continue
 		}
 		if s.isLive(m) && !s.faults.lagging[m.node] {
@@ -71,7 +71,7 @@ func (s *Sim) catchUp(g *group) {
 func (s *Sim) changeMembership(g *group) bool {
 	if len(g.members) == 0 { // a new group has no data to copy
 		for _, node := range g.target {
-			g.members = append(g.members, &member{node: node, diskID: s.brokers[node].diskID, voter: true, caughtUp: true})
+			g.members = append(g.members, &member{node: node, diskID: s.brokers[node].diskID, isVoter: true, caughtUp: true})
 		}
 		return len(g.target) > 0
 	}
@@ -87,10 +87,10 @@ func (s *Sim) changeMembership(g *group) bool {
 			return true
 		case m == nil:
 			settled = false
-		case !m.voter && m.caughtUp:
-			m.voter = true
+		case !m.isVoter && m.caughtUp:
+			m.isVoter = true
 			return true
-		case !m.voter || !m.caughtUp:
+		case !m.isVoter || !m.caughtUp:
 			settled = false
 		default: // already a caught-up voter
 		}

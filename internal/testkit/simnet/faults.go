@@ -10,7 +10,7 @@ import (
 type link struct{ from, to string }
 
 type rule struct {
-	cut           bool
+	isCut         bool
 	delay, jitter time.Duration
 	lossOneIn     int
 	maxDatagram   int
@@ -19,7 +19,7 @@ type rule struct {
 // Cut blocks both directions between a and b.
 func (n *Network) Cut(a, b string) { n.updateRules(cutLink, link{a, b}, link{b, a}) }
 
-func cutLink(r *rule) { r.cut = true }
+func cutLink(r *rule) { r.isCut = true }
 
 // CutOneWay blocks one direction. A TCP handshake needs both.
 func (n *Network) CutOneWay(from, to string) { n.updateRules(cutLink, link{from, to}) }
@@ -111,7 +111,7 @@ func (n *Network) applyRules() {
 // isCut reports whether a link drops all traffic. The caller holds mu.
 func (n *Network) isCut(l link) bool {
 	down := func(name string) bool { return n.isolated[name] || n.hosts[name] != nil && n.hosts[name].poweredOff }
-	return l.from != l.to && (n.links[l].cut || down(l.from) || down(l.to))
+	return l.from != l.to && (n.links[l].isCut || down(l.from) || down(l.to))
 }
 
 // transit returns the delay of one write, and whether it is lost. The caller holds mu.

@@ -73,7 +73,7 @@ type options struct {
 	// loadProfile is the file for the load generator's CPU profile.
 	loadProfile string
 	json        string
-	plot        bool
+	drawPlot    bool
 }
 
 // scenarioCommand returns the command for a scenario. def overrides the common flag defaults.
@@ -143,7 +143,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 
 	f.StringVar(&o.json, "json", "", "write a JSON report to this file, or to standard output if no file is given")
 	f.Lookup("json").NoOptDefVal = "-"
-	f.BoolVar(&o.plot, "plot", false, "plot latency over time")
+	f.BoolVar(&o.drawPlot, "plot", false, "plot latency over time")
 	f.StringVar(&o.broker.cpuProfile, "cpuprofile", "", "write the broker's CPU profile to this file (FILE.n1, FILE.n2, ... for a cluster)")
 	f.StringVar(&o.broker.memProfile, "memprofile", "", "write the broker's heap profile to this file after the measurement")
 	f.StringVar(&o.loadProfile, "load-cpuprofile", "", "write the load generator's CPU profile to this file")
@@ -160,7 +160,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 	if o.Seed == 0 {
 		o.Seed = rand.Uint64() >> 11 //nolint:gosec // seeds test data; limited to the 53 bits that JSON numbers preserve
 	}
-	b := &bench{p: o.params, version: version(cmd), plot: o.plot, dir: o.broker.dir, progress: newProgress(os.Stderr)}
+	b := &bench{p: o.params, version: version(cmd), drawPlot: o.drawPlot, dir: o.broker.dir, progress: newProgress(os.Stderr)}
 	// Only an explicit flag selects a running broker, so that an environment variable or the default context file
 	// cannot send load to a real broker by accident.
 	if f := cmd.Flags(); f.Changed("addr") || f.Changed("context") {
@@ -204,7 +204,7 @@ func (o *options) run(ctx context.Context, cmd *cobra.Command) error {
 
 func (o *options) print(cmd *cobra.Command, r *report) error {
 	out := cmd.OutOrStdout()
-	if o.plot {
+	if o.drawPlot {
 		plotLatency(cmd.ErrOrStderr(), r.p50Series, r.p99Series, time.Duration(o.Duration))
 	}
 	if o.json != "-" {

@@ -20,7 +20,7 @@ func (b *bench) publish(ctx context.Context) (*report, error) {
 			return nil, err
 		}
 		s.p.Acked = true
-		if b.plot {
+		if b.drawPlot {
 			s.clock = newRecorder(time.Now(), time.Duration(b.p.Duration))
 		}
 		r, err := s.publishAcked(ctx)

@@ -12,7 +12,7 @@ type bench struct {
 	// start provides the broker to measure. When runs are compared, start is called once for each run.
 	start    func(context.Context) (target, error)
 	progress *progress
-	plot     bool
+	drawPlot bool
 	dir      string // parent of temporary directories
 	// version is the program version to put in the report.
 	version string
@@ -93,7 +93,7 @@ func (b *bench) runDelivery(ctx context.Context, stalled int) (*report, error) {
 				work = s.publishAtRate
 			}
 		}
-		if b.plot {
+		if b.drawPlot {
 			s.clock = newRecorder(time.Now(), time.Duration(b.p.Duration))
 		}
 		m, err := b.measureDelivery(ctx, s, stalled, wakeups, work)

@@ -59,7 +59,7 @@ func (b *bench) runSlow(ctx context.Context) (*report, error) {
 	if b.p.Baseline {
 		alone := *b
 		alone.p.Fanout, alone.p.Stalled = b.p.Fanout-b.p.Stalled, 0
-		alone.plot = false
+		alone.drawPlot = false
 		var err error
 		if baseline, err = alone.runDelivery(ctx, 0); err != nil {
 			return baseline, fmt.Errorf("bench: baseline: %w", err)
