@@ -55,7 +55,7 @@ type Cluster struct {
 	Election  Duration `json:"election,omitzero"`
 	Lease     Duration `json:"lease,omitzero"`
 
-	// DialNet opens the connections to other brokers on which TLS runs. Tests set it to inject faults (plain TCP).
+	// DialNet opens the connections to other brokers on which TLS runs. Tests inject faults with it. Nil uses plain TCP.
 	DialNet func(ctx context.Context, addr string) (net.Conn, error) `json:"-"`
 }
 

@@ -26,7 +26,7 @@ type Relay struct {
 	IdleTimeout    Duration `json:"idle_timeout,omitzero"`
 	HistoryReaders int      `json:"history_readers,omitempty"`
 	Backfill       int      `json:"backfill,omitempty"`
-	// RingBytes limits the total size of all tail rings (half of GOMEMLIMIT, or 4 GiB if that is unset).
+	// RingBytes limits the total size of all tail rings. Defaults to half of GOMEMLIMIT, or 4 GiB if that is unset.
 	RingBytes int64 `json:"ring_bytes,omitempty"`
 }
 

@@ -33,7 +33,7 @@ type Writer interface {
 type Config struct {
 	// Lanes is the number of lanes. Defaults to 4.
 	Lanes int
-	// Policy picks a subscription's lane (SubscriberIDHash).
+	// Policy picks a subscription's lane. Defaults to SubscriberIDHash.
 	Policy LanePolicy
 	// SpreadConnections lets one connection's subscriptions use several lanes.
 	SpreadConnections bool
@@ -50,7 +50,7 @@ type Config struct {
 	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring. Defaults to 64 MiB. With many
 	// subscriptions, each write shrinks to as little as 4 KiB.
 	LaneBytes int64
-	// FlushDelay is how long a busy shard's records may wait to be batched into one write (no delay). The maximum is 1
+	// FlushDelay is how long a busy shard's records may wait to share one write. Defaults to no delay. The maximum is 1
 	// s.
 	FlushDelay time.Duration
 }

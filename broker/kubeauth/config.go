@@ -46,7 +46,7 @@ type Config struct {
 	// Token reviews and access reviews are counted separately.
 	MaxAsking, MaxWaiting int
 
-	// Now is the clock (time.Now).
+	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
 	// Metrics and Log are optional.
 	Metrics *metrics.Kubernetes
