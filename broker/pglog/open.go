@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// open opens the stream in the database and creates its shard.
+// open creates the stream in the database if necessary, reads its end offset and creates the local shard.
 func (l *Log) open(ctx context.Context, p *pool) error {
 	ctx, cancel := context.WithTimeout(ctx, l.db.cfg.StatementTimeout+time.Second)
 	defer cancel()
 	_, err := p.Exec(ctx, "SELECT felix.open_stream($1, $2)", l.cfg.Stream, int64(l.cfg.First))
 	p.resetIfReadOnly(err)
-	if err != nil && !isWriteDenied(err) { // a broker without write access continues if the stream has reached First
+	if err != nil && !isWriteDenied(err) { // a read-only broker continues; the next read verifies that the stream has reached cfg.First
 		return err
 	}
 	pg, rerr := p.read(ctx, l.cfg.Stream, 0, 0, 1, 1, 0)

@@ -9,14 +9,14 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Limits of one page.
+// Limits of one read from the database. The record that crosses pageBytes is still included.
 const (
 	pageRows  = 512
 	pageBytes = 1 << 20
 )
 
-// readWithoutMetadataSQL is for schemas before metadataSchemaVersion. It also returns the schema version, so that a
-// read directly after a migration can switch to readSQL instead of missing the records' metadata.
+// readSQL reads a page. readWithoutMetadataSQL does so for schemas before metadataSchemaVersion. It also returns the
+// schema version, so that the first read after a migration switches to readSQL and does not miss record metadata.
 var (
 	readSQL = fmt.Sprintf(readTemplate, "0", "key, headers, publisher",
 		" + coalesce(octet_length(key), 0) + coalesce(octet_length(headers), 0)")
@@ -56,7 +56,7 @@ ORDER BY r.log_offset`
 type page struct {
 	id           int64
 	from         uint64 // the requested offset
-	to           uint64 // end of the range that the page covers; runs has every record in [from, to)
+	to           uint64 // exclusive end of the offset range that the page covers; runs has every record in that range
 	next, oldest uint64
 	recordsEnd   uint64 // the offset after the stream's newest record, or 0 if it has none
 	bytes        int64
@@ -66,7 +66,7 @@ type page struct {
 	records      int
 	size         int64
 	newest       int64                // append time of the page's last record
-	tooLarge     *RecordTooLargeError // set if the record at offset to does not fit in a frame
+	tooLarge     *RecordTooLargeError // set if the page ends because the next record does not fit in a frame
 }
 
 // run is a sequence of records with consecutive offsets.
@@ -81,13 +81,12 @@ type run struct {
 
 func (r *run) end() uint64 { return r.base + uint64(r.records.Count) }
 
-// Limits of a run. Each run becomes one history frame or one batch in the tail ring.
+// Limits at which a page starts a new run. Each run becomes one history frame or one batch in the tail ring.
 const (
 	runRecords = 64
 	runBytes   = 256 << 10
 )
 
-// add appends a record to the page.
 func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 	at, size := a.TimeMicros, len(payload)+len(a.Key)+len(a.Headers)
 	n := len(p.runs)
@@ -106,8 +105,8 @@ func (p *page) add(offset uint64, a wire.Attributes, payload []byte) {
 	p.to = offset + 1
 }
 
-// read reads a page of [from, below), limited by rows and bytes. It also reads the append time of the record before
-// offset mark.
+// read reads a page of the offsets [from, below), limited by rows and bytes. It also sets page.markTime to the append
+// time of the record at offset mark-1.
 func (p *pool) read(ctx context.Context, stream string, from, below uint64, rows int, bytes int64, mark uint64) (*page, error) {
 	out := &page{from: from, to: from}
 	sql := readSQL

@@ -28,8 +28,8 @@ func newPageCache(limit int64) *pageCache {
 	return &pageCache{limit: limit, pages: make(map[pageKey]*page)}
 }
 
-// get returns a page that contains offset at, which must be below limit. Pages start at multiples of pageRows, so that
-// subscribers with different start offsets share them.
+// get returns a page that covers the requested offset, which must be below limit. Pages normally start at multiples of
+// pageRows, so that subscribers with different start offsets share them.
 func (c *pageCache) get(l *Log, at, limit uint64, load func(from, below uint64) (*page, error)) (*page, error) {
 	aligned := at - at%pageRows
 	for _, from := range []uint64{aligned, at} {
@@ -43,7 +43,7 @@ func (c *pageCache) get(l *Log, at, limit uint64, load func(from, below uint64) 
 		if err != nil || p.to > at || from == at {
 			return p, err
 		}
-		from = at // the aligned page reached its byte limit before at, so load a page that starts at at
+		from = at // the aligned page reached its byte limit too early, so load a page that starts at the requested offset
 	}
 }
 
@@ -86,6 +86,7 @@ func (c *pageCache) put(k pageKey, p *page) {
 	}
 }
 
+// evict removes all cached pages of one log.
 func (c *pageCache) evict(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

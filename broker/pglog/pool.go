@@ -22,8 +22,8 @@ type pool struct {
 	// checkTimeout limits a health check. It covers one connection attempt per host plus the statements.
 	checkTimeout time.Duration
 	resetLimiter rate.Sometimes
-	// History reads, publishes and retention can block for a long time. Each of them may use only a share of the
-	// connections, so that some connections remain for reading new records and for health checks.
+	// History and state reads, writes and retention can block for a long time. Each may use only its share of the
+	// connections and otherwise waits, so that some connections remain for reading new records and for health checks.
 	history, writes, retention connShare
 }
 
@@ -45,6 +45,7 @@ func (s connShare) release() { <-s }
 // reading new records and for health checks.
 const MinConns = 4
 
+// shares returns the number of connections that each kind of blocking operation may use.
 func (c *Config) shares() (history, writes, retention int) {
 	return max(1, c.MaxConns/4), max(1, (c.MaxConns-2)/2), 1
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// probeWait limits the wait for a test notification.
+// probeWait limits the wait for a test notification. After that, the connection counts as unable to receive any.
 const probeWait = 2 * time.Second
 
 // SQLSTATE codes that occur when a prepared statement belongs to another server connection.

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Limits of the publish queue and of one transaction.
+// A publish that would exceed maxPendingBytes is rejected as overloaded. The other two limit one transaction.
 const (
 	maxPendingBytes    = 64 << 20
 	maxCommitBytes     = 4 << 20
@@ -29,7 +29,7 @@ type publisher struct {
 
 var _ stream.Proposer = (*publisher)(nil)
 
-// Propose implements stream.Proposer.
+// Propose implements stream.Proposer. It queues the publish, or fails it at once if it cannot be queued.
 func (p *publisher) Propose(_ *stream.Shard, pub *stream.Publish) {
 	if err := p.enqueue(pub); err != nil {
 		pub.Done(stream.Result{Err: err})
@@ -60,7 +60,6 @@ func (p *publisher) enqueue(pub *stream.Publish) error {
 	return nil
 }
 
-// run commits pending publishes until there are none.
 func (p *publisher) run() {
 	for {
 		batch := p.takeBatch()

@@ -8,7 +8,7 @@ import (
 // minResetInterval is the minimum time between reconnects to a server that stays read-only.
 const minResetInterval = 500 * time.Millisecond
 
-// resetIfReadOnly replaces the pool's connections if err shows a read-only server, and reports whether it does. During
+// resetIfReadOnly reports whether err comes from a read-only server, and if so replaces the pool's connections. During
 // a failover the primary's address can lead to a standby, and connections opened then would stay on the standby.
 func (p *pool) resetIfReadOnly(err error) bool {
 	if sqlStateOf(err) != stateReadOnly {
@@ -18,7 +18,7 @@ func (p *pool) resetIfReadOnly(err error) bool {
 	return true
 }
 
-// recordWrite records whether a publish found the database read-only.
+// recordWrite marks the database as read-only or writable, based on a write's result. It ignores other errors.
 func (d *database) recordWrite(p *pool, err error) {
 	if err == nil || p.resetIfReadOnly(err) {
 		d.setError(&d.readOnlyErr, err, "database is read-only, reconnecting", "database accepts writes again")

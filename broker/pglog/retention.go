@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// maxRetentionInterval is the longest interval between retention runs. If several brokers start a run at the same
-	// time, only one of them deletes records.
+	// maxRetentionInterval caps the interval between retention runs, before retainIdleFactor applies. If several
+	// brokers start a run at the same time, only one of them deletes records.
 	maxRetentionInterval = 30 * time.Second
-	// retentionBatchRows limits the records that one transaction deletes.
+	// retentionBatchRows limits the records that one transaction deletes. Further transactions delete the rest.
 	retentionBatchRows = 1000
 	// retainIdleFactor lengthens the retention interval when there is little to do: the broker has no write access, or
 	// the stream has no retention limits and only its producer state can expire.

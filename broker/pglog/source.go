@@ -55,7 +55,7 @@ func readSource(path string) (dsnSource, error) {
 	return dsnSource{dsn: dsn, ca: string(ca)}, nil
 }
 
-// config parses the connection string. The CA bundle applies if sslmode verifies the server and sslrootcert is unset.
+// config parses the connection string. The CA bundle is used if sslmode verifies the server and sslrootcert is unset.
 func (s dsnSource) config() (*pgxpool.Config, error) {
 	cfg, err := parseDSN(s.dsn)
 	if err != nil || s.ca == "" {

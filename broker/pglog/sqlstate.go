@@ -22,7 +22,7 @@ const (
 	stateWaiting   = "UF101" // a migration waits for a lock
 	stateForbidden = "42501"
 	stateReadOnly  = "25006"
-	stateCancelled = "57014" // the statement timed out
+	stateCancelled = "57014" // the statement timed out or was canceled
 	stateLock      = "55P03"
 )
 

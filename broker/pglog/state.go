@@ -92,6 +92,7 @@ func stateDisabledError(message string, cause error) error {
 	return &stream.Error{Code: wire.CodeFeatureNotEnabled, Retry: wire.RetryFatal, Reason: stream.ReasonShardState, Message: message, Err: cause}
 }
 
+// clientError converts err to a client's error, and requests a health check if the database may be unhealthy.
 func (s *stateStore) clientError(err error) error {
 	switch {
 	case err == nil, errors.As(err, new(*stream.Error)):
@@ -154,7 +155,7 @@ func (s *stateStore) derive(base *shardstate.State, change func(*shardstate.Batc
 	return b.Finish()
 }
 
-// refreshStates periodically reloads the cached shard state of all streams until ctx ends. It does not report database
+// refreshStates periodically reloads the cached shard state of all streams until ctx ends. It does not log database
 // errors, because each stream's tailer goroutine does.
 func (d *database) refreshStates(ctx context.Context) {
 	for wait := d.cfg.PollInterval; !sleep(ctx, jittered(wait, d.cfg.Jitter), nil); {
@@ -174,7 +175,8 @@ func (d *database) refreshStates(ctx context.Context) {
 	}
 }
 
-// DeleteState removes the consumer groups and commit values of a deleted stream. Rows that remain after a failure are never used.
+// DeleteState removes the consumer groups and commit values of a deleted stream. It returns no error, because rows that
+// remain after a failure are never used.
 func (l *Log) DeleteState(ctx context.Context) {
 	p, err := l.db.readyPool()
 	if err == nil && p.version.Load() >= stateSchemaVersion {

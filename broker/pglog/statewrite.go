@@ -18,7 +18,7 @@ import (
 const (
 	// beginStateSQL starts a state transaction. Its timeout limits how long a stalled broker can hold the state's lock.
 	beginStateSQL = "BEGIN; SET LOCAL idle_in_transaction_session_timeout = 5000"
-	// maxPendingCommandBytes limits the size of the queued commands. The last command admitted may exceed it.
+	// maxPendingCommandBytes is the size of the command queue at which further commands are rejected as overloaded.
 	maxPendingCommandBytes = 16 << 20
 	commandOverhead        = 256
 )
@@ -99,7 +99,8 @@ func (s *stateStore) Transact(ctx context.Context, decide func(shardstate.View, 
 	return outcomes[0].Err
 }
 
-// transact locks the state and commits the commands that decide returns. It retries a lock timeout until ctx ends.
+// transact locks the state and commits the commands that decide returns. It retries a lock timeout until ctx ends. The
+// appends parameter must be true if any command appends records.
 func (s *stateStore) transact(ctx context.Context, appends bool, decide func(shardstate.View, time.Time) []submission) ([]shardstate.Outcome, error) {
 	l := s.l
 	for {
@@ -156,6 +157,7 @@ func (t *stateTx) run(b *shardstate.Batch, commands []submission) {
 	t.changes = b.Changes()
 }
 
+// store writes a transaction's records and state changes to the database.
 func (s *stateStore) store(ctx context.Context, c *pgxpool.Conn, oldRevision uint64, t *stateTx) error {
 	if slices.ContainsFunc(t.outcomes, func(o shardstate.Outcome) bool { return o.Control }) {
 		return &stream.Error{Code: wire.CodeInvalidRequest, Retry: wire.RetryFatal, Message: "a Postgres stream cannot store control records"}

@@ -63,7 +63,7 @@ func (l *Log) handleReadError(ctx context.Context, err error) error {
 	return explainPooler(err)
 }
 
-// isPersistent reports whether err concerns the stream's data instead of the database's availability.
+// isPersistent reports whether err is caused by the stream's data, so that reconnecting would not help.
 func isPersistent(err error) bool {
 	_, large := errors.AsType[*RecordTooLargeError](err)
 	_, behind := errors.AsType[*BehindError](err)
@@ -122,9 +122,9 @@ func (l *Log) feedPage(ctx context.Context, p *pool) (more bool, err error) {
 	return pg.to < pg.next, nil
 }
 
-// checkRollback verifies that a page belongs to the log that subscribers have read. After a rollback, the log is
+// checkRollback returns a *WentBackError if the database has lost records that subscribers have read. The stream is
 // accepted again once it reaches prev.mark without a conflicting record. The shard's tail ring is then discarded, so
-// that new subscribers do not receive records that the database has lost.
+// that new subscribers do not receive the lost records.
 func (l *Log) checkRollback(s *stream.Shard, prev *watermark, pg *page) error {
 	err := prev.check(l.cfg.Stream, pg)
 	if err == nil && l.rolledBack && prev.trimmed(pg) {

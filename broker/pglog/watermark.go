@@ -2,9 +2,9 @@ package pglog
 
 import "github.com/jackc/pgx/v5/pgtype"
 
-// watermark records how far a log has been served, in order to detect a rollback. It identifies the log by the append
-// time of the record before mark, because two different records at one offset never have the same time in microseconds.
-// A watermark is immutable.
+// watermark records how far a log has been served, in order to detect a database rollback. It identifies the log by the
+// append time of the record at offset mark-1, because two different records at one offset never have the same time in
+// microseconds. A watermark is immutable.
 type watermark struct {
 	mark uint64
 	// lastRecordTime is the append time of the record at mark-1. If it is null and maybeTrimmed is false, that offset
@@ -14,7 +14,6 @@ type watermark struct {
 	maybeTrimmed bool
 }
 
-// initialWatermark returns the watermark of a log that has just been opened.
 func initialWatermark(mark uint64, pg *page) *watermark {
 	return &watermark{mark: mark, lastRecordTime: pg.markTime, maybeTrimmed: (&watermark{mark: mark}).trimmed(pg)}
 }

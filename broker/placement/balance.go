@@ -8,9 +8,9 @@ type step struct {
 	group    int
 }
 
-// balance equalizes the brokers' load. It repeatedly moves one unit along a path of steps, from a broker to another
-// broker whose load is more than a unit lower. findGroup returns a group that permits a step between two brokers, or a
-// negative number. apply applies all steps of a path, or none if the steps conflict.
+// balance equalizes the brokers' load. It repeatedly moves one unit along a path of steps, from a source broker to a
+// destination whose load is more than a unit lower. findGroup returns the index of a group that permits a step, or a
+// negative number. The apply callback performs all steps of a path, or returns false and performs none.
 func balance(nodes []string, load map[string]int, unit int, findGroup func(from, to string) int, apply func([]step) bool) {
 	for improved := true; improved; {
 		improved = false
@@ -27,8 +27,8 @@ func balance(nodes []string, load map[string]int, unit int, findGroup func(from,
 	}
 }
 
-// findPath returns the shortest path from a broker to the least loaded reachable broker whose load is more
-// than a unit lower. It returns nil if there is none.
+// findPath returns the shortest path from the source broker to the least loaded broker that it can reach. It returns
+// nil unless that destination's load is more than a unit lower than the source's.
 func findPath(nodes []string, load map[string]int, unit int, from string, findGroup func(from, to string) int) []step {
 	prev := map[string]step{from: {}}
 	best := ""

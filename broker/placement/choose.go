@@ -6,13 +6,13 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// Shards assigns the shards of a stream, starting at index from. A Quorum shard gets a group, a Postgres shard
-// gets an empty assignment, and any other shard gets an owner. Shards returns nil if an owner is needed and
-// there are no brokers.
+// Shards assigns a stream's shards, starting at the given shard index. A Quorum shard gets a group, a Postgres shard
+// gets an empty assignment, and any other shard gets the least loaded broker as its owner. Shards returns nil if the
+// shard count is invalid or adds no shard, or if an owner is needed and there are no brokers.
 func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	spec = spec.Normalized()
 	if spec.Shards <= from || spec.Shards > catalog.MaxShards {
-		return nil // the catalog rejects the invalid shard count later
+		return nil // there is nothing to add, or the catalog rejects the shard count later
 	}
 	out := make([]catalog.ShardPlace, 0, spec.Shards-from)
 	if spec.Durability == catalog.Quorum {
@@ -41,8 +41,8 @@ func Shards(v View, spec catalog.StreamSpec, from uint32) []catalog.ShardPlace {
 	return out
 }
 
-// GroupOf returns a shard's Raft group, from 1 to groups, or 0 if groups is 0. A stream's shards use consecutive
-// groups, so that as few shards as possible share a group.
+// GroupOf returns the ID of a shard's Raft group. IDs start at 1; the result is 0 if there are no groups. A stream's
+// shards use consecutive groups, so that as few of them as possible share a group.
 func GroupOf(n catalog.Name, shard, groups uint32) uint32 {
 	if groups == 0 {
 		return 0

@@ -77,8 +77,8 @@ func ownerMoves(v View) (moves, cancels []catalog.MoveShard) {
 	return moves, cancels
 }
 
-// shouldMove reports whether a shard must leave its owner and can do so. A durable shard whose data is lost
-// cannot be moved, and is left for an administrator to resolve.
+// shouldMove reports whether a shard's owner is draining or removed and the shard can be moved. A durable shard whose
+// data is lost cannot be moved, and is left for an administrator to resolve.
 func shouldMove(s *catalog.State, b *brokers, e *catalog.Entry, p catalog.ShardPlace) bool {
 	if b.has(p.Owner) {
 		return false

@@ -5,14 +5,14 @@ import "felix.dev/felix/broker/catalog"
 // View is the input of a placement decision.
 type View struct {
 	State *catalog.State
-	// Down contains the nodes that are currently unreachable. They are expected to return, so they retain
+	// Down contains the IDs of the brokers that are currently unreachable. They are expected to return, so they retain
 	// their assignments. They receive no new ones while other brokers are available.
 	Down map[string]bool
 }
 
 // Changes is the set of catalog changes that a plan requires.
 type Changes struct {
-	// Targets are the new assignments of the groups whose assigned brokers change.
+	// Targets are the new assignments of the groups whose replicas or preferred leader change.
 	Targets []catalog.GroupTarget
 	// Cancels are migrations whose destination is draining or removed. Apply them before Moves.
 	Cancels []catalog.MoveShard

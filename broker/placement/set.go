@@ -70,7 +70,7 @@ func (b *brokers) pickReplicaToRemove(set []string, load map[string]int) string 
 	return set[worst]
 }
 
-// pickBrokerToAdd returns the least loaded candidate in the zone where set has the fewest replicas.
+// pickBrokerToAdd returns the least loaded candidate outside set, in the zone with the fewest replicas, or "".
 func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) string {
 	free := slices.DeleteFunc(slices.Clone(from), func(n string) bool { return slices.Contains(set, n) })
 	best := ""
@@ -86,7 +86,7 @@ func (b *brokers) pickBrokerToAdd(set, from []string, load map[string]int) strin
 }
 
 // evenlySpread reports whether set is spread evenly over the zones. A set is uneven if one zone has at least two more
-// replicas than another zone that still has a broker outside the set.
+// replicas than another zone that still has a reachable broker outside the set.
 func (b *brokers) evenlySpread(set []string) bool {
 	most := 0
 	for _, n := range set {

@@ -15,7 +15,7 @@ import (
 // in its dial target, and the acceptor confirms it in the hello frame's id. Earlier releases ignore both.
 const historyProtocol = 1
 
-// maxAdmittedLeaders limits the number of leaders whose history a replica remembers.
+// maxAdmittedLeaders limits the leaders whose history a replica remembers. At the limit, it forgets them all.
 const maxAdmittedLeaders = 8
 
 var errUnverified = errors.New("quorum: the leader's history is not verified")
@@ -62,7 +62,7 @@ func (a *admission) set(l leaderTerm, h *lineage.History) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.leaders == nil || a.leaders[l] == nil && len(a.leaders) >= maxAdmittedLeaders {
-		a.leaders = map[leaderTerm]*lineage.History{} // forgetting all leaders is safe, because an active leader resends its history
+		a.leaders = map[leaderTerm]*lineage.History{} // safe, because an active leader resends its history
 	}
 	a.leaders[l] = h
 	a.rejected.Store(h == nil)
@@ -92,9 +92,9 @@ func (g *Group) isLeaderAdmitted(c *inbound, term uint64) bool {
 	return !g.diverged.Load() && (c.processID == 0 || g.admission.get(leaderTerm{c.processID, term}) != nil)
 }
 
-// admitWrite returns errUnverified unless a leader may change the log. When the leader changes, admitWrite compares the
-// histories again, because another leader may have written since the first comparison. commit is the commit index that
-// the request implies.
+// admitWrite returns errUnverified unless the sender may change the log. When the leader changes, admitWrite compares
+// the histories again, because another leader may have written since the first comparison. An empty replica also takes
+// its vote floor from the request's term and commit index.
 func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 	from := leaderTerm{c.processID, term}
 	h := g.admission.get(from)
@@ -115,8 +115,8 @@ func (g *Group) admitWrite(c *inbound, term, commit uint64) error {
 	return g.learnFloor(position{term: term, index: commit})
 }
 
-// admitCandidate removes the candidate's history from a vote request, and reports whether
-// raft may consider the request.
+// admitCandidate splits a frame body into the vote request and the candidate's history. It reports whether this replica
+// accepts that history, so that raft may consider the request.
 func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool, err error) {
 	if c.processID == 0 {
 		return body, !g.diverged.Load(), nil
@@ -134,8 +134,8 @@ func (g *Group) admitCandidate(c *inbound, body []byte) (request []byte, ok bool
 	return request, !g.diverged.Load() && ours.Accepts(theirs), nil
 }
 
-// bindToLeader syncs the first commit index of a leader's term to disk before this follower acknowledges further
-// entries. A majority then rejects leaders with a conflicting history, even after a power failure.
+// bindToLeader syncs the commit index to disk the first time that it covers an entry of the leader's term, before this
+// follower responds. A majority then rejects leaders with a conflicting history, even after a power failure.
 func (g *Group) bindToLeader(term, commit uint64) {
 	if term <= g.commitFile.syncedTerm.Load() {
 		return

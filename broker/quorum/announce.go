@@ -11,7 +11,7 @@ import (
 const announceDelay = 3 * time.Millisecond
 
 // announcer sends the commit index to followers promptly, so that they apply committed entries. raft sends the index
-// only with the next entries or after Timings.Commit. That interval is long, because idle groups also send at it.
+// only with the next entries or after Timings.Commit, which is long in order to limit the traffic of idle groups.
 type announcer struct {
 	g       *Group
 	leading atomic.Bool   // whether this server leads, as last reported by the leadership loop

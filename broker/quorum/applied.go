@@ -2,9 +2,8 @@ package quorum
 
 import "github.com/hashicorp/raft"
 
-// appliedIndex returns the applied index, up to commit. raft's internal entries (no-ops, configurations and
-// barriers) never reach the state machine, so those that directly follow the last applied entry count as
-// applied.
+// appliedIndex returns the applied index. raft's internal entries (no-ops, configurations and barriers) never reach
+// Machine.Apply, so those that directly follow the last applied entry count as applied, up to the given commit index.
 func (g *Group) appliedIndex(commit uint64) uint64 {
 	// Start at the snapshot or later, because compacted entries cannot be inspected.
 	at := max(g.fsm.applied.Load(), g.internalApplied.Load(), g.log.snapshotIndex())

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// closeTransferTimeout limits how long Close waits for the leadership transfer.
+	// closeTransferTimeout limits how long Close waits for the leadership transfer before it closes without one.
 	closeTransferTimeout = 2 * time.Second
 )
 
-// Close transfers the leadership and stops the replica, leaving its data on disk. If ctx ends first, Close
-// returns an error and the shutdown continues once the disk or the state machine responds. The group cannot be
-// reopened until then.
+// Close stops the replica and leaves its data on disk. A leader first tries to transfer its leadership. If ctx ends
+// first, Close returns an error and the shutdown continues once the disk or the state machine responds. The group
+// cannot be reopened until then.
 func (g *Group) Close(ctx context.Context) error {
 	g.closeOnce.Do(func() { go g.shutdown(ctx) }) // shutdown closes g.closed when it is done
 	select {

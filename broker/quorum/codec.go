@@ -83,8 +83,8 @@ func appendEntryHeader(b []byte, l *raft.Log, size int) []byte {
 	return appendUints(b, l.Index, l.Term, uint64(l.Type), uint64(size))
 }
 
-// maxEntries limits the entry count that a request may declare, because each decoded entry uses more memory
-// than its encoding.
+// maxEntries limits the entry count that a request may declare, because each decoded entry uses more memory than its
+// encoding. A request with more entries is rejected as malformed.
 const maxEntries = 4096
 
 func decodeAppend(body []byte, from []byte) (*raft.AppendEntriesRequest, error) {

@@ -30,7 +30,7 @@ type commitFile struct {
 	index      atomic.Uint64 // highest known commit index; written under mu
 	written    atomic.Uint64 // commit index last written to the file; written under mu
 	synced     atomic.Uint64 // commit index last synced to disk
-	syncedTerm atomic.Uint64 // latest term whose first commit was synced
+	syncedTerm atomic.Uint64 // latest term for whose first commit advance has attempted a sync
 	flushing   atomic.Bool   // a background flush is running
 	lastSync   time.Time     // time of the last periodic sync; used only by the node's ticker
 
@@ -68,8 +68,8 @@ func openCommitFile(g *Group) *commitFile {
 
 func (c *commitFile) path() string { return filepath.Join(c.g.n.groupDir(c.g.id), commitFileName) }
 
-// advance records that a stored entry is committed. The first commit of each term is synced before advance returns, so
-// that this replica rejects conflicting histories even after a power failure.
+// advance records that a stored entry is committed. It syncs the first commit of each term before it returns, so that
+// this replica rejects conflicting histories even after a power failure. A failed sync is retried in the background.
 func (c *commitFile) advance(index, term uint64) {
 	c.mu.Lock()
 	if index > c.index.Load() {

@@ -14,6 +14,7 @@ type compactionHold struct {
 	until time.Time
 }
 
+// holdEntries starts or renews a follower's compactionHold.
 func (s *logStore) holdEntries(follower string, index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,8 +81,8 @@ func (s *logStore) invalidate() {
 	s.obsolete = true
 }
 
-// purge removes invalidated entries from the store, and must succeed before any other write. All entries are removed at
-// once, because after a restart only the entry that conflicts with the snapshot shows that the later ones are invalid.
+// purge removes invalidated entries from the store, and must succeed before any other write. It removes them all at
+// once. After a restart, only the entry that conflicts with the snapshot would show that the later ones are invalid.
 func (s *logStore) purge() error {
 	if !s.isObsolete() {
 		return nil
@@ -106,7 +107,7 @@ func (s *logStore) isObsolete() bool {
 	return s.obsolete
 }
 
-// compact removes the entries up to high, except those that followers may need soon.
+// compact removes the entries up to index high, but retains NodeConfig.TrailingBytes for lagging followers.
 func (s *logStore) compact(high uint64) error {
 	return s.compactRetaining(high, s.g.n.cfg.TrailingBytes)
 }
@@ -181,7 +182,7 @@ func (s *logStore) maxRemovableIndex(n int64) uint64 {
 // entryOverhead is the number of bytes added to each entry's data size when the log's size is estimated.
 const entryOverhead = 64
 
-// dropMetasThrough discards the metadata of the entries up to index. The caller must hold s.mu.
+// dropMetasThrough discards the metadata of the entries up to and including the given one. The caller must hold s.mu.
 func (s *logStore) dropMetasThrough(index uint64) {
 	if index < s.first || len(s.metas) == 0 {
 		return

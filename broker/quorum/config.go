@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wal"
 )
 
-// MaxEntryBytes is the maximum size of an entry's data. The largest publish fits in one entry.
+// MaxEntryBytes limits an entry's data; Propose fails with ErrTooLarge above it. The largest publish fits in one entry.
 const MaxEntryBytes = 17 << 20
 
 // QuarantineName is the default name of the directory for diverged replicas.
@@ -22,7 +22,7 @@ const QuarantineName = "diverged"
 type Timings struct {
 	Heartbeat time.Duration // a follower starts an election after this long without leader contact [500 ms]
 	Election  time.Duration // a candidate retries an undecided election after this long [500 ms]
-	Lease     time.Duration // a leader steps down after this long without contact with a majority [500 ms]
+	Lease     time.Duration // a leader steps down after this long without contact with a majority [500 ms, at most Heartbeat]
 	Commit    time.Duration // interval at which an idle leader sends its commit index [1 s]
 }
 
@@ -39,11 +39,12 @@ type NodeConfig struct {
 	QuarantineDir string
 
 	Timings Timings
-	// AppendTimeout is how long storage or the state machine may take before the group counts as stuck [2 s].
+	// AppendTimeout is how long one storage or Machine.Apply call may take. The group then counts as stuck: it rejects
+	// proposals and gives up its leadership [2 s].
 	AppendTimeout time.Duration
 	// ProposeTimeout is the time after which a proposal fails with ErrOutcomeUnknown [10 s].
 	ProposeTimeout time.Duration
-	// SnapshotBytes and SnapshotEntries are the log growth that triggers a new snapshot [32 MiB, 65536].
+	// A group takes a snapshot when its log has grown by SnapshotBytes or by SnapshotEntries [32 MiB, 65536].
 	SnapshotBytes   int64
 	SnapshotEntries uint64
 	// TrailingBytes is the size of the entries that compaction retains for slightly lagging followers [8 MiB].

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// confirmations batches ConfirmLeader calls into heartbeat rounds. At most one round is in flight, and all calls that
-// arrive meanwhile share the next round.
+// confirmations batches ConfirmLeader calls into rounds. A round sends one heartbeat to every voter and waits for a
+// majority. At most one round is in flight, and all calls that arrive meanwhile share the next round.
 type confirmations struct {
 	mu      sync.Mutex
 	next    *confirmation
@@ -65,7 +65,7 @@ func (g *Group) confirmRounds() {
 	}
 }
 
-// majorityInTerm reports whether a majority of the voters is still in term.
+// majorityInTerm sends heartbeats and reports whether a majority of the voters is still in the given term.
 func (g *Group) majorityInTerm(term uint64) bool {
 	servers := g.raft.GetConfiguration().Configuration().Servers
 	votes, voters := make(chan bool, len(servers)), 0
@@ -97,12 +97,12 @@ func (g *Group) majorityInTerm(term uint64) bool {
 	return false
 }
 
-// maxTermRequests limits the outstanding requestTerm heartbeats to one server. ConfirmLeader does not wait for a slow
-// minority, so requests to such a server could otherwise accumulate.
+// maxTermRequests limits the outstanding requestTerm heartbeats to one server, which accumulate because ConfirmLeader
+// does not wait for a slow minority. At the limit, the server counts as not confirming.
 const maxTermRequests = 1024
 
-// requestTerm sends a heartbeat in the background and reports whether it did. If so, votes later receives whether the
-// server is still in term.
+// requestTerm sends a heartbeat in the background and reports whether it did. If so, the votes channel later receives
+// whether the server is still in the given term.
 func (g *Group) requestTerm(addr raft.ServerAddress, term uint64, votes chan<- bool) bool {
 	l, err := g.trans.link(addr)
 	if err != nil || l.termRequests.Load() >= maxTermRequests {

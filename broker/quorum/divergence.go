@@ -22,7 +22,7 @@ var errOtherLeader = errors.New("quorum: the replica follows a leader with a dif
 type Divergence struct {
 	Group    uint32    `json:"group"`
 	Detected time.Time `json:"detected"`
-	Leader   string    `json:"leader"` // node that led the majority
+	Leader   string    `json:"leader"` // node ID of the majority's leader
 	Commit   uint64    `json:"commit"` // commit index of the diverged replica
 }
 
@@ -65,7 +65,7 @@ func (r *divergenceRecord) write(fsys vfs.FS, dir string) error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(dir, divergenceFileName), b, 0o600)
 }
 
-// recordDivergence stores the decision to quarantine this replica.
+// recordDivergence stores the decision to quarantine this replica, which the next Open carries out.
 func (g *Group) recordDivergence(leader string, ours, theirs lineage.History) error {
 	barrier, _ := theirs.At(theirs.Commit)
 	r := divergenceRecord{

@@ -1,7 +1,7 @@
 // Package quorum runs Raft groups on hashicorp/raft. Each group is a replicated log that feeds a state machine
 // supplied by the caller.
 //
-// A [Node] has a broker's connections and opens its groups. A [Group] is the local replica of one group: it
+// A [Node] owns a broker's Raft connections and opens its groups. A [Group] is the local replica of one group: it
 // accepts proposals and membership changes, and applies committed entries to a [Machine].
 //
 // The package does not interpret entries and does not decide membership: it applies the changes that the

@@ -13,10 +13,10 @@ var (
 	// ErrOutcomeUnknown means that leadership was lost or a timeout expired after the entry was proposed. The entry may
 	// still be committed.
 	ErrOutcomeUnknown = errors.New("quorum: outcome unknown")
-	// ErrStuck means that this server's storage or state machine has not responded in time. State.Stuck gives the
-	// cause. Nothing was appended.
+	// ErrStuck means that this server's storage or state machine is failing or has not responded in time. State.Stuck
+	// gives the cause. Nothing was appended.
 	ErrStuck = errors.New("quorum: stuck")
-	// ErrBusy means that too many proposals are pending. Nothing was appended; retry later.
+	// ErrBusy means that too many proposals, or another membership change, are pending. Nothing was appended; retry.
 	ErrBusy = errors.New("quorum: too many proposals")
 	// ErrTooLarge means that the entry is above MaxEntryBytes. Do not retry.
 	ErrTooLarge = errors.New("quorum: entry too large")

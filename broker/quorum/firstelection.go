@@ -12,9 +12,9 @@ import (
 const electionDeferralTimeouts = 10
 
 // defersElection reports whether a newly opened replica should withhold a pre-vote request. It does so while another
-// voter rejects this replica's history, or is running but has not opened the group yet. Two replicas restored from a
-// backup could otherwise win the election and discard the records of a newer third replica. Raft's safety does not
-// depend on this delay.
+// voter rejects this replica's history or log position, or is running but has not opened the group yet. Two replicas
+// restored from a backup could otherwise win the election and discard the records of a newer third replica. Raft's
+// safety does not depend on this delay.
 func (t *transport) defersElection(target raft.ServerID, request []byte) bool {
 	g, election := t.g, t.g.n.cfg.Timings.Election
 	if time.Since(g.openedAt) > electionDeferralTimeouts*election || g.raft.CommitIndex() > 0 {

@@ -29,8 +29,8 @@ func (p position) reached(other position) bool {
 	return p.term > other.term
 }
 
-// mayElect reports whether the vote floor lets a replica with log own vote for a candidate's log. floor is nil if no
-// floor is stored. Raft's own voting conditions apply as well.
+// mayElect reports whether the vote floor permits a vote for a candidate. The own parameter is the position of the
+// voter's log, and floor is nil if no floor is stored. Raft's usual voting conditions apply as well.
 func mayElect(floor *position, own, candidate position) bool {
 	if floor == nil {
 		return own.index > 0 // without a floor, a non-empty log was bootstrapped here or written by an earlier release
@@ -63,7 +63,7 @@ func (g *Group) openFloor() error {
 	return g.stable.Set([]byte(keyTerm), binary.BigEndian.AppendUint64(nil, g.cfg.MinTerm))
 }
 
-// learnFloor stores a leader's term and commit index as the vote floor of an empty replica. It must run before the
+// learnFloor stores a leader's term and commit index as the vote floor if the replica is empty. It must run before the
 // replica stores its first entry, and only on the inbox's goroutine.
 func (g *Group) learnFloor(floor position) error {
 	if !g.isEmpty() {

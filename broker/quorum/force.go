@@ -19,9 +19,9 @@ import (
 // Clients see terms as shard generations, which should not decrease.
 const forcedTermStep = 1000
 
-// forceSoleVoter appends a configuration with this server as the only member. Raft uses the latest configuration in its
-// log, so the server elects itself and commits every entry it has. Repeating the call after an interruption appends
-// another such configuration.
+// forceSoleVoter appends a configuration with this server as the only member, if GroupConfig.ForceSoleVoter is set.
+// Raft uses the latest configuration in its log, so the server elects itself and commits every entry it has. Repeating
+// the call after an interruption appends another such configuration.
 //
 // raft.RecoverCluster is not used because it restores a snapshot into the state machine, and a
 // Machine restores only from another server.
@@ -122,6 +122,7 @@ func Replay(fsys vfs.FS, dir string, log *wal.Log, id uint32, m Machine) error {
 	return nil
 }
 
+// noRemoveFS ignores Remove, so that readSnaps does not delete leftover files.
 type noRemoveFS struct{ vfs.FS }
 
 func (noRemoveFS) Remove(string) error { return nil }

@@ -41,13 +41,13 @@ type frame struct {
 
 const (
 	frameHeaderBytes = 4 + 1 + 4 + 8
-	// maxBodyBytes limits the memory that a peer can make this broker allocate for one frame.
+	// maxBodyBytes limits the memory that a peer can make this broker allocate. A larger frame closes the connection.
 	maxBodyBytes = maxManifestBytes + 1<<20
 	// initialBodyBytes is the maximum allocation for a body before its data arrives. The buffer grows as it is filled.
 	initialBodyBytes = 1 << 20
 
-	// writeTimeout is the deadline for writing a small frame. A large frame gets additional time, at
-	// minLinkRate.
+	// writeTimeout is the time allowed for writing a frame, plus the time that its size takes at minLinkRate. A write
+	// that takes longer closes the connection.
 	writeTimeout = 5 * time.Second
 	minLinkRate  = 256 << 10 // bytes per second
 )

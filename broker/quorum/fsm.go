@@ -82,7 +82,7 @@ func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 	f.g.announcer.notify()
 }
 
-// Snapshot implements raft.FSM.
+// Snapshot implements raft.FSM. It fails once the group is closing.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	select {
 	case <-f.g.closing:

@@ -130,8 +130,8 @@ func (g *Group) leadership() (s State, leads bool) {
 	return s, leads
 }
 
-// Propose submits an entry. It never waits for the disk or the network, and entries are appended in call
-// order. The caller must not modify data afterwards.
+// Propose submits an entry on the leader; the Proposal reports any failure. Propose never waits for the disk or the
+// network, and entries are appended in call order. The caller must not modify data afterwards.
 func (g *Group) Propose(data []byte) *Proposal {
 	if len(data) > MaxEntryBytes {
 		return failedProposal(fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data)))
@@ -187,6 +187,7 @@ func (g *Group) spawn(f func()) bool {
 	return true
 }
 
+// muted reports whether the replica must send no requests, because it has diverged or is stuck.
 func (g *Group) muted() bool { return g.diverged.Load() || g.watchdog.muted() }
 
 func (g *Group) observeProposal(took time.Duration, err error) {

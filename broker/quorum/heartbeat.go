@@ -6,7 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxHeartbeats limits the number of groups in one heartbeat frame.
+// maxHeartbeats limits the groups in one received heartbeat frame. A frame with too many closes the connection.
 const maxHeartbeats = 4096
 
 type heartbeat struct {
@@ -74,9 +74,9 @@ func (b *inbox) deliverHeartbeat() {
 // slow write or snapshot restore does not let the election timer expire.
 //
 // The fast path checks and sets raft's term and state without synchronizing with the main loop, which can make logs
-// diverge. The fast path is safe only while the term and state cannot change. busy is the request that the main loop is
-// handling, and the caller guarantees that the main loop cannot finish it. The heartbeat is delivered only if both it
-// and busy carry this follower's current term.
+// diverge. It is therefore safe only while the term and state cannot change. The busy parameter is the request that the
+// main loop is handling, and the caller keeps the main loop from finishing it. The heartbeat is delivered only if both
+// the heartbeat and that request carry this follower's current term.
 func (b *inbox) deliverHeartbeatDuring(busy raft.RPC) {
 	var term uint64
 	switch r := busy.Command.(type) {

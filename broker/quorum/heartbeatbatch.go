@@ -43,7 +43,7 @@ func (t Timings) tickInterval() time.Duration { return t.Heartbeat / 3 }
 // steps down after this time plus one lease.
 func (t Timings) maxResponseAge() time.Duration { return max(t.Lease, t.tickInterval()*3/2) }
 
-// heartbeatRPCTimeout limits the wait for a heartbeat response. It is well above the lease.
+// heartbeatRPCTimeout is the time after which a heartbeat or history request fails. It is at least twice the lease.
 func (t Timings) heartbeatRPCTimeout() time.Duration { return 2 * t.Heartbeat }
 
 // send waits until the next heartbeat frame is sent. It then returns the follower's cached response if that response is
@@ -197,8 +197,7 @@ func (b *heartbeatBatcher) handleResponse(sent time.Time, body []byte, err error
 	}
 }
 
-// complete stores a response and wakes its waiter. An error is not cached. The caller must hold
-// heartbeatBatcher.mu.
+// complete stores a response and wakes its waiter. An error is not cached. The caller must hold heartbeatBatcher.mu.
 func (h *heartbeatState) complete(a heartbeatResponse, sent time.Time) {
 	h.resp = a
 	h.sentAt = sent

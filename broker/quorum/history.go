@@ -24,8 +24,8 @@ func randomID() uint64 {
 	return binary.BigEndian.Uint64(b[:]) | 1
 }
 
-// tagTerm stores this leader's session ID in the no-op entry that starts its term. Entries received from another leader
-// are skipped; they have no AppendedAt, which raft sets only on entries that it creates locally.
+// tagTerm stores this leader's session ID in the no-op entry that starts its term, and fails if the replica is below
+// its vote floor. It ignores entries from another leader, which lack the AppendedAt that raft sets on local entries.
 func (g *Group) tagTerm(first *raft.Log) error {
 	if first.Type != raft.LogNoop || first.AppendedAt.IsZero() {
 		return nil

@@ -89,7 +89,7 @@ func (g *Group) Diverged(s Server) bool {
 	return ok && f.diverged
 }
 
-// recheckLoop repeats history checks, and notices quarantined replicas that a user has deleted.
+// recheckLoop periodically resends each leader's history, and drops deleted replicas from the Quarantined list.
 func (n *Node) recheckLoop() {
 	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
@@ -108,7 +108,6 @@ func (n *Node) recheckLoop() {
 	}
 }
 
-// recheckFollowers presents this leader's history to its followers in the background.
 func (g *Group) recheckFollowers() {
 	term := g.raft.CurrentTerm()
 	if !g.trans.leads(term) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// inboundConns tracks the connections that other servers have open to this one. A leader whose control
-// connection closes has crashed or is about to reconnect, so its followers can start an election sooner.
+// inboundConns tracks the connections that other servers have open to this one. A closed control connection suggests
+// that the leader has crashed, so its followers start an election sooner.
 type inboundConns struct {
 	mu           sync.Mutex
 	open         map[inboundKey]*inbound
@@ -18,11 +18,11 @@ type inboundKey struct {
 	kind connKind
 }
 
-// maxDisconnected limits the number of servers recorded as disconnected.
+// maxDisconnected limits the servers recorded as disconnected. At the limit, all of them are forgotten.
 const maxDisconnected = 1024
 
-// register records a connection and closes the previous connection of the same server and kind. The peer dials again
-// only after abandoning that connection.
+// register records a connection and closes the previous connection of the same server and kind. That is safe, because a
+// peer dials again only after it has abandoned its previous connection.
 func (h *inboundConns) register(s Server, kind connKind, c *inbound) {
 	h.mu.Lock()
 	before := h.open[inboundKey{s, kind}]

@@ -17,12 +17,11 @@ var (
 )
 
 const (
-	// maxInboxRequests and maxInboxBytes limit a group's request queue. A leader has only a few requests in flight,
-	// so the queue fills only with requests that timed out.
+	// maxInboxRequests and maxInboxBytes limit a group's request queue; further requests fail with errInboxFull. A
+	// leader has only a few requests in flight, so the queue fills only with requests that timed out.
 	maxInboxRequests = 16
 	maxInboxBytes    = 64 << 20
-	// progressInterval is the interval at which a follower reports to the leader that an install is still
-	// running.
+	// progressInterval is the interval at which a follower tells the leader that a snapshot install is still running.
 	progressInterval = time.Second
 )
 
@@ -57,7 +56,7 @@ type install struct {
 
 func newInbox(g *Group) *inbox { return &inbox{g: g, wake: make(chan struct{}, 1)} }
 
-// put queues a request. It never blocks.
+// put queues a request, or attaches a repeated install request to the pending install. It never blocks.
 func (b *inbox) put(c *inbound, f frame) error {
 	r := request{c: c, f: f}
 	b.mu.Lock()
@@ -110,7 +109,7 @@ func (b *inbox) rejectSupersededInstalls(from Server) {
 	})
 }
 
-// next waits for a request and delivers heartbeats in the meantime.
+// next waits for a request and delivers heartbeats in the meantime. It returns false when the group closes.
 func (b *inbox) next() (request, bool) {
 	for {
 		b.deliverHeartbeat()

@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leadership reports leadership changes to the group's owner. It follows raft's notifications, except that a
-// stuck group is reported as not leading.
+// leadership reports leadership changes to GroupConfig.OnLeader. It follows raft's notifications, except that a stuck
+// group is reported as not leading.
 type leadership struct {
 	g        *Group
 	changes  chan bool     // raft's NotifyCh; raft blocks while the channel is full
@@ -45,7 +45,7 @@ func (l *leadership) report(leading bool) {
 	}
 	l.reported.Leading = leading
 	l.g.announcer.leading.Store(leading)
-	l.g.announcer.notify() // announce the entries committed before the flag was set
+	l.g.announcer.notify() // notify ignored the entries committed before announcer.leading was set
 	l.g.logger.Info("leadership", "leading", leading, "term", l.reported.Term)
 	if m := l.g.n.cfg.Metrics.Leadership; m != nil {
 		m(l.g.id, leading)
@@ -78,7 +78,7 @@ func (g *Group) handleStuckChange(stuck *StuckError) {
 // of one to two timeouts. The trigger forces that check as soon as the leader has been silent for too long, and earlier
 // if the leader's connection has closed, as it does after a crash.
 type electionTrigger struct {
-	lastContact    time.Time // time of the leader contact for which the random delay stagger was chosen
+	lastContact    time.Time // the leader contact for which stagger, a random extra delay, was chosen
 	stagger        time.Duration
 	timeoutLowered bool
 }

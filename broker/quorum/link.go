@@ -91,8 +91,8 @@ func (n *Node) dialPeer(to Server, kind connKind) (*frameConn, error) {
 	return c, nil
 }
 
-// track registers a connection so that Node.Close closes it, and adds 1 to wait unless wait is nil. It returns false if
-// the node is closed.
+// track registers a connection so that Node.Close closes it, and increments the given WaitGroup unless that is nil. It
+// returns false if the node is closed.
 func (n *Node) track(c net.Conn, wait *sync.WaitGroup) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

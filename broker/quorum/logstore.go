@@ -25,8 +25,8 @@ type entryStore interface {
 }
 
 // logStore is a group's raft.LogStore. It keeps each entry's term and type in memory, because raft reads those fields
-// most often. Commands are returned without their data, which the transport and the fsm load on demand. Hundreds of
-// entries can therefore wait for a state machine or a follower without using memory.
+// most often. Commands are returned without their data, which the transport and the fsm load on demand. Entries that
+// wait for a state machine or a follower therefore use little memory.
 type logStore struct {
 	g     *Group
 	store entryStore
@@ -93,8 +93,8 @@ func openLog(g *Group, store entryStore, baseIndex, baseTerm uint64) (*logStore,
 	return s, nil
 }
 
-// continuesSnapshot reports whether the stored entries are consistent with the newest snapshot. Entries left from
-// before a snapshot install are not if they end before the snapshot or conflict with it. The caller must hold s.mu.
+// continuesSnapshot reports whether the stored entries are consistent with the newest snapshot. It returns false if
+// they end before the snapshot or conflict with it, as can happen after an install. The caller must hold s.mu.
 func (s *logStore) continuesSnapshot() bool {
 	switch {
 	case len(s.metas) == 0:
@@ -191,7 +191,7 @@ func (s *logStore) load(index, term uint64) ([]byte, error) {
 	return e.Data, nil
 }
 
-// StoreLog stores one entry.
+// StoreLog is StoreLogs for one entry.
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs appends entries, which are durable if StoreLogs returns nil. It overwrites entries that are marked as

@@ -1,7 +1,7 @@
 package quorum
 
-// Machine is the state machine to which a group applies its entries. Recover is called once, first. Apply,
-// Snapshot and Restore are then called from one goroutine, never concurrently.
+// Machine is the state machine to which a group applies its entries. Recover is called once, before the other three
+// methods. Apply, Snapshot and Restore are then called from one goroutine, never concurrently.
 type Machine interface {
 	// Recover receives the newest manifest that this server has persisted or restored, or nil if there is
 	// none. The machine's own storage may be ahead of the manifest, because of later entries or an interrupted
@@ -13,9 +13,9 @@ type Machine interface {
 	Apply(index, term uint64, data []byte) any
 	// Snapshot captures the state after the entries applied so far. It blocks Apply, so it must be fast.
 	Snapshot() (Snapshot, error)
-	// Restore replaces the state with the one that the manifest describes at index, and fetches missing data from the
-	// given server. Restore may take a long time. After an error, Restore is called again with the same or a newer
-	// manifest, and should reuse the data already fetched.
+	// Restore replaces the state with the one that the manifest describes, as of the given log index. It fetches
+	// missing data from the given server and may take a long time. After an error, Restore is called again with the
+	// same or a newer manifest, and should reuse the data already fetched.
 	Restore(index uint64, manifest []byte, from Server) error
 }
 

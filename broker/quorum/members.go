@@ -9,10 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// caughtUpEntries is the maximum lag of a member that counts as caught up. Under load some entries are always
-// in flight.
+// caughtUpEntries is the maximum lag of a member that counts as caught up, which Promote requires. It is not zero,
+// because under load some entries are always in flight.
 const caughtUpEntries = 128
 
+// removalPollInterval is the interval at which awaitRemoval checks the commit index.
 const removalPollInterval = 5 * time.Millisecond
 
 // Members returns the members of the latest configuration, which may not be committed yet.
@@ -52,8 +53,8 @@ func (g *Group) mayLead() bool {
 	return g.isVoter() && !g.muted() && !g.log.hasDeleted() && g.mayCampaign()
 }
 
-// CaughtUp reports whether a member has responded recently and lacks only a few entries, and returns its lag
-// in entries. It returns false unless this server leads.
+// CaughtUp reports whether a member has responded recently, has not diverged and lacks at most caughtUpEntries entries.
+// It also returns the member's lag in entries. It reports false unless this server leads.
 func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 	last := g.raft.LastIndex()
 	if g.raft.State() != raft.Leader {
@@ -73,8 +74,8 @@ func (g *Group) CaughtUp(s Server) (caughtUp bool, lag uint64) {
 	return recent && !f.diverged && lag <= caughtUpEntries, lag
 }
 
-// AddLearner adds a non-voting member. Like all membership changes, it must be called on the leader, runs
-// after any earlier change, and waits for the commit.
+// AddLearner adds a non-voting member, unless the server is already a member. Like all membership changes, it must be
+// called on the leader, runs after any earlier change, and waits for the commit.
 func (g *Group) AddLearner(ctx context.Context, s Server) error {
 	if err := s.Validate(); err != nil {
 		return err
@@ -106,7 +107,7 @@ func (g *Group) Promote(ctx context.Context, s Server) error {
 	})
 }
 
-// Demote makes a voter a learner.
+// Demote makes a voter a learner. It does nothing for a learner, and returns ErrNotMember for a non-member.
 func (g *Group) Demote(ctx context.Context, s Server) error {
 	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		switch m, ok := g.member(s); {
@@ -119,7 +120,7 @@ func (g *Group) Demote(ctx context.Context, s Server) error {
 	})
 }
 
-// Remove removes a member. A leader that removes itself steps down.
+// Remove removes a member, and does nothing for a non-member. A leader that removes itself steps down.
 func (g *Group) Remove(ctx context.Context, s Server) error {
 	return g.changeMembership(ctx, func(timeout time.Duration) (raft.IndexFuture, error) {
 		if _, ok := g.member(s); !ok {
@@ -129,9 +130,9 @@ func (g *Group) Remove(ctx context.Context, s Server) error {
 	})
 }
 
-// awaitRemoval withholds a configuration entry that removes or demotes its recipient until the entry is committed. If
-// only the recipient had the entry when this leader failed, the recipient would neither campaign nor vote for the other
-// servers' shorter logs, and no leader might be elected.
+// awaitRemoval withholds a configuration entry in which the recipient is not a voter, until the entry is committed. If
+// only a removed or demoted voter had the entry when this leader failed, that server would neither campaign nor vote
+// for the other servers' shorter logs, and no leader might be elected.
 func (t *transport) awaitRemoval(id raft.ServerID, args *raft.AppendEntriesRequest) {
 	for _, e := range args.Entries {
 		if e.Type != raft.LogConfiguration || e.Term != args.Term || hasVoter(raft.DecodeConfiguration(e.Data), id) {

@@ -58,8 +58,8 @@ type GroupConfig struct {
 	// ForceSoleVoter makes this server the only member without the consent of a majority. Entries that this server
 	// lacks are lost. The caller must ensure that the other members never reach this server again.
 	ForceSoleVoter bool
-	// OnLeader, if set, is called for each leadership change, in order, from one goroutine. It must return
-	// promptly. Call Group.Ready before serving.
+	// OnLeader, if set, is called when this server gains or loses the leadership, in order, from one goroutine. It must
+	// return promptly. A new leader must call Group.Ready before it serves requests.
 	OnLeader func(Leadership)
 	// OnDiverged, if not nil, is called once when State.Diverged becomes true. It must not block.
 	OnDiverged func()
@@ -127,7 +127,7 @@ func (n *Node) randomDuration(below time.Duration) time.Duration {
 	return rand.N(max(below, 1)) //nolint:gosec // election jitter is not security-sensitive
 }
 
-// Group returns the open group with an id, or nil.
+// Group returns the open group with the given ID, or nil if there is none.
 func (n *Node) Group(id uint32) *Group {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -175,8 +175,8 @@ func (n *Node) advanceClock(gap time.Duration) {
 	n.watchClock.Add(int64(min(gap, 3*n.cfg.Timings.tickInterval())))
 }
 
-// Pressure implements wal.Config.Pressure. It makes the groups with the given keys snapshot and compact, so
-// that the log can delete files. It does not wait for them.
+// Pressure implements wal.Config.Pressure. It makes the groups with the given keys snapshot and compact, so that the
+// write-ahead log can delete files. It does not wait for the groups.
 func (n *Node) Pressure(keys []string) {
 	for _, key := range keys {
 		if g := n.groupOf(key); g != nil {
@@ -185,8 +185,8 @@ func (n *Node) Pressure(keys []string) {
 	}
 }
 
-// Reclaim implements wal.Config.Reclaim. It compacts each group's log up to the index that pins has for the group's
-// key, but retains the entries that a follower needs after a snapshot install. It does not wait for the compactions.
+// Reclaim implements wal.Config.Reclaim. The pins map gives, for each group's key, the index up to which to compact the
+// log. Entries that a follower needs after a snapshot install are retained. Reclaim does not wait.
 func (n *Node) Reclaim(pins map[string]uint64) {
 	for key, index := range pins {
 		if g := n.groupOf(key); g != nil {

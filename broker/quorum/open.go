@@ -25,8 +25,8 @@ func (n *Node) groupDir(id uint32) string {
 	return filepath.Join(n.cfg.Dir, "g"+strconv.FormatUint(uint64(id), 10))
 }
 
-// Open opens this server's replica of a group, or creates an empty one. It returns a *DamagedError for corrupt
-// state.
+// Open opens this server's replica of a group, or creates an empty one. It first quarantines a diverged replica. It
+// returns a *DamagedError for corrupt state, and ErrExists if the group is already open.
 func (n *Node) Open(ctx context.Context, id uint32, cfg GroupConfig) (*Group, error) {
 	if err := n.reserveGroupID(id); err != nil {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// pipelineDepth limits the AppendEntries requests in flight to one follower. A deeper pipeline is no faster,
-// because waiting entries are batched into fewer, larger requests.
+// pipelineDepth limits the sent AppendEntries requests that are queued for one follower's responses; further sends
+// block. A deeper pipeline is no faster, because waiting entries are batched into fewer, larger requests.
 const pipelineDepth = 3
 
 // AppendEntriesPipeline implements raft.Transport.

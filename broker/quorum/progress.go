@@ -24,7 +24,6 @@ type follower struct {
 	diverged      bool
 }
 
-// recordMatch records that a follower has the entries up to match.
 func (p *progress) recordMatch(id raft.ServerID, term, match uint64) {
 	p.update(id, term, func(f *follower) { f.match, f.lastContact = max(f.match, match), time.Now() })
 }

@@ -36,7 +36,7 @@ func (p *Proposal) finish(result any, err error) (first bool) {
 	return first
 }
 
-// Done returns a channel that is closed when the outcome is known.
+// Done returns a channel that is closed when the proposal completes.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
 // Result returns the result of the local Machine.Apply, or the proposal's error. Call it only after Done is

@@ -17,8 +17,8 @@ const (
 	// maxAppendEntries is the maximum number of entries that raft stores or sends at once. It is also the capacity of
 	// raft's proposal channel.
 	maxAppendEntries = 512
-	// maxProposals limits the pending proposals. It leaves room in raft's proposal channel for raft's own entries, so
-	// that Propose never blocks.
+	// maxProposals limits a group's pending proposals; further ones fail with ErrBusy. It leaves capacity in raft's
+	// proposal channel for raft's own entries, so that Propose never blocks.
 	maxProposals = maxAppendEntries - 64
 )
 
@@ -150,7 +150,7 @@ func (q *proposals) expire(before time.Time) {
 	}
 }
 
-// proposalError maps an error from raft to this package's errors.
+// proposalError maps a raft error to ErrNotLeader or ErrStuck if nothing was appended, or else to ErrOutcomeUnknown.
 func proposalError(err error) error {
 	switch {
 	case err == nil:

@@ -23,9 +23,9 @@ type Quarantiner interface {
 	Quarantine(dir string, manifest []byte, commands iter.Seq2[[]byte, error]) error
 }
 
-// quarantine saves the data of a diverged replica and then empties the replica. It resumes after a crash. The term and
-// vote are retained, so the server keeps its identity and membership. The position of the barrier that confirmed the
-// divergence becomes the replica's vote floor (see floor.go).
+// quarantine saves the data of a diverged replica and then empties the replica. It does nothing unless a divergence is
+// recorded, and resumes after a crash. The term and vote are retained, so the server keeps its identity and membership.
+// The barrier that confirmed the divergence becomes the replica's vote floor (see floor.go).
 func (g *Group) quarantine() error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	r, err := readDivergence(fsys, dir)
@@ -77,7 +77,7 @@ func (n *Node) quarantineBegun(r *divergenceRecord) bool {
 	return r.Saved || !errors.Is(err, fs.ErrNotExist)
 }
 
-// saveReplica copies the replica into the directory to, laid out as a data directory that has only this group.
+// saveReplica copies the replica into the given directory, laid out as a data directory that has only this group.
 func (g *Group) saveReplica(store entryStore, to string) error {
 	fsys, dir := g.n.cfg.FS, g.n.groupDir(g.id)
 	state := filepath.Join(to, "raft", filepath.Base(dir))
@@ -170,8 +170,7 @@ func (g *Group) clearReplica(store entryStore) error {
 	return errors.Join(err, fsys.SyncDir(dir))
 }
 
-// Quarantined returns the diverged replicas whose data this server retains. It does not
-// access the disk.
+// Quarantined returns the diverged replicas whose data this server retains. It does not access the disk.
 func (n *Node) Quarantined() []Divergence {
 	if list := n.quarantined.Load(); list != nil {
 		return slices.Clone(*list)

@@ -15,8 +15,8 @@ type logView struct {
 	prevDeleted                 bool   // the entry at PrevLogEntry was deleted and is not replaced yet
 }
 
-// rewriteAppend returns a copy of the request a, adjusted so that hashicorp/raft handles it as the Raft paper
-// specifies. It does not modify the entries. docs/internals/raft-library.md gives the reason for each rule.
+// rewriteAppend returns a copy of an AppendEntries request, adjusted so that hashicorp/raft handles it as the Raft
+// paper specifies. It does not modify the entries. docs/internals/raft-library.md gives the reason for each rule.
 func rewriteAppend(a raft.AppendEntriesRequest, log logView) raft.AppendEntriesRequest {
 	// Cap the commit index, or raft would also commit local entries beyond those that the request has matched.
 	a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))

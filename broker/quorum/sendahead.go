@@ -8,8 +8,8 @@ import (
 
 // A leader sends new entries while it writes them to its own log (section 10.2.1 of the Raft dissertation), so a commit
 // waits for one disk sync instead of two in a row. raft asks to replicate an entry only after StoreLogs has returned,
-// and only then receives the response to the early request. A follower's copy therefore never counts before the
-// leader's copy is durable.
+// and only then receives the response to the early request. A follower's copy therefore never counts towards a majority
+// before the leader's copy is durable.
 
 // sentAhead is a request that was sent before raft asked the pipeline to replicate its entries.
 type sentAhead struct {
@@ -17,8 +17,8 @@ type sentAhead struct {
 	sent       pendingAppend
 }
 
-// sendAhead offers entries that this server is about to store to its idle pipelines. It never blocks, and reports whether
-// a follower may receive them.
+// sendAhead offers entries that this server is about to store to its idle pipelines. It never blocks, and reports
+// whether a follower may receive them.
 func (t *transport) sendAhead(logs []*raft.Log) (offered bool) {
 	if !canSendAhead(logs) {
 		return false

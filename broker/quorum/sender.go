@@ -14,7 +14,7 @@ type connKind int
 const (
 	connControl connKind = iota
 	connData
-	numConnKinds // number of kinds
+	numConnKinds
 )
 
 const (
@@ -135,7 +135,7 @@ func (l *peerSender) read(c *frameConn) {
 		}
 		l.mu.Unlock()
 		switch {
-		case k == nil: // the request was canceled
+		case k == nil: // the request timed out or was canceled
 		case f.kind == frameProgress:
 			if k.progress != nil {
 				k.progress()
@@ -187,9 +187,10 @@ func (l *peerSender) dropIfUnresponsive() {
 	}
 }
 
-// silenceLimit is how long a connection with outstanding requests may receive nothing.
+// silenceLimit is how long a connection with outstanding requests may receive nothing before it can be dropped.
 func (t Timings) silenceLimit() time.Duration { return max(2*t.Heartbeat, time.Second) }
 
+// dropSilent drops the connection if it has received no frame since the given time.
 func (l *peerSender) dropSilent(since time.Time) {
 	l.mu.Lock()
 	c := l.conn
@@ -200,7 +201,8 @@ func (l *peerSender) dropSilent(since time.Time) {
 	}
 }
 
-// start sends a request. If start succeeds, k.done is called later, unless the returned cancel is called first.
+// start sends a request, waiting up to timeout for a connection. If start succeeds, k.done is called, even after a
+// failed write, unless the returned cancel is called first.
 func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, k *call, parts ...[]byte) (cancel func(), err error) {
 	c, err := l.connection(timeout)
 	if err != nil {
@@ -231,7 +233,6 @@ func (l *peerSender) start(timeout time.Duration, kind frameKind, group uint32, 
 	}, nil
 }
 
-// roundTrip sends a request and waits up to timeout for the response.
 func (l *peerSender) roundTrip(timeout time.Duration, kind frameKind, group uint32, parts ...[]byte) (frame, error) {
 	type answer struct {
 		f   frame

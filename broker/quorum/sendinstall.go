@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// installProgressTimeout is how long a leader waits for an install without a progress frame.
+// installProgressTimeout is how long a leader waits for a follower's next progress frame before it fails the install.
 const installProgressTimeout = 15 * time.Second
 
 // InstallSnapshot sends a manifest and waits while the follower reports progress in fetching the missing data.
@@ -33,7 +33,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, a
 	return t.sendWithRetry(l, id, args.Term, func() error {
 		err := t.sendInstall(l, id, args, resp, data)
 		if err != nil && t.g.log.snapshotIndex() == args.LastLogIndex {
-			// Retry only if the snapshot is still the newest; otherwise raft sends the newer one.
+			// errNotStored makes sendWithRetry resend. If there is a newer snapshot, raft sends that one instead.
 			return fmt.Errorf("%w: %w", errNotStored, err)
 		}
 		return err

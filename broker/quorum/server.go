@@ -31,4 +31,5 @@ func (s Server) Validate() error {
 	return nil
 }
 
+// maxServerBytes limits the length of a server's raft id. Validate rejects longer ids.
 const maxServerBytes = 256

@@ -18,6 +18,7 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
+// maxManifestBytes limits a snapshot's manifest. A snapshot with a larger manifest fails.
 const maxManifestBytes = 64 << 20
 
 // A snapshot file contains snapMagic, the header's length (4 bytes), the JSON header, the manifest, and a
@@ -68,7 +69,7 @@ func (h snapHeader) meta(size int64) *raft.SnapshotMeta {
 	return m
 }
 
-// snapNamePattern matches the results of snapName, but not copies of those files.
+// snapNamePattern matches the results of snapName, but not renamed copies such as backups.
 var snapNamePattern = regexp.MustCompile(`^snapshot-\d{20}-\d+\.snap$`)
 
 func snapName(index, term uint64) string {

@@ -85,7 +85,7 @@ func (g *Group) snapshot() error {
 // snapshotSoon starts a snapshot in the background, unless one is running or the last attempt was too recent.
 func (g *Group) snapshotSoon() { g.startMaintenance("snapshot failed and will be retried", g.snapshot) }
 
-// compactSoon starts removing the entries that were retained for a snapshot install.
+// compactSoon starts removing invalidated entries and those that were retained for a finished snapshot install.
 func (g *Group) compactSoon() {
 	g.startMaintenance("log compaction failed and will be retried", func() error { return g.log.compact(g.log.snapshotIndex()) })
 }
@@ -107,13 +107,13 @@ func (g *Group) startMaintenance(warning string, do func() error) {
 	}
 }
 
-// relievePressure snapshots the group and removes as many entries as possible.
+// relievePressure starts a background snapshot and compaction that removes as many entries as possible.
 func (g *Group) relievePressure() {
 	g.log.notePressure()
 	g.compactInBackground(math.MaxUint64, "the write-ahead log is full, and this group's log cannot be compacted")
 }
 
-// compactInBackground removes the entries up to index in the background, taking a snapshot first if necessary.
+// compactInBackground starts removing the entries up to the given index, taking a snapshot first if necessary.
 func (g *Group) compactInBackground(index uint64, warning string) {
 	if !g.tryBeginSnapshot() {
 		return // a snapshot or compaction is running; the write-ahead log asks again later
@@ -135,5 +135,5 @@ func (g *Group) compactInBackground(index uint64, warning string) {
 	}
 }
 
-// minSnapshotInterval is the minimum time between two automatic snapshots of a group.
+// minSnapshotInterval is the minimum time between two snapshots or compactions that the ticker starts for a group.
 const minSnapshotInterval = time.Second

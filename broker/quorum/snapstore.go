@@ -111,7 +111,7 @@ func (k *snapSink) Write(p []byte) (int, error) {
 // ID implements raft.SnapshotSink.
 func (k *snapSink) ID() string { return k.meta.ID }
 
-// Cancel drops the snapshot.
+// Cancel implements raft.SnapshotSink. There is nothing to undo, because Write only buffers.
 func (k *snapSink) Cancel() error { return nil }
 
 // Close stores a local snapshot as the newest. A received snapshot stays pending until the state machine restores it.
@@ -153,10 +153,11 @@ func (s *snapStore) incomingManifest() (uint64, []byte) {
 	return s.incoming.meta.Index, s.incoming.manifest
 }
 
-// errStaleSnapshot rejects a local snapshot that finished after a newer one was installed. Without the error,
-// raft and the log would revert to the older snapshot.
+// errStaleSnapshot rejects a snapshot that is older than the newest, such as a local one that finished after an
+// install. Without the error, raft and the log would revert to the older snapshot.
 var errStaleSnapshot = errors.New("quorum: a newer snapshot exists")
 
+// publish writes a snapshot to disk, makes it the newest and removes the previous one.
 func (s *snapStore) publish(m *raft.SnapshotMeta, manifest []byte, history *lineage.History) error {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()

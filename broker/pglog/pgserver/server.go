@@ -63,7 +63,6 @@ func (s *Server) init(ctx context.Context) error {
 	return s.command(ctx, "initdb", "-D", s.data(), "-U", "postgres", "-A", "scram-sha-256", "--pwfile", file, "-E", "UTF8", "--locale=C", "--no-sync")
 }
 
-// command runs a PostgreSQL program and waits for it.
 func (s *Server) command(ctx context.Context, name string, args ...string) error {
 	c := exec.CommandContext(ctx, filepath.Join(s.bin, name), args...) //nolint:gosec // a program of PostgreSQL, found by Find
 	c.Dir = s.dir
@@ -76,7 +75,7 @@ func (s *Server) command(ctx context.Context, name string, args ...string) error
 
 func (s *Server) data() string { return filepath.Join(s.dir, "data") }
 
-// Run starts the server and waits until it accepts connections.
+// Run starts the server, also after Stop or Kill, and waits up to a minute until it accepts connections.
 func (s *Server) Run(ctx context.Context) error {
 	out, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -158,7 +157,7 @@ func (s *Server) Clone(ctx context.Context, dir string) (*Server, error) {
 	return c, c.Run(ctx)
 }
 
-// Stop performs a fast shutdown. Committed data is available after the next Run.
+// Stop performs a fast shutdown, and kills the server after 20 s. Committed data is available after the next Run.
 func (s *Server) Stop() error { return s.shutdown(syscall.SIGINT) }
 
 // Kill performs an immediate shutdown, which simulates a crash.
