@@ -16,13 +16,13 @@ const (
 	cleanSweeps = 2
 	dirtySweeps = 15
 
-	// While all descriptors are busy, a caller that needs one polls at this interval until the timeout.
+	// While all descriptors are busy, a caller that needs one polls at this interval. After busyTimeout it gets EMFILE.
 	busyPollInterval = time.Millisecond
 	busyTimeout      = 10 * time.Second
 )
 
 // acquire reserves a descriptor and calls open. If open fails because the process is out of descriptors, acquire evicts
-// other files and retries. On success the caller must call the release function.
+// other files and retries. On success the caller must call c.release once the descriptor is closed.
 func (c *FS) acquire(name string, open func() error) error {
 	victim, ok := c.reserve()
 	if !ok {

@@ -31,7 +31,7 @@ type file struct {
 
 func (f *file) dirty() bool { return f.writes.Load() != f.syncedWrites.Load() }
 
-// attach opens the descriptor. The caller holds mu.
+// attach opens the descriptor. The caller holds f.mu.
 func (f *file) attach(flag int, perm fs.FileMode) error {
 	c := f.cache
 	err := c.acquire(f.path, func() error {
@@ -55,7 +55,7 @@ func (f *file) attach(flag int, perm fs.FileMode) error {
 	return nil
 }
 
-// detach closes the descriptor without releasing its reservation. The caller holds mu.
+// detach closes the descriptor without releasing its reservation. The caller holds f.mu.
 func (f *file) detach() error {
 	err := f.handle.Close()
 	c := f.cache
@@ -67,7 +67,7 @@ func (f *file) detach() error {
 	return err
 }
 
-// evict syncs the file and closes its descriptor. The caller must hold mu, and evict unlocks it.
+// evict syncs any unsynced writes and closes the descriptor. The caller must hold f.mu, and evict unlocks it.
 func (f *file) evict() {
 	defer f.mu.Unlock()
 	if f.dirty() && f.syncErr == nil {

@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
+// assumedLimit stands in for the process's descriptor limit if that cannot be read.
 const assumedLimit = 1024
 
 // DefaultLimit returns a quarter of the process's descriptor limit. The rest remains for sockets
@@ -115,7 +116,7 @@ func (c *FS) Rename(oldName, newName string) error {
 	return nil
 }
 
-// unlink prevents the open files with this name from reopening. The caller holds mu.
+// unlink prevents the open files with this name from reopening. The caller holds c.mu.
 func (c *FS) unlink(name string) {
 	for _, f := range c.byName[name] {
 		f.unlinked.Store(true)
@@ -123,7 +124,7 @@ func (c *FS) unlink(name string) {
 	delete(c.byName, name)
 }
 
-// forget removes f from byName. The caller holds f.mu and mu.
+// forget removes f from byName. The caller holds f.mu and c.mu.
 func (c *FS) forget(f *file) {
 	if rest := slices.DeleteFunc(c.byName[f.path], func(other *file) bool { return other == f }); len(rest) > 0 {
 		c.byName[f.path] = rest

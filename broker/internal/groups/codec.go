@@ -15,7 +15,7 @@ const redrivenFlag = 4
 
 var errCorrupt = errors.New("groups: the stored state is corrupt")
 
-// encode returns the stored form of g, which is zero if the group does not exist.
+// encode returns the stored form of g, or the zero value if the group does not exist.
 func (g *group) encode() encodedGroup {
 	if !g.exists {
 		return encodedGroup{}
@@ -70,7 +70,7 @@ func (d *decoder) readAtMost(limit uint64) uint64 {
 
 func (d *decoder) uint64() uint64 { return d.readAtMost(math.MaxUint64) }
 
-// decode replaces g with a stored group and reuses its memory.
+// decode replaces g with the stored group s. It reuses the memory of g.open.
 func (g *group) decode(s encodedGroup) error {
 	b := s.progress
 	*g = group{exists: len(b) > 0, open: g.open[:0]}

@@ -90,8 +90,8 @@ func (q *queue) nextChange() <-chan struct{} {
 	return q.changed
 }
 
-// submit queues op and waits until it is committed, even if ctx ends. One of the waiting callers commits all queued
-// operations as a batch.
+// submit queues op and waits for its result, even if ctx ends. One of the waiting callers commits all queued operations
+// as a batch.
 func (q *queue) submit(ctx context.Context, op *operation) error {
 	op.done = make(chan struct{})
 	q.mu.Lock()

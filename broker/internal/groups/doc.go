@@ -1,8 +1,9 @@
 // Package groups implements consumer groups: work queues over one shard of a stream.
 //
-// A group's whole state, including its claims and delivery counts, is a value in the shard state. The [Coordinator] queues
-// the requests for a group, applies all that are waiting to that value, stores the result once, and then responds.
-// It caches nothing, so a new leader, a restarted broker and the brokers of a Postgres stream need no recovery step.
+// A poll claims records for one consumer until it acknowledges them or a deadline passes. A group's whole state,
+// including its claims and delivery counts, is one value in the shard state. The [Coordinator] applies a group's queued
+// requests to that value, stores the result once, and then responds. It caches nothing, so a new leader, a restarted
+// broker and the brokers of a Postgres stream need no recovery step.
 //
 // # Invariants
 //

@@ -19,12 +19,14 @@ const (
 	finished                // acknowledged or dropped, and about to be removed from group.open; never stored
 )
 
-// owner identifies a named consumer on one connection. It is zero for an anonymous consumer.
+// owner identifies a named consumer (member is a hash of its subject and name) on one connection. It is zero for an
+// anonymous consumer.
 type owner struct{ member, connection uint64 }
 
 // delivery is the state of an open record. Records that were claimed together have equal values.
 type delivery struct {
-	status   status
+	status status
+	// redriven is set if the record was moved back from the dead-letter list.
 	redriven bool
 	attempts uint32
 	deadline uint64 // end of the claim or delay in Unix milliseconds; 0 if the status is available
@@ -48,7 +50,7 @@ type group struct {
 	skipped     uint64   // offsets passed over since the last new record; reported with the next one
 	open        []entry  // records that were delivered but are not finished, ordered by offset
 	deadLetters []uint64 // offsets of the dead letters, ascending
-	reclaims    []owner  // for each member, the last connection that took over its claims; oldest first
+	reclaims    []owner  // for each named consumer, the last connection that took over its claims; oldest first
 }
 
 // shardView is the time and the shard's offset range at which requests are applied.

@@ -12,12 +12,14 @@ import (
 )
 
 const (
-	maxGroups        = 256 // groups per shard; must be the same on all replicas
+	maxGroups        = 256 // groups per shard; creating more fails; must be the same on all replicas
 	maxNameBytes     = 255
 	maxConsumerBytes = 128
-	maxOpen          = 10_000
-	maxDeadLetters   = 10_000
-	maxReclaims      = 256
+	// Per group: at maxOpen unacknowledged records, polls deliver no new ones. At maxDeadLetters, failed records are
+	// redelivered instead. Beyond maxReclaims, the oldest entry of group.reclaims is dropped.
+	maxOpen        = 10_000
+	maxDeadLetters = 10_000
+	maxReclaims    = 256
 
 	defaultAttempts   = 5
 	defaultVisibility = 30 * time.Second
@@ -47,5 +49,5 @@ func validateName(name string) error {
 	return nil
 }
 
-// clampMillis limits a requested claim length or delay.
+// clampMillis caps a requested claim length or delay at maxVisibility.
 func clampMillis(ms uint64) uint64 { return min(ms, uint64(maxVisibility.Milliseconds())) }

@@ -24,11 +24,11 @@ type Client struct {
 	// Connection identifies the client's connection. Newer connections have higher values.
 	Connection uint64
 	Offer      wire.Offer
-	// Reserve charges the size of records to the client's memory budget before they are claimed.
+	// Reserve charges the records' size to the client's memory budget. If it fails, the records are not claimed.
 	Reserve func(bytes int64) error
 }
 
-// Poll claims records. If there are none, it waits until the request's time is up or ctx ends.
+// Poll claims records. If there are none, it waits up to the poll's wait time or until ctx ends, and may return none.
 func (c *Coordinator) Poll(ctx context.Context, shard *stream.Shard, m *wire.GroupPoll, from *Client) ([]wire.GroupRecord, error) {
 	if err := validateName(m.Group); err != nil {
 		return nil, err
@@ -128,12 +128,11 @@ func jsonSize(r *wire.GroupRecord) int {
 	return base64.StdEncoding.EncodedLen(binarySize(r)) + len(`\u0000`)*len(r.Publisher)
 }
 
-// read returns records with the fields that the client asked for.
+// read returns records with the fields that the client asked for, and the offset at which to continue.
 func (r pollRequest) read(ctx context.Context, o stream.ReadOptions) ([]wire.GroupRecord, uint64, error) {
 	page, next, err := r.shard.Read(ctx, o)
 	if outside, ok := errors.AsType[*stream.CursorError](err); ok {
-		// Retention has just removed the records, or this broker has not read them from the database yet. Skip any
-		// removed ones.
+		// Retention has just removed the records (skip them), or this broker has not read them from the database yet.
 		return nil, min(max(o.From, outside.Available), o.End), nil
 	}
 	if err != nil || len(page) == 0 {

@@ -13,7 +13,7 @@ var machine = shardstate.Register(shardstate.MachineGroups, replace)
 // errConflict rejects a command that was derived from an outdated group.
 var errConflict = errors.New("groups: the group has changed")
 
-// The kinds of command. The values are stored.
+// The kinds of command: replace only a group's progress, or its dead letters too. The values are stored.
 const (
 	replaceProgress = 1
 	replaceAll      = 2

@@ -6,7 +6,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// readFunc returns committed records in [from, end) and the offset at which to continue. The first record may exceed maxBytes.
+// readFunc returns the committed records in a half-open offset range, and the offset at which to continue. The first
+// record may exceed maxBytes.
 type readFunc func(from, end uint64, maxRecords, maxBytes int) (records []wire.GroupRecord, next uint64, err error)
 
 // poll is one attempt to claim records.
@@ -48,8 +49,8 @@ func (g *group) poll(at shardView, p *poll) error {
 	return g.deliverNew(at, p)
 }
 
-// reclaim transfers the claims that a member made on older connections to connection o, for redelivery. Repeated calls
-// for the same connection have no effect.
+// reclaim transfers the claims that a named consumer made on older connections to the connection in o, for redelivery.
+// Repeated calls for the same connection have no effect.
 func (g *group) reclaim(o owner) {
 	if i := slices.IndexFunc(g.reclaims, func(r owner) bool { return r.member == o.member }); i >= 0 {
 		if g.reclaims[i].connection >= o.connection {
@@ -65,7 +66,8 @@ func (g *group) reclaim(o owner) {
 	}
 }
 
-// redeliver claims the open records for which due returns true. It reads each run of consecutive offsets at once.
+// redeliver claims the open records for which due returns true, or dead-letters them if they have no attempts left. It
+// reads each run of consecutive offsets at once.
 func (g *group) redeliver(at shardView, p *poll, due func(*entry) bool) error {
 	for i := range g.open {
 		if e := &g.open[i]; due(e) && e.attempts >= p.maxAttempts {
@@ -123,8 +125,8 @@ func (g *group) deliverNew(at shardView, p *poll) error {
 	return nil
 }
 
-// deliver claims a record and adds it to p, or dead-letters it if it is too large for any response. It returns false if
-// the record does not fit in this response.
+// deliver claims a record and adds it to p. A record too large for any response is dead-lettered instead, or delayed if
+// the dead-letter list is full. deliver returns false if the record does not fit in this response.
 func (g *group) deliver(at shardView, p *poll, e *entry, r *wire.GroupRecord) bool {
 	size := p.size(r)
 	switch {

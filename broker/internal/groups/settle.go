@@ -60,8 +60,7 @@ func (g *group) extend(at shardView, offset uint64, attempts uint32, ms uint64) 
 	return nil
 }
 
-// release makes a record available again without counting the delivery, because its consumer did not start to process
-// it.
+// release makes a claimed record available again without counting the delivery, because its processing never began.
 func (g *group) release(offset uint64, attempts uint32) error {
 	e := g.findClaim(offset, attempts)
 	if e == nil {
@@ -161,7 +160,7 @@ func (g *group) redrive(offset uint64) error {
 	if err := g.discard(offset); err != nil {
 		return err
 	}
-	// After a backward seek, the record may already be in g.open or may be delivered again anyway.
+	// After a backward seek, the record may be open already, or at or above g.next and so due for delivery anyway.
 	if i, open := g.search(offset); !open && offset < g.next {
 		g.open = slices.Insert(g.open, i, entry{offset, delivery{redriven: true}})
 	}

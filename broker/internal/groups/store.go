@@ -38,7 +38,7 @@ func sharedStore(shard *stream.Shard) shardstate.SharedStore {
 }
 
 // update calls decide with the current state and commits the command that it returns, retrying after a conflict. If
-// decide returns nil, update confirms that decision with a linearizable read, unless staleOK is set.
+// decide returns nil for the local state, update runs it again after a linearizable read, unless staleOK is set.
 func update(ctx context.Context, shard *stream.Shard, staleOK bool, decide func(shardstate.View, time.Time) *shardstate.Command) error {
 	if s := sharedStore(shard); s != nil {
 		return s.Transact(ctx, decide)

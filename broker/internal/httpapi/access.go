@@ -18,7 +18,7 @@ const (
 
 type principalKey struct{}
 
-// WithPrincipal marks a request as authenticated by other means than a token, such as a client certificate.
+// WithPrincipal returns a context that authenticates a request as p without a token, as for a client certificate.
 func WithPrincipal(ctx context.Context, p *auth.Principal) context.Context {
 	return context.WithValue(ctx, principalKey{}, p)
 }
@@ -66,7 +66,6 @@ func (h *handler) openRequest(ctx context.Context, abort context.CancelFunc, r *
 	return req, nil
 }
 
-// browserToken returns the token in the query or the cookie.
 func browserToken(r *http.Request) string {
 	token := r.URL.Query().Get(tokenParam)
 	if cookie, err := r.Cookie(tokenCookie); err == nil && token == "" {
@@ -91,8 +90,8 @@ func (r *request) authorize(p *auth.Principal, token string, action auth.Action)
 	return e
 }
 
-// requireSubscribeOnly rejects a token that grants more than subscribing, because proxies log URLs. An external
-// authorizer cannot list a token's permissions, so only the permissions on this stream are checked.
+// requireSubscribeOnly rejects a cookie or query token that grants more than subscribing, because proxies log URLs. An
+// external authorizer cannot list a token's permissions, so for its tokens only this stream is checked.
 func (r *request) requireSubscribeOnly() *stream.Error {
 	only := r.Principal().GrantsOnly(auth.StreamSubscribe)
 	for _, action := range []auth.Action{auth.StreamPublish, auth.StreamManage} {

@@ -10,7 +10,7 @@ import (
 
 const anyOrigin = "*"
 
-// CheckOrigin returns an error if origin is not a valid entry of an allow-list.
+// CheckOrigin returns an error unless origin is valid in a CORS allow-list: "*" or SCHEME://HOST[:PORT].
 func CheckOrigin(origin string) error {
 	u, err := url.Parse(origin)
 	if origin == anyOrigin || err == nil && u.Host != "" && strings.EqualFold(origin, u.Scheme+"://"+u.Host) && !strings.Contains(origin, "*") {
@@ -28,7 +28,8 @@ func canonicalOrigin(origin string) string {
 	return strings.TrimSuffix(origin, ":80")
 }
 
-// allowOrigins adds CORS headers for the listed origins. Only an origin that is listed by name may use cookies.
+// allowOrigins adds CORS headers for the listed origins and responds to preflight requests. An origin that matches only
+// "*" may not use cookies.
 func allowOrigins(origins []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header, origin := w.Header(), r.Header.Get("Origin")

@@ -42,7 +42,7 @@ func (c cursor) append(dst []byte) []byte {
 	return dst
 }
 
-// extend adds positions until the cursor covers n shards.
+// extend appends the given start position until the cursor covers n shards.
 func (c cursor) extend(n int, at wire.Start) cursor {
 	for len(c) < n {
 		c = append(c, at)
@@ -50,7 +50,7 @@ func (c cursor) extend(n int, at wire.Start) cursor {
 	return c
 }
 
-// parseFrom returns the positions that a from parameter lists, and the position of all other shards.
+// parseFrom parses the "from" query parameter into the positions that it lists and the position of all other shards.
 func parseFrom(from string) (listed cursor, others wire.Start, err error) {
 	switch from {
 	case "latest":

@@ -12,6 +12,7 @@
 //
 // # Concurrency
 //
-// An event stream has one goroutine, which waits for its end and then for its feeders. On the data listener, an HTTP/1
-// connection is hijacked. That frees the buffers of net/http and lets an egress lane write without waking a feeder.
+// An event stream has one goroutine, which waits for the response to end and then for its feeders. [Listener] lets an
+// event stream hijack its HTTP/1 connection. That frees the buffers of net/http and lets an egress lane write without
+// waking a feeder.
 package httpapi

@@ -56,7 +56,7 @@ func invalid(format string, args ...any) error {
 	return newError(wire.CodeInvalidRequest, "", format, args...)
 }
 
-// classify converts any error into a *stream.Error.
+// classify converts any error into a *stream.Error. It hides the text of an unknown error from the client.
 func classify(err error) *stream.Error {
 	if e, ok := errors.AsType[*stream.Error](err); ok {
 		return e
@@ -98,7 +98,7 @@ func bodyOf(err error) errorBody {
 	return body
 }
 
-// WriteError responds with an error as JSON.
+// WriteError responds with err as a JSON body, and with the matching HTTP status and Retry-After header.
 func WriteError(w http.ResponseWriter, err error) {
 	e := classify(err)
 	if e.Code == wire.CodeUnauthenticated {

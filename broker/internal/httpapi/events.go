@@ -17,8 +17,7 @@ import (
 
 const (
 	eventStreamType = "text/event-stream"
-	// reconnectDelay is the minimum delay before a client reconnects. A random jitter of up to the same length is
-	// added.
+	// reconnectDelay is the minimum reconnect delay sent to SSE clients. Jitter of up to the same length is added.
 	reconnectDelay = 500 * time.Millisecond
 	allShards      = -1
 )
@@ -28,8 +27,8 @@ type selection struct {
 	shard   int // a shard number, or allShards
 	asJSON  bool
 	from    cursor
-	others  wire.Start // start position of the shards that from does not list
-	resumed bool       // whether from came from the Last-Event-ID header
+	others  wire.Start // start position of the shards that the cursor above does not list
+	resumed bool       // whether the cursor was taken from the Last-Event-ID header
 }
 
 func parseSelection(query url.Values, lastEventID string) (sel selection, err error) {
@@ -68,7 +67,7 @@ func (h *handler) events(w http.ResponseWriter, r *http.Request, query url.Value
 
 // streamEvents serves an event stream. It returns an error only if it has not responded.
 func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selection) error {
-	ctx, abort := context.WithCancel(context.Background()) // a hijacked connection outlives its request
+	ctx, abort := context.WithCancel(context.Background()) // not r.Context(), because a hijacked connection outlives this handler
 	defer context.AfterFunc(r.Context(), abort)()
 	control := http.NewResponseController(w) // errors from control are ignored below: they mean that the connection is closed
 	_ = control.SetReadDeadline(time.Time{})
@@ -88,7 +87,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, sel selec
 	setEventHeaders(w)
 	if conn := hijack(w, r, h.writeTimeout); conn != nil {
 		f.start(conn, responseHead(w.Header()), subs, h.keepAlive)
-		go f.wait() // Service.Close waits for this goroutine, which closes the request
+		go f.wait() // Service.Close waits for this goroutine, because it closes req
 		return nil
 	}
 	f.start(&responseSink{w: w, control: control, timeout: h.writeTimeout}, nil, subs, h.keepAlive)

@@ -29,7 +29,7 @@ type gap struct {
 	To    uint64 `json:"to"`
 }
 
-// appendNotice appends an event that is not a record.
+// appendNotice appends an event that is not a record. A nil id omits the id line.
 func appendNotice(dst []byte, name string, data any, id cursor) []byte {
 	text, _ := json.Marshal(data) // cannot fail, because data contains only strings and numbers
 	dst = fmt.Appendf(dst, "event: %s\ndata: %s\n", name, text)
@@ -111,7 +111,6 @@ func (w *eventWriter) sendGap(i int, g gap) {
 	}
 }
 
-// sendEnd sends an "end" event that reports cause, and ends the response.
 func (w *eventWriter) sendEnd(cause error) {
 	if !w.lock() {
 		return

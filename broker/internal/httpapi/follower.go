@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// startWait is how long a request waits for an unavailable shard before it responds.
+	// startWait is how long a new request retries an unavailable shard. It then fails or starts without that shard.
 	startWait = 2 * time.Second
-	// resumeWait is how long an open response waits for an unavailable shard before it ends and the client reconnects.
+	// resumeWait is how long an open response retries an unavailable shard. It then ends, and the client reconnects.
 	resumeWait = 10 * time.Second
 
 	firstRetry, lastRetry = 20 * time.Millisecond, 250 * time.Millisecond
@@ -84,8 +84,8 @@ func unavailable(err error) bool {
 	return retryable(err) && classify(err).Code == wire.CodeShardUnavailable
 }
 
-// subscribe subscribes to shard i, and retries while the shard is unavailable. When resuming, it skips records that are
-// no longer retained.
+// subscribe subscribes to shard i, and retries for up to the wait duration while the shard is unavailable. When
+// resuming, it skips records that are no longer retained.
 func (f *follower) subscribe(i int, from wire.Start, resuming bool, wait time.Duration) (*service.Subscription, error) {
 	var shape stream.Shape = textShape{}
 	if f.asJSON {
@@ -118,7 +118,8 @@ func (f *follower) sleep(d time.Duration) bool {
 	}
 }
 
-// start sends head and the start event, whose id lets a client resume before it has received a record.
+// start sends head and the "start" event, and then starts a feeder for each shard. That event's id lets a client resume
+// before it has received a record.
 func (f *follower) start(to sink, head []byte, subs []*service.Subscription, keepAlive time.Duration) {
 	at := slices.Clone(f.from)
 	for i, sub := range subs {

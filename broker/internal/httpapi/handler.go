@@ -15,7 +15,7 @@ import (
 
 const (
 	streamPath = "/v1/streams/{tenant}/{namespace}/{stream}"
-	// transferTimeout limits the upload of a body.
+	// transferTimeout is how long a client has to send a request or read a response. It does not limit event streams.
 	transferTimeout = time.Minute
 )
 
@@ -41,7 +41,8 @@ var routes = map[string]map[string]operation{
 	},
 }
 
-// NewHandler returns the API's routes, without CORS. The routes set their own deadlines.
+// NewHandler returns the API's routes, without CORS. The routes set their own deadlines. An idle event stream receives
+// a comment at the keepAlive interval.
 func NewHandler(svc *service.Service, keepAlive time.Duration) http.Handler {
 	h, mux := &handler{svc, keepAlive, svc.Egress.SlowConsumerTimeout()}, http.NewServeMux()
 	for path, methods := range routes {
@@ -82,7 +83,7 @@ func (h *handler) dispatch(w http.ResponseWriter, r *http.Request, methods map[s
 	return op.serve(h, w, r, query)
 }
 
-// intParam returns a query parameter in [low, high], or fallback if it is absent.
+// intParam returns an integer query parameter, or fallback if it is absent. It rejects a value outside [low, high].
 func intParam(query url.Values, name string, fallback, low, high int) (int, error) {
 	if !query.Has(name) {
 		return fallback, nil

@@ -16,7 +16,7 @@ import (
 
 const (
 	maxHeaderBytes = 96 << 10 // large enough for the longest allowed token
-	// maxRequests limits the concurrent requests of an HTTP/2 connection.
+	// maxRequests limits the concurrent requests of an HTTP/2 connection. Further streams are refused.
 	maxRequests = 250
 )
 
@@ -28,7 +28,7 @@ type ListenerConfig struct {
 	// TLS is nil for plain HTTP.
 	TLS            *tls.Config
 	AllowedOrigins []string
-	// Admit applies the connection limits. Its context ends when the connection closes.
+	// Admit is called for each new connection, which is closed if Admit fails. The context ends with the connection.
 	Admit func(context.Context, net.Addr) error
 	// Crowded reports whether connection slots are scarce. A connection must then authenticate within HeaderTimeout.
 	Crowded                    func() bool
@@ -87,8 +87,7 @@ func (l *Listener) StopAccepting() {
 	l.server.SetKeepAlivesEnabled(false)
 }
 
-// Close waits for responses until ctx ends, and then closes the connections. Hijacked connections end with their
-// requests.
+// Close waits for responses until ctx ends, and then closes all connections except those hijacked by event streams.
 func (l *Listener) Close(ctx context.Context) {
 	if l.server.Shutdown(ctx) != nil {
 		_ = l.server.Close() // reports only that the port is already closed
@@ -116,8 +115,8 @@ func (l admittingListener) Accept() (net.Conn, error) {
 	}
 }
 
-// evictUnauthenticated closes c if it has not authenticated and connection slots are scarce, and otherwise checks again
-// later. Idle timeouts are not enough, because a client without a token could keep repeating requests.
+// evictUnauthenticated checks c every HeaderTimeout until it authenticates, and closes it if connection slots are
+// scarce. Idle timeouts are not enough, because a client without a token could keep repeating requests.
 func (l admittingListener) evictUnauthenticated(ctx context.Context, c *admittedConn) {
 	time.AfterFunc(l.cfg.HeaderTimeout, func() {
 		switch {

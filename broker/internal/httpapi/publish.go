@@ -45,7 +45,7 @@ func (h *handler) publish(w http.ResponseWriter, r *http.Request, query url.Valu
 	_ = control.SetWriteDeadline(time.Now().Add(2 * transferTimeout))
 	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // a malformed type is treated like any non-NDJSON type
 	var interrupt sync.Once
-	defer interrupt.Do(func() {}) // disables Interrupt, because control is invalid after the handler returns
+	defer interrupt.Do(func() {}) // disables req.Interrupt, because control is invalid after the handler returns
 	var key []byte
 	if query.Has("key") {
 		key = []byte(query.Get("key"))
@@ -114,7 +114,7 @@ func (h *handler) admitPublish(req *request, p *service.Publish) (stream.Place, 
 	if err != nil {
 		return nil, service.AsError(err)
 	}
-	// Pin the shard count, or a relay's upstream could write to a different shard than the response reports.
+	// Pin the shard count. Otherwise a relay's upstream could write to a different shard than the response reports.
 	p.Pin = service.Pin{Shards: uint32(len(st.Places())), Routing: st.Routing}
 	place, e := req.Admit(p, []byte(req.name.Tenant), []byte(req.name.Namespace), []byte(req.name.Stream))
 	if e != nil {

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// record is the JSON form of a record. A byte string is either text or base64, never both.
+// record is the JSON form of a record. The key, the payload and each header value are either text or base64.
 type record struct {
 	Shard         uint32    `json:"shard"`
 	Offset        uint64    `json:"offset"`

@@ -14,12 +14,11 @@ import (
 )
 
 const (
-	// spliceBytes is the buffer size at which rewriteIDs writes its output, which long ids can make much larger than
-	// its input.
+	// spliceBytes is the size at which rewriteIDs flushes its output, because long ids can greatly enlarge a write.
 	spliceBytes = 64 << 10
 	// maxOffsetBytes is the length of the largest offset and a comma.
 	maxOffsetBytes = 21
-	// endGrace is how long a subscriber whose access was revoked has to read the "end" event before it is disconnected.
+	// endGrace is how long a subscriber that was stopped, as after a revocation, has to read the "end" event.
 	endGrace = time.Second
 )
 
@@ -44,7 +43,7 @@ func (s *shardWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TryWriteAll writes b, which contains whole events, only if that takes one non-blocking write.
+// TryWriteAll writes b, which contains whole events, in one non-blocking write, or else returns quic.ErrWouldBlock.
 func (s *shardWriter) TryWriteAll(b []byte) error {
 	w := s.out
 	if !w.tryLock() {
@@ -105,7 +104,7 @@ func (s *shardWriter) rewriteIDs(b []byte) error {
 	return w.write(out)
 }
 
-// addDigits continues the decimal number n with the digits in b.
+// addDigits appends the digits in b to the decimal number n. It ignores other bytes.
 func addDigits(n uint64, b []byte) uint64 {
 	for _, c := range b {
 		if '0' <= c && c <= '9' {
@@ -115,8 +114,8 @@ func addDigits(n uint64, b []byte) uint64 {
 	return n
 }
 
-// SetWriteDeadline ignores future deadlines, and treats a past deadline as a request to abort the response. The sink
-// applies the slow-consumer timeout instead, because time spent waiting for another shard's event must not count.
+// SetWriteDeadline ignores future deadlines. A past deadline aborts the response after endGrace. The sink applies the
+// slow-consumer timeout instead, because time spent waiting for another shard's event must not count.
 func (s *shardWriter) SetWriteDeadline(t time.Time) error {
 	if time.Until(t) < 0 {
 		time.AfterFunc(endGrace, s.out.abort)

@@ -31,7 +31,7 @@ type connSink struct {
 	timeout time.Duration
 }
 
-// hijack takes over the request's connection. It returns nil for HTTP/2, or if Listener did not accept the connection.
+// hijack takes over the request's connection. It returns nil for HTTP/2, or if the request did not come via Listener.
 func hijack(w http.ResponseWriter, r *http.Request, timeout time.Duration) *connSink {
 	conn, ok := r.Context().Value(connKey{}).(*admittedConn)
 	if !ok {
@@ -73,7 +73,7 @@ func (s *connSink) wait(ctx context.Context) {
 	_ = s.conn.Close() // releases the connection's slot
 }
 
-// responseSink writes through net/http.
+// responseSink writes through net/http when the connection cannot be hijacked.
 type responseSink struct {
 	w        http.ResponseWriter
 	control  *http.ResponseController // its deadline methods fail only on a closed connection

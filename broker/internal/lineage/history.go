@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// MaxTerms is the number of most recent terms that a history retains.
+// MaxTerms is the number of most recent terms in an encoded history. Older terms are dropped and become unknown.
 const MaxTerms = 1024
 
 // Term is the run of entries that one leader appended.
@@ -25,7 +25,7 @@ type History struct {
 	Last uint64
 }
 
-// At returns the term of an entry, or false if it is unknown.
+// At returns the term of the entry at an index. It returns false if the history does not cover that index.
 func (h History) At(index uint64) (Term, bool) {
 	terms := h.termsThrough(index)
 	if len(terms) == 0 || index > h.Last {

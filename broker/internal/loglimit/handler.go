@@ -10,7 +10,7 @@ import (
 const (
 	maxLinesPerWindow = 20
 	windowLength      = time.Minute
-	// maxMessages limits the tracked messages. It exceeds the number of distinct log messages in the program.
+	// maxMessages is the number of tracked messages at which all windows are reset. The program has fewer messages.
 	maxMessages = 1000
 )
 

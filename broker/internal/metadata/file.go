@@ -71,7 +71,7 @@ func (f *File) Lookup(name catalog.Name) *catalog.Entry {
 	return &deleting
 }
 
-// applyChange runs apply under mu, after any deletion of the stream has finished.
+// applyChange waits for any deletion of the stream, runs apply under mu, and on success reports the stream as changed.
 func (f *File) applyChange(ctx context.Context, name catalog.Name, apply func() error) error {
 	f.mu.Lock()
 	for d := f.deletions[name]; d != nil; d = f.deletions[name] {

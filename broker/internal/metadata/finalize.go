@@ -5,7 +5,7 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 )
 
-// Finalize stores v as a standalone broker's format version and then enables it. It never lowers the version.
+// Finalize stores v as a standalone broker's format version and enables that version's formats. It never downgrades.
 func (f *File) Finalize(v capability.Version) error {
 	if err := f.catalog.Finalize(int(v)); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// deleteWait limits how long Delete waits for the tombstone.
+// deleteWait limits Delete's wait for the tombstone. Delete then returns a retryable error, and the deletion continues.
 const deleteWait = 10 * time.Second
 
 var errBootstrapping = &cluster.Error{Code: cluster.CodeNoLeader, Message: "this broker is starting and has no catalog yet", Retry: true}
@@ -157,7 +157,8 @@ func (s *Raft) ReserveOffsets(n catalog.Name, shard uint32, upTo uint64) (uint64
 	return e.Reserved[shard], nil
 }
 
-// proposeAssignment proposes the shard assignment that cmd computes. It retries if the membership changed meanwhile.
+// proposeAssignment proposes the command that cmd builds from the current cluster view. It tries up to three times if
+// the catalog rejects the shard assignment, as after a membership change.
 func (s *Raft) proposeAssignment(ctx context.Context, cmd func(placement.View) catalog.Command) (r catalog.Result, err error) {
 	const attempts = 3
 	for range attempts {

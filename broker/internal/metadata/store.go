@@ -23,7 +23,7 @@ type Store interface {
 	Create(ctx context.Context, cmd catalog.CreateStream) (e *catalog.Entry, created bool, err error)
 	// Update changes a stream's settings or owner.
 	Update(ctx context.Context, name catalog.Name, change catalog.Change) (*catalog.Entry, error)
-	// Delete marks a stream as Deleting and waits for its tombstone.
+	// Delete marks a stream as Deleting, provided that it meets the condition, and waits for its tombstone.
 	Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error
 	// ReportEnds records the final offsets of sealed shards.
 	ReportEnds(ctx context.Context, e *catalog.Entry, ends []catalog.ShardEnd) error

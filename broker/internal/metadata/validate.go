@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 )
 
-// checkChange rejects adding shards to a RejectNew stream if that would reduce each shard's share of the size limit.
+// checkChange rejects adding shards to a stream that rejects records when full, if the per-shard limit would shrink.
 func checkChange(spec *catalog.StreamSpec, c catalog.Change) error {
 	retention := spec.Retention
 	if c.Retention != nil {

@@ -21,7 +21,7 @@ func (s *session) authenticate(m *wire.Auth) error {
 		return &fatalError{e}
 	}
 	s.Offer = m.Offer()
-	if s.conn.IsPeer() || s.alwaysProxied() { // these features send advertised addresses, which such a client cannot use
+	if s.conn.IsPeer() || s.alwaysProxied() { // these features send brokers' client addresses, which peers and proxied clients cannot use
 		s.Offer.Flags &^= wire.FlagAckOwner
 		s.Offer.Features &^= wire.FeatureShardMoved
 	}

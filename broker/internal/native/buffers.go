@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/broker/wire/frameio"
 )
 
-// A frame's buffer starts at firstBytes and grows by the factor growBy whenever it is full.
+// A frame's buffer starts at firstBytes and grows by the factor growBy, so a declared length alone allocates little.
 const firstBytes, growBy = service.UncountedFrame, 8
 
 // readPayload reads a frame within the tenant's and the broker's budgets. The caller must free buf even after an error.

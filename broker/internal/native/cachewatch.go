@@ -30,7 +30,7 @@ type watchWriter struct {
 // Preamble implements egress.Framer.
 func (w *watchWriter) Preamble() ([]byte, error) { return w.watch.NextPage(w.Context()) }
 
-// LastFrame implements egress.Framer. It avoids resets, which some clients mistake for a clean end.
+// LastFrame implements egress.Framer. It prefers a message to a stream reset, which some clients take for a clean end.
 func (w *watchWriter) LastFrame(e stream.End) wire.Message {
 	switch r := e.Reason; {
 	case r == stream.EndLagged || r == stream.EndTooOld:

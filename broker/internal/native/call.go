@@ -29,7 +29,7 @@ func (s *session) responseContext() context.Context {
 	return s.conn.Context()
 }
 
-// admitCall admits c and reports whether the caller must serve it. If it returns false, it has already responded.
+// admitCall admits c and reports whether the caller must serve the call. If not, admitCall has handled the response.
 func (s *session) admitCall(c *service.Call, pending *service.Batches) bool {
 	response, err := c.Admit(pending)
 	switch {
@@ -91,7 +91,7 @@ func (s *session) respondVia(run func(func()), c *service.Call, m wire.Message) 
 	}
 }
 
-// sendResponse writes an encoded response. It returns an error if too many large responses are unread.
+// sendResponse writes an encoded response. If too many large responses are unread, it returns an error instead.
 func (s *session) sendResponse(frame []byte) *stream.Error {
 	if n := int64(len(frame)); n > service.RequestOverhead {
 		if e := s.ReserveResponse(n); e != nil {

@@ -14,7 +14,7 @@ type handler struct {
 // handlers maps the message type of each request that can follow auth to its handler.
 var handlers = map[string]handler{}
 
-// The feature bits that every broker advertises. init adds the bits of the shard requests.
+// The feature bits that every broker advertises. The init function adds the bits of the shard requests.
 var (
 	features = wire.ClusterFeatures | wire.IdempotentFeatures | wire.FeaturePublishPipeline | wire.FeatureStreamPublishWindow |
 		wire.FeatureAckOnCommit | wire.FeatureSubscribeQueue | wire.FeatureCacheShards | wire.FeatureCacheWatch | wire.FeatureCacheWatchRetained

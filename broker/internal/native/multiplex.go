@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// maxMultiplexed limits the multiplexed streams of a connection. A client needs one stream, and a second while it
-	// replaces the first.
+	// maxMultiplexed limits the multiplexed streams of a connection. Further ones are rejected as overloaded. A client
+	// needs one stream, and a second while it replaces the first.
 	maxMultiplexed = 4
-	// maxIdleWorkers limits the idle worker goroutines of all streams. Reusing a worker avoids growing a new stack.
+	// maxIdleWorkers limits the broker's idle workers; any others exit. Reusing a worker avoids growing a new stack.
 	maxIdleWorkers = 1024
-	// multiplexLeaderWait limits a multiplexed request's wait for a leader. It is short, because the client can retry at
-	// another broker and this broker may be partitioned.
+	// multiplexLeaderWait is how long a multiplexed request waits for a leader before it fails. It is short, because
+	// the client can retry at another broker and this broker may be partitioned.
 	multiplexLeaderWait = time.Second
 	// Once a batch has busyBatch calls, the stream's read buffer grows to busyReadBuffer, which allows larger batches.
 	busyBatch, busyReadBuffer = 4, 32 << 10
@@ -37,7 +37,7 @@ type multiplexer struct {
 	polls map[uint64]context.CancelFunc // long polls in flight, by ID
 }
 
-// multiplex takes over the stream's read loop. It responds to every request that it has started before it returns, so
+// multiplex takes over the stream's read loop. Before it returns, it responds to every request that it has started, so
 // a client that receives a final error knows that its remaining requests had no effect.
 func (s *session) multiplex(*wire.Multiplex) error {
 	defer s.conn.multiplexed.Add(-1)
@@ -59,7 +59,7 @@ func (s *session) multiplex(*wire.Multiplex) error {
 		if err != nil {
 			return s.headerError(h, err)
 		}
-		if len(x.batches) == 0 { // never wait for capacity while unstarted batches would be delayed by it
+		if len(x.batches) == 0 { // waiting for capacity would delay the unstarted batches
 			s.out.awaitCapacity()
 		}
 		if err := x.serveFrame(polls, h); err != nil {
@@ -155,7 +155,6 @@ func (x *multiplexer) runBatch(calls []*service.Call) {
 	})
 }
 
-// dispatch runs job on an idle worker, or on a new one.
 func (x *multiplexer) dispatch(job func()) {
 	select {
 	case x.idle <- job:

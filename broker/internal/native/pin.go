@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// catchUpWait limits how long a session waits for shards that its client learned of from another broker.
+// catchUpWait is how long pin_shards blocks its stream while this broker has fewer shards than the client declared.
 const catchUpWait = time.Second
 
 // pin is the shard count that the client used to group its keys into batches, as declared by pin_shards.
@@ -68,7 +68,7 @@ func (s *session) pinShards(m *wire.PinShards) error {
 	return nil
 }
 
-// awaitPinnedShards waits briefly until the stream has the pinned shard count, and returns the result of Publishable.
+// awaitPinnedShards waits up to catchUpWait until the pin fits the stream, and returns the result of Publishable.
 func (s *session) awaitPinnedShards(name stream.Name) *stream.Stream {
 	s.svc.RefreshShards(name)
 	ctx, cancel := context.WithTimeout(s.conn.Context(), catchUpWait)

@@ -27,7 +27,7 @@ type publish struct {
 	service.Publish
 	session  *session
 	form     ackForm
-	id       uint64 // the request ID
+	id       uint64 // the client's request ID, which the response repeats
 	received time.Time
 	ticket   uint64          // position in the order of acknowledgements, or 0 if they are unordered
 	frame    *bufpool.Buffer // buffer that contains the records; nil for a JSON publish

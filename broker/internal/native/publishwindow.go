@@ -2,11 +2,12 @@ package native
 
 import "felix.dev/felix/broker/wire"
 
-// publishWindow is how many publishes a pipelining client may leave unacknowledged on one stream.
+// publishWindow is how many publishes a pipelining client may have in flight on a stream before the broker stops
+// reading.
 const publishWindow = 256
 
-// ackOrder delays acknowledgements until all earlier publishes are acknowledged. The window limits the number of
-// delayed acknowledgements. responseWriter.mu guards released and early.
+// ackOrder delays each acknowledgement until all earlier publishes are acknowledged. The early map holds the delayed
+// frames by ticket, and publishWindow limits their number. responseWriter.mu guards the fields released and early.
 type ackOrder struct {
 	issued, released uint64 // sequence numbers (tickets) of the last publish received and the last acknowledged
 	early            map[uint64][]byte

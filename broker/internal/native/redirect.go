@@ -25,7 +25,7 @@ func (s *session) alwaysProxied() bool {
 	return s.conn.Protocol.AlwaysProxy && proxy != nil && !s.conn.IsPeer() && !s.Offer.FeaturesHi.Has(wire.FeatureHiProxy) && proxy.Available()
 }
 
-// addrOf returns the address at which the client can find a broker.
+// addrOf returns a broker's peer address if the client is a peer broker, and otherwise its advertised address.
 func (s *session) addrOf(node, advertised string) string {
 	if s.conn.IsPeer() {
 		return transport.PeerAddr(node)

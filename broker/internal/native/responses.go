@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// responseStream is the sending side of a control stream.
+// responseStream is the sending side of a control stream, which is a client's bidirectional request stream.
 type responseStream interface {
 	io.WriteCloser
 	CancelWrite(quic.StreamErrorCode)
@@ -33,8 +33,8 @@ const (
 // stream discards everything.
 type responseWriter struct {
 	out          responseStream
-	limit        int           // maximum value of unacked
-	timeout      time.Duration // time limit of one Write
+	limit        int           // value of unacked at which awaitCapacity blocks
+	timeout      time.Duration // time limit of one Write; when it passes, onTimeout is called and the writer fails
 	totalUnacked *atomic.Int64 // sum of unacked over all streams
 	flush        func()        // writePending as a function value, stored to avoid an allocation
 	onTimeout    func()
@@ -101,7 +101,6 @@ func (w *responseWriter) ack(ack *wire.Ack) {
 	w.ackQueued()
 }
 
-// ackMessage queues a reserved acknowledgement as a JSON message.
 func (w *responseWriter) ackMessage(m wire.Message) {
 	if w == nil {
 		return

@@ -23,14 +23,13 @@ const (
 
 var errNotFelix = errors.New("server: not a felix stream")
 
-// requestStream is the receiving side of a client's stream.
 type requestStream interface {
 	io.Reader
 	CancelRead(quic.StreamErrorCode)
 }
 
-// session reads and serves one client stream on the goroutine that calls run. Other goroutines may use only svc, conn,
-// out and Offer, which are constant after authentication.
+// session reads and serves one client stream on the goroutine that calls run. Other goroutines may use only the fields
+// svc, conn, out and Offer, which are constant after authentication.
 type session struct {
 	service.Session
 	svc    *service.Service

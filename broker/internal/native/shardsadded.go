@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fixedSubscriber identifies a client that reads a stream and assumes a fixed shard count. Such a client may spread
-// its subscriptions over several connections.
+// fixedSubscriber identifies a client that assumes a fixed shard count for a stream. Such a client may spread its
+// subscriptions over several connections.
 type fixedSubscriber struct {
 	stream        stream.Name
 	host, subject string
@@ -38,7 +38,6 @@ func (f *fixedSubscriptions) add(key fixedSubscription, delta int) {
 	}
 }
 
-// readsAll reports whether a client subscribes to each of the shards.
 func (f *fixedSubscriptions) readsAll(client fixedSubscriber, shards []uint32) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -50,7 +49,6 @@ func (f *fixedSubscriptions) readsAll(client fixedSubscriber, shards []uint32) b
 	return true
 }
 
-// localShards returns the shards of st that this broker serves.
 func localShards(st *stream.Stream) (shards []uint32) {
 	for i, p := range st.Places() {
 		if shard, _ := p.Here(); shard != nil {
@@ -60,9 +58,9 @@ func localShards(st *stream.Stream) (shards []uint32) {
 	return shards
 }
 
-// endOnAddedShards ends sub with an error when shards are added, if the client would otherwise silently miss their
-// records. One error is enough, so only the client's subscription to shard 0 ends. A client that does not read all of
-// this broker's shards has selected its shards deliberately, so its subscriptions continue.
+// endOnAddedShards ends sub with an error when shards are added, if the client does not support resharding and would
+// silently miss their records. One error is enough, so only its subscription to shard 0 ends. A client that does not
+// read all of this broker's shards has selected its shards deliberately, so its subscriptions continue.
 func (s *session) endOnAddedShards(st *stream.Stream, sub *stream.Subscription) (stop func()) {
 	svc, fixed := s.svc, &s.conn.Protocol.fixed // the callbacks outlive the session, so they must not reference s
 	if svc.Watch == nil || s.Offer.FeaturesHi.Has(wire.FeatureHiResharding) {

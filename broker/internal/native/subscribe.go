@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// maxQueueCapacity is the largest lag limit, in batches, that a subscriber can request.
+// maxQueueCapacity is the largest lag limit, in batches, that a subscriber can get. Larger requests are reduced to it.
 const maxQueueCapacity = 4096
 
 func (s *session) subscribe(m *wire.Subscribe) error { return s.startSubscription(m, nil) }

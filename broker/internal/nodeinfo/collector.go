@@ -21,7 +21,7 @@ type Collector struct {
 	probe   func() admin.BrokerFacts
 	started time.Time
 
-	clients    atomic.Pointer[clientSources] // source of connection and load statistics; nil until SetServer
+	clients    atomic.Pointer[clientSources] // source of connection and load statistics; nil until SetServer is called
 	lastSample atomic.Pointer[sample]
 	stop, done chan struct{} // channels that stop the sampling goroutine and report its exit; nil before Start
 }
@@ -48,7 +48,7 @@ func (c *Collector) SetServer(s *server.Server, e *egress.Engine) {
 	c.clients.Store(&clientSources{s, e})
 }
 
-// Start samples periodically until Stop.
+// Start calls Sample in the background, immediately and then every sampleInterval, until Stop is called.
 func (c *Collector) Start() {
 	c.stop, c.done = make(chan struct{}), make(chan struct{})
 	go func() {
@@ -78,7 +78,7 @@ func (c *Collector) Stop() {
 	}
 }
 
-// Sample refreshes the sampled values.
+// Sample calls the probe and measures the subscriber queues, for use by later reports. It may block.
 func (c *Collector) Sample() {
 	c.lastSample.Store(&sample{info: c.probe(), queueFill: c.queueFill()})
 }
@@ -115,7 +115,7 @@ func (c *Collector) Report() admin.BrokerFacts {
 	return out
 }
 
-// Encode returns the report in the form that peers exchange.
+// Encode returns the report as the JSON that peers exchange, or nil if it cannot be encoded.
 func (c *Collector) Encode() json.RawMessage {
 	data, err := json.Marshal(c.Report())
 	if err != nil {

@@ -10,8 +10,7 @@ type Signal struct {
 	next chan struct{}
 }
 
-// Next returns a channel that the next Notify closes. To avoid missing a change, call Next before reading the shared
-// state.
+// Next returns a channel that the next Notify closes. Call it before reading the shared state, so no change is missed.
 func (s *Signal) Next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

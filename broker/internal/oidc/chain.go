@@ -38,7 +38,8 @@ func (c chain) VerifyBearer(ctx context.Context, token string) (*auth.Principal,
 	return p, refineRejection(err, mismatch)
 }
 
-// findIssuer returns the first issuer that the token's unverified claims match, or else the reason that none does.
+// findIssuer returns the first issuer that the token's unverified claims match, or else the reason that none does. The
+// reason is empty for a malformed token or one that Felix issued.
 func (c chain) findIssuer(token string, acceptTenant func(string) bool) (*Issuer, auth.Reason) {
 	claims, ok := auth.Peek(token)
 	if !ok || claims.Issuer == auth.Issuer {
@@ -63,8 +64,8 @@ func unverifiedClaims(token string) map[string]any {
 	return claims
 }
 
-// refineRejection returns an error with the reason mismatch if err only shows that the next verifier did not recognize
-// the token. Otherwise it returns err.
+// refineRejection replaces err with the more specific reason in mismatch, if err shows only that the next verifier did
+// not recognize the token. Otherwise it returns err.
 func refineRejection(err error, mismatch auth.Reason) error {
 	e, ok := errors.AsType[*auth.Error](err)
 	if ok && mismatch != "" && slices.Contains([]auth.Reason{auth.ReasonUnknownTenant, auth.ReasonAlgorithm, auth.ReasonSignature}, e.Reason) {

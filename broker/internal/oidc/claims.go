@@ -11,7 +11,7 @@ import (
 )
 
 // claim returns a claim's value, or nil. Dots in the name select nested objects unless they are part of a key, as in
-// "kubernetes.io.namespace".
+// "kubernetes.io.namespace", which selects "namespace" in the object "kubernetes.io".
 func claim(claims map[string]any, name string) any {
 	if v, ok := claims[name]; ok {
 		if name != "scope" && name != "scp" {

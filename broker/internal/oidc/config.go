@@ -19,10 +19,10 @@ type Issuer struct {
 	Issuer string `json:"issuer,omitempty"`
 	// Audiences lists the accepted values of the audience claim. Required.
 	Audiences []string `json:"audiences,omitempty"`
-	// JWKSURL is the URL of the issuer's keys. If unset, it is discovered.
+	// JWKSURL is the URL of the issuer's keys. If unset, it is read from the issuer's OpenID discovery document.
 	JWKSURL string `json:"jwks_url,omitempty"`
-	// CA contains the PEM certificates that verify the issuer. CAFile reads them from a file. Defaults to the system
-	// roots.
+	// CA contains the PEM certificates that verify the issuer's TLS certificate. CAFile reads them from a file instead.
+	// If neither is set, the system roots are used.
 	CA     string `json:"ca,omitempty"`
 	CAFile string `json:"ca_file,omitempty"`
 	// SubjectClaim names the claim that identifies the client. Defaults to sub.

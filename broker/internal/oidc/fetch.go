@@ -71,8 +71,8 @@ func (e endpoint) newClient() (*http.Client, error) {
 	}, nil
 }
 
-// checkReferral validates the URL to, which the server at from supplied. It rejects a downgrade from HTTPS, even on
-// loopback.
+// checkReferral validates a URL that a server supplied in a redirect or discovery document. If that server's own URL
+// (the from parameter) uses HTTPS, the supplied URL must too, even on loopback.
 func checkReferral(field, from, to string) error {
 	if strings.HasPrefix(from, "https:") && !strings.HasPrefix(to, "https:") {
 		return fmt.Errorf("%s %q must be an HTTPS URL", field, to)

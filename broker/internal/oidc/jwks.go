@@ -29,8 +29,8 @@ type skippedKey struct {
 	expected   bool // the key is meant for another purpose, such as encryption, so skipping it is normal
 }
 
-// parseKeys returns the usable keys of a JWK set and skips the others, as RFC 7517 requires. It describes at most
-// auth.MaxKeys skipped keys.
+// parseKeys returns the usable keys of a JWK set and skips the others, as RFC 7517 requires. It fails unless there are
+// 1 to auth.MaxKeys usable keys, and describes at most that many skipped keys.
 func parseKeys(body []byte) (keys []key, skipped []skippedKey, err error) {
 	var doc struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -63,8 +63,7 @@ func parseKey(raw json.RawMessage) (key, error) {
 	if err := json.Unmarshal(raw, &members); err != nil {
 		return key{}, err
 	}
-	// Remove the X.509 fields. Verification does not need them, and go-jose rejects a key if the issuer misencodes
-	// them.
+	// Remove the X.509 fields, which verification does not need, because go-jose rejects a key that misencodes them.
 	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
 		delete(members, name)
 	}

@@ -11,17 +11,16 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// refreshWait limits how long a token with an unknown key waits for a fetch.
+// refreshWait is how long a token with an unknown key waits for a fetch. Verification then fails with a retryable
+// error.
 const refreshWait = 5 * time.Second
 
-// keySet caches the keys of one endpoint.
 type keySet struct {
 	endpoint
 	state atomic.Pointer[keyState]
-	// nextFetch is closed when the next fetch to start has finished. A fetch that is already running may miss a new
-	// key.
+	// nextFetch is closed after the next fetch that has yet to start. A running fetch may miss a new key.
 	nextFetch     atomic.Pointer[chan struct{}]
-	fetchRequests chan struct{} // wakes run to fetch early; capacity 1
+	fetchRequests chan struct{} // wakes keySet.run to fetch early; capacity 1
 }
 
 type keyState struct {

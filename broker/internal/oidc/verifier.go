@@ -29,9 +29,9 @@ type Config struct {
 	Interval time.Duration
 	// MinInterval is the minimum time between two fetches from one issuer. Defaults to 2s.
 	MinInterval time.Duration
-	// Now defaults to time.Now.
+	// Now is the clock for checking a token's validity period. Defaults to time.Now.
 	Now func() time.Time
-	// Log is required.
+	// Log receives failed fetches and skipped keys. Required.
 	Log *slog.Logger
 }
 

@@ -8,7 +8,8 @@ import (
 	"felix.dev/felix/broker/internal/datadir"
 )
 
-// These timeouts limit how long a caller waits for a stored change to take effect. The change itself is not undone.
+// These timeouts limit how long Create and Update wait for every shard to be served, in a cluster and outside one
+// (where a shard may wait for PostgreSQL). After the timeout the call still succeeds, because the change is stored.
 const (
 	clusterWait  = 10 * time.Second
 	databaseWait = 5 * time.Second
@@ -28,12 +29,12 @@ func (r *Registry) runChange(ctx context.Context, do func(context.Context) error
 	return do(ctx)
 }
 
-// Create creates a stream and waits until it is usable. Repeating a request succeeds with created false.
+// Create creates a stream and waits a limited time until it is usable. A repeated request returns created == false.
 func (r *Registry) Create(ctx context.Context, owner catalog.Owner, spec catalog.StreamSpec, requestID string) (s *Stream, created bool, err error) {
 	return r.CreateFrom(ctx, catalog.CreateStream{Spec: spec, Owner: owner, RequestID: requestID})
 }
 
-// CreateFrom is Create with all the options of the command.
+// CreateFrom is like Create, but takes a whole catalog command and so supports all of its options.
 func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s *Stream, created bool, err error) {
 	spec := cmd.Spec.Normalized()
 	cmd.Spec = spec
@@ -58,7 +59,7 @@ func (r *Registry) CreateFrom(ctx context.Context, cmd catalog.CreateStream) (s 
 	return s, created, err
 }
 
-// Update changes a stream and waits until the change is in effect.
+// Update changes a stream's settings or owner, and waits a limited time until the change is in effect.
 func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog.Change) (s *Stream, err error) {
 	err = r.runChange(ctx, func(ctx context.Context) error {
 		e, err := r.cfg.Store.Update(ctx, name, change)
@@ -70,7 +71,8 @@ func (r *Registry) Update(ctx context.Context, name catalog.Name, change catalog
 	return s, err
 }
 
-// Delete deletes a stream. Its data is removed once its subscribers have finished.
+// Delete deletes a stream if it meets the condition. Its data is removed once its subscribers have finished, or after
+// deleteGrace.
 func (r *Registry) Delete(ctx context.Context, name catalog.Name, only catalog.Condition) error {
 	return r.runChange(ctx, func(ctx context.Context) error {
 		err := r.cfg.Store.Delete(ctx, name, only)

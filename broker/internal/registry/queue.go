@@ -13,8 +13,7 @@ import (
 const (
 	maxWorkers = 32
 
-	// A failed reconcile is retried after retryInterval, or after slowRetryInterval once it has failed fastRetries
-	// times in a row.
+	// A failed reconcile is retried after retryInterval, or after slowRetryInterval beyond fastRetries failures.
 	retryInterval     = time.Second
 	slowRetryInterval = 5 * time.Second
 	fastRetries       = 30

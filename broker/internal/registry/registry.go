@@ -22,7 +22,7 @@ import (
 // closeConcurrency limits how many streams flush their logs at a time during shutdown.
 const closeConcurrency = 8
 
-// ErrClosed rejects changes during shutdown.
+// ErrClosed is returned for changes and reconciles once Drain has been called.
 var ErrClosed = errors.New("broker: shutting down, changes are rejected")
 
 // Config configures a Registry.
@@ -34,9 +34,9 @@ type Config struct {
 	Cluster Cluster
 	// Brokers, if set, returns the brokers that clients can connect to.
 	Brokers func() []wire.Broker
-	// DiskFull reports whether only reserved disk space is left.
+	// DiskFull reports whether only reserved disk space is left. While it does, creating a stream fails.
 	DiskFull func() bool
-	// Routes is notified by the backends when the route of a shard may have changed.
+	// Routes is notified by the backends and the registry when the route of a shard may have changed.
 	Routes *notify.Signal
 	Log    *slog.Logger
 }
@@ -49,8 +49,7 @@ type Cluster interface {
 	ClientAddr(node string) string
 	// ShardLost reports whether a shard's only copy is permanently lost.
 	ShardLost(key route.Key) bool
-	// Propagate waits until the reachable brokers have applied every catalog change that this broker has, or until ctx
-	// ends.
+	// Propagate waits until the reachable brokers have caught up with this broker's catalog, or until ctx ends.
 	Propagate(ctx context.Context)
 }
 
@@ -137,7 +136,7 @@ func (r *Registry) Sync(ctx context.Context) error {
 // Requeue schedules a reconcile of a stream. It must not be called before Start.
 func (r *Registry) Requeue(name catalog.Name) { r.queue.add(name) }
 
-// Reconcile reconciles a stream and returns the result.
+// Reconcile queues a reconcile of a stream, waits for it and returns its error. It blocks until Start is called.
 func (r *Registry) Reconcile(ctx context.Context, name catalog.Name) error {
 	if err := r.awaitStart(ctx); err != nil {
 		return err

@@ -18,11 +18,11 @@ type Stream struct {
 	Rejection *stream.Error
 
 	backend backend.Stream   // nil if the stream has not been reconciled yet
-	serving *stream.Stream   // the stream as the server uses it; nil if Rejection is set
+	serving *stream.Stream   // the stream as package service uses it; nil if Rejection is set
 	problem *backend.Problem // reason that the whole stream is unavailable, or nil
 }
 
-// Status describes a shard.
+// Status returns a shard's state on this broker, or only the problem if the whole stream is unavailable.
 func (s *Stream) Status(shard int) backend.Status {
 	if s.backend == nil || s.problem != nil {
 		return backend.Status{Problem: s.problem}
@@ -30,7 +30,7 @@ func (s *Stream) Status(shard int) backend.Status {
 	return s.backend.Status(shard)
 }
 
-// LocalShards yields the shards that are open on this broker, by number.
+// LocalShards yields the index and the value of each shard that is open on this broker.
 func (s *Stream) LocalShards() iter.Seq2[int, *backend.Shard] {
 	return func(yield func(int, *backend.Shard) bool) {
 		for i := range int(s.Entry.Spec.Shards) {
@@ -62,8 +62,8 @@ func (s *Stream) setHandles(handles []stream.Place) {
 	}
 }
 
-// serveDirectly serves the stream through the backend's handles, without forwarding. If a shard has no handle, clients
-// receive configureErr.
+// serveDirectly serves the stream through the backend's handles, without forwarding. If a shard has no handle, the
+// stream is rejected with configureErr, unless that shard was just added.
 func (s *Stream) serveDirectly(configureErr error) {
 	handles := make([]stream.Place, s.Entry.Spec.Shards)
 	for i := range handles {

@@ -79,7 +79,7 @@ func (r *Registry) Watch(name stream.Name, changed func(*stream.Stream)) (stop f
 	return r.watchers.watch(name, changed)
 }
 
-// Status returns the status of the shard with a routing key. It works only in a cluster.
+// Status returns the status of the shard that key identifies. Outside a cluster it reports every shard as gone.
 func (r *Registry) Status(key route.Key) backend.Status {
 	v, _ := r.byIncarnation.Load(key.Incarnation)
 	s, ok := v.(*Stream)

@@ -35,7 +35,7 @@ func (ws *streamWatchers) watch(name stream.Name, changed func(*stream.Stream)) 
 	}
 }
 
-// notifyReplaced notifies the watchers that the registry now serves next instead of previous, which may be nil.
+// notifyReplaced calls the stream's watchers if next is served and differs from previous, which may be nil.
 func (ws *streamWatchers) notifyReplaced(previous, next *Stream) {
 	if next.serving == nil || previous != nil && previous.serving == next.serving {
 		return

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// authorizerTimeout limits one call to an external authorizer.
+	// authorizerTimeout limits one call to an external authorizer. A request then fails with a retryable error.
 	authorizerTimeout = 5 * time.Second
 	// authorizerBackoff is how long a session rejects requests after a call to the external authorizer has failed.
 	authorizerBackoff = time.Second
@@ -27,7 +27,7 @@ func authStream(t *wire.Target) auth.Stream {
 	return auth.Stream{Tenant: t.Tenant, Namespace: t.Namespace, Name: t.Name}
 }
 
-// readAction returns the permission to subscribe to a stream or watch a cache.
+// readAction returns the action that subscribing to the stream t, or watching the cache t, requires.
 func readAction(t *wire.Target) auth.Action {
 	if t.Cache {
 		return auth.CacheRead
@@ -35,7 +35,6 @@ func readAction(t *wire.Target) auth.Action {
 	return auth.StreamSubscribe
 }
 
-// decideTarget decides whether p may perform action on t, which is a stream, a consumer group or a cache key.
 func decideTarget(ctx context.Context, p *auth.Principal, action auth.Action, t *wire.Target) (auth.Decision, error) {
 	switch {
 	case t.Cache:

@@ -43,7 +43,7 @@ func (b *Budget) tryLocked(n int64) bool {
 
 func (b *Budget) fits(n int64) bool { return b.used == 0 || b.used+n <= b.limit }
 
-// acquire acquires n bytes, blocking for as long as wait allows. It reports whether it succeeded.
+// acquire acquires n bytes, blocking for at most the time left in the wait budget. It reports whether it succeeded.
 func (b *Budget) acquire(n int64, wait *WaitBudget) bool {
 	n = max(n, b.minCost)
 	b.mu.Lock()
@@ -108,10 +108,10 @@ func (b *Budget) Idle() bool { return b.Used() == 0 }
 // WaitBudget is the total time that one request may wait for budgets. The clock starts at the first wait. It is not safe
 // for concurrent use.
 type WaitBudget struct {
-	// Deferred, if set, starts requests that the session has queued, which may hold the bytes that it is waiting for.
+	// Deferred, if set, starts the session's queued requests, which may hold the bytes that the session waits for.
 	Deferred func()
 
-	limit    time.Duration // 0 means unlimited
+	limit    time.Duration // total wait allowed per request; 0 means unlimited
 	canceled <-chan struct{}
 	timer    *time.Timer
 	started  bool

@@ -30,7 +30,8 @@ type Watch struct {
 	reserved int64  // bytes that the current page occupies in the response budgets
 }
 
-// NewWatch validates a request of size bytes and selects its shard. encode converts a snapshot page for the client.
+// NewWatch validates and authorizes a request of size bytes, selects its shard, and waits up to leaderWait for that
+// shard's leader. The encode function converts a snapshot page for the client.
 func (s *Session) NewWatch(m *wire.CacheWatch, size uint32, encode func(*wire.CachePage) []byte) (*Watch, error) {
 	switch {
 	case (m.Key == nil) == (m.Prefix == nil):
@@ -74,7 +75,7 @@ func (a *readAccess) registerChangeLog(at *Location, o stream.SubscribeOptions, 
 	if err := cache.Validate(f.Prefix, nil); err != nil {
 		return nil, err
 	}
-	o.Offsets, o.Lagged, o.Shape = true, true, nil // always on, or the client could miss dropped changes unnoticed
+	o.Offsets, o.Lagged, o.Shape = true, true, nil // always report offsets and lag, so that the client notices dropped changes
 	if f != (wire.CacheFilter{}) {
 		o.Shape = cache.RecordShape{Filter: f}
 	}

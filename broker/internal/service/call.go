@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	// RequestTimeout limits a shard request, not counting the wait of a long poll.
+	// RequestTimeout is the time after which a shard request is cancelled. A long poll's wait time is added to it.
 	RequestTimeout = 8 * time.Second
-	// RequestBytes limits the memory of the shard requests in flight. A tenant can use half of it and a connection a
-	// quarter. Large responses that clients have not read yet have a second budget of the same size.
+	// RequestBytes limits the memory of a broker's shard requests in flight. Further requests wait, and then fail as
+	// overloaded. A tenant can use half of it and a connection a quarter. Large responses that clients have not read
+	// yet have a second budget of the same size.
 	RequestBytes = 256 << 20
 	// RequestOverhead is the size charged per request for its goroutine or a small response.
 	RequestOverhead = 8 << 10
@@ -37,11 +38,11 @@ type Call struct {
 	connOrder uint64
 	hops      uint8
 
-	// ID lets the protocol match the response to its request.
+	// ID matches the response to its request on a multiplexed stream. It is 0 on other streams.
 	ID uint64
 	// Redirect is set if the client follows redirects. Otherwise the call is forwarded to the leader if possible.
 	Redirect bool
-	// LeaderWait limits the wait while the shard has no leader.
+	// LeaderWait is how long the call waits for its shard to have a leader before it fails with a retryable error.
 	LeaderWait time.Duration
 
 	svc     *Service
@@ -61,8 +62,8 @@ func (s *Session) NewCall(h *Handler, m wire.ShardRequest, size uint32) *Call {
 }
 
 // Admit authorizes and validates the call on the session's goroutine. It returns a response if one is available without
-// blocking. If it returns neither a response nor an error, it has acquired the budgets and the call must be served.
-// pending, which may be nil, lists the batches that the call may join. Session.Wait.Deferred may empty pending.
+// blocking. If it returns neither a response nor an error, it has acquired the budgets and the call must be served. The
+// pending parameter lists the batches that the call may join, and may be nil. If Admit blocks, it first starts them.
 func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	s, h := c.session, c.handler
 	if e := s.requireCredentials(); e != nil {
@@ -95,7 +96,7 @@ func (c *Call) Admit(pending *Batches) (wire.Message, error) {
 	return nil, nil //nolint:nilnil // the call is admitted
 }
 
-// Run serves or forwards an admitted call and releases it. Pass an error to Classify, unless it is ErrRedirect.
+// Run serves or forwards an admitted call and releases it. The caller passes any error but ErrRedirect to Classify.
 func (c *Call) Run(ctx context.Context) (wire.Message, error) {
 	defer c.Release()
 	ctx, cancel := context.WithTimeout(ctx, RequestTimeout+min(max(c.Target.Wait, 0), wire.MaxWait))
@@ -141,8 +142,8 @@ func classify(err error, repeatable bool) *stream.Error {
 	return &e
 }
 
-// ReserveResponse charges a large response to the budgets until ReleaseResponse. Both methods may be called from any
-// goroutine.
+// ReserveResponse charges a large response to the budgets for unread responses, or fails without waiting if they are
+// full. ReserveResponse and ReleaseResponse may be called from any goroutine.
 func (s *Session) ReserveResponse(n int64) *stream.Error {
 	if !acquireAll(s.unreadBudgets(), n, nil) {
 		return s.svc.Overloaded("response_queue_full", "too many responses are unread")

@@ -20,7 +20,7 @@ func (bs *Batches) copyLocation(c *Call) bool {
 	return false
 }
 
-// Add adds an admitted call. It returns false if the call must run alone.
+// Add adds an admitted call to the batch for its request type and shard. It returns false if the call must run alone.
 func (bs *Batches) Add(c *Call) bool {
 	if c.handler.ServeAll == nil || c.Shard == nil {
 		return false

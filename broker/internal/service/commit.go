@@ -102,7 +102,7 @@ func serveTrim(ctx context.Context, c *Call, m *wire.TrimBefore) (wire.Message, 
 	return &wire.TrimOK{RequestID: m.RequestID, Offset: trimmed.Offset, Oldest: trimmed.Oldest}, nil
 }
 
-// publisher returns the name to store with the call's records, or "".
+// publisher returns the subject to store with the call's records, or "" if none is stored.
 func (c *Call) publisher() string {
 	if c.svc.recordsPublisher(c.subject) {
 		return c.subject

@@ -27,7 +27,7 @@ type Conn struct {
 	ctx   context.Context
 	id    uint64
 	order uint64  // connect time in Unix nanoseconds, which orders connections across brokers
-	peer  *tenant // resource usage of the peer broker; nil for a client
+	peer  *tenant // pseudo-tenant that a peer broker's usage is charged to; nil for a client
 
 	ingress  Budget // memory of received publishes, and of small ones still being received
 	uploads  Budget // memory of large frames that are still being received
@@ -43,7 +43,7 @@ type Conn struct {
 	principals    []*auth.Principal // recent authentications, newest first; replaced, never modified
 }
 
-// Connect registers a connection whose context is ctx. It fails during a shutdown. The caller must close the result.
+// Connect registers a connection whose context is ctx. It fails during a shutdown. The caller must call Conn.Close.
 func (s *Service) Connect(ctx context.Context, remote string, t Transport) (*Conn, error) {
 	c := &Conn{
 		Transport: t, Remote: remote, svc: s, ctx: ctx, id: s.connIDs.Add(1), order: uint64(time.Now().UnixNano()),
@@ -88,8 +88,7 @@ func (c *Conn) ReservedBytes() int64 {
 	return total
 }
 
-// Close waits for the connection's subscriptions to end and unregisters the connection. The caller must close its
-// sessions first.
+// Close waits for the connection's subscriptions to end and unregisters it. The caller must close its sessions first.
 func (c *Conn) Close() {
 	c.feeders.Wait()
 	c.leaveTenants()

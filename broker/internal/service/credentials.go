@@ -14,7 +14,7 @@ import (
 const (
 	// credentialCheckInterval is the time between checks for expired tokens and removed keys.
 	credentialCheckInterval = time.Second
-	// maxPrincipals is the number of recent authentications that a connection retains.
+	// maxPrincipals is how many recent authentications a connection retains as replacements for expired tokens.
 	maxPrincipals = 8
 )
 
@@ -27,7 +27,7 @@ func (c *Conn) addPrincipal(p *auth.Principal) {
 	}
 }
 
-// successor returns the connection's newest valid principal with the same identity as ended, or nil if there is none.
+// successor returns the connection's newest valid principal with the given one's identity, or nil if there is none.
 func (c *Conn) successor(ended *auth.Principal) *auth.Principal {
 	c.mu.Lock()
 	recent := c.principals
@@ -49,7 +49,8 @@ func (s *Session) requireCredentials() *stream.Error {
 }
 
 // CheckCredentials returns an error if the session's token is no longer valid and the connection has no newer token for
-// the same subject. Operations call it themselves. It checks at most once per call of Service.CheckCredentials.
+// the same subject. Operations call it unless ProtocolChecksCredentials is set. A successful check is cached until the
+// next periodic call of Service.CheckCredentials.
 func (s *Session) CheckCredentials() *stream.Error {
 	if s.credentialRound == s.svc.credentialRound.Load() {
 		return nil

@@ -12,10 +12,9 @@ import (
 )
 
 const (
-	// maxRelayHops limits the length of a relay chain.
+	// maxRelayHops limits the relays that a request may pass through. A longer chain is rejected as a loop.
 	maxRelayHops = 8
-	// relayLoopRetry is the retry delay after a relay loop. It is long, because only a configuration change fixes a
-	// loop.
+	// relayLoopRetry is the retry delay after a relay loop. It is long, because only reconfiguration fixes a loop.
 	relayLoopRetry = 5 * time.Second
 )
 
@@ -99,7 +98,7 @@ func (s *Session) Find(name stream.Name) (*stream.Stream, *stream.Error) {
 	return st, nil
 }
 
-// RefreshShards makes a relay check for added shards. It does not block.
+// RefreshShards makes a relay check its upstream for added shards, without blocking. Other brokers do nothing.
 func (s *Service) RefreshShards(name stream.Name) {
 	if s.Refresh != nil {
 		s.Refresh(name)

@@ -11,8 +11,8 @@
 //   - A session or source stops working when its token expires or its key is removed, unless the connection has a newer
 //     token for the same subject or Config.KeepExpiredSessions is set.
 //   - A tenant's limits cover all protocols together.
-//   - An external authorizer is called on subscribe, on a session's first publish to a stream, and in the background
-//     when a cached grant expires. Active clients continue while the authorizer is unavailable.
+//   - An external authorizer is asked on subscribe, for each shard request, on a session's first publish to a stream,
+//     and when a cached grant expires. Active publishers and subscribers continue while it is unavailable.
 //   - A call is routed again only if it had no effect or is safe to repeat.
 //
 // # Concurrency

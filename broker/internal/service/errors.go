@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// MaxErrorText limits the text of an error, which may quote the client's input.
+// MaxErrorText is the length in bytes at which an error sent to a client is truncated. It may quote the client's input.
 const MaxErrorText = 512
 
 // Errorf returns an error with the code's default retry class.
@@ -38,7 +38,7 @@ func AsError(err error) *stream.Error {
 	return &stream.Error{Code: wire.CodeInternal, Retry: wire.RetryNow, Message: "internal error", Err: err}
 }
 
-// Truncate shortens a text of more than limit bytes at a rune boundary, and appends an ellipsis.
+// Truncate returns s if it has at most limit bytes. Otherwise it cuts s at a rune boundary and appends an ellipsis.
 func Truncate(s string, limit int) string {
 	if len(s) <= limit {
 		return s

@@ -28,7 +28,7 @@ type grant struct {
 	principal *auth.Principal
 	action    auth.Action
 	stream    auth.Stream
-	onRevoke  func() // called on revocation; nil if the holder polls valid instead
+	onRevoke  func() // called on revocation; nil if the holder calls grant.valid before each use instead
 
 	ended atomic.Bool
 	until time.Time // when the grant must be checked with the authorizer again; guarded by grantSet.mu
@@ -56,7 +56,6 @@ func (gs *grantSet) add(p *auth.Principal, action auth.Action, t *wire.Target, d
 	return g
 }
 
-// release invalidates and removes a grant, which may be nil.
 func (gs *grantSet) release(g *grant) {
 	if g == nil {
 		return
@@ -90,8 +89,8 @@ func (gs *grantSet) extend(g *grant, until time.Time) {
 	g.until = until
 }
 
-// RefreshGrants revalidates the grants that have expired at now. If the authorizer is unreachable, it stops and leaves
-// the remaining grants valid. The service calls it periodically.
+// RefreshGrants revalidates the grants that have expired by the given time, and revokes those now denied. If the
+// authorizer is unreachable, it stops and leaves the remaining grants valid. The service calls it periodically.
 func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
 	workers, round := errgroup.WithContext(ctx)
 	workers.SetLimit(grantRefreshWorkers)
@@ -117,7 +116,6 @@ func (s *Service) RefreshGrants(ctx context.Context, now time.Time) {
 	}
 }
 
-// revokeGrant ends a grant, unless it has been released.
 func (s *Service) revokeGrant(g *grant) {
 	if g.ended.Swap(true) {
 		return

@@ -10,7 +10,7 @@ import (
 // Handlers maps the message type of each shard request to its handler. It is constant after package initialization.
 var Handlers = map[string]*Handler{}
 
-// Handler serves requests of any Go type.
+// Handler is a TypedHandler that accepts any wire.ShardRequest, so that all handlers fit in one map.
 type Handler = TypedHandler[wire.ShardRequest]
 
 // TypedHandler serves one type of request at the leader of its shard.

@@ -45,7 +45,7 @@ func (s *Service) inspectedNode() string {
 	return ""
 }
 
-// InspectShard describes this broker's copy of a shard. It requires Config.Inspector.
+// InspectShard describes this broker's copy of a shard. The caller must check that Config.Inspector is set.
 func (s *Session) InspectShard(m *wire.ShardInspect) (wire.Message, *stream.Error) {
 	if _, e := s.authorizeInspection(&m.TenantID); e != nil {
 		return nil, e
@@ -58,7 +58,7 @@ func (s *Session) InspectShard(m *wire.ShardInspect) (wire.Message, *stream.Erro
 	return &wire.ShardInspectInfo{View: view, RequestID: m.RequestID}, nil
 }
 
-// ListSubscriptions returns a page of this broker's subscriptions. It requires Config.Inspector.
+// ListSubscriptions returns a page of this broker's subscriptions. The caller must check that Config.Inspector is set.
 func (s *Session) ListSubscriptions(m *wire.SubscriptionsList) (_ wire.Message, e *stream.Error) {
 	if m.Filter.TenantID, e = s.authorizeInspection(m.Filter.TenantID); e != nil {
 		return nil, e

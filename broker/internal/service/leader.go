@@ -22,7 +22,7 @@ type Location struct {
 	Stream *stream.Stream
 	Index  uint32
 	Place  stream.Place      // the handle of the shard or of its mirror
-	Shard  *stream.Shard     // the local shard or mirror
+	Shard  *stream.Shard     // the local shard, or a local read-only copy (mirror) of a remote one
 	Leader *stream.Elsewhere // the remote leader, or the reason why there is no leader
 }
 
@@ -67,7 +67,8 @@ func (l *Location) NewLeader() *stream.Elsewhere {
 	return &stream.Elsewhere{Reason: stream.ReasonMoving} // the routing table still lists this broker as the leader
 }
 
-// awaitLeader retries attempt until it finds a leader or limit has passed. It returns an error only during a shutdown.
+// awaitLeader repeats attempt while it reports no leader, until limit has passed or ctx ends. It returns an error only
+// during a shutdown.
 func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt func() (leaderless bool)) error {
 	for interval := minLeaderPollInterval; attempt(); interval = min(2*interval, maxLeaderPollInterval) {
 		if s.Draining() {
@@ -86,7 +87,7 @@ func (s *Service) awaitLeader(ctx context.Context, limit time.Duration, attempt 
 	return nil
 }
 
-// NoLeaderError returns the error for a shard to which a client cannot be redirected.
+// NoLeaderError returns the error for a shard with no leader to redirect to. It is retryable unless the shard is lost.
 func NoLeaderError(leader *stream.Elsewhere) *stream.Error {
 	if leader.Lost {
 		return stream.LostShardError()

@@ -10,7 +10,7 @@ import (
 const (
 	// pageBytes limits the size of a page, unless its first record is larger.
 	pageBytes = 1 << 20
-	// pageBudget limits the total size of the pages that are being read or sent.
+	// pageBudget limits the total size of the pages being read or sent. Further reads wait, then fail as overloaded.
 	pageBudget = 64 << 20
 )
 
@@ -21,8 +21,8 @@ type Page struct {
 	Next, End uint64
 }
 
-// Read passes a page of at most limit records to respond. The page is valid until respond returns. Like Subscribe, Read
-// checks the authorization again, never redirects, and may return a *stream.CursorError.
+// Read calls respond with a page of at most limit records of one shard. The page is valid until respond returns. Like
+// Subscribe, Read checks the authorization again, never redirects, and may return a *stream.CursorError.
 func (src *Source) Read(index uint32, from wire.Start, limit int, respond func(*Page)) error {
 	svc := src.opened.conn.svc
 	wait := WaitBudget{limit: svc.PublishIngressWait, canceled: src.opened.conn.ctx.Done()}

@@ -72,8 +72,8 @@ func (c *Conn) ReserveUpload(length uint32) error {
 // ReleaseUpload undoes ReserveUpload.
 func (c *Conn) ReleaseUpload(length uint32) { c.uploads.Release(frameCost(length)) }
 
-// Receive reserves length bytes from the tenant's and the broker's budgets while it calls read. It reserves nothing
-// before authentication, so the protocol must limit the size of those frames itself.
+// Receive reserves length bytes from the tenant's and the broker's budgets while it calls read, or returns
+// ErrNoFrameMemory. It reserves nothing before authentication, so the protocol must limit such frames itself.
 func (s *Session) Receive(length uint32, read func() error) error {
 	if length <= UncountedFrame || s.home == nil {
 		return read()

@@ -131,7 +131,7 @@ func (p *Publish) Release() {
 }
 
 // Commit publishes an admitted batch, waits for the result and returns the first offset. It records p in the metrics
-// and releases p. The acknowledgement latency is measured from received.
+// and releases p. The acknowledgement latency is measured from the time in the received parameter.
 func (s *Session) Commit(p *Publish, place stream.Place, received time.Time) (uint64, error) {
 	result := make(chan stream.Result, 1)
 	p.Done = func(r stream.Result) {

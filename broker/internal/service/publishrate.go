@@ -16,7 +16,6 @@ type byteRate struct {
 	updatedAt time.Time
 }
 
-// debt returns how many bytes the tenant has published ahead of its rate at the time now.
 func (r *byteRate) debt(l *TenantLimit, now time.Time) float64 {
 	return max(0, r.debtBytes-now.Sub(r.updatedAt).Seconds()*float64(l.PublishBytesPerSecond))
 }
@@ -33,8 +32,8 @@ func (r *byteRate) reserve(l *TenantLimit, now time.Time, n int, maxWait time.Du
 	return wait, true
 }
 
-// throttle enforces the tenant's rate. It delays a publish, which applies backpressure to the client, or rejects the
-// publish if the delay would be too long.
+// throttle enforces the tenant's publish rate. It delays a publish, which applies backpressure to the client, or
+// rejects the publish if the delay would exceed Config.PublishIngressWait.
 func (s *Session) throttle(n int) *stream.Error {
 	t := s.tenant
 	t.mu.Lock()

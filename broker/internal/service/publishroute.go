@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	// maxCachedRoutes limits the routes and the grants that a session caches.
+	// maxCachedRoutes limits the routes and the grants that a session caches. A full cache is emptied.
 	maxCachedRoutes = 256
 	// MaxCachedName is the maximum length of a stream name that a session caches. No valid name is longer.
 	MaxCachedName = 1024
 	// Idle shard budgets are evicted when the broker or a connection has this many of them.
 	maxBrokerLimiters, maxConnLimiters = 4096, 256
-	// shardShare limits one shard to 1/shardShare of Config.MaxUnanswered, so a stalled shard cannot block other
-	// shards.
+	// shardShare limits a connection's in-flight publishes to one shard to Config.MaxUnanswered/shardShare, so that a
+	// stalled shard cannot block the others.
 	shardShare = 4
 )
 
@@ -43,7 +43,6 @@ func (s *Session) Publishable(name stream.Name) *stream.Stream {
 	return nil
 }
 
-// publishRoute authorizes a publish and looks up its stream.
 func (s *Session) publishRoute(tenant, namespace, name []byte) (*route, *stream.Error) {
 	if string(tenant) != s.principal.Tenant {
 		return nil, forbiddenTenant()

@@ -18,7 +18,7 @@ const (
 	pollInterval = 5 * time.Millisecond
 	// AckDrainTimeout is how long a shutdown waits for clients to read their last responses.
 	AckDrainTimeout = 2 * time.Second
-	// subscriberDrainTimeout is how long a shutdown waits for subscribers to receive the committed records.
+	// subscriberDrainTimeout is how long a shutdown lets subscribers receive records before it disconnects them.
 	subscriberDrainTimeout = 5 * time.Second
 	// flushTimeout is how long a shutdown waits for a connection to send its buffered bytes.
 	flushTimeout = 500 * time.Millisecond
@@ -28,8 +28,7 @@ const (
 type Service struct {
 	Config
 
-	// UnsentAcks counts the acknowledgements that protocols have yet to pass to their transports. Drain waits until the
-	// count is 0.
+	// UnsentAcks counts the acknowledgements not yet passed to a transport. Drain waits up to AckDrainTimeout for them.
 	UnsentAcks atomic.Int64
 	// OpenStreams counts subscriptions and the transport streams that protocols are reading.
 	OpenStreams atomic.Int64
@@ -89,7 +88,7 @@ func (s *Service) runPeriodically(ctx context.Context, interval time.Duration, t
 	})
 }
 
-// poll waits until done reports true. It returns false if ctx ends first.
+// poll calls the done function every pollInterval until it returns true. poll returns false if ctx ends first.
 func poll(ctx context.Context, done func() bool) bool {
 	for tick := time.Tick(pollInterval); !done(); {
 		select {
@@ -107,7 +106,7 @@ type Usage struct {
 	Grants                                     int
 }
 
-// Usage returns the current usage.
+// Usage returns the bytes currently charged to the broker-wide budgets, and the number of cached grants.
 func (s *Service) Usage() Usage {
 	return Usage{s.ingress.Used(), s.pages.Used(), s.partial.budgets.small.Used() + s.partial.budgets.large.Used(), s.grants.len()}
 }
