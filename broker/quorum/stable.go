@@ -13,11 +13,11 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// StateStore is a durable store of a few small values.
+// StateStore durably stores a group's term, vote and a few other small values.
 type StateStore interface {
-	// Get returns nil if there is no such value.
+	// Get returns the value of a key, or nil if the key has none.
 	Get(key string) ([]byte, error)
-	// Set returns nil when the value is durable.
+	// Set stores a value. The value is durable if Set returns nil.
 	Set(key string, value []byte) error
 	Close() error
 }
@@ -37,7 +37,8 @@ type stableStore struct {
 
 var _ raft.StableStore = (*stableStore)(nil)
 
-// Keys of the state store. raft defines the first three. keyServer identifies the server that owns the state.
+// Keys of the state store. raft defines the first three. keyServer identifies the server that owns the state, and
+// keyFloor stores the vote floor (see floor.go).
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
@@ -199,6 +200,7 @@ func addChecksum(key string, value []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(value)), sum), value...)
 }
 
+// stripChecksum reverses addChecksum, and reports whether the checksum is valid.
 func stripChecksum(key string, sealed []byte) ([]byte, bool) {
 	if len(sealed) < 4 {
 		return nil, false

@@ -15,9 +15,9 @@ const transferPollInterval = time.Millisecond
 
 var errNoElection = errors.New("the target did not start an election in time")
 
-// Transfer transfers leadership to voter s, or to the most up-to-date voter if s is zero.
-// It returns nil once this server has stepped down. After a failed transfer this server
-// continues to lead. If ctx ends first, the transfer continues in the background.
+// Transfer transfers leadership to voter s, or to the most up-to-date voter if s is zero. It returns nil once this
+// server has stepped down, or immediately if s is this server. After a failed transfer this server continues to lead.
+// If ctx ends first, the transfer continues in the background.
 func (g *Group) Transfer(ctx context.Context, s Server) error {
 	term := g.raft.CurrentTerm()
 	if g.raft.State() != raft.Leader {
@@ -125,7 +125,7 @@ func (g *Group) poll(timeout time.Duration, done func() bool) bool {
 	return true
 }
 
-// successor returns the most up-to-date voter among those that responded recently.
+// successor returns the most up-to-date of the other voters that are caught up (see CaughtUp), or false if none is.
 func (g *Group) successor() (Server, bool) {
 	members, err := g.Members()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errMuted is returned for raft's outgoing requests while the group is stuck, so that other servers do not
-// treat this one as a working leader or candidate.
+// errMuted is returned for raft's outgoing requests while the replica is stuck, has diverged or may not campaign, so
+// that other servers do not treat this server as a working leader or candidate.
 var errMuted = errors.New("quorum: request not sent because the group is stuck on this broker")
 
 var errNotStored = errors.New("quorum: the follower could not store the request")
@@ -20,7 +20,7 @@ const (
 	resendInterval = time.Second
 	// maxRequestBytes limits the entry data in one request. A single larger entry is sent alone.
 	maxRequestBytes = 1 << 20
-	// appendTimeout limits the wait for a follower to store entries. It does not delay other followers.
+	// appendTimeout is how long the leader waits for one follower to store entries before the request fails.
 	appendTimeout = 10 * time.Second
 )
 
@@ -124,8 +124,9 @@ func (t *transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, arg
 	})
 }
 
-// sendWithRetry repeats a request at a fixed interval while a member is unreachable or cannot store the request. raft's
-// own backoff grows to 10 s, which would delay a follower that has recovered.
+// sendWithRetry repeats a request at a fixed interval while a member is unreachable, is unverified or cannot store the
+// request. It stops if this server no longer leads. raft's own backoff grows to 10 s, which would delay a follower that
+// has recovered.
 func (t *transport) sendWithRetry(l *link, id raft.ServerID, term uint64, send func() error) error {
 	for {
 		err, pause := t.withVerification(l, term, send), retryDelay
@@ -148,7 +149,7 @@ func (t *transport) sendWithRetry(l *link, id raft.ServerID, term uint64, send f
 	}
 }
 
-// leads reports whether this server leads in a term and is not muted.
+// leads reports whether this server is the leader in the given term and is not muted.
 func (t *transport) leads(term uint64) bool {
 	return t.g.raft.State() == raft.Leader && t.g.raft.CurrentTerm() == term && !t.g.muted()
 }

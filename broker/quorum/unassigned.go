@@ -17,9 +17,9 @@ func (n *Node) Stores(id uint32) (bool, error) {
 	return err == nil, err
 }
 
-// QuarantineIfDiverged quarantines a closed replica that has committed entries which the leader's history lacks. Call
+// QuarantineIfDiverged quarantines a closed replica if it has committed entries that the leader's history lacks. Call
 // it before Remove, because a leader checks only current members. The leader must have committed a barrier before it
-// captured history. An unreadable replica is an error, because its shards may still be the only copy.
+// captured the history argument. An unreadable replica is an error, because it may have the only copy of its shards.
 func (n *Node) QuarantineIfDiverged(id uint32, m Machine, leader string, history []byte) error {
 	if err := n.reserveGroupID(id); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 type ballot struct {
 	term          uint64 // the voter's term; 0 if the request was rejected before raft saw it, so that no term changes
 	granted       bool
-	enforcesFloor bool // whether the voter enforces its vote floor; false for earlier releases
+	enforcesFloor bool // whether the voter enforces its vote floor (see floor.go); false for earlier releases
 }
 
 func (b ballot) encode() []byte {
@@ -36,7 +36,8 @@ func (b *inbox) handleVote(r request) (ballot, error) {
 	}
 	own, candidate := g.log.position(), position{term: v.LastLogTerm, index: v.LastLogIndex}
 	if candidate == bootstrapPosition && g.cfg.MinTerm == 0 {
-		// In the group's first election, this replica may be empty because only the candidate was bootstrapped.
+		// This is the group's first election. This replica may be empty because only the candidate was bootstrapped,
+		// and an empty replica needs a vote floor before it may vote.
 		if err := g.learnFloor(bootstrapPosition); err != nil {
 			return ballot{}, err
 		}
@@ -119,8 +120,8 @@ func (t *transport) solicitVote(kind frameKind, addr raft.ServerAddress, term ui
 	return t.discountEmptyVoter(b, addr, term)
 }
 
-// discountEmptyVoter revokes the vote of an empty replica that runs an earlier release. It detects such a replica by
-// requesting a pre-vote for an empty log, which no other replica grants.
+// discountEmptyVoter turns b into a denial if it comes from an empty replica that runs an earlier release. It detects
+// such a replica by requesting a pre-vote for an empty log, which only an empty replica grants.
 func (t *transport) discountEmptyVoter(b ballot, addr raft.ServerAddress, term uint64) (ballot, error) {
 	if !b.granted || b.enforcesFloor || t.g.log.position() == bootstrapPosition {
 		return b, nil

@@ -36,7 +36,7 @@ type watchdog struct {
 	mu       sync.Mutex
 	hung     [numComponents]*StuckError
 	failing  [numComponents]*StuckError
-	failedAt [numComponents]time.Time // time of the last failure
+	failedAt [numComponents]time.Time // time of each component's last failure
 	current  atomic.Pointer[StuckError]
 }
 
@@ -74,7 +74,7 @@ func (w *watchdog) forgetFailure(comp component) {
 	w.publishAndUnlock()
 }
 
-// check marks the components whose current operation has exceeded AppendTimeout as hung.
+// check marks a component as hung if its current operation has taken longer than Config.AppendTimeout.
 func (w *watchdog) check(now time.Time) {
 	for comp := range numComponents {
 		since := w.since[comp].Load()
@@ -112,7 +112,8 @@ func (w *watchdog) publishAndUnlock() {
 // stuck returns the reason why the group is stuck, or nil.
 func (w *watchdog) stuck() *StuckError { return w.current.Load() }
 
-// muted reports whether the group must not send requests.
+// muted reports whether the group must not send requests. That is the case while an operation hangs, for muteDuration
+// after an unresolved failure, and permanently if the log is poisoned.
 func (w *watchdog) muted() bool {
 	current := w.current.Load()
 	if current == nil {

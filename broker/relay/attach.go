@@ -16,9 +16,9 @@ const (
 	// maxBackfillDistance is how far below upstream's committed mark, in offsets, a new feed may start so that it
 	// includes its first subscriber's start offset.
 	maxBackfillDistance = 64 << 10
-	// maxBackfillBytes limits the size of the backfill: the older records that a new feed fetches to fill the ring.
+	// maxBackfillBytes limits the older records that a new feed fetches. At the limit it skips to the live records.
 	maxBackfillBytes = 8 << 20
-	// maxSubscribeAttempts limits the retries when retention removes the requested offset before a subscribe succeeds.
+	// maxSubscribeAttempts is how often subscribeFrom tries an offset that retention may remove in the meantime.
 	maxSubscribeAttempts = 3
 )
 
@@ -70,7 +70,6 @@ func (sh *shard) currentFeed(wanted *uint64) (_ *feedState, stopped bool, _ erro
 	return sh.feed, sh.feed.stopped, nil
 }
 
-// stopFeed ends the upstream subscription, if there is one.
 func (sh *shard) stopFeed() {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -132,8 +131,8 @@ func (sh *shard) attachUpstream(ctx context.Context, wanted *uint64) (*client.Su
 	return sub, nil
 }
 
-// attachAhead subscribes upstream at the mirror's mark, which is ahead of upstream's committed mark end. That is normal
-// if upstream is a lagging relay. If upstream rejects the offset, upstream has lost records.
+// attachAhead subscribes upstream at the mirror's committed mark when upstream's committed mark (the end parameter) is
+// lower. That is normal if upstream is a lagging relay. If upstream rejects the offset, upstream has lost records.
 func (sh *shard) attachAhead(ctx context.Context, mark, end uint64) (*client.Subscription, error) {
 	sub, err := sh.subscribe(ctx, client.At(mark))
 	if isCursorError(err) {
@@ -148,8 +147,9 @@ func (sh *shard) backfillBytes() int64 {
 	return min(maxBackfillBytes, cmp.Or(sh.stream.relay.cfg.Shard.TailBytes, maxBackfillBytes)/2)
 }
 
-// subscribeFrom subscribes at from or at the oldest retained offset after it, and returns the start offset. If
-// retention removes the start offset on every attempt, it subscribes at the latest offset instead.
+// subscribeFrom subscribes at the requested offset, or at upstream's oldest offset if that is higher, and returns the
+// start offset. It subscribes at the latest offset instead if the oldest offset reaches the end parameter, or after
+// maxSubscribeAttempts rejections.
 func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.Subscription, uint64, error) {
 	for range maxSubscribeAttempts {
 		sub, err := sh.subscribe(ctx, client.At(from))
@@ -168,8 +168,9 @@ func (sh *shard) subscribeFrom(ctx context.Context, from, end uint64) (*client.S
 	return sub, sub.StartOffset(), nil
 }
 
-// feedStart returns a feed's start offset. That is Config.Backfill offsets before end, or earlier to include wanted,
-// but never below the mirror's committed mark.
+// feedStart returns a feed's start offset, which is normally Config.Backfill offsets below upstream's committed mark
+// (the end parameter). The feed starts earlier to include a wanted offset within maxBackfillDistance of that mark. It
+// never starts below the mirror's committed mark.
 func (sh *shard) feedStart(end uint64, wanted *uint64) uint64 {
 	back := min(end, uint64(sh.stream.relay.cfg.Backfill))
 	from := end - back

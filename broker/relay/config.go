@@ -28,14 +28,15 @@ type Config struct {
 
 	// IdleTimeout is how long an unused feed, stream or upstream client stays open. The default is 1 minute.
 	IdleTimeout time.Duration
-	// HistoryReaders limits the subscribers that read history from upstream concurrently. The default is 256.
+	// HistoryReaders is how many subscribers may read history from upstream at once. Others wait. The default is 256.
 	HistoryReaders int
 	// Backfill is how many older records the relay fetches when it starts to follow a shard, so that subscribers that
 	// move from another relay find their offset in the tail ring. The default is 4096.
 	Backfill int
-	// RingBytes limits the total size of all tail rings, and is enforced once a second. The default is 4 GiB.
+	// RingBytes limits the total size of all tail rings. Once a second, the largest rings are shrunk to meet the limit.
+	// The default is 4 GiB.
 	RingBytes int64
-	// MaxStreams limits the open streams. The default is 10000.
+	// MaxStreams limits the open streams. At the limit, opening another fails as overloaded. The default is 10000.
 	MaxStreams int
 
 	// Metrics and Log may be nil, which discards their output.

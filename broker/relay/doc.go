@@ -1,8 +1,8 @@
 // Package relay serves streams that are stored on upstream brokers. A [Relay] opens a [Stream] on first use. For each
 // active shard it runs a feed: one upstream subscription that all local subscribers share. It forwards publishes.
 //
-// The package has no log or catalog, and leaves client connections and authorization to the protocol servers. It feeds
-// the mirrors of package stream, which provide the tail ring, subscriptions and lag limits.
+// The package has no log or catalog, and leaves client connections and authorization to the protocol servers. Each feed
+// fills a mirror: a stream.Shard without a log, which provides the tail ring, subscriptions and lag limits.
 //
 // # Data flow
 //
@@ -24,6 +24,6 @@
 //
 // # Concurrency
 //
-// A relay has one goroutine that closes idle streams and one per active shard. A closing stream has a goroutine until its
-// subscribers have left. Close waits for all of them.
+// A relay has one maintenance goroutine and one goroutine per feed. Lookups and refreshes use short-lived goroutines. A
+// closing stream has a goroutine until its subscribers have left. Close waits for all of them.
 package relay

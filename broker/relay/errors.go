@@ -12,7 +12,7 @@ import (
 // ReasonUpstream is the Reason of an error that is caused by an unreachable upstream.
 const ReasonUpstream = "upstream_unavailable"
 
-// reasonForbidden is the Reason of an error that is caused by the relay's own lack of upstream permissions.
+// reasonForbidden is the Reason of an error that is caused by the relay's lack of upstream credentials or permissions.
 const reasonForbidden = "upstream_forbidden"
 
 // errHistoryFull reports that a wait for a history slot was cancelled or timed out.

@@ -86,7 +86,7 @@ func isCursorError(err error) bool {
 	return ok
 }
 
-// feedFrames passes frames to the mirror, with one call for each run of contiguous offsets.
+// feedFrames passes frames to the mirror, calling Feed once for each run of contiguous offsets.
 func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 	m := &sh.stream.relay.cfg.Metrics.Relay
 	now := time.Now().UnixMicro()
@@ -123,7 +123,7 @@ func (sh *shard) feedFrames(ctx context.Context, frames []client.Frame) error {
 			}
 			base = f.Base
 		}
-		if len(f.Records.Meta) == 0 { // mark the append time as unknown, or the relay's own clock would be reported
+		if len(f.Records.Meta) == 0 { // mark the append time as unknown; otherwise subscribers would get the relay's clock time
 			f.Records.Meta = f.Records.Meta.AppendTime(f.Records.Count, 0)
 		}
 		run = append(run, f.Records)

@@ -19,7 +19,7 @@ func (s *Stream) shards() []*shard {
 	return nil
 }
 
-// openShards opens shards until the stream has count of them. On an error it adds none.
+// openShards opens shards until the stream has count of them. It adds none on an error or if the stream is retired.
 func (s *Stream) openShards(c *client.Client, count uint32) error {
 	s.growMu.Lock()
 	defer s.growMu.Unlock()
@@ -61,7 +61,8 @@ func (s *Stream) predatesGrowth(count uint32, routing wire.Routing, now time.Tim
 	return grown != nil && now.Sub(*grown) < growthGrace && routing == s.Routing && count > 0 && int(count) < len(s.shards())
 }
 
-// grow adds shards until the stream has count of them. Existing subscriptions and in-flight publishes continue.
+// grow adds shards until the stream has count of them. Existing subscriptions and in-flight publishes continue. If
+// Config.Grown is nil, grow retires the stream instead.
 func (s *Stream) grow(count uint32) {
 	r := s.relay
 	if r.cfg.Grown == nil {
@@ -116,7 +117,7 @@ func (s *Stream) refreshInBackground(maxAge time.Duration) *refresh {
 // maxRefreshWait limits how long Describe waits for upstream before it uses an open stream's cached description.
 const maxRefreshWait = 250 * time.Millisecond
 
-// awaitRefresh refreshes the stream's description from upstream, waiting at most maxRefreshWait.
+// awaitRefresh refreshes a description older than descriptionTTL, and waits at most maxRefreshWait for upstream.
 func (s *Stream) awaitRefresh(ctx context.Context) {
 	latest := s.refreshInBackground(descriptionTTL)
 	ctx, cancel := context.WithDeadline(ctx, latest.started.Add(maxRefreshWait))
@@ -127,7 +128,7 @@ func (s *Stream) awaitRefresh(ctx context.Context) {
 	}
 }
 
-// Refresh checks an open stream against upstream in the background.
+// Refresh starts Stream.Refresh in the background, unless the stream is not open or a background refresh is running.
 func (r *Relay) Refresh(name stream.Name) {
 	if s := r.findOpen(name); s != nil {
 		s.refreshInBackground(0)

@@ -13,7 +13,8 @@ import (
 	"felix.dev/felix/client"
 )
 
-// largeFrameBytes is the largest frame that Read returns even if it exceeds maxBytes. Larger frames set Page.Need.
+// largeFrameBytes is the size up to which Read returns a page's first frame even if the frame exceeds maxBytes. For a
+// larger frame, Read returns only the required size in Page.Need.
 const largeFrameBytes = 256 << 10
 
 // historySub is an upstream subscription that reads history for one subscriber.
@@ -85,6 +86,7 @@ func (r *historyReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Pag
 	return h.nextPage(limit, maxBytes, buf)
 }
 
+// open ensures that r has a subscription at r.next with a history slot. It reuses a parked subscription if possible.
 func (r *historyReader) open() error {
 	if r.current != nil && r.current.next != r.next {
 		r.Release()
@@ -112,7 +114,7 @@ func (r *historyReader) readError(err error) error {
 // errHistoryGap reports that upstream dropped records from a history read. The subscriber must resubscribe.
 var errHistoryGap = fmt.Errorf("relay: upstream skipped records: %w", seglog.ErrClosed)
 
-// nextPage moves the received frames below limit into a page.
+// nextPage moves contiguous received records with offsets below limit into a page of about maxBytes.
 func (h *historySub) nextPage(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	out := seglog.Page{Frames: buf[:0], Next: h.next}
 	for len(h.frames) > 0 {

@@ -11,7 +11,7 @@ import (
 const (
 	// slotIdleTime is how long a slot may be unused, as during a write to a slow client, before a waiter can take it.
 	slotIdleTime = time.Second
-	// slotMaxTime is how long a subscriber may use a slot while others wait.
+	// slotMaxTime is how long a subscriber may use a slot while others wait. The subscriber must then queue again.
 	slotMaxTime = 5 * time.Second
 	// preemptInterval is how often a waiter checks for an idle slot to preempt.
 	preemptInterval = 250 * time.Millisecond
@@ -108,7 +108,7 @@ func (hs *historySlots) releaseUnused(tenant string) {
 	hs.freeLocked(tenant)
 }
 
-// activate starts the use of an acquired slot. stop is called when the slot is released or preempted.
+// activate starts the use of an acquired slot. The stop function is called when the slot is released or preempted.
 func (hs *historySlots) activate(tenant string, stop func()) *historySlot {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()

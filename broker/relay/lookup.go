@@ -20,7 +20,8 @@ const (
 	// negativeTTL is how long a failed lookup is cached.
 	negativeTTL = time.Second
 
-	// Limits on cached lookups, on lookups in flight, and on one tenant's lookups in flight.
+	// Limits on cached lookups, on lookups in flight, and on one tenant's lookups in flight. A full cache evicts a
+	// finished lookup. A lookup beyond the other two limits fails as overloaded.
 	maxCachedLookups = 16384
 	maxLookups       = 256
 	maxTenantLookups = 64
@@ -45,7 +46,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// isFresh reports whether the lookup is in flight or its result is younger than age.
+// isFresh reports whether the lookup is in flight or its result is younger than age (at most negativeTTL for an error).
 func (l *lookup) isFresh(now time.Time, age time.Duration) bool {
 	if l.finished() && l.err != nil {
 		age = min(age, negativeTTL)
@@ -58,8 +59,8 @@ func (l *lookup) isFresh(now time.Time, age time.Duration) bool {
 func (r *Relay) describeCached(ctx context.Context, name stream.Name, age time.Duration, via []string) (client.Description, error) {
 	r.mu.Lock()
 	l := r.lookups[name]
-	// In a loop of relays, the lookup in flight could be waiting for this very request, so a relayed request starts its
-	// own.
+	// If relays form a loop, the lookup in flight could be waiting for this request. A request from another relay
+	// therefore starts a separate lookup.
 	if l == nil || !l.isFresh(time.Now(), age) || len(via) > 0 && !l.finished() {
 		if err := r.admitLookup(name.Tenant); err != nil {
 			r.mu.Unlock()
@@ -136,8 +137,8 @@ func (r *Relay) expireLookups(now time.Time) {
 	}
 }
 
-// Describe returns upstream's description of a stream, which may be cached. via lists the relays that the request has
-// passed through. It waits for a few seconds at most. An error is a *stream.Error.
+// Describe returns upstream's description of a stream, which may be cached. The via parameter lists the relays that the
+// request has passed through. Describe waits for a few seconds at most. An error is a *stream.Error.
 func (r *Relay) Describe(ctx context.Context, name stream.Name, via []string) (client.Description, error) {
 	if s := r.findOpen(name); s != nil {
 		s.awaitRefresh(ctx) // clients route keys and discover shards with the result, so it must be recent

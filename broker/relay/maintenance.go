@@ -13,7 +13,6 @@ import (
 // refreshInterval is how often an open stream is checked against upstream.
 const refreshInterval = 30 * time.Second
 
-// maintain periodically trims rings, refreshes streams and closes idle resources, until the relay closes.
 func (r *Relay) maintain() {
 	tick := time.NewTicker(max(min(r.cfg.IdleTimeout/4, 5*time.Second), 10*time.Millisecond))
 	defer tick.Stop()
@@ -41,7 +40,8 @@ func (r *Relay) maintain() {
 	}
 }
 
-// checkActive stops the feeds of idle shards and reports whether any shard is in use. If not, it retires the stream.
+// checkActive stops the feeds of idle shards and reports whether any shard is in use. If none is, it retires the
+// stream. It also closes expired parked subscriptions and restarts the missing feeds of shards with subscribers.
 func (s *Stream) checkActive(now time.Time) bool {
 	idle := true
 	for _, sh := range s.shards() {
@@ -99,7 +99,8 @@ func (r *Relay) refreshStreams(due []*Stream, now time.Time) {
 }
 
 // Refresh fetches the stream's description from upstream and applies new settings and added shards. It retires the
-// stream if the description is incompatible. The relay also calls it every 30 s.
+// stream if shards were removed, the routing changed or the settings cannot be applied. It does nothing if the request
+// fails. The relay also calls Refresh every 30 s.
 func (s *Stream) Refresh() {
 	r := s.relay
 	ctx, cancel := context.WithTimeout(r.ctx, openTimeout)

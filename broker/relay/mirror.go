@@ -7,7 +7,8 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// Mirror returns the relay's handle for one shard of a stream in the upstream's catalog. Any error is a *stream.Error.
+// Mirror returns the relay's handle for one shard of source, a stream in the caller's catalog. It returns a retryable
+// error while the relay and the catalog disagree about the stream. An error is a *stream.Error.
 func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32) (stream.Place, error) {
 	stale := &stream.Error{
 		Code: wire.CodeShardUnavailable, Retry: wire.RetryNow, Reason: stream.ReasonNotReady,
@@ -34,7 +35,7 @@ func (r *Relay) Mirror(ctx context.Context, source *stream.Stream, index uint32)
 	return nil, stale
 }
 
-// Mirrors returns the shards of a stream, or nil if it is not open.
+// Mirrors returns the mirrors of a stream's shards in order, or nil if the stream is not open.
 func (r *Relay) Mirrors(name stream.Name) []*stream.Shard {
 	if s := r.findOpen(name); s != nil {
 		return s.Mirrors()

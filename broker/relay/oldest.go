@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// oldestTimeout limits how long a slow or unreachable upstream delays a subscriber whose records are in the tail ring.
+// oldestTimeout limits a subscriber's wait for upstream's oldest offset. After it, the last known offset is used.
 const oldestTimeout = 2 * time.Second
 
 // refreshOldest fetches upstream's oldest offset into sh.oldest, because upstream does not announce trims. The request

@@ -11,10 +11,10 @@ import (
 	"felix.dev/felix/client"
 )
 
-// parkTimeout is how long an upstream subscription that Prepare opened is kept until a history reader takes it over.
+// parkTimeout is how long a history subscription that Prepare opened may wait for its reader before it is closed.
 const parkTimeout = 10 * time.Second
 
-// Prepare implements stream.Preparer. It starts the feed and resolves start as upstream would.
+// Prepare implements stream.Preparer. It starts the feed and resolves the start position as upstream would.
 func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared, error) {
 	sh.touch()
 	var wanted *uint64
@@ -42,8 +42,8 @@ func (sh *shard) Prepare(ctx context.Context, start wire.Start) (stream.Prepared
 	}
 }
 
-// resolveUpstream resolves start by subscribing upstream. If start precedes the ring, it keeps (parks) that
-// subscription for the subscriber's first history read.
+// resolveUpstream resolves a start position by subscribing upstream. If the ring lacks the resulting offset, it keeps
+// (parks) that subscription for the subscriber's first history read.
 func (sh *shard) resolveUpstream(ctx context.Context, start client.Start) (stream.Prepared, error) {
 	h, err := sh.openHistory(ctx, start)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// openTimeout limits the upstream requests that open or describe a stream.
+// openTimeout is how long the relay waits for upstream to open or describe a stream before the request fails.
 const openTimeout = 5 * time.Second
 
 // Relay serves the streams of an upstream. Its methods are safe for concurrent use.
@@ -112,7 +112,6 @@ func (r *Relay) open(name stream.Name, o *streamEntry) {
 	r.cfg.Metrics.Relay.Streams.Inc()
 }
 
-// removeLocked removes a stream's entry. The caller holds mu.
 func (r *Relay) removeLocked(name stream.Name) {
 	delete(r.streams, name)
 	decrement(r.tenantRefs, name.Tenant)
@@ -134,7 +133,6 @@ func (r *Relay) remove(s *Stream) {
 	}
 }
 
-// findOpen returns the named stream, or nil if it is not open.
 func (r *Relay) findOpen(name stream.Name) *Stream {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +165,7 @@ func (r *Relay) openStreams() []*Stream {
 	return out
 }
 
-// Drain stops opening streams and ends all subscriptions. It redirects subscribers to the brokers in to, if any.
+// Drain stops opening streams and ends all subscriptions. It spreads the subscribers over the given brokers, if any.
 func (r *Relay) Drain(ctx context.Context, to []*stream.Moved) {
 	r.mu.Lock()
 	r.closed = true

@@ -42,7 +42,7 @@ func (s *Stream) reconfigure() error {
 	return nil
 }
 
-// confirmation records that upstream still retained offset at the time at.
+// confirmation records an offset that upstream still retained, and when upstream confirmed it.
 type confirmation struct {
 	offset uint64
 	at     time.Time

@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/client"
 )
 
-// shard is one relayed shard. It is a stream.Place for the server, and the Proposer and History of its mirror.
+// shard is one relayed shard. It is a stream.Place for package service, and the Proposer and History of its mirror.
 type shard struct {
 	stream    *Stream
 	index     uint32
@@ -54,13 +54,13 @@ func (sh *shard) Here() (*stream.Shard, *stream.Elsewhere) {
 	return sh.mirror, nil
 }
 
-// Generation implements stream.Place.
+// Generation implements stream.Place. It returns 0, because a relay does not track the shard's owner.
 func (sh *shard) Generation() uint64 { return 0 }
 
 // touch resets the shard's idle time.
 func (sh *shard) touch() { sh.lastUsed.Store(int64(time.Since(sh.openedAt))) }
 
-// isIdle reports whether the shard has no subscriptions or publishes and has been unused for longer than within.
+// isIdle reports whether the shard has no subscriptions or publishes and has been unused beyond the given duration.
 func (sh *shard) isIdle(now time.Time, within time.Duration) bool {
 	return sh.mirror.Info().Subscriptions == 0 && sh.inFlight.Load() == 0 && now.Sub(sh.openedAt)-time.Duration(sh.lastUsed.Load()) > within
 }
@@ -68,7 +68,6 @@ func (sh *shard) isIdle(now time.Time, within time.Duration) bool {
 // knownMark returns upstream's committed mark as far as the relay knows it.
 func (sh *shard) knownMark() uint64 { return max(sh.upstreamMark.Load(), sh.mirror.Mark()) }
 
-// observeMark records a committed mark that upstream reported.
 func (sh *shard) observeMark(end uint64) {
 	for {
 		old := sh.upstreamMark.Load()

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// drainTimeout limits how long a retired stream waits for its subscribers to finish.
+	// drainTimeout is how long a retired stream waits for its subscribers to finish before it closes anyway.
 	drainTimeout      = 30 * time.Second
 	drainPollInterval = 20 * time.Millisecond
 )
@@ -30,7 +30,7 @@ type Stream struct {
 	retired     chan struct{} // closed when the relay stops serving the stream
 
 	shardList   atomic.Pointer[[]*shard]  // the open shards; replaced under growMu
-	growMu      iolock.Mutex              // held to add shards and to close retired, so a retired stream gains no shards
+	growMu      iolock.Mutex              // held to add or reconfigure shards and to retire the stream, so a retired stream gains no shards
 	grownAt     atomic.Pointer[time.Time] // when shards were last added; nil if never
 	lastRefresh atomic.Pointer[refresh]
 
@@ -60,7 +60,6 @@ func (s *Stream) Mirrors() []*stream.Shard {
 // Hidden returns the number of offsets that a shard's mirror skipped without receiving their records.
 func (s *Stream) Hidden(shard int) uint64 { return s.shards()[shard].bypassedOffsets.Load() }
 
-// newStream looks up a stream upstream and opens its shards.
 func (r *Relay) newStream(ctx context.Context, name stream.Name) (*Stream, error) {
 	d, err := r.describeCached(ctx, name, descriptionTTL, nil)
 	if err != nil {
@@ -101,7 +100,7 @@ func discardShards(shards []*shard) {
 	}
 }
 
-// retire stops serving the stream and ends its subscriptions with reason. The next request reopens it from upstream.
+// retire stops serving the stream, logs cause and ends the subscriptions with reason. The next request reopens it.
 func (s *Stream) retire(reason stream.EndReason, cause string) {
 	s.retireOnce.Do(func() {
 		r := s.relay
@@ -118,7 +117,7 @@ func (s *Stream) retire(reason stream.EndReason, cause string) {
 	})
 }
 
-// close closes the stream's shards and waits for their subscribers.
+// close closes the stream's shards and waits up to drainTimeout for their subscribers.
 func (s *Stream) close(reason stream.EndReason) {
 	ctx, cancel := context.WithTimeout(s.relay.ctx, drainTimeout)
 	defer cancel()

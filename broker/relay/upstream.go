@@ -89,13 +89,14 @@ func (u *upstream) close() {
 	}
 }
 
-// maxIdleClients limits the clients of tenants without an open stream, because callers can name arbitrary tenants.
+// maxIdleClients limits the clients of tenants without an open stream, because callers can name arbitrary tenants. At
+// the limit, the least recently used of these clients is closed.
 const maxIdleClients = 64
 
 // errClientEvicted reports that a tenant's client was closed while a request was waiting for it.
 var errClientEvicted = errors.New("relay: the connection was abandoned")
 
-// upstream returns the tenant's entry, creating it if necessary. It returns nil instead if the relay is closed.
+// upstream returns the tenant's entry, creating it if necessary. A closed relay returns nil instead of creating one.
 func (r *Relay) upstream(tenant string) *upstream {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -150,10 +150,10 @@ func (g *Group) applyTo(s *shard, index, term uint64, at int64, results []stream
 	})
 }
 
-// writeWithRetry repeats apply until storage accepts it. It returns false if it was interrupted.
+// writeWithRetry calls apply until it succeeds, recovering the log between attempts. It returns false if interrupted.
 //
-// skip is called instead if the shard lacks data and its stream was deleted. That happens when the Raft log is replayed
-// after the shard's files were removed, and possibly no replica has the files any more.
+// It calls skip instead of apply if the shard needs repair and its stream was deleted. That happens when the Raft log
+// is replayed after the shard's files were removed, and possibly no replica has the files any more.
 func (s *shard) writeWithRetry(skip func(), apply func() error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// fetchTimeout limits the time to dial a peer or fetch one page.
+	// fetchTimeout limits a dial, the fetch of one page, or a stall in a state transfer. The fetch then fails.
 	fetchTimeout = 30 * time.Second
 	// fetchLogInterval is the interval between progress log messages.
 	fetchLogInterval = 5 * time.Second
@@ -29,8 +29,8 @@ type backfill struct {
 	rebuild bool   // whether the log is corrupt and must be replaced
 	peers   []string
 	// applied is a Raft index at which the shard is known to exist. A peer that has applied that index and lacks the
-	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If applied is
-	// 0, run uses this broker's current index.
+	// shard has since dropped the shard. A peer that is further behind may not have opened the shard yet. If the field
+	// is 0, run uses this broker's current index.
 	applied uint64
 
 	bytes      int64
@@ -79,7 +79,6 @@ func (f *backfill) prepare() error {
 
 func (f *backfill) done() bool { return f.s.log.Next() >= f.upTo && f.s.log.Err() == nil }
 
-// fetchFrom fetches from one broker until the log is complete.
 func (f *backfill) fetchFrom(ctx context.Context, node string) error {
 	g := f.s.g
 	dial, cancel := context.WithTimeout(ctx, fetchTimeout)

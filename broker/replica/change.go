@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// dropTimeout limits the wait for a dropped shard's subscribers to finish.
+// dropTimeout is how long a dropped shard's subscribers may take to finish before its data is removed anyway.
 const dropTimeout = 10 * time.Second
 
 // changeResult is the result of an entry that changes one shard.
@@ -20,9 +20,9 @@ type changeResult struct {
 	err error
 }
 
-// OpenShard creates a shard on all replicas, and leaves an existing shard unchanged. Like Configure, Seal and
-// Drop, it fails with stream.ErrNotLeader unless this broker leads. It is safe to retry after
-// quorum.ErrOutcomeUnknown or any other temporary error.
+// OpenShard creates a shard on all replicas, and leaves an existing shard unchanged. Like Configure, Seal and Drop, it
+// fails with stream.ErrNotLeader unless this broker leads. It is safe to retry after an unknown outcome or any other
+// temporary error.
 func (g *Group) OpenShard(ctx context.Context, o Opening) error {
 	cfg, err := g.cfg.Shard(o)
 	if err = errors.Join(err, cfg.Validate()); err != nil {
@@ -32,7 +32,7 @@ func (g *Group) OpenShard(ctx context.Context, o Opening) error {
 	return err
 }
 
-// Configure changes a shard's spec.
+// Configure replaces a shard's spec on all replicas. It rejects a spec that this broker cannot decode.
 func (g *Group) Configure(ctx context.Context, key ShardKey, spec []byte) error {
 	_, err := g.cfg.Settings(spec)
 	cfg, cfgErr := g.cfg.Shard(Opening{Key: key, Spec: spec})
@@ -66,7 +66,6 @@ func (g *Group) proposeChange(ctx context.Context, op string, c change) (end uin
 	return g.commitChange(ctx, op, c.Key, data)
 }
 
-// commitChange proposes an entry about one shard and waits for its result.
 func (g *Group) commitChange(ctx context.Context, op string, key ShardKey, data []byte) (end uint64, err error) {
 	if !g.started.Load() {
 		return 0, changeError(op, key, stream.ErrNotLeader)

@@ -51,7 +51,7 @@ func (s *shard) checkpoint() (checkpoint, error) {
 	return checkpoint{s.State(), s.applied.Load()}, nil
 }
 
-// restoreCheckpoint replaces the shard's offsets and state with those of c.
+// restoreCheckpoint replaces the shard's offsets and state with those of c, and clears lostState.
 func (s *shard) restoreCheckpoint(c checkpoint) error {
 	s.positionMu.Lock()
 	defer s.positionMu.Unlock()
@@ -74,7 +74,7 @@ func (s *shard) stateDir() (statelog.Dir, error) {
 	return s.g.cfg.StateDir(s.opening())
 }
 
-// saveCheckpoint stores a checkpoint, unless the state file already has the same or a later revision.
+// saveCheckpoint syncs the log and stores c, unless the shard is dropped or the state file is at least as recent.
 func (s *shard) saveCheckpoint(c checkpoint) error {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
@@ -111,8 +111,8 @@ func (s *shard) removeFiles() error {
 	return s.g.cfg.RemoveLog(s.key)
 }
 
-// loadState reads the state file of a shard that was opened from a manifest. If the file is missing or corrupt, the
-// shard is repaired in the background.
+// loadState reads the state file of a shard that was opened from a manifest. If the file is missing, corrupt or older
+// than the manifest, the shard is repaired in the background.
 func (s *shard) loadState(e *manifestEntry) error {
 	if e.revision == 0 {
 		return nil

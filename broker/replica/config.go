@@ -23,7 +23,7 @@ type Opening struct {
 type Settings struct {
 	MaxBytes int64         // retention limit by size; 0 means unlimited
 	MaxAge   time.Duration // retention limit by age; 0 means unlimited
-	// KeepAll rejects publishes at MaxBytes instead of removing old records.
+	// KeepAll rejects publishes at MaxBytes instead of removing old records. MaxAge still applies.
 	KeepAll bool
 }
 
@@ -39,17 +39,18 @@ type Config struct {
 	// StateDir returns the directory of a shard's state file, which RemoveLog and QuarantineLogs must also handle.
 	// StateDir may be nil if no state commands are submitted.
 	StateDir func(o Opening) (statelog.Dir, error)
-	// QuarantineLogs durably moves the closed logs of a diverged replica into dir. It skips
-	// missing logs. If it is nil, a diverged replica stays closed.
+	// QuarantineLogs durably moves the closed logs of a diverged replica into dir, and skips missing logs. If
+	// QuarantineLogs is nil, a diverged replica stays closed.
 	QuarantineLogs func(dir string, keys []ShardKey) error
 	// Shard returns the stream configuration for a spec. When an open shard is reconfigured, only the tail
 	// size, queue limits and compression are applied.
 	Shard func(o Opening) (stream.Config, error)
-	// Settings decodes a spec.
+	// Settings extracts the retention settings from a spec.
 	Settings func(spec []byte) (Settings, error)
 	// Peers, if set, returns the other nodes from which lost records of the group may be fetched.
 	Peers func() []string
-	// Deleted, if set, reports whether the deletion of a shard's stream is committed.
+	// Deleted, if set, reports whether a shard's stream was deleted. Apply then skips the shard instead of repairing
+	// it.
 	Deleted func(ShardKey) bool
 	// Dial opens a fetch connection to a node, as peer.Transport.Dial does with KindFetch.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
@@ -63,11 +64,11 @@ type Config struct {
 	Admit func(key ShardKey) error
 
 	EntryBytes      int           // maximum entry size, unless a single publish is larger [1 MiB]
-	InflightEntries int           // maximum number of entries in flight [4]
-	InflightBytes   int           // maximum total size of the entries in flight [16 MiB]
-	QueueBytes      int           // maximum total size of the publishes waiting to be proposed [64 MiB]
+	InflightEntries int           // entries in flight at which further publishes are queued [4]
+	InflightBytes   int           // total size of the entries in flight at which further publishes are queued [16 MiB]
+	QueueBytes      int           // total size of the queued publishes above which a publish fails as overloaded [64 MiB]
 	TrimEvery       time.Duration // interval between retention checks [5 s]
-	HandOver        time.Duration // how long a former leader retains subscribers while it waits to learn its successor [1 s]
+	HandOver        time.Duration // how long a former leader waits to learn its successor before it ends subscriptions [1 s]
 	FetchBytes      int           // size of a page requested from another broker [1 MiB]
 
 	Metrics Metrics

@@ -21,8 +21,8 @@ type Digest struct {
 	HasState bool   `json:"has_state,omitempty"`
 }
 
-// Digest reads the records in [from, to) and stops after the record that reaches maxBytes.
-// If it finds corruption, the shard is repaired in the background.
+// Digest hashes the local records in the offset range [from, to). It stops early after the record that reaches
+// maxBytes. If it finds corruption, it returns the error and the shard is repaired in the background.
 func (g *Group) Digest(ctx context.Context, key ShardKey, from, to uint64, maxBytes int) (Digest, error) {
 	s := g.find(key)
 	if s == nil {

@@ -34,7 +34,7 @@ const (
 	flagFull     = 2
 	flagCommand  = 0x40
 
-	// flagCommandAppends is set in a command's count field, beside the machine ID, if the command may append records.
+	// flagCommandAppends is set if a command may append records. It shares the count field with the state machine's ID.
 	flagCommandAppends = 0x100
 
 	flagMetadata = 4
@@ -110,6 +110,7 @@ func appendBatchHeader(b []byte, at int64, items int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(items))
 }
 
+// appendItem encodes one publish of a batch entry. The full flag records that the leader found the shard full.
 func appendItem(b []byte, slot uint32, p *stream.Publish, full bool) []byte {
 	b = binary.BigEndian.AppendUint32(b, slot)
 	flags := byte(0)
@@ -200,7 +201,7 @@ func readChange(kind byte, b []byte) (change, error) {
 	return c, r.end("a change")
 }
 
-// trim removes a shard's records below the offset oldest.
+// trim removes the records below an offset (the oldest field) from the shard in a slot.
 type trim struct {
 	slot   uint32
 	oldest uint64

@@ -69,7 +69,6 @@ func publishError(err error) *stream.Error {
 	return unknownOutcomeError(err)
 }
 
-// changeError converts a proposal's error to the error of a shard operation.
 func changeError(op string, key ShardKey, err error) error {
 	if errors.Is(err, quorum.ErrNotLeader) || errors.Is(err, quorum.ErrClosed) {
 		err = errors.Join(stream.ErrNotLeader, err)

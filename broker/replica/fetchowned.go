@@ -20,7 +20,7 @@ type Page struct {
 	Records []seglog.Record
 }
 
-// ServeOwned makes f also serve the records of unreplicated shards, which it gets from read. Call it before Serve.
+// ServeOwned makes f also serve the records of unreplicated shards, using the read function. Call it before Serve.
 func (f *Fetches) ServeOwned(read func(key ShardKey, from uint64, maxBytes int) (Page, error)) {
 	f.readOwnedPage = read
 }

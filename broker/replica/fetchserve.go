@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// fetchIdleTimeout limits the time for a peer to send its next request and read the response.
+	// fetchIdleTimeout is how long a peer has to send a request and read the response before its connection is closed.
 	fetchIdleTimeout = time.Minute
-	// maxConcurrentFetches limits the number of pages in memory at a time.
+	// maxConcurrentFetches limits the requests served at once, and so the pages in memory. Further requests wait.
 	maxConcurrentFetches = 4
 )
 
@@ -49,7 +49,7 @@ func (f *Fetches) Remove(g *Group) {
 	}
 }
 
-// Serve handles the requests on one connection and then closes it. It is the handler of peer.KindFetch.
+// Serve handles the requests on one connection and then closes the connection. It is the handler of peer.KindFetch.
 func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 	defer func() { _ = c.Close() }() // a close error is irrelevant, because the peer resumes on a new connection
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Now()) })
@@ -84,7 +84,7 @@ func (f *Fetches) Serve(ctx context.Context, c net.Conn) {
 	}
 }
 
-// read appends the response to a record request to out.
+// read appends the response for q to out. It returns out and frames, a scratch buffer for the records.
 func (f *Fetches) read(q *fetchRequest, out, frames []byte) (_, _ []byte) {
 	if q.group == ownedGroup && f.readOwnedPage != nil {
 		return f.readOwned(q).append(out), frames

@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// ServeOwnedState makes f also serve the state of unreplicated shards, which it gets from read. Call it before Serve.
+// ServeOwnedState makes f also serve the state of unreplicated shards, using the read function. Call it before Serve.
 func (f *Fetches) ServeOwnedState(read func(key ShardKey) (*shardstate.State, bool)) {
 	f.ownedState = read
 }
@@ -82,7 +82,8 @@ func FetchOwnedState(ctx context.Context, c net.Conn, key ShardKey) (*shardstate
 	return s.State, err
 }
 
-// fetchCheckpoint fetches the shard's current checkpoint from one of peers. The result is at least as recent as least.
+// fetchCheckpoint fetches the shard's checkpoint from the first peer that can supply it. The result is at least as
+// recent as the checkpoint in the least parameter.
 func (s *shard) fetchCheckpoint(ctx context.Context, peers []string, least checkpoint) (c checkpoint, err error) {
 	err = errStateLost
 	for _, node := range peers {

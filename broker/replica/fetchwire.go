@@ -75,7 +75,6 @@ func readRequest(in io.Reader) (fetchRequest, error) {
 	return q, nil
 }
 
-// page is the response to a fetch request.
 type page struct {
 	status       byte
 	oldest, next uint64

@@ -21,7 +21,7 @@ type Group struct {
 	raft
 	proposer *proposer
 
-	mu       sync.RWMutex // guards byKey and bySlot, and orders writes of the serving flag with changes of those maps
+	mu       sync.RWMutex // guards byKey and bySlot; also held to write the serving flag, so an added shard misses no change
 	byKey    map[ShardKey]*shard
 	bySlot   map[uint32]*shard
 	nextSlot uint32 // slot number for the next opened shard; used only by the applying goroutine
@@ -116,7 +116,7 @@ func (g *Group) shardsBySlot() []*shard {
 	return slices.SortedFunc(maps.Values(g.bySlot), func(a, b *shard) int { return int(int64(a.slot) - int64(b.slot)) })
 }
 
-// ShardInfo summarizes a shard.
+// ShardInfo describes this broker's replica of a shard.
 type ShardInfo struct {
 	Opening
 	End    uint64 // offset after the last record
@@ -136,7 +136,7 @@ func (g *Group) Shards() []ShardInfo {
 	return out
 }
 
-// Status summarizes a group.
+// Status describes this broker's replica of a group.
 type Status struct {
 	Serving   bool
 	Shards    int
@@ -144,7 +144,7 @@ type Status struct {
 	Stuck     error // why entries cannot be applied, or nil
 }
 
-// Status describes the group.
+// Status reports whether the group is serving or stuck, and counts its shards.
 func (g *Group) Status() Status {
 	st := Status{Serving: g.Serving(), Stuck: g.Stuck()}
 	for _, s := range g.shardsBySlot() {
@@ -164,7 +164,7 @@ func (g *Group) Stuck() error {
 	return nil
 }
 
-// Interrupt makes a blocked Apply or Restore return.
+// Interrupt makes a blocked Apply or Restore return. The group applies no more entries afterwards.
 func (g *Group) Interrupt() { g.stop() }
 
 // Close completes every pending publish, ends all subscriptions and closes the logs. It waits for subscribers

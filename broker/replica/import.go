@@ -14,8 +14,8 @@ import (
 // importHeaderLen is the size of an import entry without records.
 const importHeaderLen = entryHeaderLen + keyLen + 8 + 8
 
-// Import appends to a shard on all replicas and returns the shard's next offset. It must be called on the leader. The
-// caller must ensure that every broker supports import entries.
+// Import appends records or an offset gap to a shard on all replicas, and returns the shard's next offset. It must be
+// called on the leader. The caller must ensure that every broker supports import entries.
 func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (next uint64, err error) {
 	if len(in.Records) > 0 {
 		// An import without records bypasses admission, because a forced recovery must append its offset gap before
@@ -34,7 +34,7 @@ func (g *Group) Import(ctx context.Context, key ShardKey, in stream.Import) (nex
 	return g.commitChange(ctx, "import into", key, data)
 }
 
-// Records reads a shard's local log, as seglog.Log.Records does.
+// Records reads a shard's local log, as seglog.Log.Records does. If it finds corruption, it schedules a repair.
 func (g *Group) Records(key ShardKey, from uint64, maxBytes int) ([]seglog.Record, error) {
 	s := g.find(key)
 	if s == nil {

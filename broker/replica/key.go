@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// ShardKey identifies a shard permanently, because a recreated stream has a new incarnation.
+// ShardKey identifies a shard. A key is never reused, because a recreated stream has a new incarnation.
 type ShardKey struct {
 	Incarnation string // the stream's incarnation id: 32 lower-case hexadecimal digits
 	Shard       uint32

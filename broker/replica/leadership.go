@@ -19,7 +19,7 @@ type leadershipState struct {
 	cancel context.CancelFunc // cancels the work started for the previous notification; may be nil
 }
 
-// OnLeader is the callback for quorum.GroupConfig.OnLeader.
+// OnLeader is the callback for quorum.GroupConfig.OnLeader. A loss of leadership stops serving immediately.
 func (g *Group) OnLeader(l quorum.Leadership) {
 	m := &g.leadership
 	m.mu.Lock()
@@ -108,7 +108,7 @@ func (g *Group) startServing(ctx context.Context, term uint64) {
 	}
 }
 
-// pause immediately rejects new publishes and subscriptions. Existing subscriptions stay open.
+// pause rejects queued publishes, and new publishes and subscriptions. Existing subscriptions stay open.
 func (g *Group) pause() {
 	g.mu.Lock()
 	wasServing := g.serving.Swap(false)

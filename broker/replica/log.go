@@ -22,7 +22,7 @@ type Log interface {
 	Reset(base uint64) error
 	// TrimPoint returns the first offset that the given limits retain, as seglog.Log.TrimPoint does.
 	TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error)
-	// Records reads whole records starting at from, as seglog.Log.Records does.
+	// Records reads whole records starting at the given offset, as seglog.Log.Records does.
 	Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error)
 }
 
@@ -75,7 +75,6 @@ func newReopenableLog(open func() (Log, error)) (*reopenableLog, error) {
 // reopen closes the log, ignoring any error, and opens it again.
 func (o *reopenableLog) reopen() error { return o.reopenAfter(func() error { return nil }) }
 
-// reopenAfter closes the log, calls whileClosed, and opens the log again.
 func (o *reopenableLog) reopenAfter(whileClosed func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

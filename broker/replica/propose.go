@@ -14,11 +14,10 @@ const (
 	// queued. With fewer, the publishes wait until an entry completes, and then share the next entry.
 	minBatchItems = 64
 	minBatchBytes = 256 << 10
-	// maxPooledItems is the largest items capacity with which an inflightEntry is kept for reuse.
+	// maxPooledItems is the capacity of inflightEntry.items above which an entry is discarded instead of reused.
 	maxPooledItems = 4096
 )
 
-// inflightEntry is an entry that has been proposed and not completed.
 type inflightEntry struct {
 	items      []pendingPublish
 	bytes      int
@@ -85,7 +84,6 @@ func (w *proposer) propose(s *shard, p *stream.Publish) {
 	}
 }
 
-// checkPublish returns the reason for rejecting a publish, or nil if there is none.
 func (w *proposer) checkPublish(s *shard, p *stream.Publish) error {
 	if !w.g.serving.Load() {
 		return notLeaderError(nil)
@@ -117,7 +115,7 @@ func (w *proposer) shouldWait() bool {
 		(w.inflight > 0 || w.delay.Active()) && len(w.waiting) < minBatchItems && w.bytes < minBatchBytes
 }
 
-// send proposes entries until the queue is empty or must wait. Only one goroutine runs it at a time, so
+// send proposes entries until the queue is empty or shouldWait is true. Only one goroutine runs send at a time, so
 // entries preserve the order of publishes. It never blocks.
 func (w *proposer) send() {
 	for {

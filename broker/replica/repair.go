@@ -72,8 +72,8 @@ func (g *Group) repairOne(s *shard) error {
 	return s.repair(g.ctx)
 }
 
-// repair fetches the records that the log lacks, or all records if the log is corrupt. It discards nothing
-// until another broker has confirmed that it has the records. The caller must hold s.mu.
+// repair fetches lost state and the records that the log lacks, or all records if the log is corrupt. It discards
+// nothing until another broker has confirmed that it has the records. The caller must hold s.mu.
 func (s *shard) repair(ctx context.Context) error {
 	err := s.repairCause()
 	if err == nil {

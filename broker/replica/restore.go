@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// maxConcurrentLogs limits the number of logs that are opened or synced at a time.
+// maxConcurrentLogs is how many logs Recover opens, or a snapshot syncs, at a time.
 const maxConcurrentLogs = 8
 
 // Recover implements quorum.Machine. It opens the shards of the newest manifest. A shard whose log is corrupt

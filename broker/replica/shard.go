@@ -11,7 +11,6 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// shard is this broker's replica of one shard.
 type shard struct {
 	*stream.Shard
 	g    *Group
@@ -109,7 +108,6 @@ func (s *shard) readSettings(spec []byte) {
 	}
 }
 
-// repairCause returns the reason why the shard needs repair, or nil.
 func (s *shard) repairCause() error {
 	if t := s.failure.Load(); t != nil {
 		return t.err
@@ -128,7 +126,6 @@ func (s *shard) checkLog() {
 	}
 }
 
-// markForRepair marks the shard as corrupt or incomplete and schedules its repair.
 func (s *shard) markForRepair(err error) {
 	if s.failure.Swap(&failure{err}) == nil {
 		s.g.cfg.Metrics.Broken()
@@ -139,8 +136,8 @@ func (s *shard) markForRepair(err error) {
 
 func (s *shard) onCorruption(err error) { s.markForRepair(err) }
 
-// leadIfReady admits subscribers if the group is serving and the shard has all of its data. The caller must hold
-// g.mu.
+// leadIfReady lets the shard act as leader if the group is serving and the shard has all of its data. The caller must
+// hold g.mu.
 func (s *shard) leadIfReady() {
 	if s.g.serving.Load() && !s.lostState.Load() && s.log.Next() >= s.Mark() {
 		s.Lead()

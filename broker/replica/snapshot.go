@@ -79,7 +79,6 @@ func (s *shard) reopenIfFailed() {
 	s.checkLog()
 }
 
-// needsReopen reports whether reopening the log may clear err.
 func needsReopen(err error) bool {
 	return errors.Is(err, seglog.ErrPoisoned) || errors.Is(err, seglog.ErrClosed)
 }

@@ -33,7 +33,7 @@ func (c *stateCost) add(s *shard) {
 	}
 }
 
-// ReportState implements quorum.StateReporter.
+// ReportState implements quorum.StateReporter. Each call resets the count of written command bytes.
 func (g *Group) ReportState() (written int, snapshotBytes int64) {
 	written, g.cost.commandBytes = g.cost.commandBytes, 0
 	return written, g.cost.total

@@ -33,8 +33,8 @@ func (s *shard) rememberSum(old *shardstate.State) {
 	s.sums = append(s.sums, StateSum{old.Revision(), old.Sum()})
 }
 
-// StateDigest returns the recent checksums of a shard's state. It also verifies the state file,
-// and rewrites a corrupt one from memory.
+// StateDigest returns the recent checksums of a shard's state. It also verifies the state file. If the file is missing
+// or corrupt, StateDigest rewrites it from memory and still returns the error.
 func (g *Group) StateDigest(key ShardKey) (StateDigest, error) {
 	s := g.find(key)
 	if s == nil {

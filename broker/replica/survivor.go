@@ -27,8 +27,8 @@ func SnapshotShards(group uint32, snapshot []byte) ([]SnapshotShard, error) {
 	return shards, nil
 }
 
-// Check returns an error if the shard cannot be recovered without data from another replica. end is the next offset of
-// the shard's stored log.
+// Check returns an error if the shard cannot be recovered without data from another replica. The end parameter is the
+// next offset of the shard's stored log.
 func (s *SnapshotShard) Check(end uint64, state statelog.Dir) error {
 	next := s.next
 	if s.revision > 0 {

@@ -8,6 +8,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
+// maxTrims is the number of shards that one trim entry can list. Further shards go into another entry.
 const maxTrims = 1024
 
 // trimLoop proposes retention trims while this broker is serving. Trims are replicated so that all replicas agree on
@@ -65,7 +66,7 @@ func (g *Group) proposeTrims() {
 		}
 	}
 	// Records that expired by age must also leave the in-memory tail ring. A trim entry does not record which limit
-	// caused it, so only the leader, which serves the subscribers, does this. ExpireTail never goes past the applied
+	// caused it, so only the leader, which serves the subscribers, expires them. ExpireTail never goes past the applied
 	// trim.
 	for s, offset := range expired {
 		s.ExpireTail(offset)
@@ -105,8 +106,8 @@ func (g *Group) applyTrims(trims []trim) {
 	wake(g.reclaimWake)
 }
 
-// saveTrim writes a checkpoint without waiting for the next Raft snapshot. Offline commands do not read the Raft log,
-// so they would otherwise return trimmed records that share a segment with retained records.
+// saveTrim writes a checkpoint after a trim without waiting for the next Raft snapshot. Offline CLI commands do not
+// read the Raft log, so they would otherwise return trimmed records that share a segment with retained records.
 func (s *shard) saveTrim() {
 	if err := s.saveCurrent(); err != nil {
 		s.saveDue.Store(true)

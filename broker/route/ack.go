@@ -13,7 +13,7 @@ import (
 // ack's Reason is the stream.Refusal, and its RetryAfterMS field carries the expected sequence or the original offset.
 const codeRefused wire.Code = 0x8000
 
-// maxErrorText is the maximum length of an error message in an acknowledgement, in bytes.
+// maxErrorText is the length in bytes to which an acknowledgement's error message is truncated.
 const maxErrorText = 512
 
 // ackOf encodes the result of a forwarded publish. A not_leader error names the owner in st, if there is one.

@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// handleAck completes the forwarded publish that a acknowledges. It ignores a publish that has already timed out.
+// handleAck completes an acknowledged publish. It ignores the acknowledgement of a publish that has timed out.
 func (l *link) handleAck(a *wire.Ack) error {
 	l.mu.Lock()
 	e := l.sent[a.RequestID]

@@ -21,23 +21,25 @@ type Config struct {
 	// Dial connects to the Receiver of a node, usually through peer.Transport.Dial with KindForward. Required.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
 
-	// HoldTime is how long a publish is held, waiting for its shard to have an owner. Defaults to 2 s. MaxHeld limits
-	// the number of held publishes. Defaults to 1024.
+	// HoldTime is how long a publish is held while its shard has no usable owner. Defaults to 2 s. MaxHeld limits the
+	// held publishes of all shards. Defaults to 1024. A publish beyond either limit fails as shard_unavailable.
 	HoldTime time.Duration
 	MaxHeld  int
-	// AnswerTimeout limits the total time from first holding or forwarding a publish to its result. Defaults to 8 s.
+	// AnswerTimeout limits the time from first queuing a publish to its result. The publish then fails, with an unknown
+	// outcome if it may have been written. Defaults to 8 s.
 	AnswerTimeout time.Duration
-	// SilenceTimeout closes a connection with publishes in flight if the owner ignores even pings. Defaults to 1.5 s.
+	// SilenceTimeout is how long an owner may send no response, even to pings, while publishes are in flight. The
+	// forwarder then closes the connection. Defaults to 1.5 s.
 	SilenceTimeout time.Duration
 	// DialTimeout limits one connection attempt. Defaults to 1 s.
 	DialTimeout time.Duration
 	// IdleTimeout is how long a connection stays open without publishes. Defaults to 1 min.
 	IdleTimeout time.Duration
 
-	// ShardBytes and ShardEntries limit a shard's queued and forwarded publishes. The defaults are 64 MiB and 65536.
-	// OwnerBytes and OwnerEntries limit the publishes in flight to one broker. The defaults are 64 MiB and 32768.
-	// WindowBytes and WindowEntries limit the publishes in flight for one shard. The defaults are 2 MiB and 2048. A
-	// publish that exceeds a limit is sent alone.
+	// ShardBytes (64 MiB by default) and ShardEntries (65536) limit a shard's queued and forwarded publishes. Further
+	// publishes fail as overloaded. OwnerBytes (64 MiB) and OwnerEntries (32768) limit the publishes in flight to one
+	// broker, and WindowBytes (2 MiB) and WindowEntries (2048) those for one shard. Further publishes wait. A single
+	// publish that is larger than a byte limit is sent alone.
 	ShardBytes, OwnerBytes, WindowBytes       int64
 	ShardEntries, OwnerEntries, WindowEntries int
 

@@ -27,8 +27,8 @@
 //     connection.
 //   - Records are copied at most once on each side. The publisher regains ownership of its
 //     buffer with the response.
-//   - Table changes trigger the sending of held publishes. Only a known owner that accepts
-//     nothing is retried on a timer.
+//   - Held publishes are sent when the Table changes, without polling. A timer is used only
+//     to retry a known owner that is unreachable or rejects publishes.
 //
 // # Concurrency
 //

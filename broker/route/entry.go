@@ -24,7 +24,8 @@ type entry struct {
 	heldFor      time.Duration // total time spent in earlier waits for an owner
 	maybeWritten bool          // whether an earlier attempt may have been written
 
-	// The fields below are guarded by link.mu while the publish is queued on or sent over a link.
+	// The fields below are guarded by link.mu while the publish is queued on or sent over a link. The round field is
+	// the value of Place.round when the publish was passed to the link.
 	id             uint64 // request ID on the connection
 	round          uint32
 	owner          *stream.Owner
@@ -51,7 +52,6 @@ func (e *entry) size() int64 {
 	return int64(e.pub.Records.Size()) + overhead
 }
 
-// resultLabel returns the metric label for the result of a publish.
 func resultLabel(err error) metrics.ForwardResult {
 	e, ok := errors.AsType[*stream.Error](err)
 	switch {
@@ -79,8 +79,8 @@ func (e *entry) finish(r stream.Result) {
 
 func (e *entry) handleLocalResult(r stream.Result) { e.place.handleResult(e, r, false) }
 
-// expiry returns when e times out. The limit hold applies only if held is set, meaning that the shard has no usable
-// owner.
+// expiry returns when e times out. If the shard has no usable owner (held is true), e times out early once it has been
+// held for the hold duration in total.
 func (e *entry) expiry(hold time.Duration, held bool) time.Time {
 	if held && !e.heldAt.IsZero() {
 		if t := e.heldAt.Add(hold - e.heldFor); t.Before(e.deadline) {

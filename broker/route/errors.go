@@ -48,7 +48,6 @@ func isRefused(err error) bool {
 	return ok
 }
 
-// retryClass specifies whether a failed publish may be retried.
 type retryClass uint8
 
 const (

@@ -20,7 +20,7 @@ type Forwarder struct {
 	metrics *metrics.Forward
 
 	heldCount atomic.Int64 // number of publishes that are waiting for a usable shard owner
-	// closed makes all shard handles reject new publishes while Close fails their queued publishes one shard at a time.
+	// closed rejects new publishes on all shard handles at once, because Close reaches the handles one at a time.
 	closed atomic.Bool
 
 	mu     sync.Mutex
@@ -34,7 +34,7 @@ type Forwarder struct {
 	tasks     sync.WaitGroup // the watch goroutine and the goroutines of the links
 }
 
-// NewForwarder creates a forwarder. It connects to a broker on the first publish for that broker.
+// NewForwarder creates a forwarder, which must be closed. It dials a broker on the first publish for that broker.
 func NewForwarder(cfg Config) (*Forwarder, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func NewForwarder(cfg Config) (*Forwarder, error) {
 	return f, nil
 }
 
-// Place returns the handle of a shard. It returns the same handle for a key until Remove.
+// Place returns the handle of a shard, creating it if necessary. A key keeps its handle until Remove is called.
 func (f *Forwarder) Place(k Key) *Place {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -134,7 +134,7 @@ type Stats struct {
 	Links    int // connections to other brokers
 }
 
-// Stats returns the current load.
+// Stats returns the number of held publishes, publishes in flight and open connections.
 func (f *Forwarder) Stats() Stats {
 	s := Stats{Held: int(f.heldCount.Load())}
 	for _, l := range f.allLinks() {

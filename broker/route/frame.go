@@ -26,6 +26,7 @@ const (
 
 var errMalformedFrame = errors.New("route: malformed frame on a forwarding connection")
 
+// frameHeader is a decoded frame header. Its round field is the sender's Place.round.
 type frameHeader struct {
 	kind           byte
 	idempotent     bool

@@ -14,7 +14,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// maxTargets limits the number of shards that one connection tracks in incomingConn.shards.
+// maxTargets is the number of shards at which a connection clears incomingConn.shards, to limit its memory.
 const maxTargets = 4096
 
 // maxUnreadBytes is the size of the pending responses at which a connection stops reading publishes.
@@ -45,7 +45,7 @@ type target struct {
 	key Key
 
 	mu       sync.Mutex
-	roundErr error // if set, the error for all further publishes in the round below
+	roundErr error // if set, the error for all further publishes whose round equals the round field
 	round    uint32
 }
 
@@ -91,7 +91,6 @@ func (in *incomingConn) read() error {
 	}
 }
 
-// publish reads one publish and passes it to its shard, or rejects it.
 func (in *incomingConn) publish(h *frameHeader) error {
 	to, err := in.readTarget(h)
 	if err != nil {
@@ -146,7 +145,7 @@ func notServedError() *stream.Error {
 	}
 }
 
-// readTarget reads the incarnation of a frame and returns its shard.
+// readTarget reads the incarnation that follows a frame's header, and returns the connection's state for that shard.
 func (in *incomingConn) readTarget(h *frameHeader) (*target, error) {
 	name := in.name[:4+h.incarnationLen]
 	copy(name, in.head[headerBytes-4:])
@@ -164,8 +163,8 @@ func (in *incomingConn) readTarget(h *frameHeader) (*target, error) {
 	return t, nil
 }
 
-// roundError returns the error of a rejected publish in this round, if any. Accepting later publishes would reorder
-// them.
+// roundError returns the error with which an earlier publish of the round was rejected, or nil. The rest of the round
+// must fail too, or it would overtake the rejected publish.
 func (t *target) roundError(round uint32) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -217,7 +216,7 @@ func (in *incomingConn) queuePong() {
 	in.wake()
 }
 
-// awaitCapacity blocks while the peer leaves too many responses unread.
+// awaitCapacity blocks while maxUnreadBytes or more of responses are waiting to be written.
 func (in *incomingConn) awaitCapacity() {
 	in.mu.Lock()
 	for len(in.pending) >= maxUnreadBytes && !in.closed {

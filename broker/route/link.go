@@ -43,7 +43,6 @@ const (
 	linkUp
 )
 
-// admission is the result of link.admit.
 type admission uint8
 
 const (
@@ -61,7 +60,7 @@ func newLink(f *Forwarder, node string) *link {
 	return &link{f: f, node: node, sent: make(map[uint64]*entry), wakeup: make(chan struct{}, 1)}
 }
 
-// admit queues e, the next publish of p, for sending. If the result is linkDown, at is the time to retry, or zero if
+// admit queues e, the next publish of p, for sending. With linkDown it also returns the time to retry, which is zero if
 // the link is dialing and will wake p afterwards. The caller holds p.mu.
 func (l *link) admit(p *Place, e *entry, round uint32) (at time.Time, a admission) {
 	l.mu.Lock()
@@ -124,7 +123,6 @@ func (l *link) close() {
 	}
 }
 
-// abort ends the connection immediately.
 func (l *link) abort() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

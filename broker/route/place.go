@@ -76,7 +76,7 @@ func (p *Place) Here() (*stream.Shard, *stream.Elsewhere) {
 	return nil, &stream.Elsewhere{Generation: s.Generation, Reason: cmp.Or(s.Reason, stream.ReasonNotReady), Lost: s.Lost}
 }
 
-// Generation returns the generation of the shard's owner.
+// Generation returns the generation of the shard's owner according to the Table, ignoring redirects.
 func (p *Place) Generation() uint64 { return p.f.cfg.Table.Lookup(p.key).Generation }
 
 func (p *Place) state() State {
@@ -97,7 +97,8 @@ func (p *Place) applyHint(s State) State {
 	return s
 }
 
-// Publish routes a batch to its shard. It sends the batch at once unless earlier ones are queued.
+// Publish routes a batch to its shard, and calls pub.Done once with the result. The batch is queued if earlier batches
+// are queued, the owner is unavailable or too many publishes are in flight.
 func (p *Place) Publish(pub *stream.Publish) {
 	e := newEntry(p, pub)
 	p.mu.Lock()
@@ -217,7 +218,7 @@ func (p *Place) recordHint(h State) {
 	}
 }
 
-// returnForRetry queues a publish for another attempt after a retryable failure.
+// returnForRetry queues a publish for another attempt, or fails it if the handle was removed.
 func (p *Place) returnForRetry(e *entry, err error) {
 	now := p.f.now()
 	p.mu.Lock()
@@ -234,7 +235,7 @@ func (p *Place) returnForRetry(e *entry, err error) {
 		e.finish(stream.Result{Err: cause})
 		return
 	}
-	if p.dest.link != nil && p.hint.Node == p.dest.link.node { // the broker that a redirect named has failed too, so forget it
+	if p.dest.link != nil && p.hint.Node == p.dest.link.node { // the broker that a redirect named has failed too, so forget the redirect
 		p.hint = State{}
 	}
 	p.returned = append(p.returned, e)
@@ -264,8 +265,9 @@ const (
 	maxRetryDelay = 250 * time.Millisecond
 )
 
-// requeue moves the publishes to retry back into the send queue, in their original order. It fails a publish if a later
-// one was already written, which happens if the shard rejects writes only briefly. The caller holds mu.
+// requeue moves the publishes to retry back into the send queue in their original order, and starts a new round. It
+// rejects a non-idempotent publish if a later publish was already written, which happens if the shard rejects writes
+// only briefly. The caller holds mu.
 func (p *Place) requeue(rejected *[]*entry) {
 	for _, e := range p.returned {
 		if e.seq >= p.writtenSeq || e.pub.HasProducer { // sequence numbers protect the order of idempotent batches

@@ -151,8 +151,8 @@ func (p *Place) rejectNewest(rejected *[]*entry, n int, cause func(*entry) error
 	p.waiting = p.waiting[:keep]
 }
 
-// awaitDestination holds the queued publishes for up to Config.HoldTime while the shard has no usable owner. If that
-// exceeds Config.MaxHeld, it rejects the newest publishes. The caller holds mu.
+// awaitDestination holds the queued publishes for up to Config.HoldTime while the shard has no usable owner. If the
+// forwarder then holds more than Config.MaxHeld, this shard's newest publishes are rejected. The caller holds mu.
 func (p *Place) awaitDestination(reason string, rejected *[]*entry) {
 	newlyHeld := !p.awaitingDestination
 	p.awaitingDestination, p.holdReason = true, reason

@@ -16,9 +16,10 @@ type ReceiverConfig struct {
 	// Table locates the local shards. Required.
 	Table Table
 	// Bytes limits the total size of uncommitted forwarded publishes. Defaults to 128 MiB. ShardBytes is the limit per
-	// shard. Defaults to 32 MiB.
+	// shard. Defaults to 32 MiB. A publish beyond either limit fails as overloaded, unless its shard has none pending.
 	Bytes, ShardBytes int64
-	// AnswerTimeout is how long a broker may leave its responses unread. Defaults to 10 s.
+	// AnswerTimeout is the write timeout for responses. If the forwarding broker does not read them in time, the
+	// receiver closes the connection. Defaults to 10 s.
 	AnswerTimeout time.Duration
 	// Log receives the receiver's log messages. If it is nil, they are discarded.
 	Log *slog.Logger
@@ -56,8 +57,8 @@ func NewReceiver(cfg ReceiverConfig) (*Receiver, error) {
 	return &Receiver{cfg: cfg, byteBudget: newByteBudget(cfg.Bytes, cfg.ShardBytes)}, nil
 }
 
-// Serve is the peer.Transport handler for peer.KindForward. It serves conn until conn or ctx ends, and then closes it.
-// Publishes that shards have already accepted continue, but their responses are discarded.
+// Serve is the peer.Transport handler for peer.KindForward. It serves conn until conn or ctx ends, and then closes
+// conn. Publishes that shards have already accepted continue, but their responses are discarded.
 func (r *Receiver) Serve(ctx context.Context, conn net.Conn) {
 	in := newIncomingConn(r, conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })

@@ -49,7 +49,7 @@ func (p *writeDeadline) extend(conn net.Conn, now time.Time, limit time.Duration
 	return conn.SetWriteDeadline(p.until)
 }
 
-// serve runs a connection until it fails, becomes idle or ctx ends.
+// serve runs a connection until the connection fails or becomes idle, or ctx ends.
 func (l *link) serve(ctx context.Context, conn net.Conn) error {
 	s := &session{l: l, conn: conn, startedAt: l.f.now()}
 	l.mu.Lock()
@@ -158,7 +158,6 @@ func (s *session) nextBatch() (ping, more bool) {
 	return ping, ping || n > 0
 }
 
-// send writes s.batch to the connection, followed by a ping if ping is set.
 func (s *session) send(ping bool) error {
 	s.buf = s.buf[:0]
 	var last uint64
@@ -194,7 +193,7 @@ func (s *session) send(ping bool) error {
 	return nil
 }
 
-// flush writes b. It first records that the requests with IDs up to last may have reached the owner.
+// flush writes b. It first records that requests up to the given ID may have reached the owner.
 func (s *session) flush(last uint64, b []byte) error {
 	s.l.mu.Lock()
 	s.l.lastStartedID = max(s.l.lastStartedID, last)

@@ -2,8 +2,8 @@ package route
 
 import "felix.dev/felix/broker/stream"
 
-// Key identifies a shard permanently. A recreated stream has a new incarnation, so it never receives publishes that
-// were meant for its predecessor.
+// Key identifies a shard and is never reused. A recreated stream has a new incarnation, so it never receives publishes
+// that were meant for its predecessor.
 type Key struct {
 	Incarnation string // 32 hexadecimal digits
 	Shard       uint32

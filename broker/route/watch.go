@@ -66,8 +66,8 @@ func (f *Forwarder) timeUntilNextCheck(watched map[*Place]time.Time) time.Durati
 	return max(next, 0)
 }
 
-// expire fails the publishes that have waited too long, and returns the time of the next check. more is false if the
-// handle needs no check until the next call of scheduleCheck.
+// expire fails the publishes that have waited too long, and returns the time of the next check. The second result is
+// false if the handle needs no check until the next call of scheduleCheck.
 func (p *Place) expire(now time.Time) (at time.Time, more bool) {
 	var rejected []*entry
 	p.mu.Lock()

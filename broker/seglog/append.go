@@ -12,7 +12,7 @@ var appendBufs = sync.Pool{New: func() any { return new([]byte) }}
 
 const maxPooledAppendBuf = 4 << 20
 
-// Append writes records at the end of the log. It returns before they are durable; Config.Committed reports when they
+// Append writes records at the end of the log. It does not wait for a sync; Config.Committed reports when the records
 // are committed. It appends either all records or none. After ErrDiskFull or ErrReadOnly none was appended, and the
 // caller may retry later. Append does not retain recs or their frames. It must not be called concurrently.
 func (l *Log) Append(recs []Record) error { return l.append(recs, false) }
@@ -119,8 +119,8 @@ func (s *segment) indexRecord(r *Record, pos int64, every int) (end int64) {
 	return end
 }
 
-// handleWriteError truncates the n bytes that a failed write left at pos. Otherwise, after a crash, Open would
-// recover the complete records among them although their append had failed.
+// handleWriteError poisons the log if err is fatal, and otherwise truncates the n bytes that the failed write left at
+// pos. Without that, Open could recover the complete records among them after a crash, although their append failed.
 func (l *Log) handleWriteError(w *writer, pos int64, n int, err error) error {
 	fatal, err := classifyWriteError(fmt.Sprintf("write %s", w.seg.path), err)
 	if fatal {

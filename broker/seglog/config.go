@@ -40,8 +40,8 @@ type Config struct {
 	FS  vfs.FS // defaults to vfs.OS
 	Dir string // the log's own directory; created if missing
 
-	// SegmentBytes is the size at which a segment rolls, 64 MiB by default. MaxBytes reduces it to an eighth
-	// of that limit, but not below 64 KiB. An append is never split, so a large append can exceed this size.
+	// SegmentBytes is the size at which a segment rolls, 64 MiB by default. If MaxBytes is set, the size is at most an
+	// eighth of MaxBytes or 64 KiB, whichever is larger. An append is never split, so a large one can exceed the size.
 	SegmentBytes int64
 	IndexEvery   int           // bytes between entries of the sparse index; defaults to 64 KiB
 	Fsync        Fsync         // defaults to FsyncAlways
@@ -56,9 +56,9 @@ type Config struct {
 	// state snapshot for an oldest segment that starts at one of them.
 	FormerFirsts []uint64
 
-	// Journal stores FsyncAlways appends until their segment is synced, so that many logs share one sync. If it is
-	// nil, each append syncs its segment. In the other modes Open still replays it, because the log may have used it
-	// earlier. JournalMax is the size in bytes of the largest journaled append, 32 KiB by default.
+	// Journal stores FsyncAlways appends until their segment is synced, so that many logs share one sync. Open replays
+	// the journal in every mode, because the log may have used it earlier. If Journal is nil, or an append is larger
+	// than JournalMax bytes (32 KiB by default), the append waits for a sync of its segment instead.
 	Journal    Journal
 	JournalMax int
 
@@ -81,10 +81,10 @@ type Config struct {
 	// the records are written. The state must cover all earlier appends, but not the append in progress.
 	SnapshotState func() []byte
 
-	// Committed is called with the first uncommitted offset whenever it increases, possibly before the
-	// corresponding Append returns. Calls do not overlap. Under FsyncAlways all lower offsets are durable; in
-	// the other modes they are written. If the log is poisoned, a final call passes an error that wraps
-	// ErrPoisoned. Committed must not call Append or Close.
+	// Committed is called whenever the first uncommitted offset increases, with that offset, possibly before the
+	// corresponding Append returns. Calls do not overlap. Under FsyncAlways all lower offsets are durable; in the other
+	// modes they are written. If the log is poisoned, a final call passes an error that wraps ErrPoisoned. Committed
+	// must not call Append or Close.
 	Committed func(next uint64, err error)
 
 	// Synced and Trimmed are optional metrics hooks. Synced receives the duration and result of each sync of
@@ -93,7 +93,7 @@ type Config struct {
 	Synced  func(took time.Duration, err error)
 	Trimmed func(segments int)
 
-	// Cutoff returns the time before which a record has exceeded an age limit. It defaults to Now minus the limit.
+	// Cutoff returns the time before which records count as older than maxAge. It defaults to Now minus maxAge.
 	Cutoff func(maxAge time.Duration) time.Time
 
 	Now func() time.Time // defaults to time.Now
