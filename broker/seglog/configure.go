@@ -12,9 +12,9 @@ type syncPolicy struct {
 	every time.Duration
 }
 
-// Configure applies Fsync, FsyncEvery and SegmentBytes of cfg to the open log, starting with
-// the next append. It ignores the other fields; SetRetention changes the limits. A log cannot
-// enter or leave FsyncManual mode. Calls must not overlap with each other or SetRetention.
+// Configure applies Fsync, FsyncEvery and SegmentBytes of cfg to the open log, starting with the next append. The other
+// fields are only validated; SetRetention changes the retention limits. A log cannot enter or leave FsyncManual mode.
+// Calls must not overlap with each other or SetRetention.
 func (l *Log) Configure(cfg Config) error {
 	cfg.Dir = l.cfg.Dir
 	if err := cfg.Validate(); err != nil {

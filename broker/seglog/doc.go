@@ -1,7 +1,7 @@
 // Package seglog implements a segmented on-disk log with appends, reads by offset and removal of the oldest records.
 //
-// Each [Log] has one owner, which appends records that it has already ordered and batched, and is notified
-// when they are committed. Readers use a [Cursor] for event frames or [Log.Records] for whole records.
+// Each [Log] has one owner: the caller that orders, batches and appends its records, and that is notified when they are
+// committed. Readers use a [Cursor] for event frames or [Log.Records] for whole records.
 // [Inspect] and [Scan] verify a log that is not open. The package is independent of streams, subscriptions
 // and replication.
 //

@@ -9,8 +9,8 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// The durable mark, written by Close, records that every offset below next was durable. It is a lower bound: a
-// reopened log only grows, so a mark from an earlier Close remains true. A log that ends below its mark has
+// The durable mark, written by Close, stores an offset (next) below which all records were durable. It is a lower
+// bound: a reopened log only grows, so a mark from an earlier Close remains true. A log that ends below its mark has
 // lost acknowledged records, which would otherwise look like a torn tail.
 //
 //	 0  8 bytes  "FELIXEND"

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Expire removes the segments older than MaxAge. Unlike Trim, it first rolls the active segment if all its
-// records have expired, because a log that rejects appends at its size limit may have no other segment. Like
-// Append, it may call SnapshotState. It must not run concurrently with Append.
+// Expire is like Trim, but first rolls the active segment if all its records have expired, because a log at its size
+// limit may have no other segment to remove. It does nothing if there is no age limit. Like Append, it may call
+// SnapshotState. It must not run concurrently with Append.
 func (l *Log) Expire() error {
 	maxAge := l.maxAge()
 	if maxAge == 0 {

@@ -22,7 +22,7 @@ const (
 // StateDirName is the subdirectory of a log that holds its shard's state.
 const StateDirName = "state"
 
-// markerVersion is the segment version of a feature marker.
+// markerVersion is the version in the segment header of a feature's marker file. No real segment has this version.
 const markerVersion = 3
 
 // base returns the base offset in the name of the feature's marker file. The file looks like a segment of an
@@ -32,7 +32,7 @@ func (f Feature) base() uint64 { return math.MaxUint64 - uint64(f) }
 // Requires reports whether Require has marked the log as using f.
 func (l *Log) Requires(f Feature) bool { return l.features[f].Load() }
 
-// Require durably marks the log as using a feature. Calls for one feature must not overlap.
+// Require durably marks the log as using f, which older releases then refuse to open. Calls for f must not overlap.
 func (l *Log) Require(f Feature) error {
 	if l.Requires(f) {
 		return nil

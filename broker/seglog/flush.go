@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// waitSync requests a sync of all written data and the file size, and waits for it. It returns ErrPoisoned if
-// a sync has failed. The log must have an active segment.
+// waitSync requests a sync of all written data and the file size, and waits for it. It returns ErrPoisoned if the log
+// is poisoned, or else ErrClosed if it is closed. The log must have an active segment.
 func (l *Log) waitSync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,8 +78,7 @@ func (l *Log) flushUntilIdle(st *flushState) bool {
 	}
 }
 
-// flush starts a sync if one is due or requested. The sync runs on the flusher's goroutine, unless the flusher may have
-// to report commits while the sync is in progress.
+// flush starts a sync if one is due or requested. The due parameter reports that the FsyncInterval timer has fired.
 func (l *Log) flush(st *flushState, due bool) {
 	requested := l.syncRequested()
 	policy := l.policy.Load()
@@ -101,8 +100,8 @@ func (l *Log) flush(st *flushState, due bool) {
 	if !ok {
 		return
 	}
-	// Journal commits must still be reported while a sync runs. The sync therefore runs inline only if no journaled
-	// append is in flight and, in a log with a journal, no waitSync call has requested it.
+	// Commits that do not depend on this sync must still be reported while it runs. It therefore runs inline only under
+	// FsyncAlways with no journaled append in flight. In a log with a journal, a sync for waitSync never runs inline.
 	if policy.mode == FsyncAlways && l.journalInFlight.Load() == 0 && (!requested || l.cfg.Journal == nil) {
 		l.endSync(t, t.sync())
 		return
@@ -122,7 +121,7 @@ func (l *Log) finalFlush(st *flushState) {
 	l.reportCommitted(st)
 }
 
-// syncTask is one sync. It covers the offsets below next and the waitSync requests up to request.
+// syncTask is one sync. It covers the offsets below syncTask.next and the waitSync calls up to syncTask.request.
 type syncTask struct {
 	w       *writer
 	next    uint64
@@ -140,7 +139,7 @@ func (l *Log) beginSync() (syncTask, bool) {
 	if failed {
 		return syncTask{}, false
 	}
-	// next must be loaded before the writer. Every record below next is then either in that writer's file or
+	// l.next must be loaded before the writer. Every record below that offset is then either in that writer's file or
 	// already synced, because the appender syncs a segment before it switches to another.
 	next := l.next.Load()
 	w := l.active.Load()
@@ -187,8 +186,8 @@ func (l *Log) reportCommitted(st *flushState) {
 	l.mu.Lock()
 	err, resets := l.failure, l.resetCount
 	l.mu.Unlock()
-	// The offsets are loaded before the policy. Otherwise a concurrent switch to FsyncAlways could let the variable
-	// written include newer appends, which would be reported as committed before their sync.
+	// Load the offsets before the policy. Otherwise, after a concurrent switch to FsyncAlways, the written offset could
+	// include newer appends, which would be reported as committed before their sync.
 	next, written := l.durable.Load(), l.next.Load()
 	if l.policy.Load().mode != FsyncAlways && err == nil {
 		next = written

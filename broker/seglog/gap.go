@@ -14,14 +14,15 @@ const (
 	MinGap = 10 * gapUnit
 	// MinGapEnd is the lowest offset at which a gap ends. A log that ends below it has no gaps.
 	MinGapEnd = 1_000_000_000 * gapUnit
-	// fastShardGap is the number of offsets to skip in a shard whose offsets exceed the time in Unix microseconds.
+	// fastShardGap is the number of extra offsets that ResumeOffset skips if a shard's offsets are ahead of the time in
+	// Unix microseconds, because the clock then cannot limit how many offsets were lost.
 	fastShardGap = 1_000_000 * gapUnit
 )
 
-// ResumeOffset returns the offset at which a shard continues after it lost an unknown number of records beyond highest.
-// The result is based on the time in Unix microseconds, so a second recovery from the same copy of the log also skips
-// the offsets assigned since the first recovery. The result stays below 2^53, so every JSON parser represents it
-// exactly.
+// ResumeOffset returns the offset at which a shard continues after it lost an unknown number of records. highest is the
+// highest offset known to have been used. The result is based on the time in Unix microseconds, so a second recovery
+// from the same copy of the log also skips the offsets assigned since the first recovery. The result stays below 2^53,
+// so every JSON parser represents it exactly.
 func ResumeOffset(now time.Time, highest uint64) uint64 {
 	clock := uint64(max(now.UnixMicro(), MinGapEnd))
 	if highest > clock+2*MinGap {
@@ -30,7 +31,7 @@ func ResumeOffset(now time.Time, highest uint64) uint64 {
 	return (max(clock, highest)/gapUnit+1)*gapUnit + MinGap
 }
 
-// GapRecord returns a record that skips from offset base to offset to, which is a result of ResumeOffset. The gap is
+// GapRecord returns a record that skips the offsets [base, to). The end must be a result of ResumeOffset. The gap is
 // extended if it would be shorter than MinGap.
 func GapRecord(base, to uint64, timeMicros int64) Record {
 	units := (max(to, base+MinGap, MinGapEnd)-1)/gapUnit + 1 - base/gapUnit

@@ -31,7 +31,7 @@ func (x *index) lookup(offset uint64) indexEntry {
 	return x.entries[i-1]
 }
 
-// needsEntry reports whether the record at pos is at least every bytes past the last entry.
+// needsEntry reports whether the record at pos needs an entry. The every parameter is the bytes between entries.
 func (x *index) needsEntry(pos int64, every int) bool {
 	last := int64(segmentHeaderLen)
 	if n := len(x.entries); n > 0 {

@@ -193,7 +193,7 @@ func (in *inspector) checkTail(sc *scanner, scanErr error, row *SegmentReport) e
 	return nil
 }
 
-// countRecords adds the scanner's remaining records to row and returns the error that ended the scan.
+// countRecords counts the scanner's remaining records in row and visits each. It returns the error that ended the scan.
 func (row *SegmentReport) countRecords(sc *scanner, visit func(Record) error) error {
 	for {
 		h, body, err := sc.readRecord()

@@ -4,7 +4,7 @@ import (
 	"slices"
 )
 
-// Journal is a log's view of a write-ahead log that many logs share. An append becomes durable in the journal before
+// Journal is one log's view of a write-ahead log that many logs share. An append becomes durable in the journal before
 // its segment is synced. The log releases records once they are synced in the segment, and Open replays the rest.
 type Journal interface {
 	// Append copies data, the encoded records of the offsets [from, next), and returns before the copy is durable. The
@@ -21,7 +21,6 @@ type Journal interface {
 	Discard() error
 }
 
-// offsetRange is the offset range [from, next).
 type offsetRange struct{ from, next uint64 }
 
 // tryJournal offers the journal an append that is already written to the segment, and reports whether the journal

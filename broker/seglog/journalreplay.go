@@ -9,15 +9,14 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// journalSummary describes the journal's records during recovery.
 type journalSummary struct {
 	next    uint64 // end of the contiguous records in the segments and the journal together
 	stable  uint64 // offset below which all records are known to have been durable in the segments
 	highest uint64 // end of the journal's highest record
 }
 
-// scanJournal summarizes the journal's records for the last segment s, whose own records end at end. Records after a
-// gap were never reported as durable: the gap is an append that bypassed the journal and that the segment lost.
+// scanJournal summarizes the journal's records for the last segment s, whose own records end at the given offset.
+// Records after missing offsets were never reported as durable: the missing append bypassed the journal and was lost.
 func (l *Log) scanJournal(s *segment, end uint64) (journalSummary, error) {
 	journaled := journalSummary{next: end, highest: end}
 	if l.cfg.Journal == nil {

@@ -23,7 +23,7 @@ const (
 // The lock order is appendMu, syncMu, trimMu, listMu, segment.idxMu, segment.mu, prefillState.mu, mu (see
 // docs/internals/locks.md). listMu and mu are never held across disk I/O. Readers never take appendMu or trimMu.
 type Log struct {
-	cfg Config // the configuration passed to Open; limits, policy and segmentBytes hold later changes
+	cfg Config // the configuration passed to Open; later changes are in the limits, policy and segmentBytes fields
 	fs  vfs.FS
 	log *slog.Logger
 
@@ -35,8 +35,8 @@ type Log struct {
 	// dirSyncNeeded is set while the newest segment's directory entry may not be durable. Only the appender changes it.
 	dirSyncNeeded atomic.Bool
 
-	// active is the writer of the newest segment. It is nil until the first segment is created or the pending
-	// repair succeeds. Only the appender stores it.
+	// active is the writer of the newest segment. It is nil until the first segment is created or the pending repair
+	// succeeds, and stays nil if Open found corruption. It is stored under appendMu.
 	active atomic.Pointer[writer]
 
 	// corrupt is the corruption that Open found, if any, and makes appends fail. It is immutable after Open.
@@ -63,19 +63,19 @@ type Log struct {
 
 	// mu guards the fields of this group. It is never held across I/O or a callback.
 	mu             sync.Mutex
-	syncDone       *sync.Cond    // broadcast when completedSync or failure changes
+	syncDone       *sync.Cond    // broadcast when completedSync or the failure field changes
 	requestedSync  uint64        // sequence number of the latest waitSync request
 	completedSync  uint64        // sequence number of the latest request that a sync has covered
 	failure        error         // wraps ErrPoisoned once set; never cleared
 	prepared       *preparedFile // a zero-filled file for the next segment
-	unfinalized    []*writer     // closed segments that await finalizeClosed
+	unfinalized    []*writer     // writers of closed segments that await finalizeClosed
 	journaledSpans []offsetRange // ascending ranges that are durable in the journal but follow non-durable records
 	resetCount     uint64        // number of calls of Reset
 	closed         bool
 
 	journalDone     func(from, next uint64, err error) // l.onJournalResult, bound once to avoid an allocation per append
 	journalInFlight atomic.Int64                       // journaled appends whose result is pending
-	bypassedJournal atomic.Bool                        // whether the last append bypassed the journal
+	bypassedJournal atomic.Bool                        // whether the last append needed a segment sync to become durable
 
 	features  [featureCount]atomic.Bool
 	loggedEnd atomic.Uint64 // offset after the last record passed to AppendLogged
@@ -104,7 +104,7 @@ type Log struct {
 	ownerLimits   atomic.Pointer[Retention] // in FsyncManual mode, limits that the owner enforces and Trim ignores
 	pin           atomic.Pointer[pin]
 	expiredEnd    atomic.Uint64 // offset after the last record found to exceed the age limit
-	lastEarlyRoll atomic.Int64  // when RollTrimmed last rolled, in Unix microseconds
+	lastEarlyRoll atomic.Int64  // when rollBefore last rolled, in Unix microseconds
 	// ageLowered is set when the age limit is reduced, and cleared once the newly expired records are freed.
 	ageLowered  atomic.Bool
 	rollBlocked atomic.Bool // whether the last roll that retention attempted failed on a full disk
@@ -121,8 +121,8 @@ type Log struct {
 // Open opens the log in cfg.Dir, creating it if necessary. It repairs the effects of a crash and describes
 // them in the Recovery.
 //
-// Open also succeeds for a log that is readable but not writable, and sets Recovery.ReadOnly to the cause.
-// A *CorruptionError is permanent. If the disk is full or read-only, the next Append retries the repair.
+// Open also succeeds for a log that is readable but not writable, and sets Recovery.ReadOnly to the cause. If the cause
+// is a *CorruptionError, it is permanent. If the disk is full or read-only, the next Append retries the repair.
 func Open(cfg Config) (*Log, Recovery, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, Recovery{}, err
@@ -275,7 +275,7 @@ type Stats struct {
 	DamagedReads          uint64
 	Err                   error // the result of Log.Err
 	Gaps                  *Gaps
-	NewestMicros          int64 // the latest append time of a record; 0 if there is none
+	NewestMicros          int64 // latest append time of a record in Unix microseconds; 0 if there is none
 }
 
 // Stats returns the log's statistics. The fields are not read atomically as a group.

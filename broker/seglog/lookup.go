@@ -6,10 +6,10 @@ import (
 	"felix.dev/felix/broker/vfs"
 )
 
-// maxIdleSegments is the number of segment files that stay open between reads.
+// maxIdleSegments limits the segment files that a log keeps open between reads. The least recently used is closed.
 const maxIdleSegments = 16
 
-// lookup returns the position from which to scan s for offset. f is the segment's file.
+// lookup returns the position from which to scan s for offset. It rebuilds the index from f, the file of s, if needed.
 func (l *Log) lookup(s *segment, f vfs.File, offset uint64) (indexEntry, error) {
 	s.idxMu.Lock()
 	defer s.idxMu.Unlock()

@@ -21,7 +21,7 @@ var defaultPrefill = prefillSizes{startAt: 64 << 10, min: 1 << 20, max: 16 << 20
 // prefillRetryDelay is how long preallocation pauses after an error.
 const prefillRetryDelay = 10 * time.Second
 
-// targetAhead returns how many bytes to preallocate for a segment that contains used bytes.
+// targetAhead returns how many bytes to preallocate beyond the used bytes of a segment.
 func (p *prefillSizes) targetAhead(used int64) int64 {
 	if used < p.startAt {
 		return 0

@@ -48,10 +48,10 @@ func (l *Log) Checkpoint() error {
 	return nil
 }
 
-// TrimTo discards the records below offset from a log in FsyncManual mode. It advances Oldest immediately and
-// removes the synced segments below offset, except those needed to rebuild the owner's state. It first rolls
-// the active segment under the conditions of RollTrimmed. Open resets Oldest to the first stored record, so
-// the owner must then repeat the call.
+// TrimTo discards the records below offset from a log in FsyncManual mode. It advances Oldest immediately and removes
+// the synced segments below offset, except those needed to rebuild the owner's state. It first rolls the active segment
+// under the conditions of RollTrimmed. Open resets Oldest to the first stored record, so the owner must repeat the call
+// after reopening the log.
 func (l *Log) TrimTo(offset uint64) (removed int, err error) {
 	if l.cfg.Fsync != FsyncManual {
 		return 0, errNotManual

@@ -44,7 +44,7 @@ type dirListing struct {
 	other          []string
 }
 
-// listDir reads a log's directory. A missing directory is treated as empty.
+// listDir classifies the files in a log's directory. A missing directory is treated as empty.
 func listDir(fsys vfs.FS, dir string) (dirListing, error) {
 	var ls dirListing
 	entries, err := fsys.ReadDir(dir)

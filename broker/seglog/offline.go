@@ -15,7 +15,7 @@ type Extent struct {
 	Continued bool
 }
 
-// Survey lists a log's directory, which need not exist.
+// Survey describes the segments in a log's directory without opening them. A missing directory has no segments.
 func Survey(fsys vfs.FS, dir string) (Extent, error) {
 	ls, err := listDir(fsys, dir)
 	n := len(ls.segments)

@@ -1,13 +1,13 @@
 package seglog
 
-// pin lets the records from offset on exceed the size limit by up to extraBytes.
+// pin holds the arguments of the last call of Log.Pin.
 type pin struct {
 	offset     uint64
 	extraBytes int64
 }
 
-// Pin lets the log exceed its size limit by up to extraBytes to retain the records from offset on. It replaces the
-// previous pin and does not survive a restart.
+// Pin makes size retention keep the records at or after offset, as long as the log exceeds its size limit by no more
+// than extraBytes. It does not affect the age limit. It replaces the previous pin and does not survive a restart.
 func (l *Log) Pin(offset uint64, extraBytes int64) { l.pin.Store(&pin{offset, extraBytes}) }
 
 // pinnedSizeTrimPoint is like sizeTrimPoint, but retains pinned records within the pin's extra bytes.

@@ -19,7 +19,7 @@ type prefillState struct {
 	chunkStart   int64
 }
 
-// reserve reserves the bytes below end for the appender.
+// reserve reserves the bytes below the end position for the appender. It waits if zeros are being written there.
 func (p *prefillState) reserve(end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,7 +60,7 @@ func (p *prefillState) beginChunk(limit, chunk int64) (from, to int64, ok bool) 
 	return from, to, true
 }
 
-// finishChunk ends the chunk that beginChunk started. to is the end of the written zeros, or 0 after a failure.
+// finishChunk ends the chunk that beginChunk started. Its argument is the end of the written zeros, or 0 on failure.
 func (p *prefillState) finishChunk(to int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// minPunchBytes is the smallest hole that justifies rewriting a segment's header.
+	// minPunchBytes is the least space that a punch must free. Retention skips a smaller punch.
 	minPunchBytes = 32 << 10
 	// punchAlign aligns a hole to whole blocks, so that it touches neither the header nor retained records.
 	punchAlign = 4 << 10
@@ -83,8 +83,8 @@ func (l *Log) punchLimit() uint64 {
 	return 0
 }
 
-// punch makes start the first record of s and frees the space before it. The header lies within one sector, so a crash
-// leaves either its old or its new version. The new header is synced before any record is destroyed.
+// punch makes the record at start the first record of s and frees the space before it. The header lies within one
+// sector, so a crash leaves either its old or its new version. The new header is synced before any record is destroyed.
 func (l *Log) punch(s *segment, start indexEntry) error {
 	f, err := l.fs.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// minReadBytes is the minimum size of a file read, in bytes.
+// minReadBytes is the least that a Cursor reads from a file at once, unless the segment ends earlier.
 const minReadBytes = 4096
 
 // Page is a sequence of event frames with contiguous offsets.
@@ -38,8 +38,8 @@ type Page struct {
 // lookup. It holds no resources between reads and needs no Close. If retention removes the record at the cursor, Read
 // returns a *TooOldError. A Cursor is not safe for concurrent use.
 type Cursor struct {
-	// AskAbove limits the size in bytes of a single frame that Read returns although the frame exceeds maxBytes. For a
-	// larger frame, Read sets Page.Need instead. Zero means no limit. Set AskAbove before the first Read.
+	// AskAbove is the size in bytes of the largest frame that Read returns regardless of maxBytes. If the next frame
+	// exceeds both, Read sets Page.Need instead. Zero means no limit. Set AskAbove before the first Read.
 	AskAbove int
 	// WithTimes makes Read fill Page.Times.
 	WithTimes bool
@@ -67,15 +67,16 @@ func (c *Cursor) Seek(from uint64) {
 	}
 }
 
-// Read reads a single page starting at from. See Cursor.Read.
+// Read reads a single page starting at the given offset. See Cursor.Read.
 func (l *Log) Read(from, limit uint64, maxBytes int, buf []byte) (Page, error) {
 	c := Cursor{l: l, next: from}
 	return c.Read(limit, maxBytes, buf)
 }
 
-// Read returns the frames at the cursor and advances past them. It returns whole frames that end at or before
-// limit, up to maxBytes in total but at least one. If the cursor is inside a batch, the first frame is sliced
-// to start there. Read overwrites buf, and returns the frames in it if it is large enough.
+// Read returns the frames at the cursor and advances past them. It returns only whole frames that end at or before the
+// limit offset. Their total size is at most maxBytes, except that a single frame may be larger (see AskAbove). If the
+// cursor is inside a batch, the first frame is sliced to start there. Read overwrites buf, and returns the frames in
+// buf if they fit.
 //
 // Read returns a *TooOldError if retention has removed the offset, and a *CorruptionError if the next record
 // is corrupt. Other errors come from the file system and may be retried. An error does not move the cursor.

@@ -50,8 +50,8 @@ func (r *Record) HasMetadata() bool {
 // Validate returns the error with which a log that ends at r.Base would reject the record, or nil.
 func (r *Record) Validate() error { return checkRecord(r, r.Base) }
 
-// RecordsFrom returns the part of the contiguous records that starts at offset. If offset is inside a batch,
-// RecordsFrom modifies that element of records so that it contains only the rest of the batch.
+// RecordsFrom returns the suffix of records, which must be contiguous, that starts at offset. If offset is inside a
+// batch, RecordsFrom modifies that element of records so that it contains only the rest of the batch.
 func RecordsFrom(records []Record, offset uint64) ([]Record, error) {
 	for len(records) > 0 && records[0].Next() <= offset {
 		records = records[1:]
@@ -211,7 +211,7 @@ func appendRecord(dst []byte, r *Record, seed uint32, stable uint64) []byte {
 	return append(dst, r.Frame...)
 }
 
-// checkRecord verifies that r starts at offset want and can be read back. An error indicates a bug in the caller.
+// checkRecord verifies that r starts at the wanted offset and can be read back. An error is a bug in the caller.
 func checkRecord(r *Record, want uint64) error {
 	if r.Base != want {
 		return fmt.Errorf("seglog: append: record begins at offset %d, the log ends at %d", r.Base, want)

@@ -5,10 +5,10 @@ import (
 	"sort"
 )
 
-// Records reads whole records with their header fields, including control records. It starts with the record
-// that contains from, which may begin earlier, and returns up to maxBytes of bodies but at least one record.
-// It returns no records and no error if the log ends at or before from. The frames point into the returned
-// buffer, which is buf if that is large enough.
+// Records reads whole records with their header fields, including control records. It starts with the record that
+// contains the given offset, which may begin earlier, and returns up to maxBytes of bodies but at least one record. It
+// returns no records and no error if the log ends at or before that offset. The frames point into the returned buffer,
+// which is buf if that is large enough.
 //
 // It returns a *TooOldError if retention has removed the record, and a *CorruptionError if it is corrupt.
 func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, error) {
@@ -37,8 +37,7 @@ func (l *Log) Records(from uint64, maxBytes int, buf []byte) ([]Record, []byte, 
 	return out, buf, nil
 }
 
-// segmentRecords reads records from s. retry reports that retention removed them, so the caller must look up from
-// again.
+// segmentRecords reads records from s. If retry is true, retention removed them and the caller must repeat the lookup.
 func (l *Log) segmentRecords(s *segment, from uint64, maxBytes int, buf []byte) (out []Record, _ []byte, retry bool, err error) {
 	f, ok, err := s.acquire(l.fs)
 	if err != nil {

@@ -102,8 +102,7 @@ func (l *Log) openSegments(ls *dirListing) ([]*segment, error) {
 	return segs, nil
 }
 
-// CorruptHeader returns the error for the first segment header that Open could not read, or nil. In contrast,
-// Recovery.Corruption covers only the segments that recovery had to scan.
+// CorruptHeader returns the error for the first segment header that Open could not read, or nil if there is none.
 func (l *Log) CorruptHeader() *CorruptionError {
 	for _, s := range *l.segs.Load() {
 		if s.headerErr != nil {
@@ -167,8 +166,8 @@ func (l *Log) setCorrupt(corruption *CorruptionError) {
 	}
 }
 
-// scan indexes records until the scanner fails, and returns the scanner's error. stable is the highest offset that any
-// record header reports as durable. If deliver is set, scan passes each record to Config.OnRecover.
+// scan indexes records until the scanner fails, and returns the scanner's error. The stable result is the highest
+// offset that any record header reports as durable. If deliver is set, scan passes each record to Config.OnRecover.
 func (l *Log) scan(sc *scanner, deliver bool, rec *Recovery) (x *index, stable uint64, err error) {
 	x = &index{end: sc.pos, next: sc.next}
 	for {

@@ -28,7 +28,7 @@ type Cut struct {
 	Pos     int64  // file position of the torn tail
 	Offset  uint64 // first missing offset, at which the log continues
 	Bytes   int64  // length of the torn tail, up to its last nonzero byte
-	Reason  string // the reason that no record could be read at Pos
+	Reason  string // why no record could be read at Pos
 }
 
 func (l *Log) logRecovery(rec *Recovery) {

@@ -43,7 +43,7 @@ type Report struct {
 	Notes       []string // harmless anomalies, such as leftover files
 }
 
-// SegmentReport describes one segment.
+// SegmentReport is the result of Inspect for one segment file.
 type SegmentReport struct {
 	Base, Next     uint64
 	Records        uint64

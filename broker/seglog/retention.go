@@ -48,11 +48,11 @@ func (l *Log) maxAge() time.Duration { return l.limits.Load().MaxAge }
 func (l *Log) Expired() uint64 { return l.expiredEnd.Load() }
 
 // AdvanceOldest moves Oldest past the records that exceed the retention limits, including expired records in the active
-// segment, but not beyond committed. It does not write to segments, so it works on a full disk and must be repeated
-// after Open. RollTrimmed and Trim free the space.
+// segment, but not beyond the committed offset. It does not write to segments, so it works on a full disk and must be
+// repeated after Open. RollTrimmed and Trim free the space.
 //
-// wait is the time until another call can have an effect, or 0 if that time is unknown. again is false if the log needs
-// no further call under its current limits.
+// The wait result is the time until another call can have an effect, or 0 if that time is unknown. The again result is
+// false if the log needs no further call under its current limits.
 func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, err error) {
 	l.trimMu.Lock()
 	defer l.trimMu.Unlock()
@@ -75,15 +75,16 @@ func (l *Log) AdvanceOldest(committed uint64) (wait time.Duration, again bool, e
 	return 0, true, nil
 }
 
-// earlyRollInterval is the minimum time between rolls for retention. Without it, a short age limit would roll a busy
-// log at every check.
+// earlyRollInterval is the minimum time between rolls of a partly trimmed segment (see RollTrimmed). Without it, a
+// short age limit would roll a busy log at every check.
 const earlyRollInterval = time.Minute
 
 // RollTrimmed rolls the active segment if Trim cannot otherwise remove the records below Oldest. That is the case if
 // they are in the active segment or no later state snapshot exists. Like Append, it may call SnapshotState.
 //
-// A normally sized segment with retained records is rolled only if those records would still fit the size limit. Such
-// rolls are at least earlyRollInterval apart, unless the age limit was lowered.
+// If the log still has retained records and the active segment is not oversized, further conditions apply. The retained
+// segments must fit the size limit after the roll. Such rolls are at least a minute apart, unless the age limit was
+// lowered. In FsyncManual mode they happen only with an age limit.
 func (l *Log) RollTrimmed() error { return l.rollBefore(l.Oldest()) }
 
 func (l *Log) rollBefore(offset uint64) error {

@@ -48,8 +48,8 @@ func (l *Log) roll() error {
 	return err
 }
 
-// wrapNonFatal wraps the error of an operation that did not touch existing records. Even an I/O error
-// therefore does not poison the log.
+// wrapNonFatal wraps the error of an operation that did not touch existing records. The result never wraps ErrPoisoned,
+// even for an I/O error.
 func (l *Log) wrapNonFatal(op string, err error) error {
 	fatal, typed := classifyWriteError(op, err)
 	if fatal {

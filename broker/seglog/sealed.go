@@ -6,9 +6,9 @@ import (
 	"os"
 )
 
-// checkSealed verifies that a closed segment ends where its successor begins. It scans the segment if the
-// owner needs its records (deliver), if its index disagrees with the files, or if the index is unreadable and
-// needEnd is set. Otherwise corruption in the segment is detected on read.
+// checkSealed verifies that a closed segment ends where its successor begins. It scans the segment in three cases:
+// deliver is set because the owner needs the records, the index disagrees with the files, or the index is unreadable
+// and needEnd is set. Otherwise corruption in the segment is detected on read.
 func (l *Log) checkSealed(s *segment, deliver, needEnd bool, rec *Recovery) error {
 	following := s.following.Load().base
 	if s.headerErr != nil {

@@ -24,8 +24,8 @@ func isZero(b []byte) bool {
 	return true
 }
 
-// segment is the readers' view of one file of a log. Readers read up to end. The active segment also has a
-// writer, which uses a separate file handle.
+// segment is the readers' view of one file of a log. Readers stop at the position in the end field. The active segment
+// also has a writer, which uses a separate file handle.
 type segment struct {
 	base      uint64
 	path      string
@@ -50,7 +50,7 @@ type segment struct {
 	mu      iolock.Mutex // guards the fields of this group; may be held while opening the file
 	file    vfs.File     // shared by readers; opened on demand
 	refs    int          // number of reads in progress
-	removed bool         // whether retention removed the segment; the last reader then closes the file
+	removed bool         // whether retention or Reset removed the segment; the last reader then closes the file
 	closed  bool         // whether the log is closed; the last reader then closes the file
 
 	// idxMu guards idx. In the active segment it guards only idx.entries, because only the appender uses the
@@ -59,6 +59,7 @@ type segment struct {
 	idx   *index // the sparse index; nil if not loaded, but never nil for the active segment
 }
 
+// noTime is the value of segment.newest while that time is unknown.
 const noTime = math.MinInt64
 
 func (s *segment) first() indexEntry {
@@ -111,8 +112,8 @@ func (w *writer) close() {
 	_ = w.file.Close() // a close error adds nothing: the file is already synced, or the log is poisoned
 }
 
-// acquire returns the readers' handle, which stays open until the release method is called. ok is false if retention
-// has removed the segment. After Close it returns ErrClosed.
+// acquire returns the readers' handle, which stays open until the release method is called. ok is false if the segment
+// was removed. After the log is closed, acquire returns ErrClosed.
 func (s *segment) acquire(fsys vfs.FS) (f vfs.File, ok bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -109,7 +109,7 @@ func (l *Log) restoreState(segs []*segment, rec *Recovery) (from int, err error)
 	return 0, nil
 }
 
-// startsLog reports whether base is an offset at which the log can have been created.
+// startsLog reports whether base may be the log's original first offset, at which no snapshot exists.
 func (l *Log) startsLog(base uint64) bool {
 	return base == l.cfg.First || slices.Contains(l.cfg.FormerFirsts, base)
 }

@@ -47,7 +47,7 @@ func classifyTail(sc *scanner, scanErr error, segment, floor uint64) (tail, erro
 	return tail{torn: &Cut{Segment: segment, Pos: sc.pos, Offset: sc.next, Bytes: lastByte - sc.pos, Reason: reason}}, nil
 }
 
-// lastNonZero returns the position after the last nonzero byte in [from, size), or from if there is none.
+// lastNonZero returns the position after the last nonzero byte in [from, size), or the range's start if there is none.
 func lastNonZero(f vfs.File, from, size int64) (int64, error) {
 	p := scanBufs.Get().(*[]byte) //nolint:errcheck // the pool contains only this type
 	defer scanBufs.Put(p)
@@ -115,8 +115,8 @@ func searchLaterHeaders(f vfs.File, from, size int64, seed uint32, next uint64) 
 	return ev, nil
 }
 
-// headerAt returns the valid header at the start of b, if there is one with a base of at least next. It
-// rejects most positions without computing a checksum.
+// headerAt returns the valid header at the start of b, unless its base is below the given offset. It rejects most
+// positions without computing a checksum.
 func headerAt(b []byte, seed uint32, next uint64) (recordHeader, bool) {
 	if kind := Kind(b[16]); kind > KindGap || b[17]&^flagProducer != 0 || b[18]|b[19] != 0 {
 		return recordHeader{}, false

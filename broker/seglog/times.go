@@ -13,7 +13,7 @@ type timeChange struct {
 	micros int64
 }
 
-// Set returns t with micros as the time of all offsets from base on.
+// Set returns t with micros as the time of all offsets at or after base. It may modify the elements of t.
 func (t Times) Set(base uint64, micros int64) Times {
 	for len(t) > 0 && t[len(t)-1].base >= base {
 		t = t[:len(t)-1]

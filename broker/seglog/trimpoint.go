@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// TrimPoint returns the first offset that the limits maxBytes and maxAge retain, where 0 means no limit. It
-// removes nothing. Both limits apply to whole closed segments, but the size limit applies to individual
-// records in a segment that is too large for maxBytes. If all is set, the age limit applies to individual
-// records, and an entirely expired active segment is rolled.
+// TrimPoint returns the first offset that the limits maxBytes and maxAge retain, where 0 means no limit. It removes
+// nothing. By default both limits apply to whole closed segments. In a segment that is oversized for maxBytes, the size
+// limit applies to individual records. If the all parameter is true, the age limit applies to individual records, and
+// an entirely expired active segment is rolled.
 func (l *Log) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	if all && maxAge > 0 { // the roll's error is ignored, because TrimTo retries the roll
 		_, _ = l.rollIf(func(w *writer) bool { return l.exceedsAge(w.seg.idx.newest, maxAge) })
@@ -78,8 +78,8 @@ func (l *Log) offsetAt(s *segment, pos int64) (uint64, error) {
 	return e.offset, err
 }
 
-// findRecord scans s from the last index entry that satisfies before. It returns the first record
-// that satisfies found, or the end of the readable records. The caller holds trimMu.
+// findRecord scans s for the first record that the found callback accepts, and returns its location or the end of the
+// readable records. The scan starts at the last index entry that the before callback accepts. The caller holds trimMu.
 func (l *Log) findRecord(s *segment, before func(indexEntry) bool, found func(h *recordHeader, pos int64) bool) (indexEntry, error) {
 	at := s.first()
 	f, ok, err := s.acquire(l.fs)
@@ -111,8 +111,8 @@ func (l *Log) findRecord(s *segment, before func(indexEntry) bool, found func(h 
 	}
 }
 
-// ageTrimPoint advances point past the expired closed segments. If all is set, it also skips expired records in the
-// following segment.
+// ageTrimPoint advances point past the expired closed segments. If the all parameter is true, it also skips expired
+// records in the following segment.
 func (l *Log) ageTrimPoint(point uint64, maxAge time.Duration, all bool) (uint64, error) {
 	segs := *l.segs.Load()
 	if maxAge == 0 || len(segs) == 0 {
@@ -144,8 +144,8 @@ type headRecord struct {
 	time   int64
 }
 
-// firstRetained scans s, starting at offset from, for the first record that has not expired.
-// The scan is linear because a clock change can leave times out of order. The caller holds trimMu.
+// firstRetained scans s, starting at the given offset, for the first record that has not expired. The scan is linear
+// because a clock change can leave times out of order. The caller holds trimMu.
 func (l *Log) firstRetained(s *segment, from uint64, maxAge time.Duration) (uint64, error) {
 	if l.head.valid && l.head.offset == from && !l.exceedsAge(l.head.time, maxAge) {
 		return from, nil

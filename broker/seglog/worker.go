@@ -56,7 +56,7 @@ func (w *worker) wake() {
 func (w *worker) tryExit() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Clear running before checking signal. A concurrent wake then either leaves a visible signal or restarts the loop.
+	// Clear the flag first, so that a concurrent wake either leaves a visible signal or restarts the loop.
 	w.running.Store(false)
 	pending := len(w.signal) > 0
 	w.running.Store(pending)

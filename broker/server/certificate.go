@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/internal/reload"
 )
 
-// reloadEvery is the minimum time between two checks of a certificate file.
+// reloadEvery is the minimum time between two checks of a certificate or CA file for changes.
 const reloadEvery = time.Second
 
 // CertificateFiles is a certificate and its key, reloaded when their files change. If the files are unreadable or do

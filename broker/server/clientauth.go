@@ -29,7 +29,7 @@ var clientAuthNames = [...]string{"None", "Optional", "Required"}
 // String returns the name of the mode in configuration files.
 func (a ClientAuth) String() string { return clientAuthNames[min(a, ClientAuthRequired)] }
 
-// ParseClientAuth returns the mode with the given name.
+// ParseClientAuth returns the mode with the given case-sensitive name, or false if there is none.
 func ParseClientAuth(s string) (ClientAuth, bool) {
 	for i, name := range clientAuthNames {
 		if name == s {
@@ -49,7 +49,6 @@ type ClientCAs struct {
 	bundle *reload.Value[caBundle]
 }
 
-// caBundle is a parsed CA file.
 type caBundle struct {
 	pool    *x509.CertPool
 	serials []string

@@ -21,7 +21,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Config configures a Server. A zero value selects the default, and does not disable a limit.
+// Config configures a Server. A limit or timeout of zero selects its default, except in TenantLimits.
 type Config struct {
 	// Addr is the UDP and TCP address to listen on. Defaults to ":5000".
 	Addr string
@@ -35,11 +35,11 @@ type Config struct {
 	RequireALPN bool
 	// StatelessResetKey lets clients detect a restart immediately, if the key survives the restart.
 	StatelessResetKey *quic.StatelessResetKey
-	// DisableGRO receives datagrams one by one.
+	// DisableGRO turns off UDP generic receive offload, so that the server receives datagrams one by one.
 	DisableGRO bool
 	// Network replaces the operating system's sockets in Felix's own simulations. Leave it nil.
 	Network network.Host
-	// DisableTCP serves QUIC only.
+	// DisableTCP stops the server from offering the native protocol over TCP. It does not affect the HTTP listener.
 	DisableTCP bool
 	// HTTP enables the listener of the HTTP data API.
 	HTTP *HTTP
@@ -49,14 +49,14 @@ type Config struct {
 	Directory Directory
 	Egress    *egress.Engine
 
-	// NodeID names this broker in a topology. Defaults to "broker".
+	// NodeID names this broker in the topology that clients receive. Defaults to "broker".
 	NodeID string
 	// Advertise is the host:port that clients receive for this broker. If it is empty, the topology is empty and clients
 	// continue to use their configured address.
 	Advertise string
 	// Describe returns a stream's description without opening the stream, which is expensive for a relay. It blocks and
-	// fails like Directory.Stream. via lists the relays that the request has passed through. If Describe is nil,
-	// Directory is used and the details are omitted.
+	// fails like Directory.Stream. The via parameter lists the relays that the request has passed through. If Describe
+	// is nil, Directory is used and the details are omitted.
 	Describe func(name stream.Name, via []string) (Description, error)
 	// Watch calls the changed callback whenever Directory starts to return a different Stream for name, until the stop
 	// function is called. The callback must not block. If Watch is nil, clients are not notified of added shards.
@@ -72,11 +72,12 @@ type Config struct {
 	Cluster bool
 	// Proxy serves shards that other brokers lead. If it is nil, subscribers are always redirected.
 	Proxy Proxy
-	// RecordPublishers stores the subject of the publisher's token with each batch.
+	// RecordPublishers stores the subject of the publisher's token with each batch, unless the subject is too long.
 	RecordPublishers bool
-	// Capabilities decides which formats publishes may use. If it is nil, all formats are allowed.
+	// Capabilities rejects or omits formats that are not finalized in the cluster. If it is nil, all are allowed.
 	Capabilities *capability.Gate
-	// MetadataEnabled, if set, must also report true for record metadata to be stored. It must not block.
+	// MetadataEnabled, if set, reports whether record metadata may be stored. While it reports false, publishes with
+	// headers are rejected and other metadata is dropped. It must not block.
 	MetadataEnabled func() bool
 	// AlwaysProxy uses Proxy for all clients that cannot request proxying, and sends them no broker addresses.
 	AlwaysProxy bool
@@ -84,8 +85,8 @@ type Config struct {
 	// nil, clients are always redirected.
 	Forward func(context.Context, wire.ShardRequest, *wire.Origin) (wire.Message, error)
 
-	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits the
-	// connections of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections.
+	// MaxConnections limits connections, including handshakes. Defaults to 8192. MaxConnectionsPerAddress limits those
+	// of one IPv4 address or IPv6 /64. Defaults to half of MaxConnections. Further connections are rejected.
 	MaxConnections           int
 	MaxConnectionsPerAddress int
 	// MaxStreams limits the bidirectional streams that a client has open on a connection. Defaults to 2048.
@@ -93,42 +94,47 @@ type Config struct {
 	// MaxUniStreams limits a connection's unidirectional streams, as used for unacknowledged publishes. Defaults to 64.
 	MaxUniStreams int
 	// MaxUnauthenticated is how many streams of a connection are read at a time before any stream has authenticated.
-	// Defaults to 16. A connection is closed if it opens more than 16 times as many streams before then.
+	// Defaults to 16. A connection is closed if it opens more than 16 times this number before it authenticates.
 	MaxUnauthenticated int
-	// MaxSubscriptions limits the subscriptions of a connection. Defaults to 1024.
+	// MaxSubscriptions limits a connection's subscriptions. Further ones fail with limit_exceeded. Defaults to 1024.
 	MaxSubscriptions int
-	// AuthTimeout closes a connection on which no stream has authenticated. Defaults to 10 s. While three quarters of
-	// MaxConnections are in use, new connections get a tenth of this time.
+	// AuthTimeout is the time after which a connection is closed if none of its streams has authenticated. Defaults to
+	// 10 s. While over three quarters of the connection slots are in use, new connections get a tenth of this time.
 	AuthTimeout time.Duration
-	// IdleTimeout closes a connection that receives nothing. Defaults to 30 s. Keep-alives use a third of this time.
+	// IdleTimeout is the time after which a connection that receives nothing is closed. Defaults to 30 s. The server
+	// sends keep-alives after a third of this time.
 	IdleTimeout time.Duration
-	// EventStreamWait is how long a subscribe waits to open an event stream and write its first frame. Defaults to 5 s.
+	// EventStreamWait is how long a subscribe request waits to open an event stream and write its first frame, before
+	// the request fails. Defaults to 5 s.
 	EventStreamWait time.Duration
 
-	// PrepareWait is how long a subscribe waits for a shard whose records are stored elsewhere. Defaults to 8 s, which
-	// is below every client's timeout.
+	// PrepareWait is how long a subscribe or read request waits for a shard whose records are stored in a database or
+	// on another broker, before the request fails. Defaults to 8 s, which is below every client's timeout.
 	PrepareWait time.Duration
 
 	// StreamWindow (default 16 MiB) and ConnectionWindow (default 48 MiB) are the largest receive windows. With the
-	// defaults, a blocked stream leaves most of the connection's window to other streams. WindowBudget limits the total
-	// growth of all connections' windows beyond their first MiB. Defaults to 1 GiB.
+	// defaults, a blocked stream leaves most of the connection's window to other streams. WindowBudget (default 1 GiB)
+	// limits the total growth of all connections' windows beyond their first MiB. At that limit, they stop growing.
 	StreamWindow, ConnectionWindow, WindowBudget int64
 
 	// IngressBytes, ConnectionIngressBytes and ShardIngressBytes limit the uncommitted publishes of the process
 	// (default 64 MiB), of a connection (default 16 MiB), and of a connection to one shard (default 4 MiB).
 	IngressBytes, ConnectionIngressBytes, ShardIngressBytes int64
-	// PublishIngressWait is how long a publish waits for the limits above, blocking its stream. Defaults to 2 s.
+	// PublishIngressWait is how long a publish waits for capacity under the limits above, before it is rejected as
+	// overloaded. Meanwhile the server does not read its transport stream. Defaults to 2 s.
 	PublishIngressWait time.Duration
 	// OverloadRetry is the delay suggested to a client whose request found no capacity. Defaults to 250 ms.
 	OverloadRetry time.Duration
-	// MaxUnanswered limits a stream's publishes whose acknowledgement the transport has not accepted yet. Defaults to
-	// 4096. AnswerTimeout is how long a client may leave responses unread before the stream is reset. Defaults to 30 s.
+	// MaxUnanswered (default 4096) limits the publishes of a transport stream whose acknowledgements are not yet
+	// written. At the limit, the server stops reading that stream. AnswerTimeout (default 30 s) is the write timeout
+	// for responses. If the client does not read them in time, the server resets the stream.
 	MaxUnanswered int
 	AnswerTimeout time.Duration
-	// MaxRecordBytes limits a record, and MaxBatchBytes the records of a publish. Their defaults and maximums are
-	// wire.MaxRecord and wire.MaxRecordsBytes.
+	// MaxRecordBytes limits the size of a record, and MaxBatchBytes the total size of a publish's records. A larger
+	// publish is rejected. Their defaults and maximums are wire.MaxRecord and wire.MaxRecordsBytes.
 	MaxRecordBytes, MaxBatchBytes int
 	// PartialFrameBytes limits the memory for partially received frames. Defaults to 256 MiB. One tenant can use half.
+	// A frame that finds no memory within PublishIngressWait is rejected.
 	PartialFrameBytes int64
 	// TenantLimits limits each tenant's connections, subscriptions and publish rate. Defaults to no limits.
 	TenantLimits TenantLimits

@@ -26,11 +26,11 @@ const (
 )
 
 const (
-	// A connection may open earlyStreams * Config.MaxUnauthenticated streams before it authenticates. The limit is
-	// needed because each stream costs several kilobytes, and one frame can open thousands of streams.
+	// earlyStreams * Config.MaxUnauthenticated is how many streams a connection may open before it authenticates. One
+	// more closes it, because each stream costs several kilobytes and one frame can open thousands of streams.
 	earlyStreams = 16
-	// The authentication timeout is divided by crowdedShare while connection slots are scarce, so that clients without
-	// a token cannot occupy the slots.
+	// crowdedShare divides the authentication timeout while connection slots are scarce, so that clients without a
+	// token cannot occupy the slots.
 	crowdedShare = 10
 )
 
@@ -48,7 +48,7 @@ type connection struct {
 	earlyStreamCount atomic.Int64  // number of streams that were opened before authentication
 }
 
-// serveConn starts a connection. peer is the node ID of an authenticated broker, or empty for a client.
+// serveConn starts serving a connection. peer is the node ID of an authenticated broker, or empty for a client.
 func (s *Server) serveConn(link transport.Conn, peer string) {
 	c := &connection{Conn: link, srv: s, authenticated: make(chan struct{}), unauthenticated: make(chan struct{}, s.cfg.MaxUnauthenticated)}
 	conn, err := s.svc.Connect(link.Context(), link.RemoteAddr().String(), c)
@@ -160,7 +160,6 @@ func (c *connection) Flush(ctx context.Context) {
 	}
 }
 
-// connections returns the open connections of the native protocol.
 func (s *Server) connections() (all []*connection) {
 	for _, conn := range s.svc.Conns() {
 		if c, ok := conn.Transport.(*connection); ok {

@@ -67,7 +67,7 @@ func (l *connLimiter) admit(ctx context.Context, remote net.Addr) (context.Conte
 	return context.WithValue(ctx, connSlotKey{}, slot), nil
 }
 
-// verifyAddress implements quic.Transport.VerifySourceAddress.
+// verifyAddress implements quic.Transport.VerifySourceAddress. See verifyHandshakes.
 func (l *connLimiter) verifyAddress(net.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

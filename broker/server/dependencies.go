@@ -21,11 +21,11 @@ type Directory interface {
 	Stream(name stream.Name) (*stream.Stream, error)
 	// Generation changes whenever an earlier result of Stream, for any name, may have become stale.
 	Generation() uint64
-	// Brokers returns the members that clients can currently reach, including this one. It is nil outside a cluster.
+	// Brokers returns the brokers that clients can currently reach, including this one, or nil outside a cluster.
 	Brokers() []wire.Broker
 }
 
-// CacheDirectory is implemented by a Directory that has caches.
+// CacheDirectory is an optional interface of a Directory that also serves key-value caches.
 type CacheDirectory interface {
 	// Cache is like Directory.Stream, but looks up a cache. The returned Stream is named after the cache's change log.
 	Cache(stream.Name) (*stream.Stream, error)

@@ -7,8 +7,8 @@
 // # Invariants
 //
 //   - The connection limits cover all listeners together, from before the handshake.
-//   - Until a connection has authenticated, its receive windows do not grow and at most Config.MaxUnauthenticated of its
-//     streams are read at a time. The connection is closed if it opens more than 16 times that many streams.
+//   - Until a connection has authenticated, its connection-level window does not grow and at most
+//     Config.MaxUnauthenticated of its streams are read at a time. It is closed if it opens over 16 times that many.
 //
 // # Concurrency
 //

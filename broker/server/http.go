@@ -92,7 +92,7 @@ func (s *Server) closeHTTP(ctx context.Context) {
 	}
 }
 
-// httpTLS applies the certificates and the client certificate policy of the native listener.
+// httpTLS returns the HTTP listener's TLS configuration, with the native listener's certificates and ClientAuth.
 func httpTLS(cfg *Config) *tls.Config {
 	base := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}, GetCertificate: cfg.Certificate,

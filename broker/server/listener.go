@@ -19,7 +19,7 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// ALPN is the protocol name of the client listener.
+// ALPN is the TLS application protocol name of the native protocol.
 const ALPN = "felix/1"
 
 // tlsConfig selects ALPN for clients that offer protocols, and also accepts those that offer none, as the published
@@ -54,8 +54,8 @@ func tlsConfig(cfg *Config) *tls.Config {
 	}
 }
 
-// handshakeTimeout returns the time limit of a handshake, which grows with AuthTimeout. Concurrent handshakes share the
-// CPU, so in a large enough burst all of them would exceed a fixed limit together and start again.
+// handshakeTimeout returns the time limit of a handshake. It grows with AuthTimeout so that it can be raised:
+// concurrent handshakes share the CPU, so in a large burst all of them could time out together and start again.
 func handshakeTimeout(cfg *Config) time.Duration { return max(5*time.Second, cfg.AuthTimeout/2) }
 
 func quicConfig(cfg *Config, w *windows) *quic.Config {

@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// maxPeerConnections keeps proxy connections, one per tenant and broker, from using up the peer listener's connections,
-// which replication needs.
+// maxPeerConnections limits the proxy connections that other brokers open to this one, one per tenant each. Further
+// ones are closed, so that the peer listener has connections left for replication.
 const maxPeerConnections = 256
 
 // ServePeer serves another broker's Proxy, and returns once conn is closed. The caller must have authenticated node

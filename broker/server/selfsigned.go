@@ -33,9 +33,9 @@ type SelfSigned struct {
 	Made bool
 }
 
-// EnsureSelfSigned returns the certificate in dir (tls.crt, tls.key) if it names all hosts and is valid for another
-// month, and otherwise generates one. It always includes localhost and the loopback addresses. The published clients
-// accept a self-signed leaf only if it is not a CA and lists its host as an alternative name.
+// EnsureSelfSigned returns the certificate in dir (tls.crt, tls.key) if it names all hosts and is valid for another 30
+// days. Otherwise it generates one, which also names localhost and the loopback addresses. Files that cannot be parsed
+// cause an error. The certificate is not a CA, because the published clients would reject it as a leaf.
 func EnsureSelfSigned(dir string, hosts []string, now time.Time) (SelfSigned, error) {
 	s := SelfSigned{CertFile: filepath.Join(dir, "tls.crt"), KeyFile: filepath.Join(dir, "tls.key")}
 	hosts = slices.Concat([]string{"localhost", "127.0.0.1", "::1"}, hosts)

@@ -15,7 +15,7 @@ import (
 	"felix.dev/felix/internal/transport"
 )
 
-// Server is a listening broker. Its methods may be called from any goroutine.
+// Server is a broker's running client listeners. It is safe for concurrent use.
 type Server struct {
 	cfg         Config
 	svc         *service.Service
@@ -125,7 +125,7 @@ type Stats struct {
 	IngressBytes int64 // total size of the uncommitted publishes
 }
 
-// Stats returns the current load.
+// Stats returns the current load. Connections that are still in their handshake are not counted.
 func (s *Server) Stats() Stats {
 	return Stats{Connections: s.connLimiter.connections(), Streams: int(s.svc.OpenStreams.Load()), IngressBytes: s.svc.Usage().IngressBytes}
 }

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/internal/transport/tcpmux"
 )
 
-// portAttempts limits the search for an ephemeral port that is free for both UDP and TCP.
+// portAttempts limits the tries to find an ephemeral port that is free for UDP and TCP, before serving only QUIC.
 const portAttempts = 16
 
 // bind opens the UDP socket, and a TCP socket with the same address. The listener is nil if TCP is disabled or its port

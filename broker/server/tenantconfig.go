@@ -15,11 +15,12 @@ type TenantLimits struct {
 	Tenants map[string]TenantLimit `json:"tenants,omitempty"`
 }
 
-// TenantLimit is one tenant's limits. Zero means unlimited.
+// TenantLimit is one tenant's limits. Zero means unlimited, except for PublishBurstBytes.
 type TenantLimit struct {
 	Connections   int `json:"connections,omitempty"`
 	Subscriptions int `json:"subscriptions,omitempty"`
-	// PublishBytesPerSecond limits the publish rate. Each record counts as its payload size plus 4 bytes.
+	// PublishBytesPerSecond limits the publish rate. Faster publishes are delayed, or rejected if the delay would
+	// exceed Config.PublishIngressWait. Each record counts as its payload size plus 4 bytes.
 	PublishBytesPerSecond int64 `json:"publish_bytes_per_second,omitempty"`
 	// PublishBurstBytes is how many bytes a tenant can publish at once above its rate. Defaults to
 	// PublishBytesPerSecond.

@@ -27,7 +27,7 @@ func newWindows(limit uint64) *windows {
 	return &windows{limit: limit, byConn: make(map[transport.Conn]uint64)}
 }
 
-// add lets the windows of a connection grow.
+// add allows the receive window of an authenticated connection to grow.
 func (w *windows) add(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -36,7 +36,6 @@ func (w *windows) add(c transport.Conn) {
 	}
 }
 
-// remove releases the connection's share of the limit.
 func (w *windows) remove(c transport.Conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,9 +10,10 @@ import (
 )
 
 // Apply appends committed batches to a replica and stores their outcomes in results, which needs one element per batch.
-// The Raft term and the append time at (Unix microseconds) must be the same on every replica. Records that the log
-// already contains are not written again. A generation-start record precedes the first record of each term, except the
-// shard's first record. After an error nothing has changed, and the caller must retry. Calls must not overlap.
+// The at parameter is the append time in Unix microseconds. It and the Raft term must be the same on every replica.
+// Records that the log already contains are not written again. A generation-start record precedes the first record of
+// each term, except the shard's first record. After an error nothing has changed, and the caller must retry. Calls must
+// not overlap.
 func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) error {
 	r, ok := s.store.(*replicaShard)
 	if !ok {
@@ -44,7 +45,7 @@ func (s *Shard) Apply(term uint64, at int64, batches []Batch, results []Result) 
 		to |= toRing
 	}
 	from, before := r.next, r.staging
-	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // the log may be newer than at, because repair and catch-up also append
+	r.stage(g, max(at, r.log.Stats().NewestMicros), to) // repair and catch-up also append, so the log may have a later time
 	if err := r.appendNew(g.records); err != nil {
 		r.producers.discardPending()
 		if ring {

@@ -7,7 +7,7 @@ import (
 	"felix.dev/felix/internal/shardstate"
 )
 
-// Limits of an atomic commit.
+// Limits of an atomic commit. A commit that exceeds one is rejected, and nothing is written.
 const (
 	MaxCommitChanges   = 1024
 	MaxStateKeyBytes   = 1 << 10
@@ -19,7 +19,8 @@ const (
 	MaxStateBytes = 256 << 20
 )
 
-// maxUndoBytes limits the size of the previous values that a commit saves in its record for point-in-time restores.
+// maxUndoBytes limits the size of the previous values that a commit saves in its record for point-in-time restores. If
+// they are larger, the commit succeeds but saves none of them.
 const maxUndoBytes = 4 << 20
 
 // StateChange sets or deletes a key of a shard's state map.
@@ -42,7 +43,8 @@ type Commit struct {
 	Shards uint32
 }
 
-// Commit atomically appends an event and applies its changes in order. It returns the event's offset.
+// Commit atomically appends an event and applies its changes in order. It returns the event's offset. If c.Expected is
+// set and is not the shard's next offset, Commit writes nothing and returns an *OffsetMismatchError.
 func (s *Shard) Commit(ctx context.Context, c Commit) (uint64, error) {
 	if len(c.Changes) > MaxCommitChanges {
 		return 0, limitExceeded("a commit is limited to %d changes, got %d", MaxCommitChanges, len(c.Changes))

@@ -73,9 +73,9 @@ func (b *blockers) minPosition() (at position) {
 	return at
 }
 
-// findFull reports whether any subscription's queue is full, counting the uncommitted batches up to staged. It also
-// returns the earliest time at which a full subscription times out. A subscription that has been full for the duration
-// limit is removed from the set and marked as timed out.
+// findFull reports whether any subscription's queue is full, counting the uncommitted batches up to the staged
+// position. It also returns the earliest time at which a full subscription times out. A subscription that stays full
+// for the given time limit is removed from the set and marked as timed out.
 func (b *blockers) findFull(staged, committed position, now time.Time, limit time.Duration) (deadline time.Time, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,8 +103,8 @@ func (b *blockers) findFull(staged, committed position, now time.Time, limit tim
 }
 
 // waitForBlockers implements the Block policy. It waits until no subscription's queue is full, and times out the
-// subscriptions that stay full for BlockTimeout. since is when the oldest publish was queued. Once PublishWait has
-// passed after that, it counts the publishes as blocked and returns the error to reject them with.
+// subscriptions that stay full for BlockTimeout. The since parameter is when the oldest publish was queued. If that
+// publish has waited for PublishWait, the publishes are counted as blocked and the result is their rejection error.
 func (s *Shard) waitForBlockers(since time.Time, publishes int) error {
 	if !s.blockers.active() {
 		return nil

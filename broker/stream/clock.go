@@ -12,7 +12,7 @@ type Clock interface {
 	MayExpireKeys() bool
 }
 
-// trustedClock is a Clock that assumes that the function always returns the correct time.
+// trustedClock is a Clock that assumes that its time source is always correct.
 type trustedClock func() time.Time
 
 func (c trustedClock) Now() time.Time                        { return c() }
@@ -26,7 +26,7 @@ func (s *Shard) clock() Clock {
 	return trustedClock(s.cfg.Now)
 }
 
-// Now returns the time by the shard's clock.
+// Now returns the time of Config.Clock, or of Config.Now if there is no Clock.
 func (s *Shard) Now() time.Time { return s.clock().Now() }
 
 // MayExpireKeys reports whether the shard's clock is reliable enough to delete cache keys.

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// commandQueueBytes limits the total size of the queued commands of an unreplicated shard.
+	// commandQueueBytes limits the queued commands of an unreplicated shard. Further commands fail as overloaded.
 	commandQueueBytes = 64 << 20
 	// commandOverhead approximates the memory of a waiting command beyond its data.
 	commandOverhead = 256
@@ -119,7 +119,7 @@ func (w *sequencer) runCommands() {
 	}
 }
 
-// preempt makes the caller the sequencer after the publishes that are queued now have been written.
+// preempt makes the caller the sequencer once the currently queued publishes are written, ahead of later publishes.
 func (w *sequencer) preempt() error {
 	q := &w.shard.queue
 	q.mu.Lock()
@@ -136,8 +136,8 @@ func (w *sequencer) preempt() error {
 	return err
 }
 
-// writeCommands executes a batch of commands and calls the done callback when it has committed or failed. If appends is
-// set, the caller must be the sequencer and no write group may be in flight.
+// writeCommands executes a batch of commands and calls the done callback when the batch has committed or failed. If any
+// command appends records, the caller must be the sequencer and no write group may be in flight.
 func (w *sequencer) writeCommands(commands []*Publish, appends bool, results []Result, done func(Result)) {
 	if err := w.shard.writeError(); err != nil {
 		done(Result{Err: err})

@@ -10,7 +10,8 @@ import (
 // records, a publish waits for at most two syncs.
 const minDelayRecords = 16
 
-// beginDelay starts the commit delay after the last write groups in flight have committed. The caller holds queue.mu.
+// beginDelay may start the commit delay, which holds back the next write so that more publishes share its sync. It is
+// called after the last write groups in flight have committed. The caller holds queue.mu.
 func (w *sequencer) beginDelay(committed []*writeGroup) {
 	q, now := &w.shard.queue, time.Now()
 	c := commitdelay.Commit{Round: now.Sub(committed[0].appendedAt), Queued: countRecords(q.waiting)}

@@ -36,7 +36,7 @@ func (f *commitFence) leave() { f.inFlight.Add(-1) }
 
 // FenceCommits prepares the shard for its stream to grow to count shards. It reports whether the state map has keys or
 // is being changed. If the map is empty, the shard rejects state changes from commits that were routed with a lower
-// shard count, until the duration limit has passed or UnfenceCommits is called.
+// shard count. The fence ends after the given time limit, or when UnfenceCommits is called.
 func (s *Shard) FenceCommits(ctx context.Context, count uint32, limit time.Duration) (hasState bool, err error) {
 	if s.Tables().Len(shardstate.TableCommits) > 0 {
 		return true, nil

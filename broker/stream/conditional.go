@@ -28,7 +28,8 @@ type ConditionalPublish struct {
 	Publisher string
 }
 
-// PublishIf appends all of a batch or none of it, and returns its first offset.
+// PublishIf appends the batch only if the shard's next offset is p.Expected, and returns the batch's first offset.
+// Otherwise it writes nothing and returns an *OffsetMismatchError.
 func (s *Shard) PublishIf(ctx context.Context, p ConditionalPublish) (uint64, error) {
 	if p.Records.Count == 0 {
 		return 0, invalidRequest("", "a conditional publish needs at least one record")

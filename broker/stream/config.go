@@ -14,18 +14,19 @@ import (
 type Config struct {
 	Name  Name
 	Shard uint32
-	// TailBytes limits the size of the tail ring. The default is 64 MiB.
+	// TailBytes limits the size of the tail ring, which evicts its oldest batches to fit. The default is 64 MiB.
 	TailBytes int64
 	// Queue limits the lag of each subscription. The default is 4096 entries, 128 MiB and DropNew. For a memory shard
 	// under Block, Queue.Bytes is capped at TailBytes, because the ring must retain the undelivered records.
 	Queue Queue
 	// BlockTimeout is how long a subscription may block publishers before it is treated as lagged. The default is 30 s.
 	BlockTimeout time.Duration
-	// PublishWait is how long a publish may be blocked before it fails. The default, 10 s, is below client timeouts.
+	// PublishWait is how long subscribers under the Block policy may delay a publish before it fails as overloaded. The
+	// default, 10 s, is below client timeouts.
 	PublishWait time.Duration
 	// PollInterval is how often idle subscriptions check for records in case a wake-up was lost. The default is 5 s.
 	PollInterval time.Duration
-	// BatchEvents and BatchBytes limit a frame that merges small publishes. The defaults are 64 and 256 KiB.
+	// BatchEvents (default 64) and BatchBytes (default 256 KiB) limit a frame that merges small publishes.
 	BatchEvents int
 	BatchBytes  int
 	// MaxBytes, if not 0, is the size at which the shard rejects publishes. A memory shard with this limit never evicts
@@ -48,7 +49,7 @@ type Config struct {
 
 	// Clock timestamps and expires records. If it is nil, Now is used.
 	Clock Clock
-	// Now measures intervals, and Jitter returns a random number in [0,1).
+	// Now measures intervals. Jitter returns a random number in [0,1), which varies PollInterval. Both are optional.
 	Now    func() time.Time
 	Jitter func() float64
 }

@@ -40,7 +40,7 @@ func (s *Shard) Configure(q Queue, tailBytes int64) error {
 	})
 }
 
-// setQueue applies the shard's queue settings. The caller holds subs.mu.
+// setQueue applies the shard's queue settings, keeping the subscription's own entry limit. The caller holds subs.mu.
 func (s *Subscription) setQueue(q Queue) {
 	if s.opts.QueueEntries > 0 {
 		q.Entries = s.opts.QueueEntries
@@ -50,7 +50,7 @@ func (s *Subscription) setQueue(q Queue) {
 	}
 	s.shard.blockers.remove(s)
 	switch {
-	case q.OnFull == CatchUp: // after a later policy change, the lag limit must wait until the subscriber has caught up
+	case q.OnFull == CatchUp: // after a later policy change, the lag limit applies only once the subscriber has caught up
 		s.lagLimited.Store(false)
 	case s.lagLimited.Load() && s.stopReason.Load() == 0:
 		s.shard.blockers.add(s)
