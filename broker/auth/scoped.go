@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// clusterResource is the only resource on which NodeView can be granted. Wildcard patterns do not apply to it.
+// clusterResource is the only resource on which NodeView can be granted. The asterisk is part of the literal name.
 const clusterResource = "cluster:*"
 
 // CacheResource returns the resource name of a cache, as used in permissions.
@@ -14,7 +14,7 @@ func CacheResource(tenant, namespace, cache string) string {
 	return "cache:" + tenant + "/" + namespace + "/" + cache
 }
 
-// OnCache reports whether the action applies to a cache.
+// OnCache reports whether a is one of the cache actions: CacheRead, CacheWrite or CacheManage.
 func (a Action) OnCache() bool { return a == CacheRead || a == CacheWrite || a == CacheManage }
 
 // grant is one permission's resource pattern.
@@ -36,7 +36,8 @@ func compileGrant(resource string) grant {
 	return g
 }
 
-// cutItem splits a resource at its third slash, into a cache or stream (parent) and a key or group (item).
+// cutItem splits a resource at its third slash, into a cache or stream (parent) and a key or group (item). It returns
+// false if the resource has fewer than three slashes.
 func cutItem(resource string) (parent, item string, ok bool) {
 	parts := strings.SplitN(resource, "/", 4)
 	if len(parts) < 4 {
@@ -100,7 +101,7 @@ func (p *Principal) DecideGroup(ctx context.Context, action Action, s Stream, gr
 	return Decision{Allowed: p.Allows(action, resource) && p.Tenant == s.Tenant}, nil
 }
 
-// DecideNodeView reports whether the principal may inspect shards and subscriptions.
+// DecideNodeView authorizes the NodeView action, which allows inspecting shards and subscriptions.
 func (p *Principal) DecideNodeView(ctx context.Context) (Decision, error) {
 	if p.Judged() {
 		return p.judge.JudgeCluster(ctx, false)

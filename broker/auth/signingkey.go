@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// SigningKey signs tokens. Its ID becomes the token's kid header.
+// SigningKey is a private key that signs tokens. Its ID becomes the kid header of each token.
 type SigningKey struct {
 	ID      string
 	Private ed25519.PrivateKey

@@ -12,7 +12,7 @@ import (
 	"felix.dev/felix/broker/internal/ttlcache"
 )
 
-// MaxTokenBytes is the maximum length of a token.
+// MaxTokenBytes is the maximum length of a token. A longer token is rejected as malformed.
 const MaxTokenBytes = 64 << 10
 
 // Config configures a Verifier. Only Keys is required.
@@ -21,14 +21,13 @@ type Config struct {
 	Keys KeySource
 	// Audiences are the accepted values of the aud claim. Defaults to AudienceBroker.
 	Audiences []string
-	// Skew is the clock skew tolerance. Defaults to 60 s. A negative value allows no skew.
+	// Skew is the tolerance for a token's exp and nbf claims. Defaults to 60 s. A negative value allows none.
 	Skew time.Duration
-	// CacheSize limits the number of cached valid tokens. Defaults to 4096. A negative value disables the cache.
+	// CacheSize is the capacity of the LRU cache of valid tokens. Defaults to 4096. A negative value disables it.
 	CacheSize int
-	// RefusedCacheSize limits the number of cached rejected tokens. Defaults to 1024. A negative value disables that
-	// cache.
+	// RefusedCacheSize is the capacity of the cache of rejected tokens. Defaults to 1024. A negative value disables it.
 	RefusedCacheSize int
-	// RefusedFor is how long a rejection is cached. Defaults to 2 s.
+	// RefusedFor is how long a rejected token is rejected again without being verified. Defaults to 2 s.
 	RefusedFor time.Duration
 	// Now is the clock. Defaults to time.Now.
 	Now func() time.Time
@@ -161,7 +160,8 @@ func (v *Verifier) VerifyBearer(ctx context.Context, token string) (*Principal, 
 	return v.Verify(ctx, c.Tenant, token)
 }
 
-// verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token.
+// verifyCached returns a cached result, waits for an identical verification in progress, or verifies the token. A
+// result is reused only for the same key set, so a key rotation invalidates the tenant's cached results.
 func (v *Verifier) verifyCached(ctx context.Context, tenant, token string, set *KeySet) (verifyResult, error) {
 	key := newCacheKey(tenant, token)
 	flight := flightKey{token: key, keySet: set}
@@ -201,7 +201,6 @@ func (v *Verifier) verifyCached(ctx context.Context, tenant, token string, set *
 	return f.result, nil
 }
 
-// verifyUncached verifies the signature and claims. It uses neither the cache nor mu.
 func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResult {
 	c := tokenClaims{wantTenant: tenant}
 	parsed, err := v.parser.ParseWithClaims(token, &c, func(t *jwt.Token) (any, error) {
@@ -226,12 +225,12 @@ func (v *Verifier) verifyUncached(tenant, token string, set *KeySet) verifyResul
 		current, err := v.cfg.Keys.KeySet(tenant)
 		return err == nil && (current == set || current.contains(signer))
 	}})
-	// The result is cached for exactly as long as the token is valid.
+	// The cached result expires with the token, including the skew tolerance.
 	return verifyResult{principal: p, keySet: set, expires: exp.Add(v.cfg.Skew)}
 }
 
-// classifyJWTError maps an error of the jwt package to a Reason. Signature errors take precedence over errors in the registered
-// claims, because unauthenticated claims are meaningless.
+// classifyJWTError converts an error of the jwt package to an *Error. The first matching row determines the Reason.
+// Signature errors precede issuer, audience and expiry errors, because unauthenticated claims are meaningless.
 func classifyJWTError(err error) *Error {
 	for _, m := range []struct {
 		target error

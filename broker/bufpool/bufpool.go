@@ -25,7 +25,7 @@ func classOf(n int) int {
 	return bits.Len(uint(n-1)) - bits.Len(minBufferBytes-1)
 }
 
-// Room returns the capacity of the buffer that Take(n) allocates.
+// Room returns the capacity that Take(n) allocates for a new buffer, so that callers can account for the memory.
 func Room(n int) int {
 	class := classOf(n)
 	if class >= sizeClasses {
@@ -34,7 +34,7 @@ func Room(n int) int {
 	return minBufferBytes << class
 }
 
-// Take returns an empty buffer with a capacity of at least n bytes.
+// Take returns an empty buffer with a capacity of at least n bytes. Buffers larger than 4 MiB are not pooled.
 func Take(n int) *Buffer {
 	class := classOf(n)
 	if class >= sizeClasses {

@@ -118,7 +118,7 @@ func (c RemoveBroker) apply(t *transition) error {
 
 // Holdings returns the assignments that prevent a broker's removal: the groups whose members or target include the
 // broker, and the unreplicated shards that the broker owns or is receiving. Being a learner of the metadata group does
-// not count.
+// not count. The result is never nil, even if there are no such assignments.
 func (s *State) Holdings(node string) *HoldsError {
 	h := &HoldsError{Node: node, Shards: s.ShardsOwnedBy(node)}
 	for _, g := range s.Groups() {

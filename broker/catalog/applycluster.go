@@ -33,8 +33,8 @@ func (c FoundCluster) apply(t *transition) error {
 
 func (ImportStreams) kind() Kind { return "import_streams" }
 
-// apply adds the streams and tombstones that are not present yet. Every shard is assigned to the bootstrap broker,
-// which stored the shards when it ran standalone.
+// apply adds the streams and tombstones that are not present yet. Every Memory and Durable shard is assigned to the
+// bootstrap broker, which stored these shards when it ran standalone.
 func (c ImportStreams) apply(t *transition) error {
 	if !t.old.importing {
 		return nil // ignore a retried ImportStreams command that arrives after FinishImport

@@ -78,7 +78,7 @@ func (c CancelMove) apply(t *transition) error {
 	return nil
 }
 
-// findShard returns the entry and the assignment of the unreplicated shard that m names.
+// findShard returns the entry and assignment of the shard that m names. It rejects Quorum shards and sealed streams.
 func (m MoveShard) findShard(t *transition) (*Entry, ShardPlace, error) {
 	e := t.old.Lookup(m.Name)
 	switch {

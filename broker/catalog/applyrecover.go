@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// recoveryMargin is the number of offsets that a recovery skips if an offset is already at or above
-// RecoverCluster.Resume.
+// recoveryMargin is added to an offset that is already at or above RecoverCluster.Resume, to skip the offsets that the
+// lost brokers may have assigned.
 const recoveryMargin = 1 << 40
 
-// RecoverCluster continues a cluster that lost its majority, under a new id and with one broker.
+// RecoverCluster restarts a cluster that lost its majority. The cluster gets a new id and retains only the survivor.
 //
 // The survivor's catalog may lack the latest changes, so offsets that it considers unused may have been assigned.
-// Memory shards, added shards and new streams therefore start at Resume or above. The caller must skip the offsets of
-// the existing Durable and Quorum shards.
+// Memory shards, added shards and new streams therefore start at Resume or above. The caller must advance the logs of
+// the existing Durable and Quorum shards past such offsets.
 type RecoverCluster struct {
 	Cluster  string `json:"cluster"`  // id of the recovered cluster
 	Survivor string `json:"survivor"` // node id of the remaining broker

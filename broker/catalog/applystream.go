@@ -56,8 +56,8 @@ func (c CreateStream) apply(t *transition) error {
 	return nil
 }
 
-// reserveBlocks reserves the first block of offsets for each shard of a Memory stream, starting at shard number from.
-// It modifies e, so e must not be visible to readers yet.
+// reserveBlocks reserves the first block of offsets for a Memory stream's new shards. The from parameter is the index
+// of the first new shard. The entry is modified, so it must not be visible to readers yet.
 func (t *transition) reserveBlocks(e *Entry, from int) {
 	for i := from; i < len(e.Reserved); i++ {
 		e.Reserved[i] = saturatingAdd(e.FirstOffsets[i], t.limits.ReserveBlock)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// importPageBytes is the approximate maximum size of an ImportStreams command.
+// importPageBytes is the approximate size of one ImportStreams command. A larger catalog is split into several.
 const importPageBytes = 256 << 10
 
 // Founding returns the commands, in order, that bootstrap a cluster from a standalone broker's catalog. After an

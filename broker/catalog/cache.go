@@ -8,11 +8,11 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// A cache is an entry whose Name.Stream is cachePrefix followed by the cache's name. No stream name contains '~', so
-// caches and streams cannot collide, and Name.Validate rejects a cache's entry name wherever a stream is expected.
+// cachePrefix marks an entry as a cache: its Name.Stream is this prefix followed by the cache's name. The prefix
+// contains '~', which stream names cannot contain, so Name.Validate rejects a cache wherever a stream is expected.
 const cachePrefix = wire.CacheLogPrefix
 
-// These are the defaults and limits for CacheLimits.
+// Defaults and valid ranges of CacheLimits. The two ShardBytes constants apply to MaxBytes divided by the shard count.
 const (
 	DefaultCacheBytes        = 64 << 20
 	MinCacheShardBytes       = 4 << 10
@@ -24,7 +24,8 @@ const (
 
 // CacheLimits are the settings that only a cache has.
 type CacheLimits struct {
-	// MaxBytes limits the size of the keys, values and counters. It is divided equally among the shards.
+	// MaxBytes limits the total size of the keys, values and counters. It is divided equally among the shards. A full
+	// shard rejects writes that would grow it, and evicts nothing.
 	MaxBytes int64 `json:"max_bytes,omitempty"`
 	// HistoryBytes is the number of bytes of each shard's change log that compaction retains for watchers.
 	HistoryBytes int64 `json:"history_bytes,omitempty"`

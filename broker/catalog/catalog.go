@@ -37,9 +37,9 @@ type Config struct {
 	// MustExist makes Open return ErrMissing for a missing file, instead of an empty catalog. Set it if there
 	// is stream data on disk.
 	MustExist bool
-	// MaxStreams limits the number of streams. It defaults to DefaultMaxStreams.
+	// MaxStreams limits the streams and caches. Further creations fail with ErrLimit. Defaults to DefaultMaxStreams.
 	MaxStreams int
-	// MaxGraves limits the number of tombstones. It defaults to 10000.
+	// MaxGraves is the number of tombstones to retain before the oldest is evicted. It defaults to 10000.
 	MaxGraves int
 	// ReserveBlock is the number of offsets that one write reserves for a Memory shard. It defaults to 2^24.
 	ReserveBlock uint64
@@ -93,8 +93,8 @@ type Catalog struct {
 	current atomic.Pointer[State] // the state visible to readers; always durable
 
 	mu               iolock.Mutex             // serializes changes; held while the file is written
-	requestedOffsets map[string]*reservations // requested reservations by incarnation; guarded by mu
-	reservedAll      bool                     // whether Reserve has written since Open; guarded by mu
+	requestedOffsets map[string]*reservations // highest offsets passed to Reserve, by incarnation; guarded by mu
+	reservedAll      bool                     // whether Reserve has covered all Memory streams since Open; guarded by mu
 	journal          journal                  // write position in the file's journal; guarded by mu
 	finalized        capability.Version       // format version set by Finalize, or 0; guarded by mu
 }
@@ -138,5 +138,5 @@ func (c *Catalog) State() *State { return c.current.Load() }
 // Get returns a stream's entry, or ErrNotFound.
 func (c *Catalog) Get(n Name) (Entry, error) { return c.current.Load().Get(n) }
 
-// List returns all streams, ordered by name.
+// List returns all streams and caches, ordered by name.
 func (c *Catalog) List() []Entry { return c.current.Load().List() }

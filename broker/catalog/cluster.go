@@ -12,7 +12,7 @@ import (
 // MetadataGroup is the id of the Raft group that replicates the catalog. Data groups are numbered from 1.
 const MetadataGroup = 0
 
-// These constants limit the size of a cluster.
+// Limits on a cluster's brokers, data groups and replicas per group. A command that exceeds one is rejected.
 const (
 	MaxBrokers   = 128
 	MaxGroups    = 64
@@ -25,15 +25,14 @@ const (
 type Settings struct {
 	Groups       uint32 `json:"groups"`        // number of data groups; default 8; immutable
 	Replicas     int    `json:"replicas"`      // desired replicas per group; default 3
-	MaxStreams   int    `json:"max_streams"`   // stream limit; default DefaultMaxStreams
-	MaxGraves    int    `json:"max_graves"`    // tombstone limit; default 10000
+	MaxStreams   int    `json:"max_streams"`   // limit on streams and caches; default DefaultMaxStreams
+	MaxGraves    int    `json:"max_graves"`    // tombstones retained before the oldest is evicted; default 10000
 	ReserveBlock uint64 `json:"reserve_block"` // offsets reserved for a new Memory shard; default 2^24
-	// Voters is the desired number of metadata voters, which can only increase. 0 means 5 and is stored as 0,
-	// as in clusters that predate the field. Any other value requires command version 2 and file version 3.
+	// Voters is the desired number of metadata voters. It can only increase. 0 selects the default of 5 and is stored
+	// unchanged, so that older releases can read it. Any other value requires command version 2 and file version 3.
 	Voters int `json:"voters,omitempty"`
 }
 
-// defaultVoters is the number of metadata voters if Settings.Voters is 0.
 const defaultVoters = 5
 
 // MetadataVoters returns the desired number of voters in the metadata group.
@@ -77,7 +76,7 @@ type Broker struct {
 	Admin    string    `json:"admin,omitempty"`  // host:port of the admin server
 	Zone     string    `json:"zone,omitempty"`   // failure zone; replicas are spread over zones
 	Version  string    `json:"version,omitempty"`
-	Draining bool      `json:"draining,omitempty"` // whether a drain was requested; only SetDraining changes it
+	Draining bool      `json:"draining,omitempty"` // whether a drain was requested; RegisterBroker preserves the stored value
 	Joined   time.Time `json:"joined"`             // time of the instance's first registration; set by RegisterBroker
 }
 
@@ -134,10 +133,10 @@ func (g *Group) Has(node string) bool {
 type ShardPlace struct {
 	Group uint32 `json:"group,omitempty"` // Raft group of a Quorum shard; otherwise 0
 	Owner string `json:"owner,omitempty"` // node id of an unreplicated shard's owner
-	// Instance is the owner's instance that stores the shard's data. If the owner's volume has since been
-	// wiped, a durable shard is lost, and the new instance must not serve it as empty.
+	// Instance identifies the owner's data directory that stores the shard. If the owner has since registered with a
+	// new instance, a Durable shard is lost, and the new instance must not serve the shard as empty.
 	Instance string `json:"instance,omitempty"`
-	Epoch    uint64 `json:"epoch,omitempty"`  // ownership epoch; incremented by each finished or cancelled move
+	Epoch    uint64 `json:"epoch,omitempty"`  // ownership epoch; incremented by each reassignment and cancelled move
 	Moving   string `json:"moving,omitempty"` // destination node of a migration in progress
 }
 

@@ -10,7 +10,7 @@ import (
 // all brokers support it (see versions.go). Validation rules are part of the meaning, because brokers that disagree on
 // whether a command is valid would diverge.
 
-// MaxCommandBytes is the maximum size of an encoded command.
+// MaxCommandBytes is the maximum size of an encoded command. EncodeCommand fails for a larger one.
 const MaxCommandBytes = 512 << 10
 
 type commandEnvelope struct {
@@ -20,7 +20,7 @@ type commandEnvelope struct {
 	Command json.RawMessage `json:"command"`
 }
 
-// EncodeCommand encodes a command for the Raft log. at is the proposer's current time.
+// EncodeCommand encodes a command for the Raft log, with the proposer's current time as the command's timestamp.
 func EncodeCommand(cmd Command, at time.Time) ([]byte, error) {
 	raw, err := json.Marshal(cmd)
 	if err != nil {
@@ -102,9 +102,9 @@ func indexDecoders(all ...func(json.RawMessage) (Command, error)) map[Kind]func(
 	return out
 }
 
-// ApplyEncoded decodes and applies a command. An error means that the command could not be decoded (see
-// DecodeCommand). The state is then unchanged, and the caller must stop applying commands, because other
-// brokers may have applied this one.
+// ApplyEncoded decodes a command and applies it as Apply does. An error means that the command could not be decoded
+// (see DecodeCommand). The state is then unchanged, and the caller must stop applying commands, because other brokers
+// may have applied this command.
 func (s *State) ApplyEncoded(index uint64, data []byte) (*State, Result, error) {
 	if index != 0 && index <= s.index {
 		return s, Result{}, nil

@@ -27,12 +27,12 @@ func (c *Catalog) Create(spec StreamSpec, requestID string) (e Entry, created bo
 	return c.CreateFor(Owner{}, spec, requestID)
 }
 
-// CreateFor is like Create, but sets the stream's owner.
+// CreateFor is like Create, but also records the Kubernetes object that manages the stream.
 func (c *Catalog) CreateFor(owner Owner, spec StreamSpec, requestID string) (e Entry, created bool, err error) {
 	return c.CreateFrom(CreateStream{Spec: spec, RequestID: requestID, Owner: owner})
 }
 
-// CreateFrom is like Create, but accepts every option of CreateStream. It generates cmd.Incarnation itself.
+// CreateFrom is like Create, but takes a whole command. It replaces cmd.Incarnation with a newly generated id.
 func (c *Catalog) CreateFrom(cmd CreateStream) (e Entry, created bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

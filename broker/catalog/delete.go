@@ -1,8 +1,8 @@
 package catalog
 
-// Delete deletes a stream. ends has, for each shard, the offset that the shard's next record would have had. A
-// tombstone makes the next stream of that name start above these offsets. The new stream then rejects every cursor of
-// the deleted stream, even one at its very end, as too old. All clients handle that error.
+// Delete deletes a stream. The ends parameter lists, for each shard, the offset that the next record would have had. A
+// tombstone makes the next stream of that name start above these offsets. The new stream therefore rejects every cursor
+// of the deleted stream as too old, including a cursor at the final offset. All clients handle that error.
 //
 // Delete returns the removed entry. The caller must remove the stream's data.
 func (c *Catalog) Delete(n Name, ends []uint64) (Entry, error) {

@@ -30,8 +30,9 @@ type Entry struct {
 	// Restore is set if the stream was created from a backup.
 	Restore Restore
 
-	// floors[i] is the first offset of shard i, which is above the offsets of earlier incarnations unless the stream
-	// was restored. floors can include shards that have not been added yet. Any other shard starts at floor.
+	// floors[i] is the first offset of shard i, including shards that may be added later. A shard beyond len(floors)
+	// starts at floor. Unless the stream was restored, a shard starts above the offsets that it had in earlier
+	// incarnations.
 	floors []uint64
 	floor  uint64
 }

@@ -13,8 +13,8 @@ var (
 	ErrLimit    = errors.New("stream limit reached")
 	// ErrMissing is returned by Open if Config.MustExist is set and there is no file.
 	ErrMissing = errors.New("catalog file is missing")
-	// ErrOfCluster is returned by Open for a file that contains a cluster's state. Changing that file on one broker
-	// would make the broker's catalog diverge from the cluster's catalog.
+	// ErrOfCluster is returned by Open for a file that contains a cluster's state. A standalone broker must not change
+	// such a file, because the file would diverge from the cluster's catalog.
 	ErrOfCluster = errors.New("the catalog belongs to a cluster member: start the broker with its cluster configuration")
 
 	// ErrDeleting means that the stream is being deleted. Retry once the deletion is complete.

@@ -41,7 +41,6 @@ func (q fifo[V]) without(item *fifoItem[V]) fifo[V] {
 	return q
 }
 
-// list returns the values, oldest first.
 func (q fifo[V]) list() []V {
 	out := make([]V, 0, q.len())
 	for item := range q.byAge.values() {

@@ -65,8 +65,8 @@ func envelopeOf(s *State) (fileEnvelope, error) {
 	return fileEnvelope{Format: formatName, Version: version, CRC32C: checksum(raw), Body: raw}, err
 }
 
-// versionOf returns the only file version that is valid for a state. The checksum does not cover the version field, so
-// decoding validates that field by comparing it with this result.
+// versionOf returns the lowest file version that can represent a state. The checksum does not cover the version field,
+// so decoding requires exactly this version, raised to journalVersion if the file has a journal.
 func versionOf(s *State, cluster bool) int {
 	switch {
 	case s.finalized != 0:
@@ -189,6 +189,6 @@ func (s *State) Encode() ([]byte, error) {
 	return data, nil
 }
 
-// DecodeState decodes the output of Encode. from names the data's source in errors. It returns a *CorruptError
-// for corrupt data and a *VersionError for data from a later release.
+// DecodeState decodes the output of Encode. It returns a *CorruptError for corrupt data and a *VersionError for data
+// from a later release. The from parameter names the data's source in these errors.
 func DecodeState(from string, data []byte) (*State, error) { return decode(from, data) }

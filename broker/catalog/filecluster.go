@@ -15,7 +15,7 @@ type fileCluster struct {
 	Brokers   []Broker     `json:"brokers"`           // ordered by node id
 	Removed   []instanceID `json:"removed,omitempty"` // oldest first
 	Groups    []Group      `json:"groups"`            // ordered by id
-	Deleted   []string     `json:"buried,omitempty"`  // oldest first
+	Deleted   []string     `json:"buried,omitempty"`  // incarnations of deleted streams, oldest first
 }
 
 // clusterToFile returns the cluster part of a state, or nil for a standalone broker.

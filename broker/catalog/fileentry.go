@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// fileName and fileSettings are the JSON form of a StreamSpec, in files, in commands and everywhere else.
+// fileName and fileSettings together are the JSON form of a StreamSpec, both in the catalog file and in commands.
 type fileName struct {
 	Tenant    string `json:"tenant"`
 	Namespace string `json:"namespace"`

@@ -6,8 +6,8 @@ import (
 	"felix.dev/felix/broker/internal/capability"
 )
 
-// Finalize raises the finalized format version. It accepts only versions above capability.Implicit, because release
-// eedd0898 can read neither this command nor the resulting file.
+// Finalize raises the finalized format version. It rejects versions up to capability.Implicit, because a release that
+// supports only those versions can read neither this command nor the resulting file.
 type Finalize struct {
 	Version int `json:"version"`
 }
@@ -45,8 +45,8 @@ func (c *Catalog) FormatVersion() int {
 	return c.State().FormatVersion()
 }
 
-// Finalize sets the format version and rewrites the file, so that releases without support for that version refuse the
-// file. Until Finalize is called, the file's version depends only on its content.
+// Finalize raises the finalized format version. If necessary, it rewrites the file so that releases without support for
+// that version refuse to open it. Until Finalize is called, the file's version depends only on its content.
 func (c *Catalog) Finalize(version int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +65,7 @@ func (c *Catalog) Finalize(version int) error {
 	return err
 }
 
-// Requires returns the capability that a command needs.
+// Requires returns the capability that must be enabled before cmd is proposed.
 func Requires(cmd Command) capability.Capability {
 	create, _ := cmd.(CreateStream)
 	update, _ := cmd.(UpdateStream)

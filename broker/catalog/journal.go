@@ -16,8 +16,8 @@ const (
 	journalClose   = "]}\n"
 	recordPrefix   = `,{"crc32c":`
 	journalPadding = "\t" // fills the unused journal area; never occurs in a record
-	// minJournalBytes is the minimum journal size. Stream creations may not use the journal's last quarter, and that
-	// quarter must be able to hold the largest stream entry.
+	// minJournalBytes is the minimum journal size. The last quarter of a journal is reserved for changes on a full disk
+	// (see persist), and must be large enough for the largest stream entry.
 	minJournalBytes = 128 << 10
 )
 
@@ -104,7 +104,7 @@ func splitJournal(data []byte) (envelope []byte, start int) {
 	return append(bytes.Clone(head), '}'), start
 }
 
-// replayJournal applies the journal of size bytes at data[start:] to a state that is not shared yet.
+// replayJournal applies the journal's records to s. It modifies s, so s must not be visible to readers yet.
 func replayJournal(s *State, data []byte, start, size int) (journal, error) {
 	area, closed := bytes.CutSuffix(data[start:], []byte(journalClose))
 	if !closed || len(area) != size {
@@ -130,8 +130,8 @@ func replayJournal(s *State, data []byte, start, size int) (journal, error) {
 	return j, nil
 }
 
-// isTorn reports whether the last line of a journal is an append that a crash interrupted: part
-// of it is still padding. Zeros, or a whole record with altered bytes, are corruption.
+// isTorn reports whether the journal's last line is an append that a crash interrupted, so that part of the line is
+// still padding. A line with zero bytes, or a complete record with altered bytes, is corrupt and not torn.
 func isTorn(line []byte, terminated bool) bool {
 	switch {
 	case bytes.IndexByte(line, 0) >= 0:

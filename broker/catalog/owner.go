@@ -6,8 +6,8 @@ import (
 	"regexp"
 )
 
-// Owner identifies the Kubernetes FelixStream that manages a stream. The zero value means no owner. The owner
-// does not affect how the stream is served.
+// Owner identifies the Kubernetes object, such as a FelixStream, that manages a stream. The zero value means that the
+// stream is unmanaged. It is unrelated to a shard's owner, and does not affect how the stream is served.
 type Owner struct {
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
@@ -37,9 +37,8 @@ func (o Owner) String() string {
 	return o.Namespace + "/" + o.Name + " (" + o.UID + ")"
 }
 
-// Condition is a precondition on the stream that a change refers to. The condition is checked when the change is
-// applied, so one of two conflicting changes fails with ErrConflict, regardless of their order or of the brokers that
-// received them.
+// Condition is a precondition for changing a stream. It is checked when the change is applied, not when it is proposed.
+// A change therefore fails with ErrConflict if a concurrent change through any broker has invalidated its precondition.
 type Condition struct {
 	Incarnation string `json:"incarnation,omitempty"` // empty matches any incarnation
 	Owner       *Owner `json:"owner,omitempty"`       // nil matches any owner; a zero Owner matches only an unowned stream

@@ -39,9 +39,9 @@ func (c *Catalog) commit(old, next *State) error {
 	return nil
 }
 
-// persist appends a change to the journal, or compacts the file once the journal is three quarters full. If the disk
-// has no space for the compaction, the journal's last quarter accepts all changes except stream creations, so that
-// streams can still be deleted.
+// persist appends a change to the journal. It rewrites the file instead if there is no journal, the file version rises
+// or the journal is three quarters full. If the disk is too full to rewrite a filled journal, the last quarter accepts
+// all changes except stream creations, so that streams can still be deleted.
 func (c *Catalog) persist(old, next *State) error {
 	j := &c.journal
 	if j.end == 0 || next.finalized != old.finalized || raisesVersion(old, next) {
@@ -63,8 +63,8 @@ func (c *Catalog) persist(old, next *State) error {
 	return err
 }
 
-// raisesVersion reports whether a change is the first to need file version 7. A journal record
-// cannot raise the version, and an earlier release would report the record as corruption.
+// raisesVersion reports whether a change adds the first cache or compressed stream, which needs file version 7. An
+// appended record cannot raise the file's version, so an earlier release would report that record as corruption.
 func raisesVersion(old, next *State) bool {
 	for c := range next.Changes(old) {
 		if c.New != nil && c.New.isCacheOrCompressed() {
@@ -116,7 +116,7 @@ func writeSynced(f vfs.File, data []byte, offset int) error {
 	return f.Datasync()
 }
 
-// rewrite atomically replaces the file with a snapshot of next.
+// rewrite atomically replaces the file with a snapshot of the new state. The old state is used to roll back a failure.
 func (c *Catalog) rewrite(old, next *State) error {
 	data, j, err := c.encodeFile(next)
 	if err != nil {
@@ -126,8 +126,8 @@ func (c *Catalog) rewrite(old, next *State) error {
 		return err // the file is unchanged
 	}
 	if err := c.cfg.FS.SyncDir(filepath.Dir(c.cfg.Path)); err != nil {
-		// The rename may or may not be durable. The change is refused, so it must not appear
-		// after a crash: put the old state back. The next change rewrites the file in any case.
+		// The rename may or may not be durable. The caller receives an error, so the change must not appear after a
+		// crash. Restore the old state, and clear c.journal so that the next change rewrites the file.
 		c.journal = journal{}
 		return errors.Join(err, c.rollBackFile(old))
 	}
@@ -142,8 +142,8 @@ func (c *Catalog) encodeFile(s *State) ([]byte, journal, error) {
 	case large && (enabled || c.finalized == 0):
 		return encodeJournaled(s)
 	case enabled:
-		// Write a one-byte journal, too small for any record. The journal only raises the file's version, so that
-		// release bd82a1b refuses to start.
+		// A small catalog gets a one-byte journal, too small for any record. It only raises the file's version, so that
+		// releases without journal support refuse to start.
 		return encodeWithJournal(s, func(int) int { return 1 })
 	}
 	data, err := encode(s)

@@ -25,8 +25,8 @@ func (c *Catalog) reservationsOf(e *Entry) *reservations {
 // the persisted reservation, below which the shard may assign any offset. A shard must call Reserve before it
 // reaches its reservation, preferably early and in the background.
 //
-// One write reserves a whole block for each shard of the stream that has less than half a block left. After a restart
-// that is true of every Memory shard, so the first write covers all streams.
+// One write reserves a whole block (Config.ReserveBlock) for each shard of the stream that has less than half a block
+// left. After a restart no Memory shard has reserved offsets left, so the first write covers all streams.
 func (c *Catalog) Reserve(n Name, shard uint32, upTo uint64) (mark uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

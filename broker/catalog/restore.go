@@ -9,9 +9,9 @@ import (
 
 const (
 	maxRestoreSourceBytes = 512
-	// maxRestoredOffsets exceeds the number of offsets that a restored stream will ever assign. If a tombstone's offset
-	// is further ahead than this, the stream can never reach it and need not resume above it. Such a tombstone is
-	// written for a shard whose final offset was unknown.
+	// maxRestoredOffsets is more offsets than a restored stream will ever assign. A restore ignores a tombstone offset
+	// that is at least this far above Origin.ResumeOffset, because the stream can never reach it. Such offsets are
+	// written for shards whose final offset was unknown.
 	maxRestoredOffsets = 1 << 56
 )
 
@@ -21,7 +21,7 @@ type Restore struct {
 	Source string `json:"source"`
 	// Pending is set while records are being imported. The stream rejects clients meanwhile.
 	Pending bool `json:"pending,omitempty"`
-	// ResumeOffset is above every offset that the original stream may have assigned.
+	// ResumeOffset is where the shards continue after the restore, above every offset of the original stream.
 	ResumeOffset uint64 `json:"resume_offset,omitempty"`
 }
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// Result is the outcome of a command. Its JSON form can be sent to the proposer, and preserves the errors that
-// errors.Is and errors.As match.
+// Result is the outcome of a command. It can be sent to the proposer as JSON. After decoding, errors.Is and errors.As
+// still match this package's rejection errors.
 type Result struct {
 	// Err is the reason for a rejection. It is nil if the command succeeded or had already been applied.
 	Err error
@@ -42,7 +42,6 @@ type errorJSON struct {
 	Holds   *HoldsError `json:"holds,omitempty"`
 }
 
-// remoteError is an error decoded from a Result.
 type remoteError struct {
 	message string
 	reason  error // the sentinel error that the reason code names, or nil

@@ -29,7 +29,8 @@ var errQuorumStandalone = fmt.Errorf("durability %s needs a cluster: start the b
 // OnFull is the policy for a subscription whose lag exceeds its limit.
 type OnFull string
 
-// Overflow policies. An empty value selects the broker's default.
+// Overflow policies. DropNew drops the subscription's records beyond the limit, Block makes publishers wait for a
+// limited time, and CatchUp continues from the log. An empty value selects the broker's default.
 const (
 	DropNew OnFull = "DropNew"
 	Block   OnFull = "Block"
@@ -39,7 +40,7 @@ const (
 // FsyncMode specifies when a durable stream's log is synced.
 type FsyncMode string
 
-// Fsync modes. An empty value selects the broker's default.
+// FsyncAlways syncs before acknowledging, and FsyncInterval periodically. An empty value selects the broker's default.
 const (
 	FsyncAlways   FsyncMode = "Always"
 	FsyncInterval FsyncMode = "Interval"
@@ -54,7 +55,7 @@ const (
 	CompressionZstd Compression = "zstd"
 )
 
-// These constants limit a stream's settings.
+// Valid ranges of StreamSpec.Shards, Queue.Entries and TailBytes. Validate rejects other values.
 const (
 	MaxShards       = 256
 	MaxQueueEntries = 1 << 20
@@ -137,7 +138,7 @@ func (s StreamSpec) Normalized() StreamSpec {
 	return s
 }
 
-// Validate returns an *InvalidError that lists every invalid setting.
+// Validate returns an *InvalidError that lists every invalid setting, or nil. It applies Normalized first.
 func (s StreamSpec) Validate() error {
 	s = s.Normalized()
 	var errs []error

@@ -11,7 +11,7 @@ import (
 // new State. Values returned by its methods share its slices, which must not be modified.
 type State struct {
 	streams streamIndex
-	// tombstones has one tombstone per deleted, not yet reused stream name, oldest first, up to the configured limit.
+	// tombstones has one item for each deleted stream whose name has not been reused. See addTombstone for eviction.
 	tombstones fifo[tombstone]
 	// floor is the first offset of a new stream whose name has no tombstone. Evicting a tombstone raises floor to at
 	// least that tombstone's offsets, so they are never reused.
@@ -38,7 +38,7 @@ type instanceID struct {
 	Instance string `json:"instance"`
 }
 
-// These constants limit the removed instances and deleted incarnations that a cluster remembers.
+// A cluster remembers only this many removed instances and deleted incarnations, and forgets the oldest first.
 const (
 	maxRemovedInstances    = 256
 	maxDeletedIncarnations = 4096
@@ -82,8 +82,8 @@ func (s *State) Brokers() []Broker {
 	return out
 }
 
-// WasRemoved reports whether a broker instance was removed or replaced. Such an instance must no longer act as
-// a member.
+// WasRemoved reports whether a broker instance is among the last maxRemovedInstances that were removed or replaced.
+// Such an instance must no longer act as a member.
 func (s *State) WasRemoved(node, instance string) bool {
 	return slices.Contains(s.removedInstances, instanceID{node, instance})
 }
@@ -115,7 +115,7 @@ func (s *State) Get(n Name) (Entry, error) {
 	return *e, nil
 }
 
-// List returns all streams, ordered by name.
+// List returns all streams and caches, ordered by name.
 func (s *State) List() []Entry {
 	out := make([]Entry, 0, s.Streams())
 	for e := range s.All() {
@@ -124,11 +124,11 @@ func (s *State) List() []Entry {
 	return out
 }
 
-// Streams returns the number of streams.
+// Streams returns the number of streams and caches, including those that are being deleted.
 func (s *State) Streams() int { return s.streams.byName.len }
 
-// Buried reports whether an incarnation was deleted in this cluster, so that its data can be removed. The data
-// of an incarnation that is merely unknown must not be removed.
+// Buried reports whether an incarnation is among the last maxDeletedIncarnations that this cluster deleted. If so, its
+// data can be removed. The data of an incarnation that is merely unknown must not be removed.
 func (s *State) Buried(incarnation string) bool {
 	return s.deletedIncarnations.find(incarnation) != nil
 }

@@ -42,8 +42,7 @@ func (x *streamIndex) addOwnedCounts(e *Entry, delta int) {
 	}
 }
 
-// Lookup returns the stream with a name, or nil if there is none. The entry is shared and must
-// not be modified.
+// Lookup returns the stream named n, or nil if there is none. The entry is shared and must not be modified.
 func (s *State) Lookup(n Name) *Entry { return s.streams.byName.get(n.key()) }
 
 // ByIncarnation returns the stream with an incarnation, or nil. The entry is shared and must not be modified.
@@ -78,11 +77,11 @@ type StreamChange struct {
 	New  *Entry // nil if the stream was deleted
 }
 
-// Changes yields, in name order, the streams that differ between since and s. A nil since is
-// the empty state.
+// Changes yields, in name order, the streams that differ between an earlier state and s. If the earlier state is nil,
+// every stream is yielded as created.
 //
-// If s was derived from since by any number of commands, the cost is O(log n) for each changed
-// stream. Otherwise, as after installing a snapshot, every stream is compared.
+// If s was derived from the earlier state by commands, the cost is O(log n) for each changed stream. Otherwise, as
+// after installing a snapshot, every stream is compared.
 func (s *State) Changes(since *State) iter.Seq[StreamChange] {
 	if since == nil {
 		since = New()

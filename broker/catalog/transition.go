@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// transition is the application of one command. old is not modified, and next becomes the new state. Data that
-// next shares with old is copied before it is changed.
+// transition applies one command. It reads the old state, which is immutable, and builds the next state. Data that the
+// two states share is copied before it is changed.
 type transition struct {
 	old, next *State
 	at        time.Time
@@ -17,7 +17,7 @@ type transition struct {
 	brokersCopied, groupsCopied bool // whether next has its own copy of the brokers or groups map
 }
 
-// applyWithLimits applies a command. limits are the cluster's settings or a standalone broker's configuration.
+// applyWithLimits is like Apply, but takes the limits as a parameter, because a standalone state has no settings.
 func (s *State) applyWithLimits(index uint64, cmd Command, at time.Time, limits Settings) (*State, Result) {
 	if index != 0 && index <= s.index {
 		return s, Result{}
@@ -107,7 +107,7 @@ func (t *transition) setGroup(g Group) {
 	t.result.Changed = true
 }
 
-// markRemoved records that an instance cannot rejoin.
+// markRemoved records that an instance cannot rejoin. Only the last maxRemovedInstances are retained.
 func (t *transition) markRemoved(node, instance string) {
 	t.next.removedInstances = lastN(append(slices.Clone(t.next.removedInstances), instanceID{node, instance}), maxRemovedInstances)
 	t.result.Changed = true

@@ -55,12 +55,11 @@ func (t tree[K, V]) with(key K, value V) tree[K, V] {
 	return t
 }
 
-// values yields the values in key order.
 func (t tree[K, V]) values() iter.Seq[V] {
 	return func(yield func(V) bool) { t.root.walk(yield) }
 }
 
-// diff yields, in key order, the old and new value of each key whose value differs between since and t.
+// diff yields, in key order, the old and new value of each key that differs between an earlier tree and t.
 func (t tree[K, V]) diff(since tree[K, V]) iter.Seq2[V, V] {
 	return func(yield func(V, V) bool) { since.root.diff(t.root, yield) }
 }
@@ -113,7 +112,7 @@ func (n *treeNode[K, V]) split(key K) (less, greater *treeNode[K, V]) {
 	return n.withChildren(n.left, less), greater
 }
 
-// join merges two subtrees. Every key in n must be less than every key in greater.
+// join merges two subtrees. Every key in the receiver must be less than every key in the argument.
 func (n *treeNode[K, V]) join(greater *treeNode[K, V]) *treeNode[K, V] {
 	switch {
 	case n == nil || greater == nil:

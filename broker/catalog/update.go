@@ -9,9 +9,9 @@ type Change struct {
 	TailBytes *int64     `json:"tail_bytes,omitempty"`
 	Fsync     *Fsync     `json:"fsync,omitempty"`
 	Owner     *Owner     `json:"owner,omitempty"` // new owner; a zero Owner clears the owner
-	// If is a precondition. A mismatch causes ErrConflict, unless the stream already has the requested Owner.
+	// If is a precondition. A mismatch causes ErrConflict, except on a retried change of owner (see ownerAlreadySet).
 	If Condition `json:"if,omitzero"`
-	// FinishRestore clears Restore.Pending. It requires command version 5.
+	// FinishRestore clears Restore.Pending, which opens the stream to clients. It requires command version 5.
 	FinishRestore bool `json:"finish_restore,omitempty"`
 	// Compression and Cache require command version 6.
 	Compression *Compression `json:"compression,omitempty"`

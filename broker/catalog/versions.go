@@ -9,8 +9,8 @@ import (
 // A command is encoded in the lowest version that can represent it, so that brokers of earlier releases can
 // apply the log as long as no newer feature is used.
 
-// VersionShardState is the format version of the first release with caches, stream compression,
-// per-shard state and record metadata.
+// VersionShardState is the version of commands that use caches or compression. It equals the format version that added
+// those features, per-shard state and record metadata.
 const VersionShardState = 6
 
 // latestVersions maps a command kind to its highest version. Kinds that have only version 1 are omitted.

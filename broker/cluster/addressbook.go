@@ -22,9 +22,9 @@ const BookName = "cluster.json"
 // Format versions of the address book file. The layout is the same; a higher version only locks out older releases.
 const (
 	bookVersion = 1
-	// bookVersionImplicit is rejected by release bd82a1b, which would otherwise ignore a recovery or a fence.
+	// bookVersionImplicit locks out releases at capability.Baseline, which would ignore a recovery or a fence.
 	bookVersionImplicit = 2
-	// bookVersionFinalized is rejected by release eedd0898. Later releases check the file's Finalized field instead.
+	// bookVersionFinalized locks out releases up to capability.Implicit. Later releases check bookState.Finalized.
 	bookVersionFinalized = 3
 )
 
@@ -43,7 +43,6 @@ type Book struct {
 	fromCatalog   map[string]peerAddress     // the catalog's addresses at the last updateFromCatalog, by node
 }
 
-// bookState is the JSON content of the file.
 type bookState struct {
 	Version  int    `json:"version"`
 	Cluster  string `json:"cluster,omitempty"`
@@ -53,9 +52,9 @@ type bookState struct {
 	// catalog; from then on the broker's replica of the metadata group must exist.
 	Founding bool `json:"founding,omitempty"`
 	Settled  bool `json:"settled,omitempty"`
-	// Recovering is set from the start to the end of a forced recovery from this broker.
+	// Recovering is set while this broker is the survivor in an unfinished forced recovery.
 	Recovering bool `json:"recovering,omitempty"`
-	// SupersededBy is the id of a cluster that was recovered without this broker.
+	// SupersededBy is the new id of the cluster, if it was recovered without this broker. The broker is then fenced.
 	SupersededBy string `json:"superseded_by,omitempty"`
 	// Finalized is the cluster's finalized format version. 0 means capability.Baseline.
 	Finalized capability.Version `json:"enabled,omitempty"`
@@ -64,7 +63,6 @@ type bookState struct {
 	Brokers map[string]peerAddress `json:"brokers,omitempty"` // by node
 }
 
-// peerAddress is the peer address of a broker instance.
 type peerAddress struct {
 	Instance string `json:"instance"`
 	Peer     string `json:"peer"`
@@ -105,7 +103,7 @@ func OpenBook(fsys vfs.FS, dir string) (*Book, error) {
 	return b, nil
 }
 
-// Cluster returns the id of the broker's cluster, or "" if the broker has not joined one. Pass it in peer.Config.
+// Cluster returns the id of the broker's cluster, or "" if it has not joined one. Pass this method in peer.Config.
 func (b *Book) Cluster() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -139,9 +137,9 @@ func (b *Book) bootstrapping() bool { return b.current().Founding }
 // hasJoined reports whether this broker has ever received its cluster's catalog.
 func (b *Book) hasJoined() bool { return b.current().Settled }
 
-// nextStartID stores and returns an id for this start of the broker. The id is the current time, or the
-// previous id plus one if the clock was set back. A full disk does not prevent the start; the ids then
-// increase only if the clock is not set back before the write succeeds.
+// nextStartID stores and returns an id for this start of the broker. The id is the current time, or the previous id
+// plus one if the clock was set back. If the disk is full, the id is written later. If the broker restarts before that
+// write and its clock was set back, the next id may be lower.
 func (b *Book) nextStartID(now int64) (int64, error) {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
@@ -175,7 +173,7 @@ func (b *Book) update(change func(*bookState)) error {
 // Finalized returns the stored finalized format version, or 0 if there is none.
 func (b *Book) Finalized() int { return int(b.current().Finalized) }
 
-// finalize raises the stored finalized version. The broker must belong to a cluster.
+// finalize raises the stored finalized version, in memory only if the disk is full. The broker must have joined.
 func (b *Book) finalize(v capability.Version) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
@@ -206,8 +204,8 @@ func (b *Book) markJoined() error {
 	return b.write(next)
 }
 
-// updateFromCatalog stores the catalog's broker addresses. A catalog address that is unchanged since the previous call
-// does not override an address from a status report, which may be newer.
+// updateFromCatalog stores the catalog's broker addresses. An address from a status report, which may be newer, still
+// takes precedence unless the catalog has removed or replaced that broker.
 func (b *Book) updateFromCatalog(brokers map[string]peerAddress) error {
 	b.writeMu.Lock()
 	defer b.writeMu.Unlock()
@@ -265,7 +263,7 @@ func (b *Book) mergeReported(addrs map[string]reportedAddress) {
 	}
 }
 
-// maxReportedAddresses limits the number of addresses learned from status reports.
+// maxReportedAddresses limits the nodes whose addresses are learned from status reports. Further nodes are ignored.
 const maxReportedAddresses = 1000
 
 func (b *Book) reportedAddresses() map[string]reportedAddress {

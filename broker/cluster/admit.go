@@ -33,8 +33,7 @@ func (c *Cluster) onJoin(ctx context.Context, from string, body json.RawMessage)
 	if meta == nil {
 		return nil, retryableError(CodeNoLeader, "broker %s has not joined a cluster yet", c.cfg.Self.Node)
 	}
-	// Record the joining broker's new address now. Committing that address to the catalog may need the joining broker's
-	// vote.
+	// Record a restarted member's address now, because committing that address to the catalog may need its vote.
 	if b, ok := c.State().Broker(from); !req.Forwarded && ok && b.Instance == req.Broker.Instance {
 		c.cfg.Book.mergeReported(map[string]reportedAddress{from: {peerAddress{Instance: req.Broker.Instance, Peer: req.Broker.Peer}, req.Since}})
 		c.peers.syncPollers()

@@ -12,15 +12,15 @@ import (
 	"felix.dev/felix/broker/placement"
 )
 
-// maxConcurrentMoves limits the number of durable shards being migrated in the cluster.
+// maxConcurrentMoves limits the Durable shards being migrated in the whole cluster. Further migrations wait.
 const maxConcurrentMoves = 4
 
 // downAfterIntervals is the number of status exchange intervals without a report after which a broker receives no new
 // assignments. The broker retains its existing assignments, because membership does not expire.
 const downAfterIntervals = 3
 
-// applyPlan proposes the changes in the current placement plan. more is true if some changes must wait for a later
-// call.
+// applyPlan finishes the deletion of lost shards and proposes the changes in the current placement plan. It does
+// nothing if its inputs are unchanged. It returns true if some changes must wait for a later call.
 func (s *placementController) applyPlan(ctx context.Context) (more bool, err error) {
 	c := s.c
 	st := c.State()
@@ -65,8 +65,8 @@ func (s *placementController) applyPlan(ctx context.Context) (more bool, err err
 	return more, nil
 }
 
-// beginMoves starts migrations of unreplicated shards, up to maxConcurrentMoves. A Memory shard has no data to copy and
-// moves at once. The new owner starts above every offset that the old owner may have assigned.
+// beginMoves starts migrations of unreplicated shards. Only Durable shards count towards maxConcurrentMoves. A Memory
+// shard has no data to copy and moves at once. Its new owner starts above every offset that the old owner reserved.
 func (s *placementController) beginMoves(ctx context.Context, moves []catalog.MoveShard) error {
 	c := s.c
 	inProgress := countDurableMoves(c.State())

@@ -10,10 +10,11 @@ import (
 // balancer decides when to transfer a group's leadership to the preferred leader. It transfers one group at a time, and
 // backs off exponentially for a group that needs repeated transfers.
 type balancer struct {
+	// settleTime is how long a broker must have led a group before a transfer. It is also the initial backoff.
 	settleTime time.Duration
 	groups     map[uint32]*groupBalance
 	notBefore  time.Time // earliest start of the next transfer; ignored if urgent is set
-	urgent     bool      // an administrator requested a rebalance; skip the delays until it is complete
+	urgent     bool      // an administrator requested a rebalance; skip the delays until all leaders are balanced
 }
 
 // groupBalance is the rebalancing history of one group.
@@ -24,7 +25,7 @@ type groupBalance struct {
 	nextAttempt time.Time // earliest time of this group's next transfer attempt
 }
 
-// maxBalanceBackoff limits the delay between two transfers of the same group.
+// maxBalanceBackoff caps the exponential backoff between two transfer attempts for the same group.
 const maxBalanceBackoff = 10 * time.Minute
 
 func newBalancer(settle time.Duration) *balancer {
@@ -36,8 +37,8 @@ type leaderTransfer struct {
 	from, to string
 }
 
-// nextTransfer returns the transfer to start now, if any. eligible reports whether a broker can currently lead a
-// group. pending reports whether any group needs a transfer, now or later.
+// nextTransfer returns the transfer to start now, if any. The successor is the first broker in the group's target that
+// the eligible function accepts. The pending result reports whether any group needs a transfer, now or later.
 func (b *balancer) nextTransfer(
 	now time.Time, groups []catalog.Group, leader func(uint32) string, eligible func(group uint32, node string) bool,
 ) (h leaderTransfer, ok, pending bool) {

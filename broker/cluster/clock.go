@@ -22,8 +22,8 @@ func (c *Cluster) exchangeReports(ctx context.Context, node string) error {
 	return nil
 }
 
-// startClock compares this broker's clock with the peers' clocks. It runs before any record is timestamped or expired,
-// and does not need a majority of the peers to respond.
+// startClock compares an unconfirmed clock with the peers' clocks and starts watchClock, unless clock checks are off.
+// It runs before any record is timestamped or expired, and does not need a majority of the peers to respond.
 func (c *Cluster) startClock(ctx context.Context) {
 	if c.cfg.Clock.Trusted() {
 		return

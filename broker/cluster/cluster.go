@@ -24,13 +24,14 @@ type Cluster struct {
 
 	catalogNotifier *notifier // signals a catalog change
 	leaderNotifier  *notifier // signals that a group's known leader may have changed
-	leaderTable     atomic.Pointer[map[uint32]leaderReport]
+	// leaderTable has the leaders known from the catalog and the peers' status reports, by group.
+	leaderTable atomic.Pointer[map[uint32]leaderReport]
 
 	peers               *peerMonitor
 	replicas            *replicaManager
 	placementController *placementController
 	mover               *shardMover
-	commitSignal        wakeup                    // signals that this broker committed a metadata entry
+	commitSignal        wakeup                    // wakes pushCommits after this broker commits a metadata entry
 	lastLagCheck        atomic.Pointer[time.Time] // when Lacks last triggered a status exchange
 	readyTerm           atomic.Uint64             // last term in which awaitMetadataReady completed a Raft barrier
 
@@ -156,8 +157,8 @@ func (c *Cluster) Close(ctx context.Context) error {
 	return c.closeErr
 }
 
-// Done returns a channel that is closed by Close, or when this broker stops being a member: the broker was removed or
-// replaced, or cannot apply the catalog. Err returns the reason.
+// Done returns a channel that is closed by Close, by a failed Start, or when this broker stops being a member. That
+// happens if the broker is removed, replaced or fenced, or if its replicas are unusable. Err returns the reason.
 func (c *Cluster) Done() <-chan struct{} { return c.done }
 
 // Err returns the reason why the Done channel was closed, or nil if the channel is still open.
@@ -205,10 +206,10 @@ func (c *Cluster) Group(id uint32) (*quorum.Group, bool) {
 	return c.replicas.group(id)
 }
 
-// Resolve returns a node's peer address.
+// Resolve returns a node's peer address from the address book, or false if the address is unknown.
 func (c *Cluster) Resolve(node string) (addr string, ok bool) { return c.cfg.Book.Resolve(node) }
 
-// onCatalogChange is called with each new catalog state, in order.
+// onCatalogChange stops this broker if it was removed or is too old for the cluster, and notifies Changed waiters.
 func (c *Cluster) onCatalogChange(st *catalog.State) {
 	self := c.cfg.Self
 	if b, ok := st.Broker(self.Node); st.WasRemoved(self.Node, self.Instance) || ok && b.Instance != self.Instance && c.caughtUp.Load() {

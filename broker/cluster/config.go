@@ -41,8 +41,7 @@ type Config struct {
 	Capabilities *capability.Gate
 	// Settings are the initial settings of a cluster that this broker bootstraps.
 	Settings catalog.Settings
-	// Recover requests a forced recovery; see FinishRecovery. While it is set, a broker without
-	// data never bootstraps a cluster.
+	// Recover, if set, requests a forced recovery; see FinishRecovery. It disables Found.
 	Recover *Recovery
 	// CheckShards, if set, returns an error if the cluster cannot be recovered from this broker's shard replicas alone.
 	// It is called before a forced recovery begins, while no group is open.
@@ -60,19 +59,19 @@ type Config struct {
 	// returns it.
 	NewMachine func(group uint32) (m quorum.Machine, onLeader func(quorum.Leadership), err error)
 	Started    func(group uint32, g *quorum.Group)
-	// Stopped, if set, is called after a local replica is closed. If removed is true, the group is no longer
-	// assigned to this broker and Stopped must delete any data of its state machine.
+	// Stopped, if set, is called after a local replica is closed or fails to open. If removed is true, the group is no
+	// longer assigned to this broker and Stopped must delete any data of its state machine.
 	Stopped func(ctx context.Context, group uint32, removed bool) error
 	// MoveShard migrates an unreplicated durable shard to this broker. It copies the owner's log, stops the
 	// owner's writes, copies the remainder, and returns when this broker can serve the shard. It may be called
 	// again after an error or a restart. If it is nil, durable shards are not migrated.
 	MoveShard func(ctx context.Context, m ShardMove) error
 
-	// Served, if set, waits until this broker is ready to serve every stream in its current catalog.
+	// Served, if set, waits until this broker can serve every stream in its catalog. A peer's Spread waits for it.
 	Served func(ctx context.Context) error
 
-	// Facts, if set, returns information about this broker to include in status reports. The content is opaque
-	// to this package. It must not block.
+	// Facts, if set, returns information about this broker to include in status reports. The content is opaque to this
+	// package. The function must not block.
 	Facts func() json.RawMessage
 	// DiskFull, if set, reports whether this broker rejects new records for lack of space. It must not block.
 	DiskFull func() bool
@@ -92,7 +91,7 @@ type Timings struct {
 	Exchange time.Duration // interval between status exchanges [5 s]
 	Retry    time.Duration // delay before a failed operation is retried [1 s]
 	Call     time.Duration // timeout of an RPC to another broker [2 s]
-	Change   time.Duration // timeout of a membership change [10 s]
+	Change   time.Duration // timeout of one attempt at a membership change, leadership transfer or barrier [10 s]
 	Propose  time.Duration // timeout of a proposal whose context has no deadline [10 s]
 	Settle   time.Duration // minimum leader tenure before a rebalancing transfer [10 s]
 }

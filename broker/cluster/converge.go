@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// onLeadership is called when this broker gains or loses the leadership of a group. It does not block.
+// onLeadership announces that this broker gained or lost a group's leadership, locally and to peers, without blocking.
 func (c *Cluster) onLeadership(group uint32) {
 	if rep := (*c.replicas.open.Load())[group]; rep != nil {
 		rep.wake.signal()
@@ -90,7 +90,7 @@ func (c *Cluster) stepOnce(ctx context.Context, r *replica) (delay time.Duration
 
 func (r *replica) setStatus(text string) { r.status.Store(&text) }
 
-// String describes the step for status output.
+// String describes the step for status output. It returns "" if no membership change is pending.
 func (s step) String() string {
 	switch s.kind {
 	case stepNone, stepReport:
@@ -102,7 +102,6 @@ func (s step) String() string {
 	}
 }
 
-// buildMembershipView collects the inputs of nextStep for a group that this broker leads.
 func (c *Cluster) buildMembershipView(r *replica, st quorum.State) (membershipView, error) {
 	members, err := r.group.Members()
 	if err != nil {

@@ -14,8 +14,8 @@ func (c *Cluster) ReportNow() { c.peers.broadcast() }
 
 func (c *Cluster) diskFull() bool { return c.cfg.DiskFull != nil && c.cfg.DiskFull() }
 
-// LacksSpace reports whether full disks leave a group without a majority that can store new
-// records. It takes no lock while no disk is full.
+// LacksSpace reports whether a group has a voter with a full disk and no majority of reachable voters with free space.
+// It takes no lock while no disk is full.
 func (c *Cluster) LacksSpace(group uint32) bool {
 	selfFull := c.diskFull()
 	if !selfFull && !c.peers.anyDiskFull.Load() {
@@ -48,8 +48,8 @@ func (c *Cluster) ShedLeadership(ctx context.Context) {
 	c.transferAway(ctx, groups, c.leadAndClockCheck(), c.leadCheck()) // prefer a successor with a correct clock, but accept any that has space
 }
 
-// transferAway transfers the leadership of each of the groups that this broker leads, and reports whether it attempted
-// any transfer. The predicates in choices are tried in order until one accepts a broker as the successor.
+// transferAway transfers the leadership of each listed group that this broker leads, and reports whether it attempted
+// any transfer. The predicates are tried in order until one accepts a broker as the successor.
 func (c *Cluster) transferAway(ctx context.Context, groups []catalog.Group, choices ...func(group uint32, node string) bool) (attempted bool) {
 	var transfers sync.WaitGroup
 	for _, g := range groups {

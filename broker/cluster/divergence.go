@@ -11,7 +11,7 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// verifiedPollInterval is how often a starting broker checks whether its catalog has been verified.
+// verifiedPollInterval is how often a starting broker checks whether its catalog is known to match the majority's.
 const verifiedPollInterval = 20 * time.Millisecond
 
 // DivergedReplica is a replica whose history conflicted with the majority's history.
@@ -57,9 +57,9 @@ func (r *replica) followsOrLeads() bool {
 	return !s.Diverged && (s.Leading || s.LeaderKnown)
 }
 
-// quarantineIfDiverged quarantines an unassigned, closed replica that has committed entries which the group's leader
-// lacks. It fails if no leader can supply the group's history, so that the replica is not deleted until its records are
-// known to exist elsewhere.
+// quarantineIfDiverged quarantines a closed replica if it has committed entries that the group's leader lacks. It is
+// called before an unassigned replica is deleted. It fails if no leader can supply the group's history, because the
+// replica's records are then not known to exist elsewhere.
 func (c *Cluster) quarantineIfDiverged(ctx context.Context, id uint32) error {
 	if stored, err := c.cfg.Node.Stores(id); !stored {
 		return err

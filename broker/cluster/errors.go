@@ -13,11 +13,11 @@ type Code string
 
 // Error codes.
 const (
-	// CodeNoLeader means that the metadata group has no leader or no reachable majority. Nothing was changed.
+	// CodeNoLeader means that a Raft group, usually the metadata group, has no reachable leader. Nothing was changed.
 	CodeNoLeader Code = "no_leader"
 	// CodeOutcomeUnknown means that the operation may have taken effect, or may still do so.
 	CodeOutcomeUnknown Code = "outcome_unknown"
-	// CodeBusy means that another operation must finish first. Nothing was changed.
+	// CodeBusy means that a temporary condition, such as an unreachable broker, blocks the operation. Retry later.
 	CodeBusy Code = "busy"
 	// CodeClosed means that this broker is shutting down.
 	CodeClosed Code = "closed"
@@ -25,14 +25,14 @@ const (
 	CodeNotFound Code = "not_found"
 	// CodeInvalid means that the request is malformed.
 	CodeInvalid Code = "invalid"
-	// CodeRefused means that the operation is unsafe in the current state. The message gives the remedy.
+	// CodeRefused means that the operation is unsafe in the current state, or that the catalog rejected it.
 	CodeRefused Code = "refused"
 	// CodeForeign means that the data directory belongs to another cluster or broker, or to a standalone
 	// broker.
 	CodeForeign Code = "foreign_data"
 	// CodeTaken means that another running broker has this node id.
 	CodeTaken Code = "node_taken"
-	// CodeRemoved means that this broker was removed, or that its node id now belongs to another data
+	// CodeRemoved means that this broker was removed or fenced, or that its node id now belongs to another data
 	// directory.
 	CodeRemoved Code = "removed"
 	// CodeVersion means that a protocol or format version is not supported.
@@ -56,7 +56,7 @@ func (e *Error) Error() string { return "cluster: " + e.Message }
 // Retryable reports whether retrying may succeed.
 func (e *Error) Retryable() bool { return e.Retry }
 
-// Is matches a target with the same code and no message, such as ErrRemoved.
+// Is reports whether target is a sentinel error, such as ErrRemoved, with the same code.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code && t.Message == ""
@@ -91,8 +91,8 @@ func toPeerError(err error) error {
 	return err
 }
 
-// fromPeerError converts an RPC error with one of this package's codes to an *Error. Other errors, such as
-// transport failures, are returned unchanged.
+// fromPeerError converts an RPC error to an *Error if it has one of this package's codes other than CodeDiverged. Other
+// errors, such as transport failures, are returned unchanged.
 func fromPeerError(err error) error {
 	peerErr, ok := errors.AsType[*peer.Error](err)
 	if !ok {

@@ -14,7 +14,7 @@ import (
 )
 
 // surveyPeers contacts every known peer address once and returns the other brokers that are running as members of this
-// cluster. If a peer shows that the cluster was recovered without this broker, this broker is fenced.
+// cluster. If a response shows that the cluster was recovered without this broker, fenceIfSuperseded stops this broker.
 func (c *Cluster) surveyPeers(ctx context.Context) (running []string) {
 	addrs := slices.Clone(c.cfg.Join)
 	for _, p := range c.cfg.Book.current().Brokers {
@@ -62,8 +62,9 @@ func (c *Cluster) awaitsRecovery() bool {
 	return r != nil && r.Cluster == c.cfg.Book.Cluster() && r.Survivor != c.cfg.Self.Node
 }
 
-// checkFence returns an error if this broker must not open its Raft groups. A broker that awaits
-// a recovery is fenced only once the recovery has begun, so naming the wrong survivor loses nothing.
+// checkFence returns an error if this broker is fenced and must not open its Raft groups. If another broker is to
+// recover the cluster, checkFence blocks until that recovery has begun. Naming the wrong survivor therefore fences
+// nothing.
 func (c *Cluster) checkFence(ctx context.Context) error {
 	if successor := c.cfg.Book.current().SupersededBy; successor != "" {
 		return fencedError(c.cfg.Self, successor)

@@ -23,8 +23,8 @@ func (c *Cluster) AllSupport(version int) bool {
 	return c.caughtUp.Load() && len(versionBlockers(c.brokerVersions(), capability.Version(version))) == 0
 }
 
-// Serves reports whether the other brokers can handle requests that need feature. It is meant for features that store
-// no data and can therefore be used before the upgrade is finalized.
+// Serves reports whether no broker is known to be too old for a feature. A broker that has not reported is assumed to
+// support it. Serves is meant for features that store no data and can be used before the upgrade is finalized.
 func (c *Cluster) Serves(feature capability.Capability) bool {
 	if c.cfg.Capabilities.Enabled(feature) {
 		return true
@@ -141,7 +141,8 @@ func (c *Cluster) Finalize(ctx context.Context) (Versions, error) {
 	return v, nil
 }
 
-// finalizeImplicitly finalizes capability.Implicit if every broker supports it. The capability gate calls it on demand.
+// finalizeImplicitly finalizes capability.Implicit, or fails if a broker is not known to support it. The capability
+// gate calls it when a feature of that version is first required.
 func (c *Cluster) finalizeImplicitly() error {
 	if !c.caughtUp.Load() {
 		return fmt.Errorf("broker %s has not joined its cluster yet", c.cfg.Self.Node)
@@ -166,7 +167,7 @@ func (c *Cluster) learnFinalized() {
 }
 
 // discoverFinalized learns the finalized version before this broker serves clients. A leader of release eedd0898 omits
-// the version from its join response. Without the version, this broker could drop the keys of its first publishes.
+// the version from its join response. Without the version, this broker could drop record keys from its first publishes.
 func (c *Cluster) discoverFinalized(ctx context.Context) error {
 	if !c.Enabled(int(capability.Implicit)) {
 		c.exchangeAll(ctx)

@@ -58,7 +58,6 @@ func (c *Cluster) join(ctx context.Context) error {
 	return c.catchUpCatalog(ctx, index)
 }
 
-// rejoin resumes this broker's membership after a restart.
 func (c *Cluster) rejoin(ctx context.Context) error {
 	if err := c.openMetadata(ctx, false); err != nil {
 		return err
@@ -79,7 +78,8 @@ func (c *Cluster) rejoin(ctx context.Context) error {
 	return c.catchUpCatalog(ctx, index)
 }
 
-// catchUpCatalog waits until the local catalog has reached index and is verified, then marks the broker as joined.
+// catchUpCatalog waits until the local catalog has applied the given log index and is known to match the majority's
+// history. It then marks the broker as joined.
 func (c *Cluster) catchUpCatalog(ctx context.Context, index uint64) error {
 	logTicker := time.NewTicker(waitLogInterval)
 	defer logTicker.Stop()
@@ -116,7 +116,6 @@ func (c *Cluster) openMetadata(ctx context.Context, bootstrap bool) error {
 	return nil
 }
 
-// onMetadataLeadership is called when this broker gains or loses the leadership of the metadata group.
 func (c *Cluster) onMetadataLeadership(l quorum.Leadership) {
 	c.cfg.Log.Info("metadata group leadership changed", "leading", l.Leading, "term", l.Term)
 	c.onLeadership(catalog.MetadataGroup)
@@ -124,8 +123,8 @@ func (c *Cluster) onMetadataLeadership(l quorum.Leadership) {
 }
 
 // discoverCluster reports whether a cluster already exists. It returns when one join address belongs to a cluster, or
-// when every address has confirmed that it belongs to none. An unreachable address could belong to a member, so that
-// address is retried until it responds.
+// when every address has confirmed that it belongs to none. It retries an unreachable address, which could belong to a
+// member. It also waits while a broker with a lower node id is configured to bootstrap the cluster.
 func (c *Cluster) discoverCluster(ctx context.Context) (exists bool, err error) {
 	missing := slices.Clone(c.cfg.Join)
 	lastLogged, began := time.Time{}, time.Now()
@@ -169,8 +168,8 @@ func (c *Cluster) waitRetry(ctx context.Context) error {
 	return sleepFor(ctx, jittered(c.cfg.Timings.Retry))
 }
 
-// retryDelaySince returns a retry delay that grows with the time since began, up to Timings.Retry. The first delays are
-// short, because brokers that start together usually wait for each other only briefly.
+// retryDelaySince returns a retry delay that grows with the time already spent waiting, up to about Timings.Retry. The
+// first delays are short, because brokers that start together usually wait for each other only briefly.
 func (c *Cluster) retryDelaySince(began time.Time) time.Duration {
 	return jittered(min(c.cfg.Timings.Retry/20+time.Since(began)/4, c.cfg.Timings.Retry))
 }
@@ -186,8 +185,8 @@ func sleepFor(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// bootstrap creates a cluster with this broker as the only member. If cluster is not empty, bootstrap resumes the
-// interrupted bootstrap of that cluster.
+// bootstrap creates a cluster with this broker as the only member. Given a cluster id, it resumes the interrupted
+// bootstrap of that cluster.
 func (c *Cluster) bootstrap(ctx context.Context, cluster string) error {
 	if cluster == "" {
 		var b [16]byte

@@ -82,8 +82,8 @@ func (c *Cluster) leadAndClockCheck() func(group uint32, node string) bool {
 	}
 }
 
-// leadCheck returns a function that reports whether a broker can lead a group, according to the last reports of that
-// broker and of the group's leader.
+// leadCheck returns a function that reports whether a broker can lead a group. The broker must be reachable, not
+// draining, and have a working, caught-up replica. To lead a data group, it also needs free disk space.
 func (c *Cluster) leadCheck() func(group uint32, node string) bool {
 	st := c.State()
 	lastReports := c.peers.lastReports()

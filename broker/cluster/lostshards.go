@@ -8,8 +8,8 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// endLostShards reports final offsets for the shards of deleted streams whose volume is no longer in the cluster. No
-// owner can report those offsets, so the deletion of the streams would otherwise never finish.
+// endLostShards reports final offsets for lost shards of streams that are being deleted. The volume of a lost shard has
+// left the cluster, so no owner can report its offset, and the deletion would otherwise never finish.
 func (c *Cluster) endLostShards(ctx context.Context, st *catalog.State) error {
 	if c.cfg.ResumeOffset == nil {
 		return nil

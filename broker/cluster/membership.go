@@ -17,7 +17,7 @@ type desiredMembers struct {
 type membershipView struct {
 	self     quorum.Server
 	members  []quorum.Member // the Raft configuration
-	reported []quorum.Member // the members recorded in the catalog
+	reported []quorum.Member // the members in the catalog; nil if another leader or term reported them
 	desired  desiredMembers
 	// successor is the target of the previous leadership transfer, if there was one.
 	successor string
@@ -29,7 +29,6 @@ type membershipView struct {
 	caughtUp func(quorum.Server) (bool, uint64)
 }
 
-// stepKind is the type of a membership step.
 type stepKind int
 
 const (
@@ -47,7 +46,6 @@ func (k stepKind) String() string {
 	return [...]string{"none", "wait", "report", "add", "promote", "demote", "remove", "transfer"}[k]
 }
 
-// step is one membership change and its reason.
 type step struct {
 	kind   stepKind
 	server quorum.Server
@@ -77,8 +75,8 @@ func nextStep(v membershipView) step {
 	return step{}
 }
 
-// planAdd adds a missing learner. Only one learner catches up at a time, to limit the load on the leader's
-// disk and network. An unreachable node does not block the others.
+// planAdd returns the step that adds a missing member as a learner, or a wait or promotion if none can be added. Only
+// one learner catches up at a time, to limit the leader's load. An unreachable node does not block the others.
 func planAdd(v membershipView) step {
 	waiting := step{}
 	for _, node := range slices.Concat(v.desired.voters, v.desired.learners) {
@@ -122,7 +120,8 @@ func planPromote(v membershipView) step {
 	return step{}
 }
 
-// planRemove removes an unwanted member, or demotes a voter that should be a learner.
+// planRemove returns the step that removes an unwanted member or demotes a voter. An unwanted leader first transfers
+// its leadership. A voter stays until all desired voters are promoted and the other voters form a caught-up majority.
 func planRemove(v membershipView) step {
 	for _, m := range v.members {
 		if node := m.Node; !m.Voter && !slices.Contains(v.desired.voters, node) && !slices.Contains(v.desired.learners, node) {

@@ -26,7 +26,6 @@ const (
 	methodRemoved  = "cluster.gone"     // notifies a broker of its removal
 )
 
-// helloResponse identifies a broker.
 type helloResponse struct {
 	Node       string `json:"node"`
 	Instance   string `json:"instance"`
@@ -37,7 +36,7 @@ type helloResponse struct {
 	AwaitsRecovery bool `json:"awaits_recovery,omitempty"`
 }
 
-// joinRequest asks the metadata leader to register a broker. A non-leader forwards the request to the leader.
+// joinRequest asks the metadata leader to register a broker. Any other member forwards the request to the leader.
 type joinRequest struct {
 	Protocol int            `json:"protocol"`
 	Broker   catalog.Broker `json:"broker"`
@@ -59,7 +58,8 @@ type joinResponse struct {
 	Finalized capability.Version `json:"finalized,omitempty"`
 }
 
-// report is the status that a broker sends to its peers.
+// report is the status that a broker sends to its peers. It includes the peer addresses that the broker has learned, so
+// that address changes spread without the catalog.
 type report struct {
 	Node      string                     `json:"node"`
 	Instance  string                     `json:"instance"`

@@ -28,8 +28,8 @@ func (c *Cluster) SetDraining(ctx context.Context, node string, draining bool) e
 	return resultError(c.Propose(ctx, catalog.SetDraining{Node: node, Draining: draining}))
 }
 
-// SetSettings changes the number of replicas per group or of metadata voters. Zero fields are left unchanged.
-// It returns once the catalog records the change, and the groups are reconfigured in the background.
+// SetSettings changes the cluster's settings. Zero fields are left unchanged, and the replica count must be odd. It
+// returns once the catalog records the change, and the groups are reconfigured in the background.
 func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	if err := s.Validate(); err != nil {
 		return permanentError(CodeInvalid, "%v", err)
@@ -40,25 +40,26 @@ func (c *Cluster) SetSettings(ctx context.Context, s catalog.Settings) error {
 	return resultError(c.Propose(ctx, catalog.SetSettings{Settings: s}))
 }
 
-// Remove permanently removes a broker from the cluster. It fails while the broker has replicas or shards, or if the
-// metadata group would lose its majority. With force, the broker's unreplicated shards are abandoned.
+// Remove permanently removes a broker from the cluster. It fails if the broker has replicas or shards, leads the
+// metadata group, or is needed for that group's majority. With force, the broker's unreplicated shards are abandoned.
 func (c *Cluster) Remove(ctx context.Context, node string, force bool) error {
 	return c.runOperation(ctx, operation{Name: operationRemove, Node: node, Force: force})
 }
 
-// Move moves a group's replica from one broker to another. The replica stays there until the set of brokers changes. To
-// keep the brokers balanced, Move may also move a replica of another group in the opposite direction.
+// Move reassigns a group's replica to another broker, and the replica is then copied in the background. To keep the
+// brokers balanced, Move may also reassign a replica of another group in the opposite direction. It rejects a move that
+// placement would undo.
 func (c *Cluster) Move(ctx context.Context, group uint32, from, to string) error {
 	return c.runOperation(ctx, operation{Name: operationMove, Group: group, From: from, To: to})
 }
 
-// Balance transfers groups to their preferred leaders without the usual delays.
+// Balance starts transferring groups to their preferred leaders without the usual delays. It does not wait for them.
 func (c *Cluster) Balance(ctx context.Context) error {
 	return c.runOperation(ctx, operation{Name: operationBalance})
 }
 
-// TransferLeader transfers a group's leadership to a broker. If to is empty, it chooses the first eligible
-// broker of the group's target.
+// TransferLeader transfers a group's leadership to the named broker. If the name is empty, it chooses the first
+// eligible broker of the group's target.
 func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) error {
 	g, ok := c.State().Group(group)
 	if !ok {
@@ -82,7 +83,7 @@ func (c *Cluster) TransferLeader(ctx context.Context, group uint32, to string) e
 	return c.transfer(ctx, leaderTransfer{group: group, from: from, to: to})
 }
 
-// runOperation runs an operation on the metadata leader.
+// runOperation runs an operation locally if this broker is the metadata leader, and otherwise forwards it there.
 func (c *Cluster) runOperation(ctx context.Context, op operation) error {
 	leader, ok := c.metadataLeader()
 	if !ok {
@@ -91,7 +92,6 @@ func (c *Cluster) runOperation(ctx context.Context, op operation) error {
 	return c.call(ctx, leader, methodOperate, op, nil, func(ctx context.Context) error { return c.runOperationLocally(ctx, op) })
 }
 
-// onOperate runs an operation forwarded by another broker.
 func (c *Cluster) onOperate(ctx context.Context, _ string, body json.RawMessage) (any, error) {
 	var op operation
 	if err := json.Unmarshal(body, &op); err != nil {
