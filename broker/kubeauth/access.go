@@ -58,7 +58,7 @@ func (o objectName) valid() bool {
 	return o.namespace != "" && o.name != "" && len(o.namespace) <= maxName && len(o.name) <= maxName
 }
 
-// objectFor returns the FelixStream of a stream, or the FelixCache of a cache.
+// objectFor returns the name of a stream's FelixStream, or of a cache's FelixCache.
 func (a *Authenticator) objectFor(ctx context.Context, resource string, s auth.Stream) (o objectName, err error) {
 	find := a.cfg.Object
 	if resource == cacheResource {
@@ -110,7 +110,7 @@ func (j *authorizer) JudgeStream(ctx context.Context, action auth.Action, s auth
 	return j.authenticator.decide(ctx, j.user, verb, resourceOf(action), o.namespace, o.name)
 }
 
-// JudgeCluster implements auth.Judge. The verb get on the FelixBroker allows viewing, and manage also allows changes.
+// JudgeCluster implements auth.Judge. On the FelixBroker, "get" allows viewing and "manage" also allows changes.
 func (j *authorizer) JudgeCluster(ctx context.Context, change bool) (auth.Decision, error) {
 	c := &j.authenticator.cfg
 	if c.Broker == "" {

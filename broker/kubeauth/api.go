@@ -21,7 +21,7 @@ import (
 // Server locates the API server. The zero value uses the pod's in-cluster configuration and ServiceAccount.
 type Server struct {
 	// URL is the API server's address and CAFile its CA bundle. TokenFile contains the broker's own token and is
-	// reloaded on change.
+	// reloaded on change. Both files are ignored if URL is empty.
 	URL, CAFile, TokenFile string
 	// DialTimeout limits a connection attempt. Defaults to 2 s.
 	DialTimeout time.Duration

@@ -32,7 +32,7 @@ type Authenticator struct {
 	access *reviewCache[accessKey, struct{}]
 }
 
-// reviewQueue queues the review requests of one kind.
+// reviewQueue limits the concurrency and backlog of either token reviews or access reviews.
 type reviewQueue struct {
 	inFlight chan struct{} // semaphore for requests to the API server
 	pending  atomic.Int64  // number of reviews that are queued or in flight
@@ -104,7 +104,7 @@ func (a *Authenticator) startReview(queue *reviewQueue, run func(context.Context
 	return true
 }
 
-// sendReview calls send once fewer than MaxAsking reviews of the queue are in flight.
+// sendReview waits until fewer than MaxAsking reviews of the queue are in flight, and then calls the send callback.
 func (a *Authenticator) sendReview(ctx context.Context, queue *reviewQueue, kind string, send func(context.Context) error) error {
 	select {
 	case queue.inFlight <- struct{}{}:

@@ -12,7 +12,7 @@ const (
 	// batchConcurrency limits the concurrent reviews for one list of streams. It is well below Config.MaxAsking, so
 	// that a long list does not delay the reviews for publishers.
 	batchConcurrency = 8
-	// maxObjectReviews limits the per-object reviews for one list of streams.
+	// maxObjectReviews limits the per-object reviews for one list. Needing more fails with auth.ErrTooManyStreams.
 	maxObjectReviews = 256
 )
 

@@ -37,13 +37,15 @@ type Config struct {
 
 	// AllowFor and DenyFor are how long allowed and denied results are cached. The defaults are 60 s and 10 s.
 	AllowFor, DenyFor time.Duration
-	// Timeout limits one review, including queueing. Defaults to 2 s, which is below the clients' connection timeout.
+	// Timeout limits one review, including queueing. A review that exceeds it fails with an auth.UndecidedError.
+	// Defaults to 2 s, which is below the clients' connection timeout.
 	Timeout time.Duration
 	// MaxTokens and MaxDecisions limit the cached valid tokens and allowed permissions. The defaults are 4096 and
 	// 16384. Denials are cached separately, up to a quarter of these limits.
 	MaxTokens, MaxDecisions int
-	// MaxAsking limits the reviews in flight (default 32), and MaxWaiting those queued or in flight (default 2048).
-	// Token reviews and access reviews are counted separately.
+	// MaxAsking limits the reviews in flight (default 32); further reviews are queued. MaxWaiting limits the reviews
+	// queued or in flight (default 2048); further reviews fail with an auth.UndecidedError. Token reviews and access
+	// reviews are counted separately.
 	MaxAsking, MaxWaiting int
 
 	// Now is the clock. Defaults to time.Now.
@@ -119,7 +121,7 @@ func BrokerOf(audience string) (namespace, name string, ok bool) {
 	return CutObject(rest)
 }
 
-// CutObject parses NAMESPACE/NAME.
+// CutObject parses NAMESPACE/NAME. It returns false unless s has exactly two non-empty parts.
 func CutObject(s string) (namespace, name string, ok bool) {
 	namespace, name, ok = strings.Cut(s, "/")
 	if !ok || namespace == "" || name == "" || strings.Contains(name, "/") {

@@ -1,10 +1,10 @@
 // Package kubeauth authenticates tokens with Kubernetes TokenReview and authorizes requests
 // with SubjectAccessReview.
 //
-// An identity is a Kubernetes user, usually a ServiceAccount with a projected token for the
-// broker's audience. Permissions are RBAC rules on felixstreams in the felix.dev group,
-// with the verbs publish, subscribe and manage. The object checked is the FelixStream that
-// owns the stream. RBAC is the only source of permissions.
+// An identity is a Kubernetes user, usually a ServiceAccount with a projected token for the broker's audience.
+// Permissions are RBAC rules on felixstreams and felixcaches in the felix.dev group, with the verbs publish, subscribe
+// and manage. The object checked is the one that owns the stream or cache. Cluster permissions are checked on the
+// FelixBroker. RBAC is the only source of permissions.
 //
 // The package stores no sessions and does not read the catalog: the caller supplies a
 // function that maps streams to objects. It uses the REST client and two API types, because
@@ -13,8 +13,8 @@
 // # Invariants
 //
 //   - An allowed result is cached for at most AllowFor, and a token result never beyond the
-//     token's expiry. A denied result is cached for DenyFor. The two have separate size
-//     limits, so denials cannot evict allowed results.
+//     token's expiry plus the tolerated clock skew. A denied result is cached for DenyFor. The
+//     two have separate size limits, so denials cannot evict allowed results.
 //   - Concurrent identical requests share one review. A caller that cancels does not cancel
 //     the review for the others.
 //   - A failed review returns an *auth.UndecidedError and is not cached.

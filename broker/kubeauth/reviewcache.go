@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/ttlcache"
 )
 
-// reviewResult is the result of a review. Unless err is set, allowed reports the decision.
+// reviewResult is the outcome of a review. Unless err is set, it contains the decision and its expiry time.
 type reviewResult[V any] struct {
 	value   V
 	allowed bool
@@ -64,7 +64,7 @@ func (c *reviewCache[K, V]) get(ctx context.Context, key K, send func(context.Co
 	}
 }
 
-// lookup returns the cached result for key. The caller holds mu.
+// lookup returns the unexpired result for key, whether allowed or denied. The caller holds mu.
 func (c *reviewCache[K, V]) lookup(key K) (reviewResult[V], bool) {
 	now := c.now()
 	if result, ok := c.allowed.Get(key, now); ok {

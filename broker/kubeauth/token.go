@@ -19,7 +19,7 @@ import (
 // tokenKey is the hash of a token, so that the cache does not store tokens.
 type tokenKey [sha256.Size]byte
 
-// clockSkew is the tolerated difference between the clocks of the API server and the broker.
+// clockSkew is how long a token stays valid after its expiry, in case the broker's clock is ahead of the API server's.
 const clockSkew = 60 * time.Second
 
 var errNoJWT = errors.New("not a JWT")
@@ -55,7 +55,6 @@ func (a *Authenticator) principal(u *user, tenant string) *auth.Principal {
 	return p.WithLifetime(auth.Lifetime{Until: u.expires.Add(clockSkew), Now: a.cfg.Now})
 }
 
-// authenticate returns the user that a token belongs to.
 func (a *Authenticator) authenticate(ctx context.Context, token string) (*user, error) {
 	expires, err := a.precheck(token)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// maxGroupSeries limits the number of series of each consumer group metric. Those with the highest lag are exported.
+// maxGroupSeries limits the series of each consumer group metric. Beyond it, those with the lowest lag are omitted.
 const maxGroupSeries = 2000
 
 // ConsumerGroupState is the progress of a consumer group on one shard.
@@ -24,7 +24,7 @@ var consumerGroupDescs = [...]*prometheus.Desc{
 	newDesc("felix_consumer_group_dead_letters", "Dead letters of a consumer group.", "stream", "group", "shard"),
 }
 
-// CollectConsumerGroups registers a collector that calls read at each scrape. read must not block.
+// CollectConsumerGroups exports the states that the callback returns at each scrape. The callback must not block.
 func (m *Metrics) CollectConsumerGroups(read func() []ConsumerGroupState) error {
 	return register(m.reg, &consumerGroupCollector{read})
 }

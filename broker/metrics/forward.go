@@ -8,7 +8,7 @@ type ForwardResult string
 // Results of forwarded publishes.
 const (
 	ForwardWritten     ForwardResult = "written"
-	ForwardRefused     ForwardResult = "refused"     // rejected by the shard or its broker
+	ForwardRefused     ForwardResult = "refused"     // rejected for a reason other than availability
 	ForwardUnavailable ForwardResult = "unavailable" // no broker accepted the publish in time
 	ForwardUnknown     ForwardResult = "unknown"     // the publish may have been written
 )

@@ -15,7 +15,7 @@ const (
 var reviewResults = []ReviewResult{ReviewAllowed, ReviewDenied, ReviewFailed}
 
 // Kubernetes contains the metrics of Kubernetes authentication and authorization. Package kubeauth updates them, except
-// for Withdrawn, which the server updates.
+// for Withdrawn, which package service updates.
 type Kubernetes struct {
 	Tokens    Counters[ReviewResult]
 	Access    Counters[ReviewResult]

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// topLag collects up to max subscriptions with the highest lag.
+// topLag collects the subscriptions with the highest lag. Its max field limits their number.
 type topLag struct {
 	max  int
 	subs []SubscriptionState // ordered by byLag

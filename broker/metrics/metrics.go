@@ -79,7 +79,6 @@ func register(reg prometheus.Registerer, all ...prometheus.Collector) error {
 	return errors.Join(errs...)
 }
 
-// builder creates metrics and collects them for registration.
 type builder struct {
 	collectors []prometheus.Collector
 }

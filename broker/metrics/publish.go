@@ -35,7 +35,7 @@ const (
 	ShedStreamFull      ShedReason = "stream_full"      // the retention limit of a stream with onFull RejectNew
 )
 
-// Publish contains the metrics of publish requests. The server updates them.
+// Publish contains the metrics of publish requests. Packages service and native update them.
 type Publish struct {
 	Requests Counters[PublishResult]
 	Records  prometheus.Counter
@@ -62,7 +62,7 @@ type Total struct {
 	total atomic.Uint64
 }
 
-// Add increases the counter by v.
+// Add increases the counter by v. Use it instead of Inc, which the Total method does not count.
 func (t *Total) Add(v float64) {
 	t.Counter.Add(v)
 	t.total.Add(uint64(v))

@@ -44,7 +44,7 @@ type ClusterState struct {
 	BrokersUp, BrokersDown       int
 	Draining                     int // brokers that are being drained
 	Diverged                     int // diverged replicas in the cluster, including quarantined ones
-	RemovedData                  int // directories with records, quarantined when this broker was removed
+	RemovedData                  int // directories with records, quarantined after this broker's removal from the cluster
 }
 
 var (
@@ -57,7 +57,7 @@ var (
 	brokersDesc     = newDesc("felix_cluster_brokers", "Cluster members as seen by this broker, by state.", "state")
 )
 
-// CollectCluster registers a collector that calls state at each scrape.
+// CollectCluster exports the ClusterState that the callback returns at each scrape.
 func (m *Metrics) CollectCluster(state func() ClusterState) error {
 	return register(m.reg, clusterCollector{state})
 }

@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Replica contains the metrics of replicated shards. Package replica updates them.
+// Replica contains the metrics of replicated shards. Package replica updates them through the Raft backend's hooks.
 type Replica struct {
 	Publishes prometheus.Counter
 	Fetched   prometheus.Counter

@@ -5,7 +5,7 @@ import "github.com/prometheus/client_golang/prometheus"
 // RejectReason identifies why a connection or QUIC stream was rejected before it served a request.
 type RejectReason string
 
-// Reasons for rejecting a connection.
+// Reasons for rejecting a connection or QUIC stream.
 const (
 	RejectConnections RejectReason = "connection_limit" // the broker's connection limit was reached
 	RejectAddress     RejectReason = "address_limit"    // the connection limit for one remote address was reached
@@ -34,7 +34,7 @@ var authResults = []AuthResult{
 // TenantLimit identifies the per-tenant limit that caused a request to be rejected.
 type TenantLimit string
 
-// Sessions contains the metrics of connections and authentication. The server updates them.
+// Sessions contains the metrics of connections and authentication. Packages server, native and service update them.
 type Sessions struct {
 	Accepted prometheus.Counter
 	Rejected Counters[RejectReason]

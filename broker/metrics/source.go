@@ -7,9 +7,9 @@ import "time"
 type Source interface {
 	// State returns the broker-wide values.
 	State() State
-	// Streams calls the yield callback for each stream until it returns false.
+	// Streams calls the yield callback for each stream, and stops if the callback returns false.
 	Streams(yield func(StreamState) bool)
-	// Subscriptions calls the yield callback for each active subscription until it returns false.
+	// Subscriptions calls the yield callback for each active subscription, and stops if the callback returns false.
 	Subscriptions(yield func(SubscriptionState) bool)
 }
 
@@ -30,7 +30,7 @@ type State struct {
 // EgressTotals are the egress engine's counters since the broker started.
 type EgressTotals struct{ Bytes, Records, Writes, Wakeups uint64 }
 
-// WALState is the state of the write-ahead log. Its counters start at zero with the broker.
+// WALState is the state of the write-ahead log. Its counters restart at zero when the broker starts.
 type WALState struct {
 	Bytes            int64
 	Commits, Appends uint64

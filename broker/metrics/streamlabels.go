@@ -32,8 +32,8 @@ type streamSeries struct {
 	lagSum, lagMax      uint64
 }
 
-// scrape returns the series to export, by label. A stream keeps its own series until the stream is deleted. Another
-// stream can then get its own series instead.
+// scrape returns the series to export, by label. A stream keeps its own series until the stream is deleted, which frees
+// the slot for another stream.
 func (b *streamLabels) scrape(streams []StreamState) map[string]*streamSeries {
 	seen := make(map[string]streamCounters, len(streams))
 	for _, s := range streams {

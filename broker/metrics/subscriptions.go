@@ -13,15 +13,15 @@ const (
 	EndSlow       EndReason = "slow_consumer" // a write to the subscriber made no progress in time
 	EndTooOld     EndReason = "too_old"       // retention removed the next record
 	EndDeleted    EndReason = "stream_deleted"
-	EndAdmin      EndReason = "admin" // an administrator ended it through the admin API
+	EndAdmin      EndReason = "admin" // an administrator ended it, or added shards that the client cannot follow
 	EndShutdown   EndReason = "shutdown"
 	EndStorage    EndReason = "storage"   // the log could not be read
 	EndMoved      EndReason = "moved"     // the subscriber was redirected to the shard's new broker
 	EndDeposed    EndReason = "deposed"   // this broker lost leadership of the shard
-	EndForbidden  EndReason = "forbidden" // the subscriber's permission was revoked
+	EndForbidden  EndReason = "forbidden" // the subscriber's permission was revoked or its token is no longer valid
 )
 
-// Subscriptions counts started and ended subscriptions. The server and package egress update it.
+// Subscriptions counts started and ended subscriptions. Package service updates it.
 type Subscriptions struct {
 	Started prometheus.Counter
 	Ended   Counters[EndReason]

@@ -16,7 +16,6 @@ import (
 // acceptPause is the delay after a failed Accept, which gives file descriptors time to be released.
 const acceptPause = 50 * time.Millisecond
 
-// acceptLoop accepts connections until the transport is closed.
 func (t *Transport) acceptLoop() {
 	for {
 		raw, err := t.listener.Accept()
@@ -144,7 +143,6 @@ func (t *Transport) reject(s *socket, tlsConn *tls.Conn, reason Reason, cause er
 	s.shutdown(tlsConn)
 }
 
-// truncateMessage limits the length of a message that is sent to a peer.
 func truncateMessage(message string) string {
 	const limit = 512
 	if len(message) > limit {

@@ -51,7 +51,7 @@ func (t *Transport) call(ctx context.Context, dest, method string, req, resp any
 	return reply.decode(resp)
 }
 
-// roundTrip sends the call on an idle connection or a new one.
+// roundTrip sends the call on an idle or new connection. It retries only if an idle connection fails before sending.
 func (t *Transport) roundTrip(
 	ctx context.Context, pool *callPool, method string, body []byte, dial func(context.Context) (*Conn, error),
 ) (*response, error) {

@@ -20,7 +20,7 @@ type callConn struct {
 	err              error         // the reader's error; set before readDone is closed
 }
 
-// newCallConn starts the connection's reader. It returns nil if the transport is closed.
+// newCallConn wraps conn and starts its reader goroutine. It returns nil if the transport is closed.
 func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 	c := &callConn{Conn: conn, pool: pool, maxBytes: t.cfg.MaxCallBytes, responses: make(chan response, 1), readDone: make(chan struct{})}
 	ok := t.startGoroutine(func() {
@@ -35,7 +35,6 @@ func (t *Transport) newCallConn(pool *callPool, conn *Conn) *callConn {
 	return c
 }
 
-// readResponses delivers responses until the connection fails.
 func (c *callConn) readResponses() error {
 	for {
 		r, err := readResponse(c, c.maxBytes)

@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// maxIdleConns limits the idle call connections to one destination.
+// maxIdleConns limits the idle call connections to one destination. Further connections are closed after their call.
 const maxIdleConns = 4
 
-// callPools contains one pool of call connections for each destination.
 type callPools struct {
 	mu     sync.Mutex
 	byDest map[string]*callPool
@@ -88,7 +87,7 @@ func (p *callPools) takeIdle(pool *callPool) *callConn {
 	return c
 }
 
-// putIdle keeps a connection for reuse for up to idleFor.
+// putIdle keeps a healthy connection for reuse for up to idleFor, or closes it if the pool is full or closed.
 func (p *callPools) putIdle(c *callConn, idleFor time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +120,7 @@ func (p *callPools) closeIdle(pool *callPool) {
 	}
 }
 
-// removeIdle removes a connection from the idle list and reports whether it was there.
+// removeIdle reports whether c was idle, and if so removes it. It also deletes the pool if that leaves it unused.
 func (p *callPools) removeIdle(c *callConn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

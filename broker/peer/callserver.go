@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Requests of up to smallCallBytes need no memory reservation. Larger requests share Transport.largeCallBudget, which
-// is sized for maxLargeCalls requests of the maximum size.
+// Requests of up to smallCallBytes need no memory reservation. Larger requests wait for space in
+// Transport.largeCallBudget, which is sized for maxLargeCalls requests of the maximum size.
 const (
 	smallCallBytes = 64 << 10
 	maxLargeCalls  = 16
@@ -79,8 +79,8 @@ func (s *callServer) readRequests(ctx context.Context) error {
 	}
 }
 
-// awaitRequest blocks until data is available. Its timeout is twice IdleTimeout, so that the calling side closes an
-// idle connection first.
+// awaitRequest blocks until data is available. While no call is running, it times out after twice IdleTimeout, so that
+// the calling side closes an idle connection first.
 func (s *callServer) awaitRequest(ctx context.Context) error {
 	for {
 		if err := s.c.SetReadDeadline(time.Now().Add(2 * s.t.cfg.IdleTimeout)); err != nil {
@@ -129,7 +129,7 @@ func (s *callServer) write(b []byte) error {
 	return err
 }
 
-// reserve acquires memory budget for a request of n bytes and returns the amount reserved.
+// reserve waits for n bytes of the large-call budget and returns the amount reserved, which is 0 for a small request.
 func (s *callServer) reserve(ctx context.Context, n int) (reserved int64, err error) {
 	if n <= smallCallBytes {
 		return 0, nil

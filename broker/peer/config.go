@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/internal/transport/network"
 )
 
-// Config configures a Transport. Zero values select the defaults, shown in brackets.
+// Config configures a Transport. Zero values select the defaults, which are shown in square brackets.
 type Config struct {
 	// NodeID identifies this broker. Required, at most 128 bytes.
 	NodeID string
@@ -43,14 +43,16 @@ type Config struct {
 	// MaxHandshakes limits the incoming connections that have not sent a hello. At the limit, a new connection closes
 	// the oldest one [128].
 	MaxHandshakes int
-	// MaxConns and MaxConnsPerPeer limit established incoming connections [4096, 512].
+	// MaxConns and MaxConnsPerPeer limit established incoming connections, in total and from one node. Further
+	// connections are rejected with RefusedBusy [4096, 512].
 	MaxConns, MaxConnsPerPeer int
 
-	// MaxCallBytes limits the body of a request or response [4 MiB].
+	// MaxCallBytes limits the body of a request or response. A larger body fails the call [4 MiB].
 	MaxCallBytes int
 	// MaxCallsPerPeer limits the calls in flight to one destination. Further calls wait [64].
 	MaxCallsPerPeer int
-	// CallTimeout limits a call whose context has no deadline [10 s].
+	// CallTimeout is the timeout of a call whose context has no deadline. The serving side also closes the connection
+	// if reading a request or writing a response takes longer [10 s].
 	CallTimeout time.Duration
 	// IdleTimeout is how long an unused call connection stays open [1 min].
 	IdleTimeout time.Duration

@@ -20,8 +20,8 @@ const (
 )
 
 // Conn is a mutually authenticated connection between two brokers. Reads and writes have no default deadline. If the
-// remote host disappears, the connection fails after Config.DeadAfter when data is unacknowledged, and otherwise within
-// 30 s.
+// remote host disappears, an idle connection fails within 30 s. On Linux, a connection with unacknowledged data fails
+// after Config.DeadAfter.
 type Conn struct {
 	net.Conn // the TLS connection
 	// Node is the ID of the remote node. Kind and Target are the values that the dialing side passed to Dial.

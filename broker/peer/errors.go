@@ -6,8 +6,8 @@ import (
 )
 
 var (
-	// ErrUnreachable means that no connection was established and nothing was sent. A retry can succeed once the peer
-	// is up and its address is known.
+	// ErrUnreachable means that nothing was sent, because no connection could be obtained. A retry can succeed once the
+	// peer is up and its address is known.
 	ErrUnreachable = errors.New("peer unreachable")
 	// ErrUnanswered means that a call was sent but no response arrived. The call may have been executed.
 	ErrUnanswered = errors.New("call was sent but no response was received")
@@ -77,7 +77,7 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// Temporary reports whether a later attempt may be accepted.
+// Temporary reports whether the peer is busy, shutting down or has no handler yet, so that a retry may succeed.
 func (e *RefusedError) Temporary() bool {
 	return e.Reason == RefusedBusy || e.Reason == RefusedClosing || e.Reason == RefusedKind
 }

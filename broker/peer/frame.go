@@ -38,8 +38,8 @@ func (r *request) encode() []byte {
 	return append(b, r.body...)
 }
 
-// readRequest reads a request whose body has at most limit bytes. Before allocating memory it passes the frame's size
-// to admit, which can block or reject the request.
+// readRequest reads a request and rejects a body above the limit. Before allocating memory, it passes the frame's size
+// to the admit callback, which can block or reject the request.
 func readRequest(r io.Reader, limit int, admit func(n int) error) (request, error) {
 	frame, err := readFrame(r, 4+1+maxMethodBytes+limit, admit)
 	if err != nil {

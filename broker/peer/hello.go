@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// A hello and its response start with magic and a layout version. docs/internals/formats/peer.md has the layouts.
+// A hello and its response start with the magic string and a version. See docs/internals/formats/peer.md.
 const (
 	magic        = "FELIXPER"
 	helloVersion = 1

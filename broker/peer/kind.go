@@ -9,7 +9,7 @@ type Kind byte
 const (
 	KindRaft    Kind = 'R' // Raft messages
 	KindForward Kind = 'F' // publishes forwarded to a shard's owner
-	KindFetch   Kind = 'P' // records that a follower is missing
+	KindFetch   Kind = 'P' // records and state fetched by a replica or by the destination of a shard move
 	KindProxy   Kind = 'S' // subscriptions that a broker proxies for its clients
 	KindCall    Kind = 'C' // request-response calls, served by the transport itself
 )

@@ -20,7 +20,7 @@ const (
 	corkBytes = 7 * recordBytes
 )
 
-// socket is the net.Conn under TLS.
+// socket is the net.Conn under TLS. Between cork and uncork it buffers writes, to send them in one system call.
 type socket struct {
 	net.Conn
 	reader  io.Reader

@@ -23,7 +23,7 @@ type Transport struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 	calls    callPools
-	// largeCallBudget is the memory budget for incoming calls.
+	// largeCallBudget limits the memory of incoming requests that are larger than smallCallBytes.
 	largeCallBudget *semaphore.Weighted
 
 	mu             sync.Mutex
@@ -37,8 +37,8 @@ type Transport struct {
 	incomingByNode map[string]int // number of incoming connections from each remote node
 }
 
-// CallHandler serves a call from the node named by from. The context ends when the caller's deadline passes or the
-// caller disconnects. See Error for how errors are returned.
+// CallHandler serves a call. The from parameter is the calling node's ID. The context ends when the caller's deadline
+// passes or the caller disconnects. See Error for how errors are returned.
 type CallHandler func(ctx context.Context, from string, body json.RawMessage) (any, error)
 
 // keepAlive detects an unreachable host on an idle connection.
@@ -129,7 +129,7 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// startGoroutine runs f in a goroutine that Close waits for, unless the transport is closed.
+// startGoroutine runs f in a goroutine that Close waits for. If the transport is closed, it returns false instead.
 func (t *Transport) startGoroutine(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

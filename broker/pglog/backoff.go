@@ -20,7 +20,7 @@ func newBackoff(limit time.Duration) *backoff.ExponentialBackOff {
 	}
 }
 
-// jittered returns d adjusted randomly by up to an eighth.
+// jittered returns d plus or minus up to an eighth of d. The jitter callback returns a number in [0,1).
 func jittered(d time.Duration, jitter func() float64) time.Duration {
 	return d - d/8 + time.Duration(jitter()*float64(d)/4)
 }

@@ -32,8 +32,8 @@ func (l *Log) commit(batch []*stream.Publish) []stream.Result {
 	return results
 }
 
-// retryWrite calls write until it stops failing with a lock timeout, or until timeout. felix.publish waits only a
-// second for a locked stream, so that other streams can use the connection between attempts.
+// retryWrite repeats a write for as long as it fails with a lock timeout, up to the given timeout. felix.publish waits
+// only a second for a locked stream, so that other streams can use the connection between attempts.
 func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgxpool.Conn) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -45,8 +45,8 @@ func (l *Log) retryWrite(timeout time.Duration, write func(context.Context, *pgx
 	}
 }
 
-// write calls do with a pooled connection, after waiting for one of the connection slots reserved for writes. waitCtx
-// limits only the wait for the slot. The database enforces the statement timeout.
+// write waits for one of the connection slots reserved for writes, and runs the callback with a pooled connection.
+// waitCtx limits only the wait for the slot. The database enforces the statement timeout.
 func (l *Log) write(waitCtx context.Context, do func(context.Context, *pgxpool.Conn) error) error {
 	p, err := l.db.readyPool()
 	if err != nil {

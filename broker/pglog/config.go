@@ -14,12 +14,13 @@ type Config struct {
 	// PollInterval is how often each stream is read if no notification arrives, and how often the database and its DSN
 	// file are checked. Defaults to 5s.
 	PollInterval time.Duration
-	// StatementTimeout limits every statement. Defaults to 10s.
+	// StatementTimeout is the statement_timeout of pooled connections: PostgreSQL cancels a statement that runs longer.
+	// It also limits how long a publish retries on a locked stream. Defaults to 10s.
 	StatementTimeout time.Duration
 	// MaxConns limits the connections to one database, excluding the LISTEN connection. Defaults to 8. A value below
 	// MinConns is raised to MinConns.
 	MaxConns int
-	// CacheBytes limits the history page cache of each database. Defaults to 16 MiB.
+	// CacheBytes limits each database's cache of history pages. Beyond it, pages are evicted. Defaults to 16 MiB.
 	CacheBytes int64
 	// NoListen disables LISTEN, so that only polling finds new records.
 	NoListen bool
@@ -69,7 +70,7 @@ type StreamConfig struct {
 	Stream string
 	// First is the stream's first offset. Lower offsets belong to deleted streams of the same name.
 	First uint64
-	// Shard configures the stream's shard.
+	// Shard configures the stream's only shard.
 	Shard stream.Config
 	// MaxBytes and MaxAge are the retention limits. Zero means unlimited.
 	MaxBytes int64

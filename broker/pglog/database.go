@@ -153,7 +153,7 @@ func (d *database) wakeAll() {
 	}
 }
 
-// wakeStream wakes the tailers of the stream with the given database ID.
+// wakeStream wakes the tailer of each Log that serves the stream. id is the stream's row ID in the database.
 func (d *database) wakeStream(id int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -176,7 +176,7 @@ func (d *database) remove(l *Log) {
 	delete(d.logs, l)
 }
 
-// describeProblems describes the database's current problems, or returns "" if there are none.
+// describeProblems returns the database's current problems as text, or "" if there are none.
 func (d *database) describeProblems() string {
 	if t := d.lastError.Load(); t != nil {
 		return t.err.Error()

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// maxDSN limits the size of a DSN file.
+// maxDSN is the size above which a DSN file is rejected with ErrDSN.
 const maxDSN = 64 << 10
 
 // ReadDSN returns the connection string in a file.

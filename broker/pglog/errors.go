@@ -23,8 +23,8 @@ func (e *SchemaError) Error() string {
 	return fmt.Sprintf("pglog: schema felix is at version %d and requires support for version %d, but this release supports %d: upgrade the broker", e.Have, e.Serves, e.Want)
 }
 
-// WentBackError reports that a database no longer contains records that subscribers have received. It was restored from
-// a backup, lost commits in a failover, or was replaced.
+// WentBackError reports that a database no longer contains records that subscribers have received. The database was
+// restored from a backup, lost commits in a failover, or was replaced.
 type WentBackError struct {
 	Stream     string
 	Seen, Next uint64
@@ -41,12 +41,11 @@ func (e *WentBackError) Error() string {
 		e.Stream, e.Seen, e.Next, openStatement(e.Stream, e.Seen))
 }
 
-// openStatement returns the SQL that an administrator runs to advance a stream to first.
+// openStatement returns the SQL that an administrator runs to advance a stream to the given offset.
 func openStatement(stream string, first uint64) string {
 	return fmt.Sprintf("SELECT felix.open_stream(%s, %d)", quoteLiteral(stream), first)
 }
 
-// quoteLiteral returns text as an SQL string literal.
 func quoteLiteral(text string) string {
 	text = strings.ReplaceAll(text, "'", "''")
 	if strings.Contains(text, `\`) {
@@ -88,7 +87,7 @@ var (
 	ErrNoStream = errors.New("pglog: the database has no such stream: create it with SELECT felix.create_stream")
 	// ErrDSN means that a DSN file is invalid. The error never includes the file's content.
 	ErrDSN = errors.New("pglog: the file does not contain a PostgreSQL connection string (postgres://... or key=value ...)")
-	// ErrClosed means that Close was called. It is not retryable.
+	// ErrClosed is the cause of a shard state operation that failed because the Log is closing.
 	ErrClosed = errors.New("pglog: closed")
 
 	// errUnavailable wraps the reason why a database is unusable. An operation that fails with it was never sent.

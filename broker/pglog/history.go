@@ -13,8 +13,8 @@ const (
 	// historyWait limits how long a history read waits for an unavailable database. The subscription then ends and the
 	// client resubscribes.
 	historyWait = 10 * time.Second
-	// maxUnreservedFrame is the largest frame that Read returns although it exceeds maxBytes. For a larger frame, Read
-	// sets Page.Need instead.
+	// maxUnreservedFrame is the size up to which Read returns a page's first frame even if it exceeds maxBytes. If the
+	// frame exceeds both, Read returns no frames and reports the required size in Page.Need.
 	maxUnreservedFrame = 256 << 10
 )
 
@@ -31,8 +31,8 @@ func (h history) Reader(from uint64) stream.Reader {
 // Oldest implements stream.History.
 func (h history) Oldest() uint64 { return h.l.oldest.Load() }
 
-// RecordsEnd implements stream.Sparse. The result can be below the committed mark, because deleting a stream skips an
-// offset, and another broker may perform that deletion after the stream was recreated.
+// RecordsEnd implements stream.Sparse. The result can be below the committed mark, because EndAt skips an offset. A
+// broker that processes a deletion late can call EndAt after the stream was recreated.
 func (h history) RecordsEnd() uint64 { return h.l.recordsEnd.Load() }
 
 // Close implements stream.History.
@@ -108,7 +108,7 @@ func (r *reader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, erro
 	return page, nil
 }
 
-// fetchPage returns a page that contains offset at. It retries failures for up to historyWait.
+// fetchPage returns a page that contains the given offset. It retries failures for up to historyWait.
 func (r *reader) fetchPage(at, limit uint64) (*page, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), historyWait)
 	defer cancel()

@@ -11,7 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// After listenerIdle without a notification, the listener pings the server to detect a dead connection.
+// After listenerIdle without a notification, the listener pings the server. It reconnects if there is no response
+// within pingTimeout.
 const (
 	listenerIdle = 30 * time.Second
 	pingTimeout  = 5 * time.Second

@@ -48,8 +48,8 @@ type streamError struct {
 	since time.Time
 }
 
-// Open starts serving a stream without waiting for the database. The Log retries indefinitely to reach the database,
-// and its Shard method returns nil until then.
+// Open starts serving a stream without waiting for the database. The Log retries until it has opened the stream in the
+// database, and its Shard method returns nil until then.
 func (d *Databases) Open(cfg StreamConfig) *Log {
 	db := d.acquire(cfg.DSNFile)
 	ctx, stop := context.WithCancel(context.Background())
@@ -71,7 +71,7 @@ func (d *Databases) Open(cfg StreamConfig) *Log {
 	return l
 }
 
-// Shard returns the stream's shard, or nil if the database has not been reached yet.
+// Shard returns the stream's shard, or nil until the stream has been opened in the database.
 func (l *Log) Shard() *stream.Shard { return l.shard.Load() }
 
 // Opened returns a channel that is closed once the shard exists.
@@ -150,8 +150,8 @@ func (l *Log) Close() error {
 }
 
 // EndAt returns the final offset of a stream that is being deleted. No subscriber on any broker has read beyond that
-// offset. The database skips one offset, so that later records belong to the next stream of this name. If the database
-// does not respond before ctx ends, EndAt returns the local committed mark plus a safety margin.
+// offset. The database skips one offset, so that later records belong to the next stream of this name. If the query
+// fails or ctx ends first, EndAt returns the local committed mark plus a safety margin.
 func (l *Log) EndAt(ctx context.Context) uint64 {
 	const margin = 1 << 20 // allows for records that other brokers may have served
 	end := l.cfg.First

@@ -18,8 +18,8 @@ const publishMetadataSQL = "SELECT log_offset, outcome, expected FROM felix.publ
 
 func hasMetadata(p *stream.Publish) bool { return len(p.Records.Meta) > 0 }
 
-// publishAll calls publish with the statement that the schema version supports. Before metadataSchemaVersion, keys and
-// publishers are not stored, and publishes with headers are rejected.
+// publishAll appends the batch with the statement that the schema version supports. Below metadataSchemaVersion, keys
+// and publisher identities are not stored, and publishes with headers are rejected.
 func (l *Log) publishAll(ctx context.Context, c *pgxpool.Conn, batch []*stream.Publish, results []stream.Result) error {
 	if !slices.ContainsFunc(batch, hasMetadata) {
 		return l.publish(ctx, c, batch, results, publishSQL)

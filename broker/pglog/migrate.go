@@ -26,8 +26,8 @@ type MigrateOptions struct {
 	// database, so that only the database-specific roles have access. The migration fails if a connected user would
 	// lose access.
 	Isolate bool
-	// LockWait limits how long a migration retries to lock a table that is in use, for example by pg_dump. Appends
-	// continue meanwhile. Defaults to DefaultLockWait.
+	// LockWait limits how long a migration tries to lock a table that is in use, for example by pg_dump, before it
+	// fails. Appends continue meanwhile. Defaults to DefaultLockWait.
 	LockWait time.Duration
 	// Notice, if set, receives messages for the user: the reason for a wait and, after the commit, the changes made.
 	Notice func(message string)
@@ -39,7 +39,7 @@ func Migrate(ctx context.Context, dsn string) (Migrated, error) {
 	return MigrateOptions{}.migrate(ctx, dsnSource{dsn: dsn})
 }
 
-// MigrateFile is like Migrate for a DSN file and the CA file next to it.
+// MigrateFile is like Migrate, but applies o and reads a DSN file, together with any CA file next to it.
 func (o MigrateOptions) MigrateFile(ctx context.Context, path string) (Migrated, error) {
 	src, err := readSource(path)
 	if err != nil {

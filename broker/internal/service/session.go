@@ -19,14 +19,14 @@ var peerPermissions = []string{"stream.subscribe:*", "stream.publish:*", "stream
 type Session struct {
 	// Offer lists the optional fields that the client understands. It must not change after the first request.
 	Offer wire.Offer
-	// StoreKeys is true if the key of a publish is the key of all its records, and is stored with them.
+	// StoreKeys stores the routing key of a publish with each of its records, unless they carry their own metadata.
 	StoreKeys bool
 	// ProtocolChecksCredentials is set by a protocol that calls CheckCredentials before every request and ends the
 	// session if that fails. Operations then skip their own check, whose failure would leave the session open.
 	ProtocolChecksCredentials bool
 	// Wait limits how long the current request waits for capacity.
 	Wait WaitBudget
-	// Interrupt aborts the read that is in progress in Receive. It may be called from any goroutine.
+	// Interrupt is set by the protocol. It aborts a read in progress in Receive, and may be called from any goroutine.
 	Interrupt func()
 
 	svc       *Service
@@ -38,7 +38,7 @@ type Session struct {
 	routes          routeCache
 	grants          map[stream.Name]*grant // publish grants; nil without an external authorizer
 	undecidedUntil  time.Time              // after an authorizer failure, requests are rejected until this time
-	credentialRound uint64                 // value of Service.credentialRound when the token was last checked
+	credentialRound uint64                 // Service.credentialRound (a count of periodic checks) at the last token check
 }
 
 // NewSession returns an unauthenticated session. The caller must close it, and must not copy it after first use.
@@ -55,7 +55,7 @@ func (s *Session) Close() {
 // Principal returns the session's principal, or nil before authentication.
 func (s *Session) Principal() *auth.Principal { return s.principal }
 
-// Authenticate verifies a token and makes its principal the session's principal.
+// Authenticate verifies a token and, if it is valid, calls Assume with the token's principal.
 func (s *Session) Authenticate(tenant, token string) *stream.Error {
 	ctx, cancel := context.WithTimeout(s.conn.ctx, s.svc.AuthTimeout)
 	defer cancel()
@@ -67,7 +67,8 @@ func (s *Session) Authenticate(tenant, token string) *stream.Error {
 	return s.Assume(p)
 }
 
-// Assume sets a principal that the caller has authenticated, and counts the connection against its home tenant.
+// Assume sets a principal that the caller has authenticated, and counts the connection against the principal's home
+// tenant. It fails if that tenant has reached its connection limit.
 func (s *Session) Assume(p *auth.Principal) (e *stream.Error) {
 	if s.home, e = s.conn.joinTenant(p.Home()); e == nil {
 		s.conn.addPrincipal(p)

@@ -15,7 +15,7 @@ import (
 // Source is a stream or a cache's change log that a principal is authorized to read. A source outlives its session.
 type Source struct {
 	opened  readAccess
-	renewed atomic.Pointer[readAccess] // replaces opened after its token or decision has expired
+	renewed atomic.Pointer[readAccess] // replaces opened once the token or the authorization decision is renewed
 }
 
 // readAccess is a principal's authorization to read a target.
@@ -25,10 +25,10 @@ type readAccess struct {
 	principal *auth.Principal
 	target    wire.Target
 	decision  auth.Decision
-	round     uint64 // value of Service.credentialRound when the token was last checked
+	round     uint64 // Service.credentialRound (a count of periodic checks) when the source was opened
 }
 
-// OpenSource authorizes subscriptions to a target and page reads from it.
+// OpenSource returns a Source for subscriptions and page reads, if the session's principal may read the target.
 func (s *Session) OpenSource(target wire.Target) (Source, *stream.Error) {
 	if e := s.requireCredentials(); e != nil {
 		return Source{}, e
@@ -78,12 +78,13 @@ func (src *Source) reauthorize() *stream.Error {
 	return nil
 }
 
-// Stream returns the current state of the source's stream.
+// Stream looks up the source's stream by name. It does not check the authorization again.
 func (src *Source) Stream() (*stream.Stream, error) {
 	return src.opened.conn.svc.Lookup(src.opened.target)
 }
 
-// RevokedError returns the cause of a subscription's stream.EndForbidden.
+// RevokedError returns the error to report when a subscription ends with stream.EndForbidden: either the token is no
+// longer valid or the permission was revoked.
 func (src *Source) RevokedError() error {
 	a := src.access()
 	if reason := a.principal.Ended(); reason != "" {
@@ -137,8 +138,8 @@ func (src *Source) Subscribe(index uint32, from wire.Start, shape stream.Shape) 
 	return sub, err
 }
 
-// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It fills in the ID
-// and the client's identity in o. w is nil unless the request was a cache watch. The error may also be a
+// Register subscribes to a local shard or mirror that Conn.Resolve found for the source's stream. It overwrites o.ID,
+// o.Conn and o.Principal. w is nil unless the request was a cache watch. The error may be a *stream.Error, a
 // *stream.CursorError or stream.ErrNotLeader.
 func (src *Source) Register(at *Location, o stream.SubscribeOptions, w *Watch) (*Subscription, error) {
 	a := src.access()

@@ -29,7 +29,6 @@ func (c *Conn) endLabel(end stream.End) metrics.EndReason {
 	return metrics.EndClient
 }
 
-// reportEnd counts and logs the end of a started subscription.
 func (sub *Subscription) reportEnd(end stream.End) {
 	c, i := sub.conn, sub.Info()
 	reason := c.endLabel(end)
@@ -50,8 +49,7 @@ func (sub *Subscription) reportEnd(end stream.End) {
 	c.svc.Log.LogAttrs(context.Background(), level, text, attrs...) // not c.ctx, which may already be cancelled
 }
 
-// endMessage returns the log level and message for a reason. Ends that the client or an administrator requested are not
-// warnings.
+// endMessage returns the log level and message for an end reason. Expected ends are logged below warning level.
 func endMessage(reason metrics.EndReason) (slog.Level, string) {
 	switch reason {
 	case metrics.EndLagged:

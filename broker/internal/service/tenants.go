@@ -16,11 +16,11 @@ import (
 const (
 	// tenantRetry is the retry delay for a client whose tenant has reached its connection or subscription limit.
 	tenantRetry = time.Second
-	// maxIdleTenants is the number of tenants above which idle ones are evicted.
+	// maxIdleTenants is the number of tracked tenants at which adding another one first evicts all idle tenants.
 	maxIdleTenants = 1024
 )
 
-// TenantLimit has the fields of server.TenantLimit.
+// TenantLimit limits one tenant's use of this broker. It mirrors server.TenantLimit, which documents the fields.
 type TenantLimit struct {
 	Connections, Subscriptions               int
 	PublishBytesPerSecond, PublishBurstBytes int64
@@ -110,7 +110,7 @@ func (s *Session) joinTenant() (e *stream.Error) {
 	return e
 }
 
-// addSubscription counts a subscription against the tenant's limit until removeSubscription.
+// addSubscription counts a subscription until removeSubscription. It fails if the tenant has reached its limit.
 func (t *tenant) addSubscription(s *Service) *stream.Error {
 	t.mu.Lock()
 	ok := t.limit.Subscriptions == 0 || t.subscriptions < t.limit.Subscriptions

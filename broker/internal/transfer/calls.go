@@ -19,7 +19,8 @@ type pageRequest struct {
 	Shard       uint32 `json:"shard"`
 	Epoch       uint64 `json:"epoch"`
 	From        uint64 `json:"from"`
-	// State is set if the destination's release can store shard state. Otherwise a shard with state is not moved.
+	// State is set if the destination's release can store a shard's key-value state. If it is not set, the owner
+	// rejects requests for a shard that has such state.
 	State bool `json:"state,omitempty"`
 }
 
@@ -29,7 +30,7 @@ type pageResponse struct {
 	Oldest  uint64        `json:"oldest"`
 	End     uint64        `json:"end"`
 	Records []movedRecord `json:"records,omitempty"`
-	// State reports that the shard has state.
+	// State reports that the shard has key-value state, which the destination must also copy.
 	State bool `json:"state,omitempty"`
 }
 

@@ -1,5 +1,5 @@
-// Package transfer moves a Durable shard between brokers. The destination copies the log
-// while the owner serves it, has the owner fence the shard, and copies the remainder. The
+// Package transfer moves an unreplicated durable shard between brokers. The destination copies the log while the owner
+// still serves the shard. It then asks the owner to fence the shard, which stops writes, and copies the remainder. The
 // catalog then makes the destination the owner in the next epoch.
 //
 // Records travel over the fetch protocol that replicas use. docs/internals/formats/fetch.md

@@ -30,7 +30,7 @@ func (s *source) read(ctx context.Context, from uint64) (replica.Page, error) {
 	return s.call(ctx, methodPage, from)
 }
 
-// fence stops the owner's writes and returns the shard's final offset.
+// fence stops the owner's writes and returns the offset after the shard's last record.
 func (s *source) fence(ctx context.Context) (uint64, error) {
 	page, err := s.call(ctx, methodFence, noRecords)
 	return page.Next, err

@@ -21,7 +21,7 @@ import (
 
 const (
 	pageBytes = 512 << 10
-	// maxFenceLag is the maximum number of offsets by which the copy may lag when the owner is fenced.
+	// maxFenceLag is the lag, in offsets, at or below which the destination asks the owner to stop accepting writes.
 	maxFenceLag = 1024
 	// noRecords is a start offset that requests a shard's offset range without any records.
 	noRecords = math.MaxUint64
@@ -33,11 +33,11 @@ type Service struct {
 	Peers    *peer.Transport
 	Local    *local.Backend
 	Journals *local.Journals
-	// Sync waits until this broker has reconciled its catalog.
+	// Sync waits until this broker has reconciled its shards with its copy of the catalog.
 	Sync func(context.Context) error
 }
 
-// Pull implements cluster.Config.MoveShard.
+// Pull copies a shard from its owner to this broker and fences the owner. It implements cluster.Config.MoveShard.
 func (s *Service) Pull(ctx context.Context, m cluster.ShardMove) error {
 	if err := s.pull(ctx, &m); err != nil {
 		return fmt.Errorf("broker: move shard %d of %s from %s: %w", m.Shard, m.Entry.Spec.Name, m.From, err)
@@ -76,7 +76,7 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	if err != nil {
 		return nil, err
 	}
-	cfg.First = max(e.FirstOffsets[shard], oldest) // the owner's log can begin below Entry.NewLogOffset
+	cfg.First = max(e.FirstOffsets[shard], oldest) // not Entry.NewLogOffset, which can be above the start of the owner's log
 	// If this broker owned the shard before, discard its old journal, which would otherwise be replayed over the copy.
 	if err := s.Journals.Forget(e, shard); err != nil {
 		return nil, err
@@ -106,8 +106,8 @@ func (s *Service) openCopy(e *catalog.Entry, shard int, oldest uint64) (*seglog.
 	return log, nil
 }
 
-// verifyPrefix discards the local log unless its last record matches the owner's record. A former owner may hold
-// unacknowledged records at offsets that were reassigned.
+// verifyPrefix empties the local log unless its last record matches the owner's record at that offset. If this broker
+// owned the shard before, its log may contain unacknowledged records at offsets that were later reused.
 func (s *Service) verifyPrefix(ctx context.Context, src *source, log *seglog.Log) error {
 	if log.Next() == log.Oldest() {
 		return nil

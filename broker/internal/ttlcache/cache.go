@@ -23,7 +23,7 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 	return &Cache[K, V]{lru: lru, disabled: size < 1}
 }
 
-// Get returns the value for key unless it has expired.
+// Get returns the value for key, unless it is missing or has expired. It removes an expired entry.
 func (c *Cache[K, V]) Get(key K, now time.Time) (value V, ok bool) {
 	if e, ok := c.lru.Get(key); ok && now.Before(e.expiresAt) {
 		return e.value, true
@@ -32,7 +32,7 @@ func (c *Cache[K, V]) Get(key K, now time.Time) (value V, ok bool) {
 	return value, false
 }
 
-// Put stores a value that expires at until.
+// Put stores a value with the given expiry time. If the cache is full, it evicts the least recently used entry.
 func (c *Cache[K, V]) Put(key K, value V, until time.Time) {
 	if !c.disabled {
 		c.lru.Add(key, entry[V]{value, until})

@@ -17,7 +17,7 @@ const (
 	updateInterval = time.Second
 	// readingLifetime is how long a peer's clock reading counts toward a majority.
 	readingLifetime = time.Minute
-	// maxRoundTrip is the longest round-trip time at which a peer's clock reading is accurate enough to use.
+	// maxRoundTrip is the round-trip time above which Observe discards a peer's clock reading as too inaccurate.
 	maxRoundTrip = 2 * measurementError
 )
 
@@ -37,7 +37,7 @@ type Config struct {
 	slept func() time.Duration // returns the host's total suspended time; defaults to hostSlept
 }
 
-// Clock is a broker's time.
+// Clock provides the broker's time, which it protects against jumps and skew of the host's clock.
 type Clock struct {
 	cfg       Config
 	origin    time.Time // the instant from which elapsed time is measured
@@ -146,7 +146,7 @@ func (c *Clock) Cutoff(maxAge time.Duration) time.Time {
 // MayExpireKeys reports whether cache keys whose deadline has passed may be deleted.
 func (c *Clock) MayExpireKeys() bool { return c.current.Load().mayExpireKeys() }
 
-// Trusted reports whether the clock is exempt from all checks.
+// Trusted reports whether Config.Trusted is set, so that the clock returns the host's time unchecked.
 func (c *Clock) Trusted() bool { return c.cfg.Trusted }
 
 // Reading returns the clock's current state, or the zero Reading if the clock is trusted.
@@ -178,7 +178,7 @@ func (r *Reading) Describe() string {
 // BeginServing must be called before the clock timestamps records. From then on, the clock records its steps.
 func (c *Clock) BeginServing() { c.update(func(s *snapshot) { s.serving = true }) }
 
-// SetPeers names the other brokers of the cluster.
+// SetPeers sets the IDs of the cluster's other brokers. Observe ignores readings from brokers that are not listed.
 func (c *Clock) SetPeers(nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,7 +205,7 @@ func (c *Clock) Observe(node string, r *Reading, roundTrip time.Duration) {
 	})
 }
 
-// ObservedWithin reports whether a peer's last reading is younger than d.
+// ObservedWithin reports whether Observe has accepted a response from the peer within the last d.
 func (c *Clock) ObservedWithin(node string, d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -225,7 +225,7 @@ func (c *Clock) LearnSteps(node string, steps []Step) {
 	})
 }
 
-// update calls change, unless it is nil, and then recomputes the time from the host's clock and the peers' readings.
+// update applies the change callback, if any, and recomputes the time from the host's clock and the peers' readings.
 func (c *Clock) update(change func(*snapshot)) {
 	if c.cfg.Trusted {
 		return
@@ -271,7 +271,7 @@ func (c *Clock) update(change func(*snapshot)) {
 	}
 }
 
-// logForwardSteps logs the forward steps that are not in known. broker is the broker whose clock stepped.
+// logForwardSteps logs each new forward step. The broker parameter identifies the broker whose clock stepped.
 func logForwardSteps(log *slog.Logger, known, steps []Step, broker string) {
 	for _, step := range steps {
 		if step.By > 0 && !slices.ContainsFunc(known, func(k Step) bool { return k.At.Equal(step.At) }) {
@@ -281,7 +281,7 @@ func logForwardSteps(log *slog.Logger, known, steps []Step, broker string) {
 	}
 }
 
-// Run updates and stores the clock until ctx ends.
+// Run updates the clock every second and periodically saves its state, until ctx ends.
 func (c *Clock) Run(ctx context.Context) {
 	ticker := time.NewTicker(updateInterval)
 	defer ticker.Stop()

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// maxSteps limits the number of clock steps that are stored for each broker.
+	// maxSteps limits the clock steps that are stored for each broker. Beyond it, addStep merges steps.
 	maxSteps = 16
 	// keyGrace is how long the deletion of expired cache keys is postponed after a long apparent downtime. It is
 	// shorter than Hold, because expired keys use the cache's capacity and watches wait for their deletion.
 	keyGrace = 10 * time.Minute
 )
 
-// Step is a jump of a broker's time by more than Tolerance. It makes earlier records seem older by the size of the
-// jump.
+// Step is a jump of a broker's time by more than Tolerance. A forward step makes earlier records seem older by the size
+// of the jump.
 type Step struct {
 	At time.Time     `json:"at"` // the time just after the step
 	By time.Duration `json:"by"`
@@ -38,7 +38,8 @@ func addStep(steps []Step, step Step) []Step {
 	return slices.Delete(steps, closest-1, closest)
 }
 
-// withoutSteps undoes the steps of the last period from now, newest first, and returns the earliest time that results.
+// withoutSteps subtracts recent steps from the current time, newest first, and returns the earliest time that it passes
+// through. It stops at the first step whose age is at least the given period.
 func withoutSteps(now time.Time, steps []Step, period time.Duration) time.Time {
 	earliest := now
 	for _, step := range slices.Backward(steps) {
@@ -59,7 +60,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 // limitExpiry restricts expiry while the time is in doubt. If no majority agrees on a time, expiry follows the broker
-// with the earliest time. Expiry is suspended until a peer has responded, and while the host's clock is skewed.
+// with the earliest time. In a cluster, expiry is suspended until a peer responds and while the host's clock is skewed.
 func (s *state) limitExpiry(e evidence, hasMajority bool) {
 	var lag time.Duration
 	for _, t := range e.times {
@@ -82,7 +83,6 @@ func (s *state) limitExpiry(e evidence, hasMajority bool) {
 	s.suspended = unchecked || s.problem == Skewed
 }
 
-// cutoff implements Clock.Cutoff.
 func (s *state) cutoff(now time.Time, maxAge time.Duration) time.Time {
 	if s.suspended {
 		now = earlier(now, s.suspendedAt)
@@ -97,7 +97,6 @@ func (s *state) cutoff(now time.Time, maxAge time.Duration) time.Time {
 	return earliest.Add(-maxAge)
 }
 
-// mayExpireKeys implements Clock.MayExpireKeys.
 func (s *state) mayExpireKeys() bool {
 	return !s.suspended && s.lag == 0 && (s.Gap == 0 || s.GapAge >= keyGrace)
 }

@@ -13,7 +13,8 @@ import (
 
 const (
 	fileVersion = 1
-	// The file is written when the state changes, and otherwise at these intervals.
+	// The file is written when the state changes, and otherwise every saveInterval. During a clock jump or after an
+	// unconfirmed downtime, uncertainSaveInterval applies instead.
 	saveInterval          = 5 * time.Minute
 	uncertainSaveInterval = time.Minute
 )

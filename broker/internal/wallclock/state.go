@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// Tolerance is the largest difference between two clocks that agree.
+	// Tolerance is the largest difference at which two clocks are considered to agree.
 	Tolerance = 15 * time.Second
 	// recoveryTolerance replaces Tolerance while the host's clock is considered wrong. The lower value keeps a clock
 	// near the limit from making leadership flap.
@@ -15,14 +15,14 @@ const (
 	measurementError = 2 * time.Second
 	// Hold is how long a jump of the host's clock must persist before the broker adopts the new time.
 	Hold = time.Hour
-	// longDowntime is the apparent downtime above which the broker suspects that the host's clock is wrong.
+	// longDowntime is the apparent downtime above which the broker suspects the host's clock and delays expiry.
 	longDowntime = time.Hour
 )
 
 // Problem identifies the fault of a broker's clock. It is empty if there is none.
 type Problem string
 
-// The problems. The values are sent to peers and are metric labels.
+// Values of Problem. They are sent to peers and used as metric labels, so they must not change.
 const (
 	// Skewed means that the host's clock disagrees with the cluster.
 	Skewed Problem = "skewed"
@@ -35,7 +35,7 @@ const (
 // WrongHost reports whether the broker disregards its host's clock.
 func (p Problem) WrongHost() bool { return p == Skewed || p == Jumped }
 
-// Reading is a broker's clock as it reports it to its peers.
+// Reading is the state of a broker's clock, in the form that is sent to peers.
 type Reading struct {
 	Time time.Time `json:"time"` // the broker's time
 	Host time.Time `json:"host"` // the host's wall clock
@@ -104,8 +104,8 @@ func (s *state) resume(host time.Time) {
 	}
 }
 
-// adoptIfPlausible sets the time to t in two cases: the time is still an estimate from before the restart and t is not
-// earlier, or t takes back all or part of the unconfirmed downtime in Gap.
+// adoptIfPlausible sets the time to t in two cases. Either the time is still an estimate from before the restart and t
+// is not earlier, or t is earlier by no more than the unconfirmed downtime in Gap. Both allow for Tolerance.
 func (s *state) adoptIfPlausible(t time.Time) {
 	by := t.Sub(s.Time)
 	switch {

@@ -94,7 +94,7 @@ func socketPair(ctx context.Context) (local, near net.Conn, err error) {
 	}
 }
 
-// proxy copies data in both directions between near, which faces the dialer, and far.
+// proxy copies data in both directions between two sockets: near faces the dialer, and far faces the listener.
 type proxy struct {
 	link      link
 	near, far net.Conn
@@ -111,7 +111,7 @@ func (r *proxy) close() {
 	})
 }
 
-// startProxy starts copying between near and far. It returns false if the network is closed.
+// startProxy starts a proxy between the two sockets. It returns false if the network is closed.
 func (n *Network) startProxy(l link, near, far net.Conn) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -138,7 +138,7 @@ func (n *Network) startProxy(l link, near, far net.Conn) bool {
 	return true
 }
 
-// newDirection returns one direction of a proxy, with a deterministic random source.
+// newDirection returns one direction of a proxy. Its randomness depends only on the seed, the link and the dial count.
 func (n *Network) newDirection(r *proxy, l link, from, to net.Conn, count uint64) *direction {
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(l.from + "\x00" + l.to)) // writing to a hash never fails

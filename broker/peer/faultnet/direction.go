@@ -8,7 +8,7 @@ import (
 
 const (
 	chunkBytes      = 32 << 10
-	maxQueuedChunks = 64 // limit on buffered chunks, regardless of the delay
+	maxQueuedChunks = 64 // chunks buffered in each direction, beyond which the sender blocks
 )
 
 // direction copies data from one end of a proxied connection to the other.

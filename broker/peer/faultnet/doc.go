@@ -21,7 +21,7 @@
 //   - Refuse simulates a stopped process on a running host: dials fail immediately.
 //   - Reset closes existing connections.
 //   - Strand permanently stalls existing connections, while new ones work.
-//   - Delay adds latency without reducing bandwidth.
+//   - Delay adds latency. Each direction of a connection buffers up to 2 MiB meanwhile.
 //   - Flaky closes connections at random.
 //
 // A node that restarts on another port calls SetAddr. It then resolves to the new address,

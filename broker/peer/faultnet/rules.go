@@ -19,7 +19,7 @@ func (n *Network) CutOneWay(from, to string) {
 	n.updateRules(func(r *rule) { r.isCut = true }, link{from, to})
 }
 
-// Delay adds a latency of delay, plus a random amount up to jitter, to one direction.
+// Delay sets the latency of one direction to the given delay plus a random amount below the jitter.
 func (n *Network) Delay(from, to string, delay, jitter time.Duration) {
 	n.updateRules(func(r *rule) { r.delay, r.jitter = delay, jitter }, link{from, to})
 }

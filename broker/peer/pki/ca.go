@@ -24,8 +24,8 @@ const (
 	clockSkew = time.Hour
 )
 
-// CreateCA creates the CA of a new cluster in dir. Every broker needs ca.crt, but no broker needs ca.key. If either
-// file exists, CreateCA returns an error that wraps fs.ErrExist.
+// CreateCA writes the CA of a new cluster to dir as ca.crt and ca.key. Every broker needs ca.crt, but none needs
+// ca.key. If either file exists, CreateCA returns an error that wraps fs.ErrExist.
 func CreateCA(dir string, now time.Time) error {
 	certFile, keyFile := filepath.Join(dir, caCert), filepath.Join(dir, caKey)
 	for _, name := range []string{certFile, keyFile} {

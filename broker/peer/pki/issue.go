@@ -17,7 +17,7 @@ const (
 	nodeKey  = "node.key"
 )
 
-// NodeFor is the validity of certificates created by Issue.
+// NodeFor is the validity period of certificates created by Issue, unless the CA expires sooner.
 const NodeFor = 365 * 24 * time.Hour
 
 // Issue creates a certificate for a node, or for all nodes if node is AnyNode, signed by the CA in caDir. It writes

@@ -16,7 +16,7 @@ import (
 	"felix.dev/felix/internal/usertext"
 )
 
-// maxFile limits the size of a PEM file. It allows several hundred certificates.
+// maxFile is the size above which a PEM file is rejected. It allows several hundred certificates.
 const maxFile = 1 << 20
 
 const (
