@@ -93,7 +93,7 @@ func (n *peerMonitor) broadcast() {
 }
 
 // poll exchanges status reports with a peer, periodically and after each broadcast. It skips a periodic exchange if the
-// peer has reported recently. After a failed exchange, poll retries early and then backs off to the normal interval.
+// peer's last report and clock reading are recent. After a failure, it retries early and backs off to Timings.Exchange.
 func (n *peerMonitor) poll(ctx context.Context, node string, a *peerPoller) {
 	t := n.c.cfg.Timings
 	failures := 0
@@ -207,7 +207,7 @@ func (n *peerMonitor) reportedWithin(node string, d time.Duration) bool {
 	return w.failure == "" && !w.receivedAt.IsZero() && time.Since(w.receivedAt) < d
 }
 
-// isUp reports whether a server has reported within three exchange intervals, with no failed exchange since.
+// isUp reports whether s is this broker, or has reported within three exchange intervals with no failed exchange since.
 func (n *peerMonitor) isUp(s quorum.Server) bool {
 	if s == n.c.cfg.Self {
 		return true

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// placementController reconciles placement and leadership while this broker leads the metadata group. On a broker that
-// has long had no metadata leader, it checks whether the broker was removed from the cluster.
+// placementController reconciles placement and leadership while this broker leads the metadata group. Otherwise it
+// checks whether this broker was removed from the cluster; see checkMembership.
 type placementController struct {
 	c                  *Cluster
 	wake               wakeup
@@ -23,10 +23,10 @@ type placementController struct {
 	leaderlessSince time.Time       // when the metadata leader was lost; zero while there is a leader
 }
 
-// placementInputs identifies the inputs of a placement plan.
+// placementInputs identifies the inputs of a placement plan, so that planning is skipped while they are unchanged.
 type placementInputs struct {
-	version uint64
-	down    string
+	version uint64 // version of the catalog
+	down    string // sorted, comma-separated node ids of the brokers that are down
 }
 
 func newPlacementController(c *Cluster) *placementController {
@@ -106,7 +106,7 @@ func (s *placementController) reconcile(ctx context.Context) (unsettled bool, er
 	return s.balanceLeaders(ctx), nil
 }
 
-// balanceLeaders transfers at most one group to its preferred leader.
+// balanceLeaders transfers at most one group to its preferred leader. unsettled is true if any group needed a transfer.
 func (s *placementController) balanceLeaders(ctx context.Context) (unsettled bool) {
 	c := s.c
 	now := time.Now()

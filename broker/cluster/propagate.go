@@ -9,7 +9,7 @@ import (
 	"felix.dev/felix/broker/catalog"
 )
 
-// spreadTimeout limits the wait for other brokers to receive a catalog change. A broker that is down catches up later.
+// spreadTimeout limits how long Spread and pushCommits wait for other brokers. A slower broker catches up later.
 const spreadTimeout = 2 * time.Second
 
 // syncRequest asks a broker to respond once its catalog has reached an index.
@@ -68,8 +68,8 @@ func (c *Cluster) awaitCatalog(ctx context.Context, index uint64) error {
 }
 
 // pushCommits appends an empty entry after each commit, so that the metadata group's followers learn the commit index
-// at once. Raft would otherwise send the index only with the next entry or after Timings.Commit. A single further empty
-// entry covers all commits that occur while one is in flight.
+// at once. Raft would otherwise send the index only with the next entry or after Timings.Commit. Commits that occur
+// while an empty entry is in flight share the next empty entry.
 func (c *Cluster) pushCommits(ctx context.Context) {
 	for {
 		select {

@@ -11,13 +11,13 @@ import (
 	"felix.dev/felix/broker/quorum"
 )
 
-// proposeRetryDelay is the delay before an entry is sent to the leader again.
+// proposeRetryDelay is the delay before Propose retries a failed append. A leader change ends the delay early.
 const proposeRetryDelay = 150 * time.Millisecond
 
-// Propose changes the catalog from any broker, and returns once the local catalog includes the change. If the
-// catalog rejects the command, the error is in the result. Propose itself fails with ErrNoLeader (nothing was
-// changed; retry when there is a leader) or ErrOutcomeUnknown. A command whose format version is not finalized
-// fails before it is proposed.
+// Propose changes the catalog from any broker, and returns once the local catalog includes the change. If the catalog
+// rejects the command, the error is in the result. Propose itself returns ErrNoLeader if nothing was changed, and
+// ErrOutcomeUnknown if the change may have been applied. It also fails if the command's format version is not
+// finalized, or if this broker stops.
 //
 // Propose retries until ctx ends, or for Timings.Propose if ctx has no deadline. A command that reaches the
 // log more than once is applied once.

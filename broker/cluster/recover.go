@@ -13,8 +13,8 @@ import (
 	"felix.dev/felix/internal/clusterid"
 )
 
-// Recovery requests the forced recovery of a cluster from one broker. Every broker can be given
-// the same value. A recovery changes the cluster's id, so the request takes effect only once.
+// Recovery requests the forced recovery of a cluster from one surviving broker. The other brokers ignore the request,
+// so all can have the same configuration. A recovery changes the cluster's id, so the request takes effect only once.
 type Recovery struct {
 	Cluster  string // id of the cluster that lost its majority
 	Survivor string // node id of the broker to recover from

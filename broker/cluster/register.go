@@ -18,8 +18,8 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	lastLogged := began
 	for {
 		index, failures, err := c.registerOnce(ctx)
-		// A join address that belongs to another cluster is a fatal error only if no member of this cluster responds
-		// within Timings.Propose.
+		// Another cluster's broker may respond at a join address. Keep retrying for Timings.Propose before treating
+		// that as fatal, because a member of this cluster may still respond.
 		early := errors.Is(err, ErrForeign) && time.Since(began) < c.cfg.Timings.Propose
 		if err == nil || isPermanent(err) && !early {
 			return index, err
@@ -34,7 +34,7 @@ func (c *Cluster) register(ctx context.Context) (uint64, error) {
 	}
 }
 
-// registerOnce tries each known peer and join address once.
+// registerOnce sends one join request to each known peer and join address, until one succeeds or fails permanently.
 func (c *Cluster) registerOnce(ctx context.Context) (index uint64, failures []string, err error) {
 	req := joinRequest{Protocol: protocolVersion, Broker: c.cfg.Broker, Since: c.startID, Cluster: c.cfg.Book.Cluster(), Supported: c.cfg.Capabilities.Supported()}
 	try := func(target string, send func(ctx context.Context, resp *joinResponse) error) error {

@@ -155,7 +155,7 @@ func (r *replicaManager) run(ctx context.Context) {
 		if failures++; err == nil {
 			failures = 0
 		} else {
-			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxRetryDelay))) // time.After needs no Stop
+			retry = time.After(jittered(min(r.c.cfg.Timings.Retry*time.Duration(failures), maxRetryDelay)))
 		}
 		select {
 		case <-changed:
@@ -223,8 +223,7 @@ func (r *replicaManager) openGroup(ctx context.Context, g *catalog.Group) error 
 	group, err := c.cfg.Node.Open(ctx, g.ID, cfg)
 	if err != nil {
 		if damaged, ok := errors.AsType[*quorum.DamagedError](err); ok {
-			// Corruption is permanent, and a partly working broker would mislead its peers, so stop the
-			// broker.
+			// Corruption is permanent, and a partly working broker would mislead its peers, so stop this broker.
 			c.fail(permanentError(CodeDamaged, "%v: to rebuild this broker from the other replicas, start it with an empty data directory", damaged))
 		}
 		if c.cfg.Stopped != nil {

@@ -119,7 +119,7 @@ func (c *Cluster) onRemoved(_ context.Context, _ string, body json.RawMessage) (
 	return struct{}{}, nil
 }
 
-// call sends an RPC to node. If node is this broker, call runs the function local instead.
+// call sends an RPC to the given node. If that node is this broker, it runs the local callback instead.
 func (c *Cluster) call(ctx context.Context, node, method string, req, resp any, local func(context.Context) error) error {
 	if node == c.cfg.Self.Node {
 		return local(ctx)

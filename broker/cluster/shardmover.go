@@ -70,7 +70,7 @@ func (m *shardMover) run(ctx context.Context) {
 		m.pruneFailures(incoming)
 		var retry <-chan time.Time
 		if failures > 0 {
-			retry = time.After(jittered(m.c.cfg.Timings.Exchange)) // time.After needs no Stop
+			retry = time.After(jittered(m.c.cfg.Timings.Exchange))
 		}
 		select {
 		case <-changed:
@@ -150,5 +150,5 @@ func (m *shardMover) failedMoves() []moveReport {
 	return out
 }
 
-// maxReportedMoves limits the number of failed migrations in a status report.
+// maxReportedMoves limits the number of failed migrations in a status report. Further failures are omitted.
 const maxReportedMoves = 20

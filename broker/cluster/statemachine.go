@@ -68,7 +68,7 @@ func newMachine(onChange func(*catalog.State), onFailure func(error)) *stateMach
 	return m
 }
 
-// newEntry encodes a command as a log entry. Pass the returned id to addWaiter to receive the command's result.
+// newEntry encodes a command and its timestamp as a log entry. Pass the returned id to addWaiter to receive the result.
 func newEntry(cmd catalog.Command, at time.Time) (id string, data []byte, err error) {
 	command, err := catalog.EncodeCommand(cmd, at)
 	if err != nil {
@@ -154,7 +154,7 @@ func readEntry(data []byte) (logEntry, error) {
 	return e, nil
 }
 
-// advance publishes a new state and wakes the goroutines that wait for entry id or for the applied index.
+// advance publishes a new state and applied index. It sends the result to the waiter for the given entry id, if any.
 func (m *stateMachine) advance(st *catalog.State, index uint64, id string, result catalog.Result) {
 	before := m.state.Swap(st)
 	if before.Version() != st.Version() {
@@ -226,5 +226,5 @@ func (s *snapshot) Persist() ([]byte, error) {
 	return json.Marshal(manifest{Version: entryVersion, Index: s.index, Recent: s.recentIDs, State: st})
 }
 
-// Release does nothing.
+// Release does nothing, because the snapshot holds only memory.
 func (s *snapshot) Release() {}

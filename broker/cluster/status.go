@@ -34,10 +34,10 @@ type BrokerStatus struct {
 	Holds   Holdings
 	// Facts is the last reported result of the broker's Config.Facts, or nil.
 	Facts json.RawMessage
-	// InSync is true if all of the broker's replicas are up to date, so that a rolling restart can proceed to
-	// the next broker.
+	// InSync is true if the broker is reachable, votes in all of its assigned groups and has no lagging replica. A
+	// rolling restart can then proceed to the next broker.
 	InSync bool
-	// CanStop is true if every group retains a caught-up majority without this broker.
+	// CanStop is true if every group in which the broker votes has a caught-up majority without it.
 	CanStop bool
 	// Because lists the reasons why InSync or CanStop is false.
 	Because []string

@@ -1,9 +1,9 @@
 // Package egress delivers the records of subscriptions to clients over QUIC or TCP streams.
 //
-// A feeder serves one subscription. It reads the next piece (a run of whole frames), sends it in one blocking Write and
+// A feeder serves one subscription. It reads the next piece (a run of whole frames), sends it with blocking writes and
 // advances the cursor. It has a goroutine only while there is data to send, and is otherwise parked. Write in quic-go
 // returns when all but the last packet has been sent. Each subscription therefore has at most one write in flight, a
-// blocked stream blocks only its own feeder, and buffering is bounded.
+// blocked write stalls only its own feeder, and buffering is bounded.
 //
 // A lane wakes a set of feeders. A commit notifies each lane once. For each parked feeder,
 // the lane either writes a single small frame directly or restarts the feeder's goroutine.
@@ -13,11 +13,11 @@
 //
 // # Invariants
 //
-//   - A cursor advances only after the stream has accepted the bytes.
-//   - If a deadline or an error interrupts a frame, the stream is reset and nothing follows
+//   - A cursor advances only after the transport has accepted the bytes.
+//   - If a deadline or an error interrupts a frame, the transport stream is reset and nothing follows
 //     the partial frame.
-//   - FIN ends a subscription, and RESET tells the client to resume. Only a notice (lagged,
-//     moved) or a stream deletion ends with FIN.
+//   - FIN ends a subscription, and RESET tells the client to resume. The native protocol sends FIN only
+//     after a final message (lagged, moved or an error), or when the subscribed stream was deleted.
 //   - Before a feeder allocates a buffer larger than 256 KiB, it reserves the memory from a budget.
 //   - Every feeder exits before Engine.Close returns.
 package egress

@@ -35,14 +35,16 @@ type Config struct {
 	Lanes int
 	// Policy picks a subscription's lane. Defaults to SubscriberIDHash.
 	Policy LanePolicy
-	// SpreadConnections lets one connection's subscriptions use several lanes.
+	// SpreadConnections applies Policy to every subscription. If false, a connection keeps its first subscription's
+	// lane.
 	SpreadConnections bool
-	// SlowConsumerTimeout is how long a write may make no progress. Defaults to 30 s.
+	// SlowConsumerTimeout is how long a write to a subscriber may make no progress. The subscription then ends and its
+	// transport stream is reset. Defaults to 30 s.
 	SlowConsumerTimeout time.Duration
-	// MaxBytesPerConnection (default 256 MiB) and MaxBytes (default 1 GiB) limit the unsent bytes that were read from
-	// the log, for one connection and for all connections. Each limit is divided equally among the subscriptions.
+	// MaxBytesPerConnection (default 256 MiB) and MaxBytes (default 1 GiB) limit read-ahead from the log, for one
+	// connection and for all connections. Each subscription gets an equal share, but at least the size of one write.
 	MaxBytesPerConnection, MaxBytes int64
-	// PieceBytes is the size of one Write under load. Defaults to 32 KiB.
+	// PieceBytes is the target size of one write to a subscriber that has a backlog. Defaults to 32 KiB.
 	PieceBytes int
 	// LargeBytes limits the memory for per-subscription copies of frames above 256 KiB. Defaults to 512 MiB. One
 	// connection can use a quarter of it. Subscriptions wait when this budget is exhausted.
@@ -50,15 +52,14 @@ type Config struct {
 	// LaneBytes limits the total size of a lane's concurrent writes from the tail ring. Defaults to 64 MiB. With many
 	// subscriptions, each write shrinks to as little as 4 KiB.
 	LaneBytes int64
-	// FlushDelay is how long a busy shard's records may wait to share one write. Defaults to no delay. The maximum is 1
-	// s.
+	// FlushDelay is how long a busy shard's records may wait to share one write, at most 1 s. Defaults to no delay.
 	FlushDelay time.Duration
 }
 
 const (
-	minPiece = 4 << 10
-	maxPage  = 256 << 10
-	// stepBytes is the most that is written under one deadline, so that a slow client can still receive a large frame.
+	minPiece = 4 << 10   // LaneBytes never shrinks a write below this size
+	maxPage  = 256 << 10 // the most that one subscription reads ahead from the log
+	// stepBytes is the step size of a large write. Each step renews the deadline, so that a slow client can finish.
 	stepBytes = 64 << 10
 )
 
@@ -150,7 +151,7 @@ func New(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// SlowConsumerTimeout returns how long a write may make no progress.
+// SlowConsumerTimeout returns Config.SlowConsumerTimeout, with its default applied.
 func (e *Engine) SlowConsumerTimeout() time.Duration { return e.cfg.SlowConsumerTimeout }
 
 // Stats returns the current totals.
@@ -168,8 +169,8 @@ func (e *Engine) countWrite(bytes, records int) {
 	e.stats.writes.Add(1)
 }
 
-// Close waits for all feeders and then stops the lanes. The caller must close the connections or stop the
-// subscriptions.
+// Close waits for all feeders and then stops the lanes. It blocks until the caller has closed the connections or
+// stopped their subscriptions.
 func (e *Engine) Close() {
 	e.feeders.Wait()
 	e.timers.close()
@@ -204,7 +205,7 @@ func (c *Conn) pageBytes(piece int) int {
 }
 
 // Start takes ownership of sub and writes its records to w. The caller must already have written any opening frame. The
-// feeder's goroutine calls end once, after it has closed sub and w. If w has the method OmitNotices(), the feeder
+// feeder calls the end callback once, after it has closed sub and w. If w has the method OmitNotices(), the feeder
 // closes w without writing a final message.
 func (e *Engine) Start(c *Conn, sub *stream.Subscription, w Writer, end func(stream.End)) {
 	if _, ok := w.(interface{ OmitNotices() }); ok {

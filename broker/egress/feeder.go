@@ -29,7 +29,7 @@ type feeder struct {
 	largeBytes int                // bytes that acquireLarge has reserved for a large frame
 	deadline   time.Time          // the write deadline of w
 
-	// A record that arrives before busyUntil is delayed until flushAt for batching. group.mu guards both while parked.
+	// A record that arrives before busyUntil is held until flushAt. group.mu guards both while the feeder is parked.
 	busyUntil, flushAt time.Time
 }
 
@@ -90,7 +90,7 @@ func (f *feeder) close(e stream.End) {
 	f.engine.feeders.Done()
 }
 
-// write sends b in steps, each of which must make progress within the timeout.
+// write sends b in steps of about stepBytes. It fails if a step does not complete within SlowConsumerTimeout.
 func (f *feeder) write(b []byte) error {
 	for len(b) > 0 {
 		step := b
@@ -121,7 +121,7 @@ func (f *feeder) extendDeadline() error {
 	if err := f.w.SetWriteDeadline(f.deadline); err != nil {
 		return err
 	}
-	if f.sub.Removed() != 0 { // the new deadline may have overwritten the expired one that Stop set to interrupt writes
+	if f.sub.Removed() != 0 { // Stop expires the deadline to interrupt writes, and this call may have overwritten it
 		return errRemoved
 	}
 	return nil

@@ -16,7 +16,7 @@ func (f *feeder) planFlush(p stream.Piece) {
 	}
 }
 
-// batching reports whether the feeder has pending records that should wait for further records. The first pending
+// batching reports whether the feeder should delay its pending records to batch them with later ones. The first pending
 // record starts the delay.
 func (f *feeder) batching() bool {
 	if f.busyUntil.IsZero() || !f.sub.HasPartialBatch(f.pieceBytes()) {

@@ -13,7 +13,7 @@ var NoFrame wire.Message = new(wire.Unknown)
 type Framer interface {
 	// Preamble returns the next frames that precede the records, or nothing after the last. It may block.
 	Preamble() ([]byte, error)
-	// LastFrame returns the message that reports an end, NoFrame, or nil for the native default.
+	// LastFrame returns the subscription's final message, NoFrame to send none, or nil for the native default.
 	LastFrame(stream.End) wire.Message
 }
 

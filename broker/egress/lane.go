@@ -20,7 +20,7 @@ const (
 	RoundRobinPin
 )
 
-// ParseLanePolicy returns the policy with the given name.
+// ParseLanePolicy returns the policy with the given name, or false if the name is unknown. "" means SubscriberIDHash.
 func ParseLanePolicy(s string) (LanePolicy, bool) {
 	switch s {
 	case "", "Auto", "SubscriberIDHash":
@@ -33,8 +33,8 @@ func ParseLanePolicy(s string) (LanePolicy, bool) {
 	return 0, false
 }
 
-// inlineWakes is the maximum number of parked feeders that the committing goroutine serves itself. Handing them to the
-// lane's goroutine would add latency.
+// inlineWakes is the maximum number of parked feeders that the committing goroutine serves itself, which saves latency.
+// If a group has more, the lane's goroutine serves them all.
 const inlineWakes = 8
 
 // lane wakes the feeders of a set of subscriptions.

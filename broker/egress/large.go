@@ -9,8 +9,8 @@ import (
 // largeShare limits each connection to 1/largeShare of Config.LargeBytes.
 const largeShare = 4
 
-// byteBudget limits memory. A request larger than the budget acquires the whole budget, so
-// that every frame can eventually be sent.
+// byteBudget limits the memory for large frames. A request waits until enough bytes are free. A request larger than the
+// budget acquires the whole budget, so that every frame can eventually be sent.
 type byteBudget struct {
 	size int64
 	free *semaphore.Weighted

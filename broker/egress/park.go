@@ -68,7 +68,7 @@ func (g *group) tryPark(f *feeder) bool {
 }
 
 // serveParked handles the parked feeders after a commit. If the commit is small and follows a pause, it writes the
-// frame itself. Otherwise it restarts the feeders' goroutines.
+// frame itself. Otherwise it restarts the goroutine of each feeder that is not delaying records for a batch.
 func (g *group) serveParked() {
 	now := int64(time.Since(g.origin))
 	direct := now-g.lastServed.Swap(now) > int64(directGap)

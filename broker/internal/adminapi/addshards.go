@@ -20,11 +20,11 @@ import (
 
 const (
 	methodFence = "shard.fence.v1"
-	// fenceTimeout limits the time to fence all shards. It is long enough for a leader election.
+	// fenceTimeout limits the time to fence all shards, after which the update fails. It allows for a leader election.
 	fenceTimeout       = 5 * time.Second
 	fenceRetryInterval = 100 * time.Millisecond
-	// addShardsTimeout limits fencing and the catalog update together. fenceDuration is longer, so that a shard's fence
-	// does not expire before its broker learns of the update.
+	// addShardsTimeout limits fencing and the catalog update together. A fence expires after fenceDuration, which is
+	// longer, so that the shard's broker learns of the update first.
 	addShardsTimeout = 20 * time.Second
 	fenceDuration    = 30 * time.Second
 	fenceConcurrency = 16
@@ -64,7 +64,7 @@ func outcomeUnknown(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || ok && e.Retry == admin.RetryOutcomeUnknown
 }
 
-// newestEntry returns a stream's entry with every committed change, or nil if there is none.
+// newestEntry returns a stream's catalog entry, or nil if there is none. In a cluster, it syncs the catalog first.
 func (a Streams) newestEntry(ctx context.Context, name catalog.Name) (e *catalog.Entry, err error) {
 	if a.Peers != nil {
 		err = a.Peers.Cluster.Sync(ctx)
@@ -82,7 +82,8 @@ func (a Streams) mayHaveCommits(e *catalog.Entry) bool {
 		(a.Peers == nil || a.Peers.Cluster.Serves(capability.ShardState))
 }
 
-// fenceAll makes every shard reject commits until the stream has count shards. It fails if a shard has commit state.
+// fenceAll makes every shard reject state changes that were routed with fewer than count shards. It fails if a shard
+// already has commit state.
 func (a Streams) fenceAll(ctx context.Context, e *catalog.Entry, count uint32) error {
 	return a.eachShard(ctx, e, func(ctx context.Context, shard logRequest) error {
 		for {

@@ -13,7 +13,7 @@ import (
 	"felix.dev/felix/broker/seglog"
 )
 
-// Backups implements admin.Backups.
+// Backups implements admin.Backups. It forwards each log operation to the broker that serves the shard.
 type Backups struct{ Streams }
 
 // ReadLog implements admin.Backups.

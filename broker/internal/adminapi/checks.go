@@ -71,7 +71,7 @@ func ShardHealth(streams *registry.Registry) *admin.ShardHealth {
 	return health
 }
 
-// DatabasesCheck returns a readiness check that lists database warnings, or false if there are none. It never fails.
+// DatabasesCheck returns an always-ready check that lists database warnings. used is false if there are no warnings.
 func DatabasesCheck(databases *pglog.Databases) (c admin.Check, used bool) {
 	notes := databases.Notes()
 	if len(notes) == 0 {

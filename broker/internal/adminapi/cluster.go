@@ -18,17 +18,17 @@ func (a Cluster) SetDraining(ctx context.Context, node string, draining bool) er
 	return clusterError(a.Cluster.SetDraining(ctx, node, draining))
 }
 
-// RemoveBroker takes a broker out of the cluster.
+// RemoveBroker permanently removes a drained broker. If force is set, the broker's unreplicated shards are abandoned.
 func (a Cluster) RemoveBroker(ctx context.Context, node string, force bool) error {
 	return clusterError(a.Cluster.Remove(ctx, node, force))
 }
 
-// MoveReplica moves a replica of a group.
+// MoveReplica moves a group's replica from one broker to another.
 func (a Cluster) MoveReplica(ctx context.Context, group uint32, from, to string) error {
 	return clusterError(a.Cluster.Move(ctx, group, from, to))
 }
 
-// TransferLeader transfers a group's leadership.
+// TransferLeader transfers a group's leadership to the named broker. An empty name selects the first eligible broker.
 func (a Cluster) TransferLeader(ctx context.Context, group uint32, to string) error {
 	return clusterError(a.Cluster.TransferLeader(ctx, group, to))
 }
@@ -38,7 +38,7 @@ func (a Cluster) BalanceLeaders(ctx context.Context) error {
 	return clusterError(a.Cluster.Balance(ctx))
 }
 
-// SetCluster changes settings of the cluster.
+// SetCluster changes the replication factor or the number of metadata voters. Zero fields are left unchanged.
 func (a Cluster) SetCluster(ctx context.Context, change admin.ClusterChange) error {
 	return clusterError(a.Cluster.SetSettings(ctx, catalog.Settings{Replicas: change.Replicas, Voters: change.Voters}))
 }

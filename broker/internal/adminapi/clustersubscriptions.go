@@ -18,7 +18,7 @@ const (
 	methodListSubscriptions = "subscriptions.v1.list"
 	methodEndSubscription   = "subscriptions.v1.end"
 
-	subscriptionsTimeout = 3 * time.Second
+	subscriptionsTimeout = 3 * time.Second // per peer call; a slower broker is reported as missing or unreachable
 )
 
 // ClusterSubscriptions implements admin.ClusterSubscriptions. A listing first collects and authorizes the streams that
@@ -38,7 +38,7 @@ type subscriptionsResponse struct {
 	Streams []admin.Name `json:"streams,omitempty"`
 }
 
-// Register serves this broker's subscriptions to its peers.
+// Register installs the handlers through which peers list and end this broker's subscriptions.
 func (c ClusterSubscriptions) Register() {
 	for _, method := range []string{methodSubscribedStreams, methodListSubscriptions, methodEndSubscription} {
 		c.Streams.Peers.Transport.HandleCall(method, func(ctx context.Context, _ string, body json.RawMessage) (any, error) {
@@ -151,7 +151,7 @@ func (c ClusterSubscriptions) subscribedStreams(ctx context.Context, nodes []str
 	return slices.Collect(maps.Keys(streams)), reachable
 }
 
-// End ends a subscription of an allowed stream on one broker.
+// End ends a subscription on the given node. It returns a not-found error if the filter rejects the subscribed stream.
 func (c ClusterSubscriptions) End(ctx context.Context, node string, id uint64, allowed admin.StreamFilter) (admin.Subscription, error) {
 	if _, ok := c.Streams.Peers.Cluster.State().Broker(node); !ok {
 		return admin.Subscription{}, noSubscriptionError(id)

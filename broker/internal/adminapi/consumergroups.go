@@ -21,7 +21,7 @@ import (
 const (
 	// methodGroups is described in docs/internals/formats/consumer-group.md.
 	methodGroups = "groups.v1.list"
-	// maxGroupRows keeps a response below the size limit of a peer call.
+	// maxGroupRows keeps a response below the size limit of a peer call. Remaining shards need another call.
 	maxGroupRows = 1024
 )
 
@@ -155,6 +155,7 @@ func (s *Peers) queryGroups(ctx context.Context, node string, keys []route.Key) 
 	return all
 }
 
+// mergeGroups turns per-shard reports into one entry for each consumer group, with a row for every reported shard.
 func mergeGroups(streamName admin.Name, shards []*shardGroups) (out []admin.ConsumerGroup) {
 	names := make(map[string]admin.ConsumerGroupShard)
 	for _, k := range shards {

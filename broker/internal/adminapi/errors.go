@@ -12,6 +12,7 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
+// clusterRetryMS is the retry delay, in milliseconds, that is suggested to clients after a transient cluster error.
 const clusterRetryMS = 1000
 
 func adminError(err error) error {

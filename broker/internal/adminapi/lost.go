@@ -6,10 +6,9 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// maxLostStreams limits the number of streams with lost shards that a cluster status lists.
+// maxLostStreams limits the number of streams with lost shards that a cluster status lists. The rest are omitted.
 const maxLostStreams = 100
 
-// lostStreams returns the names of up to maxLostStreams streams that have a lost shard.
 func lostStreams(st *catalog.State) (names []string) {
 	for e := range st.All() {
 		for shard := range e.Spec.Shards {
@@ -25,6 +24,7 @@ func lostStreams(st *catalog.State) (names []string) {
 	return names
 }
 
+// markLost sets the Error field of each shard whose only copy is permanently lost.
 func markLost(st *catalog.State, streams []admin.Stream) {
 	for i := range streams {
 		e := st.ByIncarnation(streams[i].Incarnation)

@@ -10,7 +10,7 @@ import (
 type Metrics struct {
 	Registry *registry.Registry
 	Broker   func() metrics.State
-	// Proxy has the mirrors of proxied shards. It is nil outside a cluster.
+	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
 	Proxy *relay.Relay
 }
 

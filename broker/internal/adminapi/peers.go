@@ -16,9 +16,9 @@ import (
 
 const (
 	methodStatus = "shards.show"
-	// maxShardsPerCall limits a response, which takes about 300 bytes per shard.
+	// maxShardsPerCall limits the size of a response, about 300 bytes per shard. Larger queries use several calls.
 	maxShardsPerCall = 4096
-	statusTimeout    = 2 * time.Second
+	statusTimeout    = 2 * time.Second // shards that are not reported in time are shown as unknown or missing
 	statusUnknown    = "shard status is unknown"
 )
 

@@ -36,20 +36,20 @@ func (Relay) unsupported() error {
 	}
 }
 
-// SetDraining is rejected: a relay redirects its subscribers when it stops.
+// SetDraining always returns an error. A relay needs no drain, because it redirects its subscribers when it stops.
 func (a Relay) SetDraining(context.Context, string, bool) error { return a.unsupported() }
 
-// RemoveBroker is rejected.
+// RemoveBroker always returns an error, because a relay is not a cluster member.
 func (a Relay) RemoveBroker(context.Context, string, bool) error { return a.unsupported() }
 
-// MoveReplica is rejected.
+// MoveReplica always returns an error, because a relay has no replicas.
 func (a Relay) MoveReplica(context.Context, uint32, string, string) error { return a.unsupported() }
 
-// TransferLeader is rejected.
+// TransferLeader always returns an error, because a relay has no Raft groups.
 func (a Relay) TransferLeader(context.Context, uint32, string) error { return a.unsupported() }
 
-// BalanceLeaders is rejected.
+// BalanceLeaders always returns an error, because a relay has no Raft groups.
 func (a Relay) BalanceLeaders(context.Context) error { return a.unsupported() }
 
-// SetCluster is rejected.
+// SetCluster always returns an error, because a relay has no cluster settings.
 func (a Relay) SetCluster(context.Context, admin.ClusterChange) error { return a.unsupported() }

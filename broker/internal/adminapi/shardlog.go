@@ -22,8 +22,8 @@ import (
 const (
 	methodLog  = "shard.log.v1"
 	logTimeout = 20 * time.Second
-	// maxGaps limits the offset gaps that a shard imports. Each earlier restore or recovery left one gap. The time to
-	// append and reopen grows quadratically with the number of gaps, and blocks the shard's Raft group.
+	// maxGaps limits a shard's offset gaps; an import that exceeds it is rejected. Each earlier restore or recovery
+	// left one gap. The time to append and reopen grows quadratically with the gaps, and blocks the Raft group.
 	maxGaps = 1000
 )
 

@@ -25,11 +25,11 @@ const (
 // Streams implements admin.Streams and admin.Subscriptions.
 type Streams struct {
 	Registry *registry.Registry
-	// Capabilities is nil on a relay.
+	// Capabilities decides which formats a restore may write. It is nil on a relay.
 	Capabilities *capability.Gate
 	// Peers is nil outside a cluster.
 	Peers *Peers
-	// Proxy has the mirrors of proxied shards. It is nil outside a cluster.
+	// Proxy holds local copies of other brokers' shards for proxied subscriptions. It is nil outside a cluster.
 	Proxy *relay.Relay
 	// Loading reports whether the broker is still loading its catalog. It may be nil.
 	Loading func() bool
@@ -68,7 +68,7 @@ func (a Streams) view(ctx context.Context, s *registry.Stream) admin.Stream {
 	return out[0]
 }
 
-// Stream returns one stream.
+// Stream returns one stream with the status of its shards, including those that other brokers serve.
 func (a Streams) Stream(ctx context.Context, name admin.Name) (admin.Stream, error) {
 	v, err := a.lookup(name.CatalogName())
 	if err != nil {
@@ -77,7 +77,7 @@ func (a Streams) Stream(ctx context.Context, name admin.Name) (admin.Stream, err
 	return a.view(ctx, v), nil
 }
 
-// Streams returns all streams.
+// Streams returns all streams with the status of their shards, including those that other brokers serve.
 func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 	if err := a.requireCatalog(); err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (a Streams) Streams(ctx context.Context) ([]admin.Stream, error) {
 	return out, nil
 }
 
-// CreateStream creates a stream.
+// CreateStream creates a stream. Repeating a request succeeds, but the boolean result is then false.
 func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, requestID string) (admin.Stream, bool, error) {
 	s, err := spec.CatalogSpec()
 	if err != nil {
@@ -107,7 +107,7 @@ func (a Streams) CreateStream(ctx context.Context, spec admin.StreamSpec, reques
 	return a.view(ctx, v), false, nil
 }
 
-// UpdateStream changes a stream.
+// UpdateStream changes a stream's settings. It rejects adding shards while any shard stores commit state.
 func (a Streams) UpdateStream(ctx context.Context, name admin.Name, change admin.StreamChange) (admin.Stream, error) {
 	if err := a.requireCatalog(); err != nil {
 		return admin.Stream{}, err
@@ -140,7 +140,7 @@ func (a Streams) DeleteStream(ctx context.Context, name admin.Name) error {
 	return a.DeleteStreamIf(ctx, name, admin.StreamCondition{})
 }
 
-// DeleteStreamIf removes a stream and its records if the precondition holds.
+// DeleteStreamIf removes a stream and its records only if the stream satisfies the given admin.StreamCondition.
 func (a Streams) DeleteStreamIf(ctx context.Context, name admin.Name, only admin.StreamCondition) error {
 	if err := a.requireCatalog(); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// Subscriptions returns the subscriptions of a stream, or of all streams if the name is zero.
+// Subscriptions returns this broker's subscriptions to a stream, or to all streams if the name is zero.
 func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subscription, error) {
 	var all []*registry.Stream
 	if name == (admin.Name{}) {
@@ -33,7 +33,7 @@ func (a Streams) Subscriptions(_ context.Context, name admin.Name) ([]admin.Subs
 	return out, nil
 }
 
-// Subscription returns one subscription.
+// Subscription returns this broker's subscription with the given id, or a not-found error.
 func (a Streams) Subscription(ctx context.Context, id uint64) (admin.Subscription, error) {
 	all, err := a.Subscriptions(ctx, admin.Name{})
 	if err != nil {

@@ -11,12 +11,13 @@ import (
 	"felix.dev/felix/broker/wire"
 )
 
-// OperationTimeout limits one blocking step of a reconcile, such as a proposal or closing a shard.
+// OperationTimeout limits one blocking step of a reconcile, such as a proposal or closing a shard. The step's context
+// is then cancelled, so that one stalled stream cannot occupy a worker indefinitely.
 const OperationTimeout = 5 * time.Second
 
 // Backend stores the streams of one or more durability classes.
 type Backend interface {
-	// Validate rejects a valid spec that this broker cannot serve.
+	// Validate returns an error if this broker cannot serve an otherwise valid spec.
 	Validate(spec *catalog.StreamSpec) error
 	// Open returns the state for one incarnation of a stream. It does no I/O: the first Configure opens the shards.
 	Open(e *catalog.Entry) Stream
@@ -30,8 +31,8 @@ type Stream interface {
 	Configure(ctx context.Context, e *catalog.Entry) error
 	// Status describes a shard. It must not block, because a cluster member calls it on the publish path.
 	Status(shard int) Status
-	// Seal stops writes to the shards that this broker leads or owns. It returns their final offsets, omitting those
-	// already in e. If only some shards fail, it returns both offsets and an error.
+	// Seal stops writes to the shards that this broker leads or owns. It returns their final offsets, and may omit
+	// those that e already records. If only some shards fail, it returns the other shards' offsets and an error.
 	Seal(ctx context.Context, e *catalog.Entry) ([]catalog.ShardEnd, error)
 	// Delete releases a stream that no longer exists and removes its data. Subscribers can
 	// finish reading until ctx ends. No other call follows.

@@ -79,7 +79,7 @@ func (h *Health) currentFailure() *writeFailure {
 	return f
 }
 
-// WriteError returns the error of the last write, or nil if it succeeded.
+// WriteError returns the current write failure. It returns nil once a write succeeds or a full disk has space again.
 func (h *Health) WriteError() error {
 	if f := h.currentFailure(); f != nil {
 		return f.err
@@ -156,7 +156,7 @@ func (h *Health) CheckHeaders(l *seglog.Log) {
 	}
 }
 
-// Monitor wraps l so that its appends and reads are reported to h. closed, if not nil, runs after the log is closed.
+// Monitor wraps l so that its appends and reads are reported to h. The optional callback runs after the log is closed.
 func (h *Health) Monitor(l *seglog.Log, closed func()) stream.Log {
 	return monitoredLog{Log: stream.Segments(l), health: h, onClose: closed}
 }
@@ -167,7 +167,6 @@ type monitoredLog struct {
 	onClose func()
 }
 
-// Close implements stream.Log.
 func (w monitoredLog) Close() error {
 	if w.onClose != nil {
 		defer w.onClose()
@@ -175,7 +174,6 @@ func (w monitoredLog) Close() error {
 	return w.Log.Close()
 }
 
-// Append implements stream.Log.
 func (w monitoredLog) Append(records []seglog.Record) error {
 	err := w.Log.Append(records)
 	w.health.Appended(err)
@@ -197,7 +195,6 @@ func (h *Health) Appended(err error) {
 	}
 }
 
-// Reader implements stream.Log.
 func (w monitoredLog) Reader(from uint64) stream.Reader {
 	return monitoredReader{w.Log.Reader(from), w.health}
 }
@@ -207,7 +204,6 @@ type monitoredReader struct {
 	health *Health
 }
 
-// Read implements stream.Reader.
 func (r monitoredReader) Read(limit uint64, maxBytes int, buf []byte) (seglog.Page, error) {
 	page, err := r.Reader.Read(limit, maxBytes, buf)
 	if err == nil {

@@ -41,7 +41,7 @@ func OpenProblem(shard int, err error) *Problem {
 	}
 }
 
-// corruptionProblem describes unreadable records. closed means that the log also rejects appends.
+// corruptionProblem describes unreadable records. The closed parameter is true if the log also rejects appends.
 func corruptionProblem(err error, closed bool) *Problem {
 	p := &Problem{
 		Kind: metrics.ProblemDamaged, Summary: "acknowledged records are corrupt, subscriptions end when they reach them",

@@ -84,9 +84,9 @@ func (env *Env) LogConfig(e *catalog.Entry, i int) (seglog.Config, error) {
 		MayPunch: func() bool { return env.Capabilities.Enabled(capability.PartialSegments) },
 	}
 	if cfg.First != e.FirstOffsets[i] {
-		// Also accept the offsets at which an existing log may have been created. Release eedd0898 used the shard's own
-		// first offset for caches. The highest first offset was usually NewLogOffset before a forced recovery raised
-		// it.
+		// An existing log may have been created at a different first offset, so accept two more values. Release
+		// eedd0898 started a cache shard at its own entry of FirstOffsets. Until a forced recovery raises it,
+		// NewLogOffset usually equals the highest entry of FirstOffsets.
 		cfg.FormerFirsts = []uint64{e.FirstOffsets[i], slices.Max(e.FirstOffsets)}
 	}
 	if env.Clock != nil {

@@ -20,7 +20,7 @@ type Shard struct {
 	Health *Health
 	// Remote is the database that stores the records, if any.
 	Remote Remote
-	// Archive is nil unless the shard is Durable or Quorum.
+	// Archive gives backups access to the log. It is nil unless the shard is Durable or Quorum.
 	Archive Archive
 	// Exports holds the snapshots of the shard's state that backups are reading.
 	Exports shardstate.Exports
@@ -42,8 +42,8 @@ type Archive interface {
 
 // Remote describes storage outside the broker.
 type Remote interface {
-	Bytes() int64
-	Note() string
+	Bytes() int64 // payload bytes that the database retains
+	Note() string // a warning about a database that is still usable, or ""
 	Problem() *Problem
 }
 

@@ -70,6 +70,7 @@ func put(tx *shardstate.Tx, key string, c *command, now uint64) Result {
 	return Result{Applied: true, Version: &version}
 }
 
+// unindex removes the deadline of a key's previous value from the expiry index.
 func unindex(tx *shardstate.Tx, key string, previous shardstate.Entry) {
 	if deadline, _ := cutUint64(previous.Value); deadline != 0 {
 		tx.Delete(shardstate.TableCacheExpiry, expiryKey(deadline, key))

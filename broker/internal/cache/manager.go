@@ -16,14 +16,15 @@ import (
 
 const (
 	tickInterval = time.Second
-	// pinBytes limits the changes that a shard retains for slow watches, and the overwritten values that snapshots keep
-	// in memory. It is more than twice a watch's lag limit, because a lagging watch must read up to the lag limit
-	// before it receives the lag notification.
+	// pinBytes limits how far a log may exceed its size limit for slow watches. A scan's snapshot is also dropped once
+	// this many bytes were appended after it. The value is more than twice a watch's lag limit, because a lagging watch
+	// must read up to the lag limit before it receives the lag notification.
 	pinBytes = 256 << 20
 	// pinTicks is the minimum number of ticks for which a watch's position is protected from compaction, so that the
 	// watch can resume.
 	pinTicks = 10
-	// A shard retains up to maxSnapshots for multi-page scans, each for snapshotTicks after its last use.
+	// A shard retains up to maxSnapshots for multi-page scans, each for snapshotTicks after its last use. A scan that
+	// needs a further snapshot is rejected as overloaded.
 	maxSnapshots  = 256
 	snapshotTicks = 60
 
@@ -43,7 +44,7 @@ type shardReaders struct {
 	lastUsedTick uint64               // value of Manager.ticks at the last access
 	pins         [2]uint64            // lowest offset that readers needed in the current [0] and previous [1] period of pinTicks
 	snapshots    map[uint64]*snapshot // snapshots of scans in progress, by log offset
-	expiring     atomic.Bool
+	expiring     atomic.Bool          // whether expireAll is running for the shard
 }
 
 type snapshot struct {
@@ -70,8 +71,8 @@ func (m *Manager) readers(shard *stream.Shard) *shardReaders {
 	return r
 }
 
-// Pin protects the changes from offset onward from compaction until the Manager notices the subscription that reads
-// them.
+// Pin protects a shard's changes from compaction, starting at the given offset, for at least pinTicks. By then the
+// Manager tracks the subscription that reads them.
 func (m *Manager) Pin(shard *stream.Shard, offset uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -147,7 +148,8 @@ func expireAll(ctx context.Context, shard *stream.Shard) {
 	}
 }
 
-// Scan returns a page of a snapshot. Without a cursor it takes a linearizable snapshot.
+// Scan returns one page of the entries that match f. A nil cursor starts a scan on a new linearizable snapshot. A later
+// page fails with a *stream.CursorError if the snapshot was dropped and the shard has changed.
 func (m *Manager) Scan(ctx context.Context, shard *stream.Shard, f wire.CacheFilter, cursor *wire.CacheCursor) (*wire.CachePage, error) {
 	view, err := shard.ReadState(ctx)
 	if err != nil {

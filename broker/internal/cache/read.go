@@ -30,7 +30,7 @@ func Counter(s *shardstate.State, key string) (int64, bool) {
 	return int64(n), ok
 }
 
-// Usage returns the number of keys and counters, and the size that counts toward the limit.
+// Usage returns the number of keys and counters, and the bytes that count toward the cache's size limit.
 func Usage(s *shardstate.State) (keys int, bytes int64) {
 	return s.Len(shardstate.TableCache) + s.Len(shardstate.TableCounters),
 		s.Bytes(shardstate.TableCache) + s.Bytes(shardstate.TableCacheExpiry) + s.Bytes(shardstate.TableCounters)
@@ -63,7 +63,7 @@ func firstExpired(s *shardstate.State, now uint64) (string, bool) {
 	return "", false
 }
 
-// matchingEntries yields the unexpired entries that match f, starting at the cursor at.
+// matchingEntries yields the unexpired entries that match f, starting at the given cursor.
 func matchingEntries(s *shardstate.State, f wire.CacheFilter, at wire.CacheCursor) iter.Seq[wire.CacheEvent] {
 	return func(yield func(wire.CacheEvent) bool) {
 		for key, stored := range s.From(shardstate.TableCache, max(at.Key, f.Prefix)) {

@@ -48,7 +48,7 @@ type Result struct {
 	Sum int64
 }
 
-// Validate checks a key and a value against the limits.
+// Validate returns an error if the key or the value exceeds its size limit, or if the key is not valid UTF-8.
 func Validate(key string, value []byte) error {
 	switch {
 	case len(key) > wire.MaxCacheKey:
@@ -65,7 +65,7 @@ func rejectionError(code wire.Code, reason, format string, args ...any) error {
 	return &stream.Error{Code: code, Retry: wire.RetryFatal, Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
 
-// Execute commits a validated write to a shard whose size limit is maxBytes.
+// Execute commits a validated write to a shard. It rejects a write that would grow the shard's state beyond maxBytes.
 func (w Write) Execute(ctx context.Context, shard *stream.Shard, maxBytes int64) (Result, error) {
 	v, err := shard.Execute(ctx, w.Command(maxBytes))
 	result, _ := v.(Result)

@@ -42,7 +42,7 @@ func (g *Gate) Advance(v Version) {
 func (g *Gate) Enabled(c Capability) bool { return g == nil || g.Finalized() >= c.Version() }
 
 // Require returns a *NotFinalizedError unless the formats of c may be written. Use it when a user requests the feature.
-// If c needs no version above Implicit, Require first tries to finalize Implicit.
+// If c needs no version above [Implicit], Require first tries to finalize that version.
 func (g *Gate) Require(c Capability) error {
 	if g.Enabled(c) || c == Test && g.supported < testVersion {
 		return nil
@@ -84,7 +84,7 @@ func (e *NotFinalizedError) Error() string {
 	return text + ": upgrade all brokers, then run 'felix cluster finalize' or 'kubectl felix finalize'"
 }
 
-// TooOldError reports a broker that must not run in a deployment.
+// TooOldError reports that a broker must not run, because it does not support the deployment's finalized version.
 type TooOldError struct{ Supported, Finalized Version }
 
 func (e *TooOldError) Error() string {

@@ -3,23 +3,23 @@ package commitdelay
 import "time"
 
 const (
-	// Max is the longest delay.
+	// Max is the longest time that a commit waits for further publishes.
 	Max = 8 * time.Millisecond
 	// maxRounds limits a delay to this multiple of the previous commit's duration.
 	maxRounds = 3
-	// minRound is the commit duration below which a delay is not worthwhile.
+	// minRound is the commit duration below which no delay is started, because waiting would gain too little.
 	minRound = 100 * time.Microsecond
 	// maxBackoffLevel caps backoffLevel, which each failed delay raises. At the cap, 510 commits pass between delays, so
 	// failed delays do not affect the 99th percentile of latency.
 	maxBackoffLevel = 9
-	// A delay counts as successful if the commit after it has at least gatheredRatio times as many records as were
-	// queued while that commit ran.
+	// A late delay passes its review if the next commit has at least gatheredRatio times as many records as were queued
+	// while that commit ran.
 	gatheredRatio = 8
 )
 
 // Commit describes a finished commit.
 type Commit struct {
-	// Round is the time from the start of the commit until it was durable.
+	// Round is the commit's duration, from its start until it was durable.
 	Round time.Duration
 	// Publishes and Records count the publishes and records in the commit.
 	Publishes, Records int
@@ -27,13 +27,13 @@ type Commit struct {
 	Queued int
 }
 
-// Delay is the state of one queue. The zero value is ready to use.
+// Delay is the commit delay state of one publish queue. The zero value is ready to use.
 type Delay struct {
-	awaitedRecords              int // number of records that the delay still waits for; 0 if no delay is active
-	earlyDeadline, deadline     time.Time
-	needsReview                 bool // the last delay completed after earlyDeadline, so review must evaluate it
-	retried                     bool // an earlier late delay failed its review, so the next failed review counts as a failed delay
-	backoffLevel, commitsToSkip int
+	awaitedRecords              int       // number of records that the delay still waits for; 0 if no delay is active
+	earlyDeadline, deadline     time.Time // a delay that completes between the two is late; at deadline it fails
+	needsReview                 bool      // the last delay completed after earlyDeadline, so review must evaluate it
+	retried                     bool      // an earlier late delay failed its review, so the next failed review counts as a failed delay
+	backoffLevel, commitsToSkip int       // after a failed delay, 2^backoffLevel - 2 commits run without a delay
 }
 
 // Begin starts a delay and returns its maximum duration, or 0 for no delay. Call it before c is acknowledged, and only
@@ -73,7 +73,7 @@ func (d *Delay) review(c Commit) {
 // Active reports whether the next commit should wait.
 func (d *Delay) Active() bool { return d.awaitedRecords > 0 }
 
-// Update counts new records and ends the delay if it is complete or has expired.
+// Update counts newly queued records. The delay ends once they match the previous commit's count, or at its deadline.
 func (d *Delay) Update(now time.Time, records int) {
 	switch {
 	case !d.Active():

@@ -23,9 +23,9 @@ const (
 )
 
 const (
-	callTimeout   = 4 * time.Second
-	deleteTimeout = 12 * time.Second
-	digestBytes   = 4 << 20
+	callTimeout   = 4 * time.Second  // a replica that does not respond in time is reported as skipped
+	deleteTimeout = 12 * time.Second // a slower deletion is reported with an unknown outcome
+	digestBytes   = 4 << 20          // record bytes that one digest covers; longer ranges take several calls
 )
 
 var errNotOpen = errors.New("the replica is not open")

@@ -191,7 +191,7 @@ func (v *verification) compareState(ctx context.Context, name string, shard dige
 	}
 }
 
-// groupByDigest formats the sets of nodes that have equal digests.
+// groupByDigest groups the nodes by digest and returns one string for each group, such as "[a b]".
 func groupByDigest(nodes []string, digests []replica.Digest) (sets []string) {
 	bySum := map[uint64][]string{}
 	for i, d := range digests {

@@ -3,6 +3,8 @@
 //
 //	lock                  held by the running broker
 //	catalog.json          stream catalog of a standalone broker
+//	clock.json            last known time
+//	inventory/            list of the shard logs, used to detect missing files
 //	wal/                  write-ahead log shared by all shards and Raft groups
 //	instance              identity of this directory; without it the broker is a new instance
 //	cluster.json          cluster id and last known peer addresses
@@ -16,6 +18,6 @@
 //
 // The write-ahead log can hold acknowledged records that are not yet durable in the shard logs.
 //
-// A stream's directory is removed only after the catalog has a tombstone for the stream.
-// Other data unknown to the catalog is reported and left in place.
+// A stream's directory is removed only after the stream's deletion is recorded: by a tombstone in a cluster's catalog,
+// or by [DeletedMarker] on a standalone broker. Other data unknown to the catalog is reported and left in place.
 package datadir

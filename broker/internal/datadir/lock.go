@@ -16,7 +16,8 @@ var ErrLocked = errors.New("the data directory is in use by another broker")
 // Lock grants exclusive use of a data directory. The operating system releases it when the process exits.
 type Lock struct{ f *os.File }
 
-// Acquire creates the data directory if necessary and locks it. A simulated volume belongs to one broker and needs no lock.
+// Acquire creates the data directory if necessary and locks it. It returns ErrLocked if another process holds the lock.
+// A file system other than vfs.OS is simulated, belongs to one broker and is not locked.
 func Acquire(fsys vfs.FS, dir string) (*Lock, error) {
 	if err := vfs.MkdirAllSync(fsys, dir, dirPerm); err != nil {
 		return nil, fmt.Errorf("broker: data directory: %w", err)

@@ -25,7 +25,7 @@ const removedMarker = "instance.removed"
 // instanceData lists the files and directories that a quarantine moves. Others, such as certificates, stay in place.
 var instanceData = []string{StreamsDir, inventory.Dir, RaftDir, WALDir, CatalogFile, cluster.BookName}
 
-// MarkRemoved irrevocably schedules the data for quarantine. It needs no free space.
+// MarkRemoved irrevocably schedules the data for quarantine, which Quarantine performs. It needs no free space.
 func MarkRemoved(fsys vfs.FS, dir string) error {
 	if err := fsys.Rename(filepath.Join(dir, InstanceFile), filepath.Join(dir, removedMarker)); err != nil {
 		return fmt.Errorf("broker: quarantine data of a removed broker: %w", err)
@@ -33,8 +33,8 @@ func MarkRemoved(fsys vfs.FS, dir string) error {
 	return syncDir(fsys, dir)
 }
 
-// Quarantine performs or resumes a scheduled quarantine. It deletes earlier quarantined
-// instances that have no records.
+// Quarantine moves the data into QuarantineDir if MarkRemoved has scheduled that, and otherwise does nothing. It
+// resumes an interrupted move, and deletes earlier quarantined instances that have no records.
 func Quarantine(fsys vfs.FS, dir string, log *slog.Logger) error {
 	mark := filepath.Join(dir, removedMarker)
 	text, err := vfs.ReadFile(fsys, mark)

@@ -20,8 +20,8 @@ const (
 	reservePollInterval = time.Second
 	// maxVolumeDivisor limits the reserve to one eighth of the volume.
 	maxVolumeDivisor = 8
-	// maxReleaseAttempts limits how often space is released for one write. Other writers can take the released space
-	// first.
+	// maxReleaseAttempts limits how often space is released for one write, which then fails. Several attempts may be
+	// needed, because other writers can take the released space first.
 	maxReleaseAttempts = 4
 )
 
@@ -89,7 +89,7 @@ func (r *Reserve) Full() bool { return r != nil && r.full.Load() }
 // Low reports whether less than half of the reserve is left, so that replicated records must be rejected too.
 func (r *Reserve) Low() bool { return r.Full() && r.reservedBytes.Load() < r.targetBytes/2 }
 
-// Run refills the reserve until ctx ends. It calls changed when Full changes, and periodically while the disk is full.
+// Run refills the reserve until ctx ends. It runs the callback when Full changes, and periodically while Full is true.
 func (r *Reserve) Run(ctx context.Context, changed func()) {
 	tick := time.NewTicker(reservePollInterval)
 	defer tick.Stop()
@@ -194,8 +194,7 @@ func (r *Reserve) setFull() {
 	}
 }
 
-// release shrinks the reserve by up to n bytes, but not below floor, and reports whether it shrank. The caller holds
-// mu.
+// release shrinks the reserve by up to n bytes, not below floor, and reports whether it shrank. The caller holds mu.
 func (r *Reserve) release(n, floor int64) bool {
 	r.setFull()
 	held := r.reservedBytes.Load()

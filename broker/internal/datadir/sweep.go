@@ -15,8 +15,8 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
-// Sweep completes a standalone broker's interrupted deletions before its streams are opened.
-// Unmarked data that the catalog does not list is only reported, because the catalog may be wrong.
+// Sweep completes a standalone broker's interrupted deletions before its streams are opened. A directory that is not in
+// the catalog and has no DeletedMarker is only logged, because the catalog may be wrong.
 func Sweep(volume, logs vfs.FS, dataDir string, entries []catalog.Entry, log *slog.Logger) error {
 	known := make(map[string]bool, len(entries))
 	for i := range entries {

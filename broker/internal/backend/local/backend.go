@@ -17,12 +17,12 @@ import (
 type Config struct {
 	*backend.Env
 
-	// Journals is nil without a data directory.
+	// Journals connects durable shards to the write-ahead log. It is nil if the broker has no data directory.
 	Journals *Journals
 	// ReserveOffsets durably reserves a memory shard's offsets below upTo and returns the reserved limit.
 	ReserveOffsets func(name catalog.Name, shard uint32, upTo uint64) (uint64, error)
-	// Standalone is the standalone catalog found at start-up, or nil. An earlier process may have served its memory
-	// shards.
+	// Standalone is the catalog that a standalone broker found at start-up, or nil. An earlier process may have
+	// assigned offsets in the memory shards that it lists.
 	Standalone *catalog.State
 
 	// Node and Instance identify a cluster member. They are empty on a standalone broker.
@@ -31,13 +31,13 @@ type Config struct {
 	Tombstoned func(incarnation string) bool
 }
 
-// Backend implements backend.Backend.
+// Backend implements backend.Backend for Memory and Durable streams.
 type Backend struct {
 	cfg     Config
 	streams sync.Map // incarnation to *localStream
 }
 
-// New returns a Backend.
+// New returns a Backend with no open streams.
 func New(cfg Config) *Backend { return &Backend{cfg: cfg} }
 
 // Validate implements backend.Backend.
@@ -72,7 +72,8 @@ func (b *Backend) Shard(key route.Key) *Shard {
 	return nil
 }
 
-// Fence durably stops writes to a shard that is moving to another broker. Its log stays readable.
+// Fence durably stops writes to a shard that is moving to the given broker. Its log stays readable. Fence fails if the
+// shard is not open here, or if the catalog records no such move.
 func (b *Backend) Fence(ctx context.Context, key route.Key, to string) error {
 	s := b.stream(key.Incarnation)
 	if s == nil {

@@ -17,7 +17,7 @@ import (
 	"felix.dev/felix/internal/iolock"
 )
 
-// checkpointConcurrency limits concurrent checkpoints. It is low because they compete with publishes for the disk.
+// checkpointConcurrency limits how many logs Relieve flushes at once. It is low because flushes slow down publishes.
 const checkpointConcurrency = 2
 
 // Journals manages the durable shards' parts of the write-ahead log. An acknowledged record
@@ -43,7 +43,7 @@ type attachedJournal struct {
 	log      *seglog.Log // the segment log; nil until setLog; guarded by Journals.mu
 }
 
-// NewJournals returns the journals in w.
+// NewJournals returns a manager for the shard journals in w.
 func NewJournals(w *wal.Log, volume vfs.FS, dataDir string, log *slog.Logger) *Journals {
 	return &Journals{wal: w, volume: volume, dataDir: dataDir, log: log, attached: make(map[string]*attachedJournal)}
 }
@@ -110,7 +110,8 @@ func (j *Journals) Forget(e *catalog.Entry, shard int) error {
 	return err
 }
 
-// Relieve flushes the logs that prevent the write-ahead log from removing its oldest file.
+// Relieve flushes the segment logs of the journals with the given keys, so that the write-ahead log can remove its
+// oldest file. It ignores keys that do not belong to a shard, and logs failures.
 func (j *Journals) Relieve(keys []string) {
 	var g errgroup.Group
 	g.SetLimit(checkpointConcurrency)

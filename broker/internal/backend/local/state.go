@@ -63,7 +63,7 @@ func (b *Backend) stateConfig(e *catalog.Entry, i int, records *seglog.Log) (_ s
 	}, detach, err
 }
 
-// withState opens the shard's state log and combines it with log. If that fails, it closes log.
+// withState opens the shard's state log and combines it with the record log. If that fails, it closes the record log.
 func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, records *seglog.Log) (stream.Log, error) {
 	cfg, detach, err := b.stateConfig(e, i, records)
 	l := &statefulLog{spaceCheckedLog: log, detach: detach}
@@ -77,7 +77,7 @@ func (b *Backend) withState(log spaceCheckedLog, e *catalog.Entry, i int, record
 	return l, nil
 }
 
-// InstallState replaces the state of a shard that is moving to this broker. records is its copied log.
+// InstallState replaces the state of a shard that is moving to this broker. The records parameter is its copied log.
 func (b *Backend) InstallState(e *catalog.Entry, shard int, records *seglog.Log, state *shardstate.State) error {
 	cfg, detach, err := b.stateConfig(e, shard, records)
 	if err != nil {

@@ -38,7 +38,7 @@ type slot struct {
 	shard        atomic.Pointer[Shard]
 	problem      atomic.Pointer[backend.Problem] // reason that the last attempt to open the shard failed, or nil
 	openedBefore bool
-	counts       backend.Counts
+	counts       backend.Counts // totals at the last close, which become Shard.Earlier on reopening
 }
 
 func (s *localStream) eachSlot(f func(i int, sl *slot) error) error {

@@ -10,17 +10,17 @@ import (
 	"felix.dev/felix/broker/pglog"
 )
 
-// Backend implements backend.Backend.
+// Backend implements backend.Backend for streams stored in PostgreSQL.
 type Backend struct {
 	Env       *backend.Env
 	Databases *pglog.Databases
-	// Dir contains a directory of DSN files for each tenant, or the files of all tenants if
-	// Flat is set. If Dir is empty, a stream may name any absolute path.
+	// Dir is the root directory of the DSN files, with a subdirectory for each tenant. If Flat is set, the files of all
+	// tenants are directly in Dir. If Dir is empty, a stream may name any absolute path.
 	Dir  string
 	Flat bool
 }
 
-// Validate implements backend.Backend.
+// Validate implements backend.Backend. It rejects a DSN file that the stream's tenant may not use.
 func (b *Backend) Validate(spec *catalog.StreamSpec) error {
 	_, err := b.dsnPath(spec)
 	return err

@@ -14,6 +14,7 @@ import (
 )
 
 // leaderSealWait is how long other brokers wait for the metadata leader to report a deleted stream's final offset.
+// After that, they query the database themselves.
 const leaderSealWait = 5 * time.Second
 
 // errAwaitingLeaderSeal causes the reconciler to call Seal again.

@@ -51,7 +51,7 @@ type group struct {
 	lastTimeout atomic.Pointer[time.Time] // when a proposal last timed out
 }
 
-// New returns a Backend.
+// New returns a Backend with no replicas. The caller must start Run.
 func New(cfg Config) *Backend {
 	return &Backend{cfg: cfg, isOpen: make(map[string]bool), orphans: make(map[replica.ShardKey]uint32)}
 }
@@ -171,7 +171,7 @@ func (b *Backend) peers(group uint32) (nodes []string) {
 	return nodes
 }
 
-// redirect returns the error that sends subscribers to a new leader, or nil if the leader has no client address.
+// redirect returns the notice that sends subscribers to a new leader, or nil if the leader has no client address.
 func (b *Backend) redirect(node string, term uint64) *stream.Moved {
 	leader, _ := b.cfg.Store.State().Broker(node)
 	if leader.Client == "" {

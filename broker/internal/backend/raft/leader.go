@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	retryInterval = time.Second
-	// proposalConcurrency limits concurrent proposals, which share Raft round trips.
+	retryInterval = time.Second // delay before Run retries drops, and before proposals to a stalled group resume
+	// proposalConcurrency limits the proposals that one operation has in flight. They share Raft round trips.
 	proposalConcurrency = 32
 )
 
-// Run performs the work that follows leadership changes and deletions, until ctx ends.
-// requeue schedules a reconcile of a stream.
+// Run requeues a group's streams when this broker becomes its leader, and drops the shards of deleted streams. It
+// returns when ctx ends. The requeue callback schedules a reconcile of a stream.
 func (b *Backend) Run(ctx context.Context, requeue func(catalog.Name)) {
 	for ctx.Err() == nil {
 		work := b.wake.Next()
@@ -43,6 +43,7 @@ func (b *Backend) Run(ctx context.Context, requeue func(catalog.Name)) {
 	}
 }
 
+// resync requeues the streams of a group that this broker now leads, and marks shards of unopened streams as orphans.
 func (b *Backend) resync(id uint32, g *group, requeue func(catalog.Name)) {
 	for e := range b.assignedShards(id) {
 		requeue(e.Spec.Name)
@@ -88,7 +89,7 @@ func (b *Backend) dropOrphans(ctx context.Context) (again bool) {
 
 var errGroupStalled = errors.New("broker: a recent proposal to the group timed out")
 
-// propose runs do with a deadline. It fails immediately for a short time after a timeout, so
+// propose runs a proposal with backend.OperationTimeout. For retryInterval after a timeout it fails immediately, so
 // that a stalled group does not occupy all of the reconciler's workers.
 func (g *group) propose(ctx context.Context, do func(context.Context) error) error {
 	if at := g.lastTimeout.Load(); at != nil && time.Since(*at) < retryInterval {

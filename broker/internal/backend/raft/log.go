@@ -19,10 +19,11 @@ import (
 	"felix.dev/felix/internal/statelog"
 )
 
+// logState is a replica's open segment log with its health tracker.
 type logState struct {
 	segments *seglog.Log
 	health   *backend.Health
-	openedAt uint64
+	openedAt uint64 // next offset when the log was opened
 	dir      string
 	shard    atomic.Pointer[backend.Shard] // cached so that Status does not allocate
 
@@ -125,16 +126,13 @@ type replicaLog struct {
 	health   *backend.Health
 }
 
-// SetRetention passes changed limits to the log.
 func (l replicaLog) SetRetention(r seglog.Retention) { l.segments.SetRetention(r) }
 
-// Sync implements replica.Log.
 func (l replicaLog) Sync() error { return l.segments.Sync() }
 
-// TrimTo implements replica.Log.
 func (l replicaLog) TrimTo(offset uint64) (removed int, err error) { return l.segments.TrimTo(offset) }
 
-// Reset implements replica.Log.
+// Reset discards the log's records, and so also clears any recorded corruption.
 func (l replicaLog) Reset(base uint64) error {
 	if err := l.segments.Reset(base); err != nil {
 		return err
@@ -143,15 +141,12 @@ func (l replicaLog) Reset(base uint64) error {
 	return nil
 }
 
-// TrimPoint implements replica.Log.
 func (l replicaLog) TrimPoint(maxBytes int64, maxAge time.Duration, all bool) (uint64, error) {
 	return l.segments.TrimPoint(maxBytes, maxAge, all)
 }
 
-// Records implements replica.Log.
 func (l replicaLog) Records(from uint64, maxBytes int, buf []byte) ([]seglog.Record, []byte, error) {
 	return l.segments.Records(from, maxBytes, buf)
 }
 
-// Err implements replica.Log.
 func (l replicaLog) Err() error { return l.segments.Err() }

@@ -16,8 +16,8 @@ const recoveryPageBytes = 1 << 20
 // ErrSealed is returned by SkipOffsets for a shard that was sealed for deletion.
 var ErrSealed = errors.New("the shard is sealed")
 
-// SkipOffsets appends an offset gap to a shard during a forced recovery. It calls gap with the offset after the last
-// surviving record to obtain the gap.
+// SkipOffsets appends an offset gap to a shard during a forced recovery. The callback builds the gap from the offset
+// that follows the last surviving record. SkipOffsets waits until this broker leads the shard.
 func (b *Backend) SkipOffsets(ctx context.Context, e *catalog.Entry, shard int, gap func(end uint64) stream.Import) error {
 	key := shardKey(e, shard)
 	g, end, err := b.awaitShard(ctx, e, shard)

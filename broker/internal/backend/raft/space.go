@@ -66,13 +66,13 @@ func (b *Backend) Reclaim(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// reclaimable reports whether reclaim may free space. It is true after a failed attempt, which can advance oldest
-// without freeing anything.
+// reclaimable reports whether reclaim may free space. It is true after a failed attempt, which can advance the oldest
+// offset without freeing anything.
 func (s *logState) reclaimable(state *catalog.State, incarnation string, oldest uint64) bool {
 	return s.reclaimFailed || trimPoint(state, incarnation, s.segments) > oldest
 }
 
-// reclaim frees the records below end that have exceeded retention or belong to a deleted stream.
+// reclaim frees the records that have exceeded retention or belong to a deleted stream, up to the end offset.
 func (s *logState) reclaim(state *catalog.State, incarnation string, end uint64) error {
 	if e := state.ByIncarnation(incarnation); e != nil { // the log needs the current limits to free part of a segment
 		s.segments.SetRetention(backend.ShardRetention(&e.Spec))

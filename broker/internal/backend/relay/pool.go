@@ -29,7 +29,7 @@ type Pool struct {
 	tasks sync.WaitGroup
 }
 
-// NewPool returns a pool of fixed addresses or, if srv is set, of that name's SRV records.
+// NewPool returns a pool of the given addresses. If srv is set, periodic lookups of its SRV records replace them.
 func NewPool(self wire.Broker, addrs []string, srv string, log *slog.Logger) *Pool {
 	p := &Pool{
 		self: self, log: log, stop: func() {},
@@ -105,7 +105,7 @@ func (p *Pool) Others() (out []*stream.Moved) {
 	return out
 }
 
-// Close stops the lookups.
+// Close stops the SRV lookups and waits for their goroutine to exit.
 func (p *Pool) Close() {
 	p.stop()
 	p.tasks.Wait()

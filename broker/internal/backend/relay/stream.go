@@ -8,7 +8,7 @@ import (
 	"felix.dev/felix/broker/internal/backend"
 )
 
-// Validate implements backend.Backend. Upstream validates the specs.
+// Validate implements backend.Backend. It accepts every spec, because the upstream brokers have validated it.
 func (u *Upstream) Validate(*catalog.StreamSpec) error { return nil }
 
 // Open implements backend.Backend.
@@ -44,11 +44,9 @@ func (s *relayedStream) Seal(context.Context, *catalog.Entry) ([]catalog.ShardEn
 	return nil, errReadOnly
 }
 
-// Delete implements backend.Stream.
+// Delete does nothing, like Drain and Close, because relay.Relay closes the shards.
 func (s *relayedStream) Delete(context.Context) error { return nil }
 
-// Drain implements backend.Stream.
 func (s *relayedStream) Drain(context.Context) error { return nil }
 
-// Close implements backend.Stream.
 func (s *relayedStream) Close() error { return nil }

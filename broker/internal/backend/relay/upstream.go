@@ -17,10 +17,10 @@ import (
 	"felix.dev/felix/broker/stream"
 )
 
-// OpenTimeout limits how long a client waits for upstream to describe a stream.
+// OpenTimeout limits how long Request and Describe wait for the upstream brokers. The client's request then fails.
 const OpenTimeout = 5 * time.Second
 
-// Upstream implements metadata.Store and backend.Backend.
+// Upstream implements metadata.Store and backend.Backend for the streams that a relay has opened on upstream brokers.
 type Upstream struct {
 	// Relay is the connection to upstream.
 	Relay *relay.Relay
@@ -38,8 +38,8 @@ type snapshot struct {
 	shards []backend.Status
 }
 
-// New returns an Upstream. It calls reconcile after each change to a stream. reconcile must not return until the broker
-// serves the change.
+// New returns an Upstream that calls the reconcile callback after each change to a stream. The callback must not return
+// until this relay serves the changed stream.
 func New(cfg relay.Config, reconcile func(catalog.Name)) (*Upstream, error) {
 	u := &Upstream{reconcile: reconcile, streams: make(map[catalog.Name]*snapshot)}
 	cfg.Gone, cfg.Grown = u.update, u.update
